@@ -237,7 +237,7 @@ func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	}
 	c.ReportError(e, wire.MethodName(class, method), "class", class, "method", method)
 	c.out.BeginClosing()
-	c.Dismiss()
+	c.InterruptWithTimeout()
 }
 
 // setCloseDeadline limits the time that a client can hold the connection by not reading to CloseTimeout.

@@ -93,7 +93,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 				publish(c, "q", fmt.Sprint(n))
 				amqptest.Expect[wire.BasicDeliver](c)
 			}
-			b.TakeBack("q")
+			b.Recall("q")
 			for tag := uint64(3); tag <= 4; tag++ {
 				if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != tag || !d.Redelivered {
 					t.Fatalf("got %+v", d)
@@ -128,8 +128,8 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 		t.Errorf("got %q, want the first message", got.Body)
 	}
 	c.Declare(1, "r") // a round trip, after which the broker has "r"
-	b.TakeBack("r")   // recalled before the client receives it
-	b.TakeBack("q")
+	b.Recall("r")     // recalled before the client receives it
+	b.Recall("q")
 	for _, want := range []string{"r", "q"} {
 		d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 		if got.Body != want {

@@ -21,8 +21,8 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	}
 	other.Declare(1, "q") // a round trip, after which the broker has all three
 	c.Frame()             // the first one is being written
-	b.TakeBack("q")
-	b.TakeBack("q")
+	b.Recall("q")
+	b.Recall("q")
 	c.Frame() // its header
 	for left := 1 << 20; left > 0; {
 		left -= len(c.Frame().Payload)

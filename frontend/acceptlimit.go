@@ -17,8 +17,8 @@ type AcceptLimits struct {
 
 // acceptLimiter counts the connections of each address, and limits the rate of new ones.
 type acceptLimiter struct {
-	mu     sync.Mutex
-	inside map[netip.Addr]int // connections
+	mu   sync.Mutex
+	open map[netip.Addr]int // connections
 	// tokens is a token bucket of new connections. Its rate and its size are Limits.PerSecond.
 	tokens     float64
 	refilled   time.Time
@@ -29,34 +29,34 @@ type acceptLimiter struct {
 // refusalLogInterval is the shortest time between two refusals in the log.
 const refusalLogInterval = 10 * time.Second
 
-// Enter counts a new connection, or returns the reason to refuse it.
-func (d *acceptLimiter) Enter(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
+// Acquire counts a new connection, or returns the reason to refuse it.
+func (d *acceptLimiter) Acquire(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if most := l.PerAddress; most > 0 && d.inside[a] >= most {
-		return fmt.Sprintf("the client's address already has %d connections (connection_max_per_address)", most)
+	if limit := l.PerAddress; limit > 0 && d.open[a] >= limit {
+		return fmt.Sprintf("the client's address already has %d connections (connection_max_per_address)", limit)
 	}
-	if most := float64(l.PerSecond); most > 0 {
-		d.tokens = min(most, d.tokens+most*now.Sub(d.refilled).Seconds())
+	if limit := float64(l.PerSecond); limit > 0 {
+		d.tokens = min(limit, d.tokens+limit*now.Sub(d.refilled).Seconds())
 		d.refilled = now
 		if d.tokens < 1 {
 			return fmt.Sprintf("more than %d connections arrived within one second (connection_rate_max)", l.PerSecond)
 		}
 		d.tokens--
 	}
-	if d.inside == nil {
-		d.inside = map[netip.Addr]int{}
+	if d.open == nil {
+		d.open = map[netip.Addr]int{}
 	}
-	d.inside[a]++
+	d.open[a]++
 	return ""
 }
 
-// Leave reverses a successful Enter.
-func (d *acceptLimiter) Leave(a netip.Addr) {
+// Release reverses a successful Acquire.
+func (d *acceptLimiter) Release(a netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.inside[a]--; d.inside[a] == 0 {
-		delete(d.inside, a)
+	if d.open[a]--; d.open[a] == 0 {
+		delete(d.open, a)
 	}
 }
 

@@ -16,25 +16,25 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 	ann, bob := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("203.0.113.2")
 	now := time.Now()
 	for range l.PerAddress {
-		if got := d.Enter(ann, l, now); got != "" {
+		if got := d.Acquire(ann, l, now); got != "" {
 			t.Fatalf("below the limit, one is told %q", got)
 		}
 	}
-	if got := d.Enter(ann, l, now); !strings.Contains(got, "connection_max_per_address") {
+	if got := d.Acquire(ann, l, now); !strings.Contains(got, "connection_max_per_address") {
 		t.Errorf("one more is told %q", got)
 	}
-	if got := d.Enter(bob, l, now); got != "" {
+	if got := d.Acquire(bob, l, now); got != "" {
 		t.Errorf("another address is told %q", got)
 	}
-	d.Leave(ann)
-	if got := d.Enter(ann, l, now); got != "" {
+	d.Release(ann)
+	if got := d.Acquire(ann, l, now); got != "" {
 		t.Errorf("after one has left, the next is told %q", got)
 	}
-	d.Leave(ann)
-	d.Leave(ann)
-	d.Leave(bob)
-	if len(d.inside) != 0 {
-		t.Errorf("%v is remembered of those who have left", d.inside)
+	d.Release(ann)
+	d.Release(ann)
+	d.Release(bob)
+	if len(d.open) != 0 {
+		t.Errorf("%v is remembered of those who have left", d.open)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestRateLimit(t *testing.T) {
 	begin := time.Now()
 	came := func(at time.Duration) (n int) {
 		for range 50 {
-			if d.Enter(netip.Addr{}, l, begin.Add(at)) == "" {
+			if d.Acquire(netip.Addr{}, l, begin.Add(at)) == "" {
 				n++
 			}
 		}

@@ -36,7 +36,7 @@ type Session interface {
 	Get(ctx context.Context, queue string, noAck bool) (mq.Delivery, bool, error)
 	// Resize changes the Prefetch and Credit of a consumer's mq.ConsumeSpec. The change has taken
 	// effect when Resize returns. If ctx ends first, it takes effect soon afterwards.
-	Resize(ctx context.Context, c mq.ConsumerID, prefetch, room uint32)
+	Resize(ctx context.Context, c mq.ConsumerID, prefetch, credit uint32)
 	// AwaitPublishes returns when the session's earlier publishes have reached the consumer's queue
 	// and have been delivered as far as its credit allows.
 	AwaitPublishes(ctx context.Context, c mq.ConsumerID) error

@@ -106,8 +106,8 @@ func (ch *Channel) ConsumeReplies(tag string, to mq.Sink) (id mq.ConsumerID, nam
 }
 
 func (ch *Channel) addConsumer(tag string, spec mq.ConsumeSpec, start func() (mq.ConsumerID, error)) (mq.ConsumerID, error) {
-	if most := ch.conn.Config.ConsumerMax; most > 0 && ch.consumerCount() >= most {
-		return 0, mq.Errorf(mq.NotAllowed, "reached maximum (%d) of consumers per channel", most)
+	if limit := ch.conn.Config.ConsumerMax; limit > 0 && ch.consumerCount() >= limit {
+		return 0, mq.Errorf(mq.NotAllowed, "reached maximum (%d) of consumers per channel", limit)
 	}
 	id, err := start()
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // Client is a protocol's side of a connection after the handshake. Any goroutine may call it.
 type Client interface {
 	// Close asks the protocol to send the reason and end the connection: for a drain, a shutdown,
-	// an operator's command, a deleted user or a panic. It must not block. Conn.Dismiss follows it.
+	// an operator's command, a deleted user or a panic. It must not block. Conn.InterruptWithTimeout follows it.
 	Close(reason *mq.Error)
 	// Buffers returns the bytes that the connection has allocated for reading and writing, and the
 	// bytes of the messages that wait for the socket.
@@ -44,8 +44,8 @@ type Conn struct {
 	out  output
 	sent atomic.Uint64 // bytes
 
-	publishes *budget.Account
-	intake    intake
+	publishes    *budget.Account
+	reservations reservations
 
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
@@ -141,13 +141,13 @@ func (c *Conn) force(reason *mq.Error) {
 	c.mu.Unlock()
 	if client != nil && !c.Closing() {
 		client.Close(reason)
-		c.Dismiss()
+		c.InterruptWithTimeout()
 	}
 }
 
-// Dismiss is Interrupt with a time limit: requests to the broker fail after CloseTimeout, and writes
+// InterruptWithTimeout is Interrupt with a time limit: requests to the broker fail after CloseTimeout, and writes
 // fail when they have blocked for that long in total.
-func (c *Conn) Dismiss() {
+func (c *Conn) InterruptWithTimeout() {
 	time.AfterFunc(c.Config.CloseTimeout, c.cancel)
 	c.setWriteDeadline(time.Now().Add(c.Config.CloseTimeout), true)
 	c.Interrupt()

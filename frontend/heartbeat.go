@@ -17,7 +17,7 @@ type Heartbeats struct {
 // StartHeartbeats starts to enforce h.Timeout, and returns a channel that receives a value every
 // h.Interval. The reader calls it at most once.
 func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
-	c.intake.stalled = h.Stalled // before any reservation
+	c.reservations.stalled = h.Stalled // before any reservation
 	if h.Interval == 0 && h.Timeout == 0 {
 		return nil
 	}

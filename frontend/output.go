@@ -9,20 +9,20 @@ import (
 	"warren/internal/budget"
 )
 
-// output is the state of a connection's writes. After Dismiss, only the time inside Write counts
+// output is the state of a connection's writes. After InterruptWithTimeout, only the time inside Write counts
 // against CloseTimeout. The broker may take longer to stop a consumer, and its last deliveries
 // without acknowledgement would be lost although the client reads.
 type output struct {
 	spooled *spool.Conn // a layer of the connection
 
-	mu        sync.Mutex    // orders the changes of the socket's deadline with those of dismissed
-	dismissed atomic.Bool   // Dismiss has set the current deadline
-	blocked   time.Duration // in Write since Dismiss; the writer owns it
+	mu         sync.Mutex    // orders the changes of the socket's deadline with those of timeoutSet
+	timeoutSet atomic.Bool   // InterruptWithTimeout has set the current deadline
+	blocked    time.Duration // in Write since InterruptWithTimeout; the writer owns it
 }
 
 // Write implements io.Writer, for one goroutine at a time.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.out.dismissed.Load() {
+	if c.out.timeoutSet.Load() {
 		defer c.countBlocked(c.renewWriteDeadline())
 	}
 	n, err := c.in.nc.Write(b)
@@ -43,7 +43,7 @@ func (c *Conn) isSpooled() bool { return c.out.spooled.Spooled() }
 // flushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
 // Only the goroutine that writes calls it.
 func (c *Conn) flushSpool() error {
-	if c.out.dismissed.Load() {
+	if c.out.timeoutSet.Load() {
 		defer c.countBlocked(c.renewWriteDeadline())
 	}
 	return c.out.spooled.Flush()
@@ -54,22 +54,22 @@ func (c *Conn) outputProgress() uint64 { return c.sent.Load() + c.out.spooled.Fl
 
 func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
 
-// renewWriteDeadline gives a dismissed connection the rest of its CloseTimeout, from now.
+// renewWriteDeadline gives a timeoutSet connection the rest of its CloseTimeout, from now.
 func (c *Conn) renewWriteDeadline() (now time.Time) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	if now = time.Now(); c.out.dismissed.Load() {
+	if now = time.Now(); c.out.timeoutSet.Load() {
 		_ = c.in.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blocked)) // the write reports a failure
 	}
 	return now
 }
 
-// SetWriteDeadline limits Write, in place of the limit of Dismiss. If it fails, so does the next Write.
+// SetWriteDeadline limits Write, in place of the limit of InterruptWithTimeout. If it fails, so does the next Write.
 func (c *Conn) SetWriteDeadline(t time.Time) { c.setWriteDeadline(t, false) }
 
-func (c *Conn) setWriteDeadline(t time.Time, dismissed bool) {
+func (c *Conn) setWriteDeadline(t time.Time, timeoutSet bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	c.out.dismissed.Store(dismissed)
+	c.out.timeoutSet.Store(timeoutSet)
 	_ = c.in.nc.SetWriteDeadline(t) // the next write reports a failure
 }

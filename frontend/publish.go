@@ -23,8 +23,8 @@ func (c *Conn) Intercept(properties []byte, bodyBytes uint64) ([]byte, error) {
 }
 
 func (c *Conn) checkSize(bodyBytes uint64) error {
-	if most := c.Config.MaxMessageBytes; bodyBytes > uint64(most) {
-		return mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", bodyBytes, most)
+	if limit := c.Config.MaxMessageBytes; bodyBytes > uint64(limit) {
+		return mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", bodyBytes, limit)
 	}
 	return nil
 }

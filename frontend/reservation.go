@@ -37,8 +37,8 @@ var (
 // Reservation is the memory of one incoming message. The zero value holds none.
 type Reservation struct{ bytes, spare int64 }
 
-// intake is the state of a connection's reservations.
-type intake struct {
+// reservations is the state of a connection's reservations.
+type reservations struct {
 	mu       sync.Mutex
 	held     Reservation // the sum
 	arriving int         // reserved messages that are not read completely
@@ -58,7 +58,7 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 	if err != nil {
 		return Reservation{}, err
 	}
-	in := &c.intake
+	in := &c.reservations
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.held.bytes, in.held.spare = in.held.bytes+r.bytes, in.held.spare+r.spare
@@ -74,7 +74,7 @@ func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
 	switch {
 	case account.TryReserve(bytes):
 		return Reservation{bytes: bytes}, nil
-	case c.intake.arriving > 0: // waiting would stop the reads that free the connection's other reservations
+	case c.reservations.arriving > 0: // waiting would stop the reads that free the connection's other reservations
 		if account.Used()-account.Limit() >= max(account.Limit(), interleavedBytesMin) {
 			return Reservation{}, errInterleaved
 		}
@@ -95,7 +95,7 @@ func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
 
 // InputArrived records that the reader has read all of a reserved message, or expects no more of it.
 func (c *Conn) InputArrived() {
-	in := &c.intake
+	in := &c.reservations
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.arriving, in.slow = in.arriving-1, 0
@@ -106,7 +106,7 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 	if r.bytes == 0 {
 		return
 	}
-	in := &c.intake
+	in := &c.reservations
 	in.mu.Lock()
 	in.held.bytes, in.held.spare = in.held.bytes-r.bytes, in.held.spare-r.spare
 	in.mu.Unlock()
@@ -119,7 +119,7 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 
 // releaseAllInput runs when the protocol's goroutines have ended.
 func (c *Conn) releaseAllInput() {
-	in := &c.intake
+	in := &c.reservations
 	in.mu.Lock()
 	all := in.held
 	if in.arriving = 0; in.timer != nil {
@@ -135,7 +135,7 @@ func (c *Conn) InputContended() bool { return c.publishes.Waiting()+c.server.spa
 // checkProgress closes a connection that keeps memory from others for a message that it does not send, or
 // that waits until its client reads.
 func (c *Conn) checkProgress() {
-	in := &c.intake
+	in := &c.reservations
 	in.mu.Lock()
 	received, written := c.in.received.Load(), c.outputProgress()
 	sendsSlowly := in.arriving > 0 && c.in.reading.Load() && received-in.received < progressBytes

@@ -33,7 +33,7 @@ type Server struct {
 	nextID  atomic.Uint64
 	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
 	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
-	door    acceptLimiter
+	accepts acceptLimiter
 	dropLog dropLog
 	wheel   timerWheel      // runs heartbeats
 	spare   *budget.Account // see spareBytes
@@ -108,11 +108,11 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	if _, internal := nc.(Internal); internal {
 		limits = AcceptLimits{}
 	}
-	if reason := s.door.Enter(address, limits, time.Now()); reason != "" {
+	if reason := s.accepts.Acquire(address, limits, time.Now()); reason != "" {
 		s.refuse(peer, reason)
 		return
 	}
-	defer s.door.Leave(address)
+	defer s.accepts.Release(address)
 	s.count.connectionsOpened.Add(1)
 	defer s.count.connectionsClosed.Add(1)
 	c := newConn(ctx, s, config, nc, p.Name(), deadline)
@@ -130,7 +130,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 // refuse counts and logs a connection that is closed before its handshake.
 func (s *Server) refuse(peer net.Addr, reason string) {
 	s.count.connectionErrors.Add(1)
-	s.door.LogRefusal(s.log, peer, reason, time.Now())
+	s.accepts.LogRefusal(s.log, peer, reason, time.Now())
 }
 
 // Drain closes all connections with a reason, and new ones at once, so that clients move to

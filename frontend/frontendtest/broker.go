@@ -157,9 +157,9 @@ func (b *Broker) Ready(name string) int {
 	return 0
 }
 
-// TakeBack takes from the consumers of a queue all that they hold, as a
+// Recall takes from the consumers of a queue all that they hold, as a
 // consumer timeout does, and hands it out again.
-func (b *Broker) TakeBack(name string) {
+func (b *Broker) Recall(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queues[name]

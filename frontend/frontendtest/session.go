@@ -166,11 +166,11 @@ func (s *session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
 	return c.id, name, nil
 }
 
-func (s *session) Resize(_ context.Context, id mq.ConsumerID, prefetch, room uint32) {
+func (s *session) Resize(_ context.Context, id mq.ConsumerID, prefetch, credit uint32) {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
 	if c := s.consumers[id]; c != nil {
-		c.spec.Prefetch, c.spec.Credit = prefetch, room
+		c.spec.Prefetch, c.spec.Credit = prefetch, credit
 		c.queue.dispatch()
 	}
 }

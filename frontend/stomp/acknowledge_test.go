@@ -194,7 +194,7 @@ func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 }
 
 // The subscriber's socket is full when it disconnects, and more messages are on their way.
-func TestSubscriberThatDoesNotReadHoldsLittleAndLosesNothing(t *testing.T) {
+func TestStalledSubscriberIsBoundedAndLosesNothing(t *testing.T) {
 	for _, mode := range []string{"auto", "client"} {
 		onNode(t, nil, func(t *testing.T, b broker) {
 			const messages = 400
@@ -222,7 +222,7 @@ func TestSubscriberThatDoesNotReadHoldsLittleAndLosesNothing(t *testing.T) {
 	}
 }
 
-func TestClientThatReadsNoResponsesIsThrottledAndClosed(t *testing.T) {
+func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
 	onNode(t, nil, func(t *testing.T, b broker) {
 		c := b.connect("heart-beat:5000,0")
 		must(io.WriteString(c, strings.Repeat(frame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))

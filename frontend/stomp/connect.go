@@ -74,7 +74,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 	if err := c.login(f); err != nil {
 		return err
 	}
-	c.out = &outbox{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.items), version: version, conn: c.conn, fail: c.close}
+	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.items), version: version, conn: c.conn, fail: c.close}
 	if err := c.open(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
 	}
@@ -167,16 +167,16 @@ type heartbeats struct{ send, receive, timeout time.Duration }
 
 // negotiateHeartbeats adopts the client's intervals in whole seconds, as RabbitMQ does.
 func negotiateHeartbeats(header string) (heartbeats, error) {
-	var asked, agreed [2]time.Duration // from the client, to the client
+	var requested, agreed [2]time.Duration // from the client, to the client
 	first, second, _ := strings.Cut(header, ",")
 	for i, text := range [...]string{first, second} {
 		ms, err := strconv.ParseUint(strings.Trim(text, " "), 10, 32)
 		if err != nil {
 			return heartbeats{}, badValue("heart-beat", header, "two numbers of milliseconds, such as 10000,10000")
 		}
-		if asked[i] = time.Duration(ms) * time.Millisecond; ms > 0 {
-			agreed[i] = max(asked[i].Truncate(time.Second), time.Second)
+		if requested[i] = time.Duration(ms) * time.Millisecond; ms > 0 {
+			agreed[i] = max(requested[i].Truncate(time.Second), time.Second)
 		}
 	}
-	return heartbeats{send: agreed[1], receive: agreed[0], timeout: max(3*agreed[0], 2*asked[0])}, nil
+	return heartbeats{send: agreed[1], receive: agreed[0], timeout: max(3*agreed[0], 2*requested[0])}, nil
 }

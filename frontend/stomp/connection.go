@@ -54,7 +54,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	writing.Go(func() { written = c.write() })
 	c.read(first)
 	c.finish()
-	defer context.AfterFunc(conn.Shutdown(), conn.Dismiss)()
+	defer context.AfterFunc(conn.Shutdown(), conn.InterruptWithTimeout)()
 	writing.Wait()
 	if written {
 		c.linger()
@@ -72,23 +72,23 @@ type connection struct {
 	session   frontend.Session
 	channel   *frontend.Channel
 	sessionID string
-	out       *outbox
+	out       *writeQueue
 	tick      <-chan struct{}     // a heartbeat may be due
 	onAlarm   func(reason string) // prepareToBlock, allocated once
 
-	frames       *wire.Reader
-	reserved     frontend.Reservation // for the frame in hand
-	declared     map[string]bool      // names of /queue destinations
-	transactions transactions
-	properties   []byte     // scratch for encoding
-	held         []mq.Held  // scratch for settling
-	publish      mq.Publish // scratch for publishing
-	directReply  *subscription
-	command      string  // of the frame in hand
-	unanswered   bool    // the last frame requested no receipt
-	rejected     bool    // a frame has been rejected before
-	disconnected bool    // the client sent DISCONNECT
-	goodbye      receipt // of that DISCONNECT
+	frames            *wire.Reader
+	reserved          frontend.Reservation // for the frame in hand
+	declared          map[string]bool      // names of /queue destinations
+	transactions      transactions
+	properties        []byte     // scratch for encoding
+	held              []mq.Held  // scratch for settling
+	publish           mq.Publish // scratch for publishing
+	directReply       *subscription
+	command           string  // of the frame in hand
+	needsQuickAck     bool    // the last frame requested no receipt
+	rejected          bool    // a frame has been rejected before
+	disconnected      bool    // the client sent DISCONNECT
+	disconnectReceipt receipt // of that DISCONNECT
 
 	reason      atomic.Pointer[fault] // why the server closes the connection
 	bufferBytes atomic.Int64          // of frames
@@ -99,7 +99,7 @@ func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
 	}
-	if c.unanswered {
+	if c.needsQuickAck {
 		c.conn.QuickAck()
 	}
 	c.bufferBytes.Store(int64(c.frames.BufferBytes()))
@@ -122,7 +122,7 @@ func (c *connection) read(f *wire.Frame) {
 			}
 		}
 		r := receiptOf(f)
-		c.command, c.unanswered = f.Command, !r.requested
+		c.command, c.needsQuickAck = f.Command, !r.requested
 		if err := c.handle(f, r); err != nil {
 			c.sendError(err, r)
 		}
@@ -175,7 +175,7 @@ func (c *connection) handle(f *wire.Frame, r receipt) error {
 	case "BEGIN", "COMMIT", "ABORT":
 		return c.controlTransaction(f, r)
 	case "DISCONNECT":
-		c.disconnected, c.goodbye = true, r
+		c.disconnected, c.disconnectReceipt = true, r
 		c.conn.Interrupt()
 		return nil
 	case "CONNECT", "STOMP":
@@ -229,7 +229,7 @@ func (c *connection) close(reason *fault) {
 	if !c.reason.CompareAndSwap(nil, reason) {
 		return
 	}
-	c.conn.Dismiss()
+	c.conn.InterruptWithTimeout()
 	c.out.BeginClosing()
 }
 
@@ -250,7 +250,7 @@ func (c *connection) finish() {
 	var last []byte
 	defer func() { c.out.finish(last) }()
 	defer c.conn.Recover("finish")
-	defer context.AfterFunc(c.conn.Shutdown(), c.conn.Dismiss)()
+	defer context.AfterFunc(c.conn.Shutdown(), c.conn.InterruptWithTimeout)()
 	c.conn.Interrupt()
 	c.out.BeginClosing()
 	c.session.Flush()
@@ -260,11 +260,11 @@ func (c *connection) finish() {
 	reason := c.reason.Load()
 	if c.disconnected && confirmed {
 		c.limitWrites(lingerMax)
-		last = c.goodbye.encode(c.out.version)
+		last = c.disconnectReceipt.encode(c.out.version)
 		return
 	}
-	if reason == nil && c.goodbye.requested {
-		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages within %v\n", c.conn.Config.SlowTimeout).respondsTo(c.goodbye)
+	if reason == nil && c.disconnectReceipt.requested {
+		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages within %v\n", c.conn.Config.SlowTimeout).respondsTo(c.disconnectReceipt)
 	}
 	c.limitWrites(c.conn.Config.CloseTimeout)
 	if reason != nil {
@@ -280,8 +280,8 @@ func (c *connection) awaitResponses() bool {
 	if c.disconnected {
 		timeout = c.conn.Config.SlowTimeout
 	}
-	if c.goodbye.requested {
-		c.out.respond(response{receipt: c.goodbye, silent: true, cumulative: true})
+	if c.disconnectReceipt.requested {
+		c.out.respond(response{receipt: c.disconnectReceipt, silent: true, cumulative: true})
 	}
 	ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
 	defer cancel()

@@ -9,9 +9,9 @@ import (
 	"warren/mq"
 )
 
-// ledger records the subscriptions of a connection, and the deliveries that await an acknowledgement.
-// The outbox's lock guards it.
-type ledger struct {
+// deliveryState records the subscriptions of a connection, and the deliveries that await an acknowledgement.
+// The writeQueue's lock guards it.
+type deliveryState struct {
 	subscriptions map[string]*subscription // by consumer tag
 	// holding are the subscriptions that hold early messages, including those that have ended.
 	holding map[*subscription]struct{}
@@ -44,18 +44,18 @@ func (s *subscription) popUnacked() (tag uint64) {
 	return u.tag
 }
 
-func (l *ledger) unstarted() []*subscription { return slices.Collect(maps.Keys(l.holding)) }
+func (l *deliveryState) unstarted() []*subscription { return slices.Collect(maps.Keys(l.holding)) }
 
 // Deliver implements mq.Sink.
 func (s *subscription) Deliver(d mq.Delivery) {
 	o := s.out
 	o.Lock()
 	defer o.Unlock()
-	o.ledger.lastTag++
-	it := item{subscription: s, delivery: d, tag: o.ledger.lastTag}
+	o.deliveries.lastTag++
+	it := item{subscription: s, delivery: d, tag: o.deliveries.lastTag}
 	if s.mode != ackAuto {
 		it.unacked, s.deliveredTo = &unacked{subscription: s, tag: it.tag}, d.Consumer
-		o.ledger.unacked.Add(it.tag, d.Held(), false, it.unacked)
+		o.deliveries.unacked.Add(it.tag, d.Held(), false, it.unacked)
 		if s.mode == ackClient {
 			s.pushUnacked(it.unacked)
 		}
@@ -69,7 +69,7 @@ func (s *subscription) Deliver(d mq.Delivery) {
 // Recalled implements mq.Recaller.
 func (s *subscription) Recalled(seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
-	l := &s.out.ledger
+	l := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
 	l.unacked.Recall(s.deliveredTo, seqs, func(_ uint64, u *unacked) { u.claimed.Store(true) })
@@ -85,9 +85,9 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 func (s *subscription) Cancelled(error) {
 	o := s.out
 	o.Lock()
-	listed := o.ledger.subscriptions[s.consumerTag] == s
+	listed := o.deliveries.subscriptions[s.consumerTag] == s
 	if listed {
-		delete(o.ledger.subscriptions, s.consumerTag)
+		delete(o.deliveries.subscriptions, s.consumerTag)
 	}
 	if !s.ended && !o.IsClosingLocked() {
 		o.addEndLocked(s, s.cancelledFault().encode(o.version))
@@ -100,7 +100,7 @@ func (s *subscription) Cancelled(error) {
 }
 
 // addEnd follows the last message of a subscription that the client has ended.
-func (o *outbox) addEnd(s *subscription) {
+func (o *writeQueue) addEnd(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
 	o.addEndLocked(s, nil)
@@ -108,7 +108,7 @@ func (o *outbox) addEnd(s *subscription) {
 
 // addEndLocked queues a subscription's last item, whose frame may be nil. Earlier messages count as a
 // backlog until it is written.
-func (o *outbox) addEndLocked(s *subscription, frame []byte) {
+func (o *writeQueue) addEndLocked(s *subscription, frame []byte) {
 	it := item{frame: frame, uncredited: frontend.ItemBytes + len(frame)}
 	if len(s.early) > 0 || o.QueuedBytesLocked() > 0 {
 		it.uncredited += backlogBytes
@@ -117,73 +117,73 @@ func (o *outbox) addEndLocked(s *subscription, frame []byte) {
 	o.addAfterStartLocked(s, it)
 }
 
-func (o *outbox) addAfterStartLocked(s *subscription, it item) {
+func (o *writeQueue) addAfterStartLocked(s *subscription, it item) {
 	if s.started {
 		o.addLocked(it)
 		return
 	}
-	if o.ledger.holding == nil {
-		o.ledger.holding = map[*subscription]struct{}{}
+	if o.deliveries.holding == nil {
+		o.deliveries.holding = map[*subscription]struct{}{}
 	}
-	o.ledger.holding[s] = struct{}{}
+	o.deliveries.holding[s] = struct{}{}
 	s.early = append(s.early, it)
 }
 
 // start lets the messages of a subscription go to the client.
-func (o *outbox) start(s *subscription) {
+func (o *writeQueue) start(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
 	o.startLocked(s)
 }
 
-func (o *outbox) startLocked(s *subscription) {
+func (o *writeQueue) startLocked(s *subscription) {
 	for _, it := range s.early {
 		o.addLocked(it)
 	}
 	s.started, s.early = true, nil
-	delete(o.ledger.holding, s)
+	delete(o.deliveries.holding, s)
 }
 
 // register lists a subscription whose consumer exists, unless the broker has already cancelled it.
-func (o *outbox) register(s *subscription, id mq.ConsumerID) (listed bool) {
+func (o *writeQueue) register(s *subscription, id mq.ConsumerID) (listed bool) {
 	o.Lock()
 	defer o.Unlock()
 	if s.id = id; s.ended {
 		return false
 	}
-	if o.ledger.subscriptions == nil {
-		o.ledger.subscriptions = map[string]*subscription{}
+	if o.deliveries.subscriptions == nil {
+		o.deliveries.subscriptions = map[string]*subscription{}
 	}
-	o.ledger.subscriptions[s.consumerTag] = s
+	o.deliveries.subscriptions[s.consumerTag] = s
 	return true
 }
 
 // unregister removes a subscription that the client ends. The client is not notified if its queue is deleted meanwhile.
-func (o *outbox) unregister(s *subscription) {
+func (o *writeQueue) unregister(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
 	s.ended = true
-	delete(o.ledger.subscriptions, s.consumerTag)
+	delete(o.deliveries.subscriptions, s.consumerTag)
 }
 
 // subscription returns the subscription with a consumer tag, or nil.
-func (o *outbox) subscription(consumerTag string) *subscription {
+func (o *writeQueue) subscription(consumerTag string) *subscription {
 	o.Lock()
 	defer o.Unlock()
-	return o.ledger.subscriptions[consumerTag]
+	return o.deliveries.subscriptions[consumerTag]
 }
 
-func (o *outbox) allSubscriptions() []*subscription {
+func (o *writeQueue) allSubscriptions() []*subscription {
 	o.Lock()
 	defer o.Unlock()
-	return slices.Collect(maps.Values(o.ledger.subscriptions))
+	return slices.Collect(maps.Values(o.deliveries.subscriptions))
 }
 
 // checkUnacked returns an error unless the client may acknowledge a delivery.
-func (o *outbox) checkUnacked(id messageID) error {
+func (o *writeQueue) checkUnacked(id messageID) error {
 	o.Lock()
 	defer o.Unlock()
-	l := &o.ledger
+	l := &o.deliveries
 	u, ok := l.unacked.Get(id.tag)
 	switch {
 	case ok && u.subscription.consumerTag == id.consumerTag, !ok && l.unacked.MayBeRecalled(id.tag):
@@ -196,24 +196,24 @@ func (o *outbox) checkUnacked(id messageID) error {
 
 // takeUnacked removes a delivery and appends it to dst. With ack:client it also takes the older
 // deliveries of the same subscription. It ignores a tag that is settled or recalled.
-func (o *outbox) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
+func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
 	o.Lock()
 	defer o.Unlock()
-	u, ok := o.ledger.unacked.Get(tag)
+	u, ok := o.deliveries.unacked.Get(tag)
 	if !ok || u.subscription.mode != ackClient {
-		return o.ledger.unacked.Take(tag, dst)
+		return o.deliveries.unacked.Take(tag, dst)
 	}
 	for s := u.subscription; s.oldest != nil && s.oldest.tag <= tag; {
-		dst = o.ledger.unacked.Take(s.popUnacked(), dst)
+		dst = o.deliveries.unacked.Take(s.popUnacked(), dst)
 	}
 	return dst
 }
 
-// takeAllUnacked empties the ledger of a closing connection. The writer skips the unsent messages.
-func (o *outbox) takeAllUnacked() (sent, unsent []mq.Held) {
+// takeAllUnacked empties the deliveryState of a closing connection. The writer skips the unsent messages.
+func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
-	o.ledger.unacked.Drain(func(h mq.Held, u *unacked) {
+	o.deliveries.unacked.Drain(func(h mq.Held, u *unacked) {
 		if u.claimed.Swap(true) {
 			sent = append(sent, h)
 		} else {

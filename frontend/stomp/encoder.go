@@ -10,12 +10,12 @@ import (
 	"warren/mq/format"
 )
 
-// encoder converts the items of an outbox to frames. It runs on the connection's writer goroutine.
+// encoder converts the items of a writeQueue to frames. It runs on the connection's writer goroutine.
 // Each write consists of whole frames.
 type encoder struct {
 	*frontend.Writer
 	config    *Config
-	out       *outbox
+	out       *writeQueue
 	sessionID string
 	buffers   *buffer.Pool
 	// framePerWrite is set for WebSocket, whose clients expect one frame in each message.

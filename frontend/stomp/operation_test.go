@@ -190,22 +190,22 @@ func TestFailoverKeepsSubscriptionsAndReceiptedMessages(t *testing.T) {
 
 func TestNoReceiptWithoutAMajority(t *testing.T) {
 	onCluster(t, 3, nil, func(t *testing.T, b broker) {
-		asks, disconnects, silent, mixed := b.connect(), b.connect(), b.connect(), b.connect()
-		for _, c := range []*client{asks, disconnects, silent, mixed} {
+		withReceipt, disconnects, silent, mixed := b.connect(), b.connect(), b.connect(), b.connect()
+		for _, c := range []*client{withReceipt, disconnects, silent, mixed} {
 			c.fill("q", "before")
 		}
 		var injecting sync.WaitGroup
 		defer injecting.Wait()
 		injecting.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * patience}) })
 		<-time.After(time.Millisecond)
-		asks.send("SEND", "m", "destination:q", "receipt:r")
+		withReceipt.send("SEND", "m", "destination:q", "receipt:r")
 		silent.send("SEND", "m", "destination:q")
 		mixed.send("SEND", "m", "destination:q")
 		mixed.send("SEND", "m", "destination:q", "receipt:r")
 		disconnects.send("SEND", "m", "destination:q")
 		disconnects.send("DISCONNECT", "", "receipt:r")
 		disconnects.expect("ERROR", "receipt-id:r")
-		asks.expectFatal("Message rejected", "unavailable", "receipt-id:r")
+		withReceipt.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		mixed.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		injecting.Wait()
 		must(0, b.Heal())

@@ -65,7 +65,7 @@ const (
 	operationBits = 2
 )
 
-// responses holds the responses of a connection in the order of their frames. The outbox's lock guards it.
+// responses holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
 type responses struct {
 	waiting     []response
 	first       uint64   // the number of waiting[0]
@@ -78,7 +78,7 @@ type responses struct {
 }
 
 // expect registers an operation, and returns the tag for its confirm.
-func (o *outbox) expect(op operation) uint64 {
+func (o *writeQueue) expect(op operation) uint64 {
 	o.Lock()
 	defer o.Unlock()
 	r := &o.responses
@@ -94,7 +94,7 @@ func (o *outbox) expect(op operation) uint64 {
 }
 
 // Confirm implements mq.Confirmer.
-func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
+func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	op := operation(tag & (1<<operationBits - 1))
 	if op == publishWithReceipt {
 		o.channel.CountConfirms(!outcome.Nacked(), 1)
@@ -127,7 +127,7 @@ func (o *outbox) Confirm(tag uint64, outcome mq.Outcome) {
 }
 
 // respond queues a response behind all operations so far.
-func (o *outbox) respond(r response) {
+func (o *writeQueue) respond(r response) {
 	o.Lock()
 	r.outcomes, o.responses.next = o.responses.next, outcomes{}
 	o.responses.waiting = append(o.responses.waiting, r)
@@ -136,7 +136,7 @@ func (o *outbox) respond(r response) {
 }
 
 // sendReceipt queues a receipt if the client requested one.
-func (o *outbox) sendReceipt(r receipt) {
+func (o *writeQueue) sendReceipt(r receipt) {
 	if r.requested {
 		o.respond(response{receipt: r})
 	}
@@ -144,7 +144,7 @@ func (o *outbox) sendReceipt(r receipt) {
 
 // releaseAndUnlock passes the responses that are due to the writer, and releases the lock. It closes the
 // connection at the first failure.
-func (o *outbox) releaseAndUnlock() {
+func (o *writeQueue) releaseAndUnlock() {
 	r := &o.responses
 	var failure *fault
 	for !r.failed && failure == nil && len(r.waiting) > 0 && r.waiting[0].pending == 0 {
@@ -182,13 +182,13 @@ func (r *responses) failureBehindHeld() *fault {
 }
 
 // BeginHold implements mq.HoldListener.
-func (o *outbox) BeginHold(reason string) { o.conn.BeginHold(reason) }
+func (o *writeQueue) BeginHold(reason string) { o.conn.BeginHold(reason) }
 
 // EndHold implements mq.HoldListener.
-func (o *outbox) EndHold() { o.conn.EndHold() }
+func (o *writeQueue) EndHold() { o.conn.EndHold() }
 
 // releaseLocked queues one response, or returns the failure that replaces it.
-func (o *outbox) releaseLocked(due *response) *fault {
+func (o *writeQueue) releaseLocked(due *response) *fault {
 	r := &o.responses
 	if due.dropped != mq.Pending {
 		r.dropped = due.dropped
@@ -224,7 +224,7 @@ func notAccepted(outcome mq.Outcome) *fault {
 
 // awaitResponses waits until no response is left, and reports whether all of them succeeded.
 // Otherwise the connection is closing, and no further response is sent.
-func (o *outbox) awaitResponses(ctx context.Context) bool {
+func (o *writeQueue) awaitResponses(ctx context.Context) bool {
 	defer context.AfterFunc(ctx, o.BeginClosing)() // which ends the wait below
 	o.Lock()
 	defer o.Unlock()

@@ -53,7 +53,7 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 }
 
 // stomp.js and other clients trim the names of headers.
-func TestPaddedHeaderCannotPassForTheBrokers(t *testing.T) {
+func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
 	onNode(t, nil, func(t *testing.T, b broker) {
 		c := b.connect()
 		c.do("SEND", "m", "destination:q", "user-id :admin", "\ufeffuser-id:admin", "\tack:x", "content-length :0", " other :kept")

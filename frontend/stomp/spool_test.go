@@ -9,7 +9,7 @@ import (
 	"warren/node"
 )
 
-func TestStalledSubscribersDoNotKeepMemoryFromAnother(t *testing.T) {
+func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 	small := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
 	onNode(t, small, func(t *testing.T, b broker) {
 		const messages = 40

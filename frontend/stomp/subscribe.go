@@ -35,7 +35,7 @@ const (
 
 // subscription is one consumer of a connection, and the broker's mq.Sink for it.
 type subscription struct {
-	out         *outbox
+	out         *writeQueue
 	consumerTag string
 	mode        ackMode
 
@@ -43,7 +43,7 @@ type subscription struct {
 	destination destination
 	queue       string
 
-	// The outbox's lock guards these.
+	// The writeQueue's lock guards these.
 	id          mq.ConsumerID // does not change after register
 	started     bool          // the receipt of its SUBSCRIBE is queued
 	ended       bool
@@ -267,7 +267,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 
 // returnMessages stops the consumers of a closing connection, and then returns the unacknowledged
 // messages. In this order, the successor of a single active consumer starts with those messages.
-// Messages with ack:auto cannot be returned; after the pause, all of them are in the outbox.
+// Messages with ack:auto cannot be returned; after the pause, all of them are in the writeQueue.
 func (c *connection) returnMessages() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseMax)
 	defer cancel()

@@ -109,8 +109,8 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	if err := c.channel.Stage(c.conn.Context(), p); err != nil {
 		return err
 	}
-	if most := c.conn.Config.TxMessageMax; most > 0 && tx.publishes.Len() >= most {
-		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", most)
+	if limit := c.conn.Config.TxMessageMax; limit > 0 && tx.publishes.Len() >= limit {
+		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
 	}
 	staged, bytes := stagedSends{count: 1, receipt: r}, frontend.ItemBytes+len(p.Content)+len(r.id)
 	if d.kind == kindQueue {
@@ -156,7 +156,7 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 	return nil
 }
 
-// awaitConfirms waits for the messages up to a COMMIT. If one is rejected, the outbox reports the error.
+// awaitConfirms waits for the messages up to a COMMIT. If one is rejected, the writeQueue reports the error.
 func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 	c.out.respond(response{receipt: r, silent: true, cumulative: r.requested})
 	err = c.request(func(ctx context.Context) error {

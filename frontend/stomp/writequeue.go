@@ -14,9 +14,9 @@ const (
 	scratchKept = 64
 )
 
-// outbox orders all frames for the client. Link credit bounds the messages, and frontend.UncreditedBytesMax the
+// writeQueue orders all frames for the client. Link credit bounds the messages, and frontend.UncreditedBytesMax the
 // responses, including those that wait for the broker. Any goroutine may call it.
-type outbox struct {
+type writeQueue struct {
 	*frontend.WriteQueue[item]
 	version wire.Version
 	channel *frontend.Channel
@@ -24,8 +24,8 @@ type outbox struct {
 	fail    func(*fault) // closes the connection; called without the lock
 
 	// The queue's lock guards these, because they decide the order of the output.
-	responses responses
-	ledger    ledger
+	responses  responses
+	deliveries deliveryState
 }
 
 // item is an encoded frame or a message.
@@ -44,23 +44,23 @@ func (it *item) memoryBytes() int64 {
 	return int64(frontend.ItemBytes + len(it.frame) + len(it.delivery.Content))
 }
 
-func (o *outbox) addLocked(it item) { o.AddLocked(&it, len(it.delivery.Content), it.memoryBytes()) }
+func (o *writeQueue) addLocked(it item) { o.AddLocked(&it, len(it.delivery.Content), it.memoryBytes()) }
 
 // finish queues the last frame, which may be nil. Messages with ack:auto that still wait for
 // a receipt precede it: their queues have already removed them.
-func (o *outbox) finish(last []byte) {
+func (o *writeQueue) finish(last []byte) {
 	defer o.Finish()
 	o.Lock()
 	defer o.Unlock()
-	for _, s := range o.ledger.unstarted() {
+	for _, s := range o.deliveries.unstarted() {
 		o.startLocked(s)
 	}
 	o.addLocked(item{frame: last})
 	o.SealLocked()
 }
 
-func (o *outbox) describe(s *frontend.ChannelState) {
+func (o *writeQueue) describe(s *frontend.ChannelState) {
 	o.Lock()
 	defer o.Unlock()
-	s.Confirm, s.Unconfirmed, s.Unacked = o.responses.confirming, o.responses.unconfirmed, o.ledger.unacked.Len()
+	s.Confirm, s.Unconfirmed, s.Unacked = o.responses.confirming, o.responses.unconfirmed, o.deliveries.unacked.Len()
 }

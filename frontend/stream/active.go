@@ -91,8 +91,8 @@ func (s *subscription) update(active bool) (wire.OffsetSpec, error) {
 	return wire.OffsetSpec{}, context.Canceled
 }
 
-// updated handles a client's response. As in RabbitMQ, its code is ignored, and so is a late response.
-func (c *connection) updated(m *wire.Response) error {
+// handleUpdateResponse handles a client's response. As in RabbitMQ, its code is ignored, and so is a late response.
+func (c *connection) handleUpdateResponse(m *wire.Response) error {
 	if m.To != wire.KeyConsumerUpdate {
 		return unexpected(m)
 	}

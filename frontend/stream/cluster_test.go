@@ -147,7 +147,7 @@ func TestPermissionsApplyToEachCommand(t *testing.T) {
 	})
 }
 
-func TestSubscriberThatDoesNotReadDelaysNoConfirm(t *testing.T) {
+func TestStalledSubscriberDoesNotDelayConfirms(t *testing.T) {
 	onCluster(t, 1, nil, func(b broker) {
 		publisher, slow := b.connect(1).produce(""), b.connect(1)
 		slow.call(wire.OK, fromFirst(1000))
@@ -155,7 +155,7 @@ func TestSubscriberThatDoesNotReadDelaysNoConfirm(t *testing.T) {
 		for id := range uint64(count) {
 			publisher.publish(id, strings.Repeat("x", 100<<10))
 		}
-		// The response overtakes all chunks but those in the socket and the outbox.
+		// The response overtakes all chunks but those in the socket and the writeQueue.
 		slow.call(wire.OK, &wire.Unsubscribe{})
 		if len(slow.early) == 0 || len(slow.early) > count/2 {
 			t.Errorf("%d of %d chunks were buffered", len(slow.early), count)

@@ -24,20 +24,20 @@ type connection struct {
 	peers     Peers
 	session   frontend.Session
 	channel   *frontend.Channel
-	out       *outbox
+	out       *writeQueue
 	mechanism string
 	loginName string // as the client sent it; a token may name another user
 
 	// These belong to the goroutine that reads the socket.
-	reserved   frontend.Reservation // for a frame in the buffer
-	frames     *wire.Reader
-	batch      batch
-	command    wire.Key     // of the frame in hand
-	unanswered bool         // the last frame has no immediate response
-	warned     bool         // a failure has been logged
-	goodbye    wire.Command // the last frame to send, if any
-	queried    []queried    // the sequences that no declaration has followed yet, oldest first
-	storedIn   []string     // the streams whose stored offsets may not be committed yet
+	reserved      frontend.Reservation // for a frame in the buffer
+	frames        *wire.Reader
+	batch         batch
+	command       wire.Key     // of the frame in hand
+	needsQuickAck bool         // the last frame has no immediate response
+	warned        bool         // a failure has been logged
+	lastFrame     wire.Command // the last frame to send, if any
+	queried       []queried    // the sequences that no declaration has followed yet, oldest first
+	storedIn      []string     // the streams whose stored offsets may not be committed yet
 
 	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
@@ -61,7 +61,7 @@ func (c *connection) serve(heartbeat <-chan struct{}) {
 		ok = c.out.Run(c.out.write, frontend.Keepalive{Frame: heartbeatFrame, Tick: heartbeat, Always: true}) == nil
 		if !ok {
 			// The reader still handles the frames that have arrived, unless it waits for the broker too long.
-			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.Dismiss)
+			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.InterruptWithTimeout)
 		}
 	}()
 	c.read()
@@ -76,7 +76,7 @@ func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
 	}
-	if c.unanswered {
+	if c.needsQuickAck {
 		c.conn.QuickAck()
 	}
 	c.bufferBytes.Store(int64(c.frames.BufferBytes()))
@@ -139,7 +139,7 @@ func (c *connection) releaseFrame() {
 
 // handle executes a frame. An error closes the connection.
 func (c *connection) handle(f wire.Frame) error {
-	if c.unanswered = true; f.Key == wire.KeyPublish {
+	if c.needsQuickAck = true; f.Key == wire.KeyPublish {
 		return c.publish(f)
 	}
 	c.appendBatch()
@@ -158,12 +158,12 @@ func (c *connection) handle(f wire.Frame) error {
 		c.updateSecret(m)
 	case *wire.Close:
 		c.awaitOffsets()
-		c.goodbye = wire.ResponseTo(m, wire.OK)
+		c.lastFrame = wire.ResponseTo(m, wire.OK)
 		c.conn.Interrupt()
 	case *wire.Response:
-		return c.updated(m)
+		return c.handleUpdateResponse(m)
 	case wire.Request:
-		c.unanswered = false
+		c.needsQuickAck = false
 		defer c.waitNotFull() // a response can be far larger than its request
 		return c.request(m)
 	default:
@@ -180,7 +180,7 @@ func (c *connection) handleReadError(err error) {
 	bad, isBad := errors.AsType[*wire.Error](err)
 	switch {
 	case isBad:
-		c.goodbye = &wire.Close{Code: bad.Code, Reason: bad.Reason}
+		c.lastFrame = &wire.Close{Code: bad.Code, Reason: bad.Reason}
 		c.Close(mq.Errorf(mq.FrameError, "%s", bad.Reason))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -217,8 +217,8 @@ func (c *connection) describe(s *frontend.ChannelState) {
 // finish sends the outstanding confirms, ends the session and queues the last frame.
 func (c *connection) finish() {
 	defer func() {
-		c.conn.Dismiss()
-		c.out.finish(c.goodbye)
+		c.conn.InterruptWithTimeout()
+		c.out.finish(c.lastFrame)
 	}()
 	defer c.conn.Recover("finish")
 	c.conn.Interrupt()

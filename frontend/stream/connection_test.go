@@ -235,7 +235,7 @@ func TestClientCannotNegotiateAnUnlimitedFrame(t *testing.T) {
 	})
 }
 
-func TestClientThatReadsNoResponsesIsNotRead(t *testing.T) {
+func TestUnreadResponsesBlockReader(t *testing.T) {
 	onFake(t, stream.Config{}, func(f *fake) {
 		c, frame := f.connect(), publishing(1, make([]string, 10_000)...) // each entry gets an error of 10 bytes
 		c.conn.SetWriteDeadline(time.Now().Add(patience))

@@ -16,7 +16,7 @@ func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.Metad
 	for _, name := range m.Streams {
 		nodes, err := c.session.FindStream(ctx, name)
 		if err != nil {
-			r.Streams = append(r.Streams, wire.StreamMetadata{Name: name, Code: c.refusal(err), Leader: wire.NoLeader})
+			r.Streams = append(r.Streams, wire.StreamMetadata{Name: name, Code: c.reportError(err), Leader: wire.NoLeader})
 			continue
 		}
 		var brokers []uint16

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAddressesOfAStream(t *testing.T) {
+func TestStreamAddresses(t *testing.T) {
 	self, b, c := Address{"a", 1}, Address{"b", 1}, Address{"b", 2}
 	nodes := []string{"b", "a", "c"}
 	for name, test := range map[string]struct {

@@ -26,7 +26,7 @@ func (c *connection) storeOffset(m *wire.StoreOffset) {
 		err = c.withStream(ctx, m.Stream, mq.StreamRead, func(s mq.Stream) error { return s.StoreOffset(ctx, m.Reference, m.Offset) })
 	}
 	if err != nil {
-		c.refusal(err)
+		c.reportError(err)
 		return
 	}
 	if !slices.Contains(c.storedIn, m.Stream) {

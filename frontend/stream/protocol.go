@@ -1,6 +1,6 @@
 // Package stream serves RabbitMQ's stream protocol.
 //
-// One goroutine reads a connection's frames and handles them in order. Another writes its outbox.
+// One goroutine reads a connection's frames and handles them in order. Another writes its writeQueue.
 // Each subscription has a goroutine that reads the stream as far as its credit allows.
 package stream
 
@@ -79,7 +79,7 @@ func (*Protocol) Name() string { return "stream" }
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
 	c := &connection{conn: conn, config: &p.config, peers: p.Peers}
-	c.out = &outbox{WriteQueue: frontend.NewWriteQueue[output](conn, &p.outputs), buffers: &p.buffers, turn: newSignal()}
+	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[output](conn, &p.outputs), buffers: &p.buffers, turn: newSignal()}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	c.frames.Buffers = &p.buffers

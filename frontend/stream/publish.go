@@ -72,7 +72,7 @@ func (c *connection) appendBatch() {
 			refused = entries[valid:]
 		}
 		p.countRefused(len(refused))
-		c.sendPublishError(refused, c.refusal(invalid))
+		c.sendPublishError(refused, c.reportError(invalid))
 		if entries = entries[valid+len(refused):]; p.reference != "" {
 			c.endPublisher(p)
 		}
@@ -113,7 +113,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 	if err == nil {
 		return true
 	}
-	if p.settle(tag, false); p.ctx.Err() == nil && c.refusal(err) == wire.AccessRefused {
+	if p.settle(tag, false); p.ctx.Err() == nil && c.reportError(err) == wire.AccessRefused {
 		c.sendPublishError(entries, wire.AccessRefused)
 	}
 	c.endPublisher(p)

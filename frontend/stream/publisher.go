@@ -65,7 +65,7 @@ func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublis
 		defer p.discard()
 		c.watch(&p.member)
 	})
-	return errAnswered
+	return errResponded
 }
 
 func (c *connection) checkPublisher(m *wire.DeclarePublisher) error {

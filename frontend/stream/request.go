@@ -13,28 +13,28 @@ import (
 // streamNameBytesMax is the longest name of a queue in AMQP 0-9-1.
 const streamNameBytesMax = 255
 
-// errAnswered is the result of a handler that has queued its response itself.
-var errAnswered = errors.New("already answered")
+// errResponded is the result of a handler that has queued its response itself.
+var errResponded = errors.New("already answered")
 
 // request executes a request and responds to it. An error closes the connection.
 func (c *connection) request(m wire.Request) error {
 	ctx, cancel := c.slowContext()
 	defer cancel()
 	r := wire.ResponseTo(m, wire.OK)
-	switch err := c.answer(ctx, m, r); {
-	case err == errAnswered:
+	switch err := c.execute(ctx, m, r); {
+	case err == errResponded:
 		return nil
 	case wire.CodeOf(err) == wire.UnknownFrame:
 		return err
 	case err != nil:
-		r.Code = c.refusal(err)
+		r.Code = c.reportError(err)
 	}
 	c.out.send(r)
 	return nil
 }
 
-// answer executes a request, and fills in the response.
-func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.Response) error {
+// execute executes a request, and fills in the response.
+func (c *connection) execute(ctx context.Context, request wire.Request, r *wire.Response) error {
 	switch m := request.(type) {
 	case *wire.DeclarePublisher:
 		return c.declarePublisher(ctx, m)
@@ -67,7 +67,7 @@ func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.R
 		return c.route(ctx, m, r)
 	case *wire.Metadata:
 		c.out.send(c.metadata(ctx, m))
-		return errAnswered
+		return errResponded
 	case *wire.ExchangeCommandVersions:
 		c.exchangeVersions(m, r)
 		return nil
@@ -75,8 +75,8 @@ func (c *connection) answer(ctx context.Context, request wire.Request, r *wire.R
 	return unexpected(request)
 }
 
-// refusal reports an error of the command in hand, and returns its code.
-func (c *connection) refusal(err error) wire.Code {
+// reportError reports an error of the command in hand, and returns its code.
+func (c *connection) reportError(err error) wire.Code {
 	code := codeOf(err)
 	switch code {
 	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // clients use these to ask questions
@@ -160,7 +160,7 @@ func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
 	}
 	c.out.send(wire.ResponseTo(m, wire.OK))
 	c.leaveStream(m.Stream)
-	return errAnswered
+	return errResponded
 }
 
 // statistics reports -1 for the offsets of an empty stream. Readers see only committed chunks.

@@ -70,12 +70,12 @@ func (c *connection) checkQueried(ctx context.Context, s mq.Stream, key sequence
 	if i < 0 || c.queried[i].used() {
 		return nil
 	}
-	told := c.queried[i].sequence
+	reported := c.queried[i].sequence
 	sequence, _, err := s.Sequence(ctx, key.reference)
 	if err != nil {
 		return err
 	}
-	if c.queried = slices.Delete(c.queried, i, i+1); sequence > told {
+	if c.queried = slices.Delete(c.queried, i, i+1); sequence > reported {
 		return wire.Errorf(wire.StreamNotAvailable, "the publisher's sequence has risen since it was queried: query it again")
 	}
 	return nil

@@ -43,7 +43,7 @@ func TestQueriedSequenceCountsUntilTheDeclaredPublisherUsesIt(t *testing.T) {
 	})
 }
 
-func TestAFencedPublishDoesNotUseTheQueriedSequence(t *testing.T) {
+func TestFencedPublishDoesNotUseQueriedSequence(t *testing.T) {
 	onCluster(t, 1, nil, func(b broker) {
 		declare := &wire.DeclarePublisher{Stream: "s", Reference: "p"}
 		c, other := b.connect(1).produce("p"), b.connect(1)

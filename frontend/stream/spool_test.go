@@ -9,7 +9,7 @@ import (
 	"warren/node"
 )
 
-func TestStalledSubscribersDoNotKeepMemoryFromAnother(t *testing.T) {
+func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 	small := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
 	onCluster(t, 1, small, func(b broker) {
 		const chunks = 20

@@ -85,7 +85,7 @@ func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
 	c.out.send(wire.ResponseTo(m, wire.OK))
 	c.tasks.Go(func() { c.watch(&s.member) })
 	c.tasks.Go(func() { s.run(run) })
-	return errAnswered
+	return errResponded
 }
 
 // readSpec interprets the start and the properties of a subscription.
@@ -232,10 +232,10 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 	if d.HasCommitted {
 		d.Committed = s.lastChunk(ctx, h)
 	}
-	brief, cancel := context.WithCancel(ctx)
+	turnCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := whileIdle(cursor, cancel)
-	err := c.out.awaitTurn(brief)
+	err := c.out.awaitTurn(turnCtx)
 	if stop(); err != nil {
 		return cmp.Or(ctx.Err(), errStalled)
 	}

@@ -18,9 +18,9 @@ const (
 
 var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
 
-// outbox holds the frames that wait for the socket. Senders encode them at once, into the queue's only item,
+// writeQueue holds the frames that wait for the socket. Senders encode them at once, into the queue's only item,
 // so that a chunk's memory is free when deliver returns. It is safe for concurrent use.
-type outbox struct {
+type writeQueue struct {
 	*frontend.WriteQueue[output]
 	buffers *buffer.Pool
 	turn    chan struct{} // held by the subscription that delivers next; the others queue for it
@@ -42,13 +42,13 @@ func signal(c chan<- struct{}) {
 }
 
 // send queues a frame other than Deliver. It does not block.
-func (o *outbox) send(cmd wire.Command) {
+func (o *writeQueue) send(cmd wire.Command) {
 	frame := wire.Append(o.buffers.Get(frameBytesUsual), cmd)
 	o.sendEncoded(frame)
 	o.buffers.Put(frame)
 }
 
-func (o *outbox) sendEncoded(frame []byte) {
+func (o *writeQueue) sendEncoded(frame []byte) {
 	o.Lock()
 	defer o.Unlock()
 	if out := o.outputLocked(); out != nil {
@@ -59,7 +59,7 @@ func (o *outbox) sendEncoded(frame []byte) {
 }
 
 // deliver queues a chunk unless ctx has ended. So no chunk follows a frame that is sent after the end.
-func (o *outbox) deliver(ctx context.Context, d *wire.Deliver) error {
+func (o *writeQueue) deliver(ctx context.Context, d *wire.Deliver) error {
 	o.Lock()
 	defer o.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -75,7 +75,7 @@ func (o *outbox) deliver(ctx context.Context, d *wire.Deliver) error {
 }
 
 // outputLocked returns the item to append frames to, or nil if the queue is sealed.
-func (o *outbox) outputLocked() *output {
+func (o *writeQueue) outputLocked() *output {
 	if o.LastLocked() == nil {
 		o.AddLocked(&output{}, 0, 0)
 	}
@@ -83,13 +83,13 @@ func (o *outbox) outputLocked() *output {
 }
 
 // extendLocked replaces out.frames by a slice that is at least as large, and counts the difference.
-func (o *outbox) extendLocked(out *output, frames []byte) {
+func (o *writeQueue) extendLocked(out *output, frames []byte) {
 	o.CountLocked(len(frames)-len(out.frames), int64(cap(frames)-cap(out.frames)))
 	out.frames = frames
 }
 
 // awaitTurn waits until a chunk may be delivered. Unless it fails, the caller must call endTurn.
-func (o *outbox) awaitTurn(ctx context.Context) error {
+func (o *writeQueue) awaitTurn(ctx context.Context) error {
 	select {
 	case o.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -102,10 +102,10 @@ func (o *outbox) awaitTurn(ctx context.Context) error {
 	return err
 }
 
-func (o *outbox) endTurn() { <-o.turn }
+func (o *writeQueue) endTurn() { <-o.turn }
 
 // finish queues the last frame, if there is one, and ends the writer after it.
-func (o *outbox) finish(last wire.Command) {
+func (o *writeQueue) finish(last wire.Command) {
 	if last != nil {
 		o.send(last)
 	}
@@ -116,7 +116,7 @@ func (o *outbox) finish(last wire.Command) {
 }
 
 // write writes a batch, which is always one item.
-func (o *outbox) write(batch []output) error {
+func (o *writeQueue) write(batch []output) error {
 	w, out := o.Writer(), batch[0]
 	batch[0] = output{}
 	w.ReleaseMemory(int64(cap(out.frames))) // Send counts it
