@@ -4,7 +4,7 @@
 //
 // A connection has two main goroutines. The reader owns the socket's input and executes non-blocking
 // methods itself, so a publish or an ack needs no goroutine switch. The writer owns the output: it
-// takes items from the connection's writeQueue and encodes them in batches.
+// runs frontend.WriteQueue.Run, which passes batches of queued items to the encoder.
 //
 // Each channel number has a slot, which one goroutine owns at a time. A method that may block on the
 // broker takes ownership from the reader and runs on its own goroutine (runAsync). The channel's later

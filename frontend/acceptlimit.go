@@ -9,17 +9,18 @@ import (
 	"time"
 )
 
-// AcceptLimits are the limits of a Door; 0 means no limit.
+// AcceptLimits limit new client connections; 0 means no limit.
 type AcceptLimits struct {
-	PerAddress int // connections that one address has
-	PerSecond  int // connections that begin in a second
+	PerAddress int // open connections of one address
+	PerSecond  int // new connections per second
 }
 
-// acceptLimiter counts the connections of each address, and limits the rate of new ones.
+// acceptLimiter limits client connections before their handshake, by address and by rate. Server.Serve also limits
+// them by the free file descriptors.
 type acceptLimiter struct {
 	mu   sync.Mutex
 	open map[netip.Addr]int // connections
-	// tokens is a token bucket of new connections. Its rate and its size are Limits.PerSecond.
+	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
 	tokens     float64
 	refilled   time.Time
 	logged     time.Time // the last refusal in the log
@@ -72,7 +73,7 @@ func (d *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal stri
 	d.logged, d.suppressed = now, 0
 }
 
-// addressOf is a peer's address without its port; the zero Addr for a pipe.
+// addressOf returns a peer's address without its port; the zero Addr for a pipe.
 func addressOf(a net.Addr) netip.Addr {
 	t, ok := a.(*net.TCPAddr)
 	if !ok {

@@ -17,24 +17,24 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 	now := time.Now()
 	for range l.PerAddress {
 		if got := d.Acquire(ann, l, now); got != "" {
-			t.Fatalf("below the limit, one is told %q", got)
+			t.Fatalf("refusal below the limit = %q, want none", got)
 		}
 	}
 	if got := d.Acquire(ann, l, now); !strings.Contains(got, "connection_max_per_address") {
-		t.Errorf("one more is told %q", got)
+		t.Errorf("refusal above the limit = %q", got)
 	}
 	if got := d.Acquire(bob, l, now); got != "" {
-		t.Errorf("another address is told %q", got)
+		t.Errorf("refusal for another address = %q, want none", got)
 	}
 	d.Release(ann)
 	if got := d.Acquire(ann, l, now); got != "" {
-		t.Errorf("after one has left, the next is told %q", got)
+		t.Errorf("refusal after a release = %q, want none", got)
 	}
 	d.Release(ann)
 	d.Release(ann)
 	d.Release(bob)
 	if len(d.open) != 0 {
-		t.Errorf("%v is remembered of those who have left", d.open)
+		t.Errorf("open = %v after all releases, want none", d.open)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestRateLimit(t *testing.T) {
 		want int
 	}{{0, 10}, {100 * time.Millisecond, 1}, {600 * time.Millisecond, 5}, {time.Minute, 10}} {
 		if got := came(tt.at); got != tt.want {
-			t.Errorf("after %v %d come in, want %d", tt.at, got, tt.want)
+			t.Errorf("at %v: accepted %d, want %d", tt.at, got, tt.want)
 		}
 	}
 }
@@ -69,6 +69,6 @@ func TestRefusalLogIsRateLimited(t *testing.T) {
 		d.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))
 	}
 	if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=499") {
-		t.Errorf("of 1000 refusals in 20 s the log has:\n%s", got)
+		t.Errorf("log after 1000 refusals in 20 s:\n%s", got)
 	}
 }

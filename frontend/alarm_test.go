@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// lastNotification remembers the state that a client believes.
+// lastNotification records the last state that a client was notified of.
 type lastNotification struct {
 	Client
 	blocked bool
@@ -14,7 +14,7 @@ type lastNotification struct {
 
 func (n *lastNotification) NotifyBlocked(blocked bool, _ string) { n.blocked = blocked }
 
-// A client that believes that it is blocked may wait forever.
+// A client whose last notification is "blocked" may wait forever.
 func TestLastBlockNotificationMatchesState(t *testing.T) {
 	s, client := New(nil, Config{}, slog.New(slog.DiscardHandler)), new(lastNotification)
 	c := &Conn{server: s, client: client}
@@ -25,7 +25,7 @@ func TestLastBlockNotificationMatchesState(t *testing.T) {
 		both.Go(s.Unblock)
 		both.Wait()
 		if client.blocked != c.blocked.Load() {
-			t.Fatalf("the client believes that blocked is %v", client.blocked)
+			t.Fatalf("last notification: blocked = %v", client.blocked)
 		}
 		s.Unblock()
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 // output is the state of a connection's writes. After InterruptWithTimeout, only the time inside Write counts
-// against CloseTimeout. The broker may take longer to stop a consumer, and its last deliveries
-// without acknowledgement would be lost although the client reads.
+// against CloseTimeout. The broker may take longer to stop a consumer, and its last deliveries without
+// acknowledgement would be lost although the client reads.
 type output struct {
 	spooled *spool.Conn // a layer of the connection
 
@@ -54,7 +54,7 @@ func (c *Conn) outputProgress() uint64 { return c.sent.Load() + c.out.spooled.Fl
 
 func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
 
-// renewWriteDeadline gives a timeoutSet connection the rest of its CloseTimeout, from now.
+// renewWriteDeadline gives an interrupted connection the rest of its CloseTimeout, from now.
 func (c *Conn) renewWriteDeadline() (now time.Time) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()

@@ -8,7 +8,7 @@ type Stats struct {
 	ConnectionsOpened, ConnectionsClosed    uint64
 	ChannelsOpened, ChannelsClosed          uint64
 	Publishers                              int64  // open channels that have published
-	Published, PublishedConfirm             uint64 // messages; the latter are those of the former on confirm channels
+	Published, PublishedConfirm             uint64 // messages: all, and those on confirm channels
 	Confirmed, Rejected                     uint64 // messages on confirm channels
 	Returned, UnroutableDropped             uint64
 	UnconfirmedDropped                      uint64 // publishes without a confirm that a failure dropped
@@ -21,8 +21,8 @@ type Stats struct {
 	ChannelErrors                           uint64
 	Logins, LoginsFailed                    uint64 // those that succeeded, and all others
 
-	// PublishedSizes is how many messages had a body of at most each of SizeBounds, and not
-	// of the one before; the last counts larger ones. PublishedBytes are all of them.
+	// PublishedSizes is a histogram of body sizes with the upper bounds SizeBounds; the last bucket counts larger
+	// bodies. PublishedBytes is the sum of the sizes.
 	PublishedSizes [len(SizeBounds) + 1]uint64
 	PublishedBytes uint64
 }

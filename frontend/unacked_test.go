@@ -32,12 +32,12 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 					want = true
 				}
 				if ok != want {
-					t.Fatalf("seed %d: mark(%d, %v) = %v", seed, at, multiple, ok)
+					t.Fatalf("seed %d: Mark(%d, %v) = %v", seed, at, multiple, ok)
 				}
 				for _, h := range got {
 					k := uint64(h.Seq)
 					if _, found := live[k]; !found || k > at && at != 0 || k != at && !multiple {
-						t.Fatalf("seed %d: mark(%d, %v) wrongly marked %d", seed, at, multiple, k)
+						t.Fatalf("seed %d: Mark(%d, %v) wrongly marked %d", seed, at, multiple, k)
 					}
 					marked[k] = live[k]
 					delete(live, k)
@@ -45,7 +45,7 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				if ok && multiple {
 					for k := range live {
 						if k <= at || at == 0 {
-							t.Fatalf("seed %d: mark(%d, true) did not mark %d", seed, at, k)
+							t.Fatalf("seed %d: Mark(%d, true) did not mark %d", seed, at, k)
 						}
 					}
 				}

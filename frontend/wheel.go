@@ -11,7 +11,9 @@ import (
 // slotTime is the longest delay of a callback.
 const slotTime = 250 * time.Millisecond
 
-// timerWheel runs callbacks. The zero value is ready to use, and an empty Wheel has no running timer.
+// timerWheel runs the callbacks of many long, recurring timeouts. It runs those that are due at about the same
+// time together, so that the CPU wakes once for all of them. The zero value is ready to use, and an empty wheel
+// has no running timer.
 type timerWheel struct {
 	mu    sync.Mutex // guards all below
 	begin time.Time  // slots are counted from here

@@ -12,18 +12,18 @@ import (
 	"warren/mq"
 )
 
-// Broker is a broker in memory: direct, fanout and topic exchanges, queues,
-// consumers with prefetch. Safe for concurrent use.
+// Broker is an in-memory broker with direct, fanout and topic exchanges, queues, and consumers with prefetch. It
+// is safe for concurrent use.
 type Broker struct {
-	// Before, if set, is called before each Session.Change, Consume, Get and
-	// Publish with its name; its error is the answer, and it may block.
+	// Before, if set, is called with the method name before each Session.Change, Consume, Get and Publish. It may
+	// block, and the method returns its error.
 	Before func(ctx context.Context, call string) error
-	// Alarm, if set, says why the next publish waits, and returns when it need
-	// not any more.
+	// Alarm, if set, is called by a publish. It reports the reason for the wait, and blocks until the publish may
+	// proceed.
 	Alarm func(waits func(reason string))
-	// Postpones answers mq.Postponed to every publish that asks for it.
+	// Postpones makes every publish that allows it return mq.Postponed.
 	Postpones bool
-	// Rights are what users have who log in; nil for users of the cluster.
+	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights
 
 	mu        sync.Mutex
@@ -39,7 +39,7 @@ type Broker struct {
 	renewed   int
 }
 
-// Renewed is how many logins of clients have been renewed.
+// Renewed returns the number of renewed logins.
 func (b *Broker) Renewed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,7 +70,7 @@ func New() *Broker {
 	}
 }
 
-// Login implements frontend.Broker: guest, or any user whose password is his name.
+// Login implements frontend.Broker. It accepts any user whose password equals its name, such as guest.
 func (b *Broker) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	if c.User == "" || c.User != c.Password {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "%s login refused: user '%s' - invalid credentials", c.Mechanism, c.User)
@@ -100,14 +100,14 @@ func (b *Broker) HoldConfirms() {
 	b.hold = true
 }
 
-// Waiting is how many publishes wait for Decide.
+// Waiting returns the number of publishes that wait for Decide.
 func (b *Broker) Waiting() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.held)
 }
 
-// Decide gives the outcome of the publish with the given tag.
+// Decide reports the outcome of the publish with the given tag.
 func (b *Broker) Decide(tag uint64, o mq.Outcome) {
 	b.mu.Lock()
 	var to mq.Confirmer
@@ -125,29 +125,28 @@ func (b *Broker) Decide(tag uint64, o mq.Outcome) {
 	to.Confirm(tag, o)
 }
 
-// Sessions is how many connections are open.
+// Sessions returns the number of open sessions.
 func (b *Broker) Sessions() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.sessions)
 }
 
-// Undrained is how many deliveries to consumers no socket took so far, as far as
-// the broker knows.
+// Undrained returns the number of deliveries whose link credit has not been returned.
 func (b *Broker) Undrained() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.undrained
 }
 
-// Settled are the verdicts of all settlements so far, one for each message.
+// Settled returns the verdicts of all settlements so far, one for each message.
 func (b *Broker) Settled() []mq.Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return append([]mq.Verdict(nil), b.settled...)
 }
 
-// Ready is how many messages of a queue wait for a consumer.
+// Ready returns the number of ready messages in a queue.
 func (b *Broker) Ready(name string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -157,8 +156,8 @@ func (b *Broker) Ready(name string) int {
 	return 0
 }
 
-// Recall takes from the consumers of a queue all that they hold, as a
-// consumer timeout does, and hands it out again.
+// Recall recalls all unacknowledged deliveries of a queue's consumers, as a consumer timeout does, and delivers
+// them again.
 func (b *Broker) Recall(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -178,7 +177,7 @@ func (b *Broker) Recall(name string) {
 	q.dispatch()
 }
 
-// Force asks every connection to close.
+// Force closes every connection with e.
 func (b *Broker) Force(e *mq.Error) {
 	b.mu.Lock()
 	var all []func(*mq.Error)
@@ -191,7 +190,7 @@ func (b *Broker) Force(e *mq.Error) {
 	}
 }
 
-// change carries out an op. mu is held.
+// change applies op. The caller holds mu.
 func (b *Broker) change(s *session, op mq.Op) (mq.Reply, error) {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
@@ -260,7 +259,7 @@ func (b *Broker) deleteQueue(q *queue) error {
 	delete(b.queues, q.name)
 	for _, c := range q.consumers {
 		delete(c.session.consumers, c.id)
-		go c.to.Cancelled(mq.Errorf(mq.NotFound, "queue '%s' is gone", q.name)) // it must not see our lock
+		go c.to.Cancelled(mq.Errorf(mq.NotFound, "queue '%s' is gone", q.name)) // without holding mu
 	}
 	return nil
 }

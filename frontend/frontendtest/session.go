@@ -102,7 +102,7 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	return mq.Pending, nil
 }
 
-// Check knows faults and exchanges that are not there.
+// Check reports injected faults and missing exchanges.
 func (s *session) Check(_ context.Context, p *mq.Publish) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
@@ -149,11 +149,11 @@ func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: spec, to: to}
 	s.consumers[c.id] = c
 	q.consumers = append(q.consumers, c)
-	q.dispatch() // before consume-ok, as the seam allows
+	q.dispatch() // before consume-ok, which the interface allows
 	return c.id, nil
 }
 
-// Replies gives names that nobody but this Broker knows.
+// Replies returns a name that is valid only in this Broker.
 func (s *session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
 	b := s.broker
 	b.mu.Lock()
@@ -175,7 +175,7 @@ func (s *session) Resize(_ context.Context, id mq.ConsumerID, prefetch, credit u
 	}
 }
 
-// AwaitPublishes waits for nothing: a publish is in its queues when it returns.
+// AwaitPublishes returns at once, because Publish enqueues synchronously.
 func (s *session) AwaitPublishes(context.Context, mq.ConsumerID) error { return nil }
 
 func (s *session) Pause(_ context.Context, id mq.ConsumerID) error {
@@ -222,7 +222,7 @@ func (s *session) Drained(_ mq.ConsumerID, messages, _ int) {
 	s.broker.undrained -= messages
 }
 
-// OpenChannel counts nothing: every user may have any number.
+// OpenChannel applies no limit.
 func (s *session) OpenChannel(context.Context) error { return nil }
 func (s *session) CloseChannel()                     {}
 func (s *session) Exchanges() []string               { return nil }
@@ -252,11 +252,11 @@ func (s *session) Close() error {
 	return nil
 }
 
-// dispatch delivers while there is a consumer with room, round robin.
+// dispatch delivers round robin while a consumer has credit.
 func (q *queue) dispatch() {
 	for len(q.ready) > 0 {
 		at := slices.IndexFunc(q.consumers, func(c *consumer) bool {
-			return c.spec.NoAck || c.has(c.spec.Prefetch) && c.has(c.spec.Credit)
+			return c.spec.NoAck || c.hasCredit(c.spec.Prefetch) && c.hasCredit(c.spec.Credit)
 		})
 		if at < 0 {
 			return
@@ -268,8 +268,8 @@ func (q *queue) dispatch() {
 	}
 }
 
-// has reports whether c may hold one more of at most n: see mq.ConsumeSpec.
-func (c *consumer) has(n uint32) bool {
+// hasCredit reports whether c may receive another delivery under the limit n; see mq.ConsumeSpec.
+func (c *consumer) hasCredit(n uint32) bool {
 	return n == 0 || n != mq.NoCredit && c.holds < int(n)
 }
 

@@ -77,14 +77,14 @@ type connection struct {
 	onAlarm   func(reason string) // prepareToBlock, allocated once
 
 	frames            *wire.Reader
-	reserved          frontend.Reservation // for the frame in hand
+	reserved          frontend.Reservation // for the current frame
 	declared          map[string]bool      // names of /queue destinations
 	transactions      transactions
 	properties        []byte     // scratch for encoding
 	held              []mq.Held  // scratch for settling
 	publish           mq.Publish // scratch for publishing
 	directReply       *subscription
-	command           string  // of the frame in hand
+	command           string  // of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
 	rejected          bool    // a frame has been rejected before
 	disconnected      bool    // the client sent DISCONNECT

@@ -46,7 +46,7 @@ type response struct {
 type outcomes struct {
 	pending int
 	held    int        // of the pending ones, messages without a receipt, which have no deadline
-	failure mq.Outcome // of an operation that the client must hear of; mq.Pending if there is none
+	failure mq.Outcome // of an operation that must be reported to the client; mq.Pending if there is none
 	dropped mq.Outcome // the same for a message without a receipt
 	// unsolicited is set if the failure is of a message without a receipt, which no response may follow.
 	unsolicited bool

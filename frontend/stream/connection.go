@@ -32,7 +32,7 @@ type connection struct {
 	reserved      frontend.Reservation // for a frame in the buffer
 	frames        *wire.Reader
 	batch         batch
-	command       wire.Key     // of the frame in hand
+	command       wire.Key     // of the current frame
 	needsQuickAck bool         // the last frame has no immediate response
 	warned        bool         // a failure has been logged
 	lastFrame     wire.Command // the last frame to send, if any

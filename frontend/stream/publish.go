@@ -106,7 +106,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 	}
 	tag, ok := p.expect(ids)
 	if c.batch.ids = recycle(ids); !ok {
-		return false // MetadataUpdate tells the client
+		return false // MetadataUpdate notifies the client
 	}
 	c.channel.CountPublishes(len(entries), bytes, true)
 	err := p.stream.Append(p.ctx, p.reference, entries, p, tag)
@@ -126,7 +126,7 @@ func (c *connection) endPublisher(p *publisher) {
 	c.abandon(&p.member)
 }
 
-// sendPublishError tells the client that some entries of the batch are not stored.
+// sendPublishError notifies the client that some entries of the batch are not stored.
 func (c *connection) sendPublishError(entries []mq.StreamEntry, code wire.Code) {
 	m := &wire.PublishError{Publisher: c.batch.publisher, Failures: make([]wire.Failure, len(entries))}
 	for i := range entries {

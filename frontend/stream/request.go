@@ -33,7 +33,7 @@ func (c *connection) request(m wire.Request) error {
 	return nil
 }
 
-// execute executes a request, and fills in the response.
+// execute performs a request, and fills in the response.
 func (c *connection) execute(ctx context.Context, request wire.Request, r *wire.Response) error {
 	switch m := request.(type) {
 	case *wire.DeclarePublisher:
@@ -75,11 +75,11 @@ func (c *connection) execute(ctx context.Context, request wire.Request, r *wire.
 	return unexpected(request)
 }
 
-// reportError reports an error of the command in hand, and returns its code.
+// reportError reports an error of the current command, and returns its code.
 func (c *connection) reportError(err error) wire.Code {
 	code := codeOf(err)
 	switch code {
-	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // clients use these to ask questions
+	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // normal results of queries
 		return code
 	}
 	attrs := []any{"command", c.command.String(), "err", err.Error(), "user", c.conn.User()}

@@ -20,7 +20,7 @@ type sequenceKey struct{ stream, reference string }
 
 func (k sequenceKey) matches(q queried) bool { return q.key == k }
 
-// queried is a sequence that the client has been told.
+// queried is a sequence that was reported to the client.
 type queried struct {
 	key      sequenceKey
 	sequence uint64
@@ -38,7 +38,7 @@ func (q queried) used() bool {
 	return confirmed > q.lastTag
 }
 
-// querySequence answers 0 for an unknown reference.
+// querySequence returns 0 for an unknown reference.
 func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSequence, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamWrite, func(s mq.Stream) (err error) {
 		if r.Number, _, err = s.Sequence(ctx, m.Reference); err == nil {
