@@ -32,7 +32,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 }
 
 // OutputMemory counts the messages that wait for the writer in the node's budget. A protocol adds those
-// that it holds outside its WriteQueue. The rest is released when Protocol.Serve returns, and nothing may be added afterwards.
+// that it holds outside its WriteQueue. The rest is released when Protocol.Serve returns, and nothing may be
+// added afterwards.
 func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spooled.Memory }
 
 // isSpooled reports whether written bytes are on disk, because the client does not read and memory is short.

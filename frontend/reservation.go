@@ -37,7 +37,7 @@ var (
 // Reservation is the memory of one incoming message. The zero value holds none.
 type Reservation struct{ bytes, spare int64 }
 
-// reservations is the state of a connection's reservations.
+// reservations tracks the memory that a connection has reserved for incoming messages.
 type reservations struct {
 	mu       sync.Mutex
 	held     Reservation // the sum

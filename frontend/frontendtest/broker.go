@@ -18,8 +18,7 @@ type Broker struct {
 	// Before, if set, is called with the method name before each Session.Change, Consume, Get and Publish. It may
 	// block, and the method returns its error.
 	Before func(ctx context.Context, call string) error
-	// Alarm, if set, is called by a publish. It reports the reason for the wait, and blocks until the publish may
-	// proceed.
+	// Alarm, if set, is called by each publish. It may report a reason to wait, and block.
 	Alarm func(waits func(reason string))
 	// Postpones makes every publish that allows it return mq.Postponed.
 	Postpones bool
