@@ -78,7 +78,7 @@ func (a Audit) withLimitsVHost() Audit {
 
 // Audits returns the latest AuditsKept audits, newest first.
 func (v *View) Audits() (all []Audit) {
-	for _, s := range slices.Backward(slices.Collect(v.settings.each([]byte(auditPrefix)))) {
+	for _, s := range slices.Backward(slices.Collect(valuesOf(&v.settings, []byte(auditPrefix)))) {
 		var stored storedAudit
 		if len(all) >= AuditsKept || json.Unmarshal([]byte(s.Value), &stored) != nil {
 			continue
@@ -95,11 +95,11 @@ func (v *View) Audits() (all []Audit) {
 // PruneAudits returns the operations that delete excess audits, to be proposed with an audited change. random
 // is any random number. It selects a few of many concurrent changes to prune, each at a different position.
 func (v *View) PruneAudits(random uint64) (ops []Op) {
-	if random%pruneInterval != 0 || v.settings.len() <= AuditsKept {
+	if random%pruneInterval != 0 || sizeOf(&v.settings) <= AuditsKept {
 		return nil
 	}
 	var names []string
-	for s := range v.settings.each([]byte(auditPrefix)) {
+	for s := range valuesOf(&v.settings, []byte(auditPrefix)) {
 		names = append(names, s.Name)
 	}
 	excess := names[:max(0, len(names)-AuditsKept)]

@@ -29,14 +29,14 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 		for range concurrency {
 			change(v) // all use the same stale View
 		}
-		if n := s.settings.len(); n > AuditsKept+5*concurrency || pruned > 4*int(number) {
+		if n := sizeOf(&s.settings.tree); n > AuditsKept+5*concurrency || pruned > 4*int(number) {
 			t.Fatalf("%d audits after %d changes, with %d deletions", n, number, pruned)
 		}
 	}
 	for range 5 * concurrency {
 		change(s.View())
 	}
-	if n := s.settings.len(); n > AuditsKept+concurrency {
+	if n := sizeOf(&s.settings.tree); n > AuditsKept+concurrency {
 		t.Errorf("%d audits stored", n)
 	}
 	if n := len(s.View().Audits()); n != AuditsKept {

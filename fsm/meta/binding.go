@@ -9,7 +9,7 @@ import (
 	"warren/internal/fields"
 )
 
-func newBindingSet() cow.Set[*Binding] { return cow.NewSet(CompareBindings) }
+func newBindingSet() cow.SetField[*Binding] { return cow.NewSetField(CompareBindings) }
 
 // BindingsSince iterates over the differences from old to x in the order of CompareBindings, with true for an
 // added binding and false for a removed one. Both must be records of the same exchange. The cost depends on
@@ -17,9 +17,9 @@ func newBindingSet() cow.Set[*Binding] { return cow.NewSet(CompareBindings) }
 func (x *Exchange) BindingsSince(old *Exchange) iter.Seq2[*Binding, bool] {
 	empty := newBindingSet()
 	if old == nil {
-		return x.bindings.Changes(&empty)
+		return cow.Of(&x.bindings).Changes(cow.Of(&empty))
 	}
-	return x.bindings.Changes(&old.bindings)
+	return cow.Of(&x.bindings).Changes(cow.Of(&old.bindings))
 }
 
 // CompareBindings orders the bindings of one exchange as BindingsFrom does.

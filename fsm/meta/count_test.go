@@ -14,7 +14,7 @@ func TestTreeCountPrefix(t *testing.T) {
 		}
 	}
 	for vhost, want := range sizes {
-		if got := names.count(vhostPrefix(vhost)); got != want {
+		if got := countKeys(&names.tree, vhostPrefix(vhost)); got != want {
 			t.Errorf("count(%q) = %d, want %d", vhost, got, want)
 		}
 	}

@@ -47,7 +47,7 @@ func (x *Exchange) setPolicies(a appliedPolicies) {
 
 // PolicyArgs returns the effective arguments that a queue would have if it were declared with name and args.
 func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
-	ps, _ := v.rankedPolicies.get([]byte(vhost))
+	ps, _ := lookUp(&v.rankedPolicies, []byte(vhost))
 	return ps.match(KindOf(args), name).mergeInto(args, "x-")
 }
 

@@ -63,15 +63,15 @@ type (
 func (v *View) Link(id LinkID) *Link { return find(v.links, id.key()) }
 
 // Links iterates over the records of all links.
-func (v *View) Links() iter.Seq[*Link] { return v.links.each(nil) }
+func (v *View) Links() iter.Seq[*Link] { return valuesOf(&v.links, nil) }
 
 // HasLinks reports whether there is a parameter or the record of a link.
-func (v *View) HasLinks() bool { return v.parameters.len() > 0 || v.links.len() > 0 }
+func (v *View) HasLinks() bool { return sizeOf(&v.parameters) > 0 || sizeOf(&v.links) > 0 }
 
 // LinkChanges reports in constant time which inputs of links may differ between two Views:
 // the rules (parameters and policies), and the topology (queues, exchanges and bindings).
 func LinkChanges(a, b *View) (rules, topology bool) {
-	return !a.parameters.same(&b.parameters) || !a.policies.same(&b.policies), !a.queues.same(&b.queues) || !a.exchanges.same(&b.exchanges)
+	return !isSame(&a.parameters, &b.parameters) || !isSame(&a.policies, &b.policies), !isSame(&a.queues, &b.queues) || !isSame(&a.exchanges, &b.exchanges)
 }
 
 // epoch returns the epoch of an assignment in the entry being applied. Index and term never decrease within

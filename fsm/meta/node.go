@@ -165,7 +165,7 @@ func (v *View) IsForgotten(id mq.NodeID) bool {
 // Forgotten iterates over the permanently removed nodes.
 func (v *View) Forgotten() iter.Seq[mq.NodeID] {
 	return func(yield func(mq.NodeID) bool) {
-		for s := range v.settings.each([]byte(forgottenPrefix)) {
+		for s := range valuesOf(&v.settings, []byte(forgottenPrefix)) {
 			if !yield(mq.NodeID(strings.TrimPrefix(s.Name, forgottenPrefix))) {
 				return
 			}

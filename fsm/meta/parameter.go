@@ -51,9 +51,9 @@ func (v *View) Parameter(vhost, component, name string) *Parameter {
 // With an empty component it iterates over all parameters.
 func (v *View) Parameters(component string) iter.Seq[*Parameter] {
 	if component == "" {
-		return v.parameters.each(nil)
+		return valuesOf(&v.parameters, nil)
 	}
-	return v.parameters.each(fields.AppendString(nil, component))
+	return valuesOf(&v.parameters, fields.AppendString(nil, component))
 }
 
 func parameterKey(vhost, component, name string) []byte {

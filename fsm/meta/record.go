@@ -48,7 +48,7 @@ type Exchange struct {
 	// while it is the same. Policies do not affect it.
 	Version uint64 // index << 12 | number of the operation
 
-	bindings  cow.Set[*Binding] // outgoing; see BindingsSince
+	bindings  cow.SetField[*Binding] // outgoing; see BindingsSince
 	applied   appliedPolicies
 	effective mq.Table // set if a policy applies
 }

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"strconv"
 
+	"warren/internal/cow"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -123,11 +124,11 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 	if q == nil || q.Leaving == nil || q.Leaving.Attempt != op.Attempt {
 		return Result{Value: false}
 	}
-	s.leaving.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+	cow.Of(&s.leaving).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 	next := *q
 	next.Leaving = nil
 	if !op.Abort {
-		s.queueGroups.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+		cow.Of(&s.queueGroups).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 		next.Group, next.Arrived = q.Leaving.To, s.index
 	}
 	s.indexQueue(&next)
@@ -136,7 +137,7 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 }
 
 func (s *State) queueByID(id mq.QueueID) *Queue {
-	q, _ := s.queueIDs.Find(numberedQueue{id: id})
+	q, _ := cow.Of(&s.queueIDs).Find(numberedQueue{id: id})
 	return q.queue
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc64"
 
+	"warren/internal/cow"
 	"warren/internal/fields"
 )
 
@@ -41,7 +42,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 		version = snapshotVersionLinks
 	case len(redeclared) > 0:
 		version = snapshotVersionRedeclared
-	case v.oldPasswords.len() > 0:
+	case sizeOf(&v.oldPasswords) > 0:
 		version = snapshotVersionOldPasswords
 	}
 	dst = append(dst, snapshotMagic, version)
@@ -80,7 +81,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 // redeclaredQueues returns the queues with a nonzero Redeclared. It is stored separately because the queue
 // record has no free flag.
 func (v *View) redeclaredQueues() (all []*Queue) {
-	for q := range v.queues.each(nil) {
+	for q := range valuesOf(&v.queues, nil) {
 		if q.Redeclared != 0 {
 			all = append(all, q)
 		}
@@ -135,7 +136,7 @@ func (s *State) Restore(b []byte) error {
 	restoreRecords(&d, (*decoder).binding, func(b *Binding) {
 		n.indexBinding(b)
 		if x, ok := n.exchanges.get(nameKey(b.VHost, b.Source)); ok {
-			x.bindings.Put(n.edit, b)
+			cow.Of(&x.bindings).Put(n.edit, b)
 		}
 	})
 	restoreRecords(&d, (*decoder).node, func(x *Node) { n.nodes.put([]byte(x.ID), x) })
@@ -188,11 +189,11 @@ func (s *State) restoreAdministration(d *decoder) {
 func appendRecords[T record](dst []byte, tables ...tree[T]) []byte {
 	n := 0
 	for _, t := range tables {
-		n += t.len()
+		n += sizeOf(&t)
 	}
 	dst = fields.AppendUint(dst, uint64(n))
 	for _, t := range tables {
-		for r := range t.each(nil) {
+		for r := range valuesOf(&t, nil) {
 			dst = r.appendTo(dst)
 		}
 	}

@@ -13,31 +13,30 @@ import (
 	"warren/mq"
 )
 
-// tree is an ordered map. Copies share their nodes.
-type tree[T any] struct{ items cow.Set[keyed] }
+// tree is an ordered map. Copies share their nodes. It has no methods, for the reason given at cow.SetField.
+type tree[T any] struct{ items cow.SetField[keyed] }
 
-// keyed is not generic, because each package that imports View would compile a B-tree for each type of
-// value. That took about 5 s of CPU per package.
+// keyed is not generic, so that all trees share the code of one B-tree.
 type keyed struct {
 	key   []byte
 	value any
 }
 
-func (t *tree[T]) len() int { return t.items.Len() }
+func sizeOf[T any](t *tree[T]) int { return cow.Of(&t.items).Len() }
 
-// same reports whether two frozen trees are copies with no write in between.
-func (t *tree[T]) same(other *tree[T]) bool { return t.items.Same(&other.items) }
+// isSame reports whether two frozen trees are copies with no write in between.
+func isSame[T any](t, other *tree[T]) bool { return cow.Of(&t.items).Same(cow.Of(&other.items)) }
 
-func (t *tree[T]) get(key []byte) (T, bool) {
-	item, ok := t.items.Search(func(item keyed) int { return bytes.Compare(item.key, key) })
+func lookUp[T any](t *tree[T], key []byte) (T, bool) {
+	item, ok := cow.Of(&t.items).Search(func(item keyed) int { return bytes.Compare(item.key, key) })
 	value, _ := item.value.(T) // the zero value for a key that is absent
 	return value, ok
 }
 
-// each returns the values whose keys have a prefix, in the order of the keys.
-func (t *tree[T]) each(prefix []byte) iter.Seq[T] {
+// valuesOf returns the values whose keys have a prefix, in the order of the keys.
+func valuesOf[T any](t *tree[T], prefix []byte) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for item := range t.items.From(keyed{key: prefix}) {
+		for item := range cow.Of(&t.items).From(keyed{key: prefix}) {
 			if !bytes.HasPrefix(item.key, prefix) || !yield(item.value.(T)) {
 				return
 			}
@@ -45,13 +44,13 @@ func (t *tree[T]) each(prefix []byte) iter.Seq[T] {
 	}
 }
 
-// count returns how many keys have a prefix, without visiting them.
-func (t *tree[T]) count(prefix []byte) int {
+// countKeys returns how many keys have a prefix, without visiting them.
+func countKeys[T any](t *tree[T], prefix []byte) int {
 	compare := func(i int) int {
-		key := t.items.At(i).key
+		key := cow.Of(&t.items).At(i).key
 		return bytes.Compare(key[:min(len(key), len(prefix))], prefix)
 	}
-	return sort.Search(t.len(), func(i int) bool { return compare(i) > 0 }) - sort.Search(t.len(), func(i int) bool { return compare(i) >= 0 })
+	return sort.Search(sizeOf(t), func(i int) bool { return compare(i) > 0 }) - sort.Search(sizeOf(t), func(i int) bool { return compare(i) >= 0 })
 }
 
 // table is a writable tree. A write copies any nodes that it shares with a frozen tree.
@@ -63,7 +62,7 @@ type table[T any] struct {
 }
 
 func newTable[T any]() table[T] {
-	return thaw(tree[T]{cow.NewSet(func(a, b keyed) int { return bytes.Compare(a.key, b.key) })})
+	return thaw(tree[T]{cow.NewSetField(func(a, b keyed) int { return bytes.Compare(a.key, b.key) })})
 }
 
 // thaw returns a table with the contents of t. Writes to it do not affect t.
@@ -82,13 +81,16 @@ func (t *table[T]) currentEdit() *cow.Edit {
 	return t.edit
 }
 
+func (t *table[T]) get(key []byte) (T, bool)       { return lookUp(&t.tree, key) }
+func (t *table[T]) each(prefix []byte) iter.Seq[T] { return valuesOf(&t.tree, prefix) }
+
 // put sets the value of a key, which the caller must not change afterwards.
 func (t *table[T]) put(key []byte, v T) {
 	var old T
 	if t.edited != nil {
 		old, _ = t.get(key)
 	}
-	t.items.Put(t.currentEdit(), keyed{key, v})
+	cow.Of(&t.items).Put(t.currentEdit(), keyed{key, v})
 	if t.edited != nil {
 		t.edited(old, v)
 	}
@@ -99,7 +101,7 @@ func (t *table[T]) delete(key []byte) {
 	if !existed {
 		return
 	}
-	t.items.Delete(t.currentEdit(), keyed{key: key})
+	cow.Of(&t.items).Delete(t.currentEdit(), keyed{key: key})
 	if t.edited != nil {
 		var none T
 		t.edited(old, none)
@@ -158,10 +160,10 @@ type numberedQueue struct {
 	queue *Queue
 }
 
-type numberedQueues = cow.Set[numberedQueue]
+type numberedQueues = cow.SetField[numberedQueue]
 
 func newQueueSet() numberedQueues {
-	return cow.NewSet(func(a, b numberedQueue) int {
+	return cow.NewSetField(func(a, b numberedQueue) int {
 		if a.group != b.group {
 			return cmp.Compare(a.group, b.group)
 		}
@@ -172,7 +174,7 @@ func newQueueSet() numberedQueues {
 // queuesOf iterates over the queues of a group in ID order.
 func queuesOf(queues *numberedQueues, g mq.GroupID) iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
-		for q := range queues.From(numberedQueue{group: g}) {
+		for q := range cow.Of(queues).From(numberedQueue{group: g}) {
 			if q.group != g || !yield(q.queue) {
 				return
 			}

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"warren/internal/cow"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -161,10 +162,10 @@ func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool
 
 func (s *State) indexQueue(q *Queue) {
 	s.nameTable(q).put(nameKey(q.VHost, q.Name), q)
-	s.queueIDs.Put(s.edit, numberedQueue{id: q.ID, queue: q})
-	s.queueGroups.Put(s.edit, numberedQueue{q.Group, q.ID, q})
+	cow.Of(&s.queueIDs).Put(s.edit, numberedQueue{id: q.ID, queue: q})
+	cow.Of(&s.queueGroups).Put(s.edit, numberedQueue{q.Group, q.ID, q})
 	if q.Leaving != nil {
-		s.leaving.Put(s.edit, numberedQueue{q.Group, q.ID, q})
+		cow.Of(&s.leaving).Put(s.edit, numberedQueue{q.Group, q.ID, q})
 	}
 }
 
@@ -204,9 +205,9 @@ func (s *State) queueDelete(op QueueDelete) Result {
 
 func (s *State) removeQueue(q *Queue) {
 	s.nameTable(q).delete(nameKey(q.VHost, q.Name))
-	s.queueIDs.Delete(s.edit, numberedQueue{id: q.ID})
-	s.queueGroups.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
-	s.leaving.Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+	cow.Of(&s.queueIDs).Delete(s.edit, numberedQueue{id: q.ID})
+	cow.Of(&s.queueGroups).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+	cow.Of(&s.leaving).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
 	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
 		for _, b := range s.bindingsTo.list(toPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)
@@ -231,7 +232,7 @@ func (s *State) bind(b *Binding) Result {
 		return Result{Value: false}
 	}
 	s.indexBinding(b)
-	s.mutableSource(b).bindings.Put(s.edit, b)
+	cow.Of(&s.mutableSource(b).bindings).Put(s.edit, b)
 	return Result{Value: true}
 }
 
@@ -256,7 +257,7 @@ func (s *State) removeBinding(b *Binding) {
 	if x == nil {
 		return
 	}
-	x.bindings.Delete(s.edit, b)
+	cow.Of(&x.bindings).Delete(s.edit, b)
 	if x.AutoDelete {
 		s.orphans = append(s.orphans, x)
 	}

@@ -32,7 +32,7 @@ func (v *View) Unchanged(op Op) bool {
 		return sameEncoding(v.TopicPermission(op.User, op.VHost, op.Exchange), op)
 	case TopicPermissionClear:
 		if op.All {
-			for range v.topicPermissions.each(topicPermissionPrefix(op.User, op.VHost)) {
+			for range valuesOf(&v.topicPermissions, topicPermissionPrefix(op.User, op.VHost)) {
 				return false
 			}
 			return true

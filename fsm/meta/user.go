@@ -188,7 +188,7 @@ func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
 // OldPasswords iterates over the unexpired old passwords by user name.
 func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 	return func(yield func(*OldPassword) bool) {
-		for p := range v.oldPasswords.each(nil) {
+		for p := range valuesOf(&v.oldPasswords, nil) {
 			if !p.expired(nowMs) && !yield(p) {
 				return
 			}
@@ -224,7 +224,7 @@ const oldPasswordPruneBatch = 1000
 
 // PruneOldPasswords returns the operations that remove expired passwords.
 func (v *View) PruneOldPasswords(nowMs int64) (ops []Op) {
-	for p := range v.oldPasswords.each(nil) {
+	for p := range valuesOf(&v.oldPasswords, nil) {
 		if p.expired(nowMs) && len(ops) < oldPasswordPruneBatch {
 			ops = append(ops, OldPasswordPut{OldPassword{User: p.User, UntilMs: nowMs}})
 		}

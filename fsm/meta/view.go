@@ -59,13 +59,13 @@ func (v *View) ClusterID() string { return v.clusterID }
 func (v *View) VHost(name string) *VHost { return find(v.vhosts, []byte(name)) }
 
 // VHosts iterates over the vhosts by name.
-func (v *View) VHosts() iter.Seq[*VHost] { return v.vhosts.each(nil) }
+func (v *View) VHosts() iter.Seq[*VHost] { return valuesOf(&v.vhosts, nil) }
 
 // User returns a user, or nil.
 func (v *View) User(name string) *User { return find(v.users, []byte(name)) }
 
 // Users iterates over the users by name.
-func (v *View) Users() iter.Seq[*User] { return v.users.each(nil) }
+func (v *View) Users() iter.Seq[*User] { return valuesOf(&v.users, nil) }
 
 // Permission returns a user's permissions in a vhost, or nil if the user has no access.
 func (v *View) Permission(user, vhost string) *Permission {
@@ -73,11 +73,11 @@ func (v *View) Permission(user, vhost string) *Permission {
 }
 
 // Permissions iterates over all permissions by user and vhost.
-func (v *View) Permissions() iter.Seq[*Permission] { return v.permissions.each(nil) }
+func (v *View) Permissions() iter.Seq[*Permission] { return valuesOf(&v.permissions, nil) }
 
 // TopicPermission returns a user's topic permission for an exchange, or nil if all routing keys are allowed.
 func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
-	if v.topicPermissions.len() == 0 {
+	if sizeOf(&v.topicPermissions) == 0 {
 		return nil // avoids building the key on the publish path
 	}
 	return find(v.topicPermissions, topicPermissionKey(user, vhost, exchange))
@@ -85,7 +85,7 @@ func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
 
 // TopicPermissions iterates over all topic permissions by user, vhost and exchange.
 func (v *View) TopicPermissions() iter.Seq[*TopicPermission] {
-	return v.topicPermissions.each(nil)
+	return valuesOf(&v.topicPermissions, nil)
 }
 
 // Policy returns a policy, or nil.
@@ -95,7 +95,7 @@ func (v *View) Policy(vhost, name string) *Policy {
 
 // Policies iterates over the policies of a vhost by name.
 func (v *View) Policies(vhost string) iter.Seq[*Policy] {
-	return v.policies.each(policyPrefix(vhost, false))
+	return valuesOf(&v.policies, policyPrefix(vhost, false))
 }
 
 // OperatorPolicy returns an operator policy, or nil.
@@ -105,7 +105,7 @@ func (v *View) OperatorPolicy(vhost, name string) *Policy {
 
 // OperatorPolicies iterates over the operator policies of a vhost by name.
 func (v *View) OperatorPolicies(vhost string) iter.Seq[*Policy] {
-	return v.policies.each(policyPrefix(vhost, true))
+	return valuesOf(&v.policies, policyPrefix(vhost, true))
 }
 
 // Tracing reports whether a vhost's messages are traced.
@@ -118,7 +118,7 @@ func (v *View) Exchange(vhost, name string) *Exchange {
 
 // EachExchange iterates over the exchanges of a vhost by name.
 func (v *View) EachExchange(vhost string) iter.Seq[*Exchange] {
-	return v.exchanges.each(vhostPrefix(vhost))
+	return valuesOf(&v.exchanges, vhostPrefix(vhost))
 }
 
 // Queue returns a queue, or nil.
@@ -126,13 +126,13 @@ func (v *View) Queue(vhost, name string) *Queue { return find(v.queues, nameKey(
 
 // QueueByID returns a queue, or nil.
 func (v *View) QueueByID(id mq.QueueID) *Queue {
-	q, _ := v.queueIDs.Find(numberedQueue{id: id})
+	q, _ := cow.Of(&v.queueIDs).Find(numberedQueue{id: id})
 	return q.queue
 }
 
 // EachQueue iterates over the queues of a vhost by name.
 func (v *View) EachQueue(vhost string) iter.Seq[*Queue] {
-	return v.queues.each(vhostPrefix(vhost))
+	return valuesOf(&v.queues, vhostPrefix(vhost))
 }
 
 // QueuesOf iterates over the queues of a group, oldest first.
@@ -141,22 +141,22 @@ func (v *View) QueuesOf(g mq.GroupID) iter.Seq[*Queue] {
 }
 
 // QueueCount returns the number of queues in all vhosts.
-func (v *View) QueueCount() int { return v.queues.len() }
+func (v *View) QueueCount() int { return sizeOf(&v.queues) }
 
 // QueueCountIn returns the number of queues in a vhost.
-func (v *View) QueueCountIn(vhost string) int { return v.queues.count(vhostPrefix(vhost)) }
+func (v *View) QueueCountIn(vhost string) int { return countKeys(&v.queues, vhostPrefix(vhost)) }
 
 // ExchangeCount returns the number of exchanges in all vhosts.
-func (v *View) ExchangeCount() int { return v.exchanges.len() }
+func (v *View) ExchangeCount() int { return sizeOf(&v.exchanges) }
 
 // BindingCount returns the number of bindings in all vhosts, excluding the implicit bindings of default
 // exchanges.
-func (v *View) BindingCount() int { return v.bindings.len() }
+func (v *View) BindingCount() int { return sizeOf(&v.bindings) }
 
 // BindingsFrom iterates over the bindings of a source exchange: first those to queues, then those to
 // exchanges. It excludes the default exchange's implicit bindings.
 func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
-	return v.bindings.each(fromPrefix(vhost, exchange))
+	return valuesOf(&v.bindings, fromPrefix(vhost, exchange))
 }
 
 // Bound reports whether the binding exists.
@@ -167,22 +167,22 @@ func (v *View) Bound(b Binding) bool {
 
 // BindingsToQueue iterates over the bindings of a destination queue.
 func (v *View) BindingsToQueue(vhost, queue string) iter.Seq[*Binding] {
-	return v.bindingsTo.each(toPrefix(vhost, queue, false))
+	return valuesOf(&v.bindingsTo, toPrefix(vhost, queue, false))
 }
 
 // BindingsToExchange iterates over the bindings of a destination exchange.
 func (v *View) BindingsToExchange(vhost, exchange string) iter.Seq[*Binding] {
-	return v.bindingsTo.each(toPrefix(vhost, exchange, true))
+	return valuesOf(&v.bindingsTo, toPrefix(vhost, exchange, true))
 }
 
 // EachBinding iterates over the bindings of a vhost by source.
 func (v *View) EachBinding(vhost string) iter.Seq[*Binding] {
-	return v.bindings.each(vhostPrefix(vhost))
+	return valuesOf(&v.bindings, vhostPrefix(vhost))
 }
 
 // Nodes returns the nodes by number.
 func (v *View) Nodes() []*Node {
-	nodes := slices.Collect(v.nodes.each(nil))
+	nodes := slices.Collect(valuesOf(&v.nodes, nil))
 	slices.SortFunc(nodes, func(a, b *Node) int { return int(a.Number) - int(b.Number) })
 	return nodes
 }
@@ -209,8 +209,8 @@ func (v *View) IncarnationNode(id mq.IncarnationID) (mq.NodeID, bool) {
 
 // Groups returns the Raft groups of queues and of streams, by ID.
 func (v *View) Groups() []Group {
-	groups := make([]Group, 0, v.groups.len())
-	for g := range v.groups.each(nil) {
+	groups := make([]Group, 0, sizeOf(&v.groups))
+	for g := range valuesOf(&v.groups, nil) {
 		groups = append(groups, *g)
 	}
 	return groups
@@ -228,10 +228,10 @@ func (v *View) Setting(name string) (string, bool) {
 }
 
 // Settings iterates over the cluster settings by name.
-func (v *View) Settings() iter.Seq[*Setting] { return v.settings.each(nil) }
+func (v *View) Settings() iter.Seq[*Setting] { return valuesOf(&v.settings, nil) }
 
 func find[T any](t tree[*T], key []byte) *T {
-	v, _ := t.get(key)
+	v, _ := lookUp(&t, key)
 	return v
 }
 

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"iter"
 
+	"warren/internal/cow"
 	"warren/mq"
 )
 
@@ -184,7 +185,7 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 		return func(func(Handover) bool) {}
 	}
 	return func(yield func(Handover) bool) {
-		for p := range q.extra.handovers.pages.All() {
+		for p := range cow.Of(&q.extra.handovers.pages).All() {
 			for i := range p.records {
 				if !yield(p.at(q.id, i)) {
 					return

@@ -15,8 +15,8 @@ const recordPageBits = 8
 // handovers are the records of one queue, by seq. A million messages may wait for a full queue, so a
 // record without a ticket takes only 16 bytes.
 type handovers struct {
-	pages  cow.Set[*recordPage] // none is empty
-	edit   cow.Edit             // the set is never copied
+	pages  cow.SetField[*recordPage] // none is empty
+	edit   cow.Edit                  // the set is never copied
 	count  int
 	sum    uint64          // sum of the records' digests
 	recent [4]*recordStage // recent stages without a ticket, for sharing
@@ -41,11 +41,11 @@ type recordStage struct {
 func slotOf(n uint64) uint64 { return n & (1<<recordPageBits - 1) }
 
 func newHandovers() *handovers {
-	return &handovers{pages: cow.NewSet(func(a, b *recordPage) int { return cmp.Compare(a.number, b.number) })}
+	return &handovers{pages: cow.NewSetField(func(a, b *recordPage) int { return cmp.Compare(a.number, b.number) })}
 }
 
 func (t *handovers) page(seq mq.Seq) *recordPage {
-	p, _ := t.pages.Search(func(p *recordPage) int { return cmp.Compare(p.number, seq>>recordPageBits) })
+	p, _ := cow.Of(&t.pages).Search(func(p *recordPage) int { return cmp.Compare(p.number, seq>>recordPageBits) })
 	return p
 }
 
@@ -75,7 +75,7 @@ func (t *handovers) put(h Handover) {
 	p := t.page(h.Seq)
 	if p == nil {
 		p = &recordPage{number: h.Seq >> recordPageBits}
-		t.pages.Put(&t.edit, p)
+		cow.Of(&t.pages).Put(&t.edit, p)
 	}
 	r := record{h.Turn<<recordPageBits | slotOf(uint64(h.Seq)), t.stageOf(&h)}
 	if i, ok := p.search(h.Seq); ok {
@@ -106,7 +106,7 @@ func (t *handovers) stageOf(h *Handover) *recordStage {
 // remove drops the records of first..last.
 func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 	var emptied []*recordPage
-	for p := range t.pages.From(&recordPage{number: first >> recordPageBits}) {
+	for p := range cow.Of(&t.pages).From(&recordPage{number: first >> recordPageBits}) {
 		if p.number > last>>recordPageBits {
 			break
 		}
@@ -127,6 +127,6 @@ func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 		}
 	}
 	for _, p := range emptied {
-		t.pages.Delete(&t.edit, p)
+		cow.Of(&t.pages).Delete(&t.edit, p)
 	}
 }

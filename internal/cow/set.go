@@ -12,9 +12,20 @@ type Set[T any] struct {
 	root    *node[T] // nil if there are no items
 }
 
+// SetField is a Set without methods, for the fields of widely imported structs. Go compiles the methods of a
+// generic type again in each package that can reach it, even through a private field.
+type SetField[T any] Set[T]
+
+// NewSetField is NewSet for a SetField.
+func NewSetField[T any](compare func(a, b T) int) SetField[T] { return SetField[T]{compare: compare} }
+
+// Of returns the Set in a field.
+func Of[T any](field *SetField[T]) *Set[T] { return (*Set[T])(field) }
+
 // nodeMax is the maximum number of items or children in a node.
 const nodeMax = 64
 
+// node has no methods; see SetField.
 type node[T any] struct {
 	items    []T  // sorted; in an inner node, the first item of each child
 	inline   [1]T // initial backing array of items, since many sets have only one
@@ -58,16 +69,16 @@ func (s *Set[T]) Runs(yield func([]T) bool) {
 	case s.root.children == nil:
 		yield(s.root.items)
 	default:
-		s.root.runs(yield)
+		yieldRuns(s.root, yield)
 	}
 }
 
-func (n *node[T]) runs(yield func([]T) bool) bool {
+func yieldRuns[T any](n *node[T], yield func([]T) bool) bool {
 	if n.children == nil {
 		return yield(n.items)
 	}
 	for _, p := range n.children {
-		if !p.runs(yield) {
+		if !yieldRuns(p, yield) {
 			return false
 		}
 	}
@@ -100,7 +111,7 @@ func (s *Set[T]) from(n *node[T], v T, yield func([]T) bool) bool {
 		return false
 	}
 	for _, p := range n.children[at+1:] {
-		if !p.runs(yield) {
+		if !yieldRuns(p, yield) {
 			return false
 		}
 	}

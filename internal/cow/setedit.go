@@ -21,7 +21,7 @@ func (s *Set[T]) Put(e *Edit, v T) {
 
 // put inserts v under n. It returns the updated node and, if that was split, its new right sibling.
 func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
-	n = n.mutable(e)
+	n = mutableNode(n, e)
 	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
 	if n.children == nil {
 		if found {
@@ -30,7 +30,7 @@ func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 		}
 		n.items = slices.Insert(n.items, at, v)
 		n.count++
-		return n, n.split(at)
+		return n, splitNode(n, at)
 	}
 	if !found && at > 0 {
 		at--
@@ -44,11 +44,11 @@ func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 	}
 	n.count += sibling.count
 	n.items, n.children = slices.Insert(n.items, at+1, sibling.items[0]), slices.Insert(n.children, at+1, sibling)
-	return n, n.split(at + 1)
+	return n, splitNode(n, at+1)
 }
 
-// mutable returns n if e owns it, and otherwise a copy that e owns.
-func (n *node[T]) mutable(e *Edit) *node[T] {
+// mutableNode returns n if e owns it, and otherwise a copy that e owns.
+func mutableNode[T any](n *node[T], e *Edit) *node[T] {
 	if n.edit == e {
 		return n
 	}
@@ -63,9 +63,9 @@ func cloneForInsert[T any](s []T) []T {
 	return append(make([]T, 0, len(s)+1), s...)
 }
 
-// split splits an overfull node after its newest item, or before it if it is the last. Ascending inserts
+// splitNode splits an overfull node after its newest item, or before it if it is the last. Ascending inserts
 // therefore leave full nodes, even if several ascending sequences are interleaved.
-func (n *node[T]) split(newest int) (right *node[T]) {
+func splitNode[T any](n *node[T], newest int) (right *node[T]) {
 	if len(n.items) <= nodeMax {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (s *Set[T]) delete(n *node[T], e *Edit, v T) *node[T] {
 	if n.count == 1 {
 		return nil
 	}
-	n = n.mutable(e)
+	n = mutableNode(n, e)
 	n.count--
 	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
 	if n.children == nil {
