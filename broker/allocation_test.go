@@ -3,7 +3,7 @@ package broker
 import (
 	"runtime"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -15,34 +15,21 @@ import (
 
 // counter is a Confirmer and Sink that does not allocate.
 type counter struct {
-	confirmed, delivered atomic.Int64
-	held                 []mq.Held // one goroutine delivers at a time
-	done                 chan struct{}
-	want                 int64
+	held    []mq.Held      // one goroutine delivers at a time
+	pending sync.WaitGroup // confirms and deliveries
 }
 
-func (c *counter) Confirm(uint64, mq.Outcome) {
-	c.confirmed.Add(1)
-	c.signalIfDone()
-}
+func (c *counter) Confirm(uint64, mq.Outcome) { c.pending.Done() }
 
 func (c *counter) Deliver(d mq.Delivery) {
 	c.held = append(c.held, d.Held())
-	d.Memory.Release()
-	c.delivered.Add(1)
-	c.signalIfDone()
+	if d.Memory != nil { // a consumer that seems stalled gets copies
+		d.Memory.Release()
+	}
+	c.pending.Done()
 }
 
 func (c *counter) Cancelled(error) {}
-
-func (c *counter) signalIfDone() {
-	if c.confirmed.Load() == c.want && c.delivered.Load() == c.want {
-		select {
-		case c.done <- struct{}{}:
-		default:
-		}
-	}
-}
 
 // TestAllocationsPerMessage counts the allocations of publish, confirm, deliver and ack on a single node,
 // including its log and lane.
@@ -51,12 +38,12 @@ func TestAllocationsPerMessage(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	c := &counter{done: make(chan struct{}, 1), held: make([]mq.Held, 0, batch)}
+	c := &counter{held: make([]mq.Held, 0, batch)}
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2 * batch}, c)
 	content := append(mq.NewContent("", "q", []byte{0, 0}, 1024), make([]byte, 1024)...)
 	p := mq.Publish{Content: content, ExpirationMs: -1, Persistent: true, Confirm: c}
 	round := func() {
-		c.want += batch
+		c.pending.Add(2 * batch)
 		c.held = c.held[:0]
 		for range batch {
 			if o, err := s.Publish(t.Context(), &p); err != nil || o != mq.Pending {
@@ -64,7 +51,7 @@ func TestAllocationsPerMessage(t *testing.T) {
 			}
 		}
 		s.Flush()
-		<-c.done
+		c.pending.Wait()
 		s.Drained(id, batch, batch*len(content))
 		if err := s.Settle(t.Context(), mq.Settlement{Held: c.held}); err != nil {
 			t.Fatal(err)
@@ -132,19 +119,19 @@ func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		c := &counter{done: make(chan struct{}, 1)}
+		c := &counter{}
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, c)
 		content := append(mq.NewContent("", "q", []byte{0, 0}, 100), make([]byte, 100)...)
 		before := h.logLength(h.group("q"))
 		for range rounds {
-			c.want += batch
+			c.pending.Add(2 * batch)
 			for range batch {
 				if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1, Confirm: c}); err != nil {
 					t.Fatal(err)
 				}
 			}
 			s.Flush()
-			<-c.done
+			c.pending.Wait()
 			s.Drained(id, batch, batch*len(content))
 			synctest.Wait()
 		}
