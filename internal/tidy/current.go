@@ -23,7 +23,7 @@ const currentFile = "fsm/meta/current.go"
 // are checked.
 var primitives = []struct{ names, dirs []string }{
 	{ // members of groups, replicas, nodes
-		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "Founded", "Forget", "removeReplica", "openOne", "tryOpenWith"},
+		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "MarkBootstrapped", "Forget", "removeReplica", "openOne", "tryOpenWith"},
 		[]string{"node"},
 	},
 	{[]string{"Propose"}, []string{"node"}},
