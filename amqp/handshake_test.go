@@ -239,7 +239,7 @@ func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 			gets = wire.AppendMethod(gets, 1, &wire.BasicGet{Queue: "q"})
 		}
 		c.Write(append(gets, wire.AppendHeartbeat(nil)...)) // the client's last write
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if n := b.Sessions(); n != 0 || b.Ready("q") != messages {
 			t.Errorf("after six heartbeats %d sessions are left, and %d of %d messages are requeued", n, b.Ready("q"), messages)
 		}

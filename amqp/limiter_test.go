@@ -51,7 +51,7 @@ func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {
 		publish(c, "q", "held")
 		publish(c, "q", "parked")
 		amqptest.Expect[wire.BasicDeliver](c)
-		<-time.After(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 		if ready := b.Ready("q"); ready != 1 {
 			t.Errorf("%d messages are ready after 10 ms, want the parked one", ready)
 		}

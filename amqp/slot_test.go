@@ -310,7 +310,7 @@ func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 		_, open := gate(b.Broker, "publish")
 		b.onFirstSettle = func() {
 			open()
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 		}
 		burst := wire.AppendMethod(nil, 1, &wire.BasicAck{DeliveryTag: 1})
 		burst = wire.AppendMethod(burst, 1, &wire.BasicPublish{RoutingKey: []byte("nowhere")})

@@ -72,7 +72,7 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 			{"another permission", func() { ann.Use("v", "queue", "q", "write") }, 1},
 			{"the same queue for another login", func() { login("ann", "b", "").Use("v", "queue", "q", "read") }, 1},
 			{"a routing key", func() { ann.Route("v", "x", "k", "write") }, 1},
-			{"after the TTL", func() { <-time.After(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
+			{"after the TTL", func() { time.Sleep(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
 		} {
 			if got := b.callsDuring(tt.call); got != tt.want {
 				t.Errorf("%s: the backend was called %d times, want %d", tt.name, got, tt.want)
@@ -116,7 +116,7 @@ func TestCacheEntryExpiresWithLogin(t *testing.T) {
 		c := NewCache(Step{"b", b, b}, time.Minute, false)
 		login := func() { c.Login(t.Context(), mq.Credentials{User: "ann"}) }
 		login()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if b.callsDuring(login) != 1 {
 			t.Error("expired login was served from the cache")
 		}

@@ -62,11 +62,11 @@ func TestGuardFailuresExpire(t *testing.T) {
 			return time.Since(begin)
 		}
 		guess(freeFailures)
-		<-time.After(10*time.Minute - time.Second)
+		time.Sleep(10*time.Minute - time.Second)
 		if guess(2) == 0 {
 			t.Error("failures expired in less than ten minutes")
 		}
-		<-time.After(10 * time.Minute)
+		time.Sleep(10 * time.Minute)
 		if took := guess(freeFailures); took != 0 {
 			t.Errorf("delay after ten minutes without a failure = %v, want 0", took)
 		}

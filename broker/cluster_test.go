@@ -679,7 +679,7 @@ func (i *inbox) all() []mq.Delivery {
 func runSimulated(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { <-time.After(2 * peer.ChangeWait) }) // let abandoned calls time out
+		t.Cleanup(func() { time.Sleep(2 * peer.ChangeWait) }) // let abandoned calls time out
 		f(t)
 	})
 }

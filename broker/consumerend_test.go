@@ -87,7 +87,7 @@ func TestNoAckCancelWaitsForFormerLeader(t *testing.T) {
 		}
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "1", -1)
-		<-time.After(time.Second) // its settlement is committed
+		time.Sleep(time.Second) // its settlement is committed
 		h.setLeader(1, h.nodes[2])
 		synctest.Wait()
 		done := s.cancelAsync(t, id)
@@ -149,7 +149,7 @@ func TestTimedOutResizeReachesLeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		s.Resize(ctx, id, 0, 2)
-		<-time.After(4 * peer.ChangeWait)
+		time.Sleep(4 * peer.ChangeWait)
 		wantBodies(t, in, "12")
 	})
 }
@@ -188,7 +188,7 @@ func TestRepliesToStalledRequesterDropped(t *testing.T) {
 		p := h.nodes[0].open(t)
 		p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
 		p.reply(t, address, lentBody("2"), true)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		p.reply(t, address, "3", true)
 		synctest.Wait()
 		if st := h.nodes[1].Home.Stats(); st.Replies != 2 || st.RepliesDropped != 1 {
@@ -232,7 +232,7 @@ func TestNoAckDeliveriesInFlightSurviveQueueDeletion(t *testing.T) {
 		if _, err := p.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		wantDelivered(t, in, "1")
 		if n := home.Stats().Consumers; n > 0 {
 			t.Error("the consumer is still there")

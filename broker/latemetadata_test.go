@@ -27,14 +27,14 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 					h.disconnect(next, home)
 				}
 				h.setLeader(1, next)
-				<-time.After(2 * shard.ResumeWait)
+				time.Sleep(2 * shard.ResumeWait)
 				if disconnected {
 					h.reconnect(next, home)
 				}
 				s.publishTo(t, "", "q", "later", -1)
 				catchUp()
 				eventually(t, "the next message", func() bool { return len(in.all()) > 1 })
-				<-time.After(2 * shard.ResumeWait)
+				time.Sleep(2 * shard.ResumeWait)
 				wantNames(t, in, "held", "later")
 				s.settle(t, mq.Ack, in.all()...)
 				eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
@@ -105,7 +105,7 @@ func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
 		withDelays(t, h)
 		h.nodes[0].open(t).publishWith(t, "later", "k", "m", args("x-delay", int32(time.Hour.Milliseconds())))
 		h.setLeader(1, h.nodes[2])
-		<-time.After(2 * shard.ResumeWait)
+		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
 	})
 }
@@ -136,7 +136,7 @@ func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 		h.crash(h.nodes[0])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		h.setLeader(1, next)
-		<-time.After(2 * shard.ResumeWait)
+		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
 		eventually(t, "the message to arrive", func() bool { return s.ready(t, "to") == 1 })
 	})

@@ -26,7 +26,7 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 			return false
 		}
 		h.node(to).put(testFrame{from: from, frame: f})
-		h.node(to).put(testFrame{from: to, do: func() { <-time.After(10 * time.Millisecond) }})
+		h.node(to).put(testFrame{from: to, do: func() { time.Sleep(10 * time.Millisecond) }})
 		return true
 	}
 }
@@ -63,12 +63,12 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 						}
 						h.pauseAfter(peer.FrameRelocated, h.nodes[2])
 						arrive()
-						<-time.After(time.Second)
+						time.Sleep(time.Second)
 						catchUp() // s's node learns of the end last
 						if err := <-ended; (err == nil) != (name == "moves") {
 							t.Errorf("the move ended with %v", err)
 						}
-						<-time.After(time.Second)
+						time.Sleep(time.Second)
 					}
 				})
 			})
@@ -140,7 +140,7 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		published := make(chan struct{})
 		if _, err := home.Open(t.Context(), mq.User{Name: "guest"}, "other", func(*mq.Error) {
 			go func() { defer close(published); s.publishWith(t, "", "q", "second", key) }()
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 		}); err != nil {
 			t.Fatal(err)
 		}

@@ -47,18 +47,18 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 		if !mayPublish("amq.direct") || mayPublish("amq.fanout") {
 			t.Error("the first login's rights are not in effect")
 		}
-		<-time.After(50 * time.Second)
+		time.Sleep(50 * time.Second)
 		if err := s.Renew(login("amq.fanout")); err != nil {
 			t.Fatal(err)
 		}
 		if mayPublish("amq.direct") || !mayPublish("amq.fanout") {
 			t.Error("the second login's rights are not in effect")
 		}
-		<-time.After(50 * time.Second)
+		time.Sleep(50 * time.Second)
 		if client.is(expired)() {
 			t.Error("the connection was closed before its expiry")
 		}
-		<-time.After(11 * time.Second)
+		time.Sleep(11 * time.Second)
 		if !client.is(expired)() {
 			t.Errorf("close reasons after the expiry = %q", client.why)
 		}
@@ -74,7 +74,7 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.force); err == nil {
 			t.Fatal("a connection above the limit was accepted")
 		}
-		<-time.After(2 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		if client.is(expired)() {
 			t.Error("a refused connection was closed at its expiry")
 		}

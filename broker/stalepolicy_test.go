@@ -13,7 +13,7 @@ import (
 
 // advanceTime advances simulated time and waits until all goroutines are idle.
 func advanceTime(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 }
 

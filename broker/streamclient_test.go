@@ -183,7 +183,7 @@ func TestResolveStartOnLaggingReplica(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, 1)
 		defer h.lag(mq.FirstStreamGroup, h.nodes[1])()
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		between := time.Now().UnixMilli()
 		h.add(2, 2, 1)
 		_, st := h.openStream(1)

@@ -30,7 +30,7 @@ func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*c
 // wantStreamed waits until the consumer is idle, and checks the offsets of all its deliveries.
 func wantStreamed(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
 	t.Helper()
-	<-time.After(5 * time.Second)
+	time.Sleep(5 * time.Second)
 	var got []int64
 	for _, d := range in.all() {
 		offset, _ := format.Headers(d.Content).Int(mq.StreamOffsetHeader)
@@ -94,7 +94,7 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 		for range 64 {
 			h.consume(0, 1, offsetFirst)
 		}
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if grown := liveBytes() - before; grown > 6<<20 {
 			t.Errorf("the consumers keep %d KiB", grown>>10)
 		}
@@ -262,7 +262,7 @@ func TestRunningConsumerStoresAfterResetAndSuccessor(t *testing.T) {
 		h.resetOffset()
 		for i, left := range [][]int64{{1, 2}, {2}} {
 			s.settle(t, mq.Ack, got[i])
-			<-time.After(time.Second) // the store is refused first, and its repetition may wait for the leader's pace
+			time.Sleep(time.Second) // the store is refused first, and its repetition may wait for the leader's pace
 			successor, _, in := h.consume(2, 9, tracking)
 			wantStreamed(t, in, left...)
 			successor.Close()

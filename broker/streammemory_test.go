@@ -28,7 +28,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 			h.consume(0, 1, offsetFirst)
 		}
 		_, _, healthy := h.consume(0, 2*chunks, offsetFirst)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if got := len(healthy.all()); got != 2*chunks {
 			t.Errorf("the healthy consumer has %d of %d messages", got, 2*chunks)
 		}
@@ -38,7 +38,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		if grown := liveHeap() - before - 100*chunkBytes/2; grown > 8<<20 {
 			t.Errorf("the readers keep %d KiB beside their deliveries", grown>>10)
 		}
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		if used := account.Used(); used != 0 {
 			t.Errorf("idle readers reserve %d bytes", used)
 		}
@@ -53,7 +53,7 @@ func TestChunksLargerThanBudgetAreDelivered(t *testing.T) {
 		var all []*inbox
 		for range 4 {
 			s, id, in := h.consume(0, 3, offsetFirst)
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 			s.Drained(id, 2, 1<<30)
 			all = append(all, in)
 		}
@@ -90,11 +90,11 @@ func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
 		h.consume(0, 1, offsetFirst)
 		synctest.Wait()
 		_, _, second := h.consume(0, 1, offsetFirst)
-		<-time.After(5 * time.Millisecond)
+		time.Sleep(5 * time.Millisecond)
 		if got := len(second.all()); got != 0 {
 			t.Errorf("the first reader lost its chunk within 5 ms: the second has %d messages", got)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		wantStreamed(t, second, 0)
 	})
 }

@@ -86,7 +86,7 @@ func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
 			}
 			s.Flush()
 		}
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		wantTail(t, outer, "0 routed", "1 routed", "2 alternate", "3 unroutable") // the second has a cached route
 		wantTail(t, inner, "0 routed", "1 routed", "2 routed", "3 unroutable", "4 unroutable")
 		wantTail(t, later, "5 delayed", "5 routed")

@@ -206,9 +206,9 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
 		}
 		h.disconnect(h.nodes[0], h.nodes[1])
-		<-time.After(peer.ResponseTimeout + 10*time.Second)
+		time.Sleep(peer.ResponseTimeout + 10*time.Second)
 		h.reconnect(h.nodes[0], h.nodes[1])
-		<-time.After(15 * time.Second)
+		time.Sleep(15 * time.Second)
 		if got := s.getAll(t, "dead"); !slices.Equal(got, want) {
 			t.Errorf("got %v", got)
 		}
@@ -252,7 +252,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 			return o
 		}
 		for range 100 { // 10 s
-			<-time.After(100 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 			for _, mandatory := range []bool{false, true} {
 				p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Mandatory: mandatory, Prompt: true}
 				if o := publish(p); o != mq.Unroutable {
@@ -263,9 +263,9 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 		if n, want := calls(), int(10*time.Second/metadata.ViewLeaseRenew); n > want+1 {
 			t.Errorf("%d requests for 200 messages in 10 s, want %d", n, want)
 		}
-		<-time.After(metadata.ViewLeaseIdle + time.Second)
+		time.Sleep(metadata.ViewLeaseIdle + time.Second)
 		rest := calls()
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if n := calls(); n != rest {
 			t.Errorf("%d requests from an idle node, want 0", n-rest)
 		}
@@ -307,7 +307,7 @@ func TestLeaseKeptWithSlowResponses(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1)
 		h.delayLink(h.nodes[0], h.nodes[2], 200*time.Millisecond)
 		for i := range 200 { // 10 s
-			<-time.After(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 			p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
 			if o, err := s.Publish(t.Context(), p); o != mq.Unroutable || err != nil {
 				t.Fatalf("message %d: outcome %v, %v", i, o, err)
@@ -324,7 +324,7 @@ func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 			s.publishTo(t, "", "q", "m", -1)
 			h.delayLink(h.nodes[0], h.nodes[2], late)
-			<-time.After(metadata.ViewLeaseTerm)
+			time.Sleep(metadata.ViewLeaseTerm)
 			for range 10 {
 				began := time.Now()
 				if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed {
@@ -376,7 +376,7 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, lead)
 		h.disconnect(h.nodes[0], lead)
 		bound("other")
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		h.reconnect(h.nodes[0], lead)
 		catchUp()
 		eventually(t, "dead letter", func() bool { return s.ready(t, "one") == 1 && s.ready(t, "other") == 1 })

@@ -149,7 +149,7 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 func TestHeartbeatTimeoutNeedsNoInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lines{})).open().do("heartbeats")
-		<-time.After(900 * time.Millisecond)
+		time.Sleep(900 * time.Millisecond)
 		c.do("publish x")
 		begin := time.Now()
 		c.expectEnd()

@@ -22,9 +22,9 @@ func TestCallbacksRunWithinOneSlotOfTheirTime(t *testing.T) {
 				next = next.Add(every)
 				return next
 			}))
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		synctest.Wait()
 		for i, n := range called {
 			if want := int(time.Minute / (time.Duration(i+1) * 170 * time.Millisecond)); n < want-1 || n > want+1 {
@@ -33,7 +33,7 @@ func TestCallbacksRunWithinOneSlotOfTheirTime(t *testing.T) {
 			w.Remove(entries[i])
 		}
 		before := called[0]
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		synctest.Wait()
 		if called[0] != before || len(w.slots) != 0 {
 			t.Errorf("%d calls after the end, %d slots are left", called[0]-before, len(w.slots))

@@ -136,10 +136,10 @@ func TestSessionTimeoutEndsActiveSession(t *testing.T) {
 			v.wantStatus(401, "a session from before the timeout was set")
 			v.login("guest")
 			for range 3 {
-				<-time.After(3 * time.Minute)
+				time.Sleep(3 * time.Minute)
 				v.wantStatus(200, "before the timeout")
 			}
-			<-time.After(2 * time.Minute)
+			time.Sleep(2 * time.Minute)
 			v.wantStatus(401, "after the timeout")
 		})
 	}

@@ -140,10 +140,10 @@ func TestSessionExtendedByUse(t *testing.T) {
 		v := newBrowser(t)
 		v.login("watch")
 		for range 4 {
-			<-time.After(sessionIdleTimeout - time.Minute)
+			time.Sleep(sessionIdleTimeout - time.Minute)
 			v.wantStatus(200, "before the idle timeout")
 		}
-		<-time.After(sessionIdleTimeout)
+		time.Sleep(sessionIdleTimeout)
 		v.wantStatus(401, "after the idle timeout")
 	})
 }

@@ -69,14 +69,14 @@ func TestSessionTokenRenewal(t *testing.T) {
 		if p.renewals != 0 {
 			t.Error("the token was renewed immediately")
 		}
-		<-time.After(time.Hour - renewBefore)
+		time.Sleep(time.Hour - renewBefore)
 		v.wantStatus(200, "shortly before the token expires")
 		v.wantStatus(200, "with the next token")
 		if p.next != "c+" || p.renewals != 1 {
 			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.renewals)
 		}
 		p.failing = true
-		<-time.After(time.Hour - renewBefore)
+		time.Sleep(time.Hour - renewBefore)
 		v.wantStatus(200, "renewal fails while the token is still valid")
 	})
 }

@@ -140,7 +140,7 @@ func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.Rotate()
-		<-time.After(refreshIntervalMin)
+		time.Sleep(refreshIntervalMin)
 		if _, err := login(t, b, p.Token(nil)); err != nil {
 			t.Errorf("with a new key: %v", err)
 		}
@@ -166,7 +166,7 @@ func TestCachedKeysUsedWhileProviderIsDown(t *testing.T) {
 		p.Rotate()
 		unknown := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
 		b.defaultKeys.fetcher.client.Transport = hangingTransport{}
-		<-time.After(2 * keysAgeMax)
+		time.Sleep(2 * keysAgeMax)
 		begin := time.Now()
 		if _, err := login(t, b, known); err != nil || time.Since(begin) > 0 {
 			t.Errorf("with a known key after %s: %v", time.Since(begin), err)

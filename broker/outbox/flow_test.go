@@ -36,7 +36,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 			}
 			for i, latency := range c.latencies {
 				put()
-				<-time.After(latency)
+				time.Sleep(latency)
 				b.Result(uint64(i+1), queue.Applied, nil)
 			}
 			lane.sent = 0

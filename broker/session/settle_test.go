@@ -34,7 +34,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 				if _, left := c.prepareResume(); len(left) != want {
 					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)
 				}
-				<-time.After(paceTimeout)
+				time.Sleep(paceTimeout)
 			}
 		})
 	}

@@ -18,7 +18,7 @@ func TestExpiryProceedsInBatches(t *testing.T) {
 				t.Errorf("%d messages expired in one step, want %d", s.stats.Expired, expiryBatchMax)
 			}
 		})
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		if expired := s.Stats().Expired; expired != queues*each {
 			t.Errorf("%d messages have expired, want %d", expired, queues*each)
 		}

@@ -41,7 +41,7 @@ func TestTimerOfEarlierTermDoesNotFire(t *testing.T) {
 		s.Follow()
 		s.Lead(2)
 		s.withLeader(arm)
-		<-time.After(2 * time.Millisecond)
+		time.Sleep(2 * time.Millisecond)
 		s.withLeader(func(*leader) {
 			if !maps.Equal(fired, map[uint64]bool{2: true}) {
 				t.Errorf("timers fired in terms %v, want only 2", fired)

@@ -79,7 +79,7 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 	log.Propose(queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: 1}, ops), func(any, error) {})
 	s.Lead(1)
 	t.Cleanup(s.Follow)
-	<-time.After(2 * ResumeWait)
+	time.Sleep(2 * ResumeWait)
 	return log, ids
 }
 
@@ -122,7 +122,7 @@ func TestDueRetriesReleasedInBatches(t *testing.T) {
 				t.Errorf("one dispatch released %d messages, want %d", released, returnsBatchMax)
 			}
 		})
-		<-time.After(expiryWaitMax + time.Millisecond) // the timer does not notice the jump of the clock
+		time.Sleep(expiryWaitMax + time.Millisecond) // the timer does not notice the jump of the clock
 		if delayed := s.Status(q.id).Delayed; delayed != 0 {
 			t.Errorf("%d messages are still delayed", delayed)
 		}

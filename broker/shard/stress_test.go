@@ -494,7 +494,7 @@ func (p *stressGroup) step() {
 	case 10, 14:
 		n.injectFault()
 	case 11:
-		<-time.After(time.Duration(p.rand.IntN(7000)) * time.Millisecond)
+		time.Sleep(time.Duration(p.rand.IntN(7000)) * time.Millisecond)
 	case 12:
 		if p.rand.IntN(3) == 0 && !n.hasFault() { // reopen the group without a restart
 			n.closeShard()

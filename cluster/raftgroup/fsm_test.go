@@ -31,7 +31,7 @@ func TestApplySinglyWhileHookBlocks(t *testing.T) {
 		f := &fsm{machine: m, onApplied: func(int, *raft.Log) {}, memoryOf: func(*raft.Log) *buffer.Shared { return nil }}
 		f.beforeApply = func() {
 			if len(m.sizes) < 2 {
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 			}
 		}
 		logs := []*raft.Log{{Index: 1}}

@@ -84,7 +84,7 @@ func equal[T comparable](t *testing.T, what string, got, want T) {
 
 func (b broker) await(what string, ok func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); !ok(); <-time.After(100 * time.Millisecond) {
+	for end := time.Now().Add(patience); !ok(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			b.t.Fatalf("timed out waiting for %s", what)
 		}

@@ -91,7 +91,7 @@ func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 			c.send("SUBSCRIBE", "", "id:s", "destination:q", "ack:client", "prefetch-count:3")
 			c.send("UNSUBSCRIBE", "", "id:s")
 		}
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if ready := must(strconv.Atoi(b.list("queues", "messages_ready"))); ready < messages/2 {
 			t.Errorf("only %d of %d messages are still in the queue", ready, messages)
 		}
@@ -113,9 +113,9 @@ func (b *slowPause) Open(ctx context.Context, user mq.User, vhost string, forced
 }
 
 func (b *slowPause) Pause(ctx context.Context, id mq.ConsumerID) error {
-	<-time.After(2 * time.Second)
+	time.Sleep(2 * time.Second)
 	must(b.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), "late"...)}))
-	<-time.After(time.Second)
+	time.Sleep(time.Second)
 	return b.BrokerSession.Pause(ctx, id)
 }
 

@@ -12,12 +12,12 @@ func TestEntriesExpire(t *testing.T) {
 		m.Put("a", 1)
 		m.Put("a", 2)
 		for _, wait := range []time.Duration{0, time.Minute - time.Second} {
-			<-time.After(wait)
+			time.Sleep(wait)
 			if v, ok := m.Get("a"); v != 2 || !ok {
 				t.Errorf("after %v: %d, %v", wait, v, ok)
 			}
 		}
-		<-time.After(time.Minute + 2*time.Second)
+		time.Sleep(time.Minute + 2*time.Second)
 		if v, ok := m.Get("a"); ok {
 			t.Errorf("Get = %d after two minutes, want no entry", v)
 		}

@@ -26,7 +26,7 @@ func (n *slowNode) Declare(context.Context, string, string, mq.Op) error {
 	if n.running.Add(1) > 1 {
 		n.overlapped.Store(true)
 	}
-	<-time.After(time.Millisecond)
+	time.Sleep(time.Millisecond)
 	return nil
 }
 

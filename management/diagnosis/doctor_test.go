@@ -29,7 +29,7 @@ type fakeCluster struct {
 
 func (c *fakeCluster) Rank(context.Context, string) map[mq.QueueID]float64 {
 	c.ranks.Add(1)
-	<-time.After(c.rankDelay)
+	time.Sleep(c.rankDelay)
 	all := map[mq.QueueID]float64{}
 	for q := range c.View().AllQueues() {
 		all[q.ID] = 1
@@ -122,7 +122,7 @@ func TestShortlistSharedAndBounded(t *testing.T) {
 		for range 2 {
 			examine(t, c, d, "guest", "administrator", "")
 		}
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		if ranks, examined := c.ranks.Load(), c.examined.Load(); ranks != 3 || examined != 2*300 {
 			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 3 and 600", ranks, examined)
 		}
@@ -134,9 +134,9 @@ func TestSlowRankingServesNextRequest(t *testing.T) {
 		c, d := newCluster("q")
 		c.rankDelay = 1500 * time.Millisecond
 		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "incomplete")
-		<-time.After(5 * time.Second)
+		time.Sleep(5 * time.Second)
 		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer q")
-		<-time.After(c.rankDelay)
+		time.Sleep(c.rankDelay)
 	})
 }
 

@@ -55,7 +55,7 @@ func startServer(t *testing.T, o Options) *testServer {
 	go srv.Serve(s.listener)
 	t.Cleanup(func() {
 		srv.Close()
-		<-time.After(time.Second) // let slow clients notice the close
+		time.Sleep(time.Second) // let slow clients notice the close
 	})
 	return s
 }
@@ -97,7 +97,7 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 	wait := func(net.Conn) {}
 	drip := func(c net.Conn) {
 		for err := error(nil); err == nil; _, err = c.Write([]byte("a")) {
-			<-time.After(grace / 10)
+			time.Sleep(grace / 10)
 		}
 	}
 	for name, kind := range map[string]struct {
@@ -119,7 +119,7 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 				for range 3 * limit {
 					s.send(kind.sends, kind.then)
 				}
-				<-time.After(time.Second)
+				time.Sleep(time.Second)
 				began := time.Now()
 				readResponse(t, s.send(get("/")))
 				if took := time.Since(began); took > 0 || s.open() != limit {
@@ -134,7 +134,7 @@ func TestActiveRequestIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 1})
 		working, next := s.send(get("/work")), s.send(get("/"))
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		close(s.done)
 		readResponse(t, working)
 		readResponse(t, next)
@@ -145,9 +145,9 @@ func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
 		download := s.send(get("/large"))
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		s.send("")
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		readResponse(t, s.send(get("/")))
 		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {
 			t.Error(err)
@@ -159,7 +159,7 @@ func TestProtectedDownloadIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
 		download := s.send(get("/large?protected"))
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		s.send("")
 		readResponse(t, s.send(get("/")))
 		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {

@@ -58,7 +58,7 @@ func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 		}
 
 		delete(handlers, "all")
-		<-time.After(2 * cacheTTL)
+		time.Sleep(2 * cacheTTL)
 		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}})
 	})
 }

@@ -198,7 +198,7 @@ func (n *fakeNode) run(ctx context.Context, h bridge.Host, p *meta.Parameter) er
 	}
 	h.Report(func(p *bridge.Progress) { p.Running = true })
 	<-ctx.Done()
-	<-time.After(300 * time.Millisecond) // an orderly stop takes time
+	time.Sleep(300 * time.Millisecond) // an orderly stop takes time
 	n.recordEvent("%s stops %s", n.name, p.Name)
 	return ctx.Err()
 }
@@ -211,7 +211,7 @@ func (w *fakeCluster) recordEvent(format string, args ...any) {
 
 // eventsAfter advances the clock by d and returns the events since the previous call.
 func (w *fakeCluster) eventsAfter(d time.Duration) []string {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -244,7 +244,7 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 			t.Fatal("allocation retried without backoff")
 		}
 		full.Store(false)
-		<-time.After(diskFullInterval)
+		time.Sleep(diskFullInterval)
 		appendEntries(t, busy, next, next+100, 1, 200)
 		if err := busy.DeleteRange(next-4, next+90); err != nil {
 			t.Fatal(err)

@@ -40,12 +40,12 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 		}
 		for range 5 {
 			burst()
-			<-time.After(idleInterval * 2 / 3)
+			time.Sleep(idleInterval * 2 / 3)
 			if n := countSpareFiles(t, fs); n < sparesMax-1 { // one spare may have become the prepared file
 				t.Fatalf("%d spare files between two bursts", n)
 			}
 		}
-		<-time.After(3 * idleInterval)
+		time.Sleep(3 * idleInterval)
 		if n := countSpareFiles(t, fs); n != idleSpares {
 			t.Errorf("%d spare files when idle", n)
 		}
@@ -80,7 +80,7 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 		if before < 15 {
 			t.Fatalf("there are %d files: the test is too small", before)
 		}
-		<-time.After(3 * idleInterval)
+		time.Sleep(3 * idleInterval)
 		// 30 entries take two or three files; allow as much garbage again, plus idleFiles.
 		if s := w.Stats(); s.Files > 7 {
 			t.Errorf("%d files are left of %d", s.Files, before)
@@ -111,12 +111,12 @@ func TestIdleCompactionTerminates(t *testing.T) {
 		for i := uint64(1); i <= 12; i++ { // one entry per file, which stays mostly empty
 			appendEntries(t, g, i, i, 1, 2100)
 		}
-		<-time.After(20 * idleInterval)
+		time.Sleep(20 * idleInterval)
 		rewritten := w.Stats().Carried
 		if rewritten > 24 {
 			t.Errorf("%d rewrites of 12 entries, want at most 24", rewritten)
 		}
-		<-time.After(20 * idleInterval)
+		time.Sleep(20 * idleInterval)
 		if again := w.Stats().Carried; again != rewritten {
 			t.Errorf("rewrites grew from %d to %d while idle", rewritten, again)
 		}

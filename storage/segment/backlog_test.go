@@ -94,7 +94,7 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 		fs := vfs.NewMem()
 		fs.Inject(func(op vfs.Op, _ string) error {
 			if op == vfs.OpWrite {
-				<-time.After(time.Second / 2)
+				time.Sleep(time.Second / 2)
 			}
 			return nil
 		})

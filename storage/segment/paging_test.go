@@ -605,7 +605,7 @@ func (s slowFS) Create(name string) (vfs.File, error) {
 }
 
 func (f slowFile) WriteAt(b []byte, off int64) (int, error) {
-	<-time.After(time.Duration(len(b)) * time.Second / (32 << 20))
+	time.Sleep(time.Duration(len(b)) * time.Second / (32 << 20))
 	return f.File.WriteAt(b, off)
 }
 

@@ -74,7 +74,7 @@ func (w *model) move(t *testing.T, direction Direction) {
 		if w.session(t, direction) == nil && len(source.ready) == 0 {
 			return
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 	}
 	t.Fatalf("faults %v: the source keeps %q", w.faults, bodies(source))
 }
@@ -304,7 +304,7 @@ func TestRatePredictsCompletion(t *testing.T) {
 		for range 8 * roundMax {
 			w.enqueue(&w.rabbit, content("a"))
 		}
-		w.onStep = func() { <-time.After(2 * time.Millisecond) }
+		w.onStep = func() { time.Sleep(2 * time.Millisecond) }
 		cfg := w.config(func() Direction { return Direction(min(len(w.rabbit.ready), int(Inward))) })
 		var predicted time.Time
 		cfg.Report = func(p Progress) {
@@ -329,7 +329,7 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
 		_ = w.session(t, direction)
-		w.onStep = func() { <-time.After(time.Second) }
+		w.onStep = func() { time.Sleep(time.Second) }
 		home, _ := w.ends(direction)
 		w.move(t, Inward+Outward-direction)
 		if got := bodies(home); len(got) != len(sample) {
@@ -509,7 +509,7 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 		if w.session(t, Inward) == nil {
 			t.Fatal("the connection was not cut")
 		}
-		w.onStep = func() { <-time.After(20 * time.Millisecond) }
+		w.onStep = func() { time.Sleep(20 * time.Millisecond) }
 		w.move(t, Outward)
 		if len(w.rabbit.ready) != backlog {
 			t.Fatalf("got %d messages, want %d", len(w.rabbit.ready), backlog)
@@ -538,7 +538,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 			}
 			w.onStep = func() {
 				if w.steps%roundMax == 0 {
-					<-time.After(tick)
+					time.Sleep(tick)
 				}
 			}
 			w.move(t, then)

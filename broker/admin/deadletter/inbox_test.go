@@ -138,7 +138,7 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 			t.Errorf("%d messages were read for one arrival", l.read)
 		}
 
-		<-time.After(indexTTL + time.Second)
+		time.Sleep(indexTTL + time.Second)
 		synctest.Wait()
 		if len(in.indexes) > 0 || in.entries.Load() != 0 {
 			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entries.Load())
@@ -189,7 +189,7 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 		if l.read > 0 {
 			t.Errorf("%d messages were read before the next probe was due", l.read)
 		}
-		<-time.After(probeInterval)
+		time.Sleep(probeInterval)
 		wantGroups(t, l.scan(t, in, "other")[0], true, "a maxlen: 20 at 1-20")
 	})
 }

@@ -156,12 +156,12 @@ func TestTapExpiresWithLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, Filter{})
 		for range 3 {
-			<-time.After(Lease - time.Second)
+			time.Sleep(Lease - time.Second)
 			if !r.read().Continues {
 				t.Fatal("a tap expired although it was read")
 			}
 		}
-		<-time.After(Lease + time.Second)
+		time.Sleep(Lease + time.Second)
 		if r.hub.Active() {
 			t.Error("the tap outlived its lease")
 		}

@@ -59,7 +59,7 @@ func pacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
 	p.Add(batchOf(2))
 	p.nextEntry()
 	began := time.Now()
-	<-time.After(commit)
+	time.Sleep(commit)
 	p.finishEntry(nil, began, nil)
 	<-p.kick
 	return p
@@ -242,7 +242,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 				}
 				p.finishEntry(own, time.Now().Add(-roundTrip), err)
 			}
-			<-time.After(proposeRetryMax)
+			time.Sleep(proposeRetryMax)
 			_, own := p.nextEntry()
 			p.finishEntry(own, time.Now(), nil)
 			if !slices.Equal(applied, added) || resends != 1 {

@@ -17,7 +17,7 @@ func read(p *Pacer, duration time.Duration) float64 {
 	const size = 256 << 10
 	start, bytes := time.Now(), 0
 	for ; time.Since(start) < duration; bytes += size {
-		<-time.After(size*time.Second/unpacedRate + p.Charge(size))
+		time.Sleep(size*time.Second/unpacedRate + p.Charge(size))
 	}
 	return float64(bytes) / time.Since(start).Seconds()
 }
@@ -47,7 +47,7 @@ func TestLimitResetsAfterIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPacer(func() bool { return true })
 		read(p, time.Second)
-		<-time.After(2 * idleReset)
+		time.Sleep(2 * idleReset)
 		if delay := p.Charge(RateMin); delay != 0 {
 			t.Errorf("the first read after a pause waits %v", delay)
 		}

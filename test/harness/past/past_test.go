@@ -12,9 +12,9 @@ func TestServesDuringTCPBackoff(t *testing.T) {
 		healthy, noFaults := []Condition{0, Healthy, Healthy}, map[Link]Fault{}
 		began := time.Now()
 		p.Note("all is well", healthy, noFaults)
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		p.Wait(1, time.Now().Add(3*time.Second))
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
 		for _, c := range []struct {
 			node, from, to int
