@@ -11,6 +11,7 @@ import (
 
 	"warren/amqp/amqptest"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 )
 
 // dial connects with amqp091-go, the most widely used Go client for RabbitMQ.
@@ -156,7 +157,7 @@ func TestConcurrentChannels(t *testing.T) {
 		}
 	}
 	all.Wait()
-	waitFor(t, "every consumer to end", func() bool { return s.Stats().Consumers == 0 })
+	testwait.For(t, "every consumer to end", func() bool { return s.Stats().Consumers == 0 })
 }
 
 // pingPong publishes to its own queue and consumes, over several channels in turn.

@@ -10,6 +10,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -61,7 +62,7 @@ func TestStopDoesNotWaitForSlowReader(t *testing.T) {
 		publish(c, "q", strings.Repeat("x", 100_000))
 	}
 	c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
-	waitFor(t, "the server to process the close", func() bool { return len(s.Connections()) == 0 })
+	testwait.For(t, "the server to process the close", func() bool { return len(s.Connections()) == 0 })
 	s.Stop()
 }
 

@@ -8,6 +8,7 @@ import (
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -34,7 +35,7 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	for n := range 5 {
 		publish(c, "q", fmt.Sprint(n))
 	}
-	waitFor(t, "five publishes", func() bool { return b.Waiting() == 5 })
+	testwait.For(t, "five publishes", func() bool { return b.Waiting() == 5 })
 	b.Decide(3, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 3}) {
 		t.Errorf("got %+v", m)
@@ -96,7 +97,7 @@ func TestRefusedPublishIsNacked(t *testing.T) {
 	b.HoldConfirms()
 	c := newConfirmClient(t, b)
 	publish(c, "q", "a")
-	waitFor(t, "the publish", func() bool { return b.Waiting() == 1 })
+	testwait.For(t, "the publish", func() bool { return b.Waiting() == 1 })
 	b.Decide(1, mq.Refused)
 	if m := amqptest.Expect[wire.BasicNack](c); m.DeliveryTag != 1 || m.Multiple {
 		t.Errorf("got %+v", m)

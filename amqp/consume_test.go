@@ -8,6 +8,7 @@ import (
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -31,7 +32,7 @@ func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	if d.ConsumerTag != tag || d.DeliveryTag != 1 || d.Redelivered || got.Body != "early" {
 		t.Errorf("got %+v %q", d, got.Body)
 	}
-	waitFor(t, "link credit", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "link credit", func() bool { return b.Undrained() == 0 })
 }
 
 func TestMultiFrameBody(t *testing.T) {
@@ -138,7 +139,7 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 		c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
 	}
 	c.ExpectNothing(1)
-	waitFor(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
 }
 
 // §1.8.3.16: recover requeues all unacknowledged messages, which are then redelivered.
@@ -213,7 +214,7 @@ func TestChannelCloseRequeuesUnacked(t *testing.T) {
 		t.Errorf("got %+v", st)
 	}
 	c.Close()
-	waitFor(t, "the connection to close", func() bool { return s.Stats().Connections == 0 })
+	testwait.For(t, "the connection to close", func() bool { return s.Stats().Connections == 0 })
 }
 
 // RabbitMQ's consumer_cancel_notify.

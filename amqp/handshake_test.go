@@ -14,6 +14,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
@@ -221,7 +222,7 @@ func TestHeartbeatSendAndTimeout(t *testing.T) {
 		if want := wire.AppendHeartbeat(nil); len(got) < 3*len(want) || string(got[:len(want)]) != string(want) {
 			t.Errorf("got %q", got)
 		}
-		waitFor(t, "the session to end", func() bool { return b.Sessions() == 0 })
+		testwait.For(t, "the session to end", func() bool { return b.Sessions() == 0 })
 	})
 }
 
@@ -326,15 +327,4 @@ func TestTLSListener(t *testing.T) {
 func withFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
-}
-
-// waitFor polls until ok returns true, and fails the test after a minute.
-func waitFor(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	end := time.Now().Add(time.Minute)
-	for tick := time.NewTicker(time.Millisecond); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }

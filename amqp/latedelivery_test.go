@@ -9,6 +9,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -36,7 +37,7 @@ func TestInFlightDeliveryRequeuedOnConnectionClose(t *testing.T) {
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{})
 	c.Conn.Close()
-	waitFor(t, "the session to end", func() bool { return b.Sessions() == 0 })
+	testwait.For(t, "the session to end", func() bool { return b.Sessions() == 0 })
 	if got := b.Settled(); !slices.Equal(got, []mq.Verdict{mq.Requeue}) {
 		t.Errorf("the verdicts are %v, want one requeue", got)
 	}

@@ -9,6 +9,7 @@ import (
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -30,7 +31,7 @@ func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	waitFor(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
+	testwait.For(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicConsume{Queue: "q", NoAck: true})
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	for _, want := range []string{"1", "2"} {
@@ -38,7 +39,7 @@ func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 			t.Errorf("got %q, redelivered: %v; want %q as a first delivery", got.Body, d.Redelivered, want)
 		}
 	}
-	waitFor(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
 }
 
 func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {
@@ -73,7 +74,7 @@ func TestAckServesLeastRecentConsumerFirst(t *testing.T) {
 		if got.Body != fmt.Sprint(n) || d.Redelivered {
 			t.Fatalf("got %q, redelivered: %v; want %d as a first delivery", got.Body, d.Redelivered, n)
 		}
-		waitFor(t, "the other queue's delivery to be requeued", func() bool {
+		testwait.For(t, "the other queue's delivery to be requeued", func() bool {
 			requeued := 0
 			for _, v := range b.Settled() {
 				if v == mq.Unsent {
@@ -96,7 +97,7 @@ func TestRemovingLimitResumesDeliveries(t *testing.T) {
 		publish(c, "q", fmt.Sprint(n))
 	}
 	amqptest.Expect[wire.BasicDeliver](c)
-	waitFor(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
+	testwait.For(t, "two messages to be requeued", func() bool { return b.Ready("q") == 2 })
 	c.Send(1, &wire.BasicQos{Global: true})
 	for range 2 {
 		amqptest.Expect[wire.BasicDeliver](c)

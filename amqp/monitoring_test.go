@@ -11,6 +11,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -28,7 +29,7 @@ func TestListConnections(t *testing.T) {
 	defer client.Close()
 	openChannel(t, client)
 	ch := openChannel(t, client)
-	waitFor(t, "the connection to be listed with two channels", func() bool {
+	testwait.For(t, "the connection to be listed with two channels", func() bool {
 		got := s.Connections()
 		return len(got) == 1 && got[0].Channels == 2
 	})
@@ -52,14 +53,14 @@ func TestListConnections(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the connection to go", func() bool { return len(s.Connections()) == 0 })
+	testwait.For(t, "the connection to go", func() bool { return len(s.Connections()) == 0 })
 }
 
 func TestCloseConnectionByName(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
 	name := c.Conn.LocalAddr().String() + " -> " + s.Addr
-	waitFor(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
+	testwait.For(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
 	if s.CloseConnection(name+"0", "no") {
 		t.Error("CloseConnection succeeded for an unknown name")
 	}
@@ -75,7 +76,7 @@ func TestCloseConnectionByName(t *testing.T) {
 func TestLongCloseReasonIsTruncated(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c := s.Dial(t).Open(0)
-	waitFor(t, "the connection to be listed", func() bool { return len(s.Connections()) == 1 })
+	testwait.For(t, "the connection to be listed", func() bool { return len(s.Connections()) == 1 })
 	s.CloseConnection(s.Connections()[0].Name, strings.Repeat("why ", 1000))
 	if got := c.ExpectClose(0, mq.ConnectionForced).ReplyText; len(got) != 255 {
 		t.Errorf("reply text has %d bytes, want 255", len(got))
@@ -101,8 +102,8 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(confirming, 4)
-	waitFor(t, "seven messages", func() bool { return s.Stats().Published == 7 })
-	waitFor(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
+	testwait.For(t, "seven messages", func() bool { return s.Stats().Published == 7 })
+	testwait.For(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
 	get := func(autoAck bool) {
 		if d, ok, err := ch.Get(q.Name, autoAck); err != nil || !ok {
 			t.Fatal(ok, err)
@@ -166,7 +167,7 @@ func TestConsumerCountDecrementedOnceOnDeleteDuringClose(t *testing.T) {
 		t.Errorf("%d consumers, want 1", n)
 	}
 	c.Conn.Close()
-	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	testwait.For(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 	if n := s.Stats().Consumers; n != 0 {
 		t.Errorf("%d consumers are left", n)
 	}
@@ -184,18 +185,18 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 			}
 		}
 	}
-	waitFor(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
+	testwait.For(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
 	if st := s.Stats(); st.PublishedSizes[0] != 4 || st.PublishedSizes[1] != 2 || st.PublishedBytes != 402 {
 		t.Errorf("sizes are %v, %d bytes in total", st.PublishedSizes, st.PublishedBytes)
 	}
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "one publisher to close", func() bool { return s.Stats().Publishers == 1 })
+	testwait.For(t, "one publisher to close", func() bool { return s.Stats().Publishers == 1 })
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the other publisher to close", func() bool { return s.Stats().Publishers == 0 })
+	testwait.For(t, "the other publisher to close", func() bool { return s.Stats().Publishers == 0 })
 }
 
 // A vhost's traffic counters persist after its channels and connections close.
@@ -222,12 +223,12 @@ func TestVHostTrafficOutlivesConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(openChannel(t, client))
-	waitFor(t, "both messages to be counted", func() bool { return sum().Messages.Publish == 2 })
+	testwait.For(t, "both messages to be counted", func() bool { return sum().Messages.Publish == 2 })
 	before := sum()
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the connection to close", func() bool { return s.Stats().ConnectionsClosed == 1 })
+	testwait.For(t, "the connection to close", func() bool { return s.Stats().ConnectionsClosed == 1 })
 	if got := sum(); got.Messages != before.Messages || got.BytesReceived <= before.BytesReceived {
 		t.Errorf("got %+v after the close, %+v before", got, before)
 	}

@@ -16,6 +16,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -66,7 +67,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	c.Declare(1, "q")
 	publish(c, "q", "0")
 	publish(c, "q", "1")
-	waitFor(t, "two messages", func() bool { return b.Ready("q") == 2 })
+	testwait.For(t, "two messages", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicQos{PrefetchCount: 1})
 	amqptest.Expect[wire.BasicQosOk](c)
 	c.Send(2, &wire.BasicConsume{Queue: "q"})
@@ -174,7 +175,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	open()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	<-sent
-	waitFor(t, "all messages", func() bool { return b.Ready("q") == 200 })
+	testwait.For(t, "all messages", func() bool { return b.Ready("q") == 200 })
 }
 
 func TestSlowTimeoutClosesChannel(t *testing.T) {
@@ -208,7 +209,7 @@ func TestAsyncMethodPanicClosesOnlyItsConnection(t *testing.T) {
 	c.Send(0, &wire.ConnectionCloseOk{})
 	c.ExpectEOF()
 	other.ExpectNothing(1)
-	waitFor(t, "its session to end", func() bool { return b.Sessions() == 1 })
+	testwait.For(t, "its session to end", func() bool { return b.Sessions() == 1 })
 }
 
 func TestDisconnectCancelsAsyncMethods(t *testing.T) {
@@ -219,7 +220,7 @@ func TestDisconnectCancelsAsyncMethods(t *testing.T) {
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
 	c.Conn.Close()
-	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	testwait.For(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
 
 // The server stops reading from a client that does not read its responses.
@@ -245,7 +246,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 	}()
 	<-stuck
 	c.Conn.Close()
-	waitFor(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
+	testwait.For(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
 
 func TestChannelMaxCountsOpenChannels(t *testing.T) {

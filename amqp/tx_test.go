@@ -8,6 +8,7 @@ import (
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -27,7 +28,7 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 		t.Errorf("%d published before the commit", n)
 	}
 	c.Send(1, &wire.TxCommit{})
-	waitFor(t, "the publishes", func() bool { return b.Waiting() == 2 })
+	testwait.For(t, "the publishes", func() bool { return b.Waiting() == 2 })
 	b.Decide(0, mq.Confirmed)
 	c.ExpectNothing(2)
 	b.Decide(0, mq.Confirmed)
@@ -78,7 +79,7 @@ func TestPartialCommitFails(t *testing.T) {
 		b.HoldConfirms()
 		publish(c, "q", "a")
 		c.Send(1, &wire.TxCommit{})
-		waitFor(t, "the publish", func() bool { return b.Waiting() == 1 })
+		testwait.For(t, "the publish", func() bool { return b.Waiting() == 1 })
 		b.Decide(0, outcome)
 		if closed := c.ExpectClose(1, mq.PreconditionFailed); closed.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 			t.Errorf("got %q", closed.ReplyText)
@@ -100,10 +101,10 @@ func TestFailedCommitRequeuesAckedDeliveries(t *testing.T) {
 	publish(c, "out", "invoice")
 	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag})
 	c.Send(1, &wire.TxCommit{})
-	waitFor(t, "the publish", func() bool { return b.Waiting() > 0 })
+	testwait.For(t, "the publish", func() bool { return b.Waiting() > 0 })
 	b.Decide(0, mq.Rejected)
 	c.ExpectClose(1, mq.PreconditionFailed)
-	waitFor(t, "the requeue", func() bool { return b.Ready("in") == 1 })
+	testwait.For(t, "the requeue", func() bool { return b.Ready("in") == 1 })
 }
 
 // §1.9.2.5 (tx): a rollback discards publishes and settlements. Acknowledged messages become unacknowledged

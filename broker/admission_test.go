@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/broker/shard"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -31,7 +32,7 @@ func (s *client) publishAll(t *testing.T, exchange, key string, bodies ...string
 		}
 	}
 	s.Flush()
-	eventually(t, "all confirms", func() bool { return acks.count() == len(bodies) })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == len(bodies) })
 	out := make([]mq.Outcome, len(bodies))
 	for i := range out {
 		out[i] = acks.of(uint64(i))
@@ -104,7 +105,7 @@ func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 			t.Fatal(got)
 		}
 		s.settle(t, mq.Requeue, d)
-		eventually(t, "the requeue", func() bool { return s.ready(t, "q") == 3 })
+		testwait.For(t, "the requeue", func() bool { return s.ready(t, "q") == 3 })
 		// No confirmed message is dropped, so two must be removed before one fits.
 		if got := outcomeString(s.publishAll(t, "", "q", "5")); got != "-" {
 			t.Fatal(got)
@@ -126,9 +127,9 @@ func TestDeliverableMessagesNeedNoCapacity(t *testing.T) {
 		if got := outcomeString(s.publishAll(t, "", "q", strings.Fields("a b c d e f g")...)); got != "+++++--" {
 			t.Fatal(got)
 		}
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		s.settle(t, mq.Ack, in.all()...)
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 4 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 4 })
 		if got := outcomeString(s.publishAll(t, "", "q", strings.Fields("h i j")...)); got != "++-" {
 			t.Fatal(got)
 		}
@@ -181,7 +182,7 @@ func TestRejectPublishDLX(t *testing.T) {
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2", "3", "4")); got != "++---" {
 		t.Fatal(got)
 	}
-	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
+	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
 	for _, want := range []string{"2", "3", "4"} {
 		d := s.mustGet(t, "dead")
 		wantDeath(t, d, "q", address.MaxLength, 1)
@@ -189,7 +190,7 @@ func TestRejectPublishDLX(t *testing.T) {
 			t.Fatalf("got %q, want %q", d.Content.Body(), want)
 		}
 	}
-	eventually(t, "the handovers to finish", func() bool {
+	testwait.For(t, "the handovers to finish", func() bool {
 		st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 		return err == nil && st == peer.QueueStat{Ready: 2}
 	})
@@ -210,11 +211,11 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "dead letters from the unused source queue", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "dead letters from the unused source queue", func() bool { return s.ready(t, "dead") == 2 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.MaxLength, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if got := in.all(); len(got) != 1 || string(got[0].Content.Body()) != "0" {
 		t.Fatalf("got %d deliveries, want only the accepted message", len(got))
 	}
@@ -230,7 +231,7 @@ func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", "m", acks, uint64(i))
 	}
-	eventually(t, "all confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == n })
 	if st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID); st.Unacked > shard.WithdrawnMax || st.Ready != 1 {
 		t.Fatalf("unacked = %d, ready = %d; want at most WithdrawnMax and 1", st.Unacked, st.Ready)
 	}
@@ -254,7 +255,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		}
 		s.Flush()
 		q := h.nodes[0].View().Queue("/", "q").ID
-		eventually(t, "the refusals to be committed", func() bool { return h.nodes[0].Shard(1).Stats().Refused == 3 && h.nodes[0].Shard(1).Stat(q).Ready == 2 })
+		testwait.For(t, "the refusals to be committed", func() bool { return h.nodes[0].Shard(1).Stats().Refused == 3 && h.nodes[0].Shard(1).Stat(q).Ready == 2 })
 		// Refusals are final, even though the purge frees capacity.
 		if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 			t.Fatal(err)
@@ -267,7 +268,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		h.nodes[2].mu.Unlock()
 		h.setLeader(1, h.nodes[1])
 		resume()
-		eventually(t, "all confirms", func() bool { return acks.count() == 4 })
+		testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
 		got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2), acks.of(3)})
 		if got != "+---" {
 			t.Fatalf("restored=%v: got %s", restored, got)
@@ -291,12 +292,12 @@ func TestAdmissionWaitsForResumes(t *testing.T) {
 		s.mustPublish(t, "q", "m", acks, uint64(i))
 	}
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the batches", func() bool {
+	testwait.For(t, "the batches", func() bool {
 		st := shard.Status(0)
 		return st.HeldBack > 0 || st.Open
 	})
 	resume()
-	eventually(t, "all confirms", func() bool { return acks.count() == 3 })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 3 })
 	if got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2)}); got != "++-" {
 		t.Fatal(got)
 	}
@@ -337,7 +338,7 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 				take()
 			}
 		}
-		eventually(t, "all confirms", func() bool { return acks.count() == n })
+		testwait.For(t, "all confirms", func() bool { return acks.count() == n })
 		if n := s.ready(t, "q"); n > 7 {
 			t.Errorf("ready = %d, want at most 7", n)
 		}
@@ -386,10 +387,10 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 				}
 			}
 			from.Flush()
-			eventually(t, "the batch", func() bool { return shard.Status(0).Gathered == i+1 })
+			testwait.For(t, "the batch", func() bool { return shard.Status(0).Gathered == i+1 })
 		}
 		release()
-		eventually(t, "all confirms", func() bool { return acks.count() == 6 })
+		testwait.For(t, "all confirms", func() bool { return acks.count() == 6 })
 		var got []mq.Outcome
 		for tag := range uint64(6) {
 			got = append(got, acks.of(tag))

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -51,7 +52,7 @@ func TestLengthLimitHoldsDuringResend(t *testing.T) {
 				clients[i%3].mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 				advanceTime(1100 * time.Microsecond)
 			}
-			eventually(t, "all confirms", func() bool { return acks.count() == messages })
+			testwait.For(t, "all confirms", func() bool { return acks.count() == messages })
 			if got := clients[0].ready(t, "q"); int(got) != limit {
 				t.Errorf("%d messages are ready, want the limit of %d", got, limit)
 			}

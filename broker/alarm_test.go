@@ -14,6 +14,7 @@ import (
 	"warren/broker/peer"
 	"warren/internal/buffer"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -35,7 +36,7 @@ func (s *client) publishAsync(ctx context.Context, queue string) (waits chan str
 // awaitAlarm waits until n sees the given alarm state of another node.
 func (n *testNode) awaitAlarm(t *testing.T, of *testNode, want string) {
 	t.Helper()
-	eventually(t, "the alarm state", func() bool { return n.Alarm(of.id) == want })
+	testwait.For(t, "the alarm state", func() bool { return n.Alarm(of.id) == want })
 }
 
 func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
@@ -65,7 +66,7 @@ func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	eventually(t, "messages", func() bool { return mine.ready(t, "led here") == 1 && mine.ready(t, "led there") == 2 })
+	testwait.For(t, "messages", func() bool { return mine.ready(t, "led here") == 1 && mine.ready(t, "led there") == 2 })
 }
 
 func TestAlarmDoesNotBlockConsumers(t *testing.T) {
@@ -75,7 +76,7 @@ func TestAlarmDoesNotBlockConsumers(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	h.nodes[0].SetAlarm("low on memory")
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
-	eventually(t, "the ack", func() bool {
+	testwait.For(t, "the ack", func() bool {
 		st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 		return err == nil && st.Ready+st.Unacked == 0
 	})

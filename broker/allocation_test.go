@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/outbox"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -99,7 +100,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 		if !copied(body, nil) {
 			t.Errorf("Copied = false for a message of %d bytes", len(body))
 		}
-		eventually(t, "the message", func() bool { return len(in.all()) > i })
+		testwait.For(t, "the message", func() bool { return len(in.all()) > i })
 		if string(in.all()[i].Content.Body()) != body {
 			t.Errorf("a message of %d bytes was overwritten", len(body))
 		}

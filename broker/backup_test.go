@@ -8,6 +8,7 @@ import (
 	"warren/broker/admin/backup"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -81,7 +82,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 func (n *testNode) awaitCount(t *testing.T, queue string, want uint64) {
 	t.Helper()
 	q := n.View().Queue("/", queue)
-	eventually(t, "the settlement to be committed", func() bool {
+	testwait.For(t, "the settlement to be committed", func() bool {
 		st, err := n.Stat(t.Context(), q)
 		return err == nil && st.Ready+st.Unacked == want
 	})
@@ -126,7 +127,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	}
 	s.settle(t, mq.Fail, s.get(t)) // message a is delayed
 	s.settle(t, mq.Requeue, s.get(t))
-	eventually(t, "a to wait", func() bool { // on any leader
+	testwait.For(t, "a to wait", func() bool { // on any leader
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 2
 	})
@@ -152,7 +153,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	}
 	for _, n := range h.nodes {
 		h.setLeader(to.Group, n)
-		eventually(t, "the new leader to report the same counts", waits)
+		testwait.For(t, "the new leader to report the same counts", waits)
 	}
 	b, c := other.mustGet(t, "back"), other.mustGet(t, "back")
 	if string(b.Content.Body()) != "b" || !b.Redelivered || string(c.Content.Body()) != "c" {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -22,14 +23,14 @@ func TestPublishAndConsumeAcrossNodes(t *testing.T) {
 					in, acks := newInbox(), newConfirms()
 					con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
 					pub.mustPublish(t, "q", "hello", acks, 7)
-					eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
-					eventually(t, "confirm", func() bool { return acks.of(7) == mq.Confirmed })
+					testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
+					testwait.For(t, "confirm", func() bool { return acks.of(7) == mq.Confirmed })
 					d := in.all()[0]
 					if string(d.Content.Body()) != "hello" || d.Redelivered {
 						t.Fatalf("got %q, redelivered=%v", d.Content.Body(), d.Redelivered)
 					}
 					con.settle(t, mq.Ack, d)
-					eventually(t, "empty queue", func() bool {
+					testwait.For(t, "empty queue", func() bool {
 						r, _ := con.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 						return r.Messages == 0
 					})
@@ -61,7 +62,7 @@ func TestPrefetchLimitsUnacked(t *testing.T) {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
 	h.nodes[1].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
-	eventually(t, "three deliveries", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "three deliveries", func() bool { return len(in.all()) == 3 })
 	r, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 	if err != nil || r.Messages != 17 || r.Consumers != 1 {
 		t.Fatalf("ready %d, consumers %d, %v; want 17 and 1", r.Messages, r.Consumers, err)
@@ -76,7 +77,7 @@ func TestRequeueKeepsPosition(t *testing.T) {
 	for i := range 3 {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == 3 })
+	testwait.For(t, "confirms", func() bool { return acks.count() == 3 })
 	var got []mq.Delivery
 	for range 2 {
 		d, ok, err := s.Get(t.Context(), "q", false)
@@ -109,8 +110,8 @@ func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 			settled++
 		}
 	}
-	eventually(t, "all confirms", func() bool { return acks.count() == 300 })
-	eventually(t, "all deliveries", func() bool {
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 300 })
+	testwait.For(t, "all deliveries", func() bool {
 		if ds := in.all(); len(ds) > settled {
 			con.settle(t, mq.Ack, ds[settled])
 			settled++
@@ -136,7 +137,7 @@ func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
 			h.setLeader(1, h.nodes[1])
 		}
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
-		eventually(t, "the delivery", func() bool { return len(in.all()) == i+1 })
+		testwait.For(t, "the delivery", func() bool { return len(in.all()) == i+1 })
 	}
 	if d := in.all()[3]; d.Redelivered {
 		t.Errorf("%s was published after the new leader's first delivery, but is flagged as redelivered", d.Content.Body())
@@ -157,9 +158,9 @@ func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 			h.setLeader(1, h.nodes[1])
 		}
 	}
-	eventually(t, "all confirms", func() bool { return acks.count() == 200 })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 200 })
 	settled := 0
-	eventually(t, "all deliveries", func() bool {
+	testwait.For(t, "all deliveries", func() bool {
 		ds := in.all()
 		for ; settled < len(ds); settled++ {
 			con.settle(t, mq.Ack, ds[settled])
@@ -198,8 +199,8 @@ func TestLostConnectionIsRepaired(t *testing.T) {
 			settled++
 		}
 	}
-	eventually(t, "all confirms", func() bool { return acks.count() == 400 })
-	eventually(t, "all deliveries", func() bool {
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 400 })
+	testwait.For(t, "all deliveries", func() bool {
 		ds := in.all()
 		for ; settled < len(ds); settled++ {
 			con.settle(t, mq.Ack, ds[settled])
@@ -225,10 +226,10 @@ func TestSessionCloseRequeuesUnacked(t *testing.T) {
 	for i := range 5 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
-	eventually(t, "five deliveries", func() bool { return len(gone.all()) == 5 })
+	testwait.For(t, "five deliveries", func() bool { return len(gone.all()) == 5 })
 	closing.Close()
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	eventually(t, "five redeliveries", func() bool { return len(in.all()) == 5 })
+	testwait.For(t, "five redeliveries", func() bool { return len(in.all()) == 5 })
 	for i, d := range in.all() {
 		if string(d.Content.Body()) != strconv.Itoa(i) || !d.Redelivered {
 			t.Fatalf("delivery %d is %q, redelivered=%v", i, d.Content.Body(), d.Redelivered)
@@ -246,7 +247,7 @@ func TestTransientQueueDeletedWithNode(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelled != nil })
+	testwait.For(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelled != nil })
 	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 	if e, ok := err.(*mq.Error); !ok || e.Code != mq.NotFound {
 		t.Fatalf("passive declare = %v, want 404", err)
@@ -260,7 +261,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 	for i := range 10 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
-	eventually(t, "ten messages", func() bool {
+	testwait.For(t, "ten messages", func() bool {
 		r, _ := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		return r.Messages == 10
 	})
@@ -287,7 +288,7 @@ func TestAutoDeleteAfterLastConsumer(t *testing.T) {
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
+	testwait.For(t, "deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 }
 
 func TestGetSeesOwnEarlierPublish(t *testing.T) {
@@ -315,7 +316,7 @@ func TestAutoDeleteCompletesBeforeClose(t *testing.T) {
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
-		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}

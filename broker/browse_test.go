@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/browse"
 	"warren/broker/peer"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -128,10 +129,10 @@ func TestBrowseReportsDeliveryState(t *testing.T) {
 		return out
 	}
 	want := "[unacknowledged false 1 ready true 1 ready false 0 ready false 0]"
-	eventually(t, want, func() bool { return fmt.Sprint(states()) == want })
+	testwait.For(t, want, func() bool { return fmt.Sprint(states()) == want })
 	s.settle(t, mq.Ack, first)
 	s.Flush()
-	eventually(t, "three messages", func() bool { return len(states()) == 3 })
+	testwait.For(t, "three messages", func() bool { return len(states()) == 3 })
 }
 
 func TestBrowseSearch(t *testing.T) {
@@ -159,7 +160,7 @@ func TestBrowseLargeBody(t *testing.T) {
 		if len(all) != 1 || string(all[0].Content.Body()) != body {
 			t.Fatalf("%d messages", len(all))
 		}
-		eventually(t, "all loans to end", func() bool { return h.nodes[0].Broker.peers.Lent.Count()+h.nodes[1].Broker.peers.Lent.Count() == 0 })
+		testwait.For(t, "all loans to end", func() bool { return h.nodes[0].Broker.peers.Lent.Count()+h.nodes[1].Broker.peers.Lent.Count() == 0 })
 	}
 }
 

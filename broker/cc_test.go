@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -107,7 +108,7 @@ func TestDelayedMessageRoutedToCC(t *testing.T) {
 	s.publishWith(t, "later", "k", "late", mq.Table{{Key: format.DelayHeader, Value: int32(50)}, {Key: "CC", Value: keyList("cc")}, {Key: "BCC", Value: keyList("bcc")}})
 	for _, q := range []string{"q", "cc", "bcc"} {
 		var last mq.Content
-		eventually(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
+		testwait.For(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
 		p, err := format.Decode(last)
 		if _, there := p.Headers.Get("BCC"); err != nil || there {
 			t.Errorf("%s sees BCC: %+v, %v", q, p.Headers, err)
@@ -137,7 +138,7 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 		}
 		s.settle(t, mq.Discard, d)
 		var got []string
-		eventually(t, "the dead letter", func() bool { got, _ = s.drain(t, "other"); return len(got) == 1 })
+		testwait.For(t, "the dead letter", func() bool { got, _ = s.drain(t, "other"); return len(got) == 1 })
 		copied, _ := s.drain(t, "cc")
 		blind, _ := s.drain(t, "bcc")
 		if want := 1; replaced && len(copied) != 0 || !replaced && len(copied) != want || len(blind) != 0 {

@@ -684,20 +684,6 @@ func runSimulated(t *testing.T, f func(t *testing.T)) {
 	})
 }
 
-// eventually polls until ok returns true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-		<-tick.C
-	}
-}
-
 func (s *client) mustDeclare(t *testing.T, d mq.QueueDeclare) {
 	t.Helper()
 	if _, err := s.Change(t.Context(), d); err != nil {

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -49,12 +50,12 @@ func TestConditionalDelete(t *testing.T) {
 		id := other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		_, err = s.Change(t.Context(), mq.QueueDelete{Name: "q", IfUnused: true})
 		wantCode(t, err, mq.PreconditionFailed, "queue 'q' in vhost '/' in use")
-		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if err := other.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		other.settle(t, mq.Requeue, in.all()...)
-		eventually(t, "requeue", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "requeue", func() bool { return s.ready(t, "q") == 1 })
 		r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfUnused: true})
 		if err != nil || r.Messages != 1 || !h.isGone("q") {
 			t.Fatalf("got %+v, %v", r, err)
@@ -78,7 +79,7 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	other.mustPublish(t, "q", "late", acks, 1)
 	other.mustPublish(t, "other", "after it", acks, 2)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "blocked batches", func() bool { return shard.Status(0).BlockedBatches == 2 })
+	testwait.For(t, "blocked batches", func() bool { return shard.Status(0).BlockedBatches == 2 })
 	if acks.count() > 0 {
 		t.Fatal("confirmed while the deletion is pending")
 	}
@@ -99,12 +100,12 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 			wantCode(t, err, mq.NotFound, "q")
 		}
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == 2 })
+	testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
 	if n := other.ready(t, "other"); n != 1 {
 		t.Errorf("%d messages in the other queue", n)
 	}
 	for _, n := range h.nodes {
-		eventually(t, "the removal of the late message", func() bool {
+		testwait.For(t, "the removal of the late message", func() bool {
 			return n.state(t, 1).Queue(old) == nil
 		})
 	}
@@ -123,12 +124,12 @@ func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 	attached := make(chan error, 1)
 	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); attached <- err }()
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
+	testwait.For(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
 	wantCode(t, <-done, mq.InternalError, "timed out waiting")
 	if err := <-attached; err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "confirm and delivery", func() bool { return acks.of(1) == mq.Confirmed && len(in.all()) == 1 })
+	testwait.For(t, "confirm and delivery", func() bool { return acks.of(1) == mq.Confirmed && len(in.all()) == 1 })
 	if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
 		t.Errorf("%d queues and %d batches are blocked", st.Blocked, st.BlockedBatches)
 	}
@@ -148,10 +149,10 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	<-blocked // proposed, and not applied
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })
+	testwait.For(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })
 	release()
 	wantCode(t, <-done, mq.PreconditionFailed, "not empty")
-	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 	if n := s.ready(t, "q"); n != 1 {
 		t.Errorf("%d messages", n)
 	}

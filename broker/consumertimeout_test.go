@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -55,15 +56,15 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				stuck := newRecallInbox()
 				s.mustConsume(t, c.consume, stuck)
 				s.publishTo(t, "", "q", "m", -1)
-				eventually(t, "delivery", func() bool { return len(stuck.all()) == 1 })
+				testwait.For(t, "delivery", func() bool { return len(stuck.all()) == 1 })
 				other := newInbox()
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 5}, other)
-				eventually(t, "delivery to the other", func() bool { return len(other.all()) == 1 })
+				testwait.For(t, "delivery to the other", func() bool { return len(other.all()) == 1 })
 				d := other.all()[0]
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
 					t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
 				}
-				eventually(t, "the recall", func() bool { return len(stuck.recalled()) == 1 })
+				testwait.For(t, "the recall", func() bool { return len(stuck.recalled()) == 1 })
 				if got := stuck.recalled()[0]; got != d.Seq {
 					t.Errorf("recalled %d, want %d", got, d.Seq)
 				}
@@ -83,11 +84,11 @@ func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 	slow, stuck := newRecallInbox(), newRecallInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, slow)
 	s.publishTo(t, "", "q", "kept", -1)
-	eventually(t, "the first delivery", func() bool { return len(slow.all()) == 1 })
+	testwait.For(t, "the first delivery", func() bool { return len(slow.all()) == 1 })
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, stuck)
 	s.publishTo(t, "", "q", "overdue", -1)
-	eventually(t, "the first recall", func() bool { return len(stuck.recalled()) >= 1 })
-	eventually(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
+	testwait.For(t, "the first recall", func() bool { return len(stuck.recalled()) >= 1 })
+	testwait.For(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
 	if len(slow.recalled()) != 0 {
 		t.Error("recalled from a consumer with a long timeout")
 	}
@@ -106,9 +107,9 @@ func TestSettledDeliveryNotRecalled(t *testing.T) {
 		s.publishTo(t, "", "calm", "held for ever", -1)
 		s.publishTo(t, "", "q", "settled", -1)
 		s.publishTo(t, "", "q", "held", -1)
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 && len(untimed.all()) == 1 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 && len(untimed.all()) == 1 })
 		s.settle(t, mq.Ack, in.all()[0])
-		eventually(t, "three deliveries of the unsettled message", func() bool { return len(in.all()) == 4 })
+		testwait.For(t, "three deliveries of the unsettled message", func() bool { return len(in.all()) == 4 })
 		for _, d := range in.all()[2:] {
 			if string(d.Content.Body()) != "held" || !d.Redelivered {
 				t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
@@ -130,12 +131,12 @@ func TestConsumerTimeoutAfterLeaderChange(t *testing.T) {
 		for i := range 5 {
 			s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 		}
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 5 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 5 })
 		h.setLeader(1, h.nodes[2])
 		if n := len(in.recalled()); n != 0 {
 			t.Logf("%d already recalled: the machine is slow", n)
 		}
-		eventually(t, "all redeliveries", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
+		testwait.For(t, "all redeliveries", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
 		if got := h.nodes[2].Shard(1).Stats().Returned; got < 5 {
 			t.Errorf("the new leader returned %d", got)
 		}
@@ -151,13 +152,13 @@ func TestAckCrossingRecallCounts(t *testing.T) {
 		in := newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishTo(t, "", "q", "m", -1)
-		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		resume := h.nodes[1].pause() // it does not receive the recall
 		defer resume()
-		eventually(t, "the leader's recall", func() bool { return h.nodes[0].Shard(1).Stats().Returned > 0 })
+		testwait.For(t, "the leader's recall", func() bool { return h.nodes[0].Shard(1).Stats().Returned > 0 })
 		s.settle(t, mq.Ack, in.all()[0])
 		resume()
-		eventually(t, "an empty queue", func() bool {
+		testwait.For(t, "an empty queue", func() bool {
 			st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
 			return st.Ready+st.Unacked == 0
 		})
@@ -174,7 +175,7 @@ func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 	in := newRecallInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	q := h.nodes[1].View().Queue("/", "q").ID
 	term, _ := h.nodes[0].Shard(1).Leading()
 	for _, c := range []struct {
@@ -214,13 +215,13 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 		stuck, own := newRecallInbox(), newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, stuck)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "own", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, own)
-		eventually(t, "deliveries", func() bool { return len(stuck.all()) == 1 && len(own.all()) == 1 })
+		testwait.For(t, "deliveries", func() bool { return len(stuck.all()) == 1 && len(own.all()) == 1 })
 		if _, err := h.nodes[2].Propose(t.Context(), policyOf("", "consumer-timeout", int64(200))); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the first recall", func() bool { return len(stuck.recalled()) == 1 })
+		testwait.For(t, "the first recall", func() bool { return len(stuck.recalled()) == 1 })
 		h.setLeader(1, h.nodes[2]) // it learns the timeout from the resume
-		eventually(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
+		testwait.For(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
 		if len(own.recalled()) > 0 {
 			t.Error("recalled from a consumer with its own timeout")
 		}
@@ -233,7 +234,7 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
 		home, in := h.nodes[2], newRecallInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
 		held := h.delayStep(queue.Arrive)
 		ended := h.startRelocation(t, h.nodes[0], 2)
 		arrive := <-held

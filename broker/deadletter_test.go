@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"warren/broker/route/address"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -33,7 +34,7 @@ func withDeadLetters(t *testing.T, h *testCluster, more ...any) {
 // it leads.
 func (h *testCluster) awaitLeaders(t *testing.T) {
 	t.Helper()
-	eventually(t, "leaders", func() bool {
+	testwait.For(t, "leaders", func() bool {
 		for g := range h.groups {
 			for _, n := range h.nodes {
 				if _, _, known := n.Leader(g); !known {
@@ -82,13 +83,13 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 			s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 		}
 		settled := 0
-		eventually(t, "all deliveries", func() bool {
+		testwait.For(t, "all deliveries", func() bool {
 			for ; settled < len(in.all()); settled++ { // a rejection gives credit back
 				s.settle(t, mq.Discard, in.all()[settled])
 			}
 			return settled == 6
 		})
-		eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 6 })
+		testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 6 })
 		for i := range 6 {
 			d := s.mustGet(t, "dead")
 			if string(d.Content.Body()) != strconv.Itoa(i) || string(d.Content.Exchange()) != "dlx" || string(d.Content.RoutingKey()) != "q" || d.Redelivered {
@@ -96,7 +97,7 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 			}
 			wantDeath(t, d, "q", address.Rejected, 1)
 		}
-		eventually(t, "the originals to be removed", func() bool {
+		testwait.For(t, "the originals to be removed", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 			return err == nil && st.Ready == 0 && st.Unacked == 0
 		})
@@ -109,7 +110,7 @@ func TestRejectedByGetIsDeadLettered(t *testing.T) {
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 }
 
 func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
@@ -118,7 +119,7 @@ func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "one too many", -1)
 	s.publishTo(t, "", "q", "short-lived", 30)
-	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	wantDeath(t, d, "q", address.MaxLength, 1)
 	d = s.mustGet(t, "dead")
@@ -133,7 +134,7 @@ func TestTransientQueueDeadLetters(t *testing.T) {
 		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.RoutingKey()) != "dead" || string(d.Content.Exchange()) != "" {
 		t.Fatalf("came from %q by %q", d.Content.Exchange(), d.Content.RoutingKey())
 	}
@@ -145,7 +146,7 @@ func TestUnroutableDeadLetterDropped(t *testing.T) {
 		s := h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", exchange, "x-message-ttl", int32(1))})
 		s.publishTo(t, "", "q", "m", -1)
-		eventually(t, "the message to be removed", func() bool {
+		testwait.For(t, "the message to be removed", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 			return err == nil && st.Ready == 0 && st.Unacked == 0
 		})
@@ -169,7 +170,7 @@ func TestDeletedAndPurgedAreNotDeadLettered(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishTo(t, "", "other", "expired", -1)
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") > 0 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") > 0 })
 	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "expired" || s.ready(t, "dead") != 0 {
 		t.Fatalf("%q is among the dead letters", d.Content.Body())
 	}
@@ -183,22 +184,22 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	s.settle(t, mq.Discard, in.all()[0])
 	s.publishTo(t, "", "q", "next", -1)
-	eventually(t, "the next delivery", func() bool { return len(in.all()) == 2 })
+	testwait.For(t, "the next delivery", func() bool { return len(in.all()) == 2 })
 	// The destination group has no leader. The source leader, which alone knows of the reject, steps down, so
 	// the message is redelivered.
 	h.setLeader(1, h.nodes[1])
 	s.settle(t, mq.Ack, in.all()[1])
-	eventually(t, "redelivery", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "redelivery", func() bool { return len(in.all()) == 3 })
 	again := in.all()[2]
 	if string(again.Content.Body()) != "m" || !again.Redelivered {
 		t.Fatalf("got %q, redelivered=%v", again.Content.Body(), again.Redelivered)
 	}
 	s.settle(t, mq.Discard, again)
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 }
 
 // As after a cluster restart: a new leader finds expired messages while the dead-letter group has no leader.
@@ -212,7 +213,7 @@ func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 		s.publishTo(t, "", "q", strconv.Itoa(i), 1)
 	}
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
+	testwait.For(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
 	if got := s.ready(t, "q"); got != n {
 		t.Errorf("ready = %d while the dead letters are pending, want %d", got, n)
 	}
@@ -220,7 +221,7 @@ func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 		t.Errorf("Get = %q, %v; want no expired message", d.Content.Body(), err)
 	}
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 	if got := s.ready(t, "dead"); got != n {
 		t.Errorf("%d of %d dead letters arrived", got, n)
 	}
@@ -266,14 +267,14 @@ func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
 	}
 	dead, arrived := newInbox(), map[string]bool{}
 	pub.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
-	eventually(t, "all dead letters", func() bool {
+	testwait.For(t, "all dead letters", func() bool {
 		reject()
 		for _, d := range dead.all() {
 			arrived[string(d.Content.Body())] = true
 		}
 		return len(arrived) == n
 	})
-	eventually(t, "the originals to be removed", func() bool {
+	testwait.For(t, "the originals to be removed", func() bool {
 		reject()
 		st, err := pub.node.Stat(t.Context(), pub.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
@@ -296,16 +297,16 @@ func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
 			h.setLeader(1, h.nodes[2])
 		}
 	}
-	eventually(t, "all confirms", func() bool { return acks.count() == 200 })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 200 })
 	dead, arrived := newInbox(), map[string]bool{}
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "dead", NoAck: true}, dead)
-	eventually(t, "all dead letters", func() bool {
+	testwait.For(t, "all dead letters", func() bool {
 		for _, d := range dead.all() {
 			arrived[string(d.Content.Body())] = true
 		}
 		return len(arrived) == 200
 	})
-	eventually(t, "the originals to be removed", func() bool {
+	testwait.For(t, "the originals to be removed", func() bool {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})
@@ -323,10 +324,10 @@ func TestExpiryCycleEnds(t *testing.T) {
 	}
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "a", "m", -1)
-	eventually(t, "both expiries", func() bool {
+	testwait.For(t, "both expiries", func() bool {
 		return h.nodes[0].Shard(1).Stats().Expired == 1 && h.nodes[1].Shard(2).Stats().Expired == 1
 	})
-	eventually(t, "both queues to be empty", func() bool {
+	testwait.For(t, "both queues to be empty", func() bool {
 		for _, name := range []string{"a", "b"} {
 			q := s.node.View().Queue("/", name)
 			if st, err := s.node.Stat(t.Context(), q); err != nil || st.Ready+st.Unacked > 0 {
@@ -345,7 +346,7 @@ func TestCycleWithRejectContinues(t *testing.T) {
 		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "work", "x-message-ttl", int32(2))})
 	s.publishTo(t, "", "work", "m", -1)
 	for round := range int64(4) {
-		eventually(t, "the message to be requeued", func() bool { return s.ready(t, "work") == 1 })
+		testwait.For(t, "the message to be requeued", func() bool { return s.ready(t, "work") == 1 })
 		d := s.mustGet(t, "work")
 		if round > 0 {
 			wantDeath(t, d, "wait", address.TimedOut, round)
@@ -363,13 +364,13 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, first)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, second)
 	s.publishTo(t, "", "q", "rejected", -1)
-	eventually(t, "delivery", func() bool { return len(first.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(first.all()) == 1 })
 	s.settle(t, mq.Discard, first.all()[0])
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
 	s.publishTo(t, "", "q", "next", -1)
-	eventually(t, "delivery to the next", func() bool { return len(second.all()) == 1 })
+	testwait.For(t, "delivery to the next", func() bool { return len(second.all()) == 1 })
 	if b := second.all()[0].Content.Body(); string(b) != "next" {
 		t.Fatalf("got %q", b)
 	}
@@ -391,12 +392,12 @@ func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	}
 	l.mu.Unlock()
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	h.setLeader(1, h.nodes[1])
 	l.mu.Lock()
 	l.refuse = nil
 	l.mu.Unlock()
-	eventually(t, "the original to be removed", func() bool {
+	testwait.For(t, "the original to be removed", func() bool {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})

@@ -7,6 +7,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/shard/handover"
 	"warren/broker/topology/arguments"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -40,9 +41,9 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	s := withFullDeadLetters(t, h, 2)
 	s.discard(t, 5)
-	eventually(t, "the copies", func() bool { return s.ready(t, "copy") == 5 })
+	testwait.For(t, "the copies", func() bool { return s.ready(t, "copy") == 5 })
 	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
+	testwait.For(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
 	if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
 		t.Fatalf("stat = %+v, want 3 unacked and none ready", st)
 	}
@@ -50,19 +51,19 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	s.publishTo(t, "", "q", "next", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	// A routed dead letter no longer depends on the binding.
 	if _, err := s.Change(t.Context(), mq.QueueUnbind{Queue: "dead", Exchange: "amq.fanout"}); err != nil {
 		t.Fatal(err)
 	}
 	got := map[string]bool{}
-	eventually(t, "every dead letter", func() bool {
+	testwait.For(t, "every dead letter", func() bool {
 		if d, ok, err := s.Get(t.Context(), "dead", true); err == nil && ok {
 			got[string(d.Content.Body())] = true
 		}
 		return len(got) == 5
 	})
-	eventually(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
+	testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
 	if n := s.ready(t, "copy"); n != 5 {
 		t.Errorf("the unlimited queue has %d dead letters, want 5", n)
 	}
@@ -75,11 +76,11 @@ func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 	s.mustChange(t, mq.QueueDeclare{Name: "filter", Durable: true, Args: args(arguments.DedupExchange, true, "x-max-length", int32(1), "x-overflow", "reject-publish")},
 		mq.QueueBind{Queue: "filter", Exchange: "amq.fanout"})
 	s.discard(t, 2)
-	eventually(t, "the copies", func() bool { return s.ready(t, "copy") == 2 })
+	testwait.For(t, "the copies", func() bool { return s.ready(t, "copy") == 2 })
 	s.mustChange(t, mq.QueueUnbind{Queue: "filter", Exchange: "amq.fanout"})
 	for _, q := range []string{"dead", "filter"} {
 		got := map[string]bool{}
-		eventually(t, "every dead letter", func() bool {
+		testwait.For(t, "every dead letter", func() bool {
 			if d, ok, err := s.Get(t.Context(), q, true); err == nil && ok {
 				got[string(d.Content.Body())] = true
 			}
@@ -87,7 +88,7 @@ func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 		})
 	}
 	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{} })
+	testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{} })
 }
 
 func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
@@ -110,9 +111,9 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 		reject()
 	}
-	eventually(t, "every copy once", func() bool { reject(); return s.ready(t, "copy") == n })
+	testwait.For(t, "every copy once", func() bool { reject(); return s.ready(t, "copy") == n })
 	replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
+	testwait.For(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
 	if st := replica.Stats(); st.DeadLettered != 0 {
 		t.Errorf("DeadLettered = %d, want 0", st.DeadLettered)
 	}
@@ -120,7 +121,7 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	// All remaining destinations have them.
-	eventually(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
+	testwait.For(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
 	if got := s.ready(t, "copy"); got != n {
 		t.Errorf("%d copies, want %d", got, n)
 	}

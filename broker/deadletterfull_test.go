@@ -11,6 +11,7 @@ import (
 	"warren/broker/shard/handover"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -19,7 +20,7 @@ import (
 func (h *testCluster) awaitEmpty(t *testing.T, queue string) {
 	t.Helper()
 	n := h.nodes[len(h.nodes)-1]
-	eventually(t, queue+" to be empty", func() bool {
+	testwait.For(t, queue+" to be empty", func() bool {
 		st, err := n.Stat(t.Context(), n.View().Queue("/", queue))
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})
@@ -31,7 +32,7 @@ func TestDeadLetterNotDeduplicatedAgainstItself(t *testing.T) {
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
 	s.publishWith(t, "", "q", "m", args(format.DedupHeader, "a"))
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "the dead letter", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "q") == 1 })
 	wantDeath(t, s.mustGet(t, "q"), "q", address.Rejected, 1)
 }
 
@@ -45,7 +46,7 @@ func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
 	s.publishTo(t, "", "t", "fills it", -1)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "the second dead letter", func() bool { return s.ready(t, "u") == 1 })
+	testwait.For(t, "the second dead letter", func() bool { return s.ready(t, "u") == 1 })
 	s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
 	h.awaitEmpty(t, "q")
 	if u, tt := s.ready(t, "u"), s.ready(t, "t"); u != 1 || tt != 0 {
@@ -84,9 +85,9 @@ func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", "m", acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
+	testwait.For(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
 	st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 	if err != nil || st.Ready+st.Unacked != n {
 		t.Errorf("%d of %d are left: %v", st.Ready+st.Unacked, n, err)
@@ -103,12 +104,12 @@ func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 		}
 		s.publishTo(t, "", "q", "m", -1)
 		shard := h.nodes[0].Shard(1)
-		eventually(t, "the first attempt", func() bool {
+		testwait.For(t, "the first attempt", func() bool {
 			st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
 			return st.Withdrawn > 0 && st.DeadLettering == 0
 		})
 		s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
-		eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 		if n := shard.Stats().LettersDropped; n != 0 {
 			t.Errorf("no %s: %d dropped", missing, n)
 		}
@@ -120,7 +121,7 @@ func TestUnroutableDeadLettersCounted(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "nowhere")})
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "the drop to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
+	testwait.For(t, "the drop to be counted", func() bool { return h.nodes[0].Shard(1).Stats().LettersDropped == 1 })
 	h.awaitQEmpty(t)
 }
 
@@ -133,15 +134,15 @@ func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	d := s.mustGet(t, "q")
 	s.settle(t, mq.Discard, d)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the dead letter to be sent", func() bool {
+	testwait.For(t, "the dead letter to be sent", func() bool {
 		st := shard.Status(d.Queue)
 		return st.Withdrawn > 0 && st.DeadLettering == 0
 	})
 	s.settle(t, mq.Ack, d) // a late ack
 	h.awaitEmpty(t, "q")
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
-	eventually(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
 		t.Errorf("DeadLettersDone = %d, want 0", n)
 	}
@@ -156,7 +157,7 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	for range 3 {
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
-		eventually(t, "the requeue", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "the requeue", func() bool { return s.ready(t, "q") == 1 })
 	}
 	d := s.mustGet(t, "q")
 	if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
@@ -198,7 +199,7 @@ func TestRefusedDeadLetterNotAcceptedAfterLimitCleared(t *testing.T) {
 			h.administer(policyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 			s.publishTo(t, "", "q", "m", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
-			eventually(t, "the second dead letter", func() bool { return s.ready(t, "last") == 1 })
+			testwait.For(t, "the second dead letter", func() bool { return s.ready(t, "last") == 1 })
 			h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source retries
 			advanceTime(time.Minute)
 			s.wantReady(t, "dead", 0)
@@ -217,11 +218,11 @@ func TestRefusedMoveNotAcceptedAfterLimitCleared(t *testing.T) {
 		if _, err := n.Mover().Begin(&move.Order{Queue: n.View().Queue("/", "q"), To: browse.Destination{Queue: "full"}}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "all refusals but the last", func() bool { return n.Shard(1).Stats().Refused >= 2 })
+		testwait.For(t, "all refusals but the last", func() bool { return n.Shard(1).Stats().Refused >= 2 })
 		advanceTime(50 * time.Millisecond)
 		h.administer(policyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 		h.dropResults(h.nodes[2], 1)
-		eventually(t, "the dead letter", func() bool { return s.ready(t, "last") == 1 })
+		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "last") == 1 })
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source learns of the refusal
 		h.mu.Lock()
 		h.dropFrame = nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -48,9 +49,9 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	h.awaitPageOut(t, 1)
 	h.nodes[0].corruptSegments(t, 1)
 	h.administer(policyOf("^q$", "max-length", int64(10)))
-	eventually(t, "the damage to be noticed", func() bool { return h.nodes[0].Shard(1).Damaged() != nil })
+	testwait.For(t, "the damage to be noticed", func() bool { return h.nodes[0].Shard(1).Damaged() != nil })
 	s.publishTo(t, "", "other", "of the other queue", 1)
-	eventually(t, "the other queue's dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "the other queue's dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "of the other queue" {
 		t.Errorf("got %q", d.Content.Body())
 	}
@@ -69,7 +70,7 @@ func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 		s.publishWith(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
 	}
 	s.publishBacklog(t, "free", 2000)
-	eventually(t, "all delayed messages", func() bool { return s.ready(t, "q") == count })
+	testwait.For(t, "all delayed messages", func() bool { return s.ready(t, "q") == count })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -14,7 +15,7 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 		s, acks := h.nodes[1].open(t), newConfirms()
 		s.mustDeclare(t, durable)
 		s.mustPublish(t, "q", "before", acks, 1)
-		eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+		testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 		h.removeLeader(1)
 		for tag := uint64(2); tag <= 5; tag++ {
 			s.mustPublish(t, "q", "m", acks, tag) // two batches in flight, and two publishes queued
@@ -35,9 +36,9 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 			t.Fatalf("%d outcomes before the last publish's deadline, want 5", n)
 		}
 		h.setLeader(1, h.nodes[2])
-		eventually(t, "the last one's confirm", func() bool { return acks.of(6) == mq.Confirmed })
+		testwait.For(t, "the last one's confirm", func() bool { return acks.of(6) == mq.Confirmed })
 		s.mustPublish(t, "q", "after", acks, 7)
-		eventually(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
+		testwait.For(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
 		if n := s.ready(t, "q"); n != 7 { // Rejected only means that the outcome is unknown
 			t.Errorf("%d messages", n)
 		}
@@ -62,13 +63,13 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.Flush()
-		eventually(t, "the first group", func() bool { return a.ready(t, "one") == 1 })
+		testwait.For(t, "the first group", func() bool { return a.ready(t, "one") == 1 })
 		<-time.After(peer.ResponseTimeout + 2*peer.DeadlineCheckInterval)
 		if got := acks.of(1); got != mq.Rejected {
 			t.Fatalf("got %v", got)
 		}
 		h.setLeader(2, h.nodes[1])
-		eventually(t, "the second group", func() bool { return a.ready(t, "two") == 1 })
+		testwait.For(t, "the second group", func() bool { return a.ready(t, "two") == 1 })
 	})
 }
 
@@ -80,11 +81,11 @@ func TestDeadLettersHaveNoDeadline(t *testing.T) {
 		s, in := h.nodes[0].open(t), newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.mustPublish(t, "q", "m", nil, 0)
-		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		s.settle(t, mq.Discard, in.all()...)
 		<-time.After(10 * peer.ResponseTimeout)
 		h.setLeader(2, h.nodes[1])
-		eventually(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
 		if n := h.nodes[1].Shard(2).Stats().Enqueued; n != 1 {
 			t.Errorf("arrived %d times", n)
 		}

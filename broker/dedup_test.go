@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/broker/topology/arguments"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -41,7 +42,7 @@ func TestDedupExchangeTTL(t *testing.T) {
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "once"})
 	s.publishWith(t, "once", "", "first", args(format.DedupHeader, "a", arguments.CacheTTL, int32(20)))
 	s.publishWith(t, "once", "", "kept for an hour", args(format.DedupHeader, "b"))
-	eventually(t, "key a to expire", func() bool {
+	testwait.For(t, "key a to expire", func() bool {
 		s.publishWith(t, "once", "", "again", args(format.DedupHeader, "a"))
 		return s.ready(t, "q") == 3
 	})
@@ -73,7 +74,7 @@ func TestDedupQueue(t *testing.T) {
 		if durable {
 			h.setLeader(1, h.nodes[1])
 		}
-		eventually(t, "key a to be released", func() bool {
+		testwait.For(t, "key a to be released", func() bool {
 			s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
 			return s.ready(t, "q") == 4
 		})

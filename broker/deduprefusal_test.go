@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -40,7 +41,7 @@ func (s *client) wantKeyed(t *testing.T, body string, want mq.Outcome) {
 		t.Fatalf("publish: %v, %v", o, err)
 	}
 	s.Flush()
-	eventually(t, "the confirm", func() bool { return acks.count() == 1 })
+	testwait.For(t, "the confirm", func() bool { return acks.count() == 1 })
 	if got := acks.of(1); got != want {
 		t.Fatalf("the outcome is %v, want %v", got, want)
 	}
@@ -64,7 +65,7 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 					body := "m" + strings.Repeat(".", c.bytes)
 					s.wantKeyed(t, body, mq.Refused)
 					if overflow == "reject-publish-dlx" {
-						eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+						testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 					}
 					if c.failover {
 						h.setLeader(h.group("q"), h.nodes[2])
@@ -109,7 +110,7 @@ func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: args("x-dead-letter-exchange", "once")})
 		s.publishWith(t, "", "source", "letter", args(format.DedupHeader, "k"))
 		s.settle(t, mq.Discard, s.mustGet(t, "source"))
-		eventually(t, "the end of the handover", func() bool {
+		testwait.For(t, "the end of the handover", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "source"))
 			return err == nil && st == peer.QueueStat{} && s.ready(t, "dead") > 0
 		})

@@ -12,6 +12,7 @@ import (
 	"warren/broker/session/queueclient"
 	"warren/broker/shard/handover"
 	"warren/broker/topology/arguments"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -28,7 +29,7 @@ func (s *client) publishWith(t *testing.T, exchange, key, body string, headers m
 	}
 	s.Flush()
 	if o == mq.Pending {
-		eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+		testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 	}
 }
 
@@ -87,7 +88,7 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"at once", "at once, too"}) {
 			t.Fatalf("got %q before any delay was over", got)
 		}
-		eventually(t, "delayed messages", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "delayed messages", func() bool { return s.ready(t, "q") == 2 })
 		if took := h.nodes[0].nowMs() - before; took < 1500 {
 			t.Errorf("a message with a delay of 1500 ms arrived after %d ms", took)
 		}
@@ -102,7 +103,7 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 		if string(d.Content.Exchange()) != "later" || string(d.Content.RoutingKey()) != "k" || d.Redelivered {
 			t.Errorf("it came from %q by %q, redelivered=%v", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 		}
-		eventually(t, "no delayed messages", func() bool { return len(h.listDelayed(t)) == 0 })
+		testwait.For(t, "no delayed messages", func() bool { return len(h.listDelayed(t)) == 0 })
 	})
 }
 
@@ -120,7 +121,7 @@ func TestDelaysSurviveLeaderChanges(t *testing.T) {
 	h.crash(h.nodes[0])
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "all messages", func() bool { return int(s.ready(t, "q")) >= n })
+	testwait.For(t, "all messages", func() bool { return int(s.ready(t, "q")) >= n })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
@@ -147,12 +148,12 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 		if g == mq.MetadataGroup {
 			continue
 		}
-		eventually(t, "an open leader", func() bool {
+		testwait.For(t, "an open leader", func() bool {
 			return h.nodes[1].Shard(g).Status(0).Open
 		})
 	}
 	catchUp()
-	eventually(t, "both messages", func() bool { return s.ready(t, "q") == 2 })
+	testwait.For(t, "both messages", func() bool { return s.ready(t, "q") == 2 })
 }
 
 func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
@@ -206,11 +207,11 @@ func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
 			t.Fatalf("sent: %v, %v; want %v", sent, err, want)
 		}
 	}
-	eventually(t, "the message to arrive", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to arrive", func() bool { return s.ready(t, "q") == 1 })
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("%q arrived", got)
 	}
-	eventually(t, "the message to leave the list", func() bool {
+	testwait.For(t, "the message to leave the list", func() bool {
 		left, err := h.nodes[0].NextDue(t.Context(), "/", "later")
 		return err == nil && left[0] == next[1]
 	})
@@ -223,7 +224,7 @@ func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 	s.publishWith(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
 	s.mustChange(t, mq.ExchangeDelete{Name: "later"})
 	for _, n := range h.nodes {
-		eventually(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
+		testwait.For(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
 	}
 }
 
@@ -240,7 +241,7 @@ func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
 		mq.QueueBind{Exchange: "later still", Queue: "q", RoutingKey: "a.*"})
 	s.publishWith(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
 	s.publishWith(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
-	eventually(t, "the red one", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the red one", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
 		t.Errorf("got %q of %q", d.Content.Body(), d.Content.Exchange())
 	}
@@ -262,7 +263,7 @@ func TestDelayedMessageTTLStartsWhenDue(t *testing.T) {
 			t.Fatal(o, err)
 		}
 		s.Flush()
-		eventually(t, "message", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "message", func() bool { return s.ready(t, "q") == 1 })
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/fsm/queue"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -39,7 +40,7 @@ func wantCounts(t *testing.T, d mq.Delivery, failed, acquired int64) {
 // get takes the next message of q as soon as there is one.
 func (s *client) get(t *testing.T) (d mq.Delivery) {
 	t.Helper()
-	eventually(t, "a message", func() bool {
+	testwait.For(t, "a message", func() bool {
 		var ok bool
 		var err error
 		if d, ok, err = s.Get(t.Context(), "q", false); err != nil {
@@ -53,7 +54,7 @@ func (s *client) get(t *testing.T) (d mq.Delivery) {
 // awaitQEmpty waits until "q" has no messages, including withdrawn ones.
 func (h *testCluster) awaitQEmpty(t *testing.T) {
 	t.Helper()
-	eventually(t, "the queue to be empty", func() bool {
+	testwait.For(t, "the queue to be empty", func() bool {
 		st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q"))
 		return err == nil && st.Ready+st.Unacked == 0
 	})
@@ -89,9 +90,9 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 			t.Fatalf("got %q, want the returned message first", d.Content.Body())
 		}
 		s.settle(t, mq.Fail, d)
-		eventually(t, "the return to commit", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
+		testwait.For(t, "the return to commit", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
 	}
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	d := s.get(t)
 	if string(d.Content.Body()) != "good" {
@@ -144,9 +145,9 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 		for _, body := range []string{"a", "b", "c"} {
 			s.publishTo(t, "", "q", body, -1)
 		}
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		end(h, con)
-		eventually(t, "the requeue after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
+		testwait.For(t, "the requeue after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), -1, -1)
@@ -166,7 +167,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 		}
 		wantCounts(t, d, failed, failed)
 		s.settle(t, mq.Fail, d)
-		eventually(t, "the return to commit", func() bool {
+		testwait.For(t, "the return to commit", func() bool {
 			st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
 			return err == nil && st.Unacked == 0
 		})
@@ -185,12 +186,12 @@ func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Fail, s.get(t))
 	q := h.nodes[0].View().Queue("/", "q").ID
-	eventually(t, "the count", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
+	testwait.For(t, "the count", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[1])
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	if n := len(in.all()); n != 0 {
 		t.Fatalf("delivered %d more times, want 0", n)
@@ -236,7 +237,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 	in, settled := newInbox(), 0
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
 	last, times := map[string]int64{}, map[string]int{}
-	eventually(t, "every message to fail too often", func() bool {
+	testwait.For(t, "every message to fail too often", func() bool {
 		ds := in.all()
 		for ; settled < len(ds); settled++ {
 			body := string(ds[settled].Content.Body())

@@ -10,6 +10,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -64,7 +65,7 @@ func TestRepliesReachTheRequesterFromEveryNode(t *testing.T) {
 			t.Fatalf("got %v from %s", o, n.id)
 		}
 	}
-	eventually(t, "replies", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "replies", func() bool { return len(in.all()) == 3 })
 	for _, d := range in.all() {
 		if d.Redelivered || string(d.Content.RoutingKey()) != name || len(d.Content.Exchange()) > 0 {
 			t.Errorf("got %+v", d)
@@ -209,7 +210,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	go func() { s.reply(t, name, "last", false); close(done) }()
 	resume()
 	<-done
-	eventually(t, "replies", func() bool {
+	testwait.For(t, "replies", func() bool {
 		requester.Drained(id, len(in.all()), 0)
 		return len(in.all()) > 0
 	})
@@ -260,7 +261,7 @@ func TestReplyNamesInCC(t *testing.T) {
 	if o := (testMessage{exchange: "amq.direct", key: first}).mustPublish(t, s, "d"); o != mq.Unroutable {
 		t.Errorf("got %v", o)
 	}
-	eventually(t, "replies", func() bool { return len(one.all()) == 3 && len(two.all()) == 3 })
+	testwait.For(t, "replies", func() bool { return len(one.all()) == 3 && len(two.all()) == 3 })
 	if n := s.ready(t, "q"); n != 1 {
 		t.Errorf("%d messages in the queue", n)
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -25,7 +26,7 @@ func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	}
 	publish("both", "", 1)
 	publish("", "there", 2)
-	eventually(t, "the message to be kept", func() bool { return h.nodes[1].Shard(1).Stat(s.node.View().Queue("/", "kept").ID).Ready == 1 })
+	testwait.For(t, "the message to be kept", func() bool { return h.nodes[1].Shard(1).Stat(s.node.View().Queue("/", "kept").ID).Ready == 1 })
 	if n := acks.count(); n != 0 {
 		t.Fatal("got an outcome before the node's state is known")
 	}
@@ -34,7 +35,7 @@ func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "outcomes", func() bool { return acks.count() == 2 })
+	testwait.For(t, "outcomes", func() bool { return acks.count() == 2 })
 	if both, alone := acks.of(1), acks.of(2); both != mq.Confirmed || !alone.Nacked() {
 		t.Errorf("outcomes = %v, %v; want a confirm and a nack", both, alone)
 	}
@@ -48,7 +49,7 @@ func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 	s, acks, in := h.nodes[1].open(t), newConfirms(), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "there"}, in)
 	s.publishTo(t, "", "there", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	resume := h.nodes[2].pause()
 	if err := s.Settle(t.Context(), mq.Settlement{Held: []mq.Held{in.all()[0].Held()}, Confirm: acks, Tag: 1}); err != nil {
 		t.Fatal(err)
@@ -59,7 +60,7 @@ func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the outcome", func() bool { return acks.count() == 1 })
+	testwait.For(t, "the outcome", func() bool { return acks.count() == 1 })
 	if got := acks.of(1); got != mq.Confirmed {
 		t.Errorf("outcome = %v, want Confirmed", got)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -29,7 +30,7 @@ func (p testMessage) publish(t *testing.T, s *client, body string) (mq.Outcome, 
 	o, err := s.Publish(t.Context(), m)
 	s.Flush()
 	if err == nil && o == mq.Pending {
-		eventually(t, "confirm", func() bool { return acks.count() == 1 })
+		testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
 	}
 	return o, err
 }

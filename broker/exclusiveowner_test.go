@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -69,7 +70,7 @@ func TestExclusiveQueueDeletedAfterCancelledDeclare(t *testing.T) {
 		_, err := s.Change(ctx, mq.QueueDeclare{Name: "q", Exclusive: true})
 		declared <- err
 	}()
-	eventually(t, "the queue", func() bool { return home.View().Queue("/", "q") != nil })
+	testwait.For(t, "the queue", func() bool { return home.View().Queue("/", "q") != nil })
 	cancel()
 	if err := <-declared; err == nil {
 		t.Fatal("the cancelled declare succeeded")
@@ -95,5 +96,5 @@ func TestExclusiveQueueDeclaredAfterCloseIsDeleted(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), late); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "late") == nil })
+	testwait.For(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "late") == nil })
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/broker/shard"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -26,7 +27,7 @@ func (s *client) publishTo(t *testing.T, exchange, key, body string, ttlMs int64
 		t.Fatalf("publish: %v, %v", o, err)
 	}
 	s.Flush()
-	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 }
 
 // ready returns the number of ready messages in a queue.
@@ -68,7 +69,7 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 				for i := range 3 {
 					s.publishTo(t, "", "q", strconv.Itoa(i), c.ttlMs)
 				}
-				eventually(t, "empty queue", func() bool { return s.ready(t, "q") == 0 })
+				testwait.For(t, "empty queue", func() bool { return s.ready(t, "q") == 0 })
 				if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
 					t.Fatalf("got %q, %v", d.Content.Body(), err)
 				}
@@ -85,14 +86,14 @@ func TestExpiryOnlyAtHead(t *testing.T) {
 	s.publishTo(t, "", "q", "stays", -1)
 	s.publishTo(t, "", "q", "expires", 1)
 	s.publishTo(t, "", "clock", "later", 20)
-	eventually(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
+	testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
 	if n := s.ready(t, "q"); n != 2 {
 		t.Fatalf("%d ready, want 2: the expired one is not at the head", n)
 	}
 	d := s.mustGet(t, "q")
-	eventually(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
 	s.settle(t, mq.Requeue, d)
-	eventually(t, "the first message to be requeued", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the first message to be requeued", func() bool { return s.ready(t, "q") == 1 })
 }
 
 func TestRequeuedKeepsItsExpiry(t *testing.T) {
@@ -104,9 +105,9 @@ func TestRequeuedKeepsItsExpiry(t *testing.T) {
 		s.publishTo(t, "", "q", "held", -1)
 		d := s.mustGet(t, "q")
 		s.publishTo(t, "", "clock", "later", 420)
-		eventually(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
+		testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
 		s.settle(t, mq.Requeue, d)
-		eventually(t, "expiry", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 && s.ready(t, "q") == 0 })
+		testwait.For(t, "expiry", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 && s.ready(t, "q") == 0 })
 	})
 }
 
@@ -119,10 +120,10 @@ func TestZeroTTLDeliveredToWaitingConsumer(t *testing.T) {
 	for i := range 4 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	eventually(t, "two deliveries", func() bool { return len(in.all()) == 2 })
-	eventually(t, "two expiries", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 })
+	testwait.For(t, "two deliveries", func() bool { return len(in.all()) == 2 })
+	testwait.For(t, "two expiries", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 })
 	s.settle(t, mq.Requeue, in.all()...)
-	eventually(t, "requeued ones to expire", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 4 })
+	testwait.For(t, "requeued ones to expire", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 4 })
 	if n := len(in.all()); n != 2 {
 		t.Fatalf("%d deliveries, want 2", n)
 	}
@@ -139,7 +140,7 @@ func TestExpiryAfterLeaderChange(t *testing.T) {
 	if n := s.ready(t, "q"); n != 10 {
 		t.Logf("%d ready: the machine is slow", n)
 	}
-	eventually(t, "expiry", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "expiry", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestDeliverySkipsExpiredMessages(t *testing.T) {
@@ -150,16 +151,16 @@ func TestDeliverySkipsExpiredMessages(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	s.publishTo(t, "", "q", "held", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	s.publishTo(t, "", "q", "stays", -1)
 	for range 3 {
 		s.publishTo(t, "", "q", "expires", 1)
 	}
 	s.publishTo(t, "", "q", "last", -1)
 	s.publishTo(t, "", "clock", "later", 20)
-	eventually(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
+	testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
 	for i, want := range []string{"held", "stays", "last"} {
-		eventually(t, "delivery of "+want, func() bool { return len(in.all()) == i+1 })
+		testwait.For(t, "delivery of "+want, func() bool { return len(in.all()) == i+1 })
 		d := in.all()[i]
 		if string(d.Content.Body()) != want {
 			t.Fatalf("got %q, want %q", d.Content.Body(), want)
@@ -180,7 +181,7 @@ func TestTTLIsPerQueue(t *testing.T) {
 	for range 2 { // the second by the cached route
 		s.publishTo(t, "amq.fanout", "", "m", -1)
 	}
-	eventually(t, "expiry", func() bool { return s.ready(t, "short") == 0 })
+	testwait.For(t, "expiry", func() bool { return s.ready(t, "short") == 0 })
 	if n := s.ready(t, "long"); n != 2 {
 		t.Fatalf("%d ready, want 2", n)
 	}
@@ -197,7 +198,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 		}
 	}
 	s.publishTo(t, "", "q", "stays", -1)
-	eventually(t, "one left", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "one left", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "stays" {
 		t.Fatalf("got %q", d.Content.Body())
 	}

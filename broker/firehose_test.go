@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -43,14 +44,14 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 		t.Fatal(err)
 	}
 	open.Flush()
-	eventually(t, "the publish trace", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "the publish trace", func() bool { return len(in.all()) == 1 })
 	late := h.nodes[0].open(t)
-	eventually(t, "the one message", func() bool { return late.ready(t, "q") == 1 })
+	testwait.For(t, "the one message", func() bool { return late.ready(t, "q") == 1 })
 	d := late.mustGet(t, "q")
 	late.settle(t, mq.Requeue, d)
 	got := newInbox()
 	late.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, got)
-	eventually(t, "all traces", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "all traces", func() bool { return len(in.all()) == 3 })
 	for i, want := range []struct{ key, headers string }{
 		{"publish.", "[{exchange_name } {routing_keys [q]} {properties [{delivery_mode 2} {correlation_id c}]} {node node2} {vhost /} {user guest} {routed_queues [q]}]"},
 		{"deliver.q", "[{exchange_name } {routing_keys [q]} {properties [{delivery_mode 2} {correlation_id c}]} {node node1} {vhost /} {user guest} {redelivered 0}]"},

@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -16,7 +17,7 @@ import (
 // awaitFrame waits until a paused node has a frame of a kind, and then replaces its inbox by order(inbox).
 func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) []testFrame) {
 	t.Helper()
-	eventually(t, "the frame", func() bool {
+	testwait.For(t, "the frame", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if !slices.ContainsFunc(n.inbox, func(f testFrame) bool { return len(f.frame) > 0 && f.frame[0] == kind }) {
@@ -126,13 +127,13 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		<-stuck
 		got := getAsync(t, s) // waits for the delivered high-water mark
 		shard, q := lead.Shard(1), home.View().Queue("/", "q").ID
-		eventually(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
+		testwait.For(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
 		unblock := home.pause()
 		h.corruptBatches("y") // a batch that cannot be read
 		s.mustPublish(t, "busy", "y", nil, 0)
-		eventually(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
+		testwait.For(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
-		eventually(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
+		testwait.For(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
 		unblock()
 		<-got
 		other.wantNoDuplicate(t, "q", home, lead)
@@ -158,10 +159,10 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 		st := shard.Status(0)
 		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.id)
 	}
-	eventually(t, "both batches", both)
+	testwait.For(t, "both batches", both)
 	h.disconnect(lead, home)
 	h.reconnect(lead, home)
-	eventually(t, "both batches once more", both)
+	testwait.For(t, "both batches once more", both)
 	other.wantNoDuplicate(t, "q", home, lead)
 	m.release()
 	if err := <-done; err != nil {

@@ -13,6 +13,7 @@ import (
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -42,7 +43,7 @@ func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq
 	t.Helper()
 	in, read := newInbox(), 0
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
-	eventually(t, "the deliveries", func() bool {
+	testwait.For(t, "the deliveries", func() bool {
 		now := len(in.all())
 		s.Drained(id, now-read, 1<<20)
 		read = now
@@ -106,7 +107,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 					s.mustChange(t, c.then)
 				}
 				s.Close()
-				eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+				testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 				h.nodes[0].Sweep()
 				if d.Durable && h.nodes[0].View().Level() == meta.LevelNewest {
 					h.setLeader(1, h.nodes[2])
@@ -133,7 +134,7 @@ func TestExpiredDeadLetteredBeforeQueueExpires(t *testing.T) {
 		s.publishNumbers(t, "q", n)
 		advanceTime(2 * time.Second)
 		h.setLeader(2, h.nodes[1])
-		eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+		testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 		advanceTime(time.Minute)
 		s.wantReady(t, "dead", n)
 	})
@@ -234,7 +235,7 @@ func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 		s := h.nodes[2].open(t)
 		h.dropResults(h.nodes[0], 2)
 		s.discard(t, 1)
-		eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 		h.setLeader(1, h.nodes[2])
 		advanceTime(time.Second)
 		if err := h.relocateQueue(t, h.nodes[2], "q", 3); err != nil {
@@ -278,12 +279,12 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 		h.disconnect(h.nodes[0], h.nodes[1])
 		s.publishNumbers(t, "q", 1)
 		late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-		eventually(t, "the parcel to wait", func() bool { return late() > 0 })
+		testwait.For(t, "the parcel to wait", func() bool { return late() > 0 })
 		h.setLeader(1, h.nodes[2])
 		s.publishNumbers(t, "q", n-1)
-		eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == n })
+		testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == n })
 		h.reconnect(h.nodes[0], h.nodes[1])
-		eventually(t, "the response to the late parcel", func() bool { return late() == 0 })
+		testwait.For(t, "the response to the late parcel", func() bool { return late() == 0 })
 		s.wantReady(t, "dead", n)
 	})
 }

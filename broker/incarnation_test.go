@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -65,7 +66,7 @@ func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	h.disconnect(leader, n)
 	n.Broker.peers.BeginIncarnation(0, 0)
 	h.reconnect(leader, n)
-	eventually(t, "the node to know its leader", func() bool { _, _, known := n.Leader(1); return known })
+	testwait.For(t, "the node to know its leader", func() bool { _, _, known := n.Leader(1); return known })
 	if err := n.BeginIncarnation(t.Context(), string(n.id), "addr"); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +112,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.publishTo(t, "", "short", "second", -1)
-		eventually(t, "both", func() bool { return s.ready(t, "dead") == 2 })
+		testwait.For(t, "both", func() bool { return s.ready(t, "dead") == 2 })
 		if got := s.getAll(t, "dead"); got[0] != "first" {
 			t.Errorf("got %q", got)
 		}
@@ -134,7 +135,7 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 		if got := in.all(); len(got) > 0 {
 			t.Errorf("got %q", got[0].Content.Body())
 		}
-		eventually(t, "the delivery in the next incarnation", func() bool { return len(in.all()) == 1 && !in.all()[0].Redelivered })
+		testwait.For(t, "the delivery in the next incarnation", func() bool { return len(in.all()) == 1 && !in.all()[0].Redelivered })
 	})
 }
 
@@ -150,7 +151,7 @@ func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testClu
 	s.mustDeclare(t, q)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if !q.AutoDelete {
 		a.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
 	}
@@ -236,7 +237,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				s.mustDeclare(t, durable)
 				s.publishTo(t, "", "q", "m", -1)
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-				eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+				testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 				if incarnations == 2 {
 					h.endIncarnation(t, home, 10*time.Millisecond)
 					<-time.After(time.Second)

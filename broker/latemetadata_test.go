@@ -9,6 +9,7 @@ import (
 	"warren/broker/browse"
 	"warren/broker/peer"
 	"warren/broker/shard"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -33,11 +34,11 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 				}
 				s.publishTo(t, "", "q", "later", -1)
 				catchUp()
-				eventually(t, "the next message", func() bool { return len(in.all()) > 1 })
+				testwait.For(t, "the next message", func() bool { return len(in.all()) > 1 })
 				time.Sleep(2 * shard.ResumeWait)
 				wantNames(t, in, "held", "later")
 				s.settle(t, mq.Ack, in.all()...)
-				eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+				testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 			})
 		})
 	}
@@ -88,7 +89,7 @@ func TestLeaderWithStuckMetadataResigns(t *testing.T) {
 			h.setLeader(1, stuck)
 			began := time.Now()
 			s.publishTo(t, "", "old", "m", -1)
-			eventually(t, "delivery", func() bool { return len(in.all()) > i })
+			testwait.For(t, "delivery", func() bool { return len(in.all()) > i })
 			if took := time.Since(began); took > most+100*time.Millisecond {
 				t.Errorf("delivered after %v", took)
 			}
@@ -138,6 +139,6 @@ func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 		h.setLeader(1, next)
 		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
-		eventually(t, "the message to arrive", func() bool { return s.ready(t, "to") == 1 })
+		testwait.For(t, "the message to arrive", func() bool { return s.ready(t, "to") == 1 })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -23,7 +24,7 @@ func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 		q := s.node.View().Queue("/", "q").ID
-		eventually(t, "the withdrawal", func() bool { return h.nodes[1].Shard(1).Status(q).Withdrawn == 1 })
+		testwait.For(t, "the withdrawal", func() bool { return h.nodes[1].Shard(1).Status(q).Withdrawn == 1 })
 		consumer.settle(t, mq.Discard, in.all()[0])
 		advanceTime(100 * time.Millisecond)
 		catchUp()

@@ -8,6 +8,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -154,7 +155,7 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 				if declaredAgain {
 					h.wantKept(t, s)
 				} else {
-					eventually(t, "the queue to be deleted", func() bool { return s.node.View().Queue("/", "q") == nil })
+					testwait.For(t, "the queue to be deleted", func() bool { return s.node.View().Queue("/", "q") == nil })
 				}
 			})
 		})

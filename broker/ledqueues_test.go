@@ -5,6 +5,7 @@ import (
 
 	"warren/broker/shard"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -15,7 +16,7 @@ func TestEachLedQueue(t *testing.T) {
 	for _, name := range want {
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: name != "in memory"})
 	}
-	eventually(t, "each queue to be visited once", func() bool {
+	testwait.For(t, "each queue to be visited once", func() bool {
 		visits := map[string]int{}
 		for _, n := range h.nodes {
 			n.EachLedQueue(1, func(q *meta.Queue, st *shard.QueueStats) {

@@ -11,6 +11,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -22,7 +23,7 @@ func newLendingCluster(t *testing.T, n int) *testCluster {
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	for _, n := range h.nodes {
-		eventually(t, "the level", func() bool { return n.View().Level() >= meta.LevelParts })
+		testwait.For(t, "the level", func() bool { return n.View().Level() >= meta.LevelParts })
 	}
 	h.nodes[0].open(t).mustDeclare(t, durable)
 	return h
@@ -55,7 +56,7 @@ func names(ds []mq.Delivery) (out []string) {
 
 func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 	t.Helper()
-	eventually(t, strings.Join(want, ", "), func() bool { return len(in.all()) >= len(want) })
+	testwait.For(t, strings.Join(want, ", "), func() bool { return len(in.all()) >= len(want) })
 	got := in.all()
 	if !slices.Equal(names(got), want) {
 		t.Fatalf("got %v, want %v", names(got), want)
@@ -67,7 +68,7 @@ func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 func (h *testCluster) wantNoLoans(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		eventually(t, "the end of all loans of "+string(n.id), func() bool { return n.loanCount() == 0 })
+		testwait.For(t, "the end of all loans of "+string(n.id), func() bool { return n.loanCount() == 0 })
 	}
 }
 
@@ -120,7 +121,7 @@ func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeS
 // awaitWaiting waits until want messages are queued for a consumer behind a fetch.
 func (n *testNode) awaitWaiting(t *testing.T, id mq.ConsumerID, want int) {
 	t.Helper()
-	eventually(t, "messages to wait for the body", func() bool {
+	testwait.For(t, "messages to wait for the body", func() bool {
 		c := n.consumer(t, id)
 		return c != nil && c.Waiting == want
 	})
@@ -151,7 +152,7 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 					in.Deliver(d)
 				} else {
 					id := s.mustConsume(t, mq.ConsumeSpec{Queue: "l", NoAck: c.noAck}, in)
-					eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+					testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 					if err := s.Cancel(t.Context(), id); err != nil {
 						t.Fatal(err)
 					}
@@ -163,7 +164,7 @@ func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
 				if !c.noAck {
 					s.settle(t, mq.Ack, d)
 				}
-				eventually(t, "an empty queue", func() bool { return home.ready(t, "l") == 0 })
+				testwait.For(t, "an empty queue", func() bool { return home.ready(t, "l") == 0 })
 			}
 			h.wantNoLoans(t)
 		})
@@ -275,7 +276,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 			continue
 		}
 		s.settle(t, mq.Ack, got...)
-		eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+		testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 	}
 }
 
@@ -361,7 +362,7 @@ func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestNoAckLostLoanReturnsCredit(t *testing.T) {
@@ -376,7 +377,7 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 	unblock()
 	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
 	wantNames(t, in, "next")
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
@@ -387,7 +388,7 @@ func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitWaiting(t, id, 2)
 	q := home.View().Queue("/", "q").ID
-	eventually(t, "their settlement", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
+	testwait.For(t, "their settlement", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
 	h.setLeader(1, h.nodes[2])
 	h.nodes[2].drainInbox()
 	home.drainInbox()
@@ -453,7 +454,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	home.awaitWaiting(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
 	wantNames(t, other, "1")
-	eventually(t, "the wait to end", func() bool { return lead.loanCount() == 0 })
+	testwait.For(t, "the wait to end", func() bool { return lead.loanCount() == 0 })
 	unblock()
 	p.settle(t, mq.Ack, other.all()...)
 	p.publishTo(t, "", "q", "2", -1)
@@ -475,9 +476,9 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
 	unblock()
-	eventually(t, "the window", func() bool { return len(in.all()) == 8 })
+	testwait.For(t, "the window", func() bool { return len(in.all()) == 8 })
 	s.Drained(id, 8, 8*len(in.all()[0].Content))
-	eventually(t, "the remaining messages", func() bool { return len(in.all()) == 12 })
+	testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 12 })
 }
 
 func TestSingleActiveWaitsForFetch(t *testing.T) {
@@ -523,7 +524,7 @@ func TestLargeGetRetried(t *testing.T) {
 			s.publishTo(t, "", "q", lentBody("m"), -1)
 			unblock := home.holdFetches(t, lead)
 			got := getAsync(t, s)
-			eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
+			testwait.For(t, "the loan", func() bool { return lead.loanCount() == 1 })
 			home.drainInbox()
 			lose(h, lead, home)
 			unblock()
@@ -532,7 +533,7 @@ func TestLargeGetRetried(t *testing.T) {
 				t.Errorf("got %v, redelivered: %v", n, d.Redelivered)
 			}
 			s.settle(t, mq.Ack, d)
-			eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+			testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 			h.wantNoLoans(t)
 		})
 	}
@@ -546,12 +547,12 @@ func TestCancelledLargeGetRequeues(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
 	go func() { _, _, err := s.Get(ctx, "q", false); failed <- err }()
-	eventually(t, "the loan", func() bool { return lead.loanCount() == 1 })
+	testwait.For(t, "the loan", func() bool { return lead.loanCount() == 1 })
 	cancel()
 	if err := <-failed; err == nil {
 		t.Fatal("the cancelled get succeeded")
 	}
-	eventually(t, "the message to be requeued", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
+	testwait.For(t, "the message to be requeued", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
 	h.wantNoLoans(t)
 	unblock()
 	if d := s.mustGet(t, "q"); !d.Redelivered {
@@ -585,7 +586,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	_, name := home.open(t).mustReplies(t, in)
 	unblock := home.holdFetches(t, from)
 	from.open(t).reply(t, name, lentBody("1"), true)
-	eventually(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
+	testwait.For(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
 	home.open(t).reply(t, name, "2", true)
 	from.peers.Lent.ReleaseAll(home.id)
 	unblock()
@@ -608,7 +609,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 		p := from.open(t)
 		if reading {
 			p.reply(t, name, lentBody("1"), true)
-			eventually(t, "the loan", func() bool { return home.Home.Stats().Replies == 1 })
+			testwait.For(t, "the loan", func() bool { return home.Home.Stats().Replies == 1 })
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -622,7 +623,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 			t.Error("got a reply after the cancel")
 		}
 	}
-	eventually(t, "reply credit to be returned", func() bool {
+	testwait.For(t, "reply credit to be returned", func() bool {
 		_, replies := from.pendingBytes(0, home.id)
 		return replies < 256<<10 // a node acknowledges replies after this many bytes
 	})
@@ -661,7 +662,7 @@ func TestFetchFromHungLenderTimesOut(t *testing.T) {
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitWaiting(t, id, 1)
 		begun := time.Now()
-		eventually(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceTimeout })
+		testwait.For(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceTimeout })
 		h.mu.Lock()
 		h.dropFrame = nil
 		h.mu.Unlock()

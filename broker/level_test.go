@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/route"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -23,7 +24,7 @@ func (h *testCluster) raiseLevel(t *testing.T) {
 func (h *testCluster) awaitLevels(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		eventually(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().MinReportedLevel(n.id) > 0 })
+		testwait.For(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().MinReportedLevel(n.id) > 0 })
 	}
 }
 
@@ -87,7 +88,7 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	h.raiseLevel(t)
 	s := h.nodes[0].open(t)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if version := h.nodes[1].rawState(t, h.nodes[1].View().Queue("/", "dead").Group)[0]; version > 4 {
 		t.Errorf("the state needs version %d", version)
 	}
@@ -105,15 +106,15 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
 	late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-	eventually(t, "the dead letter to be pending", func() bool { return late() > 0 })
+	testwait.For(t, "the dead letter to be pending", func() bool { return late() > 0 })
 	h.setLeader(1, h.nodes[2])
-	eventually(t, "the second leader", func() bool {
+	testwait.For(t, "the second leader", func() bool {
 		leader, _, known := h.nodes[2].Leader(1)
 		return known && leader == h.nodes[2].id
 	})
-	eventually(t, "the message to be ready again", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to be ready again", func() bool { return s.ready(t, "q") == 1 })
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	for range route.DeadLettersRemembered {
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 0}
 		if _, err := s.Publish(t.Context(), p); err != nil {
@@ -122,9 +123,9 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	}
 	s.Flush()
 	const all = route.DeadLettersRemembered + 1
-	eventually(t, "the later dead letters", func() bool { return s.ready(t, "dead") == all })
+	testwait.For(t, "the later dead letters", func() bool { return s.ready(t, "dead") == all })
 	h.reconnect(h.nodes[0], h.nodes[1])
-	eventually(t, "the result of the late dead letter", func() bool {
+	testwait.For(t, "the result of the late dead letter", func() bool {
 		return late() == 0
 	})
 	if n := s.ready(t, "dead"); n != all {

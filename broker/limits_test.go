@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -27,7 +28,7 @@ func TestDropHead(t *testing.T) {
 			for i := range 10 {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
-			eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
+			testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			for _, want := range c.want {
 				if d := s.mustGet(t, "q"); string(d.Content.Body()) != string(want) {
 					t.Fatalf("got %q, want %c", d.Content.Body(), want)
@@ -53,7 +54,7 @@ func TestUnackedDoesNotCountForDropHead(t *testing.T) {
 			t.Fatalf("%d ready, want 2", n)
 		}
 		s.settle(t, mq.Requeue, held[0], held[1]) // requeued messages count, and are at the head
-		eventually(t, "the requeued messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
+		testwait.For(t, "the requeued messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
 		s.settle(t, mq.Ack, held[2:]...)
 		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "4" {
 			t.Fatalf("got %q, want 4", d.Content.Body())
@@ -72,7 +73,7 @@ func TestLengthLimitAfterLeaderChange(t *testing.T) {
 				h.setLeader(1, h.nodes[i/3%3])
 			}
 		}
-		eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
 		if d := s.mustGet(t, "q"); d.Content.Body()[0] != '0' {
 			t.Fatalf("got %q, want 0...", d.Content.Body())
 		}
@@ -90,7 +91,7 @@ func TestDropHeadSparesDeliverableMessages(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
 	}
-	eventually(t, "all deliveries", func() bool { return len(in.all()) == n })
+	testwait.For(t, "all deliveries", func() bool { return len(in.all()) == n })
 }
 
 // belowLinkCredit is less than a consumer's link credit, and more than a leader's first reservation.

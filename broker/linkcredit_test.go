@@ -8,6 +8,7 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -18,7 +19,7 @@ func (s *client) fill(t *testing.T, queue string, count int, body string) {
 	for i := range count {
 		s.mustPublish(t, queue, body, acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == count })
+	testwait.For(t, "confirms", func() bool { return acks.count() == count })
 }
 
 // returnCredit returns the link credit for all deliveries after the first done, step messages at a time.
@@ -107,7 +108,7 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 			t.Errorf("got %d messages, want twice the link credit", n)
 		}
 		s.returnCredit(in, 0, 100)
-		eventually(t, "the remaining messages", func() bool { return len(in.all()) == all })
+		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == all })
 	})
 }
 
@@ -130,7 +131,7 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		defer catchUp()
 		s.mustChange(t, mq.QueueDelete{Name: "dead"})
-		eventually(t, "the relocation", func() bool { return h.nodes[2].View().Queue("/", "q").Group == 2 })
+		testwait.For(t, "the relocation", func() bool { return h.nodes[2].View().Queue("/", "q").Group == 2 })
 		<-time.After(time.Second)
 		if n := len(in.all()); n != dispatch.LinkMessages {
 			t.Fatalf("got %d messages, want the link credit", n)
@@ -141,6 +142,6 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		if err := <-gone; err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the remaining messages", func() bool { return len(in.all()) == all })
+		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == all })
 	})
 }

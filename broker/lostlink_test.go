@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -16,7 +17,7 @@ func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	s.mustDeclare(t, durable)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	return s, in
 }
 
@@ -54,7 +55,7 @@ func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 					t.Fatalf("redelivered: %q", got[0].Content.Body())
 				}
 				s.settle(t, mq.Ack, in.all()...)
-				eventually(t, "the ack", func() bool { return to.state(t, 1).Queue(to.View().Queue("/", "q").ID).Count() == 0 })
+				testwait.For(t, "the ack", func() bool { return to.state(t, 1).Queue(to.View().Queue("/", "q").ID).Count() == 0 })
 			})
 		})
 	}
@@ -124,9 +125,9 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "m", -1)
 		id := lead.View().Queue("/", "q").ID
-		eventually(t, "the leader to settle it", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
+		testwait.For(t, "the leader to settle it", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
 		h.setLeader(1, next)
-		eventually(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == next.id })
+		testwait.For(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == next.id })
 		h.mu.Lock()
 		h.holdFrame = nil
 		h.mu.Unlock()
@@ -142,12 +143,12 @@ func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	h := newRelocationCluster(t, 3, 2)
 	lead, home, to := h.nodes[0], h.nodes[1], h.nodes[2]
 	h.setLeader(2, to)
-	eventually(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == to.id })
+	testwait.For(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == to.id })
 	lead.open(t).mustDeclare(t, durable) // in group 1, which its node leads
 	s, in := home.open(t), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	other, copies := lead.open(t), newInbox()
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
 	h.disconnect(home, to)
@@ -155,7 +156,7 @@ func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	if err := h.relocateQueue(t, lead, "q", 2); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the other consumer to resume", func() bool {
+	testwait.For(t, "the other consumer to resume", func() bool {
 		return to.Shard(2).Stat(to.View().Queue("/", "q").ID).Consumers == 1
 	})
 	to.drainInbox()

@@ -15,6 +15,7 @@ import (
 	"warren/broker/route/address"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -39,7 +40,7 @@ func (n *testNode) runMove(t *testing.T, queue string, o move.Order) move.Progre
 
 func (n *testNode) awaitMove(t *testing.T, number uint64) (p move.Progress) {
 	t.Helper()
-	eventually(t, "the end of a move", func() bool {
+	testwait.For(t, "the end of a move", func() bool {
 		all := n.Mover().All()
 		p = all[slices.IndexFunc(all, func(p move.Progress) bool { return p.Number == number })]
 		return p.State != move.Running
@@ -63,7 +64,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 		s.publishWith(t, "amq.topic", "orders.new", "m", nil)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		s.Flush()
-		eventually(t, "a dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "a dead letter", func() bool { return s.ready(t, "dead") == 1 })
 		wantMoved(t, h.nodes[1].runMove(t, "dead", move.Order{Origin: true}), move.Done, 1, 0)
 		d := s.mustGet(t, "q")
 		if x, key := string(d.Content.Exchange()), string(d.Content.RoutingKey()); x != "amq.topic" || key != "orders.new" || d.Redelivered {
@@ -72,7 +73,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 		wantDeath(t, d, "q", address.Rejected, 1)
 		s.settle(t, mq.Discard, d)
 		s.Flush()
-		eventually(t, "a dead letter again", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "a dead letter again", func() bool { return s.ready(t, "dead") == 1 })
 		s.settle(t, mq.Ack, s.mustGet(t, "dead"))
 		s.Flush()
 	}
@@ -97,14 +98,14 @@ func TestMoveAcrossLeaderChanges(t *testing.T) {
 	}
 	for i := range 12 {
 		before := s.ready(t, "to")
-		eventually(t, "progress", func() bool { return s.ready(t, "to") > before || s.ready(t, "to") == count })
+		testwait.For(t, "progress", func() bool { return s.ready(t, "to") > before || s.ready(t, "to") == count })
 		h.setLeader(from.Group, h.nodes[i%3])
 		if i%3 == 1 {
 			h.setLeader(to.Group, h.nodes[(i+1)%3])
 		}
 	}
 	wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, count, 0)
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 })
 	got := browsedNumbers(t, h.nodes[2].browseAll(t, "to", browse.Query{Count: 500, BodyBytes: 8}))
 	slices.Sort(got)
 	wantRange(t, "moved", got, 0, count-1)
@@ -138,7 +139,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	prober := h.nodes[0].open(t)
-	eventually(t, "the messages to arrive", func() bool {
+	testwait.For(t, "the messages to arrive", func() bool {
 		// A request flushes the batches queued behind the unanswered ones.
 		ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer stop()
@@ -178,7 +179,7 @@ func TestRefusedMoveKeepsMessages(t *testing.T) {
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "from", NoAck: true}, in)
-	eventually(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
+	testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
 	wantRange(t, "stayed", numbers(t, in.all()), 3, 9)
 	for _, d := range in.all() {
 		if d.Redelivered {
@@ -224,7 +225,7 @@ func TestMoveSkipsUnacked(t *testing.T) {
 	wantMoved(t, h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}), move.Done, 2, 1)
 	s.settle(t, mq.Ack, d)
 	s.Flush()
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 && s.ready(t, "to") == 2 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 && s.ready(t, "to") == 2 })
 }
 
 func TestMoveRateLimitAndCancel(t *testing.T) {
@@ -239,7 +240,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "some to arrive", func() bool { return s.ready(t, "to") >= 50 })
+	testwait.For(t, "some to arrive", func() bool { return s.ready(t, "to") >= 50 })
 	if took := time.Since(began); took < 200*time.Millisecond {
 		t.Errorf("50 messages in %v, at 100 a second", took)
 	}
@@ -255,12 +256,12 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
+	testwait.For(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
 	if to := s.ready(t, "to"); uint64(to) != p.Moved {
 		t.Errorf("%d have moved meanwhile", uint64(to)-p.Moved)
 	}
 	h.nodes[0].SetAlarm("")
-	eventually(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
+	testwait.For(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
 	for range 3 {
 		if _, err := m.Begin(&order); err != nil {
 			t.Fatal(err)
@@ -302,7 +303,7 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := s.ready(t, "to")
-		eventually(t, "the first copies", func() bool { return s.ready(t, "to") > before })
+		testwait.For(t, "the first copies", func() bool { return s.ready(t, "to") > before })
 		s.mustChange(t, mq.QueuePurge{Name: "from"})
 		if p := h.nodes[0].awaitMove(t, number); p.State != move.Done {
 			t.Fatalf("%+v", p)
@@ -423,7 +424,7 @@ func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	await := func() {
 		s.Flush()
 		arrived++
-		eventually(t, "a dead letter", func() bool { return s.ready(t, "dead") == arrived })
+		testwait.For(t, "a dead letter", func() bool { return s.ready(t, "dead") == arrived })
 	}
 	reject := func(body string) {
 		s.publishWith(t, "", "q", body, nil)

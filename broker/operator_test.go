@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -91,9 +92,9 @@ func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 	h.administer(meta.PermissionClear{User: "bob", VHost: "v"}) // denies later requests, but closes no connection
 	h.administer(meta.VHostDelete{Name: "v"})
 	h.administer(meta.UserDelete{Name: "bob"})
-	eventually(t, "guest in v to be closed", inVHost.is("CONNECTION_FORCED - vhost 'v' is down"))
-	eventually(t, "bob in v to be closed once", both.is("CONNECTION_FORCED - vhost 'v' is down"))
-	eventually(t, "bob to be closed", ofUser.is("CONNECTION_FORCED - user 'bob' is deleted"))
+	testwait.For(t, "guest in v to be closed", inVHost.is("CONNECTION_FORCED - vhost 'v' is down"))
+	testwait.For(t, "bob in v to be closed once", both.is("CONNECTION_FORCED - vhost 'v' is down"))
+	testwait.For(t, "bob to be closed", ofUser.is("CONNECTION_FORCED - user 'bob' is deleted"))
 	stays.mu.Lock()
 	if len(stays.why) > 0 {
 		t.Errorf("guest in / was closed: %q", stays.why)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"warren/broker/topology/arguments"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -27,7 +28,7 @@ func (s *client) publishBacklog(t *testing.T, queue string, count int) {
 		}
 	}
 	s.Flush()
-	eventually(t, "confirms", func() bool { return acks.count() == count })
+	testwait.For(t, "confirms", func() bool { return acks.count() == count })
 }
 
 // numbers returns the number at the start of each body.
@@ -60,7 +61,7 @@ func wantRange(t *testing.T, what string, got []int, first, last int) {
 func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	for _, n := range h.nodes {
-		eventually(t, "bodies to be paged out", func() bool {
+		testwait.For(t, "bodies to be paged out", func() bool {
 			st := n.pager.Stats()
 			return st.HotBytes <= st.BudgetBytes && st.ChunksOut > 0
 		})
@@ -74,7 +75,7 @@ func (s *client) takeAll(t *testing.T, queue string, count int) []mq.Delivery {
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue, NoAck: true}, in)
 	drained := 0
-	eventually(t, "all deliveries", func() bool {
+	testwait.For(t, "all deliveries", func() bool {
 		all := in.all()
 		if n := len(all) - drained; n > 0 {
 			s.Drained(id, n, n*300)
@@ -96,7 +97,7 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 	// Requeue some messages and change the leader. All must arrive in order.
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 300}, in)
-	eventually(t, "deliveries", func() bool { return len(in.all()) == 300 })
+	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 300 })
 	wantRange(t, "first", numbers(t, in.all()), 0, 299)
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
@@ -111,7 +112,7 @@ func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
 			t.Fatalf("message %d is not flagged as redelivered", i)
 		}
 	}
-	eventually(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
 }
 
 func TestGetAndPurgePagedMessages(t *testing.T) {
@@ -137,7 +138,7 @@ func TestGetAndPurgePagedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range h.nodes {
-		eventually(t, "memory to be free", func() bool { return n.pager.Stats().HotBytes == 0 })
+		testwait.For(t, "memory to be free", func() bool { return n.pager.Stats().HotBytes == 0 })
 	}
 }
 
@@ -165,7 +166,7 @@ func TestLengthLimitsWithPagedMessages(t *testing.T) {
 		h.awaitPageOut(t, 1)
 		h.setLeader(1, h.nodes[2])
 		s.publishBacklog(t, "q", 10)
-		eventually(t, "the limit to be enforced", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
+		testwait.For(t, "the limit to be enforced", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
 	}
 }
 
@@ -177,7 +178,7 @@ func TestByteLimitAfterEarlyConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishBacklog(t, "q", 100)
-	eventually(t, "the limit to be enforced", func() bool { return s.ready(t, "q") == 4 })
+	testwait.For(t, "the limit to be enforced", func() bool { return s.ready(t, "q") == 4 })
 }
 
 func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
@@ -190,7 +191,7 @@ func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
 	s.publishBacklog(t, "q", count)
 	h.awaitPageOut(t, 1)
 	h.setLeader(1, h.nodes[2])
-	eventually(t, "dead letters", func() bool { return s.ready(t, "dead") == count && s.ready(t, "q") == 0 })
+	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == count && s.ready(t, "q") == 0 })
 }
 
 func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
@@ -211,7 +212,7 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h.setLeader(1, h.nodes[2])
 	h.setLeader(2, h.nodes[0])
 	h.awaitLeaders(t)
-	eventually(t, "the due message", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the due message", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
 		t.Errorf("got %q", d.Content.Body())
 	}
@@ -239,10 +240,10 @@ func TestCorruptBodyNeverDelivered(t *testing.T) {
 	leader.corruptSegments(t, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	eventually(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
+	testwait.For(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
 	before := in.all() // more may come yet
 	wantRange(t, "delivered before", numbers(t, before), 0, len(before)-1)
 	h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
-	eventually(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
+	testwait.For(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
 	wantRange(t, "delivered", numbers(t, in.all()), 0, count-1)
 }

@@ -9,6 +9,7 @@ import (
 	"warren/broker/outbox"
 	"warren/broker/route/address"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -19,7 +20,7 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	for _, n := range h.nodes {
-		eventually(t, "the level", func() bool { return n.View().Level() == meta.LevelNewest })
+		testwait.For(t, "the level", func() bool { return n.View().Level() == meta.LevelNewest })
 	}
 	return h
 }
@@ -64,7 +65,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 		h.setLeader(1, h.nodes[(entries+1)%2])
 		unblock()
 		<-published
-		eventually(t, "confirms", func() bool { return acks.count() == 2 })
+		testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
 		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
 		if got := string(d.Content.Body()); got != body || acks.of(1) != mq.Confirmed {
 			t.Fatalf("after %d entries: %d bytes, outcome %v", entries, len(got), acks.of(1))
@@ -110,7 +111,7 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 			t.Fatalf("%s: got %s", overflow, got)
 		}
 		if overflow == "reject-publish-dlx" {
-			eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
+			testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
 			if d := s.mustGet(t, "dead"); string(d.Content.Body()) != big {
 				t.Error("the dead letter has the wrong body")
 			}
@@ -127,7 +128,7 @@ func TestALargeMessageDiesInParts(t *testing.T) {
 	s.publishTo(t, "", "q", body, -1)
 	s.publishTo(t, "", "q", "next", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"), s.mustGet(t, "q"))
-	eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	if string(d.Content.Body()) != body {
 		t.Errorf("the first dead letter has %d bytes", len(d.Content.Body()))
@@ -192,7 +193,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	}
 	h.nodes[0].Sweep()
 	for _, n := range h.nodes[:2] {
-		eventually(t, "the parts to be dropped", func() bool { return staged(n) == 0 })
+		testwait.For(t, "the parts to be dropped", func() bool { return staged(n) == 0 })
 	}
 }
 
@@ -204,10 +205,10 @@ func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 		s, acks := home.open(t), newConfirms()
 		s.mustDeclare(t, durable)
 		s.mustPublish(t, "q", "before", acks, 1)
-		eventually(t, "a confirm", func() bool { return acks.count() == 1 })
+		testwait.For(t, "a confirm", func() bool { return acks.count() == 1 })
 		_, before := home.Broker.peers.Incarnation()
 		h.endIncarnation(t, home, 0)
-		eventually(t, "a new incarnation", func() bool { _, now := home.Broker.peers.Incarnation(); return now != before })
+		testwait.For(t, "a new incarnation", func() bool { _, now := home.Broker.peers.Incarnation(); return now != before })
 		for i, sweep := range []func(){
 			func() { h.nodes[0].Sweep() },
 			func() { // on a leader that has not seen the message yet
@@ -221,14 +222,14 @@ func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
 				defer close(published)
 				s.mustPublish(t, "q", strings.Repeat("b", largeBody), acks, tag)
 			}()
-			eventually(t, "the first parts", func() (staged bool) {
+			testwait.For(t, "the first parts", func() (staged bool) {
 				h.nodes[0].state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { staged = true })
 				return staged
 			})
 			sweep()
 			resume()
 			<-published
-			eventually(t, "a confirm", func() bool { return acks.of(tag) != mq.Pending })
+			testwait.For(t, "a confirm", func() bool { return acks.of(tag) != mq.Pending })
 			if got := acks.of(tag); got != mq.Confirmed {
 				t.Errorf("message %d has outcome %v", tag, got)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/shard"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -41,7 +42,7 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 			}
 			h.setLeader(1, h.nodes[2]) // has touched neither queue
 			h.administer(c.definition)
-			eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
+			testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			if n := s.ready(t, "other"); n != 10 {
 				t.Errorf("%d left in a queue that the policy does not match", n)
 			}
@@ -74,9 +75,9 @@ func TestByteLimitCountsExistingMessages(t *testing.T) {
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	put(4) // sizes are not tracked for these
 	h.administer(policyOf("q", "max-length-bytes", int64(60)))
-	eventually(t, "half of the messages to be dropped", func() bool { return s.ready(t, "q") == 6 })
+	testwait.For(t, "half of the messages to be dropped", func() bool { return s.ready(t, "q") == 6 })
 	put(2)
-	eventually(t, "two more to be dropped", func() bool { return s.ready(t, "q") == 6 })
+	testwait.For(t, "two more to be dropped", func() bool { return s.ready(t, "q") == 6 })
 }
 
 func TestOperatorPolicyCapsArguments(t *testing.T) {
@@ -89,7 +90,7 @@ func TestOperatorPolicyCapsArguments(t *testing.T) {
 	for i := range 6 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	eventually(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
+	testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))}) // equivalence is checked against the declared arguments
 }
 
@@ -107,7 +108,7 @@ func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
 	h.administer(alternate)
 	s.publishTo(t, "", "q", "x", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	eventually(t, "the dead letter", func() bool { return s.ready(t, "graves") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "graves") == 1 })
 	s.publishTo(t, "amq.direct", "nowhere", "y", -1)
 	if d := s.mustGet(t, "lost"); string(d.Content.Body()) != "y" {
 		t.Errorf("got %q by the alternate exchange", d.Content.Body())
@@ -124,7 +125,7 @@ func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
 		t.Fatalf("got %q first", d.Content.Body())
 	}
-	eventually(t, "the other to expire", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the other to expire", func() bool { return s.ready(t, "q") == 0 })
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	s.publishTo(t, "", "q", "after", -1)
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
@@ -142,12 +143,12 @@ func TestPolicyExpiresOnlyUnusedQueues(t *testing.T) {
 	h.administer(policyOf("^q3", "expires", int64(60000)))
 	h.administer(policyOf("^q", "expires", int64(20))) // replaces the first
 	gone := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
-	eventually(t, "the unused queues to expire", func() bool { return gone("q1") && gone("q3") })
+	testwait.For(t, "the unused queues to expire", func() bool { return gone("q1") && gone("q3") })
 	if gone("q2") || gone("kept") {
 		t.Error("a queue expired that is in use or does not match the policy")
 	}
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower value applies
-	eventually(t, "the queue declared under the policy to expire", func() bool { return gone("q1") })
+	testwait.For(t, "the queue declared under the policy to expire", func() bool { return gone("q1") })
 	h.administer(policyOf("^q", "expires", int64(60000)))
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true})
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
@@ -165,7 +166,7 @@ func TestPolicyRejectPublish(t *testing.T) {
 	c := newConfirms()
 	for i := range 4 {
 		s.mustPublish(t, "q", strconv.Itoa(i), c, uint64(i+1))
-		eventually(t, "an outcome", func() bool { return c.count() == i+1 })
+		testwait.For(t, "an outcome", func() bool { return c.count() == i+1 })
 	}
 	if c.of(2) != mq.Confirmed || c.of(3) != mq.Refused || c.of(4) != mq.Refused {
 		t.Errorf("outcomes are %v %v %v %v", c.of(1), c.of(2), c.of(3), c.of(4))
@@ -182,7 +183,7 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	h.administer(policyOf("q", "delivery-limit", int64(1)))
 	s.publishTo(t, "", "q", "x", -1)
 	reject := func() { s.settle(t, mq.Fail, s.mustGet(t, "q")) }
-	again := func() { eventually(t, "the message again", func() bool { return s.ready(t, "q") == 1 }) }
+	again := func() { testwait.For(t, "the message again", func() bool { return s.ready(t, "q") == 1 }) }
 	reject()
 	again()
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
@@ -190,7 +191,7 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	again()
 	h.administer(policyOf("q", "delivery-limit", int64(1)))
 	reject() // the second counted failure
-	eventually(t, "the message to be dropped", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the message to be dropped", func() bool { return s.ready(t, "q") == 0 })
 }
 
 // A return that is proposed under a policy and applied after its removal must not be dropped by a limit of
@@ -207,7 +208,7 @@ func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	<-stuck // its return is not committed
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	commit()
-	eventually(t, "the message to be ready", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to be ready", func() bool { return s.ready(t, "q") == 1 })
 	if st := h.nodes[0].Shard(1).Status(d.Queue); st.Withdrawn != 0 {
 		t.Errorf("%d are withdrawn", st.Withdrawn)
 	}
@@ -232,7 +233,7 @@ func TestPolicyFromSnapshotApplies(t *testing.T) {
 	if err := h.nodes[0].Metadata().Restore(strings.NewReader(string(state.AppendTo(nil)))); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the excess to be dropped", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Ready == 2 })
+	testwait.For(t, "the excess to be dropped", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Ready == 2 })
 }
 
 func TestPolicyValidationMessages(t *testing.T) {
@@ -303,12 +304,12 @@ func TestUnroutableDeadLettersFollowCorrectedPolicy(t *testing.T) {
 			s.mustPublish(t, "q", "m", acks, uint64(i+1))
 		}
 		replica, id := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-		eventually(t, "all to expire", func() bool { return replica.Status(id).Withdrawn == shard.WithdrawnMax })
+		testwait.For(t, "all to expire", func() bool { return replica.Status(id).Withdrawn == shard.WithdrawnMax })
 		h.administer(policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "dead", "dead-letter-strategy", "at-least-once"))
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		s.publishTo(t, "", "q", "new", -1)
-		eventually(t, "a new message for the consumer", func() bool { return len(in.all()) > 0 })
-		eventually(t, "the dead letters", func() bool { return s.ready(t, "dead") == shard.WithdrawnMax })
+		testwait.For(t, "a new message for the consumer", func() bool { return len(in.all()) > 0 })
+		testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == shard.WithdrawnMax })
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"warren/broker/dispatch"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -18,7 +19,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
 	got := func(n int) {
 		t.Helper()
-		eventually(t, "deliveries", func() bool { return len(in.all()) == n })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == n })
 		if st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil || st.Unacked != uint64(n) && n < 8 {
 			t.Fatalf("got %+v, %v", st, err)
 		}
@@ -35,12 +36,12 @@ func TestResizeLiveConsumer(t *testing.T) {
 		t.Fatalf("got %d with two of two unsettled", n)
 	}
 	s.settle(t, mq.Ack, in.all()[3])
-	eventually(t, "one more", func() bool { return len(in.all()) == 6 })
+	testwait.For(t, "one more", func() bool { return len(in.all()) == 6 })
 	h.setLeader(1, h.nodes[2]) // the resume carries the current prefetch
 	s.settle(t, mq.Ack, in.all()[4])
-	eventually(t, "one more", func() bool { return len(in.all()) == 7 })
+	testwait.For(t, "one more", func() bool { return len(in.all()) == 7 })
 	s.Resize(t.Context(), id, 0, 0)
-	eventually(t, "all", func() bool { return len(in.all()) == 20 })
+	testwait.For(t, "all", func() bool { return len(in.all()) == 20 })
 }
 
 func TestResizeWithoutLeader(t *testing.T) {
@@ -52,13 +53,13 @@ func TestResizeWithoutLeader(t *testing.T) {
 	h.removeLeader(1)
 	done := make(chan struct{})
 	go func() { s.Resize(t.Context(), id, 4, 0); close(done) }()
-	eventually(t, "the requested prefetch", func() bool { return h.nodes[1].consumer(t, id).Prefetch == 4 })
+	testwait.For(t, "the requested prefetch", func() bool { return h.nodes[1].consumer(t, id).Prefetch == 4 })
 	h.setLeader(1, h.nodes[1])
 	<-done
 	for range 6 {
 		s.mustPublish(t, "q", "m", nil, 0)
 	}
-	eventually(t, "deliveries", func() bool { return len(in.all()) == 4 })
+	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 4 })
 }
 
 func TestResizeGrantsNoLinkCredit(t *testing.T) {
@@ -69,10 +70,10 @@ func TestResizeGrantsNoLinkCredit(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", "m", acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	eventually(t, "deliveries", func() bool { return len(in.all()) == dispatch.LinkMessages })
+	testwait.For(t, "deliveries", func() bool { return len(in.all()) == dispatch.LinkMessages })
 	for i := range 10 {
 		s.Resize(t.Context(), id, uint32(10_000+i), 0)
 	}

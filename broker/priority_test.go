@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -24,7 +25,7 @@ func (s *client) publishPriority(t *testing.T, queue, body string, priority int,
 		t.Fatalf("publish: %v, %v", o, err)
 	}
 	s.Flush()
-	eventually(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 }
 
 // bodies concatenates the bodies of deliveries.
@@ -81,13 +82,13 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
-	eventually(t, "three deliveries", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "three deliveries", func() bool { return len(in.all()) == 3 })
 	first := in.all()
 	if bodies(first) != "312" {
 		t.Fatalf("got %s", bodies(first))
 	}
 	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // adjacent seqs are requeued together
-	eventually(t, "three more", func() bool { return len(in.all()) == 6 })
+	testwait.For(t, "three more", func() bool { return len(in.all()) == 6 })
 	again := in.all()[3:]
 	if bodies(again) != "312" {
 		t.Errorf("got %s again", bodies(again))
@@ -98,7 +99,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, again...)
-	eventually(t, "the last", func() bool { return len(in.all()) == 7 })
+	testwait.For(t, "the last", func() bool { return len(in.all()) == 7 })
 	if d := in.all()[6]; string(d.Content.Body()) != "0" || d.Redelivered {
 		t.Errorf("got %s, redelivered: %v", d.Content.Body(), d.Redelivered)
 	}
@@ -113,7 +114,7 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 	for i, priority := range []int{-1, 9, 0, 5, -1, 9, 31, 4} {
 		s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
-		eventually(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
+		testwait.For(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
 	}
 	h.restore(1, h.nodes[1], h.nodes[2])
 	want := "01"
@@ -122,7 +123,7 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 		h.setLeader(1, leader)
 		s.settle(t, mq.Ack, in.all()[i])
 		want += rest
-		eventually(t, "delivery of "+rest, func() bool { return len(in.all()) == i+3 })
+		testwait.For(t, "delivery of "+rest, func() bool { return len(in.all()) == i+3 })
 		if got := bodies(in.all()); got != want {
 			t.Fatalf("under %s: got %s, want %s", leader.id, got, want)
 		}
@@ -146,7 +147,7 @@ func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 	other := h.nodes[1].open(t)
 	in := newInbox()
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
 	h.setLeader(1, h.nodes[2])
 	h.crash(h.nodes[1]) // with its client
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
@@ -167,7 +168,7 @@ func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
 	s.publishPriority(t, "q", "d", -1, 3600_000)
 	s.publishPriority(t, "q", "e", 1, 30)
 	h.setLeader(1, h.nodes[2]) // it has not used the queue
-	eventually(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
+	testwait.For(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("remaining = %s, want ad", got)
 	}
@@ -181,7 +182,7 @@ func TestPriorityQueueDropHead(t *testing.T) {
 	s.publishPriority(t, "q", "b", 5, -1)
 	s.publishPriority(t, "q", "c", 1, -1)
 	s.publishPriority(t, "q", "d", 0, -1)
-	eventually(t, "two messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
+	testwait.For(t, "two messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("remaining = %s, want ad", got)
 	}

@@ -9,6 +9,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -25,7 +26,7 @@ func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode
 	h.mu.Unlock()
 	ended := make(chan error, 1)
 	go func() { ended <- change(home) }()
-	eventually(t, "the response", lost.Load)
+	testwait.For(t, "the response", lost.Load)
 	return func() error {
 		h.crash(leader)
 		h.setLeader(mq.MetadataGroup, h.nodes[1])

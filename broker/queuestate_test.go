@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/broker/shard"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -18,7 +19,7 @@ func (s *client) publishStamped(t *testing.T, queue string, timestamp uint64) {
 		t.Fatal(o, err)
 	}
 	s.Flush()
-	eventually(t, "the confirm", func() bool { return done.count() == 1 })
+	testwait.For(t, "the confirm", func() bool { return done.count() == 1 })
 }
 
 func statsOf(b *Broker, queue string) *shard.QueueStats {
@@ -38,9 +39,9 @@ func TestHeadTimestampIncludesUnacked(t *testing.T) {
 		t.Errorf("while a client holds the first message: %+v", got)
 	}
 	s.settle(t, mq.Ack, first)
-	eventually(t, "the second message to be the head", func() bool { return statsOf(b, "q").Head.Timestamp == 2000 })
+	testwait.For(t, "the second message to be the head", func() bool { return statsOf(b, "q").Head.Timestamp == 2000 })
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
-	eventually(t, "no head", func() bool { return statsOf(b, "q").Head == shard.Head{Known: true} })
+	testwait.For(t, "no head", func() bool { return statsOf(b, "q").Head == shard.Head{Known: true} })
 }
 
 func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
@@ -56,7 +57,7 @@ func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
 	if got := statsOf(n.Broker, "a").Head; got.Known {
 		t.Fatalf("the head is not on disk: %+v", got)
 	}
-	eventually(t, "both heads", func() bool {
+	testwait.For(t, "both heads", func() bool {
 		return statsOf(n.Broker, "a").Head.Timestamp == 1000 && statsOf(n.Broker, "b").Head.Timestamp == 1001
 	})
 	before := n.pager.Stats()
@@ -70,7 +71,7 @@ func TestIdleSinceNotBeforeLastUse(t *testing.T) {
 	s, b := h.nodes[0].open(t), h.nodes[0].Broker
 	sample := func() { b.EachChangedQueue(100, func(*shard.QueueStats) {}) }
 	led := time.Now()
-	eventually(t, "the leader to be older than the queue", func() bool { return time.Since(led) > 5*time.Millisecond })
+	testwait.For(t, "the leader to be older than the queue", func() bool { return time.Since(led) > 5*time.Millisecond })
 	declaredMs := b.nowMs()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	sample()

@@ -5,6 +5,7 @@ import (
 
 	"warren/broker/shard"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -17,7 +18,7 @@ func (h *testCluster) checkLoad(t *testing.T) {
 			continue
 		}
 		for _, s := range n.allShards() {
-			eventually(t, "the sums to be right", func() bool {
+			testwait.For(t, "the sums to be right", func() bool {
 				v := n.View()
 				queues, held, _ := s.Load(v)
 				if _, leads := s.Leading(); !leads {
@@ -50,14 +51,14 @@ func TestChangedQueues(t *testing.T) {
 	done := newConfirms()
 	s.mustPublish(t, "busy", "a", done, 1)
 	s.mustPublish(t, "busy", "b", done, 2)
-	eventually(t, "both to be confirmed", func() bool { return done.count() == 2 })
+	testwait.For(t, "both to be confirmed", func() bool { return done.count() == 2 })
 	if d, ok, err := s.Get(t.Context(), "busy", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	} else {
 		s.settle(t, mq.Ack, d)
 	}
 	var last shard.QueueStats
-	eventually(t, "the ack to be counted", func() bool {
+	testwait.For(t, "the ack to be counted", func() bool {
 		for _, q := range leader.ChangedQueues(100) {
 			if name := h.nodes[0].View().QueueByID(q.ID).Name; name != "busy" {
 				t.Fatalf("'%s' has changed", name)
@@ -83,7 +84,7 @@ func TestQueueBytes(t *testing.T) {
 	for i, body := range []string{"four", "eight888", "1"} {
 		s.mustPublish(t, "q", body, done, uint64(i+1))
 	}
-	eventually(t, "all to be confirmed", func() bool { return done.count() == 3 })
+	testwait.For(t, "all to be confirmed", func() bool { return done.count() == 3 })
 	if _, ok, err := s.Get(t.Context(), "q", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
@@ -119,7 +120,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	catchUp := h.lag(1, old)
 	defer catchUp()
 	s.mustChange(t, mq.QueueDelete{Name: "q"})
-	eventually(t, "the group to delete it", func() bool { return next.state(t, 1).Queue(id) == nil })
+	testwait.For(t, "the group to delete it", func() bool { return next.state(t, 1).Queue(id) == nil })
 	h.restore(1, old, next)
 	old.Sweep()
 	if busy := old.Shard(1).Busy(); len(busy) != 0 {

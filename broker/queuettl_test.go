@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -43,7 +44,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 			if d.Durable {
 				s.mustPublish(t, d.Name, "m", nil, 0)
 			}
-			eventually(t, d.Name+" to expire", func() bool { return h.isGone(d.Name) })
+			testwait.For(t, d.Name+" to expire", func() bool { return h.isGone(d.Name) })
 		}
 		if n := h.nodes[0].open(t).ready(t, "dead"); n > 0 {
 			t.Errorf("%d messages were dead-lettered", n)
@@ -57,7 +58,7 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 		s := h.nodes[1].open(t)
 		d := mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))}
 		s.mustDeclare(t, d)
-		eventually(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
+		testwait.For(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
 		for what, use := range map[string]func() error{
 			"get":     func() error { _, _, err := s.Get(t.Context(), "q", true); return err },
 			"declare": func() error { _, err := s.Change(t.Context(), d); return err },
@@ -67,7 +68,7 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 			},
 		} {
 			before := h.expiresAtMs(t, "q")
-			eventually(t, what, func() bool {
+			testwait.For(t, what, func() bool {
 				if err := use(); err != nil {
 					t.Fatal(err)
 				}
@@ -80,7 +81,7 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 		}
 		acks := newConfirms()
 		s.mustPublish(t, "q", "m", acks, 1)
-		eventually(t, "confirm", func() bool { return acks.count() == 1 })
+		testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
 		if h.expiresAtMs(t, "q") != before {
 			t.Error("Stat or a publish restarted the idle timer")
 		}
@@ -94,7 +95,7 @@ func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(200))})
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		gone.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		eventually(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
+		testwait.For(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
 			t.Fatal("the queue was deleted while it had consumers")
 		}
@@ -107,7 +108,7 @@ func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 		if err := gone.Close(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "deletion", func() bool { return h.isGone("q") })
+		testwait.For(t, "deletion", func() bool { return h.isGone("q") })
 	})
 }
 
@@ -116,13 +117,13 @@ func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-expires", int32(300))})
-	eventually(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
+	testwait.For(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
 	before := h.expiresAtMs(t, "q")
 	now := time.Now().UnixMilli()
-	eventually(t, "a millisecond", func() bool { return time.Now().UnixMilli() > now })
+	testwait.For(t, "a millisecond", func() bool { return time.Now().UnixMilli() > now })
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
-	eventually(t, "the short-lived queue to expire", func() bool { return h.isGone("short") })
+	testwait.For(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
+	testwait.For(t, "the short-lived queue to expire", func() bool { return h.isGone("short") })
 }
 
 func TestQueueTTLWaitsForResumes(t *testing.T) {
@@ -136,7 +137,7 @@ func TestQueueTTLWaitsForResumes(t *testing.T) {
 		h.setLeader(1, h.nodes[1])
 		h.nodes[0].open(t).mustPublish(t, "q", "m", nil, 0) // makes the leader load the queue
 		first := int64(0)
-		eventually(t, "the idle timer to be extended", func() bool {
+		testwait.For(t, "the idle timer to be extended", func() bool {
 			if first == 0 {
 				first = h.expiresAtMs(t, "q")
 				return false
@@ -144,10 +145,10 @@ func TestQueueTTLWaitsForResumes(t *testing.T) {
 			return h.expiresAtMs(t, "q") > first
 		})
 		resume()
-		eventually(t, "the consumer", func() bool {
+		testwait.For(t, "the consumer", func() bool {
 			return h.nodes[1].Shard(1).Stat(h.nodes[1].View().Queue("/", "q").ID).Consumers == 1
 		})
-		eventually(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
+		testwait.For(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
 		if h.isGone("q") {
 			t.Error("deleted while it had a consumer")
 		}

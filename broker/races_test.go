@@ -12,6 +12,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/shard"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -27,12 +28,12 @@ func TestAutoDeleteWaitsForResumes(t *testing.T) {
 	defer resume()
 	h.setLeader(1, h.nodes[0])
 	s := h.nodes[0].Shard(1)
-	eventually(t, "the first node's resume", func() bool {
+	testwait.For(t, "the first node's resume", func() bool {
 		return slices.Contains(s.Status(0).Resumed, "node2")
 	})
 	cancelled := make(chan error, 1)
 	go func() { cancelled <- a.Cancel(t.Context(), id) }()
-	eventually(t, "the cancel", func() bool {
+	testwait.For(t, "the cancel", func() bool {
 		select {
 		case err := <-cancelled:
 			cancelled <- err
@@ -50,7 +51,7 @@ func TestAutoDeleteWaitsForResumes(t *testing.T) {
 		t.Fatal("deleted while it has a consumer")
 	}
 	a.mustPublish(t, "q", "m", nil, 0)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 }
 
 func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
@@ -61,12 +62,12 @@ func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
 	h.removeLeader(1)
 	done := make(chan error, 1)
 	go func() { done <- s.Cancel(t.Context(), id) }()
-	eventually(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
+	testwait.For(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
 	h.setLeader(1, h.nodes[2]) // it never learns of the consumer
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+	testwait.For(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 }
 
 func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
@@ -79,7 +80,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	h.disconnect(lead, home)
 	acks := newConfirms()
 	lead.open(t).mustPublish(t, "q", "m", acks, 1)
-	eventually(t, "confirm", func() bool { return acks.count() == 1 })
+	testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
 	for _, n := range h.nodes {
 		n.mu.Lock()
 		for _, p := range h.nodes {
@@ -97,7 +98,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	held()
 	home.drainInbox()
 	resume()
-	eventually(t, "delivery", func() bool { return len(in.all()) > 0 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
 	lead.drainInbox()
 	home.drainInbox()
 	if got := in.all(); len(got) != 1 {
@@ -113,7 +114,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 	in, again := newInbox(), newInbox()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	con.mustPublish(t, "q", "m", nil, 0)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for all outstanding results
 		t.Fatal(err)
 	}
@@ -131,7 +132,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 	}
 	release()
 	h.nodes[0].drainInbox()
-	eventually(t, "settlement", func() bool {
+	testwait.For(t, "settlement", func() bool {
 		return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID) == peer.QueueStat{Consumers: 1}
 	})
 	if got := again.all(); len(got) != 0 {
@@ -147,7 +148,7 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	in, acks := newInbox(), newConfirms()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.mustPublish(t, "got", "x", acks, 1)
-	eventually(t, "confirm", func() bool { return acks.count() == 1 })
+	testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
 	send := h.nodes[1].holdGet(func() { go func() { _, _, err := s.Get(ctx, "got", false); failed <- err }() })
@@ -157,15 +158,15 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	h.nodes[0].drainInbox()
 	send()
 	got := h.nodes[0].View().Queue("/", "got").ID
-	eventually(t, "the message to be taken", func() bool { return h.nodes[0].Shard(1).Stat(got).Unacked == 1 })
+	testwait.For(t, "the message to be taken", func() bool { return h.nodes[0].Shard(1).Stat(got).Unacked == 1 })
 	cancel()
 	if err := <-failed; err == nil {
 		t.Fatal("the cancelled get succeeded")
 	}
 	h.nodes[0].drainInbox()
 	resume()
-	eventually(t, "the message to be requeued", func() bool { return h.nodes[0].Shard(1).Stat(got).Ready == 1 })
-	eventually(t, "delivery", func() bool { return len(in.all()) > 0 })
+	testwait.For(t, "the message to be requeued", func() bool { return h.nodes[0].Shard(1).Stat(got).Ready == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
 	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 1 {
 		t.Fatalf("another consumer got its message %d times", n)
@@ -191,7 +192,7 @@ func TestFailedProposalsDoNotAccumulate(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", body, acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	h.groups[1].mu.Lock()
 	defer h.groups[1].mu.Unlock()
 	if most > 2*n*len(body) {
@@ -260,11 +261,11 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 		t.Fatalf("the consumer was cancelled by the earlier queue's deletion: %v", cancelled)
 	}
 	other.mustPublish(t, "q", "m", nil, 0)
-	eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if _, err := other.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the cancel", func() bool {
+	testwait.For(t, "the cancel", func() bool {
 		in.mu.Lock()
 		defer in.mu.Unlock()
 		return in.cancelled != nil
@@ -297,7 +298,7 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 		}
 		down.Store(false)
 		h.nodes[0].Sweep()
-		eventually(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
+		testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 		if h.nodes[0].View().Queue("/", "kept") == nil {
 			t.Error("deleted though its connection is open")
 		}
@@ -314,7 +315,7 @@ func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 	for i := range n {
 		s.mustPublish(t, "q", "m", acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 100}, in)
 	done := 0
 	reject := func() bool {
@@ -326,7 +327,7 @@ func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 		done = len(ds)
 		return done >= shard.WithdrawnMax
 	}
-	eventually(t, "rejections", reject)
+	testwait.For(t, "rejections", reject)
 	for range 50 {
 		h.nodes[0].drainInbox()
 		reject()
@@ -338,7 +339,7 @@ func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 		t.Errorf("withdrawn = %d, want about %d at most", withdrawn, shard.WithdrawnMax)
 	}
 	h.setLeader(2, h.nodes[2])
-	eventually(t, "the remaining messages", func() bool { reject(); return done == n })
+	testwait.For(t, "the remaining messages", func() bool { reject(); return done == n })
 }
 
 func TestConcurrentDeclareAndDelete(t *testing.T) {
@@ -378,7 +379,7 @@ func TestAutoDeleteRetriedAfterMetadataElection(t *testing.T) {
 		h.nodes[0].Metadata().Follow()
 		_ = s.Cancel(t.Context(), id) // times out without a metadata leader
 		h.setLeader(mq.MetadataGroup, h.nodes[2])
-		eventually(t, "the deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
+		testwait.For(t, "the deletion", func() bool { return h.nodes[2].View().Queue("/", "q") == nil })
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -85,7 +86,7 @@ func (w *workload) publish(c *client, name string) {
 		for ; ; n++ {
 			select {
 			case <-w.stop:
-				eventually(w.t, "all confirms", func() bool { return acks.count() == n })
+				testwait.For(w.t, "all confirms", func() bool { return acks.count() == n })
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				w.sent, w.ended = w.sent+n, w.ended+1
@@ -100,7 +101,7 @@ func (w *workload) publish(c *client, name string) {
 			w.begun.Add(1)
 			c.mustPublish(w.t, "q", fmt.Sprintf("%s/%d", name, n), acks, uint64(n+1))
 			if n%10 == 9 {
-				eventually(w.t, "consumers to follow", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
+				testwait.For(w.t, "consumers to follow", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
 			}
 		}
 	})
@@ -251,7 +252,7 @@ func TestRelocateDuringLeaderChanges(t *testing.T) {
 	}
 	close(stop)
 	changing.Wait()
-	eventually(t, "every attempt to end", func() bool {
+	testwait.For(t, "every attempt to end", func() bool {
 		for _, n := range h.nodes {
 			_ = n.EndAbandoned(t.Context())
 		}
@@ -270,7 +271,7 @@ func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
 		t.Errorf("relocated to group %d, although a node may have messages in transit: %v", h.group("q"), err)
 	}
 	h.reconnect(h.nodes[0], h.nodes[2])
-	eventually(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
+	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
 	w.finish()
 }
 
@@ -283,14 +284,14 @@ func TestRelocateKeepsMessageState(t *testing.T) {
 	for i := range 3000 { // more than fits into memory
 		s.mustPublish(t, "q", fmt.Sprint(i, body), acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == 3000 })
+	testwait.For(t, "confirms", func() bool { return acks.count() == 3000 })
 	before := h.nodes[0].View().Queue("/", "q")
 	if err := h.relocateQueue(t, h.nodes[0], "q", 3-before.Group); err != nil {
 		t.Fatal(err)
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	eventually(t, "all messages", func() bool {
+	testwait.For(t, "all messages", func() bool {
 		for _, d := range in.all() {
 			s.Drained(d.Consumer, 1, len(d.Content))
 		}
@@ -302,7 +303,7 @@ func TestRelocateKeepsMessageState(t *testing.T) {
 		}
 	}
 	for _, n := range h.nodes {
-		eventually(t, "the former group to drop the messages", func() bool {
+		testwait.For(t, "the former group to drop the messages", func() bool {
 			q := n.state(t, before.Group).Queue(before.ID)
 			return q.Away() && q.Count() == 0
 		})
@@ -352,10 +353,10 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 		s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
 		settle()
 	}
-	eventually(t, "all messages to be rejected", func() bool { settle(); return len(seen) == count })
+	testwait.For(t, "all messages to be rejected", func() bool { settle(); return len(seen) == count })
 	close(stop)
 	<-stopped
-	eventually(t, "all dead letters", func() bool {
+	testwait.For(t, "all dead letters", func() bool {
 		read = deadConsumer.returnCredit(dead, read, 100)
 		return len(dead.all()) >= count
 	})
@@ -402,7 +403,7 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 			if err := <-ended; (err == nil) != succeeds {
 				t.Fatalf("want success = %v; got %v", succeeds, err)
 			}
-			eventually(t, "the source queue to be empty", func() bool { return s.ready(t, "q") == 0 })
+			testwait.For(t, "the source queue to be empty", func() bool { return s.ready(t, "q") == 0 })
 			for _, queue := range []string{"dead", "copy"} {
 				if got := s.getAll(t, queue); !slices.Equal(got, want) {
 					t.Errorf("relocated = %v: %s has %v", succeeds, queue, got)
@@ -434,7 +435,7 @@ func TestLateRelocationStepIsHarmless(t *testing.T) {
 		t.Errorf("clients waited for %s: %v", time.Since(began), err)
 	}
 	h.node(to).put(testFrame{from: from, frame: late})
-	eventually(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
+	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
 	w.finish()
 }
 
@@ -454,7 +455,7 @@ func TestRelocateBackImmediately(t *testing.T) {
 			t.Log(err)
 			continue
 		}
-		eventually(t, "the relocation back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
+		testwait.For(t, "the relocation back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
 	}
 	w.finish()
 }
@@ -468,13 +469,13 @@ func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
 	for i := range 10 {
 		s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
 	}
-	eventually(t, "the first message", func() bool { return len(first.all()) == 1 })
+	testwait.For(t, "the first message", func() bool { return len(first.all()) == 1 })
 	if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")); err != nil {
 		t.Fatal(err)
 	}
 	rest := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, rest)
-	eventually(t, "the others", func() bool { return len(rest.all()) == 9 })
+	testwait.For(t, "the others", func() bool { return len(rest.all()) == 9 })
 	for _, d := range rest.all() {
 		if d.Redelivered {
 			t.Errorf("message %s was never delivered, and is flagged as redelivered", d.Content.Body())
@@ -494,7 +495,7 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 		home, in := h.nodes[2], newInbox()
 		worker := home.open(t)
 		worker.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
-		eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		worker.settle(t, mq.Discard, in.all()[0]) // the pending dead letter blocks the relocation
 
 		stays := make(chan error, 1)
@@ -505,7 +506,7 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 		defer catchUp()
 		closed := make(chan error, 1)
 		go func() { closed <- worker.Close() }()
-		eventually(t, "the end of the attempt", func() bool { return h.nodes[0].View().Queue("/", "q").Leaving == nil })
+		testwait.For(t, "the end of the attempt", func() bool { return h.nodes[0].View().Queue("/", "q").Leaving == nil })
 		again := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, again)
 		<-time.After(time.Second)

@@ -11,6 +11,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -197,7 +198,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 				if name == "if-unused" {
 					c.provoke(t, s)
 				}
-				eventually(t, "the deletion of the unused queue", func() bool { return h.isGone("q") })
+				testwait.For(t, "the deletion of the unused queue", func() bool { return h.isGone("q") })
 			})
 		})
 	}
@@ -257,7 +258,7 @@ func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 			go s.Change(t.Context(), mq.QueuePurge{Name: "other"})
 			<-stuck
 			return func() func() {
-				eventually(t, "the last step", func() bool { return h.nodes[0].Shard(1).Status(id).Gathered > 0 })
+				testwait.For(t, "the last step", func() bool { return h.nodes[0].Shard(1).Status(id).Gathered > 0 })
 				return unblock
 			}
 		})
@@ -281,7 +282,7 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 	}
 	unblock()
 	wantCode(t, <-ended, mq.NotFound, "queue was deleted")
-	eventually(t, "both groups to drop the queue", func() bool {
+	testwait.For(t, "both groups to drop the queue", func() bool {
 		for _, n := range h.nodes {
 			n.Sweep()
 		}
@@ -308,7 +309,7 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range filledCount {
-			eventually(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
+			testwait.For(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
 			s.settle(t, mq.Ack, in.all()[i])
 		}
 		wantRange(t, "deliveries", numbers(t, in.all()), 0, filledCount-1)

@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -46,7 +47,7 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 		s.publishTo(t, "", "q", "expires", 500)
 		h.loseArrival(t)
 		id := h.nodes[0].View().Queue("/", "q").ID
-		eventually(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).IsBare() })
+		testwait.For(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).IsBare() })
 	})
 }
 

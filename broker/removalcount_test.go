@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"warren/broker/shard"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -27,7 +28,7 @@ func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 				t.Fatalf("after the level is raised: %+v, want 2 present", st)
 			}
 			s.mustChange(t, op)
-			eventually(t, "two removals", func() bool { return n.Stats().Shards.Removed[why] == 2 })
+			testwait.For(t, "two removals", func() bool { return n.Stats().Shards.Removed[why] == 2 })
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"warren/broker/shard"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -30,7 +31,7 @@ func (n *testNode) delayedCount() int {
 
 func (n *testNode) awaitDelayed(t *testing.T, want int) {
 	t.Helper()
-	eventually(t, strconv.Itoa(want)+" delayed messages", func() bool { return n.delayedCount() == want })
+	testwait.For(t, strconv.Itoa(want)+" delayed messages", func() bool { return n.delayedCount() == want })
 }
 
 func (s *client) wantNone(t *testing.T) {
@@ -117,7 +118,7 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		if d := s.get(t); string(d.Content.Body()) != "b" {
 			t.Fatalf("got %q while a waits", d.Content.Body())
 		}
-		eventually(t, "a to be ready", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "a to be ready", func() bool { return s.ready(t, "q") == 2 })
 		if took := time.Since(begun); took < delay {
 			t.Errorf("delayed for only %v", took)
 		}
@@ -137,7 +138,7 @@ func TestDelayedRetryDeliveredToConsumer(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	for n := range 3 {
-		eventually(t, "delivery", func() bool { return len(in.all()) == n+1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == n+1 })
 		s.settle(t, mq.Requeue, in.all()[n])
 	}
 }
@@ -160,7 +161,7 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 			h.setLeader(1, h.nodes[n])
 			h.nodes[n].awaitDelayed(t, 1)
 		}
-		eventually(t, "delivery", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if took := time.Since(begun); took < delay || took > 3*delay {
 			t.Errorf("delayed for %v", took)
 		}
@@ -182,7 +183,7 @@ func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	d := s.get(t)
 	behind := h.nodes[1].Shard(1)
 	h.setLeader(1, h.nodes[1])
-	eventually(t, "dispatch", func() bool { st := behind.Status(d.Queue); return st.Open && st.Known })
+	testwait.For(t, "dispatch", func() bool { st := behind.Status(d.Queue); return st.Open && st.Known })
 	if st := behind.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
 		t.Fatalf("%+v, %d wait", st, h.nodes[1].delayedCount())
 	}
@@ -222,7 +223,7 @@ func TestPurgeRemovesDelayedRetries(t *testing.T) {
 	}
 	h.awaitQEmpty(t)
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "the retry state to be freed", func() bool {
+	testwait.For(t, "the retry state to be freed", func() bool {
 		st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
 		return st.Delayed == 0 && st.RetryAtMs == 0
 	})
@@ -239,11 +240,11 @@ func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
 			h.nodes[0].awaitDelayed(t, 1)
 			acks := newConfirms()
 			s.mustPublish(t, "q", "2", acks, 1)
-			eventually(t, "an outcome", func() bool { return acks.count() == 1 })
+			testwait.For(t, "an outcome", func() bool { return acks.count() == 1 })
 			if got := acks.of(1); got != want {
 				t.Errorf("%s, %s: %v", overflow, limit, got)
 			}
-			eventually(t, "the newer message to be removed", func() bool {
+			testwait.For(t, "the newer message to be removed", func() bool {
 				st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
 				return st.Ready+st.Unacked == 1
 			})
@@ -275,7 +276,7 @@ func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "poison", -1)
 	s.settle(t, mq.Fail, s.get(t))
-	eventually(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	h.awaitQEmpty(t)
 }
@@ -319,7 +320,7 @@ func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 	}
 	in, settled := newInbox(), 0
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 200}, in)
-	eventually(t, "all to wait", func() bool {
+	testwait.For(t, "all to wait", func() bool {
 		ds := in.all()
 		s.settle(t, mq.Fail, ds[settled:]...)
 		s.Drained(id, len(ds)-settled, len(ds)-settled)
@@ -327,7 +328,7 @@ func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 		return h.nodes[0].delayedCount() == n
 	})
 	s.publishTo(t, "", "q", "new", -1)
-	eventually(t, "the new one", func() bool { return len(in.all()) == n+1 })
+	testwait.For(t, "the new one", func() bool { return len(in.all()) == n+1 })
 }
 
 func TestDelayedRetryUnderRandomFaults(t *testing.T) {
@@ -342,7 +343,7 @@ func TestDelayedRetryUnderRandomFaults(t *testing.T) {
 	}
 	in, settled, deliveries := newInbox(), 0, map[string]int{}
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
-	eventually(t, "every message to be tried and acked", func() bool {
+	testwait.For(t, "every message to be tried and acked", func() bool {
 		for ds := in.all(); settled < len(ds); settled++ {
 			body := string(ds[settled].Content.Body())
 			deliveries[body]++

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -31,7 +32,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 			for i := range 6 {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
-			eventually(t, "two deliveries", func() bool { return len(first.all()) == 2 })
+			testwait.For(t, "two deliveries", func() bool { return len(first.all()) == 2 })
 			h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2, Priority: 1}, second)
 			if c.changes {
 				h.setLeader(1, h.nodes[2])
@@ -43,7 +44,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 				t.Fatalf("the first had %d deliveries, and the second %d", n, m)
 			}
 			s.settle(t, c.verdict, held[1])
-			eventually(t, "deliveries to the second", func() bool { return len(second.all()) == 2 })
+			testwait.For(t, "deliveries to the second", func() bool { return len(second.all()) == 2 })
 			if got := bodies(second.all()); got != c.want {
 				t.Errorf("the second got %s, want %s", got, c.want)
 			}
@@ -59,7 +60,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 func (h *testCluster) awaitUnacked(t *testing.T, queue string, unacked uint64) {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", queue).ID
-	eventually(t, "settlements", func() bool {
+	testwait.For(t, "settlements", func() bool {
 		for _, n := range h.nodes {
 			if _, leads := n.Shard(1).Leading(); leads && n.Shard(1).Stat(id).Unacked == unacked {
 				return true
@@ -85,7 +86,7 @@ func TestSuccessorOrderSurvivesLeaderChange(t *testing.T) {
 	for i := range 4 {
 		h.setLeader(1, h.nodes[(i+1)%3])
 		s.publishTo(t, "", "q", "m", -1)
-		eventually(t, "a delivery to consumer "+strconv.Itoa(i), func() bool { return len(ins[i].all()) == 1 })
+		testwait.For(t, "a delivery to consumer "+strconv.Itoa(i), func() bool { return len(ins[i].all()) == 1 })
 		s.settle(t, mq.Ack, ins[i].all()[0])
 		if err := s.Cancel(t.Context(), ids[i]); err != nil {
 			t.Fatal(err)

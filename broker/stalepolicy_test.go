@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -24,7 +25,7 @@ func (s *client) publishNumbers(t *testing.T, queue string, n int) (bodies []str
 		bodies = append(bodies, strconv.Itoa(i))
 		s.mustPublish(t, queue, bodies[i], acks, uint64(i+1))
 	}
-	eventually(t, "confirms", func() bool { return acks.count() == n })
+	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	return bodies
 }
 
@@ -122,7 +123,7 @@ func TestStaleNodeHonoursNewDeadLetterPolicy(t *testing.T) {
 			h.administer(policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "dead"))
 			s.publishTo(t, "", "q", "rejected", -1)
 			s.publishTo(t, "", "q", "expired", 1)
-			eventually(t, "a delivery", func() bool { return len(in.all()) == 1 })
+			testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
 			advanceTime(10 * time.Millisecond)
 			consumer.settle(t, mq.Discard, in.all()[0])
 			advanceTime(5 * time.Second)

@@ -6,6 +6,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/topology/arguments"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -25,11 +26,11 @@ func testDropCounters(t *testing.T) {
 	}
 	acks := newConfirms()
 	s.mustPublish(t, "full", "m", acks, 1)
-	eventually(t, "the refusal", func() bool { return acks.of(1) == mq.Refused })
+	testwait.For(t, "the refusal", func() bool { return acks.of(1) == mq.Refused })
 	stuck := newRecallInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "slow", Prefetch: 1}, stuck)
 	s.publishTo(t, "", "slow", "m", -1)
-	eventually(t, "the recall", func() bool { return len(stuck.recalled()) > 0 })
+	testwait.For(t, "the recall", func() bool { return len(stuck.recalled()) > 0 })
 	_, name, err := s.Replies(newInbox())
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +44,7 @@ func testDropCounters(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "dropped replies", func() bool { return n.Stats().RepliesDropped == 2 })
+	testwait.For(t, "dropped replies", func() bool { return n.Stats().RepliesDropped == 2 })
 	got := n.Stats().Shards
 	if got.Deduplicated != 2 || got.Refused != 1 || got.Recalled == 0 {
 		t.Errorf("%+v", got)
@@ -61,12 +62,12 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	}
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-	eventually(t, "deliveries", func() bool { return len(in.all()) == 2 })
+	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 	h.groups[1].mu.Lock()
 	h.groups[1].refuse = func() bool { return true }
 	h.groups[1].mu.Unlock()
 	s.settle(t, mq.Ack, in.all()...)
-	eventually(t, "the third", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "the third", func() bool { return len(in.all()) == 3 })
 	if st := n.Shard(1).Stat(n.View().Queue("/", "q").ID); st.Ready != 0 || st.Unacked != 1 {
 		t.Errorf("got %+v", st)
 	}

@@ -18,6 +18,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/fsm/stream"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/storage/streamfile"
@@ -87,7 +88,7 @@ func (h *streamCluster) add(first uint64, count, size int) {
 		h.t.Fatal(err)
 	}
 	s.Flush()
-	eventually(h.t, "the confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(h.t, "the confirm", func() bool { return acks.of(1) == mq.Confirmed })
 }
 
 // command applies a command that a leader would send.
@@ -175,7 +176,7 @@ func TestCursorLeavesDamagedReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantOffsets(t, h.cursor(1, fromFirst), 0, 3)
-		eventually(t, "the replica to be marked", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Damaged() != nil })
+		testwait.For(t, "the replica to be marked", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Damaged() != nil })
 	})
 }
 
@@ -212,7 +213,7 @@ func TestCursorSkipsTrimmedData(t *testing.T) {
 		wantOffsets(t, c, 0, 1)
 		h.command(stream.Trim(3))
 		replica, id := h.nodes[1].streamReplica(mq.FirstStreamGroup), h.nodes[1].View().Queue("/", "s").ID
-		eventually(t, "the trim on the cursor's replica", func() bool { return replica.Extent(id).First == 3 })
+		testwait.For(t, "the trim on the cursor's replica", func() bool { return replica.Extent(id).First == 3 })
 		wantOffsets(t, c, 3, 4)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/route/tail"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -51,7 +52,7 @@ func TestQueueTailAcrossLeaderChange(t *testing.T) {
 		for i, n := range h.nodes {
 			h.setLeader(h.group("q"), n)
 			s.mustPublish(t, "q", fmt.Sprint(i), nil, 0)
-			eventually(t, "the delivery", func() bool { return len(in.all()) > i })
+			testwait.For(t, "the delivery", func() bool { return len(in.all()) > i })
 		}
 		wantTail(t, read, "0 enqueued", "1 enqueued", "2 enqueued")
 	})

@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/admin/move"
 	"warren/broker/browse"
+	"warren/internal/testwait"
 	"warren/internal/tuning"
 	"warren/mq"
 )
@@ -77,7 +78,7 @@ func TestTunedLinkCreditAndReservation(t *testing.T) {
 		s.mustDeclare(t, durable)
 		s.publishBacklog(t, "q", 20)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		eventually(t, "deliveries", func() bool { return len(in.all()) >= 3 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) >= 3 })
 		synctest.Wait()
 		q := h.nodes[0].View().Queue("/", "q")
 		if n, mark := len(in.all()), h.nodes[0].state(t, q.Group).Queue(q.ID).HighWater(); n != 3 || mark > 6 {
@@ -94,7 +95,7 @@ func TestTunedRefusedMax(t *testing.T) {
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
 		s.publishBacklog(t, "q", 10)
 		q := h.nodes[0].View().Queue("/", "q")
-		eventually(t, "two to be left", func() bool { return h.nodes[0].state(t, q.Group).Queue(q.ID).Count() == 2 })
+		testwait.For(t, "two to be left", func() bool { return h.nodes[0].state(t, q.Group).Queue(q.ID).Count() == 2 })
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -53,7 +54,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
-		eventually(t, "outcomes", func() bool { return p.count() == len(want) })
+		testwait.For(t, "outcomes", func() bool { return p.count() == len(want) })
 		if got := h.nodes[0].open(t).getAll(t, "q"); !slices.Equal(got, want) || p.holds.Load() != 0 {
 			t.Errorf("stored %v; %d holds remain", got, p.holds.Load())
 		}
@@ -79,7 +80,7 @@ func TestHeldMandatoryPublishRejectedAfterUnbind(t *testing.T) {
 		h.nodes[0].open(t).mustChange(t, mq.QueueUnbind{Queue: "q", Exchange: "amq.fanout"})
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
-		eventually(t, "the rejection", func() bool { return p.of(0) == mq.Rejected })
+		testwait.For(t, "the rejection", func() bool { return p.of(0) == mq.Rejected })
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -39,7 +40,7 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.mustPublish(t, "q", "a", acks, 1)
-		eventually(t, "a", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "a", func() bool { return len(in.all()) == 1 })
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		resume := h.nodes[0].pause()
@@ -47,21 +48,21 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		s.mustPublish(t, "q", "b", acks, 2) // in flight before it
 		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
-		eventually(t, "c to be sent", func() bool {
+		testwait.For(t, "c to be sent", func() bool {
 			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // flushes the queued operations
 			return err != nil
 		})
 		s.settle(t, mq.Ack, in.all()...)
 		s.mustPublish(t, "q", "d", acks, 4)
 		resume()
-		eventually(t, "outcomes", func() bool { return acks.count() == 4 })
+		testwait.For(t, "outcomes", func() bool { return acks.count() == 4 })
 		for tag, want := range map[uint64]mq.Outcome{1: mq.Confirmed, 2: mq.Confirmed, 3: mq.Rejected, 4: mq.Confirmed} {
 			if got := acks.of(tag); got != want {
 				t.Errorf("tag %d has outcome %v", tag, got)
 			}
 		}
 		for i, body := range []string{"a", "b", "d"} {
-			eventually(t, body, func() bool { return len(in.all()) > i })
+			testwait.For(t, body, func() bool { return len(in.all()) > i })
 			if got := string(in.all()[i].Content.Body()); got != body {
 				t.Fatalf("delivery %d is %s", i, got)
 			}

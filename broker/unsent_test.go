@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"warren/fsm/meta"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -74,7 +75,7 @@ func TestChannelCreditLimitsDeliveries(t *testing.T) {
 			}
 			got := func(want int) {
 				t.Helper()
-				eventually(t, "deliveries", func() bool { return len(in.all()) >= want })
+				testwait.For(t, "deliveries", func() bool { return len(in.all()) >= want })
 				if st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil || st.Unacked != uint64(want) {
 					t.Errorf("got %+v, %v; want %d delivered", st, err, want)
 				}

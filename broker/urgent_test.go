@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -55,10 +56,10 @@ func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 		s.Flush()
 	}
 	shard := h.nodes[0].Shard(1)
-	eventually(t, "both settlements", func() bool { return shard.Status(0).Gathered == 2 })
+	testwait.For(t, "both settlements", func() bool { return shard.Status(0).Gathered == 2 })
 	if n := shard.Status(0).Urgent; n != 1 {
 		t.Errorf("%d are urgent, want only the one that a transaction waits for", n)
 	}
 	unblock()
-	eventually(t, "the commit", func() bool { return acks.count() == 1 })
+	testwait.For(t, "the commit", func() bool { return acks.count() == 1 })
 }

@@ -13,6 +13,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -59,7 +60,7 @@ func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	if x.o != mq.Pending {
 		return x.o
 	}
-	eventually(t, "outcome", func() bool { return x.acks.count() == 1 })
+	testwait.For(t, "outcome", func() bool { return x.acks.count() == 1 })
 	return x.acks.of(1)
 }
 
@@ -189,7 +190,7 @@ func TestMinorityPublishesNacked(t *testing.T) {
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
-		eventually(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Holds(); return held })
+		testwait.For(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Holds(); return held })
 		s.publishTo(t, "", "q", "m", -1)
 	})
 }
@@ -379,7 +380,7 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		h.reconnect(h.nodes[0], lead)
 		catchUp()
-		eventually(t, "dead letter", func() bool { return s.ready(t, "one") == 1 && s.ready(t, "other") == 1 })
+		testwait.For(t, "dead letter", func() bool { return s.ready(t, "one") == 1 && s.ready(t, "other") == 1 })
 	})
 }
 

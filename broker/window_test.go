@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/internal/budget"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -57,7 +58,7 @@ func TestDeliveriesPauseWithoutMemory(t *testing.T) {
 						t.Errorf("%d messages were sent, want at most %d", sent, most)
 					}
 					release()
-					eventually(t, "all deliveries", func() bool { return len(in.all()) == queues*messages })
+					testwait.For(t, "all deliveries", func() bool { return len(in.all()) == queues*messages })
 				})
 			})
 		}
@@ -77,7 +78,7 @@ func TestClosedWindowIsFairToQueues(t *testing.T) {
 		synctest.Wait()
 		before := len(in.all())
 		release()
-		eventually(t, "all deliveries", func() bool { return len(in.all()) == queues*messages+1 })
+		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == queues*messages+1 })
 		for i, d := range in.all()[before:] {
 			if most := 4 * queues; d.Consumer == id && i > most { // a turn is four of these messages
 				t.Errorf("the short queue waited for %d deliveries, want at most %d", i, most)
@@ -97,7 +98,7 @@ func TestClosedWindowDoesNotDelayConsumersOnOtherNodes(t *testing.T) {
 		throttled.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		other.fill(t, "q", 10, "m")
-		eventually(t, "all messages at the other consumer", func() bool { return len(in.all()) == 10 })
+		testwait.For(t, "all messages at the other consumer", func() bool { return len(in.all()) == 10 })
 	})
 }
 
@@ -111,7 +112,7 @@ func TestClosedWindowDropsNoDeliverableMessage(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
 		s.fill(t, "q", 10, "m")
 		release()
-		eventually(t, "all deliveries", func() bool { return len(in.all()) == 10 })
+		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == 10 })
 	})
 }
 
@@ -129,7 +130,7 @@ func TestOlderNodeKeepsWindowOpen(t *testing.T) {
 		}
 		h.mu.Unlock()
 		in := h.nodes[1].open(t).consumeBacklogs(t, 1, 100, 50_000)
-		eventually(t, "all deliveries", func() bool { return len(in.all()) == 100 })
+		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == 100 })
 	})
 }
 

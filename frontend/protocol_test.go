@@ -2,7 +2,6 @@ package frontend_test
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"net"
 	"strings"
@@ -148,15 +147,4 @@ func (c *client) expectEnd() {
 func serve(t *testing.T, c frontend.Config) (*frontendtest.Server, *frontendtest.Broker) {
 	b := frontendtest.New()
 	return frontendtest.Serve(t, b, c, lines{}), b
-}
-
-func await(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for tick := time.Tick(time.Millisecond); !ok(); <-tick {
-		if ctx.Err() != nil {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -33,7 +34,7 @@ func TestListsAndCountersCoverAnyProtocol(t *testing.T) {
 		t.Errorf("counters: %+v", got)
 	}
 	c.Close()
-	await(t, "the connection to end", func() bool { return s.Stats().ConnectionsClosed == 1 })
+	testwait.For(t, "the connection to end", func() bool { return s.Stats().ConnectionsClosed == 1 })
 	if got := s.Stats(); got.Channels != 0 || got.Consumers != 0 || got.Publishers != 0 || b.Sessions() != 0 || len(s.Connections()) != 0 {
 		t.Errorf("%d sessions are left, and the counters are %+v", b.Sessions(), got)
 	}
@@ -93,7 +94,7 @@ func TestAlarmBlocksPublishersOfAnyProtocol(t *testing.T) {
 	s := frontendtest.Serve(t, b, frontend.Config{}, lines{})
 	c := dial(t, s).open()
 	fmt.Fprintln(c, "publish x")
-	await(t, "the connection to be blocked", func() bool { return s.Connections()[0].State == "blocked" })
+	testwait.For(t, "the connection to be blocked", func() bool { return s.Connections()[0].State == "blocked" })
 	close(cleared)
 	c.expect("ok")
 	if got := s.Connections()[0].State; got != "running" {

@@ -11,6 +11,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node/listener"
 )
@@ -21,13 +22,7 @@ const waitTimeout = time.Minute
 // await waits for a condition.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	testwait.Poller{Interval: 10 * time.Millisecond, Timeout: waitTimeout}.For(t, what, ok)
 }
 
 // logBuffer collects log output. It is safe for concurrent use.

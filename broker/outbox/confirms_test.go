@@ -3,8 +3,6 @@ package outbox
 import (
 	"strings"
 	"sync"
-	"testing"
-	"time"
 
 	"warren/mq"
 )
@@ -43,20 +41,6 @@ func (c *confirmRecorder) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.got)
-}
-
-// eventually polls until ok returns true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-		<-tick.C
-	}
 }
 
 func newContent(body string) []byte {

@@ -13,6 +13,7 @@ import (
 	"warren/fsm/queue"
 	"warren/internal/buffer"
 	"warren/internal/fields"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -232,7 +233,7 @@ func (g *fakeGroup) publish(ctx context.Context, n int) (returned <-chan error) 
 	g.tags++
 	done, before := make(chan error, 1), g.b.large.total
 	go func() { done <- g.b.Enqueue(ctx, m, w) }()
-	eventually(g.t, "the message to be queued", func() bool {
+	testwait.For(g.t, "the message to be queued", func() bool {
 		g.b.mu.Lock()
 		defer g.b.mu.Unlock()
 		return g.b.large.total > before

@@ -7,6 +7,7 @@ import (
 
 	"warren/fsm/queue"
 	"warren/internal/buffer"
+	"warren/internal/testwait"
 	"warren/mq"
 )
 
@@ -71,7 +72,7 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	waited := make(chan error, 1)
 	go func() { waited <- b.AwaitResults(t.Context()) }()
 	for seq := uint64(1); seq <= n+1; seq++ {
-		eventually(t, "the batch", func() bool {
+		testwait.For(t, "the batch", func() bool {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			return b.next > seq

@@ -1,9 +1,6 @@
 package shard
 
 import (
-	"testing"
-	"time"
-
 	"warren/mq"
 )
 
@@ -13,20 +10,6 @@ const (
 	tinyMemory = 64 << 10 // memory limit for bodies
 	largeBody  = 5*partBytes + 1000
 )
-
-// eventually polls until ok returns true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-		<-tick.C
-	}
-}
 
 func args(kv ...any) (t mq.Table) {
 	for i := 0; i < len(kv); i += 2 {

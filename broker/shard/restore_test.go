@@ -16,6 +16,7 @@ import (
 	"warren/broker/peer"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/snapshot"
@@ -119,7 +120,7 @@ func (r *bareShard) content(t testing.TB) string {
 		for seq, ok := r.state.Queue(id).Next(1); ok; seq, ok = r.state.Queue(id).Next(seq + 1) {
 			var rec segment.Record
 			var there bool
-			eventually(t, "a message to be loaded", func() bool {
+			testwait.For(t, "a message to be loaded", func() bool {
 				r.mu.Lock() // the message may be paged out again after the unlock
 				defer r.mu.Unlock()
 				if r.damaged == nil && !r.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
@@ -151,10 +152,10 @@ func newFilledShard(t testing.TB) *bareShard {
 func TestCloseRemovesSegments(t *testing.T) {
 	r := newFilledShard(t)
 	segments := path.Join(r.dir, "segments")
-	eventually(t, "bodies to be paged out", func() bool { names, _ := r.fs.List(segments); return len(names) > 0 })
+	testwait.For(t, "bodies to be paged out", func() bool { names, _ := r.fs.List(segments); return len(names) > 0 })
 	r.save(t) // the snapshot keeps its own file
 	r.Close()
-	eventually(t, "the segments to be removed", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
+	testwait.For(t, "the segments to be removed", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
 }
 
 func TestLinkedSnapshotRoundTrip(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"warren/broker/peer"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
+	"warren/internal/testwait"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/snapshot"
@@ -550,7 +551,7 @@ func (n *stressNode) finish() {
 	for _, id := range n.state.Queues() {
 		st := n.state.Queue(id)
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-			eventually(t, "a message to be loaded", func() bool {
+			testwait.For(t, "a message to be loaded", func() bool {
 				n.Replica.mu.Lock()
 				defer n.Replica.mu.Unlock()
 				before := n.reads
@@ -560,10 +561,10 @@ func (n *stressNode) finish() {
 		}
 	}
 	n.saving.Wait()
-	eventually(t, "memory to be within its budget", func() bool { return n.pager.Stats().HotBytes <= stressBudget })
+	testwait.For(t, "memory to be within its budget", func() bool { return n.pager.Stats().HotBytes <= stressBudget })
 	n.closeShard()
 	segments := path.Join(n.dir, "segments")
-	eventually(t, "the segments to be removed", func() bool {
+	testwait.For(t, "the segments to be removed", func() bool {
 		left, err := n.disk.List(segments)
 		return err == nil && (n.failed || len(left) <= 2) // the active segments may remain
 	})

@@ -13,22 +13,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"warren/internal/testwait"
 )
 
 // Eventually waits until ok returns true, and fails the test after Timeout.
 func Eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.NewTimer(Timeout)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("not within %s: %s", Timeout, what)
-		}
-	}
+	testwait.Poller{Interval: 5 * time.Millisecond, Timeout: Timeout}.For(t, what, ok)
 }
 
 // Timeout is how long a test waits for an expected event.

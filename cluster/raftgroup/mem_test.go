@@ -22,6 +22,7 @@ import (
 	"warren/cluster/transport"
 	"warren/internal/budget"
 	"warren/internal/buffer"
+	"warren/internal/testwait"
 	"warren/storage/raftlog"
 	"warren/storage/snapshot"
 	"warren/storage/vfs"
@@ -555,13 +556,7 @@ func (c *memCluster) close(n *memNode) {
 // eventually waits on the fake clock until f returns true.
 func (c *memCluster) eventually(what string, f func() bool) {
 	c.t.Helper()
-	limit := time.Now().Add(60 * time.Second)
-	for !f() {
-		if time.Now().After(limit) {
-			c.t.Fatalf("not within a minute: %s", what)
-		}
-		clustertest.Pause(time.Millisecond)
-	}
+	testwait.For(c.t, what, f)
 }
 
 // newConvergedCluster starts a cluster of three whose replicas have the same ten entries. The caller stops

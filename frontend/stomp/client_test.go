@@ -19,6 +19,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stomp/wire"
+	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node"
 	"warren/test/sim/cluster"
@@ -84,11 +85,7 @@ func equal[T comparable](t *testing.T, what string, got, want T) {
 
 func (b broker) await(what string, ok func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
+	testwait.Poller{Interval: 100 * time.Millisecond, Timeout: patience}.For(b.t, what, ok)
 }
 
 // request calls the HTTP API of node 1.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -574,13 +575,13 @@ func TestRewriteSkipsDeletedEntry(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	eventually(t, queued(1))
+	testwait.For(t, "one queued request", queued(1))
 	wg.Go(func() {
 		if err := w.submit(&request{group: g, op: opRewrite, rewrites: []liveEntry{moved}}, false); err != nil {
 			t.Error(err)
 		}
 	})
-	eventually(t, queued(2))
+	testwait.For(t, "two queued requests", queued(2))
 	close(releaseSync)
 	wg.Wait()
 	want := contents(t, g)

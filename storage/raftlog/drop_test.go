@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -81,7 +82,7 @@ func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, func() bool { return w.Stats().Files == 1 })
+	testwait.For(t, "a single file", func() bool { return w.Stats().Files == 1 })
 	w.Close()
 	w = openWAL(t, fs, o)
 	defer w.Close()

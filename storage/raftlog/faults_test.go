@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -156,7 +157,7 @@ func (p *workload) loadModels(t *testing.T) {
 // wantFilesReleased deletes all entries, and waits until the old files are released.
 func (p *workload) wantFilesReleased(t *testing.T, fatal func() bool) {
 	t.Helper()
-	eventually(t, func() bool {
+	testwait.For(t, "files to be released", func() bool {
 		for _, c := range p.clients {
 			if c.deleteAll(t); fatal() {
 				return true

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -130,7 +131,7 @@ func TestDropOnFullDisk(t *testing.T) {
 	if err := group(t, w, 2).DeleteRange(first, 3); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return w.Stats().Recycled > 0 || w.Stats().Files < 3 })
+	testwait.For(t, "a file to be released", func() bool { return w.Stats().Recycled > 0 || w.Stats().Files < 3 })
 }
 
 // Raft assumes that the replacement of a deleted suffix is stored, so its space stays reserved whatever other

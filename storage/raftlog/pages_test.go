@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -74,7 +75,7 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 		if err := g.DeleteRange(1, 200); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, func() bool { return files == 1 || w.Stats().Files < files })
+		testwait.For(t, "a file to be released", func() bool { return files == 1 || w.Stats().Files < files })
 		for i := uint64(1); i <= 200; i++ {
 			appendEntries(t, g, i, i, 1, dataSize(i))
 		}

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
+	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
 
@@ -118,12 +118,12 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	if err := busy.DeleteRange(1, 495); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return errors.Is(slow.CorruptionErr(), ErrDamaged) })
+	testwait.For(t, "the corruption to be found", func() bool { return errors.Is(slow.CorruptionErr(), ErrDamaged) })
 	<-slow.Pinned()
 	if _, err := w.Drop(2); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return w.Stats().Files < 12 })
+	testwait.For(t, "files to be released", func() bool { return w.Stats().Files < 12 })
 	if err := errors.Join(slow.CorruptionErr(), busy.CorruptionErr()); err != nil {
 		t.Error(err)
 	}
@@ -143,7 +143,7 @@ func TestOldFilesAreRecycled(t *testing.T) {
 			}
 		}
 	}
-	eventually(t, func() bool { return w.Stats().Files < 12 })
+	testwait.For(t, "files to be released", func() bool { return w.Stats().Files < 12 })
 	s := w.Stats()
 	if s.Recycled == 0 || s.Carried == 0 {
 		t.Errorf("%+v: want rewritten entries and recycled files", s)
@@ -159,17 +159,6 @@ func TestOldFilesAreRecycled(t *testing.T) {
 	}
 	if got := contents(t, group(t, w, 2)); len(got) != 2 {
 		t.Errorf("the slow group has %v", got)
-	}
-}
-
-func eventually(t testing.TB, f func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(time.Minute); !f(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatal("timed out waiting for the condition")
-		}
 	}
 }
 
@@ -192,7 +181,7 @@ func TestGroupsShareSyncs(t *testing.T) {
 	for gid := uint64(2); gid < 12; gid++ {
 		wg.Go(func() { appendEntries(t, group(t, w, gid), 1, 1, 1, 10) })
 	}
-	eventually(t, func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.queue) == 10 })
+	testwait.For(t, "ten queued requests", func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.queue) == 10 })
 	close(releaseSync)
 	wg.Wait()
 	if got := w.Stats().Rounds - before; got != 2 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"warren/internal/testwait"
 	"warren/management/api"
 )
 
@@ -186,17 +187,11 @@ func leaderOf(st api.Status, queue string) int {
 // result is added to the failure message.
 func Await(t testing.TB, what string, cond func() bool, describe func() string) {
 	t.Helper()
-	deadline := time.Now().Add(WaitTimeout)
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !cond() {
-		if time.Now().After(deadline) {
-			last := ""
-			if describe != nil {
-				last = "; last: " + describe()
-			}
-			t.Fatalf("timed out after %v waiting for: %s%s", WaitTimeout, what, last)
-		}
-		<-tick.C
+	if (testwait.Poller{Interval: pollInterval, Timeout: WaitTimeout}).Poll(cond) {
+		return
 	}
+	if describe != nil {
+		what += "; last: " + describe()
+	}
+	t.Fatalf("timed out after %v waiting for: %s", WaitTimeout, what)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"warren/internal/testwait"
 )
 
 const (
@@ -254,15 +256,7 @@ func wantNothing[T any](t testing.TB, from <-chan T) {
 // await polls cond until it returns true.
 func (c *fixture) await(what string, cond func() bool) {
 	c.Helper()
-	deadline := time.Now().Add(waitTimeout)
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !cond() {
-		if time.Now().After(deadline) {
-			c.Fatalf("timed out after %v waiting for %s", waitTimeout, what)
-		}
-		<-tick.C
-	}
+	testwait.Poller{Interval: pollInterval, Timeout: waitTimeout}.For(c, what, cond)
 }
 
 // must fails the test on an unexpected error.

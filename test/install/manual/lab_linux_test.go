@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/internal/doctest"
+	"warren/internal/testwait"
 	"warren/test/harness"
 )
 
@@ -129,13 +130,10 @@ func (l *lab) copy(path, from, to string) {
 // eventually waits until check succeeds.
 func (l *lab) eventually(check func() error) {
 	l.t.Helper()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.Now().Add(waitTimeout)
-	for err := check(); err != nil; err = check() {
-		if now := <-tick.C; now.After(deadline) {
-			l.t.Fatalf("after %v: %v", waitTimeout, err)
-		}
+	var err error
+	poller := testwait.Poller{Interval: 200 * time.Millisecond, Timeout: waitTimeout}
+	if !poller.Poll(func() bool { err = check(); return err == nil }) {
+		l.t.Fatalf("after %v: %v", waitTimeout, err)
 	}
 }
 
