@@ -48,7 +48,7 @@ func onNextSync(fs *vfs.Mem, f func() error) {
 func openIdleWAL(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 	t.Helper()
 	w := openWAL(t, fs, o)
-	testwait.For(t, "the log to be idle", func() bool {
+	testwait.For(t, "the next file to be prepared", func() bool {
 		names, _ := fs.List("/wal")
 		return len(names) == 2 && !strings.HasSuffix(names[1], newSuffix)
 	})
