@@ -12,7 +12,7 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
-	"warren/internal/buffer"
+	"warren/broker/peer/peertest"
 	"warren/internal/fields"
 	"warren/internal/testwait"
 	"warren/mq"
@@ -133,7 +133,7 @@ func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 
 // interruptedLane calls inside before it sends its first frame, so another frame can overtake that one.
 type interruptedLane struct {
-	recordedLane
+	peertest.Counting
 	begun  atomic.Bool
 	inside func()
 
@@ -203,14 +203,3 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		}
 	})
 }
-
-// recordedLane counts frames.
-type recordedLane struct{ sent int }
-
-func (*recordedLane) Self() mq.NodeID                             { return "node" }
-func (l *recordedLane) Send(mq.NodeID, []byte) bool               { l.sent++; return true }
-func (*recordedLane) Peers() []mq.NodeID                          { return nil }
-func (*recordedLane) Dead(mq.NodeID) bool                         { return false }
-func (l *recordedLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*recordedLane) Buffers() *buffer.Pool                       { return nil }
-func (*recordedLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }

@@ -9,11 +9,10 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
-	"warren/internal/buffer"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -36,16 +35,13 @@ func (l *manualLog) TransferTo(context.Context, string) error {
 
 // recordingLane records the kind of each response.
 type recordingLane struct {
+	peertest.Isolated
 	mu    sync.Mutex
 	kinds []byte
 }
 
 func (l *recordingLane) Self() mq.NodeID                           { return "a" }
-func (l *recordingLane) Peers() []mq.NodeID                        { return nil }
-func (l *recordingLane) Dead(mq.NodeID) bool                       { return false }
 func (l *recordingLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*recordingLane) Buffers() *buffer.Pool                       { return nil }
-func (l *recordingLane) DisconnectedFor(mq.NodeID) time.Duration   { return 0 }
 func (l *recordingLane) responses() (ok, again int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

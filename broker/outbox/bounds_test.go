@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/internal/budget"
 	"warren/mq"
@@ -60,7 +61,7 @@ func fill(t *testing.T, b *Sender, w Waiter) {
 func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 9 << 20
-		b := New(mq.LocalGroup(1), Origin{1, 1}, &countingLane{}, noParts)
+		b := New(mq.LocalGroup(1), Origin{1, 1}, &peertest.Counting{}, noParts)
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
 		fill(t, b, Waiter{})
@@ -76,7 +77,7 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 		account := budget.NewAccount(limit)
 		var all []*Sender
 		for g := range mq.GroupID(groups) {
-			b := New(g+1, Origin{1, 1}, &countingLane{}, noParts)
+			b := New(g+1, Origin{1, 1}, &peertest.Counting{}, noParts)
 			b.memory.Account, all = account, append(all, b)
 			fill(t, b, Waiter{})
 			if b.PendingBytes() < guaranteedBytes {
@@ -106,7 +107,7 @@ func (h *holdCounter) EndHold()         { h.ended++ }
 
 func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, h := New(1, Origin{1, 1}, &countingLane{}, noParts), &holdCounter{confirmRecorder: newConfirmRecorder()}
+		b, h := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), &holdCounter{confirmRecorder: newConfirmRecorder()}
 		defer b.End(mq.Gone)
 		for tag := range uint64(3) {
 			w := Join(1, Waiter{Confirm: h, Tag: tag, Unconfirmed: true})
@@ -129,7 +130,7 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 
 func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
+		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
 		defer b.End(mq.Gone)
 		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, NoDeadline: true}} {
 			if err := b.Forward(&Message{Queues: []mq.QueueID{1}, Content: newContent("m")}, w); err != nil {
@@ -148,7 +149,7 @@ func TestAwaitIgnoresLaterMessages(t *testing.T) {
 	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).AwaitResults, "AwaitPublishes": (*Sender).AwaitPublishes} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := New(1, Origin{1, 1}, &countingLane{}, noParts)
+				b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 				defer b.End(mq.Gone)
 				b.limits.batchBytes = 1
 				b.Lead("node", 1)

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/internal/pipeline"
 	"warren/mq"
@@ -24,7 +25,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 		{mq.LocalGroup(1), []time.Duration{pipeline.Slow}, baseBatchesInFlight},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			lane := &countingLane{}
+			lane := &peertest.Counting{}
 			b := New(c.group, Origin{1, 1}, lane, noParts)
 			b.Lead("node", 1)
 			put := func() {
@@ -39,12 +40,12 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 				time.Sleep(latency)
 				b.Result(uint64(i+1), queue.Applied, nil)
 			}
-			lane.sent = 0
+			lane.Sent = 0
 			for range 2 * pipeline.DepthMax {
 				put()
 			}
-			if lane.sent != c.want {
-				t.Errorf("group %d with latencies %v: %d batches in flight, want %d", c.group, c.latencies, lane.sent, c.want)
+			if lane.Sent != c.want {
+				t.Errorf("group %d with latencies %v: %d batches in flight, want %d", c.group, c.latencies, lane.Sent, c.want)
 			}
 		})
 	}

@@ -5,12 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"warren/broker/peer/peertest"
 	"warren/mq"
 )
 
 func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		send := func(q mq.QueueID) <-chan error {
 			done := make(chan error, 1)
 			go func() { done <- b.Enqueue(t.Context(), &Message{Queues: []mq.QueueID{q}}, Waiter{}) }()
@@ -56,7 +57,7 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 
 func TestReleaseSendsHeldSettlements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		if err := b.Hold(t.Context(), 7, 1); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +78,7 @@ func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
 		}{
 			{func(b *Sender) { b.Forget(7) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Gone) }, mq.Confirmed}, {func(b *Sender) { b.End(mq.Rejected) }, mq.Rejected},
 		} {
-			b, acks := New(1, Origin{1, 1}, &countingLane{}, noParts), newConfirmRecorder()
+			b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
 			if err := b.Hold(t.Context(), 7, 1); err != nil {
 				t.Fatal(err)
 			}

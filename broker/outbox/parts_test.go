@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
-	"warren/internal/buffer"
 	"warren/internal/fields"
 	"warren/internal/testwait"
 	"warren/mq"
@@ -19,6 +19,7 @@ import (
 
 // fakeGroup is a group whose leader applies frames under the test's control.
 type fakeGroup struct {
+	peertest.Isolated
 	t        *testing.T
 	b        *Sender
 	state    *queue.State
@@ -35,14 +36,7 @@ func newFakeGroup(t *testing.T) *fakeGroup {
 	return g
 }
 
-func (g *fakeGroup) Self() mq.NodeID { return "node" }
-
-func (g *fakeGroup) Peers() []mq.NodeID { return nil }
-
-func (g *fakeGroup) Dead(mq.NodeID) bool                       { return false }
 func (g *fakeGroup) SendOwned(to mq.NodeID, frame []byte) bool { return g.Send(to, frame) }
-func (*fakeGroup) Buffers() *buffer.Pool                       { return nil }
-func (g *fakeGroup) DisconnectedFor(mq.NodeID) time.Duration   { return 0 }
 
 func (g *fakeGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}

@@ -3,17 +3,16 @@ package outbox
 import (
 	"math/rand/v2"
 	"testing"
-	"time"
 
+	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
-	"warren/internal/buffer"
 	"warren/internal/testwait"
 	"warren/mq"
 )
 
 // A later batch's result does not say which messages of an earlier batch were refused.
 func TestEachBatchNeedsItsOwnResult(t *testing.T) {
-	lane := &countingLane{}
+	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	acks := newConfirmRecorder()
 	to := Message{Queues: []mq.QueueID{1}, Flags: queue.Refusable, Content: mq.NewContent("", "q", nil, 0)}
@@ -26,10 +25,10 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 		b.SendAll()
 	}
 	b.Lead("node", 1)
-	lane.sent = 0
+	lane.Sent = 0
 	b.Result(2, queue.Applied, []queue.Span{{First: 1, Last: 1}})
-	if acks.count() != 0 || lane.sent != 1 {
-		t.Fatalf("%d confirms, and the first batch was resent %d times", acks.count(), lane.sent)
+	if acks.count() != 0 || lane.Sent != 1 {
+		t.Fatalf("%d confirms, and the first batch was resent %d times", acks.count(), lane.Sent)
 	}
 	b.Result(3, queue.Duplicate, nil)
 	b.Result(2, queue.Duplicate, nil)
@@ -39,13 +38,13 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	for tag := range uint64(6) {
 		got = append(got, acks.outcome(tag))
 	}
-	if formatOutcomes(got) != "-++-++" || lane.sent != 1 {
-		t.Fatalf("got %s; sent %d", formatOutcomes(got), lane.sent)
+	if formatOutcomes(got) != "-++-++" || lane.Sent != 1 {
+		t.Fatalf("got %s; sent %d", formatOutcomes(got), lane.Sent)
 	}
 }
 
 func TestMessageBatchesInFlightAreLimited(t *testing.T) {
-	lane := &countingLane{}
+	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	acks := newConfirmRecorder()
 	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
@@ -87,25 +86,11 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	}
 }
 
-// countingLane counts frames.
-type countingLane struct{ sent int }
-
-func (*countingLane) Self() mq.NodeID { return "node" }
-
-func (l *countingLane) Send(mq.NodeID, []byte) bool { l.sent++; return true }
-
-func (*countingLane) Peers() []mq.NodeID { return nil }
-
-func (*countingLane) Dead(mq.NodeID) bool                         { return false }
-func (l *countingLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (*countingLane) Buffers() *buffer.Pool                       { return nil }
-func (*countingLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
-
 // Although buffers are reused, each message gets exactly one outcome, and it is its own.
 func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		b := New(1, Origin{1, 1}, &countingLane{}, noParts)
+		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		acks, to := newConfirmRecorder(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 		var expected []mq.Outcome // by tag
 		sendResult := func(seq uint64) {

@@ -4,20 +4,21 @@ import (
 	"context"
 	"testing"
 
+	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/mq"
 )
 
 func TestAwaitPublishes(t *testing.T) {
-	lane := &countingLane{}
+	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	b.Lead("node", 1)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // a call that would block fails immediately
 	wantWait := func(what string, wait bool, sent int) {
 		t.Helper()
-		if err := b.AwaitPublishes(ended); (err != nil) != wait || lane.sent != sent {
-			t.Fatalf("%s: %v, %d batches sent", what, err, lane.sent)
+		if err := b.AwaitPublishes(ended); (err != nil) != wait || lane.Sent != sent {
+			t.Fatalf("%s: %v, %d batches sent", what, err, lane.Sent)
 		}
 	}
 	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}

@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
@@ -14,7 +15,7 @@ import (
 
 // okLane is a single-node lane that responds OK to every request.
 type okLane struct {
-	nopLane
+	peertest.Isolated
 	peers *peer.Peers
 }
 

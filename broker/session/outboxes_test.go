@@ -5,29 +5,17 @@ import (
 	"log/slog"
 	"runtime"
 	"testing"
-	"time"
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
-	"warren/internal/buffer"
 	"warren/mq"
 )
 
-// nopLane is a single-node lane that drops all frames.
-type nopLane struct{}
-
-func (nopLane) Self() mq.NodeID                             { return "node" }
-func (nopLane) Send(mq.NodeID, []byte) bool                 { return false }
-func (nopLane) Peers() []mq.NodeID                          { return nil }
-func (nopLane) Dead(mq.NodeID) bool                         { return false }
-func (l nopLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (nopLane) Buffers() *buffer.Pool                       { return nil }
-func (nopLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
-
 func TestOutboxNeedsAnIncarnation(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
-	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
+	peers := peer.New(peertest.Isolated{}, func(mq.GroupID) bool { return false })
 	b := New(peers, metadata.New(peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
 	// A node can lead a group, and have dead letters, before it has an incarnation. All such nodes would
 	// number their batches under the same origin.
@@ -39,7 +27,7 @@ func TestOutboxNeedsAnIncarnation(t *testing.T) {
 // Such an outbox would never be closed, and a dead letter in it would wait forever.
 func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
-	peers := peer.New(nopLane{}, func(mq.GroupID) bool { return false })
+	peers := peer.New(peertest.Isolated{}, func(mq.GroupID) bool { return false })
 	m := metadata.New(peers, metadata.Options{NowMs: now, Log: log, Changed: func([]meta.Change) {}})
 	h := New(peers, m, Options{NowMs: now, Log: log})
 	h.Begin(1, 2)

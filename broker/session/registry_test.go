@@ -7,6 +7,7 @@ import (
 
 	"warren/broker/metadata"
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/internal/costtest"
 	"warren/mq"
@@ -34,7 +35,7 @@ func addSession(t *testing.T, h *Home) *Session {
 
 func TestCheckingLimitsDoesNotSlowWithOtherConnections(t *testing.T) {
 	costtest.Linear(t, 6400, func(n int) func() {
-		h := newHome(nopLane{}, Rules{ConnectionMax: n, ChannelMax: n})
+		h := newHome(peertest.Isolated{}, Rules{ConnectionMax: n, ChannelMax: n})
 		return func() {
 			for range n {
 				s := addSession(t, h)
@@ -50,7 +51,7 @@ func TestCheckingLimitsDoesNotSlowWithOtherConnections(t *testing.T) {
 }
 
 func TestChannelCountReleasedOnceOnRemove(t *testing.T) {
-	h := newHome(nopLane{}, Rules{})
+	h := newHome(peertest.Isolated{}, Rules{})
 	ending, other := addSession(t, h), addSession(t, h)
 	h.sessions.addChannels(ending, 2)
 	h.sessions.addChannels(other, 3)

@@ -5,11 +5,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/broker/peer/peertest"
 	"warren/mq"
 )
 
 // silentLane accepts frames and never responds.
-type silentLane struct{ nopLane }
+type silentLane struct{ peertest.Isolated }
 
 func (silentLane) Send(mq.NodeID, []byte) bool { return true }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/internal/fields"
 	"warren/mq"
@@ -15,7 +16,7 @@ import (
 
 // replyLane counts the responses to each request.
 type replyLane struct {
-	isolatedLane
+	peertest.Isolated
 	responses map[uint64]int
 }
 
@@ -27,7 +28,7 @@ func (l replyLane) Send(_ mq.NodeID, frame []byte) bool {
 
 func newSingleNodeLeader(t *testing.T) *Replica {
 	host := &racingHost{view: meta.New().View()}
-	s := New(1, Options{Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+	s := New(1, Options{Lane: peertest.Isolated{}, Flow: peer.New(peertest.Isolated{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 	s.StartLocal(1)
 	t.Cleanup(s.Follow)
 	return s

@@ -5,22 +5,13 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 )
-
-// isolatedLane is the lane of a node without peers.
-type isolatedLane struct{ peer.Lane }
-
-func (isolatedLane) Self() mq.NodeID                         { return "node" }
-func (isolatedLane) Send(mq.NodeID, []byte) bool             { return false }
-func (isolatedLane) Peers() []mq.NodeID                      { return nil }
-func (isolatedLane) Dead(mq.NodeID) bool                     { return false }
-func (isolatedLane) DisconnectedFor(mq.NodeID) time.Duration { return 0 }
 
 // racingHost changes its metadata immediately after confirming them.
 type racingHost struct {
@@ -51,7 +42,7 @@ func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 		rec := apply(meta.PolicySet{Policy: meta.Policy{
 			VHost: "/", Name: "p", Pattern: "q", ApplyTo: meta.ApplyToAll, Definition: args("max-length", int64(0), "overflow", "reject-publish"),
 		}})
-		s := New(1, Options{Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
+		s := New(1, Options{Lane: peertest.Isolated{}, Flow: peer.New(peertest.Isolated{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 		s.StartLocal(1)
 		defer s.Follow()
 		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }

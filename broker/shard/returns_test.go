@@ -9,6 +9,7 @@ import (
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
+	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/costtest"
@@ -67,7 +68,7 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 		ids = append(ids, rec.ID)
 	}
 	s := New(1, Options{
-		Lane: isolatedLane{}, Flow: peer.New(isolatedLane{}, nil).Flow, Host: currentHost{view: state.View()},
+		Lane: peertest.Isolated{}, Flow: peer.New(peertest.Isolated{}, nil).Flow, Host: currentHost{view: state.View()},
 		NowMs: func() int64 { return time.Now().UnixMilli() }, Log: slog.New(slog.DiscardHandler),
 	})
 	log := &returnCountingLog{localLog: localLog{shard: s, term: 1}}

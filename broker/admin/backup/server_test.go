@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"warren/broker/peer"
-	"warren/internal/buffer"
+	"warren/broker/peer/peertest"
 	"warren/internal/fields"
 	"warren/internal/tuning"
 	"warren/mq"
@@ -14,14 +14,13 @@ import (
 )
 
 // signalLane signals each sent frame.
-type signalLane struct{ sent chan struct{} }
+type signalLane struct {
+	peertest.Isolated
+	sent chan struct{}
+}
 
 func (signalLane) Self() mq.NodeID                             { return "a" }
-func (signalLane) Peers() []mq.NodeID                          { return nil }
-func (signalLane) Dead(mq.NodeID) bool                         { return false }
 func (l signalLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (signalLane) Buffers() *buffer.Pool                       { return nil }
-func (signalLane) DisconnectedFor(mq.NodeID) time.Duration     { return 0 }
 func (l signalLane) Send(mq.NodeID, []byte) bool               { l.sent <- struct{}{}; return true }
 
 func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
@@ -30,7 +29,7 @@ func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 		x := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
 		s.captures[7] = x
 		x.mu.Lock() // simulates a page read
-		l := signalLane{make(chan struct{}, 1)}
+		l := signalLane{sent: make(chan struct{}, 1)}
 		request := fields.Read(fields.AppendUint([]byte{opRelease}, 7))
 		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &request)
 		if len(l.sent) > 0 {
