@@ -113,7 +113,7 @@ func TestBitFlipInTransitIsDetected(t *testing.T) {
 	}
 	for _, n := range nodes {
 		clustertest.Eventually(t, "all have the message", func() bool {
-			got, _ := machines[n][0].read()
+			got, _ := machines[n][0].Read()
 			return slices.Equal(got, []string{"pay 100 to Bob"})
 		})
 		if n != leader && n.ChecksumErrors() != 1 {

@@ -72,7 +72,7 @@ func commit(t *testing.T, g *raftgroup.Group, entries int) {
 }
 
 func appliedCount(m *journal) int {
-	entries, _ := m.read()
+	entries, _ := m.Read()
 	return len(entries)
 }
 

@@ -107,9 +107,9 @@ func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 		})
 	})
 	clustertest.Eventually(t, "all replicas have the same entries", func() bool {
-		first, _ := journals[nodes[0]].read()
+		first, _ := journals[nodes[0]].Read()
 		return slices.Contains(first, "after") && !slices.ContainsFunc(nodes, func(n *node) bool {
-			entries, _ := journals[n].read()
+			entries, _ := journals[n].Read()
 			return !slices.Equal(entries, first)
 		})
 	})

@@ -29,7 +29,7 @@ func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 		c.mustPropose(l, strconv.Itoa(i)+strings.Repeat(".", replayData))
 	}
 	c.converged(l)
-	want, _ = l.machine.read()
+	want, _ = l.machine.Read()
 	c.stop()
 	c.ahead, c.applyGate = replayMax, make(chan struct{})
 	c.start()
@@ -78,7 +78,7 @@ func TestReplayIsThrottled(t *testing.T) {
 		close(c.applyGate)
 		c.leader()
 		for _, n := range c.nodes {
-			c.eventually("all is applied", func() bool { got, _ := n.machine.read(); return slices.Equal(got, want) })
+			c.eventually("all is applied", func() bool { got, _ := n.machine.Read(); return slices.Equal(got, want) })
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 		defer c.stop()
 		leader := c.leader(c.nodes[1:3]...)
 		c.mustPropose(leader, "next")
-		if got, _ := leader.machine.read(); len(got) != 2 {
+		if got, _ := leader.machine.Read(); len(got) != 2 {
 			t.Errorf("the leader has applied %q", got)
 		}
 	})

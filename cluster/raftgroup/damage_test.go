@@ -104,7 +104,7 @@ func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 				corruptInPlace(t, bad, k.pattern, "e37")
 				c.net.isolate(bad.id, false)
 				c.waitStoppedByDamage(bad)
-				if got, _ := bad.machine.read(); len(got) > 37 {
+				if got, _ := bad.machine.Read(); len(got) > 37 {
 					t.Errorf("applied %d entries, past the corrupt one", len(got))
 				}
 				c.mustProposeMany(l, "f", 10)

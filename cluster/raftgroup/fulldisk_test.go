@@ -219,7 +219,7 @@ func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	clustertest.Pause(time.Minute)
 	proposeUntilConfirmed("at last")
 	c.converged(c.leader())
-	got, _ := old.machine.read()
+	got, _ := old.machine.Read()
 	for _, text := range confirmed {
 		if !slices.Contains(got, text) {
 			t.Errorf("full at write %d of %d disks: %s is lost", at, disks, text)

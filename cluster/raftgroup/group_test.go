@@ -24,7 +24,7 @@ func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 		}
 		c.mustProposeMany(l, "e", 300)
 		c.converged(l)
-		if got, _ := l.machine.read(); len(got) != 301 || got[300] != "e299" {
+		if got, _ := l.machine.Read(); len(got) != 301 || got[300] != "e299" {
 			t.Errorf("%d entries, last %q", len(got), got[len(got)-1])
 		}
 	})
@@ -81,7 +81,7 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 		c.mustProposeMany(old, "e", 50)
 		c.net.isolate(old.id, true)
 		next := c.leader(c.others(old)...)
-		if _, roles := next.machine.read(); !strings.HasSuffix(roles[len(roles)-1], ", 50 applied") {
+		if _, roles := next.machine.Read(); !strings.HasSuffix(roles[len(roles)-1], ", 50 applied") {
 			t.Errorf("new leader's roles = %q", roles)
 		}
 		c.eventually("the old leader follows", func() bool {
@@ -97,7 +97,7 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 			clustertest.Pause(3 * time.Second)
 		}
 		for _, n := range c.nodes {
-			_, roles := n.machine.read()
+			_, roles := n.machine.Read()
 			checkRolesAlternate(t, roles)
 		}
 	})
@@ -111,9 +111,9 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 		for i := range 20 {
 			c.mustPropose(l, fmt.Sprint(i))
 			start := time.Now()
-			l.machine.mu.Lock()
-			index := l.machine.indexes[i]
-			l.machine.mu.Unlock()
+			l.machine.Mu.Lock()
+			index := l.machine.Indexes[i]
+			l.machine.Mu.Unlock()
 			for _, n := range c.others(l) {
 				if err := n.group.WaitApplied(clustertest.Within(t, time.Second), index); err != nil {
 					t.Fatal(err)
@@ -140,7 +140,7 @@ func TestIdleMetadataGroupWritesNothing(t *testing.T) {
 		if after := l.group.LastIndex(); after != before {
 			t.Errorf("an idle metadata group wrote %d entries in a minute", after-before)
 		}
-		if got, _ := l.machine.read(); len(got) != 1 {
+		if got, _ := l.machine.Read(); len(got) != 1 {
 			t.Errorf("the machine saw %q", got)
 		}
 	})
@@ -179,12 +179,12 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 		}
 		c.mustProposeMany(l, "b", 20)
 		c.converged(l)
-		want, _ := l.machine.read()
+		want, _ := l.machine.Read()
 		c.stop()
 		c.start()
 		l = c.leader()
 		c.converged(l)
-		if got, _ := l.machine.read(); !slices.Equal(got, want) {
+		if got, _ := l.machine.Read(); !slices.Equal(got, want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
 	})
@@ -320,7 +320,7 @@ func TestCloseTransfersLeadership(t *testing.T) {
 		if took := time.Since(start); took > 500*time.Millisecond {
 			t.Errorf("the next leader took %s", took)
 		}
-		if _, roles := l.machine.read(); roles[len(roles)-1] != "follow" {
+		if _, roles := l.machine.Read(); roles[len(roles)-1] != "follow" {
 			t.Errorf("old leader's roles = %q", roles)
 		}
 	})
@@ -369,12 +369,12 @@ func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		want, _ := n.machine.read()
+		want, _ := n.machine.Read()
 		c.stop()
 		corruptSnapshotState(t, n)
 		c.start()
 		c.leader()
-		if got, _ := n.machine.read(); !slices.Equal(got, want) {
+		if got, _ := n.machine.Read(); !slices.Equal(got, want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
 	})

@@ -31,7 +31,7 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 	var j journal
 	env := Environment{Node: n.id, Folder: n.copyFolder(), Fatal: func(err error) { t.Error(err) }}
 	clustertest.Must(t, env.Folder.Replay(env, testGroup, false, &j, slog.New(slog.DiscardHandler)))
-	return j.entries
+	return j.Entries
 }
 
 // newLostCommitCluster returns a group whose leader lacks a committed entry, "confirmed", because one replica
@@ -140,7 +140,7 @@ func TestSameTermConflictIsReplaced(t *testing.T) {
 				c.close(b)
 				clustertest.Must(t, c.open(b))
 				c.eventually("the second leader's entry to be applied", func() bool { return send("second", 21) && b.group.AppliedIndex() == 21 })
-				if got, _ := b.machine.read(); !slices.Equal(got, []string{"second"}) || (b.copies.Load() == 1) != committed {
+				if got, _ := b.machine.Read(); !slices.Equal(got, []string{"second"}) || (b.copies.Load() == 1) != committed {
 					t.Errorf("applied %q, and saved %d copies", got, b.copies.Load())
 				}
 			})

@@ -1,11 +1,8 @@
 package raftgroup
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -304,10 +301,7 @@ func (n *memNet) connect() {
 
 // journal is a Machine that records its entries and role changes.
 type journal struct {
-	mu        sync.Mutex
-	entries   []string
-	indexes   []uint64
-	roles     []string // "lead 2", "follow"
+	clustertest.Journal
 	applyGate <-chan struct{}
 }
 
@@ -315,70 +309,16 @@ func (j *journal) Apply(batch []Entry) []any {
 	if j.applyGate != nil {
 		<-j.applyGate
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	j.Mu.Lock()
+	defer j.Mu.Unlock()
 	results := make([]any, len(batch))
 	for i, e := range batch {
-		j.entries = append(j.entries, string(e.Data))
-		j.indexes = append(j.indexes, e.Index)
-		results[i] = "did " + string(e.Data)
+		results[i] = j.AppendLocked(e.Index, e.Data)
 	}
 	return results
 }
 
-type journalSnapshot struct{ text []byte }
-
-func (s journalSnapshot) WriteTo(w io.Writer) (int64, error) {
-	n, err := w.Write(s.text)
-	return int64(n), err
-}
-func (journalSnapshot) Release() {}
-
-func (j *journal) Snapshot() (Snapshot, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	var b bytes.Buffer
-	for i, e := range j.entries {
-		b.Write(binary.LittleEndian.AppendUint64(nil, j.indexes[i]))
-		b.WriteString(e + "\n")
-	}
-	return journalSnapshot{b.Bytes()}, nil
-}
-
-func (j *journal) Restore(r io.Reader) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	b, err := io.ReadAll(r)
-	if err != nil {
-		return err
-	}
-	j.entries, j.indexes = nil, nil
-	for len(b) > 0 {
-		end := 8 + bytes.IndexByte(b[8:], '\n')
-		j.indexes = append(j.indexes, binary.LittleEndian.Uint64(b))
-		j.entries = append(j.entries, string(b[8:end]))
-		b = b[end+1:]
-	}
-	return nil
-}
-
-func (j *journal) Lead(term uint64) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.roles = append(j.roles, fmt.Sprintf("lead %d, %d applied", term, len(j.entries)))
-}
-
-func (j *journal) Follow() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.roles = append(j.roles, "follow")
-}
-
-func (j *journal) read() (entries, roles []string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return slices.Clone(j.entries), slices.Clone(j.roles)
-}
+func (j *journal) Snapshot() (Snapshot, error) { return j.Capture(), nil }
 
 // memNode is one member of a memCluster.
 type memNode struct {
@@ -639,12 +579,12 @@ func (c *memCluster) mustProposeMany(n *memNode, prefix string, count int) {
 func (c *memCluster) converged(n *memNode) {
 	c.t.Helper()
 	c.eventually("every replica has applied the same", func() bool {
-		want, _ := n.machine.read()
+		want, _ := n.machine.Read()
 		for _, o := range c.nodes {
 			if o.group == nil {
 				continue
 			}
-			if got, _ := o.machine.read(); !slices.Equal(got, want) {
+			if got, _ := o.machine.Read(); !slices.Equal(got, want) {
 				return false
 			}
 		}

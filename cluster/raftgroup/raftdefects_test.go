@@ -65,7 +65,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			old := &journal{entries: []string{"kept"}, indexes: []uint64{20}}
+			old := &journal{Journal: clustertest.Journal{Entries: []string{"kept"}, Indexes: []uint64{20}}}
 			snap, _ := old.Snapshot()
 			if _, err := snap.WriteTo(sink); err != nil {
 				t.Fatal(err)
@@ -90,7 +90,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 		}
 		c.mustPropose(a, "new")
 		c.converged(a)
-		if got, _ := b.machine.read(); !slices.Equal(got, []string{"kept", "new"}) {
+		if got, _ := b.machine.Read(); !slices.Equal(got, []string{"kept", "new"}) {
 			t.Errorf("b has %q", got)
 		}
 		if got := b.group.Stats().Restarts; got != 1 {
@@ -164,10 +164,10 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 					clustertest.Must(t, l.group.Snapshot(t.Context()))
 				}
 				for _, n := range c.nodes {
-					_, roles := n.machine.read()
+					_, roles := n.machine.Read()
 					checkRolesAlternate(t, roles)
 				}
-				got, _ := l.machine.read()
+				got, _ := l.machine.Read()
 				seen := map[string]int{}
 				for _, e := range got {
 					seen[e]++

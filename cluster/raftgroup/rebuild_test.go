@@ -100,7 +100,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 				next := c.leader(c.others(l)...)
 				c.mustPropose(next, "last")
 				c.converged(next)
-				if got, _ := next.machine.read(); len(got) != count+21 {
+				if got, _ := next.machine.Read(); len(got) != count+21 {
 					t.Errorf("%d entries", len(got))
 				}
 			})
@@ -137,7 +137,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 		}
 		c.waitRebuilt(wiped)
 		c.converged(l)
-		if got, _ := wiped.machine.read(); got[len(got)-1] != "acknowledged" {
+		if got, _ := wiped.machine.Read(); got[len(got)-1] != "acknowledged" {
 			t.Errorf("the wiped replica has %q", got)
 		}
 	})

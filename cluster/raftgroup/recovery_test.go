@@ -36,7 +36,7 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 		c.converged(leader)
 		c.mustProposeMany(leader, "after-", 10)
 		c.converged(leader)
-		want, _ := late.machine.read()
+		want, _ := late.machine.Read()
 		for _, n := range c.nodes {
 			c.close(n)
 		}
@@ -46,7 +46,7 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 		c.wrapMachine = nil
 		clustertest.Must(t, c.open(late))
 		c.leader(late)
-		if got, _ := late.machine.read(); !slices.Equal(got, want) {
+		if got, _ := late.machine.Read(); !slices.Equal(got, want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
 		c.mustPropose(late, "more")
@@ -75,7 +75,7 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 		}
 		clustertest.Must(t, c.open(last))
 		c.leader(last)
-		if got, _ := last.machine.read(); len(got) != 10 {
+		if got, _ := last.machine.Read(); len(got) != 10 {
 			t.Errorf("entries = %q, want 10", got)
 		}
 	})
@@ -128,7 +128,7 @@ func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 				defer c.stop()
 				c.leader(b)
 				c.mustPropose(b, "new")
-				if got, _ := b.machine.read(); !slices.Equal(got, []string{"new"}) {
+				if got, _ := b.machine.Read(); !slices.Equal(got, []string{"new"}) {
 					t.Errorf("applied %q", got)
 				}
 			})

@@ -73,7 +73,7 @@ func openHooked(t *testing.T, c *memCluster, late *memNode, hook func(io.Reader)
 // checkUnchanged checks that a leader's snapshot has left a replica unchanged.
 func checkUnchanged(t *testing.T, late *memNode) {
 	t.Helper()
-	if got, _ := late.machine.read(); len(got) > laggingEntries {
+	if got, _ := late.machine.Read(); len(got) > laggingEntries {
 		t.Errorf("the machine has %d entries, want at most %d", len(got), laggingEntries)
 	}
 	newest, err := late.group.stores.snapshots.HighestIndex()

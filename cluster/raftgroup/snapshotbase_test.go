@@ -82,7 +82,7 @@ func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
 				}
 			}
 			c.eventually("the entries to be applied", func() bool { return b.group.AppliedIndex() == 23 })
-			if got, _ := b.machine.read(); !slices.Equal(got, []string{"sent", "sent", "sent"}) {
+			if got, _ := b.machine.Read(); !slices.Equal(got, []string{"sent", "sent", "sent"}) {
 				t.Errorf("applied %q", got)
 			}
 			if l.send(20, 2, 4) {

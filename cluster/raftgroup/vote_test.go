@@ -47,7 +47,7 @@ func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 		defer c.stop()
 		late.group.InjectTimeoutNow()
 		c.leader(a)
-		if got, _ := a.machine.read(); len(got) != 19 {
+		if got, _ := a.machine.Read(); len(got) != 19 {
 			t.Errorf("%d of 19 confirmed entries are there", len(got))
 		}
 	})

@@ -15,9 +15,9 @@ const fillMiB = 15
 func fillLog(c *memCluster, l *memNode, mib int) {
 	for range 4 * mib {
 		c.mustPropose(l, strings.Repeat("x", 250<<10))
-		l.machine.mu.Lock()
-		l.machine.entries, l.machine.indexes = nil, nil
-		l.machine.mu.Unlock()
+		l.machine.Mu.Lock()
+		l.machine.Entries, l.machine.Indexes = nil, nil
+		l.machine.Mu.Unlock()
 		synctest.Wait()
 	}
 }
