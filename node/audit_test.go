@@ -3,13 +3,13 @@ package node
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/client"
 )
 
 // auditEvents returns a summary of each line of an audit trail.
@@ -30,22 +30,8 @@ func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
 // status, and the body with the headers.
 func requestAs(t *testing.T, user, method, url, body string) (code int, response string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth(user, user+"-secret")
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, fmt.Sprint(string(b), resp.Header)
+	r := client.API{User: user, Password: user + "-secret"}.Do(t, method, url, body)
+	return r.StatusCode, fmt.Sprint(string(r.Body), r.Header)
 }
 
 // The audit trail records logins, changes, and refusals with their reasons. Clients do not see the reasons.

@@ -1,36 +1,17 @@
 package node
 
 import (
-	"encoding/json"
-	"net/http"
-	"strings"
 	"testing"
 
 	"warren/management/api"
+	"warren/test/harness/client"
 )
 
 // listRows runs a list command and returns its rows.
 func listRows(t *testing.T, n *testNode, verb string) []api.Row {
 	t.Helper()
-	b, err := json.Marshal(api.Request{Verb: verb, VHost: "/"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := http.NewRequestWithContext(t.Context(), "POST", n.http+api.ControlPath, strings.NewReader(string(b)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
 	var reply api.Reply
-	if err := json.NewDecoder(resp.Body).Decode(&reply); err != nil || resp.StatusCode != 200 {
-		t.Fatal(resp.StatusCode, err)
-	}
+	client.Guest(n.http).Decode(t, 200, "POST", api.ControlPath, api.Request{Verb: verb, VHost: "/"}, &reply)
 	return reply.Rows
 }
 

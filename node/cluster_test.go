@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"testing"
@@ -18,6 +16,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
+	"warren/test/harness/client"
 )
 
 // joinConfig returns the configuration of a node that joins the given nodes.
@@ -103,22 +102,8 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 
 func httpCall(t *testing.T, method, target, user string) (int, []byte) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, target, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth(user, user)
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp.StatusCode, b
+	r := client.API{User: user, Password: user}.Do(t, method, target, nil)
+	return r.StatusCode, r.Body
 }
 
 func TestConnectionsListedAndClosedClusterWide(t *testing.T) {

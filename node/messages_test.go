@@ -1,8 +1,6 @@
 package node
 
 import (
-	"encoding/json"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -11,37 +9,18 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
+	"warren/test/harness/client"
 )
 
 // post sends a POST request, checks the status, and decodes the response into out.
 func post(t *testing.T, target, body string, want int, out any) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), "POST", target, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != want {
-		t.Fatalf("%s %s: %d %s, %v; want %d", target, body, resp.StatusCode, b, err, want)
-	}
-	if err := json.Unmarshal(b, out); err != nil {
-		t.Fatalf("%s: %v in %s", target, err, b)
-	}
+	client.Guest("").Decode(t, want, "POST", target, body, out)
 }
 
 func getJSON(t *testing.T, target string, out any) {
 	t.Helper()
-	code, b := httpCall(t, "GET", target, "guest")
-	if err := json.Unmarshal(b, out); err != nil || code != http.StatusOK {
-		t.Fatalf("%s: %d %s, %v", target, code, b, err)
-	}
+	client.Guest("").Decode(t, http.StatusOK, "GET", target, nil, out)
 }
 
 func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {

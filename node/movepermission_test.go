@@ -3,7 +3,6 @@ package node
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // moveFixture is a node with the queues "from" and "to", on which the operator ann moves messages.
@@ -90,19 +90,7 @@ func (b *moveFixture) wantReady(from, to int) {
 // request sends a request as ann and checks the status.
 func (b *moveFixture) request(method, path, body string, want int) []byte {
 	b.t.Helper()
-	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
-	b.must(err)
-	r.SetBasicAuth("ann", b.password)
-	r.Close = true
-	response, err := http.DefaultClient.Do(r)
-	b.must(err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	b.must(err)
-	if response.StatusCode != want {
-		b.t.Fatalf("%s %s %s: %d %s, want %d", method, path, body, response.StatusCode, text, want)
-	}
-	return text
+	return client.API{URL: b.http, User: "ann", Password: b.password}.Want(b.t, want, method, path, body)
 }
 
 const movesOfFrom = "/api/warren/queues/%2F/from/moves"

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -13,6 +12,7 @@ import (
 	"testing"
 
 	"warren/management/openapi/openapitest"
+	"warren/test/harness/client"
 )
 
 // apiCall is a request for an operation of the OpenAPI document. input is the query of a GET, or the body of
@@ -116,22 +116,12 @@ func checkRequest(t *testing.T, d *openapitest.Document, o *openapitest.Operatio
 // checkResponse sends a request, and checks the status, the media type and the body against the document.
 func checkResponse(t *testing.T, d *openapitest.Document, o *openapitest.Operation, target, body string, logIn bool, status int) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), o.Method, target, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
+	server := client.Guest("").Over(http.DefaultClient)
+	if !logIn {
+		server.User = ""
 	}
-	if logIn {
-		r.SetBasicAuth("guest", "guest")
-	}
-	got, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer got.Body.Close()
-	text, err := io.ReadAll(got.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := server.Do(t, o.Method, target, body)
+	text := got.Body
 	documented := o.Responses.Get(strconv.Itoa(got.StatusCode))
 	media, _, _ := mime.ParseMediaType(got.Header.Get("Content-Type")) // empty without a body
 	content, known := documented.Content[media]

@@ -3,7 +3,6 @@ package node
 import (
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -15,28 +14,17 @@ import (
 	"warren/management/api"
 	"warren/node/groups"
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // send makes an HTTP request, to which prepare adds the credentials.
 func (r *testNode) send(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
 	r.t.Helper()
-	req, err := http.NewRequestWithContext(r.t.Context(), method, r.http+path, strings.NewReader(body))
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	prepare(req)
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Do(req)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return resp, string(b)
+	got := client.API{URL: r.http, Prepare: func(req *http.Request) {
+		req.Header.Set("Content-Type", "application/json")
+		prepare(req)
+	}}.Do(r.t, method, path, body)
+	return got.Response, string(got.Body)
 }
 
 func anonymous(*http.Request) {}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -18,6 +17,7 @@ import (
 	"warren/management/api"
 	"warren/management/link"
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // persona is a user with one tag. Its password is its name. All personas have permissions in homevh and
@@ -130,21 +130,8 @@ func (r response) String() string { return fmt.Sprint(r.status, " ", r.body) }
 
 func (b *rolesFixture) send(user, method, path, body string) response {
 	b.t.Helper()
-	r, err := http.NewRequestWithContext(b.t.Context(), method, b.http+path, strings.NewReader(body))
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	r.SetBasicAuth(user, user)
-	got, err := http.DefaultClient.Do(r)
-	if err != nil {
-		b.t.Fatalf("%s: %v", user, err)
-	}
-	defer got.Body.Close()
-	text, err := io.ReadAll(got.Body)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	return response{got.StatusCode, string(text)}
+	got := client.API{URL: b.http, User: user, Password: user, Web: http.DefaultClient}.Do(b.t, method, path, body)
+	return response{got.StatusCode, string(got.Body)}
 }
 
 // must sends a request as guest, an administrator with all permissions.

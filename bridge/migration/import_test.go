@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
+	"warren/test/harness/client"
 	"warren/test/sim/linktest"
 )
 
@@ -104,10 +105,7 @@ func TestFinishImportsChangesWhileLinksStopped(t *testing.T) {
 		ctx, cancel := context.WithTimeout(p.t.Context(), 100*time.Millisecond)
 		defer cancel()
 		web, base := p.new.HTTP(p.new.Node(0))
-		req, _ := http.NewRequestWithContext(ctx, http.MethodPost, base+api.MigrationPath+"/abandon", nil)
-		req.SetBasicAuth("guest", "guest")
-		if resp, err := web.Do(req); err == nil {
-			resp.Body.Close()
+		if _, err := client.Guest(base).Over(web).Try(ctx, http.MethodPost, api.MigrationPath+"/abandon", nil); err == nil {
 			p.t.Fatal("the command was not interrupted")
 		}
 		p.old.Bind("orders", "", "amq.fanout")

@@ -22,6 +22,7 @@ import (
 	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node"
+	testclient "warren/test/harness/client"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
 )
@@ -91,11 +92,8 @@ func (b broker) await(what string, ok func() bool) {
 // request calls the HTTP API of node 1.
 func (b broker) request(method, path, body string) (status int, response []byte) {
 	web, base := b.HTTP(1)
-	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
-	req.SetBasicAuth("guest", "guest")
-	resp := must(web.Do(req))
-	defer resp.Body.Close()
-	return resp.StatusCode, must(io.ReadAll(resp.Body))
+	r := testclient.Guest(base).Over(web).Do(b.t, method, path, body)
+	return r.StatusCode, r.Body
 }
 
 // list returns the objects of a list of the HTTP API, each as some of its fields, sorted.

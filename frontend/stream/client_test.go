@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"os"
 	"reflect"
 	"runtime"
@@ -19,6 +17,7 @@ import (
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/node"
+	testclient "warren/test/harness/client"
 	"warren/test/sim/cluster"
 	"warren/test/sim/network"
 )
@@ -80,13 +79,7 @@ func equal[T any](t *testing.T, what string, got, want T) {
 func (b broker) http(method, path, body string) {
 	b.t.Helper()
 	web, base := b.HTTP(1)
-	req := must(http.NewRequest(method, base+"/api/"+path, strings.NewReader(body)))
-	req.SetBasicAuth("guest", "guest")
-	resp := must(web.Do(req))
-	defer resp.Body.Close()
-	if resp.StatusCode >= 300 {
-		b.t.Fatalf("%s: %s", path, must(io.ReadAll(resp.Body)))
-	}
+	testclient.Guest(base).Over(web).Must(b.t, method, "/api/"+path, body)
 }
 
 func (b broker) dial(node int) net.Conn {

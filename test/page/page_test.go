@@ -4,9 +4,6 @@
 package page
 
 import (
-	"bytes"
-	"encoding/json"
-	"net/http"
 	"net/url"
 	"os"
 	"strconv"
@@ -17,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -27,23 +25,7 @@ const xssName = `<img src=x onerror=alert(1)>`
 // apiRequest sends a request as guest and fails the test on an error status.
 func apiRequest(t *testing.T, n *harness.Node, method, path string, body any) {
 	t.Helper()
-	b, err := json.Marshal(body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := http.NewRequestWithContext(t.Context(), method, n.HTTP()+"/api/"+path, bytes.NewReader(b))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	if resp.StatusCode >= 300 {
-		t.Fatalf("%s %s: %s", method, path, resp.Status)
-	}
+	client.Guest(n.HTTP()).Must(t, method, "/api/"+path, body)
 }
 
 // createXSSObjects creates one object of each kind named xssName, and a client with an unacknowledged

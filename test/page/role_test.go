@@ -3,7 +3,6 @@
 package page
 
 import (
-	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // createTenants creates the vhost shop and users with Warren's own tags: ann administers shop, and bob sees
@@ -63,19 +63,7 @@ func (b *browser) links() []string {
 // listRefusals returns the refusals that the node has recorded for a user.
 func listRefusals(t *testing.T, n *harness.Node, user string) (all []object) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), "GET", n.HTTP()+"/api/warren/refusals?user="+user, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&all); err != nil {
-		t.Fatal(err)
-	}
+	client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/warren/refusals?user="+user, nil, &all)
 	return all
 }
 

@@ -3,11 +3,12 @@
 package scale
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"testing"
 	"time"
+
+	"warren/test/harness/client"
 )
 
 // The CPU time of a list request must grow linearly with its length.
@@ -46,17 +47,10 @@ func TestListsOfClients(t *testing.T) {
 func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
 	before := m.cpuTime()
 	for range rounds {
-		request, _ := http.NewRequestWithContext(m.t.Context(), http.MethodGet, m.c.Node(1).HTTP()+path, nil)
-		request.SetBasicAuth("guest", "guest")
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			m.t.Fatal(err)
-		}
 		var list []struct{}
-		err = json.NewDecoder(response.Body).Decode(&list)
-		response.Body.Close()
-		if err != nil || len(list) < items {
-			m.t.Fatalf("%s has %d items instead of %d: %v", path, len(list), items, err)
+		client.Guest(m.c.Node(1).HTTP()).Over(http.DefaultClient).Decode(m.t, http.StatusOK, http.MethodGet, path, nil, &list)
+		if len(list) < items {
+			m.t.Fatalf("%s has %d items instead of %d", path, len(list), items)
 		}
 	}
 	for i, after := range m.cpuTime() {

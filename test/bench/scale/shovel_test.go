@@ -3,10 +3,7 @@
 package scale
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"slices"
@@ -17,6 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // shovelGoal is how many times as fast as RabbitMQ's shovel Warren's should be.
@@ -121,21 +119,9 @@ func awaitLength(t *testing.T, ch *amqp091.Channel, queue string, want int) (len
 
 // request sets or deletes a shovel. It logs in as guest unless the URL has credentials.
 func (e shovelEnds) request(t *testing.T, method, shovel string, body any) {
-	encoded, _ := json.Marshal(body) // maps of strings cannot fail
-	req, err := http.NewRequest(method, strings.TrimSuffix(e.sourceHTTP, "/")+"/api/parameters/shovel/%2F/"+shovel, bytes.NewReader(encoded))
-	if err != nil {
-		t.Fatal(err)
+	source := client.Guest(strings.TrimSuffix(e.sourceHTTP, "/"))
+	if strings.Contains(source.URL, "@") { // the URL has its own credentials
+		source.User = ""
 	}
-	if req.URL.User == nil {
-		req.SetBasicAuth("guest", "guest")
-	}
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode >= http.StatusMultipleChoices {
-		t.Fatalf("%s of the shovel: %s: %s", method, resp.Status, text)
-	}
+	source.Must(t, method, "/api/parameters/shovel/%2F/"+shovel, body)
 }

@@ -3,32 +3,18 @@ package conform
 import (
 	"bytes"
 	"encoding/json"
-	"io"
 	"net/http"
 	"os"
 	"testing"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // apiRequest sends a request to a node as guest, checks the status and returns the body.
 func apiRequest(t *testing.T, n *harness.Node, method, path, body string, want int) string {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, n.HTTP()+"/api"+path, bytes.NewBufferString(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	a, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer a.Body.Close()
-	b, err := io.ReadAll(a.Body)
-	if err != nil || a.StatusCode != want {
-		t.Fatalf("%s %s: %d %s (%v), want %d", method, path, a.StatusCode, b, err, want)
-	}
-	return string(bytes.TrimSpace(b))
+	return string(bytes.TrimSpace(client.Guest(n.HTTP()+"/api").Over(http.DefaultClient).Want(t, want, method, path, body)))
 }
 
 // Each step uses a different node of the cluster.

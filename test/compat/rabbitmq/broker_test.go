@@ -1,13 +1,10 @@
 package rabbitmq
 
 import (
-	"bytes"
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,6 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -79,22 +77,9 @@ func (b *broker) check(err error) {
 
 func (b *broker) request(method, path string, body any) (status int, response []byte) {
 	b.t.Helper()
-	var encoded []byte
-	if body != nil {
-		encoded, _ = json.Marshal(body)
-	}
-	// The test's context has ended when its clean-up runs.
-	req, err := http.NewRequestWithContext(context.WithoutCancel(b.t.Context()), method, b.http+path, bytes.NewReader(encoded))
-	b.check(err)
 	password, _ := b.login.Password()
-	req.SetBasicAuth(b.login.Username(), password)
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	b.check(err)
-	defer resp.Body.Close()
-	response, err = io.ReadAll(resp.Body)
-	b.check(err)
-	return resp.StatusCode, response
+	r := client.API{URL: b.http, User: b.login.Username(), Password: password, Web: http.DefaultClient}.Do(b.t, method, path, body)
+	return r.StatusCode, r.Body
 }
 
 // do is like request, but requires success. It decodes the response into result unless that is nil.

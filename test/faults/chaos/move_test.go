@@ -2,37 +2,26 @@ package chaos
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
 	"warren/test/harness"
+	"warren/test/harness/client"
 	"warren/test/harness/load"
 )
 
 // requestJSON sends an API request and reports whether it returned 200 with a valid JSON body.
 func requestJSON(t *testing.T, method, url, body string, response any) bool {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
+	r, err := client.Guest(url).Over(http.DefaultClient).Try(t.Context(), method, "", body)
+	if err == nil && r.StatusCode != http.StatusOK {
+		t.Logf("%s %s: %d %s", method, url, r.StatusCode, r.Body)
 	}
-	r.SetBasicAuth("guest", "guest")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return false
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if resp.StatusCode != http.StatusOK {
-		t.Logf("%s %s: %d %s", method, url, resp.StatusCode, b)
-	}
-	return err == nil && resp.StatusCode == http.StatusOK && json.Unmarshal(b, response) == nil
+	return err == nil && r.StatusCode == http.StatusOK && json.Unmarshal(r.Body, response) == nil
 }
 
 // publishNumbered publishes count numbered messages and waits for the last confirm.

@@ -1,17 +1,16 @@
 package envelope
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"sync"
 
 	"warren/amqp/wire"
 	"warren/mq"
+	"warren/test/harness/client"
 )
 
 const (
@@ -165,28 +164,13 @@ func (r *run) request(method, path string, body, response any) {
 }
 
 func (r *run) tryRequest(method, path string, body, response any) error {
-	var encoded []byte
-	if body != nil {
-		encoded, _ = json.Marshal(body) // it has only strings, numbers and booleans
-	}
 	site := r.nodes[0].Site()
-	request, err := http.NewRequestWithContext(r.ctx, method, site.URL+"/api/"+path, bytes.NewReader(encoded))
-	if err != nil {
-		return err
-	}
-	request.SetBasicAuth("guest", "guest")
-	request.Header.Set("Content-Type", "application/json")
-	got, err := site.Web.Do(request)
-	if err != nil {
-		return err
-	}
-	defer got.Body.Close()
-	text, err := io.ReadAll(got.Body)
+	got, err := client.Guest(site.URL).Over(site.Web).Try(r.ctx, method, "/api/"+path, body)
 	if err == nil && got.StatusCode >= 300 {
-		err = fmt.Errorf("%s: %s", got.Status, text)
+		err = fmt.Errorf("%s: %s", got.Status, got.Body)
 	}
 	if err == nil && response != nil {
-		err = json.Unmarshal(text, response)
+		err = json.Unmarshal(got.Body, response)
 	}
 	return err
 }

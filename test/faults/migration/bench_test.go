@@ -1,7 +1,6 @@
 package migration
 
 import (
-	"bytes"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -16,6 +15,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 const (
@@ -74,18 +74,9 @@ func newTestbed(t *testing.T) *testbed {
 // request calls the source's management API.
 func (b *testbed) request(method, path string, body any) {
 	b.t.Helper()
-	text, _ := json.Marshal(body)
-	r, err := http.NewRequest(method, b.sourceHTTP[0]+path, bytes.NewReader(text))
-	check(b.t, err)
-	secret, _ := b.sourceAMQP[0].User.Password()
-	r.SetBasicAuth(b.sourceAMQP[0].User.Username(), secret)
-	r.Header.Set("Content-Type", "application/json")
-	response, err := http.DefaultClient.Do(r)
-	check(b.t, err)
-	response.Body.Close()
-	if response.StatusCode/100 != 2 {
-		b.t.Fatalf("%s %s: %s", method, path, response.Status)
-	}
+	login := b.sourceAMQP[0].User
+	secret, _ := login.Password()
+	client.API{URL: b.sourceHTTP[0], User: login.Username(), Password: secret, Web: http.DefaultClient}.Must(b.t, method, path, body)
 }
 
 func (b *testbed) connect(address string) *amqp.Connection {
