@@ -66,11 +66,8 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	}
 	defer c.Close()
 	for _, queue := range []string{"bobs", "anns"} {
-		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
+		ch := client.Open(t, c)
+		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
 		clientOutput += fmt.Sprint(err)
 	}
 	const noUser, pattern = "internal: the user does not exist", "the user's configure permission is '^bob', which does not match 'anns'"

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/client"
 )
 
 // apiField returns the value at a path of field names in an HTTP API response, or nil if there is none. In a
@@ -85,10 +87,7 @@ func TestVHostStateOnStoppedNode(t *testing.T) {
 func TestConsumerAndTransactionFields(t *testing.T) {
 	t.Parallel()
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	ch, err := n.dial("only").Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, n.dial("only"))
 	declare(t, ch, "q")
 	deliveries, err := ch.Consume("q", "sole", false, true, false, false, amqp091.Table{"x-consumer-timeout": 90_000})
 	send := func() error {

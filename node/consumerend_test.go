@@ -13,6 +13,7 @@ import (
 	"warren/amqp/wire"
 	"warren/fsm/meta"
 	"warren/mq/format"
+	"warren/test/harness/client"
 )
 
 // declareFilledQueue declares a durable queue with the messages 1 to n, each with padding after its number.
@@ -95,10 +96,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	} {
 		for kind, args := range map[string]amqp091.Table{"plain": {}, "counting": {"x-delivery-limit": 1}} {
 			queue, c := how+" "+kind, n.dial(how)
-			ch, err := c.Channel()
-			if err != nil {
-				t.Fatal(err)
-			}
+			ch := client.Open(t, c)
 			args["x-single-active-consumer"] = true
 			declareFilledQueue(t, n.channel(), queue, args, 6, 0)
 			nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)

@@ -10,6 +10,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // startWithHTTPBackend starts a node whose first backend is an HTTP server. That server knows the user ann,
@@ -43,17 +44,11 @@ func startWithHTTPBackend(t *testing.T) (*testNode, *httptest.Server) {
 
 func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
 	n, _ := startWithHTTPBackend(t)
-	c, err := amqp091.Dial("amqp://ann:secret@" + n.amqp)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := client.Connect(t, "amqp://ann:secret@"+n.amqp)
 	defer c.Close()
 	for queue, code := range map[string]int{"ann-1": 0, "bob-1": amqp091.AccessRefused} {
-		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
+		ch := client.Open(t, c)
+		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
 		if e, _ := err.(*amqp091.Error); (err != nil) != (code != 0) || e != nil && e.Code != code {
 			t.Errorf("%s: got %v, want code %d", queue, err, code)
 		}
@@ -65,10 +60,7 @@ func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
 
 func TestHTTPBackendOutageAffectsOnlyItsLogins(t *testing.T) {
 	n, backend := startWithHTTPBackend(t)
-	ann, err := amqp091.Dial("amqp://ann:secret@" + n.amqp)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ann := client.Connect(t, "amqp://ann:secret@"+n.amqp)
 	defer ann.Close()
 	backend.Close()
 	if _, err := amqp091.Dial("amqp://ann:other@" + n.amqp); err == nil || !strings.Contains(err.Error(), "403") {

@@ -16,6 +16,7 @@ import (
 	"warren/auth/oauth"
 	"warren/auth/oauth/oauthtest"
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // startWithTokens starts a node that accepts a provider's tokens and the internal users.
@@ -50,12 +51,9 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 	}
 	defer c.Close()
 	declare := func(name string) error {
-		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		ch := client.Open(t, c)
 		defer ch.Close()
-		_, err = ch.QueueDeclare(name, false, false, false, false, nil)
+		_, err := ch.QueueDeclare(name, false, false, false, false, nil)
 		return err
 	}
 	refused := func(err error) bool {

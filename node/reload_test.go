@@ -9,6 +9,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
+	"warren/test/harness/client"
 )
 
 func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
@@ -16,15 +17,9 @@ func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
 	cfg.LogLevelVar = new(slog.LevelVar)
 	n := start(t, cfg).awaitReady()
 	publish := func() error {
-		c, err := amqp091.Dial("amqp://guest:guest@" + n.amqp)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := client.Connect(t, "amqp://guest:guest@"+n.amqp)
 		defer c.Close()
-		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		ch := client.Open(t, c)
 		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
 		if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, 11)}); err != nil {
 			t.Fatal(err)

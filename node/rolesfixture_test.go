@@ -212,11 +212,7 @@ func (b *rolesFixture) move(p scope, body string) (id string) {
 // connect opens a connection with a consumer.
 func (b *rolesFixture) connect(user, vhost, queue string) *amqp091.Connection {
 	b.t.Helper()
-	c, err := amqp091.Dial(fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s", user, b.amqp, vhost))
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.t.Cleanup(func() { c.Close() })
+	c := client.Connect(b.t, fmt.Sprintf("amqp://%[1]s:%[1]s@%s/%s", user, b.amqp, vhost))
 	ch, err := c.Channel()
 	if err == nil {
 		_, err = ch.Consume(queue, "tag", true, false, false, false, nil)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/client"
 )
 
 // tableCase is a table that is sent over HTTP, and the response field that must return it unchanged.
@@ -71,15 +73,9 @@ func checkTables(t *testing.T, b *rolesFixture, when string) {
 		t.Errorf("%s: a queue without a type is %s, want that of its vhost", when, got)
 	}
 
-	c, err := amqp091.Dial("amqp://guest:guest@" + b.amqp + "/usual")
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := client.Connect(t, "amqp://guest:guest@"+b.amqp+"/usual")
 	defer c.Close()
-	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, c)
 	if _, err := ch.QueueDeclare("text", true, false, false, false, amqp091.Table{"x-max-length": 2, "x-overflow": "reject-publish"}); err != nil {
 		t.Errorf("%s: a client declares the queue with a number: %v", when, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node/listener"
+	"warren/test/harness/client"
 )
 
 // waitTimeout is how long a test waits for any condition.
@@ -166,20 +167,12 @@ func (r *testNode) dial(name string) *amqp091.Connection {
 	r.t.Helper()
 	p := amqp091.NewConnectionProperties()
 	p.SetClientConnectionName(name)
-	c, err := amqp091.DialConfig("amqp://guest:guest@"+r.amqp, amqp091.Config{Properties: p})
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	r.t.Cleanup(func() { c.Close() })
-	return c
+	return client.ConnectConfig(r.t, "amqp://guest:guest@"+r.amqp, amqp091.Config{Properties: p})
 }
 
 func (r *testNode) channel() *amqp091.Channel {
 	r.t.Helper()
-	ch, err := r.dial(r.t.Name()).Channel()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	ch := client.Open(r.t, r.dial(r.t.Name()))
 	if err := ch.Confirm(false); err != nil {
 		r.t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"warren/node/certificate"
 	"warren/node/listener"
 	"warren/node/settings"
+	"warren/test/harness/client"
 )
 
 // tlsNode is a node that serves TLS, with the certificates that clients need.
@@ -110,10 +111,7 @@ func TestAMQPCertificateLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, c)
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Error(err)
 	}

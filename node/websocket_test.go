@@ -13,6 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/node/listener"
+	"warren/test/harness/client"
 )
 
 // webSocketClient is a byte stream over binary WebSocket messages. It skips text messages.
@@ -60,10 +61,7 @@ func TestWebSocketCarriesAMQPAndSTOMP(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ch, err := conn.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		ch := client.Open(t, conn)
 		declare(t, ch, "q")
 		stomp := dialWebSocket(t, n, scheme+n.ports.For(listener.WebSTOMP)[i].Addr().String()+"/ws", "v12.stomp")
 		_, _ = io.WriteString(stomp, "CONNECT\n\n\x00SEND\ndestination:/amq/queue/q\n\n"+body+"\x00DISCONNECT\nreceipt:bye\n\n\x00")

@@ -18,6 +18,7 @@ import (
 
 	"warren/management/diagnosis"
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // outageChecker compares a node's overview page with the output of `warren ctl doctor`.
@@ -122,15 +123,9 @@ func (o *outageChecker) runAdvice(command string) (wait func()) {
 // publishMessages publishes persistent messages to a queue, and waits for their confirms.
 func publishMessages(t *testing.T, n *harness.Node, queue string, count int) {
 	t.Helper()
-	conn, err := amqp.Dial(n.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := client.Connect(t, n.URL())
 	defer conn.Close()
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, conn)
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}

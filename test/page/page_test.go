@@ -42,15 +42,8 @@ func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	apiRequest(t, n, "POST", "bindings/%2F/e/"+e+"/q/"+e, map[string]any{"routing_key": xssName})
 	apiRequest(t, n, "PUT", "vhost-limits/"+e+"/max-queues", map[string]any{"value": 7})
 
-	conn, err := amqp.DialConfig(n.URL(), amqp.Config{Properties: amqp.Table{"connection_name": xssName, "product": xssName}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := client.ConnectConfig(t, n.URL(), amqp.Config{Properties: amqp.Table{"connection_name": xssName, "product": xssName}})
+	ch := client.Open(t, conn)
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}

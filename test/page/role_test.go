@@ -35,15 +35,8 @@ func createTenants(t *testing.T, n *harness.Node) {
 	apiRequest(t, n, "PUT", "policies/shop/short", object{"pattern": "^ann", "definition": object{"max-length": 5}})
 	apiRequest(t, n, "PUT", "vhost-limits/shop/max-queues", object{"value": 70})
 	for _, user := range []string{"ann", "bob", "guest"} {
-		conn, err := amqp.DialConfig("amqp://"+user+":"+user+"@"+n.AMQP()+"/shop", amqp.Config{Properties: amqp.Table{"connection_name": user + "'s"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { conn.Close() })
-		ch, err := conn.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := client.ConnectConfig(t, "amqp://"+user+":"+user+"@"+n.AMQP()+"/shop", amqp.Config{Properties: amqp.Table{"connection_name": user + "'s"}})
+		ch := client.Open(t, conn)
 		if _, err := ch.Consume("bob.in", user, true, false, false, false, nil); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 func TestStreamViews(t *testing.T) {
@@ -45,10 +46,7 @@ func TestStreamViews(t *testing.T) {
 	seek("2020-01-01 08:00")
 	b.waitForText("zero")
 
-	conn, err := amqp.Dial(n.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := client.Connect(t, n.URL())
 	defer conn.Close()
 	ch, err := conn.Channel()
 	if err == nil {

@@ -12,6 +12,7 @@ import (
 
 	"warren/management/api"
 	"warren/management/command"
+	"warren/test/harness/client"
 )
 
 // The modules of community.rabbitmq 1.6 send these command lines and read these forms.
@@ -113,10 +114,7 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 	dir := t.TempDir()
 	url := "amqp://guest:guest@" + startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
-	conn, err := amqp091.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := client.Connect(t, url)
 	defer conn.Close()
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	for _, s := range []step{
@@ -139,7 +137,8 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 		t.Error("a client connected after stop_app")
 	}
 	(&step{"-q start_app", 0, ""}).check(t, dir)
-	if conn, err = amqp091.Dial(url); err != nil {
+	conn, err := amqp091.Dial(url)
+	if err != nil {
 		t.Fatalf("after start_app: %v", err)
 	}
 	conn.Close()
@@ -166,10 +165,7 @@ func TestListQueuesShowsLeaderStats(t *testing.T) {
 	dir := t.TempDir()
 	url := "amqp://guest:guest@" + startNode(t, dir)
 	(&step{"await_startup", 0, ""}).check(t, dir)
-	conn, err := amqp091.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := client.Connect(t, url)
 	defer conn.Close()
 	ch, err := conn.Channel()
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 const (
@@ -78,8 +79,8 @@ func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 // queue is declared at node 2, which is likely to lead it.
 func transferMessages(t *testing.T, urls []string, count int) {
 	t.Helper()
-	in, out := channel(t, urls[0]), channel(t, urls[2])
-	if _, err := channel(t, urls[1]).QueueDeclare(queue, true, false, false, false, nil); err != nil {
+	in, out := client.Channel(t, urls[0]), client.Channel(t, urls[2])
+	if _, err := client.Channel(t, urls[1]).QueueDeclare(queue, true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := out.Qos(window, 0, false); err != nil {
@@ -113,7 +114,7 @@ func transferMessages(t *testing.T, urls []string, count int) {
 		}
 	}
 	harness.Await(t, "all messages are acknowledged", func() bool {
-		q, err := channel(t, urls[1]).QueueDeclarePassive(queue, true, false, false, false, nil)
+		q, err := client.Channel(t, urls[1]).QueueDeclarePassive(queue, true, false, false, false, nil)
 		return err == nil && q.Messages == 0
 	}, nil)
 }
@@ -144,18 +145,4 @@ func publish(ch *amqp091.Channel, count int) error {
 		}
 	}
 	return nil
-}
-
-func channel(t *testing.T, url string) *amqp091.Channel {
-	t.Helper()
-	conn, err := amqp091.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ch
 }

@@ -9,21 +9,14 @@ import (
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"warren/test/harness/client"
 )
 
 // channel opens a channel on a new connection, which is closed when the test ends.
 func channel(t *testing.T, url string) *amqp091.Channel {
 	t.Helper()
-	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: time.Minute, Locale: "en_US"})
-	if err != nil {
-		t.Fatalf("dial %s: %v", url, err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatalf("open a channel: %v", err)
-	}
-	return ch
+	return client.Open(t, client.ConnectConfig(t, url, amqp091.Config{Heartbeat: time.Minute, Locale: "en_US"}))
 }
 
 // sequenceOf returns the sequence number at the start of a body, or -1.

@@ -9,6 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/internal/testwait"
+	"warren/test/harness/client"
 )
 
 const (
@@ -22,12 +23,7 @@ const (
 // dial opens a new connection to the next node.
 func (c *fixture) dial() *amqp.Connection {
 	c.Helper()
-	conn, err := amqp.Dial(c.nextAddress())
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.Cleanup(func() { _ = conn.Close() }) // the test may have closed it
-	return conn
+	return client.Connect(c, c.nextAddress())
 }
 
 // testChannel is an AMQP channel whose helpers fail the test on errors.
@@ -47,10 +43,7 @@ func (c *fixture) channel() *testChannel {
 
 func (c *fixture) channelOn(conn *amqp.Connection) *testChannel {
 	c.Helper()
-	ch, err := conn.Channel()
-	if err != nil {
-		c.Fatal(err)
-	}
+	ch := client.Open(c, conn)
 	l := &testChannel{Channel: ch, c: c}
 	l.closed = ch.NotifyClose(make(chan *amqp.Error, 1))
 	l.returned = ch.NotifyReturn(make(chan amqp.Return, 16))

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	testclient "warren/test/harness/client"
 )
 
 // client sends the contract's requests to one broker.
@@ -176,21 +177,11 @@ func (a *client) connect() {
 			a.metrics = "http://127.0.0.1:" + strconv.Itoa(l.Port)
 		}
 	}
-	conn, err := amqp.DialConfig("amqp://admin:admin@127.0.0.1:"+strconv.Itoa(port)+"/contract", amqp.Config{
+	conn := testclient.ConnectConfig(a.t, "amqp://admin:admin@127.0.0.1:"+strconv.Itoa(port)+"/contract", amqp.Config{
 		Properties: amqp.Table{"connection_name": "contract", "product": "the contract"},
 	})
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	a.t.Cleanup(func() { conn.Close() })
-	first, err := conn.Channel()
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	second, err := conn.Channel()
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	first := testclient.Open(a.t, conn)
+	second := testclient.Open(a.t, conn)
 	check := func(err error) {
 		a.t.Helper()
 		if err != nil {
@@ -203,7 +194,7 @@ func (a *client) connect() {
 		check(err)
 		c.Wait()
 	}
-	_, err = second.QueueDeclare("exclusive", false, true, true, false, nil)
+	_, err := second.QueueDeclare("exclusive", false, true, true, false, nil)
 	check(err)
 	check(second.Qos(1, 0, false))
 	for _, q := range []string{"orders", "exclusive", "temporary"} {

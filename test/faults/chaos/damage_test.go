@@ -9,6 +9,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 	"warren/test/harness/load"
 	"warren/test/harness/nemesis"
 )
@@ -62,10 +63,7 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	c.Node(lagging).Stop()
 	load.Declare(t, load.Channel(t, url), queue, nil)
 	conn := load.Connect(t, url, load.DefaultHeartbeat)
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, conn)
 	pad := amqp091.Table{"x-pad": strings.Repeat("p", padBytes)}
 	for i := range paddedQueues {
 		if _, err := ch.QueueDeclare(queue+".pad"+string(rune('0'+i)), true, false, false, false, pad); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/harness"
+	"warren/test/harness/client"
 	"warren/test/harness/load"
 )
 
@@ -107,10 +108,7 @@ func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 // expectDeclareRefused declares a queue on a new channel and expects an AMQP error.
 func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 	t.Helper()
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ch := client.Open(t, conn)
 	began := time.Now()
 	result := make(chan error, 1)
 	go func() {

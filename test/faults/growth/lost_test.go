@@ -14,6 +14,7 @@ import (
 
 	"warren/management/api"
 	"warren/test/harness"
+	"warren/test/harness/client"
 	"warren/test/harness/load"
 )
 
@@ -68,15 +69,7 @@ type publishers struct {
 
 func (p *publishers) open(url, queue string) *amqp091.Channel {
 	p.t.Helper()
-	conn, err := amqp091.Dial(url)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	ch := client.Channel(p.t, url)
 	// Spread the queues over all groups.
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-leader-locator": "balanced"}); err != nil {
 		p.t.Fatal(err)

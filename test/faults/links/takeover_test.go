@@ -14,6 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // gapMax is generous for a busy machine. It still fails a takeover that waits for the 10 s after
@@ -36,7 +37,7 @@ func must[T any](v T, err error) T {
 func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	arrived := consume(t, destination.Node(1).URL())
-	must(channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
+	must(client.Channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
 	awaitLinks(t, source)
 	setShovel(source.Node(1), destination.Node(1).URL())
 
@@ -116,15 +117,9 @@ func roleOf(c *harness.Cluster, node int) string {
 	return "a metadata follower"
 }
 
-func channel(t *testing.T, url string) *amqp091.Channel {
-	conn := must(amqp091.Dial(url))
-	t.Cleanup(func() { conn.Close() })
-	return must(conn.Channel())
-}
-
 // publish publishes numbers from first on, in confirmed batches. stop returns the next number.
 func publish(t *testing.T, url string, first int) (stop func() int) {
-	ch, next := channel(t, url), first
+	ch, next := client.Channel(t, url), first
 	must(0, ch.Confirm(false))
 	ctx, cancel := context.WithCancel(t.Context())
 	var publishing sync.WaitGroup
@@ -159,7 +154,7 @@ type arrivals struct {
 }
 
 func consume(t *testing.T, url string) *arrivals {
-	a, ch := &arrivals{copies: map[string]int{}}, channel(t, url)
+	a, ch := &arrivals{copies: map[string]int{}}, client.Channel(t, url)
 	must(ch.QueueDeclare("out", true, false, false, false, nil))
 	deliveries := must(ch.Consume("out", "", true, false, false, false, nil))
 	go func() { // ends with the connection

@@ -13,6 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // Each message goes through the exchange to both the queue and the stream.
@@ -93,7 +94,7 @@ func traceComplete(path string) bool {
 
 func (r *recorder) declare() {
 	r.t.Helper()
-	declare(r.t, channel(r.t, r.cluster.Node(1)))
+	declare(r.t, client.Channel(r.t, r.cluster.Node(1).URL()))
 	r.recording.declared = time.Now()
 }
 
@@ -113,7 +114,7 @@ func declare(t testing.TB, ch *amqp091.Channel) {
 // publish publishes count messages and waits for each confirm.
 func (r *recorder) publish(node, count int) {
 	r.t.Helper()
-	ch := channel(r.t, r.cluster.Node(node))
+	ch := client.Channel(r.t, r.cluster.Node(node).URL())
 	if err := ch.Confirm(false); err != nil {
 		r.t.Fatal(err)
 	}
@@ -135,18 +136,4 @@ func publishConfirmed(t testing.TB, ch *amqp091.Channel, body string) {
 	if ok, err := c.WaitContext(ctx); !ok || err != nil {
 		t.Fatalf("%s is not confirmed: %v", body, err)
 	}
-}
-
-func channel(t testing.TB, n *harness.Node) *amqp091.Channel {
-	t.Helper()
-	conn, err := amqp091.Dial(n.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ch
 }

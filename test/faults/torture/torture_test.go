@@ -13,6 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // A single node keeps its identity and all confirmed messages after a crash at any moment of its first or a
@@ -154,7 +155,7 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()
-	ch := channel(t, c.Node(1))
+	ch := client.Channel(t, c.Node(1).URL())
 	declare(t, ch)
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
@@ -162,7 +163,7 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 	publishConfirmed(t, ch, lastBody)
 	p.check(t, crash, ch, queue, nil)
 	for i := range p.nodes { // a replica reads its own files
-		p.check(t, crash, channel(t, c.Node(i+1)), stream, amqp091.Table{"x-stream-offset": "first"})
+		p.check(t, crash, client.Channel(t, c.Node(i+1).URL()), stream, amqp091.Table{"x-stream-offset": "first"})
 	}
 }
 

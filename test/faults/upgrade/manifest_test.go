@@ -15,6 +15,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // manifestFile is stored next to the data directory in an archive.
@@ -88,16 +89,8 @@ func ctl(t testing.TB, n *harness.Node, args ...string) {
 // connect opens a channel in confirm mode that is closed when the test ends.
 func connect(t testing.TB, url string) *amqp091.Channel {
 	t.Helper()
-	conn, err := amqp091.Dial(url)
-	if err != nil {
-		t.Fatalf("log in at %s: %v", url, err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err == nil {
-		err = ch.Confirm(false)
-	}
-	if err != nil {
+	ch := client.Channel(t, url)
+	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
 	return ch

@@ -15,6 +15,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -104,14 +105,5 @@ func checkRoundTrip(t *testing.T, to, from int) {
 
 func channel(t *testing.T, port int) *amqp091.Channel {
 	t.Helper()
-	conn, err := amqp091.Dial(fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", port))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ch
+	return client.Channel(t, fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", port))
 }
