@@ -39,6 +39,8 @@ type Server struct {
 	spare   *budget.Account // see spareBytes
 	txLoads *budget.Account // see txLoadBytes
 
+	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
+
 	mu    sync.Mutex         // guards the next two
 	conns map[string][]*Conn // past the handshake, by name
 	ended map[string]Traffic // of connections that have ended, by vhost

@@ -1,10 +1,6 @@
 package frontend
 
-import (
-	"sync"
-
-	"warren/mq"
-)
+import "warren/mq"
 
 const (
 	// WriteBytes is the amount of encoded output at which an encoder writes to the socket.
@@ -13,9 +9,6 @@ const (
 	// credit. All credit is returned when the queue is empty.
 	creditMessages, creditBytes = 64, 256 << 10
 )
-
-// writeBuffers holds *[]byte for Writer.Buf, so that idle connections keep none.
-var writeBuffers = sync.Pool{New: func() any { return new(make([]byte, 0, WriteBytes+4096)) }}
 
 // Writer is the output of a protocol's encoder. It writes to the socket, and returns link credit once the
 // socket has taken the bytes. It belongs to the goroutine that calls WriteQueue.Run.
@@ -205,7 +198,10 @@ func (w *Writer) returnCredit(messagesMin int) {
 // AcquireBuffer takes Buf from a pool, unless the Writer has one. Run returns it before it waits.
 func (w *Writer) AcquireBuffer() {
 	if w.pooled == nil {
-		w.pooled = writeBuffers.Get().(*[]byte)
+		w.pooled, _ = w.conn.server.writeBuffers.Get().(*[]byte)
+		if w.pooled == nil {
+			w.pooled = new(make([]byte, 0, WriteBytes+4096))
+		}
 		w.Buf = (*w.pooled)[:0]
 	}
 }
@@ -216,7 +212,7 @@ func (w *Writer) releaseBuffer() {
 	}
 	if cap(w.Buf) <= 4*WriteBytes {
 		*w.pooled = w.Buf[:0]
-		writeBuffers.Put(w.pooled)
+		w.conn.server.writeBuffers.Put(w.pooled)
 	}
 	w.pooled, w.Buf = nil, nil
 }
