@@ -35,8 +35,8 @@ var prohibitions = []struct {
 	{from: []string{"storage"}, to: []string{"fsm"}, reason: "storage does not know what it stores"},
 	{from: []string{"examples"}, to: subsystems, except: []string{"examples"}, reason: "an application needs none of Warren's code"},
 	{
-		from: []string{"test/sim/model", "test/sim/history", "test/sim/linkmodel", "test/sim/streammodel"}, to: subsystems,
-		except: []string{"test/harness/fault", "test/sim/history", "test/sim/schedule", "test/sim/linkschedule", "test/sim/streamschedule"},
+		from: []string{"test/sim/queue/model", "test/sim/queue/history", "test/sim/link/model", "test/sim/stream/model"}, to: subsystems,
+		except: []string{"test/harness/fault", "test/sim/queue/history", "test/sim/queue/ops", "test/sim/link/ops", "test/sim/stream/ops"},
 		reason: "a model must not share the engine's mistakes",
 	},
 }

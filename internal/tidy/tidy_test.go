@@ -109,7 +109,7 @@ func TestImports(t *testing.T) {
 		{"management/a.go", "warren/broker/shard", "only node connects"},
 		{"broker/a.go", "warren/cluster", "does not know Raft"},
 		{"cluster/a.go", "warren/mq", "does not know queues"},
-		{"test/sim/model/a.go", "warren/fsm/queue", "the engine's mistakes"},
+		{"test/sim/queue/model/a.go", "warren/fsm/queue", "the engine's mistakes"},
 		{"broker/attic/a.go", "warren/mq", "no subsystem"},
 		{"attic/a.go", "warren/mq", "no subsystem"},
 		{"broker/a.go", "net", "without sockets"},

@@ -16,7 +16,7 @@ import (
 	"warren/management/command"
 	"warren/mq/queuearg"
 	"warren/test/harness/fault"
-	"warren/test/sim/schedule"
+	schedule "warren/test/sim/queue/ops"
 )
 
 // coverageSeeds is how many schedules must contain every feature between them.
@@ -93,7 +93,7 @@ func TestTheGeneratorProducesEveryFeature(t *testing.T) {
 	}
 	for _, name := range existing {
 		if !produced[name] && !excused[name] {
-			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/schedule and test/sim/model, or excuse it by name", name)
+			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/queue/ops and test/sim/queue/model, or excuse it by name", name)
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 
 	"warren/management/api"
 	"warren/test/harness/fault"
-	"warren/test/sim/model"
-	"warren/test/sim/schedule"
+	"warren/test/sim/queue/model"
+	schedule "warren/test/sim/queue/ops"
 )
 
 // TestTheModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a fault of

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"warren/test/harness/fault"
-	"warren/test/sim/client"
-	"warren/test/sim/history"
-	"warren/test/sim/model"
-	"warren/test/sim/schedule"
+	client "warren/test/sim/queue/driver"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/model"
+	schedule "warren/test/sim/queue/ops"
 	"warren/test/sim/search"
 )
 

@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"warren/test/sim/linkschedule"
-	"warren/test/sim/schedule"
+	linkschedule "warren/test/sim/link/ops"
+	schedule "warren/test/sim/queue/ops"
 	"warren/test/sim/search"
-	"warren/test/sim/streamschedule"
+	streamschedule "warren/test/sim/stream/ops"
 )
 
 const (

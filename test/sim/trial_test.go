@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"warren/test/sim/linkrun"
-	"warren/test/sim/linkschedule"
-	"warren/test/sim/schedule"
+	linkrun "warren/test/sim/link/driver"
+	linkschedule "warren/test/sim/link/ops"
+	schedule "warren/test/sim/queue/ops"
 	"warren/test/sim/search"
-	"warren/test/sim/streamrun"
-	"warren/test/sim/streamschedule"
+	streamrun "warren/test/sim/stream/driver"
+	streamschedule "warren/test/sim/stream/ops"
 )
 
 // trial is a schedule for queues, for streams, or for links between two clusters.

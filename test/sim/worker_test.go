@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"warren/test/sim/cluster"
-	"warren/test/sim/model"
 	"warren/test/sim/network"
+	"warren/test/sim/queue/model"
 	"warren/test/sim/search"
 )
 

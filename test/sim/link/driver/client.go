@@ -1,0 +1,178 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/mq/format"
+	"warren/test/sim/link/model"
+	"warren/test/sim/link/ops"
+	"warren/test/sim/remote"
+)
+
+func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// body differs in each message, except that empty bodies are equal.
+func body(m *model.Message) []byte {
+	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
+}
+
+// connect opens a session in the program's vhost, and calls the methods.
+func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Session, error) {
+	return remote.Connect(p.clusters[side], node, p.vhost, methods...)
+}
+
+func (p *program) send(s *remote.Session, m *model.Message) {
+	exchange, key := "", p.Origin().Queue
+	if p.Routed() {
+		exchange, key = ops.Source, m.Key
+	}
+	properties := format.Properties{
+		Present:   format.HasMessageID | format.HasDeliveryMode | format.HasPriority | format.HasHeaders,
+		MessageID: strconv.Itoa(m.ID), DeliveryMode: 2, Priority: uint8(m.Priority), Headers: mq.Table{{Key: "vhost", Value: p.vhost}},
+	}
+	s.Publish(exchange, key, properties, body(m))
+}
+
+// publish sends messages at once, or with a gap after each confirm. It ends with its connection.
+func (p *program) publish(step ops.Step) {
+	s, err := p.connect(step.Side, step.Node, wire.ConfirmSelect{})
+	if err != nil {
+		return
+	}
+	defer s.Close()
+	var sent []*model.Message
+	unconfirmed := map[uint64]*model.Message{}
+	for range step.Count {
+		m := &model.Message{Span: p.begin(), Side: step.Side, Priority: step.Priority, Bytes: step.Bytes, Key: step.Key}
+		sent = append(sent, m)
+		unconfirmed[uint64(len(sent))] = m
+		p.record(func(h *model.History) {
+			m.ID, h.Messages = len(h.Messages), append(h.Messages, m)
+			m.Stream = sent[0].ID
+		})
+		if p.send(s, m); step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
+			return
+		}
+		time.Sleep(milliseconds(step.GapMs))
+	}
+	_ = p.awaitConfirms(s, unconfirmed) // the other messages stay unconfirmed
+}
+
+func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) error {
+	return remote.AwaitConfirms(s, unconfirmed, func(m *model.Message, stored bool) {
+		if stored {
+			p.record(func(*model.History) { m.To = p.now() })
+		}
+	})
+}
+
+// consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
+// so that the model knows which messages are gone.
+func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, leftover bool) {
+	since, consume := p.now(), wire.BasicConsume{Queue: q.Queue}
+	if p.IsStream(q) {
+		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.unread}}
+	}
+	s, err := p.connect(q.Side, node, wire.TxSelect{}, wire.BasicQos{PrefetchCount: uint16(prefetch)}, consume)
+	if err != nil {
+		return
+	}
+	defer s.Close()
+	s.Allow(time.Hour)
+	defer context.AfterFunc(ctx, func() {
+		s.Allow(remote.ResponseWait)
+		s.Send(0, wire.ConnectionClose{ReplyCode: 200})
+	})()
+	var held, committing []*model.Delivery
+	var lastTag uint64
+	for {
+		switch m, _ := s.Next(); m := m.(type) {
+		case nil:
+			return
+		case *wire.BasicDeliver:
+			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, Since: since, Committed: model.Never, Leftover: leftover}
+			if held, lastTag = append(held, d), m.DeliveryTag; p.receive(s, d) != nil {
+				return
+			}
+		case *wire.TxCommitOk:
+			p.update(committing, func(d *model.Delivery) { d.Committed = p.now() })
+			committing = nil
+		}
+		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
+			committing, held = held, nil
+			p.update(committing, func(d *model.Delivery) { d.Acked = true })
+			s.Put(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
+		}
+	}
+}
+
+func (p *program) update(all []*model.Delivery, change func(*model.Delivery)) {
+	p.record(func(*model.History) {
+		for _, d := range all {
+			change(d)
+		}
+	})
+}
+
+// receive reads the content of a delivery, and records the delivery.
+func (p *program) receive(s *remote.Session, d *model.Delivery) error {
+	properties, received, err := s.Content()
+	if err != nil {
+		return err
+	}
+	if offset, _ := properties.Headers.Int(mq.StreamOffsetHeader); p.IsStream(d.Place) {
+		p.unread = offset + 1
+	}
+	header, _ := properties.Headers.Get("x-received-from")
+	hops, _ := header.([]any)
+	vhost, _ := properties.Headers.String("vhost")
+	id, err := strconv.Atoi(properties.MessageID)
+	p.record(func(h *model.History) {
+		if err != nil || vhost != p.vhost || id < 0 || id >= len(h.Messages) ||
+			int(properties.Priority) != h.Messages[id].Priority || !bytes.Equal(received, body(h.Messages[id])) {
+			id = -1
+		}
+		d.ID, d.At, d.Hops, h.Deliveries = id, p.now(), len(hops), append(h.Deliveries, d)
+	})
+	return nil
+}
+
+// change calls methods on a new connection.
+func (p *program) change(side, node int, methods ...wire.Method) error {
+	return remote.Change(p.clusters[side], node, p.vhost, methods...)
+}
+
+// arguments returns the arguments of a queue. Their values are strings and integers.
+func (p *program) arguments(q ops.Place) (args mq.Table) {
+	add := func(present bool, key string, value any) {
+		if present {
+			args = append(args, mq.Field{Key: key, Value: value})
+		}
+	}
+	length := map[ops.Place]int{p.Origin(): p.FromLength, p.Destination(): p.ToLength}[q]
+	add(p.IsStream(q), "x-queue-type", "stream")
+	add(length > 0, "x-max-length", int64(length))
+	add(length > 0, "x-overflow", "reject-publish")
+	add(p.Priorities, "x-max-priority", int64(2))
+	add(p.DeliveryLimit > 0 && q == p.Origin(), "x-delivery-limit", int64(p.DeliveryLimit))
+	return args
+}
+
+// declaration returns the methods that create a queue with its first binding.
+func (p *program) declaration(q ops.Place) []wire.Method {
+	all := []wire.Method{wire.QueueDeclare{Queue: q.Queue, Durable: true, Arguments: p.arguments(q)}}
+	exchange := wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}
+	switch {
+	case p.ToExchange && q.Queue != ops.In:
+		exchange.Exchange, exchange.Type = ops.Target, "fanout"
+	case p.Kind != ops.ExchangeFederation:
+		return all
+	}
+	return append(all, exchange, wire.QueueBind{Queue: q.Queue, Exchange: exchange.Exchange, RoutingKey: ops.FirstKey})
+}

@@ -1,0 +1,173 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"warren/management/api"
+	"warren/mq"
+	"warren/test/sim/cluster"
+	"warren/test/sim/link/ops"
+	"warren/test/sim/remote"
+)
+
+// The user that links log in as at the other side.
+const user, password = "link", "password-of-the-link"
+
+type object = map[string]any
+
+// request sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
+func (w *world) request(side, node int, method, path string, body, result any) error {
+	return remote.Request(w.clusters[side], node, method, path, body, result)
+}
+
+func (p *program) put(side, node int, path string, body object) error {
+	return p.request(side, node, http.MethodPut, path, body, nil)
+}
+
+// remove succeeds if the object is gone afterwards.
+func (p *program) remove(side, node int, path string) error {
+	return remote.Remove(p.clusters[side], node, path)
+}
+
+func (p *program) control(side, node int, verb string, args ...string) error {
+	return p.request(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
+}
+
+// uris returns how a link on the side host reaches a side.
+func (p *program) uris(host, side int) []string {
+	if host == side {
+		return []string{"amqp:///" + p.vhost}
+	}
+	return p.remoteURIs(side, amqpPort)
+}
+
+func (p *program) remoteURIs(side int, port string) (all []string) {
+	for _, node := range p.nodes[side] {
+		host := strings.TrimSuffix(cluster.AMQPAddress(node), amqpPort)
+		all = append(all, fmt.Sprintf("amqp://%s:%s@%s%s/%s", user, password, host, port, p.vhost))
+	}
+	return all
+}
+
+func (p *program) parameterPath() string {
+	if p.Kind == ops.Shovel {
+		return "/api/parameters/shovel/" + p.vhost + "/link"
+	}
+	return "/api/parameters/federation-upstream/" + p.vhost + "/link"
+}
+
+func (p *program) shovel(prefetch int) object {
+	value := object{
+		"src-uri": p.uris(p.Host, p.From), "dest-uri": p.uris(p.Host, p.To),
+		"ack-mode": p.AckMode, "src-prefetch-count": prefetch, "reconnect-delay": 1,
+	}
+	if p.FromExchange {
+		value["src-exchange"], value["src-exchange-key"] = ops.Source, ops.FirstKey
+	} else {
+		value["src-queue"] = ops.In
+	}
+	if p.FromStream {
+		p.addStreamKeys(value)
+	}
+	if p.LateDestination {
+		value["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.gate))
+	}
+	if p.ToExchange {
+		value["dest-exchange"] = ops.Target
+	} else {
+		args := object{}
+		for _, f := range p.arguments(p.Destination()) {
+			args[f.Key] = f.Value
+		}
+		value["dest-queue"], value["dest-queue-args"], value["dest-predeclared"] = ops.Out, args, p.Predeclared
+	}
+	if p.DeleteAfter == ops.QueueLength {
+		value["src-delete-after"] = "queue-length"
+	} else if p.DeleteAfter > 0 {
+		value["src-delete-after"] = p.DeleteAfter
+	}
+	return value
+}
+
+// addStreamKeys adds the keys of a shovel whose source is a stream.
+func (p *program) addStreamKeys(value object) {
+	value["src-queue-args"] = object{"x-queue-type": "stream"}
+	if p.FromExchange {
+		return
+	}
+	args := object{}
+	if p.Start != "" {
+		args[mq.StreamOffsetHeader] = p.Start
+	}
+	if p.Tracked {
+		args[mq.StreamTrackingArg], value["src-consumer-name"] = true, "shovel"
+	}
+	value["src-consumer-args"], value["src-predeclared"] = args, p.LateSource
+}
+
+func (p *program) setLink(host, node, prefetch int) error {
+	if p.Kind == ops.Shovel {
+		return p.put(host, node, p.parameterPath(), object{"value": p.shovel(prefetch)})
+	}
+	upstream := object{"uri": p.uris(host, 1-host), "ack-mode": p.AckMode, "prefetch-count": prefetch, "reconnect-delay": 1, "max-hops": max(1, p.MaxHops)}
+	if err := p.put(host, node, p.parameterPath(), object{"value": upstream}); err != nil {
+		return err
+	}
+	federated := ops.Shared
+	if p.Routed() {
+		federated = ops.Source
+	}
+	return p.put(host, node, "/api/policies/"+p.vhost+"/link", object{"pattern": "^" + federated + "$", "definition": object{"federation-upstream": "link"}})
+}
+
+// status is a link as one of the routes shows it.
+type status struct{ ID, Node, State, Status, Side, Reason, Error string }
+
+func (s status) running() bool { return s.State == "running" || s.Status == "running" }
+
+func (p *program) statuses(host, node int) (all []status, err error) {
+	path := "/api/federation-links/"
+	switch p.Kind {
+	case ops.Shovel:
+		path = "/api/shovels/"
+	case ops.Migration:
+		return p.migrationStatuses(node)
+	}
+	err = p.request(host, node, http.MethodGet, path+p.vhost, nil, &all)
+	return all, err
+}
+
+func (p *program) restartLink(host, node int) error {
+	if p.Kind == ops.Shovel {
+		return p.remove(host, node, "/api/shovels/vhost/"+p.vhost+"/link/restart")
+	}
+	all, err := p.statuses(host, node)
+	if len(all) == 0 {
+		return err
+	}
+	return p.remove(host, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(all[0].ID)+"/"+url.PathEscape(all[0].Node)+"/restart")
+}
+
+// operate changes the link on each of its sides.
+func (p *program) operate(s ops.Step) (err error) {
+	if p.Kind == ops.Migration {
+		return p.migrate(s)
+	}
+	for _, host := range p.Hosts() {
+		switch s.Op {
+		case ops.SetLink:
+			err = errors.Join(err, p.setLink(host, s.Node, s.Prefetch))
+		case ops.RestartLink:
+			err = errors.Join(err, p.restartLink(host, s.Node))
+		case ops.DeleteLink:
+			err = errors.Join(err, p.remove(host, s.Node, p.parameterPath()))
+		default:
+			return fmt.Errorf("a %s has no step %q", p.Kind, s.Op)
+		}
+	}
+	return err
+}

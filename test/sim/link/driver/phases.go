@@ -1,0 +1,198 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/test/sim/link/model"
+	"warren/test/sim/link/ops"
+)
+
+const (
+	pollEvery = 250 * time.Millisecond
+	// patience is how long healthy clusters may take for any result. It starts again with each delivery.
+	patience = 45 * time.Second
+	// drainMax ends the drain of a link that delivers without end.
+	drainMax = 5 * time.Minute
+	// quiet is how long consumers wait for late duplicates.
+	quiet = time.Second
+	// startMax is how long a new link may take to connect to its source while the clusters are healthy.
+	startMax = 2 * time.Second
+)
+
+// await polls until try succeeds, and otherwise returns its last error.
+func (p *program) await(try func() error) error {
+	for began := p.now(); ; time.Sleep(pollEvery) {
+		err := try()
+		since := began
+		p.record(func(h *model.History) {
+			if n := len(h.Deliveries); n > 0 {
+				since = max(since, h.Deliveries[n-1].At)
+			}
+		})
+		if err == nil || p.now()-since > patience || p.now()-began > drainMax {
+			return err
+		}
+	}
+}
+
+// setUp creates the vhost on both sides, with its queues and exchanges, and starts the link unless it is late.
+func (p *program) setUp() (err error) {
+	for side := range p.clusters {
+		err = errors.Join(err, p.put(side, 0, "/api/vhosts/"+p.vhost, object{}))
+		for _, name := range []string{"guest", user} {
+			err = errors.Join(err, p.put(side, 0, "/api/permissions/"+p.vhost+"/"+name, object{"configure": ".*", "write": ".*", "read": ".*"}))
+		}
+	}
+	for _, q := range p.Queues() {
+		if !p.LateSource || q != p.Origin() {
+			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+		}
+	}
+	if p.FromExchange {
+		err = errors.Join(err, p.change(p.From, 0, wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}))
+	}
+	if err != nil || p.Late {
+		return err
+	}
+	if err := p.perform(ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, false); err != nil {
+		return err
+	}
+	if p.LateSource || p.LateDestination { // the link cannot run yet
+		time.Sleep(startMax)
+		return nil
+	}
+	return p.await(func() error { return p.checkLinks(1) })
+}
+
+// checkLinks requires that all members of each host's side show the same running links, and so many.
+func (p *program) checkLinks(count int) error {
+	for _, host := range p.Hosts() {
+		var first []status
+		for node := range p.clusters[host].Size() {
+			all, err := p.statuses(host, node)
+			if node == 0 {
+				first = all
+			}
+			if err != nil || len(all) != count || count > 0 && (!all[0].running() || all[0].Node != first[0].Node) {
+				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, host, all, count, err)
+			}
+		}
+	}
+	return nil
+}
+
+// finish runs after the healing. The link has to forward the backlog and new messages, and then to stop.
+func (p *program) finish() error {
+	if err := p.await(p.repair); err != nil {
+		return err
+	}
+	p.record(func(h *model.History) { h.Healed = p.now() })
+	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.Routed() || q != p.Origin() })
+	ends := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
+	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
+	stop := p.drain(ends, false)
+	err := p.await(p.probe)
+	if err == nil && p.DeleteAfter == 0 {
+		p.awaitArrivals()
+		time.Sleep(quiet)
+		err = p.await(func() error { return p.checkLinks(1) })
+	}
+	err = errors.Join(err, p.await(p.removeLink))
+	stopSources := p.drain(sources, true)
+	p.awaitArrivals()
+	time.Sleep(quiet)
+	stop()
+	stopSources()
+	for side := range p.clusters {
+		err = errors.Join(err, p.await(func() error { return p.remove(side, 0, "/api/vhosts/"+p.vhost) }))
+	}
+	return err
+}
+
+// repair restores the link and the queues and bindings that it needs. It leaves a working link alone.
+func (p *program) repair() (err error) {
+	if p.Kind == ops.Migration {
+		return p.repairMigration()
+	}
+	p.opened.Store(true)
+	set, needed := ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, true
+	p.record(func(h *model.History) {
+		for _, r := range h.Requests {
+			if r.Op == ops.SetLink {
+				set.Prefetch = r.Prefetch
+				needed = needed && (p.DeleteAfter == 0 || r.Error != "") // a shovel that has finished must not start again
+			}
+		}
+	})
+	for _, q := range p.Queues() {
+		if p.Kind == ops.ExchangeFederation || p.Predeclared || p.LateSource && q == p.Origin() {
+			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+		}
+	}
+	if needed {
+		err = errors.Join(err, p.perform(set, false))
+	}
+	return err
+}
+
+// probe publishes new messages until one has crossed the link in each direction, or until the link has finished.
+func (p *program) probe() (err error) {
+	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
+		if p.DeleteAfter != 0 {
+			err = p.checkLinks(0)
+		} else if !p.holds(func(h *model.History) bool { return model.Flows(h, side) }) {
+			err = fmt.Errorf("no new message of side %d has crossed the link: %v", side, p.checkLinks(1))
+		}
+		if err != nil {
+			p.publish(ops.Step{Side: side, Count: 3, Bytes: 20, Key: ops.FirstKey})
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *program) awaitArrivals() {
+	_ = p.await(func() error { // the model names the missing messages
+		if !p.holds(model.Complete) {
+			return errors.New("messages are missing")
+		}
+		return nil
+	})
+}
+
+// removeLink deletes the link, and requires that it has no status and no connection left.
+func (p *program) removeLink() error {
+	if p.checkLinks(0) != nil {
+		return errors.Join(p.perform(ops.Step{Op: ops.DeleteLink}, false), errors.New("the deleted link still has a status"))
+	}
+	if p.holds(func(h *model.History) bool {
+		return slices.ContainsFunc(h.Connections, func(c *model.Connection) bool { return c.To == model.Never })
+	}) {
+		return errors.New("the deleted link is still connected")
+	}
+	return nil
+}
+
+// drain consumes from queues until stop is called.
+func (p *program) drain(queues []ops.Place, leftover bool) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var consumers sync.WaitGroup
+	for _, q := range queues {
+		consumers.Go(func() {
+			for node := 0; ctx.Err() == nil; node++ {
+				p.consume(ctx, q, node, 100, leftover)
+				time.Sleep(pollEvery)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		consumers.Wait()
+	}
+}

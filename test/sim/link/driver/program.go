@@ -1,0 +1,140 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"warren/amqp/wire"
+	"warren/test/sim/link/model"
+	"warren/test/sim/link/ops"
+	"warren/test/sim/search"
+)
+
+// program runs the clients and the operator of one link.
+type program struct {
+	*world
+	ops.Program
+	vhost   string
+	history model.History
+	failure error // of the set-up or the end, when no fault lasts
+	// latest has the end of the latest consumer of each queue. The zero Place stands for the requests.
+	latest map[ops.Place]<-chan struct{}
+	// gate is the port at which the link reaches a LateDestination, once opened is set.
+	gate   int
+	opened atomic.Bool
+	// unread is the next offset of a destination stream. Only the final consumer uses it.
+	unread int64
+}
+
+func newProgram(w *world, p ops.Program, number int) *program {
+	return &program{
+		world: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gate: firstGate + number,
+		latest:  map[ops.Place]<-chan struct{}{},
+		history: model.History{Program: p, Healed: model.Never},
+	}
+}
+
+// record gives access to the history.
+func (p *program) record(use func(*model.History)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	use(&p.history)
+}
+
+func (p *program) holds(test func(*model.History) bool) (result bool) {
+	p.record(func(h *model.History) { result = test(h) })
+	return result
+}
+
+// lastHost returns the node of a side that has last connected for the link, or "".
+func (p *program) lastHost(side int) (name string) {
+	p.record(func(h *model.History) {
+		for _, c := range h.Connections {
+			if c.Side == side {
+				name = c.Node
+			}
+		}
+	})
+	return name
+}
+
+// enqueue returns the work of a step, after which the caller closes done. Requests follow each
+// other, and so do the consumers of one queue.
+func (p *program) enqueue(s ops.Step, done <-chan struct{}) (work func()) {
+	var lane ops.Place
+	switch s.Op {
+	case ops.Publish:
+		return func() { p.publish(s) }
+	case ops.Consume:
+		lane = ops.Place{Side: s.Side, Queue: s.Queue}
+	}
+	previous, end := p.latest[lane], p.now()+milliseconds(s.LastsMs)
+	p.latest[lane] = done
+	return func() {
+		if previous != nil {
+			<-previous
+		}
+		if s.Op != ops.Consume {
+			_ = p.perform(s, true) // the history has the error
+		} else if left := end - p.now(); left > 0 {
+			ctx, cancel := context.WithTimeout(context.Background(), left)
+			defer cancel()
+			p.consume(ctx, lane, s.Node, s.Prefetch, false)
+		}
+	}
+}
+
+// perform sends and records a request.
+func (p *program) perform(s ops.Step, scheduled bool) (err error) {
+	r := &model.Request{Span: p.begin(), Step: s, Scheduled: scheduled}
+	p.record(func(h *model.History) { h.Requests = append(h.Requests, r) })
+	switch s.Op {
+	case ops.Bind:
+		err = p.change(s.Side, s.Node, wire.QueueBind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
+	case ops.Unbind:
+		err = p.change(s.Side, s.Node, wire.QueueUnbind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
+	case ops.DeclareQueue:
+		err = p.change(s.Side, s.Node, p.declaration(ops.Place{Side: s.Side, Queue: s.Queue})...)
+	case ops.DeleteQueue:
+		err = p.change(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue, IfEmpty: s.IfEmpty})
+	case ops.MoveQueue:
+		err = p.control(s.Side, s.Node, "move_queue", s.Queue)
+	case ops.OpenDestination:
+		p.opened.Store(true)
+	default:
+		err = p.operate(s)
+	}
+	p.record(func(h *model.History) {
+		switch {
+		case err == nil:
+			r.To = p.now()
+		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it has certainly had no effect
+			h.Requests = slices.DeleteFunc(h.Requests, func(other *model.Request) bool { return other == r })
+		default:
+			r.Error = err.Error()
+		}
+	})
+	return err
+}
+
+// report adds the messages and the violations of the program to a result, and its history if it has any.
+func (p *program) report(result *search.Result) {
+	p.record(func(h *model.History) {
+		var found []model.Violation
+		if h.Healed != model.Never {
+			found = model.Check(h)
+		}
+		if p.failure != nil {
+			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+		}
+		for _, v := range found {
+			result.Violations = append(result.Violations, search.Violation{Property: v.Property, Text: fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text)})
+		}
+		if result.Messages += len(h.Messages); len(found) > 0 {
+			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
+		}
+	})
+}

@@ -1,0 +1,88 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+
+	"warren/cluster/port"
+	"warren/test/sim/link/model"
+)
+
+const (
+	amqpPort = ":5672"
+	// firstGate is the gate of the first program. A tap forwards an open gate to the AMQP port.
+	firstGate = 6000
+)
+
+// tap is the network of one process. It records the AMQP connections that the process opens. They
+// show which nodes run a link, whatever its status says.
+type tap struct {
+	port.Network
+	world *world
+	side  int
+	node  string
+}
+
+// Dial implements port.Network.
+func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	for _, p := range t.world.programs {
+		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gate)); gated {
+			if !p.opened.Load() {
+				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+			}
+			addr = host + amqpPort
+		}
+	}
+	conn, err := t.Network.Dial(ctx, addr)
+	if err != nil || !strings.HasSuffix(addr, amqpPort) {
+		return conn, err
+	}
+	return &tapped{Conn: conn, tap: t}, nil
+}
+
+type tapped struct {
+	net.Conn
+	tap
+	record *model.Connection // nil until connection.open has named a vhost; world.mu guards it
+}
+
+// Write implements net.Conn.
+func (c *tapped) Write(b []byte) (int, error) {
+	w := c.world
+	w.mu.Lock()
+	for _, p := range w.programs {
+		if c.record == nil && bytes.Contains(b, []byte(p.vhost)) {
+			c.record = &model.Connection{Span: w.begin(), Side: c.side, Node: c.node}
+			p.history.Connections = append(p.history.Connections, c.record)
+		}
+	}
+	w.mu.Unlock()
+	return c.Conn.Write(b)
+}
+
+// Read implements net.Conn.
+func (c *tapped) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		c.ended()
+	}
+	return n, err
+}
+
+// Close implements net.Conn.
+func (c *tapped) Close() error {
+	c.ended()
+	return c.Conn.Close()
+}
+
+func (c *tapped) ended() {
+	c.world.mu.Lock()
+	defer c.world.mu.Unlock()
+	if c.record != nil {
+		c.record.To = min(c.record.To, c.world.now())
+	}
+}

@@ -1,0 +1,128 @@
+// Package model judges what the clients and operators of one link have observed. It imports no
+// broker code.
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/link/ops"
+)
+
+// Never is the end of a span that has not ended, or whose end is unknown.
+const Never = time.Duration(math.MaxInt64 / 2)
+
+// Span is a period, in the time since the start of the run.
+type Span struct{ From, To time.Duration }
+
+func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
+
+// History is the record of one program.
+type History struct {
+	Program     ops.Program
+	Messages    []*Message // by ID
+	Deliveries  []*Delivery
+	Requests    []*Request
+	Connections []*Connection
+	Faults      []Fault
+	// Healed is when all faults were over, and the operator had repeated the requests with unknown outcomes.
+	Healed time.Duration
+}
+
+// Message is a published message. Its span ends with its confirm.
+type Message struct {
+	Span
+	ID, Side, Priority, Bytes int
+	Key                       string
+	// Stream is the ID of the first message of its connection.
+	Stream int
+}
+
+func (m *Message) confirmed() bool { return m.To != Never }
+
+// Delivery is a message that a client has received. A queue has one client at a time.
+type Delivery struct {
+	ops.Place
+	At time.Duration
+	// ID is that of the message, or -1 if the content differs from every published message.
+	ID          int
+	Redelivered bool
+	// Hops is the length of the header x-received-from.
+	Hops int
+	// Since is when its consumer began.
+	Since time.Duration
+	// Acked says that an acknowledgement was sent. Committed is when tx.commit-ok confirmed it, or Never.
+	Acked     bool
+	Committed time.Duration
+	// Leftover says that the link had been removed for good, and had left the message in its source.
+	Leftover bool
+}
+
+// Request is a step that changes the link, a binding or a queue. Its span ends with its success.
+// A request that has failed may still take effect.
+type Request struct {
+	Span
+	ops.Step
+	Error string
+	// Scheduled distinguishes the steps of the schedule from the requests of the set-up and the end.
+	Scheduled bool
+}
+
+// Connection is a connection that a node has opened for the link.
+type Connection struct {
+	Span
+	Side int
+	Node string
+}
+
+// Fault is a fault in a cluster, or between the clusters.
+type Fault struct {
+	Span
+	Fault     fault.Fault
+	Side      int
+	Between   bool
+	LosesData bool
+}
+
+// Timeline returns the events in the order of time.
+func (h *History) Timeline() string {
+	type event struct {
+		at   time.Duration
+		text string
+	}
+	var events []event
+	add := func(s Span, format string, args ...any) {
+		end := "never"
+		if s.To != Never {
+			end = fmt.Sprintf("%.4f", s.To.Seconds())
+		}
+		events = append(events, event{s.From, fmt.Sprintf("%9.4f %9s ", s.From.Seconds(), end) + fmt.Sprintf(format, args...)})
+	}
+	for _, m := range h.Messages {
+		add(m.Span, "publish m%d side=%d key=%s priority=%d stream=%d", m.ID, m.Side, m.Key, m.Priority, m.Stream)
+	}
+	for _, d := range h.Deliveries {
+		add(Span{d.At, d.Committed}, "deliver m%d %v redelivered=%t hops=%d acked=%t leftover=%t", d.ID, d.Place, d.Redelivered, d.Hops, d.Acked, d.Leftover)
+	}
+	for _, r := range h.Requests {
+		add(r.Span, "%s side=%d queue=%s key=%s prefetch=%d %s", r.Op, r.Side, r.Queue, r.Key, r.Prefetch, r.Error)
+	}
+	for _, c := range h.Connections {
+		add(c.Span, "the link connects from %s of side %d", c.Node, c.Side)
+	}
+	for _, f := range h.Faults {
+		add(f.Span, "fault %v side=%d between=%t", f.Fault, f.Side, f.Between)
+	}
+	add(Span{h.Healed, h.Healed}, "healed")
+	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	var b strings.Builder
+	for _, e := range events {
+		fmt.Fprintln(&b, e.text)
+	}
+	return b.String()
+}

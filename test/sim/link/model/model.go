@@ -1,0 +1,217 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/link/ops"
+)
+
+// The properties.
+const (
+	Conservation = "conservation" // a confirmed message was lost
+	Origin       = "origin"       // a message was corrupt, or arrived where no route leads
+	Uniqueness   = "uniqueness"   // a message arrived twice
+	Order        = "order"        // a message overtook an earlier one of its connection
+	Loop         = "loop"         // a message came back to its cluster
+	Hosts        = "hosts"        // two nodes ran one link
+	Count        = "count"        // a shovel with delete-after moved too many or too few messages
+	Progress     = "progress"     // the link did not work although the clusters were healthy
+)
+
+// Violation is a property that did not hold.
+type Violation struct{ Property, Text string }
+
+// judge is a history with an index.
+type judge struct {
+	*History
+	deliveries map[int][]*Delivery // by message, in the order of time
+	found      []Violation
+}
+
+func newJudge(h *History) *judge {
+	j := &judge{History: h, deliveries: map[int][]*Delivery{}}
+	for _, d := range h.Deliveries {
+		j.deliveries[d.ID] = append(j.deliveries[d.ID], d)
+	}
+	return j
+}
+
+func (j *judge) violate(property, format string, args ...any) {
+	j.found = append(j.found, Violation{property, fmt.Sprintf(format, args...)})
+}
+
+// on returns the deliveries of a message on a route.
+func (j *judge) on(m *Message, r route) []*Delivery {
+	return slices.DeleteFunc(slices.Clone(j.deliveries[m.ID]), func(d *Delivery) bool { return !slices.Contains(r.places, d.Place) })
+}
+
+// Check returns the violations of a history in which all queues have been emptied.
+func Check(h *History) []Violation {
+	j := newJudge(h)
+	for _, d := range h.Deliveries {
+		j.checkOrigin(d)
+		j.checkStart(d)
+	}
+	for _, m := range h.Messages {
+		for _, r := range h.routes(m) {
+			j.checkArrival(m, r)
+			j.checkUniqueness(m, r)
+			j.checkOrder(m, r)
+		}
+	}
+	j.checkStreamOrder()
+	j.checkCount()
+	j.checkHosts()
+	return j.found
+}
+
+// Complete reports whether all messages have arrived that must arrive.
+func Complete(h *History) bool {
+	j := newJudge(h)
+	for _, m := range h.Messages {
+		for _, r := range h.routes(m) {
+			j.checkArrival(m, r)
+		}
+	}
+	return len(j.found) == 0
+}
+
+// Flows reports whether a message that was published on a side after the healing has reached the end of all its routes.
+func Flows(h *History, side int) bool {
+	j := newJudge(h)
+	return slices.ContainsFunc(h.Messages, func(m *Message) bool {
+		return m.From >= h.Healed && m.Side == side && !slices.ContainsFunc(h.routes(m), func(r route) bool { return len(j.on(m, r)) == 0 })
+	})
+}
+
+func (j *judge) checkOrigin(d *Delivery) {
+	if d.ID < 0 {
+		j.violate(Origin, "%v delivered a message that no client has published", d.Place)
+		return
+	}
+	m := j.Messages[d.ID]
+	if !slices.ContainsFunc(j.routes(m), func(r route) bool { return slices.Contains(r.places, d.Place) }) {
+		j.violate(Origin, "m%d has no route to %v", m.ID, d.Place)
+	}
+	if borders := max(d.Side-m.Side, m.Side-d.Side); j.Program.Kind == ops.ExchangeFederation && d.Hops != borders {
+		j.violate(Loop, "m%d was published on side %d, and reached %v after %d hops", m.ID, m.Side, d.Place, d.Hops)
+	}
+}
+
+func (j *judge) checkArrival(m *Message, r route) {
+	acked := slices.DeleteFunc(j.on(m, r), func(d *Delivery) bool { return !d.Acked })
+	switch {
+	case len(acked) == 0 && j.owed(m, r):
+		j.violate(Conservation, "m%d was confirmed, and never reached %v", m.ID, r.end)
+	case len(acked) > 0 && acked[0].Leftover && j.Program.DeleteAfter == 0 && j.owed(m, r):
+		j.violate(Progress, "the link left m%d in %v", m.ID, acked[0].Place)
+	}
+}
+
+// checkUniqueness looks for proof of a second copy. Redeliveries of one copy are permitted.
+func (j *judge) checkUniqueness(m *Message, r route) {
+	all := j.on(m, r)
+	if j.erased(m) || r.linked && j.lossy() || slices.ContainsFunc(all, j.contested) {
+		return
+	}
+	for i, later := range all {
+		for _, earlier := range all[:i] {
+			fresh := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
+			removed := earlier.Committed < later.Since || earlier.Committed != Never && later.Place != earlier.Place
+			if fresh || removed {
+				j.violate(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
+				return
+			}
+		}
+	}
+}
+
+// contested reports whether a client may have taken a message from the link's source that the link had
+// forwarded, and that a fault had kept it from acknowledging. After the healing, clients consume from
+// a source only if the link is two-way or has finished.
+func (j *judge) contested(d *Delivery) bool {
+	p := &j.Program
+	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.Healed || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
+}
+
+// checkOrder compares a message with the preceding one of its connection, which has the same key and priority.
+func (j *judge) checkOrder(m *Message, r route) {
+	p := &j.Program
+	if r.linked && (p.ToLength > 0 || p.TwoWay && p.FromLength > 0) { // a refused message is retried later
+		return
+	}
+	first := func(m *Message) *Delivery { // nil unless only the end of the route has delivered the message
+		if all := j.on(m, r); len(all) > 0 && !slices.ContainsFunc(all, func(d *Delivery) bool { return d.Place != r.end }) {
+			return all[0]
+		}
+		return nil
+	}
+	for _, earlier := range slices.Backward(j.Messages[m.Stream:m.ID]) {
+		if earlier.Stream != m.Stream {
+			continue
+		}
+		a, b := first(earlier), first(m)
+		if a != nil && b != nil && slices.Index(j.Deliveries, b) < slices.Index(j.Deliveries, a) && !j.mayReorder(earlier, a) {
+			j.violate(Order, "m%d overtook m%d in %v", m.ID, earlier.ID, r.end)
+		}
+		return
+	}
+}
+
+// mayReorder reports whether later messages may have overtaken one before its delivery.
+func (j *judge) mayReorder(m *Message, d *Delivery) bool {
+	p := &j.Program
+	// A client that competes with the link returns the messages that it holds, and a second link moves messages back.
+	competes := p.Reads(d.Place) || slices.ContainsFunc(j.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
+	return competes || j.erased(m) || j.faulted(Span{m.From, d.At})
+}
+
+func (j *judge) checkCount() {
+	p := &j.Program
+	set := slices.IndexFunc(j.Requests, func(r *Request) bool { return r.Op == ops.SetLink })
+	if p.DeleteAfter == 0 || set < 0 || len(j.Faults) > 0 || j.lossy() {
+		return
+	}
+	moved, backlog := 0, 0
+	for _, m := range j.Messages {
+		if slices.ContainsFunc(j.deliveries[m.ID], func(d *Delivery) bool { return d.Place == p.Destination() }) {
+			moved++
+		}
+		if m.To < j.Requests[set].From {
+			backlog++
+		}
+	}
+	switch {
+	case p.DeleteAfter == ops.QueueLength && moved < backlog:
+		j.violate(Count, "the shovel moved %d messages of a backlog of %d", moved, backlog)
+	case p.DeleteAfter > 0 && moved != p.DeleteAfter:
+		j.violate(Count, "the shovel moved %d messages instead of %d", moved, p.DeleteAfter)
+	}
+}
+
+// handoverMax is how long a former host may keep its connections while it stops in order.
+const handoverMax = 5 * time.Second
+
+// checkHosts permits a longer overlap only while the former host cannot learn of its successor.
+func (j *judge) checkHosts() {
+	for i, a := range j.Connections {
+		for _, b := range j.Connections[:i] {
+			both := Span{max(a.From, b.From), min(a.To, b.To)}
+			if a.Side != b.Side || a.Node == b.Node || both.To-both.From <= handoverMax {
+				continue
+			}
+			if !slices.ContainsFunc(j.Faults, func(f Fault) bool {
+				return f.Side == a.Side && lags(f) && both.To <= f.To+handoverMax && f.overlaps(both)
+			}) {
+				j.violate(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, both.From, both.To)
+			}
+		}
+	}
+}
+
+func lags(f Fault) bool {
+	return f.Fault.Kind == fault.LagMetadata || f.Fault.Kind == fault.RestartLagging
+}

@@ -1,0 +1,148 @@
+package model
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/link/ops"
+)
+
+// carried returns the history of a shovel that has carried two messages of one connection.
+func carried() *History {
+	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, Healed: time.Minute}
+	for id := range 2 {
+		h.Messages = append(h.Messages, &Message{Span: Span{time.Second, 2 * time.Second}, ID: id, Key: ops.FirstKey})
+		deliver(h, id, h.Program.Destination())
+	}
+	return h
+}
+
+// deliver adds a delivery to the first consumer of a queue, which commits its acknowledgement.
+func deliver(h *History, id int, q ops.Place) *Delivery {
+	at := time.Duration(3+len(h.Deliveries)) * time.Second
+	d := &Delivery{Place: q, ID: id, At: at, Acked: true, Committed: at + time.Millisecond}
+	h.Deliveries = append(h.Deliveries, d)
+	return d
+}
+
+func lose(h *History) { h.Deliveries = h.Deliveries[:1] }
+
+func swap(h *History) { h.Deliveries[0].ID, h.Deliveries[1].ID = 1, 0 }
+
+func double(h *History) { deliver(h, 0, h.Program.Destination()) }
+
+func redeliver(h *History) { deliver(h, 0, h.Program.Destination()).Redelivered = true }
+
+func later(h *History) { h.Deliveries[len(h.Deliveries)-1].Since = 4500 * time.Millisecond }
+
+func leave(h *History) {
+	lose(h)
+	deliver(h, 1, h.Program.Origin()).Leftover = true
+}
+
+func noAck(h *History) { h.Program.AckMode = ops.NoAck }
+
+func deleteAfter(count int) func(*History) {
+	return func(h *History) {
+		h.Program.DeleteAfter, h.Requests = count, []*Request{{Step: ops.Step{Op: ops.SetLink}}}
+	}
+}
+
+func suffer(kind fault.Kind) func(*History) {
+	return func(h *History) {
+		h.Faults = []Fault{{Span: Span{0, 20 * time.Second}, Fault: fault.Fault{Kind: kind}, LosesData: kind == fault.Recover}}
+	}
+}
+
+func request(op ops.Op, at time.Duration) func(*History) {
+	return func(h *History) {
+		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: op, Side: 1, Key: ops.FirstKey}, Scheduled: true})
+	}
+}
+
+func deleteIfEmpty(h *History) {
+	request(ops.DeleteQueue, 3*time.Second)(h)
+	h.Requests[0].IfEmpty, h.Requests[0].Side = true, 0
+}
+
+// federate makes the link a two-way federation of an exchange.
+func federate(h *History) {
+	h.Program.Kind, h.Program.TwoWay = ops.ExchangeFederation, true
+	for _, d := range h.Deliveries {
+		d.Hops = 1
+	}
+	deliver(h, 0, h.Program.Origin())
+	deliver(h, 1, h.Program.Origin())
+}
+
+// fromStream gives the shovel a stream as its source, and creates it at a time.
+func fromStream(at time.Duration) func(*History) {
+	return func(h *History) {
+		h.Program.FromStream, h.Program.Late = true, at > 0
+		request(ops.SetLink, at)(h)
+	}
+}
+
+func loseFirst(h *History) { h.Deliveries = h.Deliveries[1:] }
+
+func lateSource(at time.Duration) func(*History) {
+	return func(h *History) {
+		h.Program.LateSource = true
+		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: ops.DeclareQueue, Queue: ops.In}})
+	}
+}
+
+func twoHosts(h *History) {
+	h.Connections = []*Connection{{Span: Span{0, 15 * time.Second}, Node: "node1"}, {Span: Span{time.Second, Never}, Node: "node2"}}
+}
+
+func TestCheck(t *testing.T) {
+	type changes = []func(*History)
+	for name, c := range map[string]struct {
+		changes changes
+		want    string
+	}{
+		"a correct shovel":                       {},
+		"a correct federation":                   {changes{federate}, ""},
+		"a loss in a fault":                      {changes{lose, suffer(fault.Kill)}, Conservation},
+		"a loss in a recovery":                   {changes{lose, suffer(fault.Recover)}, ""},
+		"a loss with no-ack":                     {changes{lose, noAck}, Conservation},
+		"a loss with no-ack in a fault":          {changes{lose, noAck, suffer(fault.Kill)}, ""},
+		"a loss after the queue's deletion":      {changes{lose, request(ops.DeleteQueue, 0)}, Conservation},
+		"a loss before the queue's deletion":     {changes{lose, request(ops.DeleteQueue, 3*time.Second)}, ""},
+		"a loss before a conditional deletion":   {changes{lose, deleteIfEmpty}, Conservation},
+		"the same in a fault":                    {changes{lose, deleteIfEmpty, suffer(fault.Kill)}, ""},
+		"a loss in a federation that restarts":   {changes{lose, federate, request(ops.RestartLink, 0)}, Conservation},
+		"a loss in a federation after an unbind": {changes{lose, federate, request(ops.Unbind, 0)}, ""},
+		"a message that stays in the source":     {changes{leave}, Progress},
+		"a duplicate in a fault":                 {changes{double, suffer(fault.Kill)}, Uniqueness},
+		"a redelivery":                           {changes{redeliver}, ""},
+		"a redelivery after the commit":          {changes{redeliver, later}, Uniqueness},
+		"a swap":                                 {changes{swap}, Order},
+		"a swap in a fault":                      {changes{swap, suffer(fault.Kill)}, ""},
+		"a message that comes back":              {changes{federate, func(h *History) { h.Deliveries[2].Hops = 2 }}, Loop},
+		"a corrupt message":                      {changes{func(h *History) { deliver(h, -1, h.Program.Destination()) }}, Origin},
+		"delete-after that is met":               {changes{leave, deleteAfter(1)}, ""},
+		"delete-after that is exceeded":          {changes{deleteAfter(1)}, Count},
+		"a stream's first message is skipped":    {changes{fromStream(0), loseFirst}, Conservation},
+		"a late shovel starts late":              {changes{fromStream(time.Second), loseFirst}, ""},
+		"a late shovel skips a message":          {changes{fromStream(time.Second), lose}, Conservation},
+		"a late shovel starts early":             {changes{fromStream(3 * time.Second)}, Origin},
+		"a loss from a late source":              {changes{fromStream(0), lateSource(time.Second), loseFirst}, Conservation},
+		"a message before its source":            {changes{fromStream(0), lateSource(2 * time.Second), loseFirst}, ""},
+		"a swap from a stream in a fault":        {changes{fromStream(0), swap, suffer(fault.Kill)}, Order},
+		"two hosts in a partition":               {changes{twoHosts, suffer(fault.Isolate)}, Hosts},
+		"two hosts with old metadata":            {changes{twoHosts, suffer(fault.LagMetadata)}, ""},
+	} {
+		h := carried()
+		for _, change := range c.changes {
+			change(h)
+		}
+		found := Check(h)
+		if (len(found) == 0) != (c.want == "") || slices.ContainsFunc(found, func(v Violation) bool { return v.Property != c.want }) {
+			t.Errorf("%s: got %v, want %q", name, found, c.want)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/link/ops"
+)
+
+// aftermath is how long a fault can affect a link after the clusters are healthy: a dead connection
+// times out, and the link then waits before it connects again.
+const aftermath = 10 * time.Second
+
+// route is a set of queues that together receive one copy of a message.
+type route struct {
+	// end is where the message arrives while the link works. The other places come before it.
+	end    ops.Place
+	places []ops.Place
+	// linked says that the message can cross the link.
+	linked bool
+}
+
+// routes returns the ways that a message can take.
+func (h *History) routes(m *Message) (all []route) {
+	p := &h.Program
+	for _, q := range p.Queues() {
+		r := route{end: q, places: []ops.Place{q}, linked: true}
+		switch {
+		case p.Kind == ops.ExchangeFederation:
+			if r.linked = q.Side != m.Side; r.linked && q.Side != p.To && !p.TwoWay || !h.everBound(q, m.Key) {
+				continue
+			}
+		case p.FromExchange:
+			if m.Key != ops.FirstKey {
+				continue
+			}
+		case q == p.Origin():
+			continue
+		case m.Side == p.From || p.Reads(q):
+			r.places = append(r.places, p.Origin())
+		default:
+			r.linked = false
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func (h *History) everBound(q ops.Place, key string) bool {
+	return key == ops.FirstKey || h.requested(ops.Bind, func(r *Request) bool { return r.Side == q.Side && r.Key == key })
+}
+
+func (h *History) requested(op ops.Op, matches func(*Request) bool) bool {
+	return slices.ContainsFunc(h.Requests, func(r *Request) bool { return r.Op == op && (matches == nil || matches(r)) })
+}
+
+// faulted reports whether a fault may have affected the link during a span.
+func (h *History) faulted(s Span) bool {
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.overlaps(Span{f.From, f.To + aftermath}) })
+}
+
+// interrupted reports whether a step has changed the link.
+func (h *History) interrupted() bool {
+	scheduled := func(r *Request) bool { return r.Scheduled }
+	return slices.ContainsFunc([]ops.Op{ops.SetLink, ops.RestartLink, ops.DeleteLink, ops.Switch, ops.Back},
+		func(op ops.Op) bool { return h.requested(op, scheduled) })
+}
+
+// erased reports whether a recovery, or the deletion of its destination, may have removed a message
+// or the record of its arrival.
+func (h *History) erased(m *Message) bool { return h.erasedBy(m, func(*Request) bool { return true }) }
+
+// erasedBy is like erased, for the deletions that counts selects.
+func (h *History) erasedBy(m *Message, counts func(deletion *Request) bool) bool {
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
+		h.requested(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })
+}
+
+// discarded reports whether a message may have been removed. A conditional deletion removes only messages that
+// clients hold, unless the queue's leader fails during it.
+func (j *judge) discarded(m *Message) bool {
+	return j.erasedBy(m, func(r *Request) bool {
+		return !r.IfEmpty || len(j.deliveries[m.ID]) > 0 ||
+			slices.ContainsFunc(j.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
+	})
+}
+
+// lossy reports whether the link's mode lets it lose messages in this history.
+func (h *History) lossy() bool {
+	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.interrupted() || h.requested(ops.DeleteQueue, nil))
+}
+
+// lapsed reports whether the bindings on a route may have been missing after they had existed.
+func (h *History) lapsed(m *Message, r route) bool {
+	return h.Program.Routed() && (h.recovered() ||
+		h.requested(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
+		r.linked && h.requested(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
+}
+
+// owed reports whether a message must arrive on a route.
+func (j *judge) owed(m *Message, r route) bool {
+	p := &j.Program
+	unreliable := j.lapsed(m, r) || r.linked && j.lossy()
+	switch {
+	case !m.confirmed() || j.discarded(m) || unreliable && m.From < j.Healed:
+		return false
+	case p.ReadsStream():
+		return j.owedFromStream(m, r)
+	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.linked && p.Late)):
+		return true
+	}
+	// Bindings reach the other side with a delay, and a link notices a dead connection late. An
+	// earlier message of the same connection proves that the route was complete.
+	return slices.ContainsFunc(j.Messages[m.Stream:m.ID], func(earlier *Message) bool {
+		return earlier.Stream == m.Stream && slices.ContainsFunc(j.on(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
+	})
+}

@@ -1,0 +1,73 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/link/ops"
+)
+
+// precedes reports whether a is before b in a source stream that has both.
+func precedes(a, b *Message) bool { return a.To < b.From || a.Stream == b.Stream && a.ID < b.ID }
+
+func (h *History) recovered() bool {
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData })
+}
+
+// owedFromStream is owed for a confirmed message that was published to a source stream.
+func (j *judge) owedFromStream(m *Message, r route) bool {
+	p := &j.Program
+	if p.LateSource && !j.declaredBefore(m) {
+		return false
+	}
+	// A new shovel starts at the end of an existing stream, unless an earlier shovel has left its offset there.
+	forgotten := p.LateSource && j.requested(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
+	if p.Start == ops.First || !p.Late && !forgotten && !j.recovered() {
+		return true
+	}
+	// The shovel has started at an unknown time. The arrival of an earlier message proves that it had.
+	return slices.ContainsFunc(j.Messages[:m.ID], func(earlier *Message) bool {
+		return precedes(earlier, m) && !j.erased(earlier) && len(j.on(earlier, r)) > 0
+	})
+}
+
+// declaredBefore reports whether the source has certainly existed since a message was published.
+func (h *History) declaredBefore(m *Message) bool {
+	exists := false
+	for _, r := range h.Requests { // they follow each other
+		if r.Queue == ops.In && r.Op == ops.DeleteQueue {
+			exists = false
+		} else if r.Queue == ops.In && r.Op == ops.DeclareQueue && r.To <= m.From {
+			exists = true
+		}
+	}
+	return exists && !h.recovered() || m.From >= h.Healed
+}
+
+// checkStart requires that a shovel which starts at the end of a stream omits the older messages.
+func (j *judge) checkStart(d *Delivery) {
+	p := &j.Program
+	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.recovered() {
+		return
+	}
+	if m := j.Messages[d.ID]; !j.requested(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
+		j.violate(Origin, "m%d is older than the shovel, and reached %v", m.ID, d.Place)
+	}
+}
+
+// checkStreamOrder requires the order of the source stream, also across connections and during faults.
+// It omits messages that a failed client of the destination may have held.
+func (j *judge) checkStreamOrder() {
+	var arrivals []*Delivery
+	for _, d := range j.Deliveries {
+		if !j.Program.FromStream || d.ID < 0 || d.Redelivered || j.erased(j.Messages[d.ID]) {
+			continue
+		}
+		for _, before := range arrivals {
+			if before.Place == d.Place && precedes(j.Messages[d.ID], j.Messages[before.ID]) {
+				j.violate(Order, "m%d overtook m%d in %v", before.ID, d.ID, d.Place)
+				return
+			}
+		}
+		arrivals = append(arrivals, d)
+	}
+}

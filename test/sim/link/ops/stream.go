@@ -1,0 +1,67 @@
+package ops
+
+import "slices"
+
+// addStreamShovel adds a shovel from or to a stream. Its steps take no time, so the other programs keep their timing.
+func (g generator) addStreamShovel(s *Schedule) {
+	p, number := g.streamShovel(), len(s.Programs)
+	s.Programs = append(s.Programs, p)
+	insert := func(at int, step Step) {
+		step.Program, step.Node, step.Async = number, g.rnd.IntN(3), true
+		s.Steps = slices.Insert(s.Steps, at, step)
+	}
+	for range 6 + g.rnd.IntN(8) {
+		at := g.rnd.IntN(len(s.Steps))
+		for tries := 0; tries < 5 && !s.Steps[at].IsFault(); tries++ {
+			at = g.rnd.IntN(len(s.Steps))
+		}
+		for i, step := range g.streamActions(&p) {
+			insert(at+i, step)
+		}
+	}
+	if p.Late {
+		insert(g.rnd.IntN(len(s.Steps)/2), Step{Op: SetLink, Prefetch: p.Prefetch})
+	}
+	if p.LateSource {
+		insert(g.rnd.IntN(len(s.Steps)/2), Step{Op: DeclareQueue, Side: p.From, Queue: In})
+	}
+	if p.LateDestination {
+		insert(g.rnd.IntN(len(s.Steps)), Step{Op: OpenDestination})
+	}
+	if !slices.ContainsFunc(s.Steps, func(step Step) bool { return step.IsFault() }) {
+		return // the model demands more of a run without faults
+	}
+	for _, add := range []func(*Schedule, int){g.addFault, g.addDoubt} {
+		at := g.rnd.IntN(len(s.Steps))
+		insert(at, g.publish(&p, Step{Op: Publish}))
+		add(s, at)
+	}
+}
+
+func (g generator) streamShovel() Program {
+	p := Program{Kind: Shovel, AckMode: OnConfirm, From: g.rnd.IntN(2), Host: g.rnd.IntN(2), Prefetch: g.prefetch(), Late: g.chance(0.2)}
+	if p.To = 1 - p.From; g.chance(0.15) {
+		p.To = p.From
+	}
+	p.FromStream = g.chance(0.8)
+	p.ToStream = !p.FromStream || g.chance(0.6)
+	p.FromExchange, p.ToExchange, p.LateDestination = g.chance(0.15), g.chance(0.2), g.chance(0.4)
+	p.Predeclared = !p.ToExchange && g.chance(0.3)
+	if p.ReadsStream() {
+		p.Start, p.Tracked, p.LateSource = pick(g, "", "", Next, First), g.chance(0.4), g.chance(0.35)
+	}
+	return p
+}
+
+// streamActions draws steps that follow each other. Clients read a stream only at the end of the run.
+func (g generator) streamActions(p *Program) []Step {
+	if p.LateSource && g.chance(0.1) {
+		return []Step{{Op: DeleteQueue, Side: p.From, Queue: In}, {Op: DeclareQueue, Side: p.From, Queue: In}}
+	}
+	for {
+		s := g.action(p)
+		if s.Op != Consume && s.Op != MoveQueue || !p.IsStream(Place{s.Side, s.Queue}) {
+			return []Step{s}
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package driver
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"warren/management/api"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	// So many connections with names of this length fill more than one page of a list between nodes. JSON
+	// needs six bytes for each character of the padding.
+	listedConnections = 32
+	listedNameBytes   = 7000
+)
+
+// importDefinitions sends the declarations of an Import as one definitions file.
+func (d *Driver) importDefinitions(node int, s ops.Step) error {
+	type object map[string]any
+	file := map[string][]object{}
+	for _, x := range s.Declarations() {
+		switch x.Op {
+		case ops.DeclareExchange:
+			file["exchanges"] = append(file["exchanges"], object{"name": x.Exchange, "type": x.Type, "durable": true})
+		case ops.DeclareQueue:
+			file["queues"] = append(file["queues"], object{"name": x.Queue, "durable": true})
+		case ops.Bind:
+			file["bindings"] = append(file["bindings"], object{"source": x.Exchange, "destination": x.ToQueue, "destination_type": "queue", "routing_key": x.Key})
+		}
+	}
+	text, _ := json.Marshal(file) // plain data
+	_, err := d.control(node, api.Request{Verb: string(s.Op), Args: []string{string(text)}})
+	return err
+}
+
+// list opens many connections with one channel each on the client's node, and lists them through the next node.
+func (d *Driver) list(s ops.Step) {
+	index := d.schedule.Clients[s.Client].Node
+	opened := map[string]*channel{} // by the name of its connection
+	for i := range listedConnections {
+		d.mu.Lock()
+		name := fmt.Sprint(d.now(), i, strings.Repeat("<", listedNameBytes))
+		d.mu.Unlock()
+		ch := (&client{Client: ops.Client{Node: index}, driver: d, connectionName: name}).open()
+		if ch == nil {
+			break
+		}
+		defer ch.connection.close()
+		opened[name] = ch
+	}
+	for _, kind := range []string{"connections", "channels"} {
+		d.readList(d.broker.Node(index+1), kind, opened)
+	}
+}
+
+// readList records how often a list of the vhost shows each of the opened channels, or its connection.
+func (d *Driver) readList(node int, kind string, opened map[string]*channel) {
+	d.mu.Lock()
+	from := d.now()
+	d.mu.Unlock()
+	response, err := d.http(node, http.MethodGet, "/api/vhosts/"+url.PathEscape(d.name)+"/"+kind, nil, adminUser, adminPassword)
+	var rows []struct {
+		Name       string `json:"user_provided_name"`
+		Connection struct {
+			Name string `json:"user_provided_name"`
+		} `json:"connection_details"`
+	}
+	if err != nil || json.Unmarshal(response, &rows) != nil {
+		return
+	}
+	shown := map[string]int{}
+	for _, row := range rows {
+		shown[row.Name+row.Connection.Name]++
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	during := history.Span{From: from, To: d.now()}
+	for name, ch := range opened {
+		d.history.Listed = append(d.history.Listed, history.Listed{Span: during, List: kind, Channel: ch.record, Times: shown[name]})
+	}
+}

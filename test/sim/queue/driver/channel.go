@@ -1,0 +1,162 @@
+package driver
+
+import (
+	"fmt"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// channel is an AMQP channel, or the state of a STOMP connection, with at most one request in flight.
+type channel struct {
+	*connection
+	record  *history.Channel
+	number  uint16
+	pending *call
+	closing bool
+
+	publishes
+	deliveries
+}
+
+// call is a request that waits for its response.
+type call struct {
+	request  *history.Request
+	method   wire.Method
+	answered chan struct{}
+	// then runs when the response arrives, before any later frame is handled.
+	then func()
+	// implied are further requests that the same frame makes. They share its response.
+	implied []*history.Request
+}
+
+func (c *connection) newChannel(transactional bool) *channel {
+	d := c.driver
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c.lastChannel++
+	ch := &channel{connection: c, number: c.lastChannel, record: &history.Channel{
+		Connection: c.record, ID: len(d.history.Channels), Transactional: transactional, Opened: d.now(),
+		End: history.Span{From: history.Never, To: history.Never},
+	}}
+	d.history.Channels = append(d.history.Channels, ch.record)
+	if c.channel = ch; !c.isOpen() {
+		ch.end(history.Lost, c.record.End.From)
+	}
+	return ch
+}
+
+// call sends a method and waits for its response. It records the step, unless that is empty.
+// begin, which may be nil, runs just before the method is sent, and returns call.then or nil.
+func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) func()) *history.Request {
+	d := ch.driver
+	d.mu.Lock()
+	if ch.record.Ending != history.Open {
+		d.mu.Unlock()
+		return &history.Request{Outcome: history.Refused}
+	}
+	c := &call{request: &history.Request{Span: history.Span{From: d.now()}}, method: m, answered: make(chan struct{})}
+	if s.Op != "" {
+		c.request = d.request(s, ch.record)
+	}
+	if begin != nil {
+		c.then = begin(c.request)
+	}
+	ch.pending = c
+	ch.send(ch.number, m)
+	d.mu.Unlock()
+
+	await(c.answered, responseWait)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if ch.pending == c {
+		c.request.Error = history.NoResponse
+		ch.connection.end(history.Crashed)
+	}
+	return c.request
+}
+
+// answer completes the pending request.
+func (ch *channel) answer(o history.Outcome) {
+	c := ch.pending
+	if c == nil {
+		return
+	}
+	ch.pending = nil
+	c.request.To, c.request.Outcome = ch.driver.now(), o
+	for _, r := range c.implied {
+		r.To, r.Outcome = c.request.To, o
+	}
+	if o == history.Done && c.then != nil {
+		c.then()
+	}
+	close(c.answered)
+}
+
+func (ch *channel) handle(f wire.Frame) error {
+	if f.Type != wire.FrameMethod {
+		return ch.content(f)
+	}
+	m, err := wire.ParseMethod(f.Payload)
+	if err != nil {
+		return err
+	}
+	switch m := m.(type) {
+	case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn:
+		ch.incoming = incoming{method: m}
+	case *wire.BasicAck:
+		ch.confirm(m.DeliveryTag, m.Multiple, history.Done)
+	case *wire.BasicNack:
+		ch.confirm(m.DeliveryTag, m.Multiple, history.Unknown)
+	case *wire.BasicCancel:
+		now := ch.driver.now()
+		ch.endConsumer(m.ConsumerTag, history.Revoked, history.Span{From: now - noticeDelay, To: now})
+	case *wire.ChannelClose:
+		ch.closedByBroker(m)
+	default:
+		if ch.pending == nil {
+			return fmt.Errorf("%s without a request", wire.MethodName(m.ID()))
+		}
+		_, ch.pending.request.Empty = m.(*wire.BasicGetEmpty)
+		if ok, declared := m.(*wire.QueueDeclareOk); declared {
+			ch.pending.request.Consumers = int(ok.ConsumerCount)
+		}
+		ch.answer(history.Done)
+	}
+	return nil
+}
+
+// closedByBroker handles a channel error. Only an error about the pending request refuses that.
+func (ch *channel) closedByBroker(m *wire.ChannelClose) {
+	ch.send(ch.number, wire.ChannelCloseOk{})
+	how, from := history.Closed, ch.driver.now()-noticeDelay
+	if m.ReplyCode >= mq.FrameError {
+		how = history.Lost
+	}
+	if c := ch.pending; c != nil {
+		c.request.Error = m.ReplyText
+		if class, method := c.method.ID(); how == history.Closed && class == m.ClassID && method == m.MethodID {
+			c.request.Code, from = int(m.ReplyCode), c.request.From
+			ch.answer(history.Refused)
+		}
+	}
+	ch.end(how, from)
+}
+
+// beginClose stops all further frames of the client.
+func (ch *channel) beginClose(at history.Time) { ch.closing, ch.record.End.From = true, at }
+
+// end records the end of the channel and of everything on it.
+func (ch *channel) end(how history.Ending, from history.Time) {
+	r := ch.record
+	r.Ending, r.End = how, history.Span{From: min(r.End.From, from), To: ch.driver.now()}
+	ch.answer(history.Unknown)
+	ch.confirm(ch.published, true, history.Unknown)
+	ch.finish(ch.uncommitted, history.Refused)
+	for len(ch.consumers) > 0 {
+		ch.endConsumer(ch.consumers[0].tag, how, r.End)
+	}
+	ch.connection.channel = nil
+}

@@ -1,0 +1,89 @@
+package driver
+
+import (
+	"time"
+
+	"warren/amqp/wire"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	// A client tries this many nodes in turn, redialPause apart, before it skips a step.
+	dialAttempts = 5
+	redialPause  = 50 * time.Millisecond
+)
+
+// client performs its steps one after the other.
+type client struct {
+	ops.Client
+	driver     *Driver
+	idle       <-chan struct{} // closed when the steps so far have ended
+	blocked    <-chan struct{} // the latest step that took too long to wait for; only Perform uses it
+	connection *connection     // nil while it has none
+	// connectionName is the client property connection_name, if it is not empty.
+	connectionName string
+}
+
+// enqueue runs work after the client's earlier steps. The driver's mutex is held.
+func (c *client) enqueue(work func()) <-chan struct{} {
+	c.idle = c.driver.after(c.idle, work)
+	return c.idle
+}
+
+// channel returns the open channel, or nil. The driver's mutex is held.
+func (c *client) channel() *channel {
+	if c.connection == nil {
+		return nil
+	}
+	return c.connection.channel
+}
+
+func (c *client) perform(s ops.Step) {
+	switch s.Op {
+	case ops.Settle, ops.Cancel, ops.Recover, ops.Commit, ops.Rollback,
+		ops.CloseChannel, ops.CloseConnection, ops.Crash, ops.StopReading:
+		c.driver.mu.Lock()
+		ch := c.channel()
+		c.driver.mu.Unlock()
+		if ch != nil {
+			ch.performIfOpen(s)
+		}
+	default:
+		if ch := c.open(); ch != nil {
+			ch.perform(s)
+		}
+	}
+}
+
+// open returns the client's channel, and connects if necessary. It returns nil if that fails.
+func (c *client) open() *channel {
+	d := c.driver
+	d.mu.Lock()
+	conn, ch, password := c.connection, c.channel(), d.password
+	d.mu.Unlock()
+	if ch != nil {
+		return ch
+	}
+	for attempt := 0; conn == nil; attempt++ {
+		var refused bool
+		conn, refused = d.connect(d.broker.Node(c.Node+attempt), c, c.STOMP, password)
+		if conn == nil && (refused || attempt == dialAttempts) {
+			return nil
+		}
+		if conn == nil {
+			pause(redialPause)
+		}
+	}
+	ch = conn.newChannel(c.Transactional)
+	var mode wire.Method = wire.ConfirmSelect{}
+	if c.Transactional {
+		mode = wire.TxSelect{}
+	}
+	for _, m := range []wire.Method{wire.ChannelOpen{}, mode} {
+		if ch.call(ops.Step{}, m, nil).Outcome != history.Done {
+			return nil
+		}
+	}
+	return ch
+}

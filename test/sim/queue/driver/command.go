@@ -1,0 +1,223 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"time"
+
+	"warren/management/api"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// loginPause separates the attempts of a login step.
+const loginPause = 40 * time.Millisecond
+
+// command performs an operator's command and records it.
+func (d *Driver) command(s ops.Step) {
+	d.mu.Lock()
+	r := d.request(s, nil)
+	if s.Op == ops.AddUser || s.Op == ops.ChangePassword {
+		d.password = s.Password
+	}
+	d.mu.Unlock()
+	err := d.run(d.node(s), r)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	r.To, r.Outcome = d.now(), outcome(s.Op, err)
+	if err != nil {
+		r.Error = err.Error()
+	}
+}
+
+func (d *Driver) node(s ops.Step) int { return d.broker.Node(d.schedule.Clients[s.Client].Node) }
+
+// errNothingToDo says that a command has no object, such as a restore without a backup.
+var errNothingToDo = errors.New("nothing to do")
+
+// outcome is Refused only if the command has certainly changed nothing.
+func outcome(op ops.Op, err error) history.Outcome {
+	var dial *net.OpError
+	var refusal *api.Error
+	switch {
+	case err == nil:
+		return history.Done
+	case errors.Is(err, errNothingToDo):
+		return history.Refused
+	case op == ops.Restore || op == ops.Import: // can fail halfway
+		return history.Unknown
+	case errors.As(err, &dial) && dial.Op == "dial",
+		errors.As(err, &refusal) && (refusal.Exit == api.ExitUsage || refusal.Exit == api.ExitData || refusal.Exit == api.ExitNoUser):
+		return history.Refused
+	}
+	return history.Unknown
+}
+
+func (d *Driver) run(node int, r *history.Request) error {
+	if r.Group {
+		return d.retryGroup(node, r)
+	}
+	if r.AsUser {
+		return d.moveAsUser(node, r)
+	}
+	switch r.Op {
+	case ops.Backup:
+		return d.makeBackup(node, r)
+	case ops.Restore:
+		return d.restore(node, r)
+	case ops.Import:
+		return d.importDefinitions(node, r.Step)
+	case ops.CancelMove:
+		return d.onFirst(node, api.Request{Verb: "list_moves"}, "id", r.Op)
+	case ops.CancelDelayed, ops.SendDelayed:
+		return d.onFirst(node, api.Request{Verb: "list_delayed_messages", Args: []string{r.Exchange}}, "position", r.Op)
+	}
+	_, err := d.control(node, d.commandLine(r.Step))
+	if err == nil && r.Op == ops.AddVHost {
+		_, err = d.control(node, api.Request{Verb: "set_permissions", Args: []string{adminUser, ".*", ".*", ".*"}})
+	}
+	return err
+}
+
+// onFirst runs a command on the first row of a list, which it names by a column.
+func (d *Driver) onFirst(node int, list api.Request, column string, op ops.Op) error {
+	reply, err := d.control(node, list)
+	if err != nil || len(reply.Rows) == 0 {
+		return errors.Join(errNothingToDo, err)
+	}
+	_, err = d.control(node, api.Request{Verb: string(op), Args: append(list.Args, fmt.Sprint(reply.Rows[0][column]))})
+	return err
+}
+
+// commandLine returns the arguments and options of a command.
+func (d *Driver) commandLine(s ops.Step) api.Request {
+	r := api.Request{Verb: string(s.Op), Options: map[string]string{}}
+	option := func(present bool, name, value string) {
+		if present {
+			r.Options[name] = value
+		}
+	}
+	switch s.Op {
+	case ops.SetPolicy, ops.SetOperatorPolicy:
+		definition, _ := json.Marshal(s.Args) // plain data
+		r.Args = []string{s.Name, s.Pattern, string(definition)}
+		option(true, "priority", strconv.Itoa(s.Priority))
+		option(s.Op == ops.SetOperatorPolicy, "apply-to", "queues")
+	case ops.ClearPolicy, ops.ClearOperatorPolicy:
+		r.Args = []string{s.Name}
+	case ops.AddVHost, ops.DeleteVHost, ops.DeleteUser, ops.ClearPassword, ops.ClearPermissions, ops.ClearTopicPermissions:
+		r.Args = []string{d.name}
+	case ops.AddUser, ops.ChangePassword:
+		r.Args = []string{d.name, s.Password}
+	case ops.SetUserTags:
+		if r.Args = []string{d.name}; s.Tag != "" {
+			r.Args = append(r.Args, s.Tag)
+		}
+	case ops.SetPermissions:
+		r.Args = []string{d.name, s.Pattern, s.Pattern, s.Pattern}
+	case ops.SetTopicPermissions:
+		r.Args = []string{d.name, s.Exchange, s.Pattern, ".*"}
+	case ops.SetVHostLimits:
+		r.Args = []string{fmt.Sprintf(`{"max-queues": %d}`, s.Count)}
+	case ops.CloseAllConnections:
+		r.Args = []string{"test"}
+	case ops.CloseUserConnections:
+		r.Args = []string{d.name, "test"}
+	case ops.ForceDeleteQueue, ops.ForcePurge, ops.MoveQueue, ops.MoveMessages:
+		r.Args = []string{s.Queue}
+		option(s.IfEmpty, "if-empty", "true")
+		option(s.IfUnused, "if-unused", "true")
+		option(s.ToOrigin, "to-origin", "true")
+		option(s.Discard, "delete", "true")
+		option(s.Copy, "copy", "true")
+		option(s.ToQueue != "", "to-queue", s.ToQueue)
+		option(s.ToExchange != "", "to-exchange", s.ToExchange)
+		option(s.Key != "", "routing-key", s.Key)
+		option(s.Rate > 0, "rate", strconv.Itoa(s.Rate))
+	}
+	return r
+}
+
+// control sends a command for the schedule's vhost.
+func (d *Driver) control(node int, r api.Request) (reply api.Reply, err error) {
+	r.VHost = d.name
+	request, err := json.Marshal(r)
+	if err != nil {
+		return reply, err
+	}
+	response, err := d.http(node, http.MethodPost, api.ControlPath, request, adminUser, adminPassword)
+	if err != nil {
+		return reply, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(response))
+	decoder.UseNumber()
+	return reply, decoder.Decode(&reply)
+}
+
+// http returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.
+func (d *Driver) http(node int, method, path string, body []byte, user, password string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), responseWait)
+	defer cancel()
+	client, base := d.broker.HTTP(node)
+	request, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.SetBasicAuth(user, password)
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil || response.StatusCode == http.StatusOK {
+		return text, err
+	}
+	refusal := &api.Error{Reason: fmt.Sprintf("status %d: %s", response.StatusCode, text)}
+	_ = json.Unmarshal(text, refusal) // other bodies keep the reason above
+	return nil, &statusError{refusal, response.StatusCode}
+}
+
+// statusError is a refusal with its HTTP status.
+type statusError struct {
+	error
+	code int
+}
+
+func (e *statusError) Unwrap() error { return e.error }
+
+// logins tries the restricted user's credentials several times, on each node in turn.
+func (d *Driver) logins(s ops.Step) {
+	for i := range max(s.Count, 1) {
+		node := d.broker.Node(d.schedule.Clients[s.Client].Node + i)
+		if s.Op == ops.HTTPLogin {
+			d.pending.Go(func() { d.httpLogin(node, s) })
+		} else {
+			d.pending.Go(func() {
+				if c, _ := d.connect(node, nil, d.schedule.Clients[s.Client].STOMP, s.Password); c != nil {
+					c.close()
+				}
+			})
+		}
+		pause(loginPause)
+	}
+}
+
+func (d *Driver) httpLogin(node int, s ops.Step) {
+	d.mu.Lock()
+	r := d.request(s, nil)
+	d.mu.Unlock()
+	_, err := d.http(node, http.MethodGet, "/api/whoami", nil, d.name, s.Password)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r.To, r.Outcome = d.now(), history.Done; err != nil {
+		r.Outcome = history.Refused
+	}
+}

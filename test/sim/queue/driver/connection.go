@@ -1,0 +1,174 @@
+package driver
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	dialWait      = time.Second
+	handshakeWait = 5 * time.Second
+	frameMax      = wire.FrameMaxDefault
+	// noticeDelay bounds the time from the broker's decision to close a connection until the client
+	// reads that: it may have stopped reading for a second.
+	noticeDelay = 1500 * time.Millisecond
+)
+
+// errRefused says that the broker closed a connection during the handshake.
+var errRefused = errors.New("connection refused by the broker")
+
+// protocol encodes and decodes the frames of a connection. Requests are AMQP methods in every
+// protocol. The driver's mutex is held, except in handshake and next.
+type protocol interface {
+	handshake(user, password string) error
+	// next waits for a frame, and returns the function that handles it.
+	next() (handle func() error, err error)
+	send(channel uint16, m wire.Method)
+	// appendMessage encodes the message that the open channel has tracked last.
+	appendMessage(frames []byte, m *history.Message) []byte
+	appendSettlements(frames []byte, all []held) []byte
+}
+
+// connection is a connection with at most one open channel.
+type connection struct {
+	protocol
+	driver *Driver
+	client *client // nil for a login probe
+	record *history.Connection
+	socket net.Conn
+	ended  chan struct{}
+
+	channel     *channel
+	lastChannel uint16
+	closing     bool      // connection.close was sent
+	resumeAt    time.Time // the client reads nothing until then
+}
+
+// connect logs in for a client, or for a probe as the restricted user if c is nil. It records the
+// logins of that user. If it fails, refused tells a refusal from a failure of the node.
+func (d *Driver) connect(node int, c *client, stompVersion, password string) (conn *connection, refused bool) {
+	restricted := c == nil || c.Restricted
+	user, login := d.name, new(history.Request)
+	d.mu.Lock()
+	if restricted {
+		login = d.request(ops.Step{Op: ops.Login, Password: password}, nil)
+	} else {
+		user, password = adminUser, adminPassword
+	}
+	d.mu.Unlock()
+	conn = &connection{
+		driver: d, client: c, ended: make(chan struct{}),
+		record: &history.Connection{Node: node, STOMP: stompVersion != "", Restricted: restricted, End: history.Span{From: history.Never, To: history.Never}},
+	}
+	err := conn.dial(stompVersion, user, password)
+
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	login.To, login.Outcome = d.now(), history.Done
+	if err != nil {
+		login.Outcome, login.Error = history.Refused, err.Error()
+		return nil, errors.Is(err, errRefused)
+	}
+	if c != nil {
+		c.connection = conn
+	}
+	d.readers.Go(conn.read)
+	return conn, false
+}
+
+func (c *connection) dial(stompVersion, user, password string) (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialWait)
+	defer cancel()
+	if c.record.STOMP {
+		c.socket, err = c.driver.broker.DialSTOMP(ctx, c.record.Node)
+		c.protocol = &stomp{connection: c, version: stompVersion, reader: bufio.NewReader(c.socket)}
+	} else {
+		c.socket, err = c.driver.broker.DialAMQP(ctx, c.record.Node)
+		c.protocol = &amqp{connection: c, reader: wire.NewReader(c.socket, frameMax)}
+	}
+	if err != nil {
+		return err
+	}
+	_ = c.socket.SetDeadline(time.Now().Add(handshakeWait)) // a failed socket fails the handshake
+	if err := c.handshake(user, password); err != nil {
+		c.socket.Close()
+		return err
+	}
+	return c.socket.SetDeadline(time.Time{})
+}
+
+// write ignores errors: the reader sees that the socket has failed.
+func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
+
+// read handles frames until the connection ends.
+func (c *connection) read() {
+	d := c.driver
+	for {
+		handle, err := c.next()
+		d.mu.Lock()
+		if wait := time.Until(c.resumeAt); wait > 0 {
+			d.mu.Unlock()
+			pause(wait)
+			d.mu.Lock()
+		}
+		if err == nil && c.isOpen() {
+			err = handle()
+		}
+		if err != nil {
+			c.end(history.Lost)
+		}
+		open := c.isOpen()
+		d.mu.Unlock()
+		if !open {
+			return
+		}
+	}
+}
+
+func (c *connection) isOpen() bool { return c.record.End.To == history.Never }
+
+// close performs the closing handshake.
+func (c *connection) close() {
+	d := c.driver
+	d.mu.Lock()
+	if c.isOpen() {
+		c.closing, c.record.End.From = true, d.now()
+		if c.channel != nil {
+			c.channel.beginClose(c.record.End.From)
+		}
+		c.send(0, wire.ConnectionClose{ReplyCode: 200})
+	}
+	d.mu.Unlock()
+	await(c.ended, responseWait)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c.end(history.Lost)
+}
+
+// end closes the socket, unless the connection has ended. The driver's mutex is held.
+func (c *connection) end(how history.Ending) {
+	if !c.isOpen() {
+		return
+	}
+	now := c.driver.now()
+	from := now
+	if how == history.Lost {
+		from -= noticeDelay
+	}
+	c.record.End = history.Span{From: min(c.record.End.From, from), To: now}
+	if c.channel != nil {
+		c.channel.end(how, c.record.End.From)
+	}
+	if c.client != nil {
+		c.client.connection = nil
+	}
+	c.socket.Close()
+	close(c.ended)
+}

@@ -1,0 +1,264 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"warren/amqp/wire"
+	"warren/mq/format"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// refusalsMax is how often consumers reject or requeue one message before they acknowledge it.
+// It ends the cycles of a schedule.
+const refusalsMax = 4
+
+// deliveries is the consuming side of a channel.
+type deliveries struct {
+	consumers    []*consumer
+	prefetch     int
+	sharedLimit  bool // a global prefetch was set
+	incoming     incoming
+	gets         int    // messages that the current Get step has received
+	held         []held // not settled
+	unapplied    []held // settled in the open transaction
+	deferred     []held // to be settled after the commit that is in flight
+	commitQueued bool
+}
+
+type consumer struct {
+	tag      string
+	record   *history.Consumer
+	received int
+}
+
+type held struct {
+	tag        uint64
+	record     *history.Delivery
+	settlement ops.Settlement
+}
+
+// incoming is a message whose frames are arriving.
+type incoming struct {
+	method     wire.Method
+	properties format.Properties
+	size       uint64
+	body       []byte
+}
+
+func (ch *channel) consume(s ops.Step) *history.Request {
+	tag := fmt.Sprint("consumer-", ch.nextTag())
+	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: table(s.Args)}
+	return ch.call(s, m, func(r *history.Request) func() {
+		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
+		if ch.sharedLimit {
+			c.Prefetch, c.Shared = -1, true
+		}
+		ch.driver.history.Consumers = append(ch.driver.history.Consumers, c)
+		ch.consumers = append(ch.consumers, &consumer{tag: tag, record: c})
+		return nil
+	})
+}
+
+func (ch *channel) nextTag() int {
+	ch.driver.mu.Lock()
+	defer ch.driver.mu.Unlock()
+	return len(ch.driver.history.Consumers)
+}
+
+func (ch *channel) cancel(s ops.Step) {
+	ch.driver.mu.Lock()
+	oldest := slices.Clone(ch.consumers[:min(1, len(ch.consumers))])
+	ch.driver.mu.Unlock()
+	for _, c := range oldest {
+		s.Queue = c.record.Start.Queue
+		ch.call(s, wire.BasicCancel{ConsumerTag: c.tag}, func(r *history.Request) func() {
+			c.record.End.From = min(c.record.End.From, r.From)
+			return func() { ch.endConsumer(c.tag, history.Cancelled, r.Span) }
+		})
+	}
+}
+
+func (ch *channel) endConsumer(tag string, how history.Ending, end history.Span) {
+	if at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == tag }); at >= 0 {
+		r := ch.consumers[at].record
+		r.Ending, r.End = how, history.Span{From: min(r.End.From, end.From), To: end.To}
+		ch.consumers = slices.Delete(ch.consumers, at, at+1)
+	}
+}
+
+func (ch *channel) qos(s ops.Step) {
+	ch.call(s, wire.BasicQos{PrefetchCount: uint16(s.Count), Global: s.Global}, func(*history.Request) func() {
+		for _, c := range ch.consumers {
+			if s.Global || c.record.Prefetch != s.Count {
+				c.record.Prefetch, c.record.Shared = -1, c.record.Shared || s.Global
+			}
+		}
+		ch.prefetch, ch.sharedLimit = s.Count, ch.sharedLimit || s.Global
+		return nil
+	})
+}
+
+func (ch *channel) get(s ops.Step) {
+	for i := range max(s.Count, 1) {
+		r := ch.call(s, wire.BasicGet{Queue: s.Queue, NoAck: s.NoAck}, func(*history.Request) func() {
+			ch.gets = i
+			return nil
+		})
+		if r.Outcome != history.Done || r.Empty {
+			return
+		}
+	}
+}
+
+// recoverHeld requeues all unsettled deliveries. A delivery that arrives before the response may or may
+// not be among them, and the client could not settle it safely. So only a channel without consumers does it.
+func (ch *channel) recoverHeld(s ops.Step) {
+	ch.driver.mu.Lock()
+	unsafe := len(ch.consumers) > 0 || ch.record.Transactional
+	ch.driver.mu.Unlock()
+	if unsafe {
+		return
+	}
+	ch.call(s, wire.BasicRecover{Requeue: true}, func(r *history.Request) func() {
+		for _, h := range ch.held {
+			h.record.Settlement, h.record.SettledAt = ops.Requeue, r.From
+		}
+		ch.held = nil
+		return nil
+	})
+}
+
+// content handles a header or body frame.
+func (ch *channel) content(f wire.Frame) error {
+	in := &ch.incoming
+	switch {
+	case in.method == nil:
+		return errors.New("content without a method")
+	case f.Type == wire.FrameBody:
+		in.body = append(in.body, f.Payload...)
+	default:
+		_, size, properties, err := wire.ParseHeader(f.Payload)
+		if err != nil {
+			return err
+		}
+		in.size = size
+		if in.properties, err = format.ParseProperties(properties); err != nil {
+			return err
+		}
+	}
+	if uint64(len(in.body)) < in.size {
+		return nil
+	}
+	defer func() { *in = incoming{} }()
+	return ch.receive(in)
+}
+
+func (ch *channel) receive(in *incoming) error {
+	h := &ch.driver.history
+	d := &history.Delivery{
+		Message: identify(h.Messages, &in.properties, in.body), Deaths: deaths(&in.properties),
+		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never,
+	}
+	switch m := in.method.(type) {
+	case *wire.BasicReturn:
+		if d.Message >= 0 {
+			h.Messages[d.Message].Returned = true
+		} else {
+			ch.noteAddress(ops.ReplyQueue, in.properties.ReplyTo)
+		}
+	case *wire.BasicGetOk:
+		if ch.pending == nil {
+			return errors.New("basic.get-ok without a request")
+		}
+		d.Redelivered, d.Request = m.Redelivered, ch.pending.request
+		ch.answer(history.Done)
+		ch.react(d, m.DeliveryTag, ch.gets)
+	case *wire.BasicDeliver:
+		at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == m.ConsumerTag })
+		if at < 0 {
+			h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("%v: message %d was delivered after its consumer's end", ch.record, d.Message))
+			return errors.New("delivery for an unknown consumer")
+		}
+		c := ch.consumers[at]
+		d.Redelivered, d.Request, d.Consumer = m.Redelivered, c.record.Start, c.record
+		ch.react(d, m.DeliveryTag, c.received)
+		c.received++
+	}
+	return nil
+}
+
+// react records the n-th delivery of a step, and settles it as the step says.
+func (ch *channel) react(d *history.Delivery, tag uint64, n int) {
+	driver := ch.driver
+	driver.history.Deliveries = append(driver.history.Deliveries, d)
+	if d.Request.NoAck {
+		d.Settlement, d.SettledAt = ops.Ack, d.At
+		return
+	}
+	s := ops.Ack
+	if all := d.Request.Settlements; len(all) > 0 && !driver.draining && driver.refusals[d.Message] < refusalsMax {
+		s = all[n%len(all)]
+	}
+	if s == ops.Hold || ch.closing {
+		ch.held = append(ch.held, held{tag: tag, record: d})
+		return
+	}
+	ch.sendSettlements(append(ch.takeCovered(d.Consumer, s), held{tag, d, s})...)
+}
+
+// takeCovered returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
+func (ch *channel) takeCovered(c *history.Consumer, s ops.Settlement) (covered []held) {
+	ch.held = slices.DeleteFunc(ch.held, func(h held) bool {
+		included := h.record.Consumer == c && h.record.Request.Cumulative
+		if included {
+			covered = append(covered, held{h.tag, h.record, s})
+		}
+		return included
+	})
+	return covered
+}
+
+// settle settles the n oldest held deliveries, or all if n is 0.
+func (ch *channel) settle(n int, s ops.Settlement) {
+	if ch.closing || ch.record.Ending != history.Open || len(ch.held) == 0 {
+		return
+	}
+	if n == 0 || n > len(ch.held) {
+		n = len(ch.held)
+	}
+	some := ch.held[:n]
+	ch.held = ch.held[n:]
+	for i := range some {
+		some[i].settlement = s
+	}
+	ch.sendSettlements(some...)
+}
+
+// sendSettlements waits for the end of a commit: RabbitMQ closes a connection that settles during one.
+func (ch *channel) sendSettlements(all ...held) {
+	if ch.pending != nil && ch.pending.request.Op == ops.Commit {
+		ch.deferred = append(ch.deferred, all...)
+		return
+	}
+	for _, h := range all {
+		ch.recordSettlement(h)
+	}
+	ch.write(ch.appendSettlements(nil, all))
+	if ch.driver.draining && len(all) > 0 {
+		ch.commitSoon()
+	}
+}
+
+func (ch *channel) recordSettlement(h held) {
+	if ch.record.Transactional {
+		ch.unapplied = append(ch.unapplied, h)
+	} else {
+		h.record.Settlement, h.record.SettledAt = h.settlement, ch.driver.now()
+	}
+	if h.settlement != ops.Ack {
+		ch.driver.refusals[h.record.Message]++
+	}
+}

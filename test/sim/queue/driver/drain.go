@@ -1,0 +1,97 @@
+package driver
+
+import (
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// resourceLocked is the reply code for a queue that is exclusive to another connection.
+const resourceLocked = 405
+
+// BeginDrain makes all clients acknowledge the messages that they hold and receive from now on.
+func (d *Driver) BeginDrain() {
+	// Steps may have failed, or been removed by the shrinker.
+	d.command(ops.Step{Op: ops.AddVHost})
+	if d.hasUser() {
+		d.command(ops.Step{Op: ops.SetPermissions, Pattern: ".*"})
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.draining = true
+	for _, c := range d.clients {
+		if ch := c.channel(); ch != nil {
+			ch.settle(0, ops.Ack)
+			ch.commitSoon()
+		}
+	}
+}
+
+func (d *Driver) hasUser() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.password != ""
+}
+
+// Drain starts a consumer on each of the queues that exists and has none. A queue that has a
+// consumer gets no other: messages that a stalled consumer does not receive count as missing.
+func (d *Driver) Drain(queues []string) {
+	for _, q := range queues {
+		step := ops.Step{Op: ops.Consume, Queue: q}
+		if d.consumed(q) || d.performOn(d.drainer(q), step).Code != resourceLocked {
+			continue
+		}
+		if owner := d.owner(q); owner != nil {
+			d.performOn(owner, step)
+		}
+	}
+}
+
+// performOn returns the request of a step, or an empty one if the client could not connect.
+func (d *Driver) performOn(c *client, s ops.Step) *history.Request {
+	r := new(history.Request)
+	d.mu.Lock()
+	done := c.enqueue(func() {
+		if ch := c.open(); ch != nil {
+			r = ch.consume(s)
+		}
+	})
+	d.mu.Unlock()
+	<-done
+	return r
+}
+
+func (d *Driver) consumed(queue string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.history.Consumers, func(c *history.Consumer) bool {
+		return c.Start.Queue == queue && c.Start.Outcome == history.Done && c.Ending == history.Open
+	})
+}
+
+// drainer returns a client for one queue, so that an error closes no other consumer's channel.
+func (d *Driver) drainer(queue string) *client {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.drainers[queue] == nil {
+		d.drainers[queue] = &client{Client: ops.Client{Node: len(d.clients)}, driver: d}
+		d.clients = append(d.clients, d.drainers[queue])
+	}
+	return d.drainers[queue]
+}
+
+// owner returns the connected client that last declared a queue exclusively, or nil.
+func (d *Driver) owner(queue string) *client {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, r := range slices.Backward(d.history.Requests) {
+		if r.Op != ops.DeclareQueue || r.Queue != queue || !r.Exclusive || r.Outcome == history.Refused {
+			continue
+		}
+		if c := d.clients[r.Client]; c.connection != nil && c.connection.record == r.Channel.Connection {
+			return c
+		}
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+// Package driver performs the steps of a schedule on a broker, as clients and operators, and
+// records a history. It works in simulated time and against a real broker.
+//
+// It has AMQP and STOMP clients of its own: the oracle needs the exact order of all frames, and client
+// libraries discard the deliveries that arrive while a channel closes.
+package driver
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	// stepWait is how long the next step waits for a synchronous one. Steps go on during an outage.
+	stepWait = 800 * time.Millisecond
+	// responseWait is longer than any timeout of the broker.
+	responseWait = 40 * time.Second
+	// The administrator of every broker.
+	adminUser, adminPassword = "guest", "guest"
+)
+
+// Broker is the system under test.
+type Broker interface {
+	// Node maps any index to the number of a member.
+	Node(index int) int
+	DialAMQP(ctx context.Context, node int) (net.Conn, error)
+	DialSTOMP(ctx context.Context, node int) (net.Conn, error)
+	// HTTP returns a client for a node's HTTP API, and its base URL.
+	HTTP(node int) (*http.Client, string)
+	// Inject returns when the fault is over.
+	Inject(fault.Fault)
+}
+
+// Driver runs the steps of one vhost.
+type Driver struct {
+	broker   Broker
+	schedule *ops.Schedule
+	name     string // of the vhost and of the restricted user
+	start    time.Time
+	pending  sync.WaitGroup // steps
+	readers  sync.WaitGroup
+
+	// mu guards the rest, and all clients and connections. It is never held while waiting.
+	mu        sync.Mutex
+	history   history.History
+	last      history.Time
+	clients   []*client
+	drainers  map[string]*client // by queue
+	draining  bool
+	refusals  map[int]int // by message: settlements other than Ack so far
+	requester requester
+	backup    *savedBackup
+	password  string // the latest that was given to the restricted user
+}
+
+// New returns a Driver for a vhost with the given name. The time of its history begins at start.
+func New(b Broker, s *ops.Schedule, name string, start time.Time) *Driver {
+	d := &Driver{
+		broker: b, schedule: s, name: name, start: start,
+		drainers: map[string]*client{}, refusals: map[int]int{},
+	}
+	for _, c := range s.Clients {
+		d.clients = append(d.clients, &client{Client: c, driver: d})
+	}
+	return d
+}
+
+// now returns a time that is later than all it has returned. d.mu is held.
+func (d *Driver) now() history.Time {
+	d.last = max(d.last+1, time.Since(d.start))
+	return d.last
+}
+
+// Open creates the vhost.
+func (d *Driver) Open() { d.command(ops.Step{Op: ops.AddVHost}) }
+
+// Perform starts a step after its pause, and returns when the next step may begin.
+func (d *Driver) Perform(s ops.Step) {
+	pause(time.Duration(s.PauseMs) * time.Millisecond)
+	done := d.begin(s)
+	switch c := d.clients[s.Client]; {
+	case s.Async:
+	case s.Op == ops.Inject:
+		<-done
+	case c.blocked != nil && !await(c.blocked, time.Microsecond): // the other clients go on during an outage
+	case !await(done, stepWait):
+		c.blocked = done
+	}
+}
+
+// Wait returns when all steps have ended. Consumers go on.
+func (d *Driver) Wait() { d.pending.Wait() }
+
+// begin starts a step. Commands keep their place among the steps of their client.
+func (d *Driver) begin(s ops.Step) <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.clients[s.Client]
+	switch {
+	case s.Op == ops.Inject:
+		return d.after(nil, func() { d.broker.Inject(s.Fault) })
+	case s.Op == ops.Tail:
+		return d.after(nil, func() { d.tail(s) })
+	case s.Op == ops.List:
+		return d.after(nil, func() { d.list(s) })
+	case s.Op == ops.Login || s.Op == ops.HTTPLogin:
+		return d.after(nil, func() { d.logins(s) })
+	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
+		return d.after(c.idle, func() { d.command(s) }) // these last long, and overlap the client's next steps
+	case s.Op.IsCommand():
+		return c.enqueue(func() { d.command(s) })
+	}
+	return c.enqueue(func() { c.perform(s) })
+}
+
+// after runs work once previous is closed, or at once if it is nil.
+func (d *Driver) after(previous <-chan struct{}, work func()) <-chan struct{} {
+	done := make(chan struct{})
+	d.pending.Go(func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		work()
+	})
+	return done
+}
+
+// History calls inspect with the history so far. The history is valid only during the call.
+func (d *Driver) History(inspect func(*history.History)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	inspect(&d.history)
+}
+
+// Close ends all connections, and deletes the vhost and the user.
+func (d *Driver) Close() {
+	d.mu.Lock()
+	d.draining = false // no more commits are started
+	for _, c := range d.clients {
+		if c.connection != nil {
+			c.connection.end(history.Crashed)
+		}
+	}
+	d.mu.Unlock()
+	d.readers.Wait()
+	d.pending.Wait()
+	d.command(ops.Step{Op: ops.DeleteVHost})
+	if d.hasUser() {
+		d.command(ops.Step{Op: ops.DeleteUser})
+	}
+}
+
+// request records the start of a step. d.mu is held.
+func (d *Driver) request(s ops.Step, ch *history.Channel) *history.Request {
+	r := &history.Request{Step: s, Span: history.Span{From: d.now(), To: history.Never}, Channel: ch}
+	d.history.Requests = append(d.history.Requests, r)
+	return r
+}
+
+// await reports whether done was closed within the limit.
+func await(done <-chan struct{}, limit time.Duration) bool {
+	t := time.NewTimer(limit)
+	defer t.Stop()
+	select {
+	case <-done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+func pause(d time.Duration) {
+	if d > 0 {
+		await(nil, d)
+	}
+}

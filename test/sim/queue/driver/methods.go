@@ -1,0 +1,108 @@
+package driver
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// perform carries out a step for which the client opens a channel.
+func (ch *channel) perform(s ops.Step) {
+	switch s.Op {
+	case ops.Publish:
+		ch.publish(s)
+	case ops.Consume:
+		if ch.consume(s); s.Queue == ops.ReplyQueue {
+			ch.askForAddress(s.Queue)
+		}
+	case ops.Get:
+		ch.get(s)
+	case ops.Qos:
+		ch.qos(s)
+	default:
+		ch.call(s, method(s), nil)
+	}
+}
+
+// performIfOpen carries out a step that has no effect on a new channel.
+func (ch *channel) performIfOpen(s ops.Step) {
+	switch s.Op {
+	case ops.Cancel:
+		ch.cancel(s)
+	case ops.Recover:
+		ch.recoverHeld(s)
+	case ops.Commit:
+		ch.commit()
+	case ops.Rollback:
+		ch.rollback()
+	case ops.CloseConnection:
+		ch.connection.close()
+	case ops.CloseChannel:
+		ch.call(s, wire.ChannelClose{ReplyCode: 200}, func(r *history.Request) func() {
+			ch.beginClose(r.From)
+			return func() { ch.end(history.Closed, r.From) }
+		})
+	default:
+		ch.driver.mu.Lock()
+		defer ch.driver.mu.Unlock()
+		switch s.Op {
+		case ops.Settle:
+			ch.settle(s.Count, s.Settlements[0])
+		case ops.Crash:
+			ch.connection.end(history.Crashed)
+		case ops.StopReading:
+			ch.stopReading(s)
+		}
+	}
+}
+
+// stopReading ignores the step unless the client has had time to catch up with the previous one.
+func (ch *channel) stopReading(s ops.Step) {
+	if lasts := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
+		r := ch.driver.request(s, ch.record)
+		r.To, r.Outcome, ch.resumeAt = r.From+lasts, history.Done, time.Now().Add(lasts)
+	}
+}
+
+// method returns the method of a step that changes the topology or purges a queue.
+func method(s ops.Step) wire.Method {
+	args := table(s.Args)
+	switch {
+	case s.Op == ops.DeclareQueue:
+		durable := !s.Transient && !s.Exclusive
+		return wire.QueueDeclare{Queue: s.Queue, Durable: durable, Exclusive: s.Exclusive, AutoDelete: s.AutoDelete, Arguments: args}
+	case s.Op == ops.DeleteQueue:
+		return wire.QueueDelete{Queue: s.Queue, IfUnused: s.IfUnused, IfEmpty: s.IfEmpty}
+	case s.Op == ops.Purge:
+		return wire.QueuePurge{Queue: s.Queue}
+	case s.Op == ops.DeclareExchange:
+		return wire.ExchangeDeclare{Exchange: s.Exchange, Type: s.Type, Durable: true, AutoDelete: s.AutoDelete, Arguments: args}
+	case s.Op == ops.DeleteExchange:
+		return wire.ExchangeDelete{Exchange: s.Exchange, IfUnused: s.IfUnused}
+	case s.Op == ops.Bind && s.ToExchange != "":
+		return wire.ExchangeBind{Source: s.Exchange, Destination: s.ToExchange, RoutingKey: s.Key, Arguments: args}
+	case s.Op == ops.Bind:
+		return wire.QueueBind{Exchange: s.Exchange, Queue: s.ToQueue, RoutingKey: s.Key, Arguments: args}
+	case s.Op == ops.Unbind && s.ToExchange != "":
+		return wire.ExchangeUnbind{Source: s.Exchange, Destination: s.ToExchange, RoutingKey: s.Key, Arguments: args}
+	case s.Op == ops.Unbind:
+		return wire.QueueUnbind{Exchange: s.Exchange, Queue: s.ToQueue, RoutingKey: s.Key, Arguments: args}
+	}
+	panic("client: unknown step " + s.Op)
+}
+
+func table(args ops.Table) (t mq.Table) {
+	for _, key := range slices.Sorted(maps.Keys(args)) {
+		value := args[key]
+		if n, ok := args.Int(key); ok {
+			value = int64(n)
+		}
+		t = append(t, mq.Field{Key: key, Value: value})
+	}
+	return t
+}

@@ -1,0 +1,135 @@
+package driver
+
+import (
+	"fmt"
+
+	"warren/amqp/wire"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// publishes is the publishing side of a channel.
+type publishes struct {
+	published   uint64                      // the latest confirm tag
+	unconfirmed map[uint64]*history.Message // by tag
+	confirmed   chan struct{}               // closed when unconfirmed becomes empty
+	uncommitted []*history.Message
+}
+
+func (ch *channel) publish(s ops.Step) {
+	d := ch.driver
+	d.mu.Lock()
+	var to requester
+	isReply := s.Key == ops.ReplyQueue
+	if isReply {
+		to, s.Key = d.requester, d.requester.address
+	}
+	if ch.record.Ending != history.Open || isReply && to.address == "" {
+		d.mu.Unlock()
+		return
+	}
+	var frames []byte
+	for range max(s.Count, 1) {
+		m := &history.Message{
+			Message: s.Message, Span: history.Span{From: d.now(), To: history.Never},
+			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record, Requester: to.consumer,
+		}
+		if m.DedupKey == ops.UniqueKey {
+			m.DedupKey = fmt.Sprint("m", m.ID)
+		}
+		d.history.Messages = append(d.history.Messages, m)
+		ch.track(m)
+		frames = ch.appendMessage(frames, m)
+	}
+	ch.write(frames)
+	confirmed := ch.confirmed
+	d.mu.Unlock()
+	if s.Message.NoReceipt {
+		ch.connection.close()
+	} else if !s.Async && confirmed != nil {
+		await(confirmed, stepWait)
+	}
+}
+
+func (ch *channel) track(m *history.Message) {
+	if ch.record.Transactional {
+		ch.uncommitted = append(ch.uncommitted, m)
+		return
+	}
+	if len(ch.unconfirmed) == 0 {
+		ch.unconfirmed, ch.confirmed = map[uint64]*history.Message{}, make(chan struct{})
+	}
+	ch.published++
+	ch.unconfirmed[ch.published] = m
+}
+
+func (ch *channel) confirm(tag uint64, multiple bool, o history.Outcome) {
+	if len(ch.unconfirmed) == 0 {
+		return
+	}
+	for t, m := range ch.unconfirmed {
+		if t == tag || multiple && t < tag {
+			ch.finish([]*history.Message{m}, o)
+			delete(ch.unconfirmed, t)
+		}
+	}
+	if len(ch.unconfirmed) == 0 {
+		close(ch.confirmed)
+	}
+}
+
+func (ch *channel) finish(messages []*history.Message, o history.Outcome) {
+	for _, m := range messages {
+		m.To, m.Outcome = ch.driver.now(), o
+	}
+}
+
+// commit ends a transaction. If it fails, any part of it may have taken effect.
+func (ch *channel) commit() {
+	if !ch.record.Transactional {
+		return
+	}
+	var messages []*history.Message
+	r := ch.call(ops.Step{Op: ops.Commit}, wire.TxCommit{}, func(r *history.Request) func() {
+		settled := ch.unapplied
+		messages, ch.uncommitted, ch.unapplied, ch.commitQueued = ch.uncommitted, nil, nil, false
+		for _, s := range settled {
+			s.record.Settlement, s.record.SettledAt = s.settlement, ch.driver.now() // in the order in which they were sent
+		}
+		return func() {
+			ch.finish(messages, history.Done)
+			for _, s := range settled {
+				s.record.CommittedAt = r.To
+			}
+			deferred := ch.deferred
+			ch.deferred = nil
+			ch.sendSettlements(deferred...)
+		}
+	})
+	if r.Outcome != history.Done {
+		ch.driver.mu.Lock()
+		defer ch.driver.mu.Unlock()
+		ch.finish(messages, history.Unknown)
+	}
+}
+
+// commitSoon commits the acknowledgements of a transactional client during the final drain.
+func (ch *channel) commitSoon() {
+	if ch.record.Transactional && !ch.commitQueued {
+		ch.commitQueued = true
+		ch.client.enqueue(ch.commit)
+	}
+}
+
+// rollback discards the publishes of a transaction. The client holds its settled deliveries again.
+func (ch *channel) rollback() {
+	if !ch.record.Transactional {
+		return
+	}
+	ch.call(ops.Step{Op: ops.Rollback}, wire.TxRollback{}, func(*history.Request) func() {
+		ch.finish(ch.uncommitted, history.Refused)
+		ch.held = append(ch.unapplied, ch.held...)
+		ch.uncommitted, ch.unapplied = nil, nil
+		return nil
+	})
+}

@@ -1,0 +1,36 @@
+package driver
+
+import (
+	"warren/amqp/wire"
+	"warren/mq/format"
+	"warren/test/sim/queue/history"
+)
+
+// requester is a consumer of direct replies, and the routing key that reaches it.
+type requester struct {
+	consumer *history.Consumer
+	address  string
+}
+
+// askForAddress makes the broker reveal the address of the channel's consumer of direct replies. It
+// sends a request that reaches no queue, and so comes back with its reply-to property rewritten.
+func (ch *channel) askForAddress(queue string) {
+	ch.driver.mu.Lock()
+	defer ch.driver.mu.Unlock()
+	if ch.record.Ending != history.Open || ch.record.Transactional {
+		return
+	}
+	ch.published++
+	frames := wire.AppendMethod(nil, ch.number, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true})
+	properties := format.AppendProperties(nil, format.Properties{Present: format.HasReplyTo, ReplyTo: queue})
+	ch.write(wire.AppendHeader(frames, ch.number, classBasic, 0, properties))
+}
+
+// noteAddress makes the channel's consumer the destination of all further replies.
+func (ch *channel) noteAddress(queue, address string) {
+	for _, c := range ch.consumers {
+		if c.record.Start.Queue == queue {
+			ch.driver.requester = requester{c.record, address}
+		}
+	}
+}

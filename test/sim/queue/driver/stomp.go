@@ -1,0 +1,221 @@
+package driver
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+	"warren/test/sim/remote"
+)
+
+// transactionHeader names the transaction that a transactional client always has open.
+const transactionHeader = "transaction:tx"
+
+// stomp is the protocol of a STOMP connection. It sends the frames that correspond to the AMQP methods
+// of its only channel, so that both protocols record the same events.
+type stomp struct {
+	*connection
+	version  string
+	reader   *bufio.Reader
+	receipts int       // how many were requested
+	awaited  []receipt // in the order of their frames
+	ackIDs   []string  // the header that names each delivery; its tag is the index
+}
+
+// receipt is a RECEIPT that the client has requested.
+type receipt struct {
+	id   string
+	sent history.Time
+	// then handles its arrival.
+	then func()
+	// refusable is set for a frame that has no effect if the broker responds with an error.
+	refusable bool
+}
+
+func (c *stomp) handshake(user, password string) error {
+	c.write(remote.AppendSTOMP(nil, "CONNECT", nil, "accept-version:"+c.version, "host:"+c.driver.name, "login:"+user, "passcode:"+password))
+	f, err := remote.ReadSTOMP(c.reader)
+	switch text := string(f.Body); {
+	case err != nil || f.Command == "CONNECTED":
+		return err
+	case strings.Contains(text, "Access refused") || strings.Contains(text, "access denied"):
+		return fmt.Errorf("%w: %s", errRefused, text)
+	default:
+		return errors.New(text)
+	}
+}
+
+// requestReceipt returns the header that requests a receipt.
+func (c *stomp) requestReceipt(r receipt) string {
+	c.receipts++
+	r.id, r.sent = fmt.Sprint(c.receipts), c.driver.now()
+	c.awaited = append(c.awaited, r)
+	return "receipt:" + r.id
+}
+
+func (c *stomp) send(_ uint16, m wire.Method) {
+	ch := c.channel
+	answer := receipt{then: func() { ch.answer(history.Done) }}
+	switch m := m.(type) {
+	case wire.ChannelOpen, wire.ConfirmSelect, wire.BasicQos: // these need no frame
+		answer.then()
+	case wire.TxSelect:
+		c.write(remote.AppendSTOMP(nil, "BEGIN", nil, transactionHeader, c.requestReceipt(answer)))
+	case wire.TxCommit:
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "COMMIT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+	case wire.TxRollback:
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+	case wire.BasicConsume:
+		c.subscribe(m.ConsumerTag, ch.pending.request.Step)
+	case wire.BasicCancel:
+		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(answer)))
+	case wire.ConnectionClose:
+		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{then: func() {
+			if ch != nil { // a login probe has none
+				ch.confirm(ch.published, true, history.Done)
+			}
+			c.end(history.Closed)
+		}})))
+	default:
+		panic(fmt.Sprintf("client: STOMP has no equivalent of %T", m))
+	}
+}
+
+func (c *stomp) subscribe(id string, s ops.Step) {
+	ch, mode := c.channel, "client-individual"
+	if s.NoAck {
+		mode = "auto"
+	} else if s.Cumulative {
+		mode = "client"
+	}
+	priority, prioritized := s.Args.Int("x-priority")
+	headers := []string{"id:" + id, "ack:" + mode, optional(ch.prefetch > 0, "prefetch-count", ch.prefetch), optional(prioritized, "x-priority", priority)}
+	if s.SubscribesToExchange() {
+		headers = append(headers, destination(s.Exchange, s.Key), "x-queue-name:"+s.Queue, "durable:true", "auto-delete:false", "exclusive:false")
+		ch.pending.implied = []*history.Request{
+			c.driver.request(ops.Step{Op: ops.DeclareQueue, Queue: s.Queue}, ch.record),
+			c.driver.request(ops.Step{Op: ops.Bind, Exchange: s.Exchange, Key: s.Key, ToQueue: s.Queue}, ch.record),
+		}
+	} else {
+		headers = append(headers, destination("", s.Queue))
+	}
+	answer := receipt{then: func() { ch.answer(history.Done) }, refusable: !s.SubscribesToExchange()}
+	c.write(remote.AppendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(answer))...))
+}
+
+func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
+	ch, headers := c.channel, sendHeaders(m)
+	if tag := ch.published; ch.record.Transactional {
+		headers = append(headers, transactionHeader)
+	} else if !m.NoReceipt {
+		headers = append(headers, c.requestReceipt(receipt{then: func() { ch.confirm(tag, false, history.Done) }}))
+	}
+	return remote.AppendSTOMP(frames, "SEND", body(m), headers...)
+}
+
+// appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that are
+// settled alike. Outside a transaction, about every second frame requests a receipt.
+func (c *stomp) appendSettlements(frames []byte, all []held) []byte {
+	first := 0
+	for i, h := range all {
+		if h.record.Request.Cumulative && i+1 < len(all) && all[i+1].record.Consumer == h.record.Consumer && all[i+1].settlement == h.settlement {
+			continue
+		}
+		covered, headers := slices.Clone(all[first:i+1]), []string{c.ackIDs[h.tag]}
+		if first = i + 1; c.channel.record.Transactional {
+			headers = append(headers, transactionHeader)
+		} else if h.record.Message%2 == 0 {
+			headers = append(headers, c.requestReceipt(receipt{then: func() {
+				for _, h := range covered {
+					h.record.CommittedAt = c.driver.now()
+				}
+			}}))
+		}
+		if h.settlement == ops.Ack {
+			frames = remote.AppendSTOMP(frames, "ACK", nil, headers...)
+		} else {
+			frames = remote.AppendSTOMP(frames, "NACK", nil, append(headers, optional(h.settlement == ops.Reject, "requeue", false))...)
+		}
+	}
+	return frames
+}
+
+func (c *stomp) next() (handle func() error, err error) {
+	f, err := remote.ReadSTOMP(c.reader)
+	if errors.Is(err, remote.ErrNoNUL) {
+		return func() error { return c.violation("%v", err) }, nil
+	}
+	return func() error { return c.handle(f) }, err
+}
+
+func (c *stomp) handle(f remote.STOMPFrame) error {
+	ch := c.channel
+	switch {
+	case f.Command == "MESSAGE" && ch != nil:
+		id := "id:" + f.Headers["ack"]
+		if c.version == "1.1" {
+			id = "message-id:" + f.Headers["message-id"] + "\nsubscription:" + f.Headers["subscription"]
+		}
+		m := &wire.BasicDeliver{ConsumerTag: f.Headers["subscription"], DeliveryTag: uint64(len(c.ackIDs)), Redelivered: f.Headers["redelivered"] == "true"}
+		c.ackIDs = append(c.ackIDs, id)
+		return ch.receive(&incoming{method: m, properties: propertiesOf(f), body: f.Body})
+	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
+		if len(c.awaited) == 0 || c.awaited[0].id != f.Headers["receipt-id"] {
+			return c.violation("receipt %q is out of order", f.Headers["receipt-id"])
+		}
+		r := c.awaited[0]
+		c.awaited = c.awaited[1:]
+		r.then()
+	case f.Headers["message"] == "Server cancelled subscription" && ch != nil:
+		now := c.driver.now()
+		ch.endConsumer(f.Headers["subscription"], history.Revoked, history.Span{From: now - noticeDelay, To: now})
+	default:
+		return c.closedByBroker(f)
+	}
+	return nil
+}
+
+// closedByBroker handles the ERROR that ends a connection. An error that would close only an AMQP
+// channel, or that replaces a basic.nack, counts as caused by the client.
+func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
+	message, ch := f.Headers["message"], c.channel
+	c.record.Error = message + ": " + strings.TrimSpace(string(f.Body))
+	code := map[string]mq.Code{
+		"access_refused": mq.AccessRefused, "not_found": mq.NotFound, "resource_locked": mq.ResourceLocked, "precondition_failed": mq.PreconditionFailed,
+	}[message]
+	switch {
+	case message == "Message not confirmed": // the DISCONNECT timed out
+		r := c.driver.request(ops.Step{Op: ops.CloseConnection}, nil)
+		r.To, r.Error = r.From, history.NoResponse
+	case message == "Message rejected":
+	case f.Command != "ERROR" || message != strings.ToLower(message) || strings.Contains(c.record.Error, "unknown delivery tag"):
+		return c.violation("%s for a valid frame: %s", f.Command, c.record.Error)
+	case code == 0:
+		return errors.New(c.record.Error)
+	}
+	// The broker may have stopped reading at any frame that has no receipt yet.
+	from := c.driver.now() - noticeDelay
+	for _, r := range c.awaited {
+		if from = min(from, r.sent); r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
+			ch.pending.request.Code, ch.pending.request.Error = int(code), c.record.Error
+			ch.answer(history.Refused)
+		}
+	}
+	c.record.End.From = min(c.record.End.From, from)
+	c.end(history.Closed)
+	return nil
+}
+
+// violation records a frame that the broker must not send, and returns the error that ends the connection.
+func (c *stomp) violation(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	h := &c.driver.history
+	h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("STOMP connection at node%d: %v", c.record.Node, err))
+	return err
+}

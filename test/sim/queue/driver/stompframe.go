@@ -1,0 +1,45 @@
+package driver
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"warren/mq"
+	"warren/mq/format"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/remote"
+)
+
+// optional returns the header if present is true, or else one that remote.AppendSTOMP omits.
+func optional(present bool, name string, value any) string {
+	if !present {
+		return ""
+	}
+	return fmt.Sprint(name, ":", value)
+}
+
+// destination returns the header for an exchange and a key. It declares no queue in a SEND.
+func destination(exchange, key string) string {
+	if key = strings.ReplaceAll(key, "/", "%2F"); exchange == "" {
+		return "destination:/amq/queue/" + key
+	}
+	return "destination:/exchange/" + exchange + "/" + key
+}
+
+func sendHeaders(m *history.Message) []string {
+	headers := []string{
+		destination(m.Exchange, m.Key), fmt.Sprint("amqp-message-id:", m.ID), fmt.Sprint("content-length:", m.Bytes),
+		fmt.Sprint("persistent:", !m.Transient), optional(m.Priority > 0, "priority", m.Priority), optional(m.TTLMs > 0, "expiration", m.TTLMs),
+	}
+	for _, f := range table(m.Headers()) {
+		headers = append(headers, fmt.Sprint(f.Key, ":", f.Value))
+	}
+	return headers
+}
+
+// propertiesOf returns the properties of a MESSAGE that identify compares.
+func propertiesOf(f remote.STOMPFrame) format.Properties {
+	priority, _ := strconv.Atoi(f.Headers["priority"])
+	return format.Properties{MessageID: f.Headers["amqp-message-id"], Priority: uint8(priority), Headers: mq.Table{{Key: "colour", Value: f.Headers["colour"]}}}
+}

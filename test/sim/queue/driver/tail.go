@@ -1,0 +1,63 @@
+package driver
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"warren/management/api"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// tailPause separates the polls of a tail.
+const tailPause = 150 * time.Millisecond
+
+// tail polls a live tail on each node in turn, and records its messages. It leaves the taps to their lease.
+func (d *Driver) tail(s ops.Step) {
+	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + s.Queue + "/tail?"
+	if s.Queue == "" {
+		path = "/api/warren/exchanges/" + url.PathEscape(d.name) + "/" + s.Exchange + "/tail?"
+	}
+	record, query := &history.Tail{Step: s}, url.Values{"routing_key": {s.Key}}
+	d.mu.Lock()
+	d.history.Tails = append(d.history.Tails, record)
+	d.mu.Unlock()
+	end := time.Now().Add(time.Duration(s.Count) * tailPause) // an outage does not prolong it
+	for i := 0; time.Now().Before(end); i++ {
+		node := d.broker.Node(d.schedule.Clients[s.Client].Node + i)
+		response, err := d.http(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
+		var got api.Tailed
+		if err == nil && json.Unmarshal(response, &got) == nil {
+			query.Set("cursor", got.Cursor)
+			d.mu.Lock()
+			for j := range got.Items {
+				record.Shown = append(record.Shown, tailed(d.history.Messages, &got.Items[j]))
+			}
+			d.mu.Unlock()
+		}
+		pause(tailPause)
+	}
+}
+
+// tailed identifies a message of which a tail shows the beginning.
+func tailed(published []*history.Message, m *api.TailMessage) history.Tailed {
+	headers, _ := m.Properties["headers"].(map[string]any)
+	shown := history.Tailed{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
+	start := []byte(m.Payload)
+	if m.PayloadEncoding == "base64" {
+		start, _ = base64.StdEncoding.DecodeString(m.Payload) // a wrong encoding fails the comparison
+	}
+	text, _ := m.Properties["message_id"].(string)
+	if id, err := strconv.Atoi(text); err == nil && id >= 0 && id < len(published) {
+		whole := body(published[id])
+		if m.PayloadBytes == len(whole) && bytes.HasPrefix(whole, start) && m.Truncated == (len(start) < len(whole)) {
+			shown.Message = id
+		}
+	}
+	return shown
+}

@@ -1,0 +1,114 @@
+package driver
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"warren/management/api"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	// movePoll separates the requests for the progress of a move. It is shorter than the pause between two steps.
+	movePoll = 100 * time.Millisecond
+	// movePollsMax bounds them; the outcome of a longer move is unknown.
+	movePollsMax = 100
+	// retryPause is the time that an operator takes to confirm the retry of a group.
+	retryPause = 200 * time.Millisecond
+)
+
+// moveAsUser begins a move over the HTTP API as the restricted user, and records its progress.
+func (d *Driver) moveAsUser(node int, r *history.Request) error {
+	d.mu.Lock()
+	r.Password = d.password
+	d.mu.Unlock()
+	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + r.Queue + "/moves"
+	response, err := d.http(node, http.MethodPost, path, moveBody(r.Step), d.name, r.Password)
+	if status := (*statusError)(nil); errors.As(err, &status) && status.code < http.StatusInternalServerError {
+		return errors.Join(errNothingToDo, err)
+	}
+	var m api.Move
+	if err != nil || json.Unmarshal(response, &m) != nil {
+		return fmt.Errorf("no move in the response %q: %w", response, err)
+	}
+	d.mu.Lock()
+	r.Accepted = d.now()
+	d.mu.Unlock()
+	return d.watchMove(node, m.ID, r)
+}
+
+// retryGroup reads the dead-letter inbox as the administrator, and retries its largest group after a pause, in
+// which more dead letters can arrive.
+func (d *Driver) retryGroup(node int, r *history.Request) error {
+	vhost := url.PathEscape(d.name)
+	response, err := d.http(node, http.MethodGet, "/api/warren/dead-letters/"+vhost+"?queue="+r.Queue, nil, adminUser, adminPassword)
+	var inbox api.Inbox
+	if err != nil || json.Unmarshal(response, &inbox) != nil || len(inbox.Groups) == 0 {
+		return errors.Join(errNothingToDo, err)
+	}
+	g := inbox.Groups[0]
+	d.mu.Lock()
+	r.Retried, r.Counted = history.Death{Queue: g.Origin, Reason: g.Reason}, d.now()
+	d.mu.Unlock()
+	pause(retryPause)
+	body, _ := json.Marshal(map[string]any{ // plain data
+		"to": map[string]any{"origin": true}, "rate": r.Rate, "queue_id": g.QueueID,
+		"dead_letters": api.DeadLetterSelection{Origin: g.Origin, Reason: g.Reason, FirstPosition: g.FirstPosition, LastPosition: g.LastPosition},
+	})
+	response, err = d.http(node, http.MethodPost, "/api/warren/queues/"+vhost+"/"+r.Queue+"/moves", body, adminUser, adminPassword)
+	var m api.Move
+	if err != nil || json.Unmarshal(response, &m) != nil {
+		return fmt.Errorf("no move in the response %q: %w", response, err)
+	}
+	return d.watchMove(node, m.ID, r)
+}
+
+// watchMove polls a move as the administrator, until it ends.
+func (d *Driver) watchMove(node int, id string, r *history.Request) error {
+	moved, before := uint64(0), r.From
+	for range movePollsMax {
+		d.mu.Lock()
+		asked := d.now()
+		d.mu.Unlock()
+		response, err := d.http(node, http.MethodGet, "/api/warren/moves/"+id, nil, adminUser, adminPassword)
+		var m api.Move
+		if err != nil || json.Unmarshal(response, &m) != nil {
+			return fmt.Errorf("no progress in the response %q: %w", response, err)
+		}
+		if m.Moved > moved {
+			d.mu.Lock()
+			r.Progress = append(r.Progress, history.Span{From: before, To: d.now()})
+			d.mu.Unlock()
+		}
+		moved, before = m.Moved, asked
+		switch {
+		case m.State == "failed":
+			return errors.New(m.Reason)
+		case m.Ended():
+			return nil
+		}
+		pause(movePoll)
+	}
+	return errors.New("the move goes on")
+}
+
+func moveBody(s ops.Step) []byte {
+	body := map[string]any{"copy": s.Copy, "delete": s.Discard, "rate": s.Rate}
+	switch {
+	case s.ToOrigin:
+		body["to"] = map[string]any{"origin": true}
+	case s.ToQueue != "":
+		body["to"] = map[string]any{"queue": s.ToQueue}
+	case s.ToExchange != "" && s.Key != "":
+		body["to"] = map[string]any{"exchange": s.ToExchange, "routing_key": s.Key}
+	case s.ToExchange != "":
+		body["to"] = map[string]any{"exchange": s.ToExchange}
+	}
+	text, _ := json.Marshal(body) // plain data
+	return text
+}

@@ -1,0 +1,210 @@
+// Package history is the record of one run: the requests of all clients and operators, the
+// responses, the deliveries, and the faults. Package driver writes it, and package model judges it.
+package history
+
+import (
+	"math"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/queue/ops"
+)
+
+// Time is the time since the start of the run. No two events have the same.
+type Time = time.Duration
+
+// Never is later than every event. Adding a duration to it does not overflow.
+const Never Time = math.MaxInt64 / 4
+
+// Span is a closed interval of time.
+type Span struct{ From, To Time }
+
+// Overlaps reports whether two spans have a moment in common.
+func (s Span) Overlaps(t Span) bool { return !s.Intersect(t).Empty() }
+
+// Intersect returns the common part of two spans, which may be empty.
+func (s Span) Intersect(t Span) Span { return Span{max(s.From, t.From), min(s.To, t.To)} }
+
+// Empty reports whether the span has no moment.
+func (s Span) Empty() bool { return s.From > s.To }
+
+// Outcome is a client's knowledge of a request's effect.
+type Outcome int
+
+// The outcomes.
+const (
+	Unknown Outcome = iota // it may have taken effect, or may do so later
+	Done
+	Refused // it has no effect
+)
+
+// History holds each kind of event in the order of time.
+type History struct {
+	Requests   []*Request
+	Messages   []*Message // Messages[i].ID is i
+	Channels   []*Channel
+	Consumers  []*Consumer
+	Deliveries []*Delivery
+	Tails      []*Tail
+	Listed     []Listed
+	Faults     []Fault
+	// ProtocolErrors describe frames that no broker may send.
+	ProtocolErrors []string
+	// Undrained names the queues that may still hold messages when the history is judged.
+	Undrained map[string]bool
+}
+
+// Request is a step other than a publish or a settlement, from its start to its response.
+type Request struct {
+	ops.Step
+	Span
+	Outcome Outcome
+	// Channel is nil for commands and logins.
+	Channel *Channel
+	// Code is the AMQP reply code or the exit code of a failure, and Error its text.
+	Code  int
+	Error string
+	// Empty says that a basic.get found no message.
+	Empty bool
+	// Consumers is the count in queue.declare-ok.
+	Consumers int
+	// Saved are the messages in a backup. Source is the backup that a restore reads.
+	Saved  []Saved
+	Source *Request
+	// Accepted is when the response to the start of a user's move arrived, or 0. In each span of
+	// Progress at least one step of it that moved messages has ended.
+	Accepted Time
+	Progress []Span
+	// Retried is the origin and reason of the group that a move retries. Its count arrived at Counted.
+	Retried Death
+	Counted Time
+}
+
+// NoResponse is the Error of a request that the client has given up.
+const NoResponse = "no response"
+
+// Saved is a message in a backup.
+type Saved struct {
+	Message int
+	// Exactly one of Queue and Exchange holds the message.
+	Queue, Exchange string
+	Deaths          []Death
+}
+
+// Message is a published message. Its span lasts from the publish to the confirm or the commit.
+// A basic.nack leaves the outcome unknown.
+type Message struct {
+	ops.Message
+	Span
+	ID            int
+	Exchange, Key string
+	Outcome       Outcome
+	Channel       *Channel
+	// Requester is the destination of a direct reply; nil for other messages.
+	Requester *Consumer
+	// Returned says that the broker sent it back as unroutable.
+	Returned bool
+}
+
+// Ending says why a channel or a consumer ended.
+type Ending int
+
+// The endings.
+const (
+	Open      Ending = iota
+	Cancelled        // basic.cancel by the client
+	Revoked          // basic.cancel by the broker
+	Closed           // by the client, or by an error that the client caused; the client read all frames
+	Crashed          // the client closed its socket
+	Lost             // the broker closed the connection, or the connection failed
+)
+
+// Connection is a client's connection.
+type Connection struct {
+	Node int
+	// STOMP is false for AMQP.
+	STOMP bool
+	// Restricted says that it belongs to the user whose credentials the schedule changes.
+	Restricted bool
+	// Error is the reason that the broker gave for closing it.
+	Error string
+	// End lasts from the earliest moment at which the broker may have seen the end until the client saw it.
+	End Span
+}
+
+// Channel is an AMQP channel, or the only channel of a STOMP connection.
+type Channel struct {
+	*Connection
+	ID            int
+	Transactional bool
+	Opened        Time
+	End           Span
+	Ending        Ending
+}
+
+// Consumer lasts from basic.consume to its cancellation or the end of its channel.
+type Consumer struct {
+	Start *Request
+	// Prefetch is the limit that held during the consumer's whole life: 0 for none, -1 if it changed or was shared.
+	Prefetch int
+	// Shared says that its channel had a global prefetch count.
+	Shared bool
+	End    Span
+	Ending Ending
+}
+
+// Death is an entry of the x-death header.
+type Death struct {
+	Queue, Reason string
+	Count         int
+}
+
+// Delivery is a message that a client received.
+type Delivery struct {
+	// Message is -1 if the body or a property differs from those that were published.
+	Message int
+	// Deaths are in the order of the header: the latest is first.
+	Deaths      []Death
+	Redelivered bool
+	At          Time
+	// Request is the basic.get or the basic.consume. Consumer is nil for the former.
+	Request  *Request
+	Consumer *Consumer
+	// Settlement is Hold until the client has sent one; in a transaction, until it has sent tx.commit.
+	// A delivery without acknowledgement is settled by Ack when it arrives.
+	Settlement ops.Settlement
+	SettledAt  Time
+	// CommittedAt is the time of tx.commit-ok or of the RECEIPT for the settlement, or 0.
+	CommittedAt Time
+}
+
+// Tail is a live tail, with the messages that it has shown.
+type Tail struct {
+	ops.Step
+	Shown []Tailed
+}
+
+// Tailed is a message in a Tail.
+type Tailed struct {
+	// Message is -1 if no such message was published.
+	Message  int
+	Position uint64
+	HasBCC   bool
+}
+
+// Listed says how often a list of the HTTP API has shown a channel, or its connection.
+type Listed struct {
+	Span
+	List    string
+	Channel *Channel
+	Times   int
+}
+
+// Fault lasts from its injection until the cluster was healthy again.
+type Fault struct {
+	fault.Fault
+	Span
+	// LosesData says that committed entries may be lost.
+	LosesData  bool
+	ClockShift time.Duration
+}

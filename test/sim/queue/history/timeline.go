@@ -1,0 +1,96 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"warren/test/sim/queue/ops"
+)
+
+// Timeline lists all events, one on each line, for the report of a failure.
+func (h *History) Timeline() string {
+	var t timeline
+	for _, r := range h.Requests {
+		t.add(r.From, "%v: %s %s: %v after %v %s", r.Channel, r.Op, subject(r), r.Outcome, min(r.To, Never)-r.From, r.Error)
+	}
+	for _, m := range h.Messages {
+		t.add(m.From, "%v: publish %d to %q %q: %v after %v, returned=%v", m.Channel, m.ID, m.Exchange, m.Key, m.Outcome, m.To-m.From, m.Returned)
+	}
+	for _, d := range h.Deliveries {
+		t.add(d.At, "%v: receive %d from %s %v, redelivered=%v", d.Request.Channel, d.Message, d.Request.Queue, d.Deaths, d.Redelivered)
+		if d.Settlement != ops.Hold && !d.Request.NoAck {
+			t.add(d.SettledAt, "%v: %s %d", d.Request.Channel, d.Settlement, d.Message)
+		}
+	}
+	for _, c := range h.Consumers {
+		if c.Ending == Cancelled || c.Ending == Revoked {
+			t.add(c.End.To, "%v: consumer of %s %v", c.Start.Channel, c.Start.Queue, c.Ending)
+		}
+	}
+	for _, c := range h.Channels {
+		if c.Ending != Open {
+			t.add(c.End.To, "%v: %v %s", c, c.Ending, c.Error)
+		}
+	}
+	for _, f := range h.Faults {
+		t.add(f.From, "fault %v until %v", f.Fault, f.To)
+	}
+	return t.String()
+}
+
+func subject(r *Request) string {
+	s := strings.Join(strings.Fields(fmt.Sprintln(r.Name, r.Queue, r.Exchange, r.ToQueue, r.ToExchange, r.Password)), " ")
+	switch {
+	case r.Empty:
+		return s + " (empty)"
+	case r.Group:
+		return fmt.Sprintf("%s, the group %s %s as counted at %v", s, r.Retried.Queue, r.Retried.Reason, r.Counted)
+	case r.AsUser:
+		return fmt.Sprintf("%s as the user, accepted at %v, steps in %v", s, r.Accepted, r.Progress)
+	case r.Op == ops.Backup:
+		return fmt.Sprint(r.Saved)
+	}
+	return s
+}
+
+type event struct {
+	at   Time
+	text string
+}
+
+type timeline []event
+
+func (t *timeline) add(at Time, format string, args ...any) {
+	*t = append(*t, event{at, fmt.Sprintf(format, args...)})
+}
+
+// String sorts the events by time.
+func (t timeline) String() string {
+	slices.SortStableFunc(t, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	var b strings.Builder
+	for _, e := range t {
+		fmt.Fprintf(&b, "%9.4f %s\n", e.at.Seconds(), e.text)
+	}
+	return b.String()
+}
+
+// String names the channel and its node; a nil Channel stands for an operator.
+func (c *Channel) String() string {
+	if c == nil {
+		return "operator"
+	}
+	if c.STOMP {
+		return fmt.Sprintf("STOMP channel %d at node%d", c.ID, c.Node)
+	}
+	return fmt.Sprintf("channel %d at node%d", c.ID, c.Node)
+}
+
+// String is the name of the constant.
+func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
+
+// String is the name of the constant.
+func (e Ending) String() string {
+	return [...]string{"open", "cancelled", "cancelled by the broker", "closed", "crashed", "lost"}[e]
+}

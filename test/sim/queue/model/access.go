@@ -1,0 +1,56 @@
+package model
+
+import (
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// checkAccess holds each success of the restricted user against its credentials.
+func (m *model) checkAccess() {
+	for _, r := range m.Requests {
+		if r.Accepted != 0 {
+			m.checkUserMove(r)
+		}
+		if r.Outcome != history.Done {
+			continue
+		}
+		knows := func(s *ops.Step) bool { return s.Password == r.Password }
+		switch r.Op {
+		case ops.Login:
+			if !m.password.may(r.Span, knows) || !m.permissions.mayExist(r.Span) {
+				m.violate(Access, "the login at %v succeeded with a revoked password or permission", r.From)
+			}
+		case ops.HTTPLogin:
+			if !m.password.may(r.Span, knows) || !m.tag.may(r.Span, func(s *ops.Step) bool { return s.Tag != "" }) {
+				m.violate(Access, "the HTTP login at %v succeeded with a revoked password or tag", r.From)
+			}
+		case ops.DeclareQueue, ops.DeleteQueue, ops.Purge, ops.DeclareExchange, ops.DeleteExchange,
+			ops.Bind, ops.Unbind, ops.Consume, ops.Get:
+			if r.Channel.Restricted && r.Queue != ops.ReplyQueue && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
+				m.violate(Access, "%s at %v succeeded without permission", r.Op, r.From)
+			}
+		}
+	}
+	for _, message := range m.Messages {
+		if message.Outcome != history.Done || !message.Channel.Restricted {
+			continue
+		}
+		topic := !m.exchanges[message.Exchange].may(message.Span, func(x *ops.Step) bool { return x.Type != "topic" })
+		during := m.checkedDuring(message.Channel, message.Span)
+		if !m.permitted(during) || topic && m.topicPermissions[message.Exchange].mustExist(during) {
+			m.violate(Access, "message %d was confirmed without permission", message.ID)
+		}
+	}
+}
+
+// checkedDuring returns the span in which the broker reads the permissions for a request.
+func (m *model) checkedDuring(ch *history.Channel, request span) span {
+	if m.broker.CachesPermissions {
+		request.From = ch.Opened
+	}
+	return request
+}
+
+func (m *model) permitted(during span) bool {
+	return m.permissions.may(during, func(s *ops.Step) bool { return s.Pattern == ".*" })
+}

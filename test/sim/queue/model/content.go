@@ -1,0 +1,95 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/history"
+)
+
+// The reasons of the x-death header.
+const (
+	rejected      = "rejected"
+	expired       = "expired"
+	maxLength     = "maxlen"
+	deliveryLimit = "delivery_limit"
+)
+
+// content is the part of a message that decides on its way and changes on it.
+type content struct {
+	key, cc, bcc, colour string
+	ttl                  time.Duration // its own; 0 for none
+	delayed              bool          // a delayed exchange would keep it
+	noHistory            bool          // a history exchange would not
+	deaths               []death       // the latest is first
+	// moved says that an operator has moved it since its latest death. The next one starts a new list.
+	moved bool
+}
+
+type death struct {
+	history.Death
+	key string // that the message had at the first such death
+}
+
+func contentOf(m *history.Message) content {
+	return content{
+		key: m.Key, cc: m.CC, bcc: m.BCC, colour: m.Colour,
+		ttl: time.Duration(m.TTLMs) * time.Millisecond, delayed: m.DelayMs > 0, noHistory: m.NoHistory,
+	}
+}
+
+// keys are all routing keys.
+func (c content) keys() []string {
+	return slices.DeleteFunc([]string{c.key, c.cc, c.bcc}, func(key string) bool { return key == "" })
+}
+
+// header is the x-death header as a comparable value.
+func (c content) header() string {
+	var all []history.Death
+	for _, d := range c.deaths {
+		all = append(all, d.Death)
+	}
+	return headerOf(all)
+}
+
+func headerOf(deaths []history.Death) string {
+	if len(deaths) == 0 {
+		return ""
+	}
+	return fmt.Sprint(deaths)
+}
+
+// deadLetter returns the content after a death in a queue with the given setting.
+func (c content) deadLetter(queue, reason string, s setting) content {
+	latest := death{history.Death{Queue: queue, Reason: reason}, c.key}
+	var earlier []death
+	for _, d := range c.deaths {
+		switch {
+		case c.moved:
+		case d.Queue == queue && d.Reason == reason:
+			latest = d
+		default:
+			earlier = append(earlier, d)
+		}
+	}
+	latest.Count++
+	c.deaths, c.moved, c.ttl = append([]death{latest}, earlier...), false, 0
+	if key, ok := s.Text("x-dead-letter-routing-key"); ok {
+		c.key, c.cc, c.bcc = key, "", ""
+	}
+	return c
+}
+
+// cycles reports whether a dead letter would return to a queue without a rejection since it died there.
+func (c content) cycles(queue string) bool {
+	for _, d := range c.deaths {
+		if d.Reason == rejected {
+			return false
+		}
+		if d.Queue == queue {
+			return true
+		}
+	}
+	return false
+}

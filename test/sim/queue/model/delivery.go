@@ -1,0 +1,129 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// place is where an observer finds a message. Copies that come different ways differ in their
+// x-death header, unless an operator has moved or restored one.
+type place struct {
+	message int
+	name    string // of a queue, or of an exchange that keeps messages
+	header  string
+}
+
+// String is for the text of violations.
+func (p place) String() string {
+	if p.header == "" {
+		return fmt.Sprintf("message %d in %s", p.message, p.name)
+	}
+	return fmt.Sprintf("message %d in %s with the deaths %s", p.message, p.name, p.header)
+}
+
+// delivery is a history.Delivery and the conclusions from it.
+type delivery struct {
+	*history.Delivery
+	channel *history.Channel
+	// earliest is the first moment at which the broker may have dispatched it.
+	earliest moment
+	// processed is the time by which its settlement has taken effect, if it ever does.
+	processed moment
+	// sure says that the settlement has taken effect.
+	sure bool
+	// released is the first moment at which the message may be ready again.
+	released moment
+}
+
+func (m *model) indexDeliveries() {
+	m.deliveries = map[place][]*delivery{}
+	earlier := map[*history.Consumer][]moment{} // the times of the settlements
+	for _, record := range m.Deliveries {
+		if record.Message < 0 {
+			m.violate(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
+			continue
+		}
+		if record.Request.Queue == ops.ReplyQueue {
+			continue
+		}
+		d := &delivery{Delivery: record, channel: record.Request.Channel, earliest: record.Request.From}
+		timeouts := m.mayHave(d.Request.Queue, always(), has("x-consumer-timeout"))
+		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !timeouts {
+			// The consumer had credit for it only after enough settlements.
+			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.faults.connected(span{From: c.Start.From, To: d.At}) {
+				d.earliest = slices.Sorted(slices.Values(earlier[c]))[n]
+			}
+			earlier[c] = append(earlier[c], d.SettledAt)
+		}
+		if d.earliest > d.At {
+			m.violate(Progress, "a consumer of %s received message %d beyond its prefetch count", d.Request.Queue, d.Message)
+			d.earliest = d.Request.From
+		}
+		m.judgeSettlement(d, timeouts)
+		p := place{d.Message, d.Request.Queue, headerOf(d.Deaths)}
+		m.deliveries[p] = append(m.deliveries[p], d)
+	}
+}
+
+func (m *model) judgeSettlement(d *delivery, timeouts bool) {
+	sent := d.SettledAt
+	for _, message := range m.Messages { // the broker may not read on while it waits for an earlier publish
+		if message.Channel == d.channel && message.From < d.SettledAt && !d.channel.Transactional {
+			sent = max(sent, message.To)
+		}
+	}
+	d.processed = m.faults.deadline(sent)
+	if d.CommittedAt != 0 {
+		d.processed = d.CommittedAt
+	}
+	// The client may have read the delivery late, and a fault may have taken it back before that.
+	dispatched := max(d.earliest, d.At-readDelay)
+	during := span{From: dispatched, To: d.processed}
+	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
+	case d.Settlement == ops.Hold || timeouts || d.processed == never:
+	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
+		d.sure = m.faults.connected(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
+	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
+		d.sure = m.faults.calm(span{From: dispatched - rebalanceWait, To: d.processed})
+	case closed && d.processed > d.channel.End.From:
+		d.sure = m.faults.calm(during)
+	default:
+		d.sure = d.processed <= d.channel.End.From && m.faults.connected(during)
+	}
+	d.released = never
+	if d.Settlement == ops.Requeue || d.Settlement == ops.Fail {
+		d.released = d.SettledAt
+	}
+	if !d.sure && d.Request.NoAck {
+		d.released = d.earliest
+	} else if !d.sure {
+		d.released = min(d.released, d.channel.End.From, m.faults.nextDisruption(dispatched))
+	}
+	if timeouts {
+		d.released = d.earliest
+	}
+}
+
+// removes reports whether the delivery has certainly taken the message out of its queue.
+func (d *delivery) removes() bool {
+	return d.sure && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)
+}
+
+// precedes reports whether the broker has certainly dispatched d before later.
+func (d *delivery) precedes(later *delivery) bool {
+	sameStream := d.Request == later.Request && d.Consumer != nil
+	return d.At < later.earliest || sameStream && d.At < later.At
+}
+
+// tookEffectBefore reports whether a sure settlement precedes a frame that a connection sent at t.
+func (d *delivery) tookEffectBefore(c *history.Connection, t moment) bool {
+	return d.sure && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
+}
+
+// readDelay bounds the time from a dispatch until a healthy client reads the delivery: it may stop
+// reading for a second.
+const readDelay = 1500 * time.Millisecond

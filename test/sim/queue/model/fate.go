@@ -1,0 +1,297 @@
+package model
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// fate judges the stays of one message against its deliveries.
+type fate struct {
+	*model
+	exitsOf  map[*stay][]exit
+	reached  map[place]span // where, and when, the message may be
+	accounts map[*stay]bool
+}
+
+// checkFate checks conservation, and that each copy leaves by one exit.
+func (m *model) checkFate(message *history.Message) {
+	f := fate{model: m, exitsOf: map[*stay][]exit{}, reached: map[place]span{}, accounts: map[*stay]bool{}}
+	first := m.publish(message)
+	f.explore(first)
+	if message.Returned && len(first.must) > 0 {
+		m.violate(Conservation, "%v was returned as unroutable", first.must[0][0].place)
+	} else if missing := f.missing(first); missing != nil {
+		m.violate(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.place, message.To)
+	}
+	for p, deliveries := range m.deliveries {
+		if p.message != message.ID {
+			continue
+		}
+		when, ok := f.reached[p]
+		if !ok {
+			m.violate(Origin, "%v was delivered, but no permitted way leads there", p)
+			continue
+		}
+		for _, d := range deliveries {
+			if !when.Overlaps(span{From: d.earliest, To: d.At}) {
+				m.violate(Origin, "%v was delivered at %v, but can be there only from %v to %v", p, d.At, when.From, when.To)
+			}
+		}
+	}
+}
+
+func (f *fate) explore(from fork) {
+	chosen := map[string]*stay{}
+	for _, s := range from.may {
+		present := f.widest(s).present
+		if old, ok := f.reached[s.place]; ok {
+			present = span{From: min(old.From, present.From), To: max(old.To, present.To)}
+		}
+		f.reached[s.place] = present
+		otherWay := func(other *stay) bool { return other.chosenBy != s.chosenBy }
+		if s.chosenBy != "" && f.proved(s) && !slices.ContainsFunc(f.stays[s.place], otherWay) {
+			if other := chosen[s.chosenBy]; other != nil {
+				f.violate(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.place, s.place)
+			}
+			chosen[s.chosenBy] = s
+		}
+		f.exitsOf[s] = f.exits(s, f.narrowest(s))
+		taken := map[string]bool{}
+		for _, e := range f.exitsOf[s] {
+			f.explore(e.fork)
+			if !e.copies && slices.ContainsFunc(e.may, f.proved) {
+				taken[e.reason] = true
+			}
+		}
+		if len(taken) > 1 && f.unique(s.place) {
+			f.violate(Uniqueness, "%v left in several ways: %q", s.place, slices.Sorted(maps.Keys(taken)))
+		}
+		if s.restored && f.mustRestore(s) && !f.accounted(s) {
+			f.violate(Backup, "%v is missing after the restore at %v", s.place, s.cause.From)
+		}
+	}
+}
+
+// proved reports whether a delivery shows that the stay took place.
+func (f *fate) proved(s *stay) bool { return f.unique(s.place) && len(f.deliveries[s.place]) > 0 }
+
+// mustRestore is false after an earlier restore of the same backup, which a queue remembers.
+func (f *fate) mustRestore(s *stay) bool {
+	earlier := slices.ContainsFunc(f.requests(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
+		return r != s.cause && r.Source == s.cause.Source
+	})
+	return s.cause.Outcome == history.Done && s.keeper != historyExchange && !earlier &&
+		!slices.ContainsFunc(f.stays[s.place], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
+}
+
+// missing returns a stay that must take place and is not accounted for, or nil.
+func (f *fate) missing(from fork) *stay {
+	for _, some := range from.must {
+		if !slices.ContainsFunc(some, f.accounted) {
+			return some[0]
+		}
+	}
+	return nil
+}
+
+// accounted reports whether the history shows, or permits, an end of the stay.
+func (f *fate) accounted(s *stay) bool {
+	if known, ok := f.accounts[s]; ok {
+		return known
+	}
+	ok := f.Undrained[s.name] || f.acknowledged(s) || f.keptOut(s) || f.removed(s) || f.postponed(s) ||
+		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
+			return !e.copies && f.missing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.may, f.accounted))
+		})
+	f.accounts[s] = ok
+	return ok
+}
+
+func (f *fate) acknowledged(s *stay) bool {
+	return slices.ContainsFunc(f.deliveries[s.place], func(d *delivery) bool {
+		return d.Settlement == ops.Ack && d.At > s.enter.From
+	})
+}
+
+// postponed reports whether a delay may last beyond the run, because it began by a clock that was ahead.
+func (f *fate) postponed(s *stay) bool {
+	delayed := s.keeper == delayedExchange || f.mayHave(s.name, since(s.enter.From), has("x-delayed-retry-min"))
+	return delayed && slices.ContainsFunc(f.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
+}
+
+// keptOut reports whether the queue may not have taken the message.
+func (f *fate) keptOut(s *stay) bool {
+	if f.proved(s) {
+		return false
+	}
+	// A message that never fits waits for ever; a dead letter is dropped when too many wait.
+	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
+		waiting := len(f.inQueue[s.name])
+		return x.refuses() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
+	})
+	return full || s.parent != nil && f.mayBeClogged(s.name) || f.duplicate(s)
+}
+
+// mayBeClogged reports whether a queue may refuse messages for ever, because its room is taken by
+// dead letters that have no destination, or that a full queue refuses, such as itself.
+func (m *model) mayBeClogged(queue string) bool {
+	refuses := func(name string) bool { return m.mayHave(name, always(), setting.refuses) }
+	if !refuses(queue) {
+		return false
+	}
+	blocked, routed := 0, map[place]bool{}
+	for name, stays := range m.inQueue {
+		for _, s := range stays {
+			if s.parent == nil || s.parent.name != queue {
+				continue
+			}
+			if routed[s.parent.place] = true; refuses(name) {
+				blocked++
+			}
+		}
+	}
+	if m.mayHave(queue, always(), setting.keepsDeadLetters) {
+		blocked += len(slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool { return routed[s.place] }))
+	}
+	return blocked > m.broker.DeadLettersFree
+}
+
+// duplicate reports whether deduplication may have filtered the message.
+func (f *fate) duplicate(s *stay) bool {
+	key := s.message.DedupKey
+	if key == "" {
+		return false
+	}
+	if s.filtered && (s.parent != nil && s.parent.keeper == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
+		return other != s.message && other.DedupKey == key && other.From <= s.enter.To && f.mayHaveTaken(s.name, other)
+	})) {
+		return true
+	}
+	if s.filtered && slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
+		overtook := other.parent != nil && other.enter.From <= s.enter.To && f.proved(other)
+		return other.message == s.message && other.filtered && (other.enter.From < s.enter.From || overtook)
+	}) {
+		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue takes the first copy
+	}
+	if !f.mayHave(s.name, s.enter, has(dedupExchange)) {
+		return false
+	}
+	return f.crowded || slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
+		same := other.message == s.message && (other.origin == s.origin || s.movedFrom(other))
+		return other.message.DedupKey == key && !same && other.enter.From <= s.enter.To && !f.leftBefore(other, s) && f.mayHaveEntered(other)
+	})
+}
+
+// mayHaveTaken reports whether a queue may have taken a message, and so may remember its key.
+func (f *fate) mayHaveTaken(queue string, message *history.Message) bool {
+	return f.crowded || f.unjudged[message.ID] || slices.ContainsFunc(f.inQueue[queue], func(s *stay) bool {
+		return s.message == message && f.mayHaveEntered(s)
+	})
+}
+
+// mayHaveEntered is false for a publish that was never delivered, and that can have left its queue
+// only as a refused message. A confirm proves nothing: a filtered message is confirmed, too.
+func (f *fate) mayHaveEntered(s *stay) bool {
+	if s.parent != nil || s.keeper != "" || f.crowded || f.unjudged[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.place]) > 0 {
+		return true
+	}
+	dropsHead := f.mayHave(s.name, since(s.enter.From), func(x setting) bool { return !x.refuses() && x.exceededBy(math.MaxInt, math.MaxInt) })
+	leaves := slices.ContainsFunc(f.exits(s, f.narrowest(s)), func(e exit) bool { return e.reason != maxLength || dropsHead })
+	return leaves || f.removed(s) || f.postponed(s)
+}
+
+// movedFrom reports whether the message has left another stay on its way to s.
+func (s *stay) movedFrom(other *stay) bool {
+	for ; s.parent != nil; s = s.parent {
+		if s.cause != nil && (s.cause.Copy || s.cause.Op != ops.MoveMessages) {
+			return false
+		}
+		if s.parent.origin == other.origin {
+			return true
+		}
+	}
+	return false
+}
+
+// leftBefore reports whether one message has certainly left its queue before another arrives.
+func (f *fate) leftBefore(gone, s *stay) bool {
+	var publisher *history.Connection
+	if s.parent == nil && !s.message.Channel.Transactional {
+		publisher = s.message.Channel.Connection
+	}
+	return f.unique(gone.place) && slices.ContainsFunc(f.deliveries[gone.place], func(d *delivery) bool {
+		return d.removes() && !d.Request.NoAck && d.tookEffectBefore(publisher, s.enter.From)
+	})
+}
+
+// removed reports whether the message may have been removed without a trace.
+func (f *fate) removed(s *stay) bool {
+	w := f.narrowest(s)
+	if missed := f.missedAt(s); missed != never {
+		w.present.To, w.ready.To = min(w.present.To, missed), min(w.ready.To, missed)
+	}
+	for _, r := range f.requests(w.ready, ops.Purge, ops.ForcePurge, ops.MoveMessages, ops.CancelDelayed) {
+		if (r.Queue == s.name || r.Exchange == s.name) && (r.Op != ops.MoveMessages || r.Discard) {
+			return true
+		}
+	}
+	return f.lostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
+		return deletion.Overlaps(w.present) && !f.survives(s, deletion)
+	})
+}
+
+// missedAt returns the time of the first basic.get that found the queue empty, although the message
+// had no way out of it and no client can have held it. A later removal does not explain its loss.
+func (f *fate) missedAt(s *stay) moment {
+	if s.parent != nil || s.keeper != "" || !f.unique(s.place) || len(f.deliveries[s.place]) > 0 || len(f.exitsOf[s]) > 0 {
+		return never
+	}
+	for _, r := range f.Requests {
+		if r.Queue == s.name && r.Empty && r.From > s.enter.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: r.To}) {
+			return r.To
+		}
+	}
+	return never
+}
+
+// survives reports whether a deletion of the queue cannot have removed the message: it had been
+// rejected before, or it was ready and the deletion was for an empty queue.
+func (f *fate) survives(s *stay, deletion write) bool {
+	if !f.unique(s.place) {
+		return false
+	}
+	deliveries := f.deliveries[s.place]
+	if slices.ContainsFunc(deliveries, func(d *delivery) bool { return d.removes() && d.tookEffectBefore(deletion.connection, deletion.From) }) {
+		return true
+	}
+	return deletion.ifEmpty && len(deliveries) == 0 && s.enter.To < deletion.From && f.faults.calm(deletion.span) &&
+		s.expires > deletion.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: deletion.To})
+}
+
+// lostInFlight reports whether a delivery without acknowledgement may have been lost with a
+// connection, a node or a link.
+func (f *fate) lostInFlight(s *stay, ready span) bool {
+	for _, c := range f.consumers[s.name] {
+		exposed := f.maybeSubscribed(c).Intersect(ready)
+		broken := c.Ending == history.Crashed || c.Ending == history.Lost
+		if c.Start.NoAck && !exposed.Empty() && (broken || !f.faults.intact(exposed)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(f.requests(ready, ops.Get), func(r *history.Request) bool {
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.faults.intact(r.Span))
+	})
+}
+
+// mayBeHeldUnseen reports whether the queue may have dispatched a message during a span that its
+// client never received, or received late.
+func (m *model) mayBeHeldUnseen(queue string, during span) bool {
+	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.maybeSubscribed(c).Overlaps(during) }) ||
+		slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool {
+			return r.Queue == queue && (r.Outcome == history.Unknown || !m.faults.calm(r.Span))
+		})
+}

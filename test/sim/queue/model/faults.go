@@ -1,0 +1,149 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// aftermath is how long a healthy cluster may still be busy with a fault: a new leader waits 2 s for
+// the other nodes to claim their deliveries.
+const aftermath = 2500 * time.Millisecond
+
+// rebalanceWait is how long after the aftermath the cluster may still hand over leaderships to even them out.
+const rebalanceWait = 5 * time.Second
+
+// faultSpans holds the spans that faults touch, and bounds the time at which a request takes effect.
+//
+// In a disturbance, requests may be delayed. In a breakdown, nodes or links may also fail and lose
+// deliveries without acknowledgement; clients of the other nodes lose nothing else. In a disruption,
+// the cluster may also take a node for dead whose clients do not notice that at once.
+type faultSpans struct {
+	all                                   []history.Fault
+	latency                               time.Duration // Broker.Latency
+	disturbances, breakdowns, disruptions []span
+	delays                                []span // the disturbances, and the moves of queues
+}
+
+func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
+	fs := &faultSpans{all: h.Faults, latency: latency}
+	for _, f := range fs.all {
+		touched := span{From: f.From - fs.latency, To: f.To + aftermath}
+		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, touched) {
+			// The queue's new leader stops waiting for a node that has not learned of the move.
+			fs.breakdowns, fs.disruptions = append(fs.breakdowns, touched), append(fs.disruptions, touched)
+		}
+		switch f.Kind {
+		case fault.ClockJump:
+			continue
+		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance:
+		default:
+			if f.Kind != fault.RestartLagging || f.All {
+				fs.disruptions = append(fs.disruptions, touched)
+			}
+		}
+		fs.disturbances = append(fs.disturbances, touched)
+		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance}, f.Kind) {
+			fs.breakdowns = append(fs.breakdowns, touched)
+		}
+	}
+	fs.delays = slices.Clone(fs.disturbances)
+	for _, r := range h.Requests {
+		if r.Op == ops.MoveQueue {
+			fs.delays = append(fs.delays, span{From: r.From, To: r.To + fs.latency})
+		}
+	}
+	return fs
+}
+
+// reportWait is how long a new leader waits for a node to report what its consumers hold.
+const reportWait = 2 * time.Second
+
+// movesQueue reports whether an operator moves a queue in the span.
+func movesQueue(h *history.History, s span) bool {
+	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Op == ops.MoveQueue && r.Overlaps(s) })
+}
+
+// calm reports whether no disturbance touches the span.
+func (fs *faultSpans) calm(s span) bool { return !slices.ContainsFunc(fs.disturbances, s.Overlaps) }
+
+// intact reports whether no breakdown touches the span.
+func (fs *faultSpans) intact(s span) bool { return !slices.ContainsFunc(fs.breakdowns, s.Overlaps) }
+
+// connected reports whether no disruption touches the span.
+func (fs *faultSpans) connected(s span) bool { return !slices.ContainsFunc(fs.disruptions, s.Overlaps) }
+
+// nextDisruption returns the first moment from t on that a disruption touches.
+func (fs *faultSpans) nextDisruption(t moment) moment {
+	first := never
+	for _, d := range fs.disruptions {
+		if d.To >= t {
+			first = min(first, max(t, d.From))
+		}
+	}
+	return first
+}
+
+// deadline returns the time by which a frame that was sent at t has taken effect, if it ever does.
+func (fs *faultSpans) deadline(t moment) moment {
+	end := t + fs.latency
+	for before := moment(0); before != end; {
+		before = end
+		for _, d := range fs.delays {
+			if d.Overlaps(span{From: t, To: end}) {
+				end = max(end, d.To)
+			}
+		}
+	}
+	return min(end, never)
+}
+
+// deadlineAfter returns the end of the first time after t that lasts for d without a delay.
+func (fs *faultSpans) deadlineAfter(t moment, d time.Duration) moment {
+	for ; t < never; t += fs.latency {
+		if !slices.ContainsFunc(fs.delays, span{From: t, To: t + d}.Overlaps) {
+			return t + d
+		}
+		t = fs.deadline(t)
+	}
+	return never
+}
+
+// effect returns the span in which a request takes effect.
+func (fs *faultSpans) effect(s span, o history.Outcome) span {
+	if o == history.Unknown {
+		s.To = fs.deadline(s.To)
+	}
+	return s
+}
+
+// clockError bounds the difference between two readings of the nodes' wall clocks.
+func (fs *faultSpans) clockError() time.Duration {
+	sum := 2 * time.Millisecond // timestamps are rounded
+	for _, f := range fs.all {
+		sum += f.ClockShift.Abs()
+	}
+	return sum
+}
+
+// mayBeRolledBack reports whether `warren recover` may have undone a change that ended at t. The
+// survivor has all changes from before the faults that led up to it.
+func (fs *faultSpans) mayBeRolledBack(t moment) bool {
+	return fs.mayBeRolledBackBefore(span{From: t, To: t}, never)
+}
+
+// mayBeRolledBackBefore is mayBeRolledBack for a change at any moment of a span, and a rollback that began by t.
+func (fs *faultSpans) mayBeRolledBackBefore(change span, t moment) bool {
+	return slices.ContainsFunc(fs.all, func(f history.Fault) bool {
+		return f.LosesData && f.From <= t && change.From <= f.To && fs.deadline(change.To) >= f.From
+	})
+}
+
+// beforeDataLoss reports whether `warren recover` ended after t. It can lose whole groups, and the
+// acknowledgements of any earlier message.
+func (fs *faultSpans) beforeDataLoss(t moment) bool {
+	return slices.ContainsFunc(fs.all, func(f history.Fault) bool { return f.LosesData && t <= f.To })
+}

@@ -1,0 +1,137 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// addImplicitDeletions adds the deletions that no request asks for. None of them is certain.
+func (m *model) addImplicitDeletions() {
+	for name, reg := range m.queues {
+		all := slices.Concat(reg, m.endsOfMemory(name), m.autoDeletions(name), m.expiries(name))
+		m.queues[name] = slices.DeleteFunc(all, func(w write) bool { return m.refuted(name, w) })
+	}
+	var unbinds register
+	for _, reg := range m.bindings {
+		unbinds = append(unbinds, reg.deletions()...)
+	}
+	for _, registers := range []map[string]register{m.queues, m.exchanges} {
+		for _, reg := range registers {
+			unbinds = append(unbinds, reg.deletions()...)
+		}
+	}
+	for name, reg := range m.exchanges {
+		for _, w := range unbinds {
+			if reg.may(w.span, func(x *ops.Step) bool { return x.AutoDelete }) {
+				m.exchanges[name] = append(m.exchanges[name], write{span: span{From: w.From, To: m.faults.deadline(w.To)}})
+			}
+		}
+	}
+}
+
+// refuted reports whether a possible deletion has not happened: a client has used the queue
+// afterwards, and neither a declaration nor a rollback of the deletion lies between.
+func (m *model) refuted(queue string, w write) bool {
+	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
+		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
+		return uses && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
+			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
+		})
+	})
+}
+
+func inMemory(queue *ops.Step) bool { return queue.Transient || queue.Exclusive }
+
+// endsOfMemory: an exclusive queue ends with its connection, and a queue in memory with its node.
+func (m *model) endsOfMemory(queue string) (all register) {
+	for _, w := range m.queues[queue] {
+		if w.value != nil && w.value.Exclusive && w.connection.End.From != never {
+			all = append(all, write{span: m.faults.effect(w.connection.End, history.Unknown), connection: w.connection})
+		}
+	}
+	for _, d := range m.faults.disturbances {
+		if m.queues[queue].may(d, inMemory) {
+			all = append(all, write{span: d})
+		}
+	}
+	return all
+}
+
+// autoDeletions: an auto-delete queue ends with its last consumer. During a disruption, the cluster may
+// take a consumer's node for dead.
+func (m *model) autoDeletions(queue string) (all register) {
+	for _, c := range m.consumers[queue] {
+		if !m.queues[queue].may(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete }) {
+			continue
+		}
+		end := m.faults.effect(c.End, history.Unknown)
+		outlived := slices.ContainsFunc(m.consumers[queue], func(other *history.Consumer) bool {
+			sure := m.subscribed(other)
+			return sure.From < c.End.From && sure.To > end.To
+		})
+		if c.End.From != never && c.Ending != history.Revoked && !outlived {
+			all = append(all, write{span: end, connection: c.Start.Channel.Connection, retried: true})
+		}
+		for _, d := range m.faults.disruptions {
+			if d.Overlaps(m.maybeSubscribed(c)) {
+				all = append(all, write{span: d, retried: true})
+			}
+		}
+	}
+	return all
+}
+
+// expiries: a queue with x-expires ends when it has been unused for that long.
+func (m *model) expiries(queue string) (all register) {
+	// A use has begun at the latest by begun, and the queue is idle again from idleFrom at the earliest.
+	type use struct{ begun, idleFrom moment }
+	var uses []use
+	for _, r := range m.Requests {
+		if r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.DeclareQueue || r.Op == ops.Get) {
+			uses = append(uses, use{r.To, r.From})
+		}
+	}
+	for _, c := range m.consumers[queue] {
+		if c.Start.Outcome == history.Done {
+			uses = append(uses, use{c.Start.To, max(c.Start.From, m.subscribed(c).To)})
+		}
+	}
+	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.begun, b.begun) })
+	idleFrom := moment(0)
+	for _, u := range append(uses, use{never, never}) {
+		for _, s := range m.settings[queue] {
+			if limit, ok := s.duration("x-expires"); ok && idleFrom != never {
+				if due := s.Intersect(span{From: idleFrom + limit - timerError, To: u.begun}); !due.Empty() {
+					all = append(all, write{span: m.faults.effect(due, history.Unknown)})
+				}
+			}
+		}
+		idleFrom = max(idleFrom, u.idleFrom)
+	}
+	return all
+}
+
+func (m *model) indexConsumers() {
+	m.consumers = map[string][]*history.Consumer{}
+	for _, c := range m.Consumers {
+		if c.Start.Outcome != history.Refused {
+			m.consumers[c.Start.Queue] = append(m.consumers[c.Start.Queue], c)
+		}
+	}
+}
+
+// subscribed is the span in which a queue certainly has the consumer. It may be empty.
+func (m *model) subscribed(c *history.Consumer) span {
+	if c.Start.Outcome != history.Done {
+		return span{From: never, To: -never}
+	}
+	return span{From: c.Start.To, To: min(c.End.From, m.faults.nextDisruption(c.Start.From))}
+}
+
+// maybeSubscribed is the span in which a queue may have the consumer.
+func (m *model) maybeSubscribed(c *history.Consumer) span {
+	return span{From: c.Start.From, To: m.faults.deadline(c.End.To)}
+}

@@ -1,0 +1,144 @@
+package model
+
+import (
+	"slices"
+	"testing"
+
+	"warren/test/harness/fault"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// twin is a history that is right, and with one change violates a property.
+type twin struct {
+	name     string
+	property Property
+	write    func(s *script, wrong bool)
+}
+
+func checkTwins(t *testing.T, twins []twin) {
+	for _, c := range twins {
+		t.Run(c.name, func(t *testing.T) {
+			right, wrong := newScript(), newScript()
+			c.write(right, false)
+			c.write(wrong, true)
+			if got := right.violated(); len(got) > 0 {
+				t.Errorf("the right history violates %v", got)
+			}
+			if got := wrong.violated(); !slices.Contains(got, c.property) {
+				t.Errorf("the wrong history violates %v, want %s", got, c.property)
+			}
+		})
+	}
+}
+
+func rejectedIn(queue string) history.Death {
+	return history.Death{Queue: queue, Reason: rejected, Count: 1}
+}
+
+func TestAMessageIsGoneOnlyForAReason(t *testing.T) {
+	checkTwins(t, []twin{
+		{"an unconfirmed message may be lost", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			if m := s.publish("q"); !wrong {
+				m.Outcome = history.Unknown
+			}
+		}},
+		{"a cleared policy drops nothing", Conservation, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.do(ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "q", Args: ops.Table{"max-length": 1}})
+			if wrong {
+				s.do(ops.Step{Op: ops.ClearPolicy, Name: "p"})
+			}
+			s.publish("q")
+			s.get("q", s.publish("q").ID, ops.Ack)
+		}},
+		{"a length limit drops only the excess", Conservation, func(s *script, wrong bool) {
+			s.declare("q", ops.Table{"x-max-length": 1})
+			if s.publish("q"); !wrong {
+				s.get("q", s.publish("q").ID, ops.Ack)
+			}
+		}},
+		{"a dead letter outlives its queue", Conservation, func(s *script, wrong bool) {
+			s.declareWithDeadLetters()
+			s.get("q", s.publish("q").ID, ops.Reject)
+			if s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"}); !wrong {
+				s.get("dead", 0, ops.Ack, rejectedIn("q"))
+			}
+		}},
+		{"only a failure counts towards a delivery limit", Conservation, func(s *script, wrong bool) {
+			s.declare("q", ops.Table{"x-delivery-limit": 0})
+			if d := s.get("q", s.publish("q").ID, ops.Fail); wrong {
+				d.Settlement = ops.Requeue
+			}
+		}},
+	})
+}
+
+func TestAMessageArrivesOnceByAPermittedWay(t *testing.T) {
+	checkTwins(t, []twin{
+		{"an acknowledged message is no dead letter", Origin, func(s *script, wrong bool) {
+			s.declareWithDeadLetters()
+			if d := s.get("q", s.publish("q").ID, ops.Reject); wrong {
+				d.Settlement = ops.Ack
+			}
+			s.get("dead", 0, ops.Ack, rejectedIn("q"))
+		}},
+		{"a redelivery says so", Uniqueness, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.get("q", s.publish("q").ID, ops.Requeue)
+			s.get("q", 0, ops.Ack).Redelivered = !wrong
+		}},
+		{"an acknowledgement outlives the crash of another node", Uniqueness, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.get("q", s.publish("q").ID, ops.Ack)
+			s.fault(map[bool]fault.Kind{false: fault.Isolate, true: fault.Kill}[wrong])
+			s.get("q", 0, ops.Ack).Redelivered = true
+		}},
+	})
+}
+
+func TestAReadyMessageIsNotOvertaken(t *testing.T) {
+	checkTwins(t, []twin{
+		{"by a later one", Order, func(s *script, wrong bool) {
+			s.declare("q", ops.Table{"x-max-priority": 1})
+			if _, later := s.publish("q"), s.publish("q"); !wrong {
+				later.Priority = 1
+			}
+			s.get("q", 1, ops.Ack)
+			s.get("q", 0, ops.Ack)
+		}},
+		{"after it has returned", Order, func(s *script, wrong bool) {
+			s.declare("q", map[bool]ops.Table{false: {"x-delayed-retry-min": 60_000}}[wrong])
+			s.get("q", s.publish("q").ID, ops.Requeue)
+			s.do(ops.Step{Op: ops.Get, Queue: "q"}).Empty = true
+			s.get("q", 0, ops.Ack).Redelivered = true
+		}},
+	})
+}
+
+func TestBackupsCredentialsAndQueuesAreKept(t *testing.T) {
+	checkTwins(t, []twin{
+		{"a backup has the messages that stay", Backup, func(s *script, wrong bool) {
+			s.declare("q", nil)
+			s.publish("q")
+			if backup := s.do(ops.Step{Op: ops.Backup}); !wrong {
+				backup.Saved = []history.Saved{{Queue: "q"}}
+			}
+			s.get("q", 0, ops.Ack)
+		}},
+		{"a deleted user stays out", Access, func(s *script, wrong bool) {
+			s.do(ops.Step{Op: ops.AddUser, Password: "secret"})
+			s.do(ops.Step{Op: ops.SetUserTags, Tag: "administrator"})
+			if deletion := s.do(ops.Step{Op: ops.DeleteUser}); !wrong {
+				deletion.Outcome = history.Unknown
+			}
+			s.do(ops.Step{Op: ops.HTTPLogin, Password: "secret"})
+		}},
+		{"a queue expires only after its time", Progress, func(s *script, wrong bool) {
+			s.declare("q", ops.Table{"x-expires": map[bool]int{false: 1000, true: 60_000}[wrong]})
+			r := s.do(ops.Step{Op: ops.Get, Queue: "q"})
+			r.Outcome, r.Code = history.Refused, notFound
+		}},
+	})
+}

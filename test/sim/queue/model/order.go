@@ -1,0 +1,190 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// wait is a message that is ready in its queue until one of its deliveries.
+type wait struct {
+	*stay
+	// previous is the delivery after which it returned, or nil. next ends the wait.
+	previous, next *delivery
+}
+
+// checkOrder looks at published messages and at the dead letters of rejects, if they have a single
+// copy in their queue. A later delivery proves that such a message was still there.
+func (m *model) checkOrder() {
+	for _, queue := range sortedKeys(m.inQueue) {
+		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
+			return !m.unique(s.place) || (s.parent != nil || s.message.Outcome != history.Done) && m.rejectOf(s) == nil
+		})
+		for _, s := range ordered {
+			var previous *delivery
+			for _, next := range m.deliveries[s.place] {
+				w := wait{s, previous, next}
+				if previous = next; m.mayBeParked(w) {
+					continue
+				}
+				if s.parent == nil || w.previous != nil {
+					m.checkRequestsDuring(w)
+				}
+				if overtaker := m.overtaker(w, ordered); overtaker != nil {
+					m.violate(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.place, next.At, overtaker.Message, overtaker.At)
+				}
+			}
+		}
+	}
+}
+
+// mayBeParked: under a global prefetch count the client's node may hold a message for a moment that
+// the channel cannot take, and give it back (docs/reference/compatibility.md).
+func (m *model) mayBeParked(w wait) bool {
+	during := span{From: w.enter.From, To: w.next.At}
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
+}
+
+// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended
+// before it was written. It then returns without a trace. The successor of a single active consumer waits for it.
+func (m *model) mayBeUnwritten(w wait, t moment) bool {
+	from := w.enter.From
+	if w.previous != nil {
+		from = w.previous.released
+	}
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+		ended := c.Ending > history.Revoked && c.End.From < w.next.At && (w.previous == nil || c.Start.Channel != w.previous.channel || c.End.From > from)
+		return ended && m.maybeSubscribed(c).Overlaps(span{From: from, To: t})
+	}) && !m.singleActive(w.name)
+}
+
+// mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message
+// returns to its place if the destination does not take it.
+func (m *model) mayBeMoving(w wait, during span) bool {
+	return slices.ContainsFunc(m.requests(during.Intersect(since(w.enter.From)), ops.MoveMessages), func(r *history.Request) bool {
+		return r.Queue == w.name && !r.Copy && !r.Discard
+	})
+}
+
+func (m *model) singleActive(queue string) bool {
+	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
+}
+
+// overtaker returns a delivery of a later message during the wait, or nil.
+func (m *model) overtaker(w wait, ordered []*stay) *delivery {
+	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
+	for _, later := range ordered {
+		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
+			continue
+		}
+		for _, d := range m.deliveries[later.place] {
+			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliest, To: d.At}) {
+				continue
+			}
+			if w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d) {
+				return d
+			}
+		}
+	}
+	return nil
+}
+
+// entersBefore reports whether one message certainly enters a queue before another.
+func (m *model) entersBefore(s, later *stay) bool {
+	if s.parent == nil && later.parent == nil {
+		a, b := s.message, later.message
+		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
+	}
+	a, b := m.rejectOf(s), m.rejectOf(later)
+	return a != nil && b != nil && s.parent.name == later.parent.name && a.channel == b.channel && a.SettledAt < b.SettledAt &&
+		m.faults.calm(span{From: a.SettledAt, To: later.enter.To})
+}
+
+// rejectOf returns the delivery whose reject has certainly sent a dead letter to a stay without a wait, or nil.
+func (m *model) rejectOf(s *stay) *delivery {
+	if s.parent == nil || s.parent.keeper != "" || s.cause != nil || s.enter.To == never || !m.unique(s.parent.place) {
+		return nil
+	}
+	for _, d := range m.deliveries[s.parent.place] {
+		if d.sure && d.Settlement == ops.Reject && !d.channel.Transactional {
+			return d
+		}
+	}
+	return nil
+}
+
+// isFirst reports whether no consumer has had the message before.
+func (w wait) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
+
+// readyFor reports whether the message is ready for a frame that a channel sends at t.
+func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
+	if w.isFirst() {
+		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
+	}
+	p := w.previous
+	if p == nil || !m.returnsAtOnce(w.name) || !m.faults.connected(span{From: p.earliest, To: w.next.At}) {
+		return false
+	}
+	var connection *history.Connection
+	if ch != nil && !m.broker.Overtakes {
+		connection = ch.Connection
+	}
+	returned := p.Settlement != ops.Hold && p.tookEffectBefore(connection, t) ||
+		p.Settlement == ops.Hold && p.channel.Ending == history.Closed && m.faults.deadline(p.channel.End.To) < t
+	// Only a consumer that ends can have had the message without a trace. A cancelled one has returned it by cancel-ok.
+	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+		return c.Ending == history.Cancelled && c.End.Overlaps(span{From: t, To: w.next.At}) ||
+			c.Ending > history.Cancelled && m.faults.effect(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
+			c.Ending > history.Cancelled && c.Start.From < w.next.At && c.End.To > p.At && c.Start.Channel != p.channel
+	})
+}
+
+// handedOn reports whether the message was ready when d was dispatched, because d's consumer was the
+// only one to receive anything: the only consumer so far, or the successor of a single active consumer.
+func (m *model) handedOn(w wait, d *delivery) bool {
+	if d.Consumer == nil || d.Consumer != w.next.Consumer || !m.returnsAtOnce(w.name) {
+		return false
+	}
+	if p := w.previous; p != nil {
+		return m.singleActive(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == ops.Hold &&
+			p.Consumer.Ending > history.Revoked && p.Request.Args == nil && d.Request.Args == nil && p.At < d.At
+	}
+	during := span{From: w.enter.From, To: w.next.At}
+	return !slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool { return r.Queue == w.name }) &&
+		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
+}
+
+// returnsAtOnce reports whether messages return to their place in a queue without a delay, and only
+// when clients say so.
+func (m *model) returnsAtOnce(queue string) bool {
+	return !m.mayHave(queue, always(), func(x setting) bool {
+		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||
+			m.broker.ReordersReturns && x.Table["x-queue-type"] == "quorum"
+	})
+}
+
+// checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.
+func (m *model) checkRequestsDuring(w wait) {
+	for _, r := range m.Requests {
+		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliest {
+			continue
+		}
+		missed := r.Op == ops.Get && r.Empty || r.Op == ops.Purge || r.Op == ops.ForcePurge || m.endsIdleConsumer(r)
+		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.readyFor(w, r.Channel, r.From) {
+			m.violate(Order, "%v was ready until %v, and %s missed it at %v", w.place, w.next.At, r.Op, r.From)
+		}
+	}
+}
+
+// endsIdleConsumer reports whether a request cancels an active consumer with unlimited credit that
+// has received nothing.
+func (m *model) endsIdleConsumer(r *history.Request) bool {
+	if r.Op != ops.Cancel || !m.faults.calm(r.Span) || m.mayHave(r.Queue, always(), has("x-single-active-consumer")) {
+		return false
+	}
+	return !m.broker.Overtakes && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
+		return c.End == r.Span && c.Prefetch == 0 && c.Start.Args == nil && c.Start.To+m.broker.Latency < r.From &&
+			!slices.ContainsFunc(m.Deliveries, func(d *history.Delivery) bool { return d.Consumer == c })
+	})
+}

@@ -1,0 +1,89 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	notFound = 404
+	// answerWait is how long a healthy cluster may take to answer a request that is pending.
+	answerWait = 10 * time.Second
+)
+
+// checkProgress finds stalls, and connections, queues and consumers that end without a cause.
+// A consumer that is not served shows as a violation of conservation.
+func (m *model) checkProgress() {
+	for _, text := range m.ProtocolErrors {
+		m.violate(Progress, "%s", text)
+	}
+	for _, r := range m.Requests {
+		m.checkResponse(r)
+	}
+	for _, message := range m.Messages {
+		if message.To == never && !message.Channel.Transactional {
+			m.violate(Progress, "message %d was neither confirmed nor refused", message.ID)
+		}
+	}
+	for _, c := range m.Consumers {
+		if during := (span{From: c.Start.From, To: c.End.To}); c.Ending == history.Revoked && m.queues[c.Start.Queue].mustExist(during) && !m.faults.beforeDataLoss(during.From) {
+			m.violate(Progress, "the broker cancelled a consumer of %s at %v, although the queue exists", c.Start.Queue, c.End.To)
+		}
+	}
+	for _, ch := range m.Channels {
+		closings := m.requests(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)
+		if ch.Ending == history.Lost && m.faults.calm(ch.End) && len(closings) == 0 && !(m.broker.FailsAtDeletions && m.anyDeletion(ch.End)) {
+			m.violate(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
+		}
+	}
+}
+
+func (m *model) anyDeletion(during span) bool {
+	for _, registers := range []map[string]register{m.queues, m.exchanges} {
+		for _, r := range registers {
+			if slices.ContainsFunc(r.deletions(), func(w write) bool { return w.Overlaps(during) }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m *model) checkResponse(r *history.Request) {
+	queue := m.queues[r.Queue]
+	switch {
+	case r.Queue == ops.ReplyQueue && r.Error != history.NoResponse:
+	case r.Error == history.NoResponse && m.faults.calm(span{From: r.To - answerWait, To: r.To}):
+		m.violate(Progress, "%s at %v got no response", r.Op, r.From)
+	case r.Op == ops.Get || r.Op == ops.Consume || r.Op == ops.Purge:
+		if r.Code == notFound && queue.mustExist(r.Span) {
+			m.violate(Progress, "%s at %v did not find %s, which exists", r.Op, r.From, r.Queue)
+		}
+		if r.Outcome == history.Done && !queue.mayExist(r.Span) {
+			m.violate(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
+		}
+	case r.Op == ops.DeclareQueue && r.Outcome == history.Done && !r.Channel.STOMP && r.Consumers < m.consumersAt(r):
+		m.violate(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.consumersAt(r), r.From, r.Consumers)
+	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.consumersAt(r) > 0:
+		m.violate(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+	}
+}
+
+// consumersAt counts the consumers that a request has certainly found on its queue.
+func (m *model) consumersAt(r *history.Request) (n int) {
+	others := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
+	for _, c := range m.consumers[r.Queue] {
+		sure := m.subscribed(c)
+		if c.Ending == history.Revoked && c.End.To > r.From { // by this request, unless there is another deletion
+			sure.To = m.faults.nextDisruption(c.Start.From)
+		}
+		life := span{From: c.Start.From, To: r.To}
+		if sure.From < r.From && sure.To > r.To && !slices.ContainsFunc(others, func(w write) bool { return w.Overlaps(life) }) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,85 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// register is one object of the topology over time. Its value is the step that made the object,
+// or nil while the object is absent.
+type register []write
+
+// write changes a register at one moment of its span, or never if it is not certain.
+type write struct {
+	span
+	value   *ops.Step
+	certain bool
+	// connection is the one whose frame causes the write, if any.
+	connection *history.Connection
+	// ifEmpty marks the deletion of a queue that has no ready messages.
+	ifEmpty bool
+	// retried marks an auto-deletion, which a leader repeats until it succeeds or the queue has a consumer.
+	retried bool
+}
+
+// version is a value, and the span in which it may be the current one.
+type version struct {
+	span
+	value *ops.Step
+}
+
+// versions returns all values. A value may be current from the start of its write until the end
+// of a certain write that began after it. It omits a version whose span lies within that of an equal one:
+// settings multiply the versions of several registers.
+func (r register) versions() (all []version) {
+	initial := write{span: span{From: -never, To: -never}}
+	for _, w := range append(register{initial}, r...) {
+		v := version{since(w.From), w.value}
+		for _, later := range r {
+			if later.certain && later.From > w.To {
+				v.To = min(v.To, later.To)
+			}
+		}
+		if !slices.ContainsFunc(all, func(other version) bool { return other.value == v.value && other.Intersect(v.span) == v.span }) {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// possible returns the distinct values that may be current at some moment of s: those of the
+// versions that overlap s. It avoids the quadratic time of versions, because every stay calls it.
+func (r register) possible(s span) (values []*ops.Step) {
+	overwritten := -never // the writes that ended before this are no longer current in s
+	for _, w := range r {
+		if w.certain && w.To < s.From {
+			overwritten = max(overwritten, w.From)
+		}
+	}
+	if overwritten == -never && !s.Empty() {
+		values = append(values, nil)
+	}
+	for _, w := range r {
+		if w.To >= overwritten && since(w.From).Overlaps(s) && !slices.Contains(values, w.value) {
+			values = append(values, w.value)
+		}
+	}
+	return values
+}
+
+// may reports whether the object may exist at some moment of s, with a value that passes the test.
+func (r register) may(s span, test func(*ops.Step) bool) bool {
+	return slices.ContainsFunc(r.possible(s), func(v *ops.Step) bool { return v != nil && test(v) })
+}
+
+func (r register) mayExist(s span) bool { return r.may(s, func(*ops.Step) bool { return true }) }
+
+// mustExist reports whether the object exists during all of s.
+func (r register) mustExist(s span) bool { return !slices.Contains(r.possible(s), nil) }
+
+// deletions returns the writes that remove the object.
+func (r register) deletions() register {
+	return slices.DeleteFunc(slices.Clone(r), func(w write) bool { return w.value != nil })
+}

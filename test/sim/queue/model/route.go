@@ -1,0 +1,189 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"warren/test/sim/queue/ops"
+)
+
+// Exchange types with a behaviour beyond matching.
+const (
+	delayedExchange = "x-delayed-message"
+	historyExchange = "x-recent-history"
+	dedupExchange   = "x-message-deduplication"
+)
+
+// routing is the result of publishing a message to an exchange at some moment of a span.
+type routing struct {
+	// may are the queues that can receive it, and the exchanges that can keep it.
+	may []target
+	// At least one name of each element of must receives it.
+	must [][]string
+}
+
+type target struct {
+	name string
+	// keeper is the type of the exchange that keeps the message; empty for a queue.
+	keeper string
+	// filtered says that a deduplicating exchange may be on the way, and filter names one that must be.
+	filtered bool
+	filter   string
+	// chosenBy names the exchange that picks one of its bindings, if every way leads through that choice.
+	chosenBy string
+}
+
+// walk follows all possible ways of a message.
+type walk struct {
+	*model
+	routing
+	during  span
+	keys    []string
+	content content
+	avoid   func(queue string) bool
+}
+
+// way is the path of a walk to an exchange.
+type way struct {
+	target
+	exchanges []string
+	certain   bool
+}
+
+// route routes by all keys. avoid, which may be nil, excludes queues.
+func (m *model) route(exchange string, keys []string, c content, during span, avoid func(string) bool) routing {
+	w := walk{model: m, during: during, keys: keys, content: c, avoid: avoid}
+	w.enter(exchange, way{certain: true})
+	return w.routing
+}
+
+func (w *walk) enter(name string, via way) {
+	if slices.Contains(via.exchanges, name) {
+		return
+	}
+	via.exchanges = append(slices.Clip(via.exchanges), name)
+	if name == "" {
+		for _, key := range w.keys {
+			w.reach(key, via)
+		}
+		return
+	}
+	declarations := w.exchanges[name].possible(w.during)
+	via.certain = via.certain && len(declarations) == 1
+	for _, x := range declarations {
+		if x != nil {
+			w.through(x, via)
+		}
+	}
+}
+
+func (w *walk) through(x *ops.Step, via way) {
+	kind := x.Type
+	switch kind {
+	case delayedExchange:
+		if kind, _ = x.Args.Text("x-delayed-type"); w.content.delayed {
+			w.add(x.Exchange, delayedExchange, via, true)
+			return
+		}
+	case historyExchange:
+		if !w.content.noHistory {
+			w.add(x.Exchange, historyExchange, via, false)
+		}
+	case dedupExchange:
+		via.filtered, via.filter = true, x.Exchange
+	}
+	chooses := slices.Contains([]string{"x-random", "x-local-random", "x-consistent-hash", "x-modulus-hash"}, kind)
+	var mayMatch, mustMatch bool
+	var choices []string
+	for b, reg := range w.bindings {
+		if b.source != x.Exchange || !reg.may(w.during, func(s *ops.Step) bool { return w.matches(kind, s) }) {
+			continue
+		}
+		next, bound := via, reg.mustExist(w.during)
+		mayMatch, mustMatch, next.certain = true, mustMatch || bound, via.certain && bound && !chooses
+		if chooses && len(w.keys) == 1 {
+			next.chosenBy = x.Exchange
+		}
+		if choices = append(choices, b.queue); b.exchange != "" {
+			w.enter(b.exchange, next)
+		} else {
+			w.reach(b.queue, next)
+		}
+	}
+	// x-local-random reaches no queue in the memory of another node.
+	if chooses && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.doubtful) {
+		w.must = append(w.must, choices)
+	}
+	if !mustMatch || kind == "x-local-random" {
+		via.certain = via.certain && !mayMatch
+		w.alternate(x.Exchange, via)
+	}
+}
+
+func (w *walk) alternate(exchange string, via way) {
+	var names []any
+	for _, s := range w.settings[exchange] {
+		if name := s.Table["alternate-exchange"]; s.Overlaps(w.during) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	via.certain = via.certain && len(names) == 1
+	for _, name := range names {
+		if name, ok := name.(string); ok {
+			w.enter(name, via)
+		}
+	}
+}
+
+// doubtful reports whether a queue may not take a message that is routed to it.
+func (w *walk) doubtful(queue string) bool {
+	return !w.queues[queue].mustExist(w.during) || w.avoid != nil && w.avoid(queue)
+}
+
+func (w *walk) reach(queue string, via way) {
+	if w.queues[queue].mayExist(w.during) && (w.avoid == nil || !w.avoid(queue)) {
+		w.add(queue, "", via, !w.doubtful(queue))
+	}
+}
+
+func (w *walk) add(name, keeper string, via way, takes bool) {
+	if via.certain && takes {
+		w.must = append(w.must, []string{name})
+	}
+	at := slices.IndexFunc(w.may, func(t target) bool { return t.name == name })
+	if at < 0 {
+		via.name, via.keeper = name, keeper
+		w.may = append(w.may, via.target)
+		return
+	}
+	t := &w.may[at]
+	t.filtered = t.filtered || via.filtered
+	if t.filter != via.filter {
+		t.filter = ""
+	}
+	if t.chosenBy != via.chosenBy {
+		t.chosenBy = ""
+	}
+}
+
+func (w *walk) matches(kind string, b *ops.Step) bool {
+	switch kind {
+	case "direct":
+		return slices.Contains(w.keys, b.Key)
+	case "topic":
+		return slices.ContainsFunc(w.keys, func(key string) bool { return topicMatches(strings.Split(b.Key, "."), strings.Split(key, ".")) })
+	case "headers":
+		return b.Args["colour"] == w.content.colour
+	}
+	return true
+}
+
+func topicMatches(pattern, words []string) bool {
+	switch {
+	case len(pattern) == 0:
+		return len(words) == 0
+	case pattern[0] == "#":
+		return topicMatches(pattern[1:], words) || len(words) > 0 && topicMatches(pattern, words[1:])
+	}
+	return len(words) > 0 && (pattern[0] == "*" || pattern[0] == words[0]) && topicMatches(pattern[1:], words[1:])
+}

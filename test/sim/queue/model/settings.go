@@ -1,0 +1,132 @@
+package model
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/ops"
+)
+
+const (
+	// timerError allows for brokers that round times to milliseconds.
+	timerError = 2 * time.Millisecond
+	// quorumDeliveryLimit is the default of queues that are declared with the type quorum.
+	quorumDeliveryLimit = 20
+)
+
+// setting is the arguments that a queue or an exchange may work by during a span: those of its
+// declaration, merged with a policy and an operator policy.
+type setting struct {
+	span
+	declaration *ops.Step
+	ops.Table
+}
+
+func (m *model) findSettings() {
+	m.settings = map[string][]setting{}
+	for name, reg := range m.queues {
+		m.settings[name] = m.combine(name, reg, "x-")
+	}
+	for name, reg := range m.exchanges {
+		m.settings[name] = m.combine(name, reg, "")
+	}
+}
+
+// combine returns a setting for each combination of a declaration and policies that may coexist.
+// The key of an argument is the prefix and the key of the policy.
+func (m *model) combine(name string, declarations register, prefix string) (all []setting) {
+	type combination struct {
+		span
+		policy, operator *ops.Step
+	}
+	combinations := []combination{{span: always()}}
+	for _, policy := range sortedKeys(m.policies) {
+		var next []combination
+		for _, v := range m.policies[policy].versions() {
+			applies := v.value != nil && regexp.MustCompile(v.value.Pattern).MatchString(name)
+			for _, c := range combinations {
+				switch c.span = c.Intersect(v.span); {
+				case c.Empty():
+					continue
+				case applies && v.value.Op == ops.SetOperatorPolicy:
+					c.operator = v.value
+				case applies && (c.policy == nil || v.value.Priority > c.policy.Priority):
+					c.policy = v.value
+				}
+				next = append(next, c)
+			}
+		}
+		combinations = next
+	}
+	for _, v := range declarations.versions() {
+		for _, c := range combinations {
+			if s := c.Intersect(v.span); v.value != nil && !s.Empty() {
+				all = append(all, setting{s, v.value, merge(v.value.Args, c.policy, c.operator, prefix)})
+			}
+		}
+	}
+	// Of equal ways into a queue, only the first counts towards its length, so that must be the earliest.
+	slices.SortStableFunc(all, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
+	return all
+}
+
+// merge takes the lowest of the numbers. Of other values an argument comes before an operator
+// policy, and that before a policy.
+func merge(args ops.Table, policy, operator *ops.Step, prefix string) ops.Table {
+	merged := ops.Table{}
+	maps.Copy(merged, args)
+	for _, p := range []*ops.Step{operator, policy} {
+		if p == nil {
+			continue
+		}
+		for key, value := range p.Args {
+			n, isNumber := p.Args.Int(key)
+			old, _ := merged.Int(prefix + key)
+			if merged[prefix+key] == nil || isNumber && n >= 0 && (n < old || old < 0) {
+				merged[prefix+key] = value
+			}
+		}
+	}
+	return merged
+}
+
+// mayHave reports whether some setting of a queue during s passes the test.
+func (m *model) mayHave(queue string, s span, test func(setting) bool) bool {
+	return slices.ContainsFunc(m.settings[queue], func(x setting) bool { return x.Overlaps(s) && test(x) })
+}
+
+// has returns the test for an argument with any value.
+func has(key string) func(setting) bool { return func(s setting) bool { return s.Table[key] != nil } }
+
+func (s setting) duration(key string) (time.Duration, bool) {
+	ms, ok := s.Int(key)
+	return time.Duration(ms) * time.Millisecond, ok
+}
+
+// exceededBy reports whether so many ready messages, with so many bytes, are above a length limit.
+func (s setting) exceededBy(messages, bytes int) bool {
+	maxMessages, limited := s.Int("x-max-length")
+	maxBytes, limitedBytes := s.Int("x-max-length-bytes")
+	return limited && messages > maxMessages || limitedBytes && bytes > maxBytes
+}
+
+func (s setting) refuses() bool {
+	return s.Table["x-overflow"] == "reject-publish" || s.Table["x-overflow"] == "reject-publish-dlx"
+}
+
+func (s setting) deliveryLimit() (int, bool) {
+	n, ok := s.Int("x-delivery-limit")
+	if !ok && s.Table["x-queue-type"] == "quorum" {
+		return quorumDeliveryLimit, true
+	}
+	return n, ok && n >= 0
+}
+
+func (s setting) hasPriorities() bool {
+	return s.Table["x-max-priority"] != nil || s.Table["x-queue-type"] == "quorum"
+}
+
+func (s setting) keepsDeadLetters() bool { return s.Table["x-dead-letter-strategy"] == "at-least-once" }

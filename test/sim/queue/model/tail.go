@@ -1,0 +1,28 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/queue/history"
+)
+
+// checkTails checks that a tail shows only published messages, without their BCC header, and each
+// position of a queue once. The other checks ignore tails, and so prove that they disturb nothing.
+func (m *model) checkTails() {
+	reusesPositions := slices.ContainsFunc(m.Faults, func(f history.Fault) bool { return f.LosesData })
+	for _, t := range m.Tails {
+		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // with the message at each
+		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
+		for _, x := range t.Shown {
+			switch earlier, shown := positions[x.Position]; {
+			case x.Message < 0:
+				m.violate(Origin, "the tail of %s shows a message that was not published", subject)
+			case x.HasBCC:
+				m.violate(Access, "the tail of %s shows the BCC header of message %d", subject, x.Message)
+			case t.Queue != "" && shown && !reusesPositions && (!replaced || earlier == x.Message):
+				m.violate(Uniqueness, "the tail of %s shows position %d twice", subject, x.Position)
+			}
+			positions[x.Position] = x.Message
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package model
+
+import (
+	"testing"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+func TestATailMayShowOnlyPublishedMessagesOnce(t *testing.T) {
+	for want, shown := range map[Property][]history.Tailed{
+		"":         {{Position: 1}, {Position: 2}},
+		Origin:     {{Message: -1}},
+		Access:     {{HasBCC: true}},
+		Uniqueness: {{Position: 1}, {Position: 1}},
+	} {
+		var got Property
+		for _, v := range Check(&history.History{Tails: []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: shown}}}, Broker{}) {
+			got += v.Property
+		}
+		if got != want {
+			t.Errorf("%+v violates %q, want %q", shown, got, want)
+		}
+	}
+}

@@ -1,0 +1,151 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// topology holds the registers of the vhost and of the restricted user.
+type topology struct {
+	queues, exchanges, policies, topicPermissions map[string]register
+	bindings                                      map[binding]register
+	password, tag, permissions                    register
+	values                                        map[string]*ops.Step // equal steps share a pointer
+}
+
+type binding struct{ source, queue, exchange, key, args string }
+
+func bindingOf(s *ops.Step) binding {
+	return binding{s.Exchange, s.ToQueue, s.ToExchange, s.Key, fmt.Sprint(s.Args)}
+}
+
+func (m *model) buildTopology() {
+	m.topology = topology{
+		queues: map[string]register{}, exchanges: map[string]register{}, policies: map[string]register{},
+		topicPermissions: map[string]register{}, bindings: map[binding]register{}, values: map[string]*ops.Step{},
+	}
+	var vhostDeletions, userDeletions register
+	for _, r := range m.Requests {
+		switch w := m.writeOf(r); {
+		case r.Outcome == history.Refused:
+		case r.Op == ops.DeleteVHost:
+			vhostDeletions = append(vhostDeletions, w)
+		case r.Op == ops.DeleteUser:
+			userDeletions = append(userDeletions, w)
+		case r.Op == ops.Restore:
+			m.restore(r, w)
+		case r.Op == ops.Import:
+			for _, declaration := range r.Declarations() {
+				m.apply(&history.Request{Step: declaration}, w)
+			}
+		default:
+			m.apply(r, w)
+		}
+	}
+	for _, registers := range []map[string]register{m.queues, m.exchanges, m.policies, m.topicPermissions} {
+		for name := range registers {
+			registers[name] = append(registers[name], vhostDeletions...)
+		}
+	}
+	m.password, m.tag = append(m.password, userDeletions...), append(m.tag, userDeletions...)
+	m.permissions = slices.Concat(m.permissions, userDeletions, vhostDeletions)
+	for name := range m.topicPermissions {
+		m.topicPermissions[name] = append(m.topicPermissions[name], userDeletions...)
+	}
+	m.findSettings()
+	m.addImplicitDeletions()
+	for b := range m.bindings {
+		m.bindings[b] = slices.Concat(m.bindings[b], m.exchanges[b.source].deletions(), m.exchanges[b.exchange].deletions(), m.queues[b.queue].deletions())
+	}
+}
+
+// writeOf returns the write of a request, as a deletion.
+func (m *model) writeOf(r *history.Request) write {
+	w := write{span: m.faults.effect(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
+	if r.Channel != nil {
+		w.connection = r.Channel.Connection
+	}
+	return w
+}
+
+func (m *model) apply(r *history.Request, w write) {
+	switch r.Op {
+	case ops.DeclareQueue, ops.DeclareExchange, ops.Bind, ops.SetPolicy, ops.SetOperatorPolicy,
+		ops.AddUser, ops.ChangePassword, ops.SetUserTags, ops.SetPermissions, ops.SetTopicPermissions:
+		w.value = m.valueOf(r.Step)
+	}
+	switch r.Op {
+	case ops.DeclareQueue, ops.DeleteQueue, ops.ForceDeleteQueue:
+		m.queues[r.Queue] = append(m.queues[r.Queue], w)
+	case ops.DeclareExchange, ops.DeleteExchange:
+		m.exchanges[r.Exchange] = append(m.exchanges[r.Exchange], w)
+	case ops.Bind, ops.Unbind:
+		b := bindingOf(&r.Step)
+		m.bindings[b] = append(m.bindings[b], w)
+	case ops.SetPolicy, ops.ClearPolicy, ops.SetOperatorPolicy, ops.ClearOperatorPolicy:
+		m.policies[r.Name] = append(m.policies[r.Name], w)
+	case ops.AddUser, ops.ChangePassword, ops.ClearPassword:
+		m.password = append(m.password, w)
+	case ops.SetUserTags:
+		m.tag = append(m.tag, w)
+	case ops.SetPermissions, ops.ClearPermissions:
+		m.permissions = append(m.permissions, w)
+	case ops.SetTopicPermissions:
+		m.topicPermissions[r.Exchange] = append(m.topicPermissions[r.Exchange], w)
+	case ops.ClearTopicPermissions:
+		for _, other := range m.Requests {
+			if other.Op == ops.SetTopicPermissions {
+				m.topicPermissions[other.Exchange] = append(m.topicPermissions[other.Exchange], w)
+			}
+		}
+	}
+}
+
+func (m *model) valueOf(s ops.Step) *ops.Step {
+	s.PauseMs, s.Async, s.Client = 0, false, 0
+	key := fmt.Sprint(s)
+	if m.values[key] == nil {
+		m.values[key] = &s
+	}
+	return m.values[key]
+}
+
+// restore may bring back any object that may have existed during the backup.
+func (m *model) restore(r *history.Request, w write) {
+	w.certain = false
+	again := func(reg register) register {
+		for _, w.value = range reg.possible(r.Source.Span) {
+			if w.value != nil && !inMemory(w.value) {
+				reg = append(reg, w)
+			}
+		}
+		return reg
+	}
+	for name, reg := range m.queues {
+		if r.Queue == "" || r.Queue == name {
+			m.queues[name] = again(reg)
+		}
+	}
+	for b, reg := range m.bindings {
+		if r.Queue == "" || r.Queue == b.queue {
+			m.bindings[b] = again(reg)
+		}
+	}
+	for name, reg := range m.exchanges {
+		m.exchanges[name] = again(reg)
+	}
+	if r.Queue == "" {
+		for _, registers := range []map[string]register{m.policies, m.topicPermissions} {
+			for name, reg := range registers {
+				registers[name] = again(reg)
+			}
+		}
+		m.permissions = again(m.permissions)
+	}
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

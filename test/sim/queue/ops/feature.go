@@ -1,0 +1,76 @@
+package ops
+
+// feature is a part of the broker that a schedule may use. Each seed enables a random subset
+// (swarm testing), so that any two features often meet without a third one hiding the result.
+type feature int
+
+const (
+	exchanges feature = iota
+	choosingExchanges
+	delayedExchanges
+	historyExchanges
+	alternateExchanges
+	exchangeBindings
+	extraKeys
+	deduplication
+	deadLetters
+	expiry
+	lengthLimits
+	refusals
+	deliveryLimits
+	delayedRetry
+	consumerTimeouts
+	priorities
+	singleActive
+	quorumType
+	hints
+	inMemoryQueues
+	selfDeletingQueues
+	policies
+	largeMessages
+	bursts
+	transactions
+	consumers
+	autoAck
+	prefetch
+	rejects
+	requeues
+	gets
+	directReplies
+	clientFailures
+	purges
+	queueDeletion
+	topologyChanges
+	vhostDeletion
+	access
+	queueMoves
+	messageMoves
+	backups
+	operators
+	featureCount
+)
+
+// share is the probability that a schedule uses a feature. Features that excuse the loss of many
+// messages are rare, and features that others depend on are frequent.
+func (f feature) share() float64 {
+	switch f {
+	case consumers:
+		return 0.8
+	case deadLetters, exchanges, prefetch, rejects, requeues:
+		return 0.55
+	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts, backups, selfDeletingQueues:
+		return 0.4
+	case delayedExchanges, refusals:
+		return 0.35
+	case historyExchanges, consumerTimeouts:
+		return 0.08
+	case hints, vhostDeletion, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
+		return 0.15
+	}
+	return 0.25
+}
+
+// portable reports whether RabbitMQ has the feature, with the plugins that come with it.
+func (f feature) portable() bool {
+	return f != delayedExchanges && f != deduplication && f != queueMoves && f != messageMoves && f != backups
+}

@@ -1,0 +1,171 @@
+package ops
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"warren/mq/queuearg"
+)
+
+// featureKeys are the rows of queuearg that a feature of their own draws, together with related rows.
+var featureKeys = strings.Fields(`message-ttl expires max-length max-length-bytes overflow dead-letter-strategy
+	delivery-limit delayed-retry-type delayed-retry-min delayed-retry-max consumer-timeout queue-leader-locator
+	max-priority single-active-consumer message-deduplication queue-type`)
+
+// sample draws a value of an argument from its row. A single value uses no random number.
+func (g *generator) sample(name string) any {
+	samples := queuearg.Argument(name).Samples
+	if len(samples) == 1 {
+		return samples[0]
+	}
+	return pick(g, samples...)
+}
+
+// addOtherRows draws every other row that has samples, so a new row is drawn without code here.
+// It adds either the policy keys, or the arguments that no policy can set.
+func (g *generator) addOtherRows(t Table, policyKeys bool) {
+	for row := range queuearg.All() {
+		switch {
+		case row.Samples == nil || slices.Contains(featureKeys, row.Key()) || policyKeys != (row.Policy != queuearg.NoPolicy):
+		case policyKeys:
+			t[row.Key()] = g.sample(row.Name)
+		default:
+			t[row.Name] = g.sample(row.Name)
+		}
+	}
+}
+
+// settings draws the keys that both a policy and, with the prefix "x-", a queue's arguments can have.
+func (g *generator) settings(queue string) Table {
+	t := Table{}
+	if g.uses(deadLetters, 0.8) {
+		g.addDeadLettering(t, queue)
+	}
+	if g.uses(expiry, 0.4) {
+		t["message-ttl"] = g.sample("x-message-ttl")
+	}
+	if g.uses(selfDeletingQueues, 0.35) {
+		t["expires"] = g.sample("x-expires")
+	}
+	if g.uses(lengthLimits, 0.5) {
+		g.addLength(t, "drop-head")
+	}
+	if g.uses(refusals, 0.4) {
+		g.addLength(t, g.sample("x-overflow"))
+	}
+	if g.uses(deliveryLimits, 0.7) {
+		t["delivery-limit"] = g.sample("x-delivery-limit")
+	}
+	if g.uses(delayedRetry, 0.6) {
+		t["delayed-retry-type"] = g.sample("x-delayed-retry-type")
+		t["delayed-retry-min"], t["delayed-retry-max"] = g.sample("x-delayed-retry-min"), g.sample("x-delayed-retry-max")
+	}
+	if g.uses(consumerTimeouts, 0.6) && !g.portable {
+		t["consumer-timeout"] = g.sample("x-consumer-timeout")
+	}
+	if g.uses(hints, 0.6) {
+		t["queue-leader-locator"] = g.sample("x-queue-leader-locator")
+		if !g.portable {
+			g.addOtherRows(t, true)
+		}
+	}
+	return t
+}
+
+// addDeadLettering mostly points to the last queue, and sometimes to any, which makes chains and cycles.
+func (g *generator) addDeadLettering(t Table, queue string) {
+	to := g.queues[len(g.queues)-1]
+	if to == queue || g.chance(0.3) {
+		to = pick(g, g.queues...)
+	}
+	t["dead-letter-exchange"], t["dead-letter-routing-key"] = "", to
+	if len(g.exchanges) > 0 && g.chance(0.6) {
+		t["dead-letter-exchange"], t["dead-letter-routing-key"] = pick(g, g.exchanges...), g.key()
+		if g.chance(0.6) {
+			delete(t, "dead-letter-routing-key")
+		}
+	}
+	if g.chance(0.25) {
+		t["dead-letter-strategy"] = g.sample("x-dead-letter-strategy")
+	}
+}
+
+func (g *generator) addLength(t Table, overflow any) {
+	if g.chance(0.75) {
+		t["max-length"] = g.sample("x-max-length")
+	} else {
+		t["max-length-bytes"] = g.sample("x-max-length-bytes")
+	}
+	if overflow != "drop-head" || g.chance(0.3) {
+		t["overflow"] = overflow
+	}
+}
+
+// addArguments draws the arguments that no policy can set.
+func (g *generator) addArguments(args Table) {
+	if g.uses(priorities, 0.7) {
+		args["x-max-priority"] = g.sample("x-max-priority")
+	}
+	if g.uses(singleActive, 0.7) {
+		args["x-single-active-consumer"] = g.sample("x-single-active-consumer")
+	}
+	if g.uses(deduplication, 0.5) {
+		args["x-message-deduplication"] = g.sample("x-message-deduplication")
+	}
+	if g.uses(quorumType, 0.7) {
+		args["x-queue-type"] = g.sample("x-queue-type")
+	}
+	if g.uses(hints, 0.5) && !g.portable {
+		g.addOtherRows(args, false)
+	}
+}
+
+// chooseQueueType makes a declaration valid for one of RabbitMQ's two queue types.
+func chooseQueueType(s *Step) {
+	quorumOnly := func(key string, _ any) bool {
+		return key == "x-delivery-limit" || key == "x-dead-letter-strategy" || strings.HasPrefix(key, "x-delayed-retry")
+	}
+	if s.Args["x-queue-type"] != "quorum" && s.Args["x-delivery-limit"] == nil && s.Args["x-delayed-retry-type"] == nil {
+		maps.DeleteFunc(s.Args, quorumOnly)
+		s.Transient = false // RabbitMQ 4.3 refuses transient queues that are not exclusive
+		return
+	}
+	s.Args["x-queue-type"] = "quorum"
+	s.Transient, s.Exclusive, s.AutoDelete = false, false, false
+	delete(s.Args, "x-max-priority")
+	if s.Args["x-overflow"] == "reject-publish-dlx" {
+		s.Args["x-overflow"] = "reject-publish"
+	}
+}
+
+// policy sets a policy or an operator policy.
+func (g *generator) policy() Step {
+	queue := pick(g, g.queues...)
+	s := Step{Op: SetPolicy, Pattern: pick(g, "^q", "^"+queue, "^q0"), Args: g.settings(queue)}
+	s.Name = pick(g, "low", "low", "high")
+	if s.Name == "high" {
+		s.Priority = 1
+	}
+	if g.portable { // RabbitMQ skips a policy with a key that the queue's type does not have
+		keepKeys(s.Args, "dead-letter-exchange", "dead-letter-routing-key", "message-ttl", "expires", "max-length", "max-length-bytes")
+	}
+	switch {
+	case len(g.exchanges) > 0 && g.uses(alternateExchanges, 0.3):
+		s.Pattern, s.Args = "^x", Table{"alternate-exchange": pick(g, g.exchanges...)}
+	case g.chance(0.2):
+		s.Op, s.Name, s.Priority = SetOperatorPolicy, "operator", 0
+		maps.DeleteFunc(s.Args, func(key string, _ any) bool {
+			row := queuearg.PolicyKey(key)
+			return row.Policy != queuearg.OperatorPolicy || row.Support == queuearg.Ignored || strings.HasPrefix(key, "delayed-retry")
+		})
+	}
+	if len(s.Args) == 0 {
+		s.Args = Table{pick(g, "max-length", "max-length", "message-ttl"): pick(g, 1, 3, 50)}
+	}
+	return s
+}
+
+func keepKeys(t Table, keys ...string) {
+	maps.DeleteFunc(t, func(key string, _ any) bool { return !slices.Contains(keys, key) })
+}

@@ -1,0 +1,151 @@
+package ops
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+)
+
+// subscriptionQueue is the queue of a program's durable subscriptions.
+const subscriptionQueue = "subscription"
+
+// SubscribesToExchange reports whether the step is a durable STOMP subscription. It declares Queue,
+// and binds it to Exchange with Key.
+func (s Step) SubscribesToExchange() bool { return s.Op == Consume && s.Exchange != "" }
+
+// existsInSTOMP reports whether a STOMP client can perform the step. Qos sets the prefetch count of
+// later subscriptions.
+func (s Step) existsInSTOMP() bool {
+	switch s.Op {
+	case Publish: // STOMP headers are strings, and STOMP returns no messages
+		return s.Message.CC == "" && s.Message.BCC == "" && !s.Message.NoHistory && !s.Message.Mandatory
+	case Consume, Qos, Settle:
+		return s.Queue != ReplyQueue && !s.Exclusive && !s.Global && !slices.Contains(s.Settlements, Fail)
+	}
+	return slices.Contains([]Op{Cancel, Commit, Rollback, CloseConnection, Crash, StopReading, Login}, s.Op)
+}
+
+// addSTOMP gives some clients a STOMP client that takes over their publishes and consumers. It draws
+// from a random stream of its own, so the other steps of a seed do not depend on it.
+func addSTOMP(s *Schedule, programs []*generator, setUpSteps int) {
+	rnd := rand.New(rand.NewPCG(s.Seed, 2))
+	for _, g := range programs {
+		if g.rnd = rnd; !g.chance(0.4) {
+			continue
+		}
+		dead := g.deadLetterQueues(s.Steps)
+		for _, client := range g.clients {
+			if g.chance(0.6) {
+				g.splitClient(s, client, dead)
+				s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.stompWorker(s, dead)...)
+			}
+		}
+	}
+}
+
+// stompWorker returns steps for the newest client. It takes a backlog and settles a part of it, which
+// shows whether a settlement covers the right messages.
+func (g *generator) stompWorker(s *Schedule, dead map[string]bool) []Step {
+	queue, client := pick(g, g.queues...), len(s.Clients)-1
+	if dead[queue] {
+		return nil
+	}
+	steps := []Step{
+		{Op: Publish, Key: queue, Count: pick(g, 4, 8), Message: Message{Bytes: 16}}, {Op: Commit},
+		{Op: Consume, Queue: queue, Settlements: pick(g, []Settlement{Hold}, []Settlement{Hold, g.settlement(), Hold})},
+		{Op: Settle, PauseMs: pick(g, 2, 20), Count: pick(g, 1, 2), Settlements: []Settlement{g.settlement()}}, {Op: Commit},
+		{Op: pick(g, Cancel, CloseConnection, CloseConnection, Crash), PauseMs: pick(g, 0, 20)},
+	}
+	for i := range steps {
+		steps[i] = g.toSTOMP(steps[i], s.Clients[client], dead)
+		steps[i].Client = client
+	}
+	return steps
+}
+
+// splitClient adds a STOMP client, and moves the steps of an AMQP client to it where possible. A step
+// that acts on the state of a connection goes to both, once the AMQP client may have such state.
+func (g *generator) splitClient(s *Schedule, client int, dead map[string]bool) {
+	twin := s.Clients[client]
+	twin.STOMP = pick(g, "1.2", "1.2", "1.1")
+	s.Clients = append(s.Clients, twin)
+	var steps []Step
+	stateful := false
+	for _, step := range s.Steps {
+		if step.Client != client {
+			steps = append(steps, step)
+			continue
+		}
+		moved := g.toSTOMP(step, twin, dead)
+		moved.Client = len(s.Clients) - 1
+		switch {
+		case !moved.existsInSTOMP() || step.Op == Consume && dead[moved.Queue]:
+			stateful = stateful || step.Op == Get || step.Op == Consume || step.Op == Publish
+			steps = append(steps, step)
+		case step.Op == Qos || stateful && step.Op != Publish && step.Op != Consume && step.Op != Login:
+			step.Async, moved.PauseMs = true, 0
+			steps = append(steps, step, moved)
+		default:
+			steps = append(steps, moved)
+		}
+	}
+	s.Steps = steps
+}
+
+// toSTOMP replaces the parts of a step that STOMP lacks but can approximate, and draws STOMP's own choices.
+func (g *generator) toSTOMP(s Step, c Client, dead map[string]bool) Step {
+	s.Global, s.Message.Mandatory, s.Settlements = false, false, slices.Clone(s.Settlements)
+	for i := range s.Settlements {
+		if s.Settlements[i] == Fail {
+			s.Settlements[i] = Requeue
+		}
+	}
+	switch s.Op {
+	case CloseChannel:
+		s.Op = CloseConnection
+	case Publish:
+		s.Message.NoReceipt = !c.Transactional && g.chance(0.1)
+	case Consume:
+		s.Cumulative = !s.NoAck && g.chance(0.5)
+		if len(g.bindings) == 0 || s.Queue == ReplyQueue || dead[subscriptionQueue] || !g.chance(0.25) {
+			break
+		}
+		if b := pick(g, g.bindings...); b.Args == nil {
+			s.Queue, s.Exchange, s.Key = subscriptionQueue, b.Exchange, b.Key
+		}
+	}
+	return s
+}
+
+// deadLetterQueues returns the queues of the program that may receive dead letters. Only AMQP clients
+// consume them: the model identifies a dead letter by its x-death header, which MESSAGE lacks.
+func (g *generator) deadLetterQueues(steps []Step) map[string]bool {
+	dead, bound := map[string]bool{}, []string{subscriptionQueue}
+	for _, b := range g.bindings {
+		bound = append(bound, b.ToQueue)
+	}
+	addRoute := func(exchange, key string) {
+		queues := []string{key}
+		if exchange != "" {
+			queues = bound
+		} else if key == "" {
+			queues = append([]string{subscriptionQueue}, g.queues...)
+		}
+		for _, q := range queues {
+			dead[q] = true
+		}
+	}
+	steps = slices.DeleteFunc(slices.Clone(steps), func(s Step) bool { return !slices.Contains(g.clients, s.Client) })
+	for _, s := range steps {
+		if exchange, ok := cmp.Or(s.Args["x-dead-letter-exchange"], s.Args["dead-letter-exchange"]).(string); ok {
+			key, _ := cmp.Or(s.Args["x-dead-letter-routing-key"], s.Args["dead-letter-routing-key"]).(string)
+			addRoute(exchange, key)
+		}
+	}
+	for _, s := range steps {
+		if s.Op == MoveMessages && !s.Discard && len(dead) > 0 {
+			addRoute(s.ToExchange, s.ToQueue)
+		}
+	}
+	return dead
+}

@@ -1,0 +1,171 @@
+package ops
+
+import (
+	"fmt"
+	"slices"
+)
+
+// setUp names the queues and exchanges, and returns the steps that create them.
+func (g *generator) setUp() (steps []Step) {
+	for i := range pick(g, 1, 1, 2, 2, 3) {
+		g.queues = append(g.queues, fmt.Sprint("q", i))
+	}
+	if g.enabled[deadLetters] || g.enabled[messageMoves] {
+		g.queues = append(g.queues, fmt.Sprint("q", len(g.queues)))
+	}
+	if len(g.exchangeTypes()) > 0 {
+		for i := range pick(g, 1, 1, 2, 2, 3) {
+			g.exchanges = append(g.exchanges, fmt.Sprint("x", i))
+		}
+	}
+	for _, x := range g.exchanges {
+		g.declarations[x] = []Step{g.exchange(x)}
+	}
+	for _, q := range g.queues {
+		g.declarations[q] = g.queueVariants(q)
+	}
+	for _, x := range g.exchanges {
+		for range 1 + g.rnd.IntN(4) {
+			g.bindings = append(g.bindings, g.binding(x))
+		}
+	}
+	if g.enabled[access] {
+		steps = []Step{{Op: AddUser, Password: "first"}, {Op: SetUserTags, Tag: "administrator"}, {Op: SetPermissions, Pattern: ".*"}}
+	}
+	steps = append(steps, g.topology()...)
+	if g.uses(policies, 0.6) {
+		steps = append(steps, g.policy())
+	}
+	for i := range steps {
+		steps[i].Client = g.clients[0]
+	}
+	return steps
+}
+
+// topology declares and binds everything.
+func (g *generator) topology() (steps []Step) {
+	for _, name := range slices.Concat(g.exchanges, g.queues) {
+		steps = append(steps, g.declarations[name][0])
+	}
+	return append(steps, g.bindings...)
+}
+
+// redeclare declares one queue or exchange, and its bindings.
+func (g *generator) redeclare(name string) []Step {
+	steps := []Step{pick(g, g.declarations[name]...)}
+	for _, b := range g.bindings {
+		if b.Exchange == name || b.ToQueue == name || b.ToExchange == name {
+			steps = append(steps, b)
+		}
+	}
+	return steps
+}
+
+func (g *generator) exchangeTypes() (types []string) {
+	if g.enabled[exchanges] {
+		types = append(types, "direct", "fanout", "fanout", "topic", "headers")
+	}
+	if g.enabled[choosingExchanges] {
+		types = append(types, "x-random", "x-consistent-hash", "x-modulus-hash", "x-local-random")
+	}
+	if g.enabled[delayedExchanges] {
+		types = append(types, "x-delayed-message", "x-delayed-message", "x-delayed-message")
+	}
+	if g.enabled[historyExchanges] {
+		types = append(types, "x-recent-history", "x-recent-history")
+	}
+	if g.enabled[deduplication] {
+		types = append(types, "x-message-deduplication", "x-message-deduplication")
+	}
+	return types
+}
+
+func (g *generator) exchange(name string) Step {
+	s := Step{Op: DeclareExchange, Exchange: name, Type: pick(g, g.exchangeTypes()...), Args: Table{}}
+	s.AutoDelete = g.uses(topologyChanges, 0.2)
+	switch s.Type {
+	case "x-delayed-message":
+		s.Args["x-delayed-type"] = pick(g, "direct", "direct", "fanout", "topic")
+	case "x-recent-history":
+		s.Args["x-recent-history-length"] = pick(g, 1, 3, 20)
+	case "x-message-deduplication":
+		s.Args["x-cache-size"] = pick(g, 1, 10_000, 10_000)
+		if g.chance(0.2) {
+			s.Args["x-cache-ttl"], s.Args["x-cache-persistence"] = 300, "disk"
+		}
+	case "x-consistent-hash":
+		if g.chance(0.6) {
+			s.Args["hash-property"] = "message_id"
+		} else if g.chance(0.5) {
+			s.Args["hash-header"] = "colour"
+		}
+	}
+	if g.uses(alternateExchanges, 0.5) {
+		s.Args["alternate-exchange"] = pick(g, g.exchanges...)
+	}
+	return s
+}
+
+func (g *generator) binding(exchange string) Step {
+	x := g.declarations[exchange][0]
+	s := Step{Op: Bind, Exchange: exchange, ToQueue: pick(g, g.queues...), Key: g.key()}
+	kind := x.Type
+	if inner, ok := x.Args.Text("x-delayed-type"); ok {
+		kind = inner
+	}
+	switch kind {
+	case "x-consistent-hash", "x-modulus-hash", "x-random":
+		s.Key = pick(g, "1", "2")
+		return s
+	case "x-local-random":
+		s.Key = ""
+		return s
+	case "topic":
+		s.Key = pick(g, "#", "#", "*", "a.*", "#.b", "a")
+	case "headers":
+		s.Args = Table{"x-match": pick(g, "all", "any"), "colour": pick(g, "red", "red", "blue")}
+	}
+	if to := pick(g, g.exchanges...); to != exchange && g.uses(exchangeBindings, 0.6) {
+		s.ToQueue, s.ToExchange = "", to
+	}
+	return s
+}
+
+// key is a routing key. Some are names of queues, so that a message which goes through the default
+// exchange by mistake arrives somewhere.
+func (g *generator) key() string { return pick(g, "a", "a", "a", "a", "a", "a.b", "q0", "q1") }
+
+// queueVariants returns one or two declarations of a queue. The second has a TTL that the first
+// has not, so the broker never takes one for the other.
+func (g *generator) queueVariants(name string) []Step {
+	variants := []Step{g.declaration(name)}
+	if g.uses(queueDeletion, 0.4) {
+		other := g.declaration(name)
+		other.Args["x-message-ttl"] = 3_600_000
+		variants = append(variants, other)
+	}
+	return variants
+}
+
+func (g *generator) declaration(name string) Step {
+	s := Step{Op: DeclareQueue, Queue: name, Args: Table{}}
+	// The last queue is often plain: a place where dead letters stay.
+	if len(g.queues) > 1 && name == g.queues[len(g.queues)-1] && g.chance(0.5) {
+		return s
+	}
+	if !g.uses(policies, 0.4) { // or else only policies decide
+		for key, value := range g.settings(name) {
+			s.Args["x-"+key] = value
+		}
+	}
+	g.addArguments(s.Args)
+	if g.uses(inMemoryQueues, 0.5) {
+		s.Exclusive = g.chance(0.5)
+		s.Transient = !s.Exclusive
+	}
+	s.AutoDelete = g.uses(selfDeletingQueues, 0.35)
+	if g.portable {
+		chooseQueueType(&s)
+	}
+	return s
+}

@@ -1,0 +1,85 @@
+package ops
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// addUserMoves gives some programs a move by the restricted user, who may lose a right before or
+// during it. It draws from a random stream of its own, so the other steps of a seed do not depend on it.
+func addUserMoves(s *Schedule, programs []*generator, setUpSteps int) {
+	rnd := rand.New(rand.NewPCG(s.Seed, 1))
+	for _, g := range programs {
+		if g.rnd = rnd; !g.enabled[messageMoves] || !g.chance(0.7) {
+			continue
+		}
+		s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.userMove()...)
+	}
+	rnd = rand.New(rand.NewPCG(s.Seed, 0xdead))
+	for _, g := range programs {
+		if g.rnd = rnd; g.enabled[messageMoves] && g.enabled[deadLetters] {
+			s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.groupRetry()...)
+		}
+	}
+}
+
+// groupRetry fills a queue with dead letters of two reasons, and retries one group. More dead letters arrive
+// after the count, and retried messages die again.
+func (g *generator) groupRetry() []Step {
+	const origin, dead = "retry.origin", "retry.dead"
+	publish := func(count, ttlMs int) Step {
+		return Step{Op: Publish, Key: origin, Count: count, Message: Message{Bytes: 16, TTLMs: ttlMs}}
+	}
+	reject := func(count, pauseMs int) Step {
+		return Step{Op: Get, Queue: origin, Count: count, Settlements: []Settlement{Reject}, PauseMs: pauseMs}
+	}
+	steps := []Step{
+		{Op: DeclareQueue, Queue: dead},
+		{Op: DeclareQueue, Queue: origin, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}},
+		publish(2, 0), reject(2, 0), publish(pick(g, 1, 2, 6), 1), publish(4, 0), reject(2, 50),
+		{Op: MoveMessages, Queue: dead, ToOrigin: true, Group: true, Rate: pick(g, 0, 8), Async: true, PauseMs: pick(g, 0, 100, 100)},
+		reject(2, 100), publish(1, 1), reject(2, pick(g, 150, 400)),
+	}
+	for i := range steps {
+		steps[i].Client = g.clients[0]
+	}
+	return steps
+}
+
+// insertionPoint returns a random index for further steps of a finished schedule.
+func (g *generator) insertionPoint(s *Schedule, setUpSteps int) int {
+	at := setUpSteps + 1 + g.rnd.IntN(len(s.Steps)-setUpSteps)
+	for at < len(s.Steps) && s.Steps[at-1].Op == Inject { // a fault may be aimed at the next step
+		at++
+	}
+	return at
+}
+
+func (g *generator) userMove() (steps []Step) {
+	if !g.enabled[access] {
+		steps = []Step{{Op: AddUser, Password: "first"}}
+	}
+	grant := []Step{{Op: SetUserTags, Tag: pick(g, "management", "administrator")}, {Op: SetPermissions, Pattern: ".*"}}
+	move := g.moveMessages()[0]
+	move.AsUser, move.Async, move.Rate = true, true, pick(g, 4, 8)
+	revocations := []Step{{Op: DeleteUser}, {Op: SetUserTags}, {Op: ClearPermissions}, {Op: SetPermissions, Pattern: "^$"}}
+	if move.ToExchange != "" {
+		revocations = append(revocations, Step{Op: SetTopicPermissions, Exchange: move.ToExchange, Pattern: "^$"})
+	}
+	revoke := pick(g, revocations...)
+	steps = slices.Concat(steps, grant, []Step{{Op: Publish, Key: move.Queue, Count: 6 + g.rnd.IntN(7), Message: Message{Bytes: 16}}})
+	if g.chance(0.25) {
+		steps = append(steps, revoke, move)
+	} else {
+		revoke.PauseMs = g.rnd.IntN(pick(g, 10, 400))
+		steps = append(steps, move, revoke)
+	}
+	if g.chance(0.4) {
+		grant[0].PauseMs = pick(g, 0, 100, 700)
+		steps = append(steps, grant...)
+	}
+	for i := range steps {
+		steps[i].Client = g.clients[0]
+	}
+	return steps
+}

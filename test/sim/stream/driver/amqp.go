@@ -1,0 +1,166 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/mq"
+	"warren/mq/format"
+	"warren/test/sim/remote"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+// publishAMQP sends batches at once, or with a gap after the confirms of each. It ends with its connection.
+func (p *program) publishAMQP(step ops.Step) error {
+	var mode wire.Method = wire.ConfirmSelect{}
+	if step.Transaction {
+		mode = wire.TxSelect{}
+	}
+	s, err := remote.Connect(p.cluster, step.Node, p.vhost, mode)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	var first *model.Message
+	unconfirmed := map[uint64]*model.Message{}
+	for sent := 1; sent <= step.Count && err == nil; sent++ {
+		m := p.newMessage(step, first)
+		if unconfirmed[uint64(sent)] = m; first == nil {
+			first = m
+		}
+		if send(s, m); sent%step.Batch != 0 && sent < step.Count {
+			continue
+		}
+		if step.Transaction {
+			err = p.endTransaction(s, unconfirmed, sent/step.Batch%3 == 2)
+		} else if step.GapMs > 0 && len(unconfirmed) > step.Ahead || sent == step.Count {
+			err = p.awaitConfirms(s, unconfirmed)
+		}
+		time.Sleep(milliseconds(step.GapMs))
+	}
+	return err
+}
+
+func send(s *remote.Session, m *model.Message) {
+	exchange, key := "", streamName
+	if m.Route == ops.Fanout {
+		exchange = exchangeName
+	} else if m.Route == ops.DeadLetter {
+		key = expiringName
+	}
+	properties := format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}
+	if m.Filter != "" {
+		properties.Present |= format.HasHeaders
+		properties.Headers = mq.Table{{Key: "x-stream-filter-value", Value: m.Filter}}
+	}
+	s.Publish(exchange, key, properties, body(m))
+}
+
+func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) (nacked error) {
+	err := remote.AwaitConfirms(s, unconfirmed, func(m *model.Message, stored bool) {
+		if stored {
+			p.confirm(m)
+		} else {
+			nacked = errors.New("a message was nacked")
+		}
+	})
+	return errors.Join(err, nacked)
+}
+
+func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.Message, rollBack bool) error {
+	defer clear(messages)
+	if s.Allow(remote.ResponseWait); rollBack {
+		for _, m := range messages {
+			p.record(func(*model.History) { m.RolledBack = true })
+		}
+		return s.Call(wire.TxRollback{})
+	}
+	if err := s.Call(wire.TxCommit{}); err != nil {
+		return err
+	}
+	for _, m := range messages {
+		p.confirm(m)
+	}
+	return nil
+}
+
+func (p *program) consumeArguments(r *model.Reading) mq.Table {
+	args := mq.Table{{Key: "x-stream-offset", Value: string(r.Step.Start)}}
+	switch r.Step.Start {
+	case ops.Offset:
+		args[0].Value = int64(r.Step.Offset)
+	case ops.Time:
+		args[0].Value = p.start.Add(r.Since)
+	case ops.Tracked:
+		if args[0].Value = "first"; r.Step.OrNext {
+			args[0].Value = "next"
+		}
+		args = append(args, mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true})
+	}
+	if r.Step.Filter != "" {
+		args = append(args, mq.Field{Key: "x-stream-filter", Value: r.Step.Filter}, mq.Field{Key: "x-stream-match-unfiltered", Value: r.Step.Unfiltered})
+	}
+	return args
+}
+
+func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
+	consume := wire.BasicConsume{Queue: streamName, ConsumerTag: r.Step.Name, Arguments: p.consumeArguments(r)}
+	s, err := remote.Connect(p.cluster, r.Step.Node, p.vhost, wire.BasicQos{PrefetchCount: uint16(r.Step.Credit)}, consume)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	p.accept(r)
+	s.Allow(time.Hour)
+	defer context.AfterFunc(ctx, func() {
+		s.Allow(remote.ResponseWait)
+		p.record(func(*model.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
+	})()
+	for {
+		method, err := s.Next()
+		delivery, ok := method.(*wire.BasicDeliver)
+		if !ok {
+			return errors.Join(errors.New("the consumer has ended"), err)
+		}
+		properties, received, err := s.Content()
+		if err != nil {
+			return err
+		}
+		header, _ := properties.Headers.Get("x-stream-offset")
+		offset, ok := header.(int64)
+		if !ok || delivery.Redelivered {
+			received = nil // no message is like this
+		}
+		p.deliver(r, int(offset), received)
+		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
+	}
+}
+
+// drainQueue marks the messages that are in the queue.
+func (p *program) drainQueue() error {
+	s, err := remote.Connect(p.cluster, 0, p.vhost)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	for {
+		s.Allow(remote.ResponseWait)
+		s.Send(1, wire.BasicGet{Queue: queueName, NoAck: true})
+		method, err := s.Next()
+		if _, ok := method.(*wire.BasicGetOk); !ok {
+			return err
+		}
+		_, received, err := s.Content()
+		if err != nil {
+			return err
+		}
+		p.record(func(h *model.History) {
+			if id := identify(h, received); id >= 0 {
+				h.Messages[id].Queued = true
+			}
+		})
+	}
+}

@@ -1,0 +1,128 @@
+package driver
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"warren/management/api"
+	"warren/management/backup"
+	"warren/test/sim/remote"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+// savedBackup is the stream in a backup, prepared for the requests that restore it.
+type savedBackup struct {
+	model.Span
+	definitions string
+	pieces      []*backup.Piece
+}
+
+// partsPerPiece makes a restore take several requests.
+const partsPerPiece = 7
+
+// takeBackup downloads a backup, and keeps it if it has the stream.
+func (p *program) takeBackup(node int) error {
+	b := &savedBackup{Span: p.begin()}
+	file, err := remote.Exchange(p.cluster, node, http.MethodPost, api.BackupPath+"?rate=0", nil)
+	if err != nil {
+		return err
+	}
+	in, err := backup.NewReader(bytes.NewReader(file))
+	if err != nil {
+		return err
+	}
+	for q := new(backup.Queue); ; {
+		switch record, err := in.Next(); {
+		case errors.Is(err, io.EOF):
+			if b.To = p.now(); len(b.pieces) > 0 {
+				p.backup = b
+			}
+			return nil
+		case err != nil:
+			return err
+		case record.Definitions != nil:
+			b.definitions = string(record.Definitions)
+		case record.Queue != nil:
+			q = record.Queue
+		case record.Part != nil && q.VHost == p.vhost:
+			if n := len(b.pieces); n == 0 || b.pieces[n-1].Records == partsPerPiece {
+				b.pieces = append(b.pieces, backup.NewPiece(&in.Header, q))
+			}
+			b.pieces[len(b.pieces)-1].AddPart(*record.Part)
+		}
+	}
+}
+
+// restore replaces the stream with that of the latest backup, and reads it.
+func (p *program) restore() error {
+	b := p.backup
+	if b == nil {
+		return nil
+	}
+	born := &model.Break{Backup: &b.Span}
+	err := p.replace(ops.Step{}, born, func(node int) error {
+		definitions := api.Request{Verb: "restore", Args: []string{b.definitions, p.vhost, streamName}}
+		return remote.Request(p.cluster, node, http.MethodPost, api.ControlPath, definitions, nil)
+	})
+	ended := make(chan error, len(p.visitors))
+	if err == nil {
+		err = p.sendPieces(born, ended)
+	}
+	if err == nil {
+		err = p.readAll()
+	}
+	for len(ended) > 0 {
+		err = errors.Join(err, <-ended)
+	}
+	return err
+}
+
+// sendPieces sends each piece twice, as by a restore that is repeated, and starts the visitors in between.
+func (p *program) sendPieces(born *model.Break, ended chan<- error) error {
+	pieces := p.backup.pieces
+	for i := range 2 * len(pieces) {
+		for _, s := range p.visitors {
+			if s.RestoredPercent*len(pieces)/100 != i {
+				continue
+			}
+			if s.Op == ops.Publish && i < len(pieces) {
+				p.record(func(*model.History) { born.Abandoned = true })
+			}
+			p.visit(s, ended)
+		}
+		var result api.Restored
+		err := await(func() error {
+			text, err := remote.Exchange(p.cluster, i, http.MethodPost, api.RestorePath, pieces[i%len(pieces)].Bytes())
+			return cmp.Or(err, json.Unmarshal(text, &result))
+		})
+		switch refused := result.Conflict != ""; {
+		case err != nil || refused && born.Abandoned:
+			return err
+		case refused || result.Missing || born.Abandoned:
+			return fmt.Errorf("piece %d of %d has the result %+v (after a publisher: %t)", i, len(pieces), result, born.Abandoned)
+		}
+	}
+	return nil
+}
+
+// visit starts a client during the restore. A reader continues until the restored stream has been read.
+func (p *program) visit(s ops.Step, ended chan<- error) {
+	if s.Op == ops.Publish {
+		ended <- p.perform(s)
+		return
+	}
+	p.record(func(h *model.History) {
+		s.OrNext = s.OrNext && p.doubted == model.Never && h.Tracks(s.Name, p.backup.Span)
+	})
+	p.readers.Go(func() { ended <- p.perform(s) })
+	if time.Sleep(milliseconds(s.PauseMs)); !s.Async {
+		time.Sleep(pollEvery)
+	}
+}

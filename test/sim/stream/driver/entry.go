@@ -1,0 +1,82 @@
+package driver
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+
+	"warren/frontend/stream/wire"
+	"warren/mq/chunk"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+const (
+	// dataSection begins the section of an AMQP 1.0 message that has its body.
+	dataSection = "\x00\x53\x75"
+	codecGzip   = 1
+)
+
+// encodeEntry returns the entry of one message, or the sub-batch of several.
+func encodeEntry(messages []*model.Message, s ops.Step) chunk.Entry {
+	var plain []byte
+	for _, m := range messages {
+		plain = chunk.AppendEntry(plain, append(binary.BigEndian.AppendUint32([]byte(dataSection+"\xb0"), uint32(m.Bytes)), body(m)...))
+	}
+	if s.SubBatch == 0 {
+		return plain
+	}
+	head, data := []byte{0x80}, plain
+	if s.Gzip {
+		var packed bytes.Buffer
+		w, _ := gzip.NewWriterLevel(&packed, gzip.NoCompression) // the model's bounds are for plain sizes
+		_, _ = w.Write(plain)
+		_ = w.Close()
+		head[0], data = 0x80|codecGzip<<4, packed.Bytes()
+	}
+	return chunk.AppendEntry(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(head, uint16(len(messages))), uint32(len(plain))), data)
+}
+
+// decodeChunk returns a body for each offset of a chunk. They are nil if the chunk is malformed.
+func decodeChunk(d *wire.Deliver) [][]byte {
+	bodies := appendBodies(nil, d.Entries())
+	if len(bodies) != int(d.Records()) || crc32.ChecksumIEEE(d.Entries()) != binary.BigEndian.Uint32(d.Chunk[32:]) {
+		return make([][]byte, d.Records())
+	}
+	return bodies
+}
+
+func appendBodies(bodies [][]byte, entries []byte) [][]byte {
+	for {
+		e, rest, ok := chunk.SplitEntry(entries)
+		if entries = rest; !ok {
+			return bodies
+		}
+		data := e.Data()
+		if !e.IsBatch() {
+			bodies = append(bodies, bodyOf(data))
+			continue
+		}
+		if codec, _ := e.Compression(); codec == codecGzip {
+			if r, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
+				data, _ = io.ReadAll(r) // the caller finds messages missing
+			}
+		}
+		bodies = appendBodies(bodies, data)
+	}
+}
+
+// bodyOf returns the body of a message that ends with its data section. No body has that section's descriptor.
+func bodyOf(message []byte) []byte {
+	at := bytes.LastIndex(message, []byte(dataSection))
+	if at < 0 {
+		return nil
+	}
+	value, head := message[at+len(dataSection):], 5
+	if bytes.HasPrefix(value, []byte{0xa0}) { // the length takes one byte
+		head = 2
+	}
+	return value[min(head, len(value)):]
+}

@@ -1,0 +1,317 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"warren/frontend/stream/wire"
+	"warren/mq"
+	"warren/node"
+	"warren/test/sim/remote"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+const (
+	nativePort = 5552
+	// attemptsMax is how many connections a named publisher uses for one step.
+	attemptsMax = 6
+)
+
+// listen enables the stream protocol on a node.
+func listen(cfg *node.Config) {
+	host, _, _ := strings.Cut(cfg.AMQPListen, ":")
+	cfg.Stream.Listen = fmt.Sprint(host, ":", nativePort)
+}
+
+// native is a connection of the stream protocol.
+type native struct {
+	*wire.Client
+	conn    net.Conn
+	pending []wire.Command // that arrived during a call
+}
+
+// connect opens a connection to the member at an index, and sends the requests.
+func (p *program) connect(node int, requests ...wire.Request) (*native, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), remote.ResponseWait)
+	defer cancel()
+	conn, err := p.cluster.Dial(ctx, p.cluster.Node(node), nativePort)
+	if err != nil {
+		return nil, err
+	}
+	n := &native{conn: conn}
+	n.allow(remote.ResponseWait)
+	if n.Client, err = wire.Connect(conn, "guest", "guest", p.vhost); err == nil {
+		n.OnFrame = func(c wire.Command) {
+			if d, ok := c.(*wire.Deliver); ok {
+				d.Chunk = slices.Clone(d.Chunk)
+			}
+			n.pending = append(n.pending, c)
+		}
+	}
+	for i := 0; i < len(requests) && err == nil; i++ {
+		_, err = n.Call(requests[i])
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *native) allow(d time.Duration) { _ = n.conn.SetDeadline(time.Now().Add(d)) }
+
+// next returns the next command, or an error if that ends the connection or its use of the stream.
+func (n *native) next() (c wire.Command, err error) {
+	if len(n.pending) > 0 {
+		c, n.pending = n.pending[0], n.pending[1:]
+	} else {
+		c, err = n.Next()
+	}
+	if late, ok := c.(*wire.CreditResponse); ok && late.Code == wire.PreconditionFailed {
+		return n.next() // the credit arrived after the consumer's deactivation
+	}
+	switch c.(type) {
+	case *wire.Close, *wire.MetadataUpdate, *wire.PublishError, *wire.CreditResponse:
+		return nil, fmt.Errorf("%s: %+v", c.Key(), c)
+	}
+	return c, err
+}
+
+// query asks for a number, and records the response. An unknown name has the number 0.
+func (p *program) query(n *native, op model.NumberOp, name string, request wire.Request) (uint64, error) {
+	span := p.begin()
+	response, err := n.Call(request)
+	if err != nil && wire.CodeOf(err) != wire.NoOffset {
+		return 0, err
+	}
+	span.To = p.now()
+	p.record(func(h *model.History) {
+		h.Numbers = append(h.Numbers, &model.Number{Span: span, Op: op, Name: name, Value: response.Number})
+	})
+	return response.Number, nil
+}
+
+// useOffset queries a stored offset, after storing it if the step says so.
+func (p *program) useOffset(s ops.Step) error {
+	n, err := p.connect(s.Node)
+	if err != nil {
+		return err
+	}
+	defer n.conn.Close()
+	store := &model.Number{Span: p.begin(), Op: model.Store, Name: s.Name}
+	if s.Op == ops.StoreOffset {
+		p.record(func(h *model.History) {
+			count := uint64(len(h.Numbers) + 1)
+			store.Value, h.Numbers = count+count%3*1000, append(h.Numbers, store) // distinct, and not ascending
+		})
+		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // a failure shows in the query
+	}
+	value, err := p.query(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
+	p.record(func(h *model.History) {
+		if err == nil && value == store.Value {
+			store.To = p.now()
+		} else if err == nil && store.Value != 0 && value == 0 && len(h.Resets(s.Name)) == 0 {
+			err = errors.New("the stored offset is unknown")
+		}
+	})
+	return err
+}
+
+// publisher sends the messages of one step.
+type publisher struct {
+	*program
+	step      ops.Step
+	entries   []sentEntry
+	messages  int
+	confirmed map[uint64]bool // on the present connection
+}
+
+type sentEntry struct {
+	mq.StreamEntry
+	messages []*model.Message
+}
+
+// publishNative ends with its connection, unless the publisher has a name. Then it continues on the
+// next member, and first repeats the unconfirmed entries and one confirmed one.
+func (p *program) publishNative(step ops.Step) error {
+	b := &publisher{program: p, step: step}
+	for attempt := 1; step.Name != "" && attempt < attemptsMax; attempt++ {
+		if p.attempt(b.step, b.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
+			return nil
+		}
+		b.step.Node++
+		time.Sleep(time.Duration(attempt-1) * pollEvery)
+	}
+	return b.run()
+}
+
+func (b *publisher) run() error {
+	s := b.step
+	n, err := b.connect(s.Node, &wire.DeclarePublisher{Reference: s.Name, Stream: streamName})
+	if err != nil {
+		return err
+	}
+	defer n.conn.Close()
+	if s.Name != "" {
+		if _, err := b.query(n, model.QuerySequence, s.Name, &wire.QueryPublisherSequence{Reference: s.Name, Stream: streamName}); err != nil {
+			return err
+		}
+	}
+	b.confirmed = map[uint64]bool{}
+	from := b.resend(n)
+	for b.messages < s.Count {
+		frame := &wire.Publish{Filtered: s.Filter != ""}
+		for len(frame.Entries) < s.Batch && b.messages < s.Count {
+			frame.Entries = append(frame.Entries, b.newEntry())
+		}
+		if _ = n.Send(frame); s.GapMs > 0 { // a failure shows in the next read
+			if err := b.awaitConfirms(n, from, s.Ahead); err != nil {
+				return err
+			}
+			time.Sleep(milliseconds(s.GapMs))
+		}
+	}
+	return b.awaitConfirms(n, from, 0)
+}
+
+// resend returns the index of the first entry that it has sent again.
+func (b *publisher) resend(n *native) (from int) {
+	b.record(func(*model.History) {
+		for from+1 < len(b.entries) && b.entries[from].messages[0].To != model.Never && b.entries[from+1].messages[0].To != model.Never {
+			from++
+		}
+		for _, e := range b.entries[from:] {
+			for _, m := range e.messages {
+				m.Resent = true
+			}
+			_ = n.Send(&wire.Publish{Filtered: e.Filter != nil, Entries: []mq.StreamEntry{e.StreamEntry}})
+		}
+	})
+	return from
+}
+
+func (b *publisher) newEntry() mq.StreamEntry {
+	var e sentEntry
+	var first *model.Message
+	if len(b.entries) > 0 {
+		first = b.entries[0].messages[0]
+	}
+	for ; len(e.messages) < max(1, b.step.SubBatch) && b.messages < b.step.Count; b.messages++ {
+		m := b.newMessage(b.step, first)
+		if e.messages = append(e.messages, m); first == nil {
+			first = m
+		}
+	}
+	e.ID, e.Entry = uint64(e.messages[0].ID+1), encodeEntry(e.messages, b.step)
+	if b.step.Filter != "" {
+		e.Filter = []byte(b.step.Filter)
+	}
+	b.record(func(*model.History) { e.messages[0].Sequence = e.ID })
+	b.entries = append(b.entries, e)
+	return e.StreamEntry
+}
+
+// awaitConfirms waits until this connection has confirmed the entries from an index on, but for ahead of them.
+func (b *publisher) awaitConfirms(n *native, from, ahead int) error {
+	for len(b.confirmed) < len(b.entries)-from-ahead {
+		n.allow(remote.ResponseWait)
+		c, err := n.next()
+		confirm, ok := c.(*wire.PublishConfirm)
+		if !ok {
+			return errors.Join(errors.New("confirms are missing"), err)
+		}
+		for _, e := range b.entries[from:] {
+			if slices.Contains(confirm.IDs, e.ID) {
+				b.confirmed[e.ID] = true
+				b.confirm(e.messages...)
+			}
+		}
+	}
+	return nil
+}
+
+func (p *program) subscription(r *model.Reading) *wire.Subscribe {
+	s := r.Step
+	request := &wire.Subscribe{Stream: streamName, Credit: uint16(s.Credit), Offset: map[ops.Start]wire.OffsetSpec{
+		ops.First:  {Type: wire.OffsetFirst},
+		ops.Last:   {Type: wire.OffsetLast},
+		ops.Next:   {Type: wire.OffsetNext},
+		ops.Active: {Type: wire.OffsetNext},
+		ops.Offset: {Type: wire.OffsetAbsolute, Value: uint64(s.Offset)},
+		ops.Time:   {Type: wire.OffsetTimestamp, Value: uint64(p.start.Add(r.Since).UnixMilli())},
+	}[s.Start]}
+	if s.Start == ops.Active {
+		request.Properties = wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: s.Name}}
+		if s.Super {
+			request.Properties = append(request.Properties, wire.Property{Key: "super-stream", Value: superName})
+		}
+	} else if s.Filter != "" {
+		request.Properties = wire.Properties{{Key: "filter.0", Value: s.Filter}, {Key: "match-unfiltered", Value: strconv.FormatBool(s.Unfiltered)}}
+	}
+	return request
+}
+
+func (p *program) readNative(ctx context.Context, subscribed *model.Reading) error {
+	n, err := p.connect(subscribed.Step.Node, p.subscription(subscribed))
+	if err != nil {
+		return err
+	}
+	defer n.conn.Close()
+	r, single := subscribed, subscribed.Step.Start == ops.Active
+	if single {
+		member := &model.Reading{Span: model.Span{From: r.From, To: p.now()}, Step: r.Step, Ended: model.Never}
+		p.record(func(h *model.History) { h.Members = append(h.Members, member) })
+		defer p.end(member)
+	} else {
+		p.accept(r)
+	}
+	defer func() { p.end(r) }()
+	n.allow(time.Hour)
+	defer context.AfterFunc(ctx, func() { n.conn.Close() })()
+	for err == nil {
+		var c wire.Command
+		switch c, err = n.next(); c := c.(type) {
+		case *wire.ConsumerUpdate:
+			p.record(func(*model.History) { r.Deactivated = !c.Active })
+			p.end(r)
+			r, err = p.takeTurn(n, c, subscribed)
+		case *wire.Deliver:
+			if single && r == subscribed {
+				return errors.New("a chunk arrived for a consumer that is not active")
+			}
+			for i, message := range decodeChunk(c) {
+				p.deliver(r, int(c.First())+i, message)
+			}
+			if single {
+				_ = n.Send(&wire.StoreOffset{Reference: r.Step.Name, Stream: streamName, Offset: c.First() + uint64(c.Records()) - 1})
+			}
+			err = n.Send(&wire.Credit{Credit: 1})
+		}
+	}
+	return err
+}
+
+// takeTurn responds to a ConsumerUpdate. It returns the record of the new turn, or else subscribed.
+func (p *program) takeTurn(n *native, update *wire.ConsumerUpdate, subscribed *model.Reading) (*model.Reading, error) {
+	response := wire.ResponseTo(update, wire.OK)
+	if !update.Active {
+		return subscribed, n.Send(response)
+	}
+	turn := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.now(), Ended: model.Never}
+	stored, err := n.Call(&wire.QueryOffset{Reference: turn.Step.Name, Stream: streamName})
+	if err == nil {
+		turn.Step.Offset = int(stored.Number) + 1
+	} else if wire.CodeOf(err) != wire.NoOffset {
+		return subscribed, err
+	}
+	p.accept(turn)
+	response.Offset = wire.OffsetSpec{Type: wire.OffsetAbsolute, Value: uint64(turn.Step.Offset)}
+	return turn, n.Send(response)
+}

@@ -1,0 +1,168 @@
+package driver
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	amqp "warren/amqp/wire"
+	"warren/frontend/stream/wire"
+	"warren/management/api"
+	"warren/mq"
+	"warren/test/sim/remote"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+type object = map[string]any
+
+// limits returns the keys of a policy, or with the prefix "x-" the arguments.
+func limits(prefix string, r ops.Retention) (all mq.Table) {
+	if r.Bytes > 0 {
+		all = append(all, mq.Field{Key: prefix + "max-length-bytes", Value: int64(r.Bytes)})
+	}
+	if r.Seconds > 0 {
+		all = append(all, mq.Field{Key: prefix + "max-age", Value: fmt.Sprint(r.Seconds, "s")})
+	}
+	return all
+}
+
+// arguments returns the arguments of the stream, without its type.
+func (p *program) arguments(prefix string) mq.Table {
+	all := limits(prefix, p.Retention)
+	if p.SegmentBytes > 0 {
+		all = append(all, mq.Field{Key: prefix + "stream-max-segment-size-bytes", Value: int64(p.SegmentBytes)})
+	}
+	if p.FilterBytes > 0 {
+		all = append(all, mq.Field{Key: prefix + "stream-filter-size-bytes", Value: int64(p.FilterBytes)})
+	}
+	if p.Partition > 0 { // the default of partitions, which a later declaration has to repeat
+		all = append(all, mq.Field{Key: prefix + "queue-leader-locator", Value: "balanced"})
+	}
+	return all
+}
+
+// properties returns the arguments as the stream protocol has them.
+func (p *program) properties() (all wire.Properties) {
+	for _, f := range p.arguments("") {
+		all = append(all, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
+	}
+	return all
+}
+
+// createSuperStream creates the stream after some idle partitions.
+func (p *program) createSuperStream() error {
+	create := &wire.CreateSuperStream{Name: superName, Arguments: p.properties()}
+	for i := range p.Partition {
+		create.Partitions = append(create.Partitions, fmt.Sprint("unused-", i))
+	}
+	create.Partitions = append(create.Partitions, streamName)
+	create.BindingKeys = create.Partitions
+	return errors.Join(p.call(0, create, wire.StreamExists), p.declare(0, ops.Native))
+}
+
+// declare creates the stream by a protocol, and the other objects of the vhost.
+func (p *program) declare(node int, route ops.Route) error {
+	if route == ops.Native {
+		if err := p.call(node, &wire.Create{Stream: streamName, Arguments: p.properties()}, wire.StreamExists); err != nil {
+			return err
+		}
+	}
+	return remote.Change(p.cluster, node, p.vhost,
+		amqp.QueueDeclare{
+			Queue: streamName, Durable: true, Passive: route == ops.Native,
+			Arguments: append(p.arguments("x-"), mq.Field{Key: "x-queue-type", Value: "stream"}),
+		},
+		amqp.QueueDeclare{Queue: queueName, Durable: true},
+		amqp.QueueDeclare{Queue: expiringName, Durable: true, Arguments: mq.Table{
+			{Key: "x-message-ttl", Value: int64(0)}, {Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: streamName},
+		}},
+		amqp.ExchangeDeclare{Exchange: exchangeName, Type: "fanout", Durable: true},
+		amqp.QueueBind{Queue: streamName, Exchange: exchangeName},
+		amqp.QueueBind{Queue: queueName, Exchange: exchangeName},
+	)
+}
+
+// call sends a request on a new connection. The code harmless says that an earlier attempt has succeeded.
+func (p *program) call(node int, request wire.Request, harmless wire.Code) error {
+	n, err := p.connect(node, request)
+	if err == nil {
+		return n.conn.Close()
+	} else if wire.CodeOf(err) == harmless {
+		return nil
+	}
+	return err
+}
+
+func (p *program) deleteStream(node int, route ops.Route) error {
+	if route == ops.Native {
+		return p.call(node, &wire.Delete{Stream: streamName}, wire.StreamDoesNotExist)
+	}
+	return remote.Change(p.cluster, node, p.vhost, amqp.QueueDelete{Queue: streamName})
+}
+
+// replace records a break around the deletion of the stream and its creation. It repeats each until it succeeds.
+func (p *program) replace(s ops.Step, b *model.Break, create func(node int) error) error {
+	b.Span = p.begin()
+	p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
+	err := await(func() error {
+		s.Node++
+		err := p.deleteStream(s.Node, s.Route)
+		if err != nil {
+			p.record(func(*model.History) { p.doubted = min(p.doubted, b.From) })
+		}
+		return err
+	})
+	err = errors.Join(err, await(func() error {
+		s.Node++
+		return create(s.Node)
+	}))
+	p.record(func(*model.History) {
+		if b.To = p.now(); err != nil {
+			p.doubted = min(p.doubted, b.From)
+		}
+	})
+	time.Sleep(time.Microsecond) // later operations are after the break
+	return err
+}
+
+func (p *program) redeclare(s ops.Step) error {
+	return p.replace(s, new(model.Break), func(node int) error { return p.declare(node, s.Route) })
+}
+
+// resetOffset runs the command reset_offset. Its refusal of an unknown name counts as a query.
+func (p *program) resetOffset(s ops.Step) error {
+	reset := &model.Number{Span: p.begin(), Op: model.Reset, Name: s.Name}
+	p.record(func(h *model.History) { h.Numbers = append(h.Numbers, reset) })
+	request := api.Request{Verb: "reset_offset", VHost: p.vhost, Options: map[string]string{"stream": streamName, "reference": s.Name}}
+	err := remote.Request(p.cluster, s.Node, http.MethodPost, api.ControlPath, request, nil)
+	p.record(func(*model.History) {
+		if err != nil && strings.Contains(err.Error(), "no offset is stored") {
+			reset.Op, err = model.QueryOffset, nil
+		}
+		if err == nil {
+			reset.To = p.now()
+		}
+	})
+	return err
+}
+
+// setPolicy sets the stream's policy, or clears it if there are no limits.
+func (p *program) setPolicy(node int, r ops.Retention) (err error) {
+	request, path, definition := &model.Policy{Span: p.begin(), Retention: r}, "/api/policies/"+p.vhost+"/retention", object{}
+	p.record(func(h *model.History) { h.Policies = append(h.Policies, request) })
+	for _, f := range limits("", r) {
+		definition[f.Key] = f.Value
+	}
+	if len(definition) == 0 {
+		err = remote.Remove(p.cluster, node, path)
+	} else {
+		err = remote.Request(p.cluster, node, http.MethodPut, path, object{"pattern": "^" + streamName + "$", "definition": definition}, nil)
+	}
+	if err == nil {
+		p.record(func(*model.History) { request.To = p.now() })
+	}
+	return err
+}

@@ -1,0 +1,157 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/amqp/wire"
+	"warren/test/sim/remote"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+const (
+	pollEvery = 250 * time.Millisecond
+	// patience is how long a healthy cluster may take for any result. It covers the nodes' sweep, which
+	// completes an interrupted deletion.
+	patience = 75 * time.Second
+)
+
+// errMissing ends a run whose history the model rejects.
+var errMissing = errors.New("messages are missing")
+
+// await polls until try succeeds, and otherwise returns its last error.
+func await(try func() error) error {
+	for began := time.Now(); ; time.Sleep(max(pollEvery, time.Since(began)/5)) {
+		if err := try(); err == nil || time.Since(began) > patience {
+			return err
+		}
+	}
+}
+
+func (p *program) setUp() error {
+	err := errors.Join(
+		remote.Request(p.cluster, 0, http.MethodPut, "/api/vhosts/"+p.vhost, object{}, nil),
+		remote.Request(p.cluster, 0, http.MethodPut, "/api/permissions/"+p.vhost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil),
+	)
+	if p.Partition > 0 {
+		err = errors.Join(err, p.createSuperStream())
+	} else {
+		err = errors.Join(err, p.declare(0, ops.Direct))
+	}
+	if err == nil && p.Witness {
+		p.follow([]ops.Route{ops.Native, ops.Direct}[len(p.programs)%2], 1)
+	}
+	return err
+}
+
+// audit runs after the healing. The whole stream has to be readable, and new messages have to reach every reader.
+func (p *program) audit() error {
+	if err := errors.Join(await(p.repair), await(p.drainQueue)); err != nil {
+		return err
+	}
+	for _, name := range []string{"offset-a", "offset-b"} {
+		s := ops.Step{Op: ops.QueryOffset, Name: name}
+		_ = p.attempt(s, func() error { return p.perform(s) }) // the history has the error
+	}
+	return p.readAll()
+}
+
+// repair declares the stream again if it may have vanished.
+func (p *program) repair() error {
+	if p.doubted == model.Never {
+		return nil
+	}
+	err := remote.Change(p.cluster, 0, p.vhost, wire.QueueDeclare{Queue: streamName, Passive: true})
+	if err != nil && !strings.Contains(err.Error(), "NOT_FOUND") {
+		return err
+	}
+	if err != nil {
+		b := &model.Break{Span: model.Span{From: p.doubted, To: model.Never}}
+		p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
+		defer p.record(func(*model.History) { b.To = p.now() })
+	}
+	return p.declare(0, ops.Native)
+}
+
+// readAll adds a reader of each protocol and a single active consumer. It publishes until all readers are at
+// the end and no dead letter is missing.
+func (p *program) readAll() error {
+	defer p.stopReaders()
+	time.Sleep(time.Microsecond)
+	began, marker := p.now(), 0
+	p.record(func(h *model.History) { marker, h.Complete = len(h.Messages), true })
+	p.follow(ops.Native, 0)
+	p.follow(ops.Direct, 2)
+	single := ops.Step{Op: ops.Read, Route: ops.Native, Node: 1, Start: ops.Active, Name: "active", Credit: 10}
+	p.readers.Go(func() { _ = p.attempt(single, func() error { return p.perform(single) }) })
+	routes, tries := []ops.Route{ops.Native, ops.Direct}, 0
+	return await(func() error {
+		tries++
+		err := p.perform(ops.Step{Op: ops.Publish, Route: routes[tries%2], Node: tries, Count: 1, Batch: 1})
+		time.Sleep(pollEvery)
+		p.record(func(h *model.History) {
+			if err == nil {
+				err = checkArrived(h, began, marker)
+			}
+			if err == nil && slices.ContainsFunc(model.Check(h), func(v model.Violation) bool { return v.Property == model.Conservation }) {
+				err = errMissing
+			}
+		})
+		return err
+	})
+}
+
+// checkArrived requires that each reader without a filter has a message from marker on, and that three
+// readers have begun since a time.
+func checkArrived(h *model.History, since time.Duration, marker int) error {
+	recent := 0
+	for i, r := range h.Readings {
+		if r.Ended != model.Never || r.Step.Filter != "" {
+			continue
+		}
+		if !slices.ContainsFunc(r.Deliveries, func(d model.Delivery) bool { return d.ID >= marker }) {
+			return fmt.Errorf("reader %d gets no new message", i)
+		}
+		if r.From >= since {
+			recent++
+		}
+	}
+	if recent < 3 {
+		return fmt.Errorf("only %d of 3 new readers have begun", recent)
+	}
+	return nil
+}
+
+// trim requires that a policy removes the old segments.
+func (p *program) trim() error {
+	const messageBytes = 5000
+	if !p.Trimmed || p.SegmentBytes == 0 || p.SegmentBytes > messageBytes {
+		return nil
+	}
+	marker := 0
+	p.record(func(h *model.History) { marker = len(h.Messages) })
+	if err := p.setPolicy(0, ops.Retention{Bytes: 1}); err != nil {
+		return err
+	}
+	return await(func() error {
+		err := p.perform(ops.Step{Op: ops.Publish, Route: ops.Direct, Count: 2, Batch: 1, GapMs: 1, Bytes: messageBytes})
+		ctx, cancel := context.WithTimeout(p.reading, time.Second)
+		defer cancel()
+		r := new(model.Reading)
+		err = errors.Join(err, p.read(ctx, ops.Step{Route: ops.Native, Start: ops.First, Credit: 100}, r))
+		if len(r.Deliveries) == 0 || r.Deliveries[0].ID < marker {
+			return errors.Join(err, errors.New("the policy does not remove the old segments"))
+		}
+		return err
+	})
+}
+
+func (p *program) remove() error {
+	return await(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost) })
+}

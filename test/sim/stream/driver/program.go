@@ -1,0 +1,252 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"warren/test/sim/search"
+	"warren/test/sim/stream/model"
+	"warren/test/sim/stream/ops"
+)
+
+// The objects in a program's vhost.
+const (
+	streamName   = "stream"
+	superName    = "super" // has the stream as its last partition
+	exchangeName = "fanout"
+	queueName    = "queue"    // bound to the exchange, as the stream is
+	expiringName = "expiring" // dead-letters into the stream
+)
+
+// program runs the clients and the operator of one stream.
+type program struct {
+	*world
+	ops.Program
+	vhost   string
+	failure error // of the set-up or the end, when no fault lasts
+	// latest has the end of the latest step of each lane.
+	latest map[string]<-chan struct{}
+	backup *savedBackup
+	// visitors are the steps that run during the restore.
+	visitors []ops.Step
+	// readers have no end of their own. They read until reading ends.
+	readers sync.WaitGroup
+	reading context.Context
+	cancel  context.CancelFunc
+
+	mu      sync.Mutex // guards the rest
+	history model.History
+	// doubted is the time from which the stream may vanish, after a deletion with an unknown outcome or a recovery.
+	doubted time.Duration
+}
+
+func newProgram(w *world, spec ops.Program, vhost string) *program {
+	p := &program{
+		world: w, Program: spec, vhost: vhost, latest: map[string]<-chan struct{}{},
+		history: model.History{Program: spec}, doubted: model.Never,
+	}
+	p.reading, p.cancel = context.WithCancel(context.Background())
+	return p
+}
+
+// record gives access to the history.
+func (p *program) record(use func(*model.History)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	use(&p.history)
+}
+
+// attempt runs an operation, and records its failure.
+func (p *program) attempt(s ops.Step, do func() error) error {
+	began := p.now()
+	err := do()
+	if err != nil {
+		text := fmt.Sprintf("%s %s %s on member %d: %v", s.Op, s.Route, s.Name, s.Node, err)
+		p.record(func(h *model.History) {
+			h.Failures = append(h.Failures, model.Failure{Span: model.Span{From: began, To: p.now()}, Text: text})
+		})
+	}
+	return err
+}
+
+// enqueue returns the work of a step, after which the caller closes done. The steps of one lane follow
+// each other: the operator's requests, a named publisher's messages and the tracked readers.
+func (p *program) enqueue(s ops.Step, done <-chan struct{}) (work func()) {
+	lane := "operator"
+	switch {
+	case s.Op == ops.Publish, s.Start == ops.Tracked:
+		lane = s.Name
+	case s.Op == ops.Read, s.Op == ops.StoreOffset, s.Op == ops.QueryOffset, s.Op == ops.ResetOffset:
+		lane = ""
+	}
+	previous := p.latest[lane]
+	p.latest[lane] = done
+	return func() {
+		if lane != "" && previous != nil {
+			<-previous
+		}
+		_ = p.attempt(s, func() error { return p.perform(s) }) // the history has the error
+	}
+}
+
+func (p *program) perform(s ops.Step) error {
+	switch s.Op {
+	case ops.Publish:
+		if s.Route == ops.Native {
+			return p.publishNative(s)
+		}
+		return p.publishAMQP(s)
+	case ops.Read:
+		ctx := p.reading
+		if s.LastsMs > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, milliseconds(s.LastsMs))
+			defer cancel()
+		}
+		return p.read(ctx, s, new(model.Reading))
+	case ops.StoreOffset, ops.QueryOffset:
+		return p.useOffset(s)
+	case ops.ResetOffset:
+		return p.resetOffset(s)
+	case ops.SetPolicy, ops.ClearPolicy:
+		return p.setPolicy(s.Node, s.Retention)
+	case ops.Redeclare:
+		return p.redeclare(s)
+	case ops.Backup:
+		return p.takeBackup(s.Node)
+	}
+	return fmt.Errorf("there is no step %q", s.Op)
+}
+
+// newMessage records a message that is about to be sent. first is the first message of the step, or nil.
+func (p *program) newMessage(s ops.Step, first *model.Message) *model.Message {
+	m := &model.Message{Span: p.begin(), Route: s.Route, Filter: s.Filter, Reference: s.Name}
+	p.record(func(h *model.History) {
+		m.ID, m.Publisher, h.Messages = len(h.Messages), len(h.Messages), append(h.Messages, m)
+		if m.Bytes = max(s.Bytes, len(strconv.Itoa(m.ID))+1); first != nil {
+			m.Publisher = first.ID
+		}
+	})
+	return m
+}
+
+func (p *program) confirm(all ...*model.Message) {
+	p.record(func(*model.History) {
+		for _, m := range all {
+			m.To = min(m.To, p.now())
+		}
+	})
+}
+
+// body repeats the ID of a message.
+func body(m *model.Message) []byte {
+	unit := fmt.Appendf(nil, "%d;", m.ID)
+	return bytes.Repeat(unit, m.Bytes/len(unit)+1)[:m.Bytes]
+}
+
+// identify returns the ID of the message with a body, or -1.
+func identify(h *model.History, received []byte) int {
+	number, _, _ := bytes.Cut(received, []byte(";"))
+	id, err := strconv.Atoi(string(number))
+	if err != nil || id < 0 || id >= len(h.Messages) || !bytes.Equal(received, body(h.Messages[id])) {
+		return -1
+	}
+	return id
+}
+
+// read records one subscription in r, until ctx or the subscription ends.
+func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error {
+	*r = model.Reading{Span: p.begin(), Step: s, Ended: model.Never}
+	since := time.Now().Add(-milliseconds(s.AgoMs))
+	subscribe := p.readNative
+	switch s.Route {
+	case ops.Direct:
+		subscribe, since = p.readAMQP, since.Truncate(time.Second)
+	case ops.STOMP:
+		subscribe, since = p.readSTOMP, since.Truncate(time.Second)
+	}
+	r.Since = since.Sub(p.start)
+	err := subscribe(ctx, r)
+	if p.end(r); ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// accept records that a subscription has begun.
+func (p *program) accept(r *model.Reading) {
+	p.record(func(h *model.History) { r.To, h.Readings = p.now(), append(h.Readings, r) })
+}
+
+func (p *program) end(r *model.Reading) {
+	p.record(func(*model.History) { r.Ended = min(r.Ended, p.now()) })
+}
+
+func (p *program) deliver(r *model.Reading, offset int, body []byte) {
+	p.record(func(h *model.History) {
+		if len(r.Deliveries) == 0 && r.Step.Start == ops.Active {
+			r.To = p.now()
+		}
+		r.Deliveries = append(r.Deliveries, model.Delivery{At: p.now(), Offset: offset, ID: identify(h, body)})
+	})
+}
+
+// acknowledge calls send for the latest delivery, unless the reader has ended or withholds that one.
+func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()) {
+	p.record(func(*model.History) { // the lock keeps the acknowledgement before the close
+		count := len(r.Deliveries)
+		if ctx.Err() != nil || count == r.Step.Count {
+			return
+		}
+		if send(); r.Step.Count == 0 || count < r.Step.Count {
+			r.Acked = r.Deliveries[count-1].Offset + 1
+		}
+	})
+}
+
+// follow reads the stream from its start until stopReaders. After a failure it resumes on the next member.
+func (p *program) follow(route ops.Route, node int) {
+	ctx, s := p.reading, ops.Step{Op: ops.Read, Route: route, Node: node, Start: ops.First, Credit: 50}
+	p.readers.Go(func() {
+		for breaks := 0; ctx.Err() == nil; s.Node++ {
+			r := new(model.Reading)
+			_ = p.attempt(s, func() error { return p.read(ctx, s, r) })
+			p.record(func(h *model.History) {
+				if n := len(r.Deliveries); len(h.Breaks) != breaks {
+					s.Start, s.Offset, breaks = ops.First, 0, len(h.Breaks)
+				} else if n > 0 {
+					s.Start, s.Offset = ops.Offset, r.Deliveries[n-1].Offset+1
+				}
+			})
+			time.Sleep(pollEvery)
+		}
+	})
+}
+
+// stopReaders ends the readers that have no end of their own.
+func (p *program) stopReaders() {
+	p.cancel()
+	p.readers.Wait()
+	p.reading, p.cancel = context.WithCancel(context.Background())
+}
+
+// report adds the messages and the violations of the program to a result, and its history if it has any.
+func (p *program) report(result *search.Result) {
+	p.record(func(h *model.History) {
+		found := model.Check(h)
+		if p.failure != nil && (p.failure != errMissing || len(found) == 0) {
+			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+		}
+		for _, v := range found {
+			result.Violations = append(result.Violations, search.Violation{Property: v.Property, Text: p.vhost + ": " + v.Text})
+		}
+		if result.Messages += len(h.Messages); len(found) > 0 {
+			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
+		}
+	})
+}

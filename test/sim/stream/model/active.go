@@ -1,0 +1,66 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"warren/test/sim/stream/ops"
+)
+
+// rebalanceMax is how long a group may take to activate a consumer after one has joined or left.
+const rebalanceMax = 300 * time.Millisecond
+
+// checkActive requires that the turns of single active consumers overlap only during faults, and that a
+// consumer finds the offset which its deactivated predecessor has stored.
+func (c *checker) checkActive() {
+	for i, a := range c.Readings {
+		for j, b := range c.Readings[:i] {
+			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.disturbed(Span{b.From, a.Activated}) {
+				continue
+			}
+			if a.Activated < b.Ended && b.Activated < a.Ended {
+				c.violate(Active, "%s became active at %v, while %s was", a.name(i), a.Activated, b.name(j))
+			}
+			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.disturbed(Span{0, a.To}) {
+				c.violate(Numbers, "%s did not find the offset %d that %s had stored", a.name(i), b.Deliveries[n-1].Offset, b.name(j))
+			}
+		}
+	}
+	for _, m := range c.Members {
+		c.checkChoice(m.Step, min(m.Ended, m.To+time.Second)-tick)
+		c.checkChoice(m.Step, m.Ended-tick)
+	}
+}
+
+// checkChoice requires that the partition's index selects the active consumer of a settled group, whose
+// members count in the order of joining. Without a super stream, the first one is active.
+func (c *checker) checkChoice(group ops.Step, at time.Duration) {
+	var members []*Reading
+	settling := Span{at - rebalanceMax, at}
+	for _, m := range c.Members {
+		switch {
+		case m.Step.Name != group.Name:
+		case m.overlaps(settling) || settling.overlaps(Span{m.Ended, m.Ended}):
+			return
+		case m.To < at && at < m.Ended:
+			if slices.ContainsFunc(members, func(other *Reading) bool { return other.overlaps(Span{m.From, m.To}) }) {
+				return // the order is unknown
+			}
+			members = append(members, m)
+		}
+	}
+	if len(members) == 0 || c.disturbed(Span{0, at}) {
+		return
+	}
+	slices.SortFunc(members, func(a, b *Reading) int { return cmp.Compare(a.From, b.From) })
+	index := 0
+	if group.Super {
+		index = c.Program.Partition % len(members)
+	}
+	if !slices.ContainsFunc(c.Readings, func(turn *Reading) bool {
+		return turn.Step.Name == group.Name && turn.From == members[index].From && turn.Activated <= at && at < turn.Ended
+	}) {
+		c.violate(Active, "at %v, number %d of the %d consumers called %q was not active", at, index, len(members), group.Name)
+	}
+}

@@ -1,0 +1,183 @@
+// Package model judges what the clients and operators of one stream have observed. It imports no
+// broker code.
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/test/sim/stream/ops"
+)
+
+// Never is the end of a span that has not ended, or whose outcome is unknown.
+const Never = time.Duration(math.MaxInt64 / 2)
+
+// Span is a period, in the time since the start of the run.
+type Span struct{ From, To time.Duration }
+
+func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
+
+// History is the record of one program.
+type History struct {
+	Program  ops.Program
+	Messages []*Message // by ID
+	Readings []*Reading
+	// Members are the subscriptions of single active consumers. Their turns are in Readings.
+	Members  []*Reading
+	Numbers  []*Number
+	Policies []*Policy
+	Breaks   []*Break
+	Failures []Failure
+	// Faults last until the cluster is healthy again.
+	Faults []Span
+	// ClocksJumped says that the times of chunks and the ages of segments are unreliable.
+	ClocksJumped bool
+	// Complete says that the last life was read to its end, after time for all dead letters.
+	Complete bool
+}
+
+// Message is a published message. Its span ends with its first confirm.
+type Message struct {
+	Span
+	ID, Bytes int
+	Route     ops.Route
+	Filter    string
+	// Publisher is the ID of the first message of its step.
+	Publisher int
+	// Reference and Sequence are the name of its publisher, if there is one, and its publishing ID.
+	Reference string
+	Sequence  uint64
+	// Resent says that it was sent more than once.
+	Resent     bool
+	RolledBack bool
+	// Queued says that a message of the route Fanout was found in the queue.
+	Queued bool
+}
+
+// stored returns a time at which the message was certainly in the stream.
+func (m *Message) stored() time.Duration {
+	if m.Route == ops.DeadLetter {
+		return Never
+	}
+	return m.To
+}
+
+// Reading is one subscription, or one turn of a single active consumer. Its span ends when the broker
+// has accepted it, or with the first delivery of a turn.
+type Reading struct {
+	Span
+	Step ops.Step
+	// Since is the time that the start Time names.
+	Since      time.Duration
+	Deliveries []Delivery
+	// Acked is the offset below which a Tracked reader has acknowledged all of its deliveries.
+	Acked int
+	// Activated is when a single active consumer got its turn.
+	Activated time.Duration
+	// Deactivated says that the broker ended the turn.
+	Deactivated bool
+	// Ended is when the client gave up the subscription or lost it, or Never.
+	Ended time.Duration
+}
+
+// Delivery is a message that a reader has received.
+type Delivery struct {
+	At     time.Duration
+	Offset int
+	// ID is that of the message, or -1 if the content differs from every published message.
+	ID int
+}
+
+// NumberOp is an operation on a number that a stream keeps under a name.
+type NumberOp string
+
+// The operations. A Store ends when a query has returned its value, which no other Store has.
+const (
+	Store         NumberOp = "store"
+	Reset         NumberOp = "reset" // stores 0
+	QueryOffset   NumberOp = "query offset"
+	QuerySequence NumberOp = "query sequence"
+)
+
+// Number is one NumberOp. The value 0 stands for an unknown name.
+type Number struct {
+	Span
+	Op    NumberOp
+	Name  string
+	Value uint64
+}
+
+// Policy is a request that sets the policy, or clears it with the zero Retention.
+type Policy struct {
+	Span
+	ops.Retention
+}
+
+// Break is a period in which the stream was replaced. It separates two lives, each with its own offsets.
+type Break struct {
+	Span
+	// Recovery says that the cluster lost data. The next life may continue any earlier one from any point.
+	Recovery bool
+	// Backup is when the backup was taken that the next life is restored from.
+	Backup *Span
+	// Abandoned says that a publisher ended the restore before its last piece.
+	Abandoned bool
+}
+
+// Failure is an operation that the broker refused, broke off or did not answer.
+type Failure struct {
+	Span
+	Text string
+}
+
+// Timeline lists the history in the order of time.
+func (h *History) Timeline() string {
+	type line struct {
+		at   time.Duration
+		text string
+	}
+	var all []line
+	add := func(s Span, format string, args ...any) {
+		text := fmt.Sprintf("%12v %s", s.From.Round(time.Microsecond), fmt.Sprintf(format, args...))
+		all = append(all, line{s.From, strings.ReplaceAll(text, Never.String(), "never")})
+	}
+	for _, m := range h.Messages {
+		add(m.Span, "message %+v", *m)
+	}
+	for i, r := range h.Readings {
+		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.name(i), r.To, r.Ended, r.Acked)
+		for _, d := range r.Deliveries {
+			add(Span{From: d.At}, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
+		}
+	}
+	for _, m := range h.Members {
+		add(m.Span, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.Ended)
+	}
+	for _, n := range h.Numbers {
+		add(n.Span, "%+v", *n)
+	}
+	for _, p := range h.Policies {
+		add(p.Span, "policy %+v", *p)
+	}
+	for _, b := range h.Breaks {
+		add(b.Span, "break %+v", *b)
+	}
+	for _, f := range h.Failures {
+		add(Span{From: f.To}, "failure since %v: %s", f.From, f.Text)
+	}
+	slices.SortStableFunc(all, func(a, b line) int { return cmp.Compare(a.at, b.at) })
+	var b strings.Builder
+	for _, l := range all {
+		b.WriteString(l.text + "\n")
+	}
+	return b.String()
+}
+
+func (r *Reading) name(index int) string {
+	s := r.Step
+	return fmt.Sprintf("reader %d (%s, member %d, start %s, offset %d, filter %q, name %q)", index, s.Route, s.Node, s.Start, s.Offset, s.Filter, s.Name)
+}

@@ -1,0 +1,200 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"warren/test/sim/stream/ops"
+)
+
+// The properties that a history can violate.
+const (
+	Conservation = "conservation" // a confirmed message is missing
+	Origin       = "origin"       // a message is corrupt, or should not be in the stream
+	Uniqueness   = "uniqueness"   // a message has two offsets
+	Order        = "order"
+	Offsets      = "offsets" // an offset has two messages, or a reader starts early or goes back
+	Skip         = "skip"    // a reader missed a message that no retention could have removed
+	Numbers      = "numbers" // a stored offset or a publisher's sequence is wrong
+	Active       = "active"  // two single active consumers were active at once
+	Progress     = "progress"
+)
+
+// Violation is an observation that no correct broker explains.
+type Violation struct{ Property, Text string }
+
+// aftermath is how long after a fault an operation may still fail because of it.
+const aftermath = 2 * time.Second
+
+type checker struct {
+	*History
+	found []Violation
+	// recovered is when the cluster first lost data, or Never.
+	recovered time.Duration
+}
+
+func (c *checker) violate(property, format string, args ...any) {
+	c.found = append(c.found, Violation{property, fmt.Sprintf(format, args...)})
+}
+
+// life is the stream between two breaks. Operations that overlap a break belong to no life.
+type life struct {
+	*checker
+	Span
+	born *Break // nil for the first life
+	// log has the messages that any reader has seen, by offset, and offsets is its inverse.
+	log     map[int]*Message
+	offsets map[*Message]int
+}
+
+func (l *life) contains(s Span) bool { return l.From < s.From && s.To < l.To }
+
+// inherits reports whether the life may have begun with messages.
+func (l *life) inherits() bool { return l.recovered <= l.From || l.born != nil && l.born.Backup != nil }
+
+// Check returns the violations of a history.
+func Check(h *History) []Violation {
+	c := &checker{History: h, recovered: Never}
+	lives := c.lives()
+	for i, r := range h.Readings {
+		c.checkDeliveries(i, r)
+	}
+	for _, l := range lives {
+		l.collect()
+		l.checkOrder()
+		l.checkConservation()
+		l.checkReaders()
+		l.checkNumbers()
+		l.checkRestore(lives)
+	}
+	c.checkActive()
+	for _, m := range h.Messages {
+		if h.Complete && m.Route == ops.Fanout && m.To != Never && !m.Queued && c.recovered == Never {
+			c.violate(Conservation, "message %d was confirmed, and is not in the queue", m.ID)
+		}
+	}
+	for _, f := range h.Failures {
+		if !c.disturbed(f.Span) {
+			c.violate(Progress, "without a fault, at %v: %s", f.To, f.Text)
+		}
+	}
+	return c.found
+}
+
+func (c *checker) lives() []*life {
+	all := []*life{{checker: c, Span: Span{-1, Never}}}
+	for _, b := range slices.SortedFunc(slices.Values(c.Breaks), func(a, b *Break) int { return cmp.Compare(a.From, b.From) }) {
+		if b.Recovery {
+			c.recovered = min(c.recovered, b.From)
+		}
+		previous := all[len(all)-1]
+		previous.To = b.From
+		all = append(all, &life{checker: c, Span: Span{max(previous.From, b.To), Never}, born: b})
+	}
+	return all
+}
+
+// disturbed reports whether a fault or a break may have affected a span.
+func (c *checker) disturbed(s Span) bool {
+	s.From -= aftermath
+	return c.recovered <= s.To || slices.ContainsFunc(c.Faults, s.overlaps) ||
+		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.overlaps(s) })
+}
+
+// checkDeliveries checks the properties that hold for a reader in any life.
+func (c *checker) checkDeliveries(index int, r *Reading) {
+	for i, d := range r.Deliveries {
+		switch {
+		case d.ID < 0:
+			c.violate(Origin, "%s got a message at offset %d that was never published", r.name(index), d.Offset)
+		case c.Messages[d.ID].RolledBack:
+			c.violate(Origin, "%s got message %d, which was rolled back", r.name(index), d.ID)
+		case i > 0 && d.Offset <= r.Deliveries[i-1].Offset:
+			c.violate(Offsets, "%s got offset %d after %d", r.name(index), d.Offset, r.Deliveries[i-1].Offset)
+		}
+	}
+}
+
+// collect builds the log from all readers, which have to agree.
+func (l *life) collect() {
+	l.log, l.offsets = map[int]*Message{}, map[*Message]int{}
+	for i, r := range l.Readings {
+		for _, d := range r.Deliveries {
+			if l.contains(r.Span) && d.ID >= 0 && l.log[d.Offset] != l.Messages[d.ID] {
+				l.add(r.name(i), d.Offset, l.Messages[d.ID])
+			}
+		}
+	}
+}
+
+func (l *life) add(reader string, offset int, m *Message) {
+	other, twice := l.offsets[m]
+	switch {
+	case l.log[offset] != nil:
+		l.violate(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, l.log[offset].ID)
+		return
+	case twice && (m.Route != ops.DeadLetter || !l.inherits()):
+		l.violate(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
+	case l.born != nil && m.stored() < l.born.From && !m.Resent && !l.inherits():
+		l.violate(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
+	}
+	l.log[offset], l.offsets[m] = m, offset
+}
+
+// precedes reports whether a must have a lower offset than b, if both are in the life.
+func (l *life) precedes(a, b *Message) bool {
+	if a.From <= l.From || b.From <= l.From {
+		return false
+	}
+	inTurn := a.Publisher == b.Publisher && a.Route != ops.DeadLetter || a.Reference != "" && a.Reference == b.Reference
+	return a.stored() < b.From || inTurn && a.ID < b.ID
+}
+
+func (l *life) checkOrder() {
+	offsets := slices.Sorted(maps.Keys(l.log))
+	for i, early := range offsets {
+		for _, late := range offsets[i+1:] {
+			if l.precedes(l.log[late], l.log[early]) {
+				l.violate(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[early].ID, early, l.log[late].ID, late)
+				return
+			}
+		}
+	}
+}
+
+// checkConservation requires a place for each confirmed message that no reader has seen: an offset
+// that no reader has seen either. checkReaders judges whether the readers could miss that offset.
+func (l *life) checkConservation() {
+	for _, m := range l.Messages {
+		_, seen := l.offsets[m]
+		routed := m.Route == ops.Native || m.Route == ops.Direct || l.recovered > m.To
+		if !seen && l.contains(m.Span) && routed && !l.hasPlace(m) {
+			l.violate(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
+		}
+	}
+}
+
+func (l *life) hasPlace(m *Message) bool {
+	from, below, end := 0, -1, 0
+	for offset, other := range l.log {
+		if end = max(end, offset+1); l.precedes(other, m) {
+			from = max(from, offset+1)
+		} else if l.precedes(m, other) && (below < 0 || offset < below) {
+			below = offset
+		}
+	}
+	if below < 0 {
+		if below = end; !l.Complete || l.To != Never {
+			return true
+		}
+	}
+	for offset := from; offset < below; offset++ {
+		if l.log[offset] == nil {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,110 @@
+package model
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"warren/test/sim/stream/ops"
+)
+
+// correct returns a history in which message i is published in second i, and one reader gets all five.
+func correct() *History {
+	r := &Reading{Span: Span{10 * time.Second, 11 * time.Second}, Step: ops.Step{Start: ops.First}, Ended: Never}
+	h := &History{Readings: []*Reading{r}, Complete: true}
+	for i := range 5 {
+		at := time.Duration(i) * time.Second
+		h.Messages = append(h.Messages, &Message{Span: Span{at, at + tick}, ID: i, Publisher: i, Route: ops.Native})
+		r.Deliveries = append(r.Deliveries, Delivery{At: r.To, Offset: i, ID: i})
+	}
+	return h
+}
+
+// reads sets the messages that the reader gets, from offset 0 on. With -2 it misses an offset.
+func reads(ids ...int) func(*History) {
+	return func(h *History) {
+		r := h.Readings[0]
+		r.Deliveries = nil
+		for offset, id := range ids {
+			if id != -2 {
+				r.Deliveries = append(r.Deliveries, Delivery{At: r.To, Offset: offset, ID: id})
+			}
+		}
+	}
+}
+
+func TestEachViolationIsFound(t *testing.T) {
+	type changes = []func(*History)
+	trimmed, second := reads(-2, -2, 2, 3, 4), func(n time.Duration) Span { return Span{n * time.Second, n*time.Second + tick} }
+	policy := func(at time.Duration, r ops.Retention) func(*History) {
+		return func(h *History) { h.Policies = append(h.Policies, &Policy{second(at), r}) }
+	}
+	number := func(at time.Duration, op NumberOp, value uint64) func(*History) {
+		return func(h *History) { h.Numbers = append(h.Numbers, &Number{second(at), op, "name", value}) }
+	}
+	start := func(s ops.Start) func(*History) {
+		return func(h *History) { h.Readings[0].Step.Start = s }
+	}
+	secondReader := func(h *History) { h.Readings = append(h.Readings, correct().Readings...) }
+	// restored makes the reader's life the restore of a backup that has all five messages.
+	restored := func(abandoned bool) func(*History) {
+		return func(h *History) {
+			original, backup := correct().Readings[0], second(6)
+			original.Span = second(5)
+			h.Readings, h.Breaks = append(h.Readings, original), []*Break{{Span: second(7), Backup: &backup, Abandoned: abandoned}}
+			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
+		}
+	}
+	// partitioned has two consumers of partition 1, of which one is active.
+	partitioned := func(active int) func(*History) {
+		return func(h *History) {
+			h.Program.Partition = 1
+			for at := range time.Duration(2) {
+				h.Members = append(h.Members, &Reading{Span: second(at), Step: ops.Step{Start: ops.Active, Name: "group", Super: true}, Ended: 9 * time.Second})
+			}
+			h.Readings = append(h.Readings, h.Members[active])
+		}
+	}
+	for name, c := range map[string]struct {
+		changes
+		want string
+	}{
+		"correct":                  {nil, ""},
+		"lost":                     {changes{reads(0, 1, 3, 4)}, Conservation},
+		"last one lost":            {changes{reads(0, 1, 2, 3)}, Conservation},
+		"unconfirmed and lost":     {changes{reads(0, 1, 3, 4), func(h *History) { h.Messages[2].To = Never }}, ""},
+		"stored twice":             {changes{reads(0, 1, 2, 3, 4, 4)}, Uniqueness},
+		"swapped":                  {changes{reads(0, 2, 1, 3, 4)}, Order},
+		"corrupt":                  {changes{reads(0, 1, -1, 3, 4)}, Origin},
+		"readers disagree":         {changes{reads(0, 1, 2, 4), secondReader}, Offsets},
+		"gap":                      {changes{reads(0, 1, -2, 3, 4)}, Skip},
+		"no retention":             {changes{trimmed}, Skip},
+		"old enough":               {changes{trimmed, policy(0, ops.Retention{Seconds: 5})}, ""},
+		"too young":                {changes{trimmed, policy(0, ops.Retention{Seconds: 60})}, Skip},
+		"too small":                {changes{trimmed, policy(0, ops.Retention{Bytes: 1e6})}, Skip},
+		"policy cleared before":    {changes{trimmed, policy(-2, ops.Retention{Bytes: 1}), policy(-1, ops.Retention{})}, Skip},
+		"next is early":            {changes{start(ops.Next)}, Offsets},
+		"last is early":            {changes{start(ops.Last)}, Offsets},
+		"tracked skips":            {changes{trimmed, start(ops.Tracked)}, Skip},
+		"stale offset":             {changes{number(1, Store, 7), number(2, Store, 8), number(3, QueryOffset, 7)}, Numbers},
+		"stale sequence":           {changes{number(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
+		"reset":                    {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 0)}, ""},
+		"reset is lost":            {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 7)}, Numbers},
+		"restored in part":         {changes{reads(0, 1), restored(false)}, Conservation},
+		"abandoned restore":        {changes{reads(0, 1), restored(true), number(8, QuerySequence, 0)}, ""},
+		"ID without its message":   {changes{reads(0, 1), restored(true), number(8, QuerySequence, 5)}, Numbers},
+		"the partition's consumer": {changes{partitioned(1)}, ""},
+		"another consumer":         {changes{partitioned(0)}, Active},
+		"survives a deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: second(6)}} }}, Origin},
+		"failure without fault":    {changes{func(h *History) { h.Failures = []Failure{{Span: second(6)}} }}, Progress},
+	} {
+		h := correct()
+		for _, change := range c.changes {
+			change(h)
+		}
+		found := Check(h)
+		if c.want == "" && len(found) > 0 || c.want != "" && !slices.ContainsFunc(found, func(v Violation) bool { return v.Property == c.want }) {
+			t.Errorf("%s: got %v, want %q", name, found, c.want)
+		}
+	}
+}

@@ -1,0 +1,49 @@
+package model
+
+import "slices"
+
+func (l *life) checkNumbers() {
+	for _, n := range l.Numbers {
+		if !l.contains(n.Span) {
+			continue
+		}
+		if n.Op == QuerySequence {
+			l.checkSequence(n)
+		} else if n.Op == QueryOffset && !l.mayHold(n) {
+			l.violate(Numbers, "the query at %v for the offset %q returned %d, which was replaced or never stored", n.From, n.Name, n.Value)
+		}
+	}
+}
+
+// checkSequence requires a publishing ID that was sent, and is not below a confirmed one.
+func (l *life) checkSequence(query *Number) {
+	var least, most uint64
+	for _, m := range l.Messages {
+		if m.Reference != query.Name || m.From > query.To {
+			continue
+		}
+		if most = max(most, m.Sequence); m.From > l.From && m.To < query.From {
+			least = max(least, m.Sequence)
+		}
+	}
+	if query.Value < least || query.Value > most {
+		l.violate(Numbers, "the query at %v for the sequence of %q returned %d, not %d to %d", query.From, query.Name, query.Value, least, most)
+	}
+}
+
+// mayHold reports whether the value of a query was written, and not certainly replaced before the query.
+func (l *life) mayHold(query *Number) bool {
+	writes := slices.DeleteFunc(slices.Clone(l.Numbers), func(n *Number) bool { return n.Name != query.Name || n.Op != Store && n.Op != Reset })
+	lasts := func(written Span) bool {
+		return !slices.ContainsFunc(writes, func(n *Number) bool { return l.contains(n.Span) && written.To < n.From && n.To < query.From })
+	}
+	return query.Value == 0 && lasts(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
+		deleted := l.born != nil && n.To < l.born.From && !l.inherits()
+		return n.Value == query.Value && n.From <= query.To && !deleted && lasts(n.Span)
+	})
+}
+
+// Resets returns the attempts to reset the offset of a name.
+func (h *History) Resets(name string) []*Number {
+	return slices.DeleteFunc(slices.Clone(h.Numbers), func(n *Number) bool { return n.Op != Reset || n.Name != name })
+}

@@ -1,0 +1,69 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/stream/ops"
+)
+
+// checkRestore compares a restored life with the life of its backup.
+func (l *life) checkRestore(lives []*life) {
+	if l.born == nil || l.born.Backup == nil {
+		return
+	}
+	taken := *l.born.Backup
+	i := slices.IndexFunc(lives, func(source *life) bool { return source.contains(taken) })
+	if i < 0 {
+		return
+	}
+	end := 0 // of the restored part
+	for offset, m := range l.log {
+		if m.From > l.born.From {
+			continue
+		}
+		if original := lives[i].log[offset]; original != nil && original != m {
+			l.violate(Offsets, "offset %d has message %d after the restore, and had %d", offset, m.ID, original.ID)
+		}
+		end = max(end, offset+1)
+	}
+	for offset, m := range lives[i].log {
+		if !l.Complete || l.mayTrim() || offset < end || m.From <= lives[i].From {
+			continue
+		}
+		if !l.born.Abandoned && m.stored() < taken.From {
+			l.violate(Conservation, "message %d was confirmed before the backup, and was not restored", m.ID)
+			return
+		}
+		if l.claims(m) {
+			l.violate(Numbers, "message %d was not restored, and its publishing ID was", m.ID)
+			return
+		}
+	}
+}
+
+// mayTrim reports whether retention may have removed messages before the life was read.
+func (l *life) mayTrim() bool {
+	read := Never
+	for _, r := range l.Readings {
+		if l.contains(r.Span) && r.Step.Start == ops.First && len(r.Deliveries) > 0 {
+			read = min(read, r.Ended)
+		}
+	}
+	return len(l.retentions(read)) > 0
+}
+
+// claims reports whether a restored sequence has told a publisher that the stream has an older message.
+func (l *life) claims(m *Message) bool {
+	return m.Sequence != 0 && slices.ContainsFunc(l.Numbers, func(n *Number) bool {
+		return n.Op == QuerySequence && n.Name == m.Reference && l.contains(n.Span) && n.Value >= m.Sequence &&
+			slices.ContainsFunc(l.Messages, func(last *Message) bool { return last.Sequence == n.Value && last.From < l.born.From })
+	})
+}
+
+// Tracks reports whether a backup certainly has the offset of the tracked readers with a name.
+func (h *History) Tracks(name string, backup Span) bool {
+	return slices.ContainsFunc(h.Readings, func(r *Reading) bool {
+		return r.Step.Name == name && r.To < backup.From &&
+			!slices.ContainsFunc(h.Breaks, func(b *Break) bool { return b.Recovery || b.overlaps(Span{r.From, backup.To}) })
+	})
+}

@@ -1,0 +1,64 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/stream/ops"
+)
+
+// overheadMax bounds the bytes that a message adds to its body in the files: its properties and death
+// history, and a chunk and a segment of its own.
+const overheadMax = 1000
+
+// retentions returns the limits that may have applied before a time, each with the latest such moment.
+func (l *life) retentions(before time.Duration) (all []Policy) {
+	all = append(all, Policy{Span{0, before}, l.Program.Retention})
+	for i, p := range l.Policies {
+		until := before
+		for _, later := range l.Policies[i+1:] {
+			if p.To <= later.From && l.recovered > before {
+				until = min(until, later.To)
+			}
+		}
+		if p.From <= before {
+			all = append(all, Policy{Span{p.From, until}, p.Retention})
+		}
+	}
+	return slices.DeleteFunc(all, func(p Policy) bool { return p.Retention == ops.Retention{} })
+}
+
+// removable reports whether retention may have removed an offset before a time.
+func (l *life) removable(offset int, before time.Duration) bool {
+	var sent time.Duration // the offset is not older
+	for other, m := range l.log {
+		if other <= offset {
+			sent = max(sent, m.From)
+		}
+	}
+	return slices.ContainsFunc(l.retentions(before), func(p Policy) bool {
+		old := l.ClocksJumped || sent+time.Duration(p.Seconds)*time.Second <= p.To+tick
+		return sent <= p.To && (p.Seconds > 0 && old || p.Bytes > 0 && l.bytesFrom(l.segmentStart(offset), p.To) > p.Bytes)
+	})
+}
+
+// segmentStart returns an offset that is not above the first one of an offset's segment. A reader from
+// the start First shows where a segment begins.
+func (l *life) segmentStart(offset int) (start int) {
+	for _, r := range l.Readings {
+		if l.contains(r.Span) && r.Step.Start == ops.First && r.Step.Filter == "" && len(r.Deliveries) > 0 && r.Deliveries[0].Offset <= offset {
+			start = max(start, r.Deliveries[0].Offset)
+		}
+	}
+	return start
+}
+
+// bytesFrom bounds the size that the stream had at a time, without the offsets below start.
+func (l *life) bytesFrom(start int, at time.Duration) (bytes int) {
+	for _, m := range l.Messages {
+		if offset, seen := l.offsets[m]; m.From <= at && (!seen || offset >= start) {
+			bytes += m.Bytes + overheadMax
+		}
+	}
+	return bytes
+}

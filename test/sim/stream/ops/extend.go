@@ -1,0 +1,99 @@
+package ops
+
+import "slices"
+
+// extension adds steps for one program. They take no time, so the other steps keep their timing.
+type extension struct {
+	generator
+	*Schedule
+	program int
+}
+
+// extend adds STOMP readers, resets of offsets, a super stream and the clients of a restore.
+func (g generator) extend(s *Schedule, program int) {
+	e := extension{g, s, program}
+	for range pick(g, 0, 1, 2) {
+		e.insert(e.anywhere(), e.stompReader())
+	}
+	if g.chance(0.4) {
+		e.addReset()
+	}
+	if !e.has(Redeclare) && g.chance(0.4) {
+		e.addSuperStream()
+	}
+	if e.has(Backup) || g.chance(0.3) {
+		e.addVisitors()
+	}
+}
+
+func (e extension) has(op Op) bool {
+	return slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Op == op && s.Program == e.program })
+}
+
+func (e extension) anywhere() int { return e.rnd.IntN(len(e.Steps) + 1) }
+
+func (e extension) insert(at int, steps ...Step) {
+	for i := range steps {
+		steps[i].Program, steps[i].Node, steps[i].Async = e.program, e.rnd.IntN(5), true
+	}
+	e.Steps = slices.Insert(e.Steps, at, steps...)
+}
+
+func (e extension) stompReader() Step {
+	s := Step{Op: Read, Start: Active}
+	for s.Start == Active {
+		s = Step{Op: Read}
+		e.read(&s)
+	}
+	if s.Route = STOMP; s.Start == Tracked {
+		s.Name = STOMPTagPrefix + s.Name
+	}
+	return s
+}
+
+// addReset resets an offset that a client has stored, and then uses it.
+func (e extension) addReset() {
+	const name = "rewound"
+	tracked := Step{Op: Read, Route: Direct, Start: Tracked, Name: name, Credit: 10, LastsMs: 200}
+	if e.chance(0.6) {
+		e.insert(e.anywhere(), tracked, Step{Op: ResetOffset, Start: Tracked, Name: name}, tracked)
+		return
+	}
+	at := e.anywhere()
+	e.insert(at, Step{Op: ResetOffset, Name: "offset-a"})
+	e.insert(e.rnd.IntN(at+1), Step{Op: StoreOffset, Name: "offset-a"})
+}
+
+// addSuperStream makes the stream a partition, whose active consumer changes as others join and leave.
+func (e extension) addSuperStream() {
+	e.Streams[e.program].Partition = pick(e.generator, 1, 1, 2)
+	for range pick(e.generator, 2, 3, 4) {
+		e.insert(e.anywhere(), Step{
+			Op: Read, Route: Native, Start: Active, Name: "partitioned", Super: true,
+			Credit: pick(e.generator, 1, 10), LastsMs: pick(e.generator, 1000, 2000, 5000),
+		})
+	}
+}
+
+// addVisitors adds clients that stop before a backup, and return during its restore.
+func (e extension) addVisitors() {
+	consumer := Step{Op: Read, Route: Direct, Start: Tracked, Name: "returning", Credit: 10, Count: pick(e.generator, 1, 2, 10), LastsMs: 100}
+	publisher := Step{Op: Publish, Route: Native, Name: "returning-publisher", Count: 20, Batch: 1, GapMs: 1, Bytes: 20}
+	e.insert(e.rnd.IntN(len(e.Steps)/3+1), publisher, consumer)
+	if !e.has(Backup) {
+		e.insert(len(e.Steps), Step{Op: Backup})
+	}
+	consumer.Count, consumer.LastsMs, consumer.OrNext, publisher.Count = 0, 0, true, 3
+	visitors := []Step{consumer, {Op: Read, Route: pick(e.generator, Native, Direct, STOMP), Start: First, Credit: 10}}
+	if e.chance(0.4) {
+		visitors = append(visitors, publisher)
+	}
+	for _, s := range visitors {
+		s.Program, s.Node, s.RestoredPercent = e.program, e.rnd.IntN(5), pick(e.generator, 1, 1, 30, 60, 90)
+		s.Async = s.Op == Read && e.chance(0.5)
+		if s.Async {
+			s.PauseMs = e.rnd.IntN(12)
+		}
+		e.Steps = append(e.Steps, s)
+	}
+}

@@ -1,0 +1,164 @@
+// Package ops describes one test of streams, generates such tests from seeds, and reads and
+// writes them as text.
+//
+// Every subset of a schedule's steps is a valid schedule, so that a failing one can be shrunk.
+package ops
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"warren/internal/tuning"
+	"warren/test/harness/fault"
+	"warren/test/sim/lines"
+)
+
+// Schedule is the input of one run. Its programs share the cluster and its faults.
+type Schedule struct {
+	// Seed drives the simulated network and disks.
+	Seed    uint64
+	Nodes   int
+	Limits  tuning.Limits `json:",omitzero"`
+	Streams []Program
+	// LatencyMs is the mean one-way delay between nodes. With 0 they are on a local network.
+	LatencyMs int    `json:",omitempty"`
+	Steps     []Step `json:"-"`
+}
+
+// Program is one stream in a vhost of its own.
+type Program struct {
+	SegmentBytes int       `json:",omitempty"`
+	FilterBytes  int       `json:",omitempty"`
+	Retention    Retention `json:",omitzero"` // by arguments
+	// Witness adds a reader that follows the stream from its start, and resumes after each failure.
+	Witness bool `json:",omitempty"`
+	// Trimmed ends the program with a policy that must leave one segment.
+	Trimmed bool `json:",omitempty"`
+	// Partition is the stream's index in a super stream. With 0, there is no super stream.
+	Partition int `json:",omitempty"`
+}
+
+// Retention limits a stream. A field that is 0 sets no limit.
+type Retention struct {
+	Bytes   int `json:",omitempty"`
+	Seconds int `json:",omitempty"`
+}
+
+// Op is the action of a step.
+type Op string
+
+// The actions. Each uses a new connection.
+const (
+	Publish     Op = "publish"      // Count messages in batches of Batch, GapMs apart
+	Read        Op = "read"         // for LastsMs, or with 0 until the end of the run
+	StoreOffset Op = "store_offset" // under Name, followed by a query
+	QueryOffset Op = "query_offset"
+	ResetOffset Op = "reset_offset" // with the start Tracked, between the readers called Name
+	SetPolicy   Op = "set_policy"
+	ClearPolicy Op = "clear_policy"
+	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
+	Backup      Op = "backup"    // the end of the run restores the latest one
+	Inject      Op = "inject"    // belongs to no program
+)
+
+// Route is the way of a message into the stream.
+type Route string
+
+// The routes. All but Native and STOMP use AMQP 0-9-1.
+const (
+	Native     Route = "native" // the stream protocol
+	Direct     Route = "direct"
+	Fanout     Route = "fanout"      // through an exchange that also reaches a queue
+	DeadLetter Route = "dead-letter" // into a queue in which it expires at once
+	STOMP      Route = "stomp"       // only for readers
+)
+
+// STOMPTagPrefix turns the ID of a STOMP subscription into its consumer tag.
+const STOMPTagPrefix = "T_"
+
+// Start is where a reader begins.
+type Start string
+
+// The starts.
+const (
+	First  Start = "first"
+	Last   Start = "last"
+	Next   Start = "next"
+	Offset Start = "offset" // at Step.Offset
+	Time   Start = "time"   // Step.AgoMs before the step
+	// Tracked has the broker store the offset of the AMQP consumer Name, which acknowledges all
+	// deliveries except the one with the number Count.
+	Tracked Start = "tracked"
+	// Active joins the single active consumers called Name, which resume at their stored offset.
+	Active Start = "active"
+)
+
+// Step is one action.
+type Step struct {
+	Op      Op
+	Program int `json:",omitempty"`
+	// Node is an index into the members.
+	Node int `json:",omitempty"`
+	// PauseMs passes before the step. The next step waits for this one unless it is Async.
+	PauseMs int  `json:",omitempty"`
+	Async   bool `json:",omitempty"`
+	// RestoredPercent postpones the step until the final restore has sent that share of its pieces, rounded down.
+	// PauseMs then passes after the step has begun. A publisher ends the restore.
+	RestoredPercent int `json:",omitempty"`
+
+	// Route is also the protocol of a reader: Native, Direct or STOMP.
+	Route Route `json:",omitempty"`
+	// Name is that of a publisher, which then resends after a failure, of a consumer or of an offset.
+	Name  string `json:",omitempty"`
+	Count int    `json:",omitempty"`
+	Batch int    `json:",omitempty"`
+	GapMs int    `json:",omitempty"`
+	Bytes int    `json:",omitempty"`
+	// Ahead is the number of entries that may stay unconfirmed during a gap.
+	Ahead int `json:",omitempty"`
+	// Transaction commits each batch, except that it rolls back every third.
+	Transaction bool `json:",omitempty"`
+	// SubBatch is the number of messages in one entry, and Gzip compresses them.
+	SubBatch int  `json:",omitempty"`
+	Gzip     bool `json:",omitempty"`
+	// Filter is the filter value of messages or of a reader. Unfiltered also selects messages without one.
+	Filter     string `json:",omitempty"`
+	Unfiltered bool   `json:",omitempty"`
+
+	Start   Start `json:",omitempty"`
+	Offset  int   `json:",omitempty"`
+	AgoMs   int   `json:",omitempty"`
+	Credit  int   `json:",omitempty"`
+	LastsMs int   `json:",omitempty"`
+	// OrNext starts a Tracked reader without a stored offset at Next instead of First.
+	OrNext bool `json:",omitempty"`
+	// Super makes an Active reader name the super stream.
+	Super bool `json:",omitempty"`
+
+	Retention Retention   `json:",omitzero"`
+	Fault     fault.Fault `json:",omitzero"`
+}
+
+// Used reports whether a program has steps. The other programs are not set up.
+func (s *Schedule) Used(program int) bool {
+	return slices.ContainsFunc(s.Steps, func(step Step) bool { return step.Op != Inject && step.Program == program })
+}
+
+// Marshal returns the schedule as JSON lines: the cluster and the programs, then one line for each step.
+func (s *Schedule) Marshal() []byte { return lines.Marshal(s, s.Steps) }
+
+// Recognizes reports whether text is a schedule of streams.
+func Recognizes(text []byte) bool { return bytes.Contains(text, []byte(`"Streams":`)) }
+
+// Parse reads the format of Marshal.
+func Parse(text []byte) (s *Schedule, err error) {
+	s = new(Schedule)
+	s.Steps, err = lines.Parse(text, s, func(step *Step) error {
+		if step.Program < 0 || step.Program >= len(s.Streams) {
+			return fmt.Errorf("there is no program %d", step.Program)
+		}
+		return nil
+	})
+	return s, err
+}
