@@ -16,7 +16,8 @@ import (
 	"warren/management/command"
 	"warren/mq/queuearg"
 	"warren/test/harness/fault"
-	schedule "warren/test/sim/queue/ops"
+	"warren/test/sim/queue/ops"
+	"warren/test/sim/schedule"
 )
 
 // coverageSeeds is how many schedules must contain every feature between them.
@@ -176,22 +177,25 @@ func stringOf(n ast.Node) (string, bool) {
 func producedFeatures() map[string]bool {
 	produced := map[string]bool{}
 	for seed := range uint64(coverageSeeds) {
-		generated := schedule.Generate(seed)
-		for _, s := range generated.Steps {
+		generated := schedule.Default(seed)
+		for _, f := range schedule.StepsOf[*schedule.Fault](generated) {
+			produced["fault "+string(f.Fault.Kind)] = true
+			for _, verb := range f.Fault.Kind.Commands() {
+				produced["command "+verb] = true
+			}
+		}
+		for _, s := range schedule.StepsOf[*ops.Step](generated) {
 			if c := generated.Clients[s.Client]; c.STOMP != "" {
-				maps.Copy(produced, stompFeatures(c, s))
+				maps.Copy(produced, stompFeatures(c, *s))
 			}
 			prefix := ""
-			if s.Op == schedule.SetPolicy || s.Op == schedule.SetOperatorPolicy {
+			if s.Op == ops.SetPolicy || s.Op == ops.SetOperatorPolicy {
 				prefix = "policy "
 			}
 			for key := range s.Args {
 				produced[prefix+key] = true
 			}
-			for _, verb := range append(s.Fault.Kind.Commands(), string(s.Op)) {
-				produced["command "+verb] = true
-			}
-			produced[s.Type], produced["exchange "+s.Type], produced["fault "+string(s.Fault.Kind)] = true, true, true
+			produced["command "+string(s.Op)], produced[s.Type], produced["exchange "+s.Type] = true, true, true
 			for header := range s.Message.Headers() {
 				produced[header] = true
 			}
@@ -201,19 +205,19 @@ func producedFeatures() map[string]bool {
 }
 
 // stompFeatures returns the frames, modes and headers that a step of a STOMP client uses.
-func stompFeatures(c schedule.Client, s schedule.Step) map[string]bool {
-	subscribes, settles := s.Op == schedule.Consume, func(how schedule.Settlement) bool { return slices.Contains(s.Settlements, how) }
+func stompFeatures(c ops.Client, s ops.Step) map[string]bool {
+	subscribes, settles := s.Op == ops.Consume, func(how ops.Settlement) bool { return slices.Contains(s.Settlements, how) }
 	used := map[string]bool{
 		"STOMP CONNECT":               true,
-		"STOMP SEND":                  s.Op == schedule.Publish,
+		"STOMP SEND":                  s.Op == ops.Publish,
 		"STOMP SUBSCRIBE":             subscribes,
-		"STOMP UNSUBSCRIBE":           s.Op == schedule.Cancel,
-		"STOMP ACK":                   settles(schedule.Ack),
-		"STOMP NACK":                  settles(schedule.Reject) && settles(schedule.Requeue),
+		"STOMP UNSUBSCRIBE":           s.Op == ops.Cancel,
+		"STOMP ACK":                   settles(ops.Ack),
+		"STOMP NACK":                  settles(ops.Reject) && settles(ops.Requeue),
 		"STOMP BEGIN":                 c.Transactional,
-		"STOMP COMMIT":                c.Transactional && s.Op == schedule.Commit,
-		"STOMP ABORT":                 c.Transactional && s.Op == schedule.Rollback,
-		"STOMP DISCONNECT":            s.Op == schedule.CloseConnection,
+		"STOMP COMMIT":                c.Transactional && s.Op == ops.Commit,
+		"STOMP ABORT":                 c.Transactional && s.Op == ops.Rollback,
+		"STOMP DISCONNECT":            s.Op == ops.CloseConnection,
 		"STOMP ack:auto":              subscribes && s.NoAck,
 		"STOMP ack:client":            subscribes && s.Cumulative,
 		"STOMP ack:client-individual": subscribes && !s.NoAck && !s.Cumulative,

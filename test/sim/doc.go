@@ -1,4 +1,27 @@
-// Package sim is the model checker. It runs generated schedules on clusters of real nodes, on a
-// network and disks in memory and in simulated time, and holds each history against a reference
+// Package sim is the model checker. It runs generated schedules on clusters of real nodes, with an
+// in-memory network, in-memory disks and simulated time, and checks each history against a reference
 // model. docs/internals/testing.md describes its use and its limits.
+//
+// The packages that all workloads share are:
+//
+//   - schedule: the schedule type, its text format, and the generator of clusters and faults
+//   - runner: the step loop and the Workload interface
+//   - cluster, network: real nodes on simulated machines, and fault injection
+//   - search: worker processes, hang detection and shrinking
+//
+// The workloads are queue, stream and link. Each has three packages:
+//
+//   - ops defines its steps and generates them. It knows nothing about faults.
+//   - driver implements runner.Workload. It executes the steps and records a history.
+//   - model checks the history. It must not import engine code, which internal/tidy enforces.
+//
+// A schedule can mix workloads. Each program has its own vhost and history, so programs interact only
+// through the cluster that they share. Every subset of a schedule's steps must be a valid schedule.
+//
+// A run takes place in one testing/synctest bubble in a worker process. Simulated time does not advance
+// while a goroutine waits for a mutex, so no mutex may be held during I/O or a sleep. A seed determines
+// the schedule and the delays of the network and the disks, but not the order of goroutines.
+//
+// To add a workload, write its three packages, then add it to package schedule and to Run.
+// Packages linktest, roundtrip and streamgroup hold hand-written tests on simulated clusters, or support them.
 package sim

@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"warren/management/api"
-	"warren/test/harness/fault"
+	"warren/test/sim/queue/driver"
 	"warren/test/sim/queue/model"
-	schedule "warren/test/sim/queue/ops"
+	"warren/test/sim/queue/ops"
+	"warren/test/sim/runner"
+	"warren/test/sim/schedule"
 )
 
 // TestTheModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a fault of
@@ -40,23 +42,22 @@ func TestTheModelAgainstRabbitMQ(t *testing.T) {
 			t.Parallel()
 			s := schedule.Portable(uint64(seed))
 			name := fmt.Sprintf("model-%d-%d-", os.Getpid(), seed)
-			result := Run(broker, traits, s, name)
-			if t.Logf("%d messages", result.Messages); len(result.Violations) > 0 {
-				t.Errorf("%s\nthe history is in %s.log", describe(result.Violations), saveReport(t, clusterTrial{s}, result, name))
+			external := *s
+			external.Clusters = nil // start no simulated cluster
+			world := runner.NewWorld(&external)
+			result := runner.Run(world, map[schedule.Workload]runner.Workload{schedule.Queue: driver.New(world, broker, name, traits)})
+			t.Logf("%d messages", result.Messages)
+			if len(result.Violations) > 0 {
+				t.Errorf("%s\nthe history is in %s.log", describe(result.Violations), saveReport(t, s, result, name))
 			}
 		})
 	}
 }
 
-// rabbitMQ is a System without faults.
+// rabbitMQ implements driver.Broker.
 type rabbitMQ []string
 
-func (r rabbitMQ) Node(index int) int                { return index%len(r) + 1 }
-func (r rabbitMQ) Inject(fault.Fault)                {}
-func (r rabbitMQ) Heal() error                       { return nil }
-func (r rabbitMQ) Disturbances() []fault.Disturbance { return nil }
-func (r rabbitMQ) Inspect() []string                 { return nil }
-func (r rabbitMQ) Log() string                       { return "" }
+func (r rabbitMQ) Node(index int) int { return index%len(r) + 1 }
 
 func (r rabbitMQ) DialAMQP(ctx context.Context, node int) (net.Conn, error) {
 	address, _, _ := strings.Cut(r[node-1], "/")
@@ -111,37 +112,37 @@ func resourceOf(c api.Request) (method, path string, body map[string]any) {
 	if strings.Contains(c.Verb, "operator") {
 		policies = "operator-policies/"
 	}
-	switch schedule.Op(c.Verb) {
-	case schedule.SetPolicy, schedule.SetOperatorPolicy:
+	switch ops.Op(c.Verb) {
+	case ops.SetPolicy, ops.SetOperatorPolicy:
 		priority, _ := strconv.Atoi(c.Options["priority"])
 		body = map[string]any{"pattern": args[1], "definition": json.RawMessage(args[2]), "priority": priority}
 		if to := c.Options["apply-to"]; to != "" {
 			body["apply-to"] = to
 		}
 		return http.MethodPut, policies + inVHost, body
-	case schedule.ClearPolicy, schedule.ClearOperatorPolicy:
+	case ops.ClearPolicy, ops.ClearOperatorPolicy:
 		return http.MethodDelete, policies + inVHost, nil
-	case schedule.AddVHost:
+	case ops.AddVHost:
 		return http.MethodPut, "vhosts/" + args[0], map[string]any{}
-	case schedule.DeleteVHost:
+	case ops.DeleteVHost:
 		return http.MethodDelete, "vhosts/" + args[0], nil
-	case schedule.AddUser:
+	case ops.AddUser:
 		return http.MethodPut, "users/" + args[0], map[string]any{"password": args[1], "tags": ""}
-	case schedule.DeleteUser:
+	case ops.DeleteUser:
 		return http.MethodDelete, "users/" + args[0], nil
-	case schedule.SetPermissions:
+	case ops.SetPermissions:
 		return http.MethodPut, "permissions/" + inVHost, map[string]any{"configure": args[1], "write": args[2], "read": args[3]}
-	case schedule.ClearPermissions:
+	case ops.ClearPermissions:
 		return http.MethodDelete, "permissions/" + inVHost, nil
-	case schedule.SetTopicPermissions:
+	case ops.SetTopicPermissions:
 		return http.MethodPut, "topic-permissions/" + inVHost, map[string]any{"exchange": args[1], "write": args[2], "read": args[3]}
-	case schedule.ClearTopicPermissions:
+	case ops.ClearTopicPermissions:
 		return http.MethodDelete, "topic-permissions/" + inVHost, nil
-	case schedule.CloseUserConnections:
+	case ops.CloseUserConnections:
 		return http.MethodDelete, "connections/username/" + args[0], nil
-	case schedule.ForcePurge:
+	case ops.ForcePurge:
 		return http.MethodDelete, "queues/" + inVHost + "/contents", nil
-	case schedule.ForceDeleteQueue:
+	case ops.ForceDeleteQueue:
 		query := url.Values{}
 		for name, value := range c.Options {
 			query.Set(name, value)

@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	linkschedule "warren/test/sim/link/ops"
-	schedule "warren/test/sim/queue/ops"
+	linkops "warren/test/sim/link/ops"
+	"warren/test/sim/schedule"
 	"warren/test/sim/search"
-	streamschedule "warren/test/sim/stream/ops"
 )
 
 const (
@@ -31,34 +30,30 @@ type tally struct {
 	started, schedules, messages, failures int
 }
 
-func TestSchedules(t *testing.T) {
-	searchSeeds(t, "simulate", func(seed uint64) trial { return clusterTrial{schedule.Generate(seed)} })
-}
+func TestSchedules(t *testing.T) { searchSeeds(t, "simulate", schedule.Default) }
 
 func TestLinkSchedules(t *testing.T) {
 	var mu sync.Mutex
-	kinds := map[linkschedule.Kind]int{}
-	searchSeeds(t, "simulate-links", func(seed uint64) trial {
-		s := linkschedule.Generate(seed)
+	kinds := map[linkops.Kind]int{}
+	searchSeeds(t, "simulate-links", func(seed uint64) *schedule.Schedule {
+		s := schedule.Generate(seed, schedule.Link)
 		mu.Lock()
 		defer mu.Unlock()
-		for i, p := range s.Programs {
-			if s.Used(i) {
-				kinds[p.Kind]++
-			}
+		for _, p := range programsOf(s) {
+			kinds[s.Links[p.Index].Kind]++
 		}
-		return linkTrial{s}
+		return s
 	})
 	fmt.Println("links:", strings.Trim(strings.TrimPrefix(fmt.Sprint(kinds), "map"), "[]"))
 }
 
 func TestStreamSchedules(t *testing.T) {
-	searchSeeds(t, "simulate-streams", func(seed uint64) trial { return streamTrial{streamschedule.Generate(seed)} })
+	searchSeeds(t, "simulate-streams", func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) })
 }
 
 // searchSeeds runs the schedules of consecutive seeds, from SEED on. It ends after SCHEDULES of them,
 // after TIME, or when FAILURES of them have failed. The make target runs the calling test.
-func searchSeeds(t *testing.T, target string, generate func(seed uint64) trial) {
+func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedule.Schedule) {
 	pool := newPool(t)
 	first, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)
 	limit, count := envDuration(t, "TIME", math.MaxInt64), envNumber(t, "SCHEDULES", math.MaxInt)
@@ -113,7 +108,7 @@ func TestStoredSchedules(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s, err := parseTrial(text)
+			s, err := schedule.Parse(text)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,14 +117,14 @@ func TestStoredSchedules(t *testing.T) {
 					absolute, _ := filepath.Abs(path)
 					t.Fatal(investigate(t, pool, s, result, name+"-again", "make replay SCHEDULE="+absolute))
 				}
-				s.reseed()
+				s.Seed++
 			}
 		})
 	}
 }
 
 // investigate replays and shrinks a failing schedule for up to SHRINK, saves it, and returns a summary.
-func investigate(t *testing.T, pool *search.Pool, s trial, result search.Result, name, command string) string {
+func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "--- %s violates %s\n", name, describe(result.Violations[:min(len(result.Violations), violationsShown)]))
 	fmt.Fprintf(&b, "    replay: %s\n", command)
@@ -148,9 +143,9 @@ func investigate(t *testing.T, pool *search.Pool, s trial, result search.Result,
 				failed++
 			}
 		}
-		before := s.steps()
-		s.shrink(func(text []byte) bool { return fails(text) || failed < replays && fails(text) }, budget)
-		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, s.steps())
+		before := len(s.Steps)
+		shrink(s, func(text []byte) bool { return fails(text) || failed < replays && fails(text) }, budget)
+		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, len(s.Steps))
 	}
 	path := saveReport(t, s, result, name)
 	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
@@ -158,8 +153,35 @@ func investigate(t *testing.T, pool *search.Pool, s trial, result search.Result,
 	return b.String()
 }
 
+// shrink removes whole programs, and then single steps, for as long as the schedule still fails.
+func shrink(s *schedule.Schedule, fails func(text []byte) bool, budget time.Duration) {
+	began, all := time.Now(), s.Steps
+	try := func(steps []schedule.Step) bool {
+		s.Steps = steps
+		return fails(s.Marshal())
+	}
+	only := func(kept []schedule.Program) []schedule.Step {
+		return slices.DeleteFunc(slices.Clone(all), func(step schedule.Step) bool {
+			p := s.ProgramOf(step)
+			return p.Workload != "" && !slices.Contains(kept, p)
+		})
+	}
+	needed := search.Shrink(programsOf(s), func(kept []schedule.Program) bool { return try(only(kept)) }, budget)
+	s.Steps = search.Shrink(only(needed), try, budget-time.Since(began))
+}
+
+// programsOf returns the programs that have steps.
+func programsOf(s *schedule.Schedule) (all []schedule.Program) {
+	for _, step := range s.Steps {
+		if p := s.ProgramOf(step); p.Workload != "" && !slices.Contains(all, p) {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
 // saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.
-func saveReport(t *testing.T, s trial, result search.Result, name string) string {
+func saveReport(t *testing.T, s *schedule.Schedule, result search.Result, name string) string {
 	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
 	report := describe(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {

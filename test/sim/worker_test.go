@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"os"
 	"runtime"
 	"strconv"
@@ -9,14 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"warren/test/sim/cluster"
-	"warren/test/sim/network"
-	"warren/test/sim/queue/model"
+	"warren/test/sim/schedule"
 	"warren/test/sim/search"
 )
-
-// The numbers that docs/develop/guarantees.md states.
-const deadLettersKept, deadLettersFree = 512, 4096
 
 // TestWorker is the main function of the processes that the other tests start.
 func TestWorker(t *testing.T) {
@@ -24,30 +18,13 @@ func TestWorker(t *testing.T) {
 		t.Skip("runs only in a worker process")
 	}
 	search.Serve(func(job []byte) (result search.Result) {
-		s, err := parseTrial(job)
+		s, err := schedule.Parse(job)
 		if err != nil {
 			t.Fatal(err)
 		}
-		synctest.Test(t, func(*testing.T) { result = s.run() })
+		synctest.Test(t, func(*testing.T) { result = Run(s) })
 		return result
 	})
-}
-
-func (s clusterTrial) run() search.Result {
-	c, err := cluster.Start(cluster.Config{Seed: s.Seed, Nodes: s.Nodes, Groups: s.Groups, Limits: s.Limits})
-	if err != nil {
-		return search.Result{Violations: []search.Violation{{Property: string(model.Progress), Text: err.Error()}}}
-	}
-	defer c.Stop()
-	if s.LatencyMs > 0 {
-		c.Impair(c, network.Impairment{Latency: time.Duration(s.LatencyMs) * time.Millisecond})
-	}
-	warren := model.Broker{
-		Latency:         300 * time.Millisecond,
-		DeadLettersKept: cmp.Or(s.Limits.RefusedMax, deadLettersKept),
-		DeadLettersFree: cmp.Or(s.Limits.WithdrawnMax, deadLettersFree),
-	}
-	return Run(c, warren, s.Schedule, "vhost")
 }
 
 // workers is the number of worker processes: WORKERS, or one for each CPU.

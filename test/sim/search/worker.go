@@ -21,6 +21,11 @@ type Result struct {
 	Log        string
 }
 
+// Add appends a violation.
+func (r *Result) Add(property, text string) {
+	r.Violations = append(r.Violations, Violation{property, text})
+}
+
 // Violation is a property that did not hold.
 type Violation struct{ Property, Text string }
 

@@ -13,9 +13,8 @@ import (
 	"warren/test/sim/link/model"
 	"warren/test/sim/link/ops"
 	"warren/test/sim/remote"
+	"warren/test/sim/runner"
 )
-
-func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
 // body differs in each message, except that empty bodies are equal.
 func body(m *model.Message) []byte {
@@ -24,7 +23,7 @@ func body(m *model.Message) []byte {
 
 // connect opens a session in the program's vhost, and calls the methods.
 func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Session, error) {
-	return remote.Connect(p.clusters[side], node, p.vhost, methods...)
+	return remote.Connect(p.Clusters[side], node, p.vhost, methods...)
 }
 
 func (p *program) send(s *remote.Session, m *model.Message) {
@@ -59,7 +58,7 @@ func (p *program) publish(step ops.Step) {
 		if p.send(s, m); step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
 			return
 		}
-		time.Sleep(milliseconds(step.GapMs))
+		time.Sleep(runner.Milliseconds(step.GapMs))
 	}
 	_ = p.awaitConfirms(s, unconfirmed) // the other messages stay unconfirmed
 }
@@ -67,7 +66,7 @@ func (p *program) publish(step ops.Step) {
 func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) error {
 	return remote.AwaitConfirms(s, unconfirmed, func(m *model.Message, stored bool) {
 		if stored {
-			p.record(func(*model.History) { m.To = p.now() })
+			p.record(func(*model.History) { m.To = p.Now() })
 		}
 	})
 }
@@ -75,7 +74,7 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 // consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
 // so that the model knows which messages are gone.
 func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, leftover bool) {
-	since, consume := p.now(), wire.BasicConsume{Queue: q.Queue}
+	since, consume := p.Now(), wire.BasicConsume{Queue: q.Queue}
 	if p.IsStream(q) {
 		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.unread}}
 	}
@@ -101,7 +100,7 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 				return
 			}
 		case *wire.TxCommitOk:
-			p.update(committing, func(d *model.Delivery) { d.Committed = p.now() })
+			p.update(committing, func(d *model.Delivery) { d.Committed = p.Now() })
 			committing = nil
 		}
 		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
@@ -138,14 +137,14 @@ func (p *program) receive(s *remote.Session, d *model.Delivery) error {
 			int(properties.Priority) != h.Messages[id].Priority || !bytes.Equal(received, body(h.Messages[id])) {
 			id = -1
 		}
-		d.ID, d.At, d.Hops, h.Deliveries = id, p.now(), len(hops), append(h.Deliveries, d)
+		d.ID, d.At, d.Hops, h.Deliveries = id, p.Now(), len(hops), append(h.Deliveries, d)
 	})
 	return nil
 }
 
 // change calls methods on a new connection.
 func (p *program) change(side, node int, methods ...wire.Method) error {
-	return remote.Change(p.clusters[side], node, p.vhost, methods...)
+	return remote.Change(p.Clusters[side], node, p.vhost, methods...)
 }
 
 // arguments returns the arguments of a queue. Their values are strings and integers.

@@ -20,7 +20,7 @@ func (p *program) migrate(s ops.Step) error {
 		if running, err := p.migrationStatuses(s.Node); err != nil || running != nil {
 			return err
 		}
-		from, source := p.clusters[p.From], api.MigrationSource{User: user, Password: password}
+		from, source := p.Clusters[p.From], api.MigrationSource{User: user, Password: password}
 		for _, node := range p.nodes[p.From] {
 			source.AMQP = append(source.AMQP, "amqp://"+cluster.AMQPAddress(node))
 		}

@@ -20,8 +20,8 @@ const user, password = "link", "password-of-the-link"
 type object = map[string]any
 
 // request sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
-func (w *world) request(side, node int, method, path string, body, result any) error {
-	return remote.Request(w.clusters[side], node, method, path, body, result)
+func (w *workload) request(side, node int, method, path string, body, result any) error {
+	return remote.Request(w.Clusters[side], node, method, path, body, result)
 }
 
 func (p *program) put(side, node int, path string, body object) error {
@@ -30,7 +30,7 @@ func (p *program) put(side, node int, path string, body object) error {
 
 // remove succeeds if the object is gone afterwards.
 func (p *program) remove(side, node int, path string) error {
-	return remote.Remove(p.clusters[side], node, path)
+	return remote.Remove(p.Clusters[side], node, path)
 }
 
 func (p *program) control(side, node int, verb string, args ...string) error {
@@ -100,8 +100,8 @@ func (p *program) addStreamKeys(value object) {
 		return
 	}
 	args := object{}
-	if p.Start != "" {
-		args[mq.StreamOffsetHeader] = p.Start
+	if p.Program.Start != "" {
+		args[mq.StreamOffsetHeader] = p.Program.Start
 	}
 	if p.Tracked {
 		args[mq.StreamTrackingArg], value["src-consumer-name"] = true, "shovel"

@@ -27,7 +27,7 @@ const (
 
 // await polls until try succeeds, and otherwise returns its last error.
 func (p *program) await(try func() error) error {
-	for began := p.now(); ; time.Sleep(pollEvery) {
+	for began := p.Now(); ; time.Sleep(pollEvery) {
 		err := try()
 		since := began
 		p.record(func(h *model.History) {
@@ -35,7 +35,7 @@ func (p *program) await(try func() error) error {
 				since = max(since, h.Deliveries[n-1].At)
 			}
 		})
-		if err == nil || p.now()-since > patience || p.now()-began > drainMax {
+		if err == nil || p.Now()-since > patience || p.Now()-began > drainMax {
 			return err
 		}
 	}
@@ -43,7 +43,7 @@ func (p *program) await(try func() error) error {
 
 // setUp creates the vhost on both sides, with its queues and exchanges, and starts the link unless it is late.
 func (p *program) setUp() (err error) {
-	for side := range p.clusters {
+	for side := range p.Clusters {
 		err = errors.Join(err, p.put(side, 0, "/api/vhosts/"+p.vhost, object{}))
 		for _, name := range []string{"guest", user} {
 			err = errors.Join(err, p.put(side, 0, "/api/permissions/"+p.vhost+"/"+name, object{"configure": ".*", "write": ".*", "read": ".*"}))
@@ -74,7 +74,7 @@ func (p *program) setUp() (err error) {
 func (p *program) checkLinks(count int) error {
 	for _, host := range p.Hosts() {
 		var first []status
-		for node := range p.clusters[host].Size() {
+		for node := range p.Clusters[host].Size() {
 			all, err := p.statuses(host, node)
 			if node == 0 {
 				first = all
@@ -92,7 +92,7 @@ func (p *program) finish() error {
 	if err := p.await(p.repair); err != nil {
 		return err
 	}
-	p.record(func(h *model.History) { h.Healed = p.now() })
+	p.record(func(h *model.History) { h.Healed = p.Now() })
 	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.Routed() || q != p.Origin() })
 	ends := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
 	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
@@ -109,7 +109,7 @@ func (p *program) finish() error {
 	time.Sleep(quiet)
 	stop()
 	stopSources()
-	for side := range p.clusters {
+	for side := range p.Clusters {
 		err = errors.Join(err, p.await(func() error { return p.remove(side, 0, "/api/vhosts/"+p.vhost) }))
 	}
 	return err

@@ -10,18 +10,18 @@ import (
 	"warren/amqp/wire"
 	"warren/test/sim/link/model"
 	"warren/test/sim/link/ops"
+	"warren/test/sim/runner"
 	"warren/test/sim/search"
 )
 
 // program runs the clients and the operator of one link.
 type program struct {
-	*world
+	*workload
 	ops.Program
-	vhost   string
-	history model.History
-	failure error // of the set-up or the end, when no fault lasts
-	// latest has the end of the latest consumer of each queue. The zero Place stands for the requests.
-	latest map[ops.Place]<-chan struct{}
+	vhost     string
+	history   model.History
+	failure   error // of the set-up or the end, when no fault lasts
+	sequencer runner.Sequencer
 	// gate is the port at which the link reaches a LateDestination, once opened is set.
 	gate   int
 	opened atomic.Bool
@@ -29,11 +29,11 @@ type program struct {
 	unread int64
 }
 
-func newProgram(w *world, p ops.Program, number int) *program {
+func newProgram(w *workload, p ops.Program, number int) *program {
 	return &program{
-		world: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gate: firstGate + number,
-		latest:  map[ops.Place]<-chan struct{}{},
-		history: model.History{Program: p, Healed: model.Never},
+		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gate: firstGate + number,
+		sequencer: runner.Sequencer{},
+		history:   model.History{Program: p, Healed: model.Never},
 	}
 }
 
@@ -61,30 +61,24 @@ func (p *program) lastHost(side int) (name string) {
 	return name
 }
 
-// enqueue returns the work of a step, after which the caller closes done. Requests follow each
-// other, and so do the consumers of one queue.
-func (p *program) enqueue(s ops.Step, done <-chan struct{}) (work func()) {
-	var lane ops.Place
+// start starts a step. Requests run in order, as do the consumers of one queue.
+func (p *program) start(s ops.Step) (wait func()) {
 	switch s.Op {
 	case ops.Publish:
-		return func() { p.publish(s) }
+		return p.sequencer.Start(&p.steps, "", func() { p.publish(s) })
 	case ops.Consume:
-		lane = ops.Place{Side: s.Side, Queue: s.Queue}
+		q, end := ops.Place{Side: s.Side, Queue: s.Queue}, p.Now()+runner.Milliseconds(s.LastsMs)
+		return p.sequencer.Start(&p.steps, q.String(), func() {
+			if left := end - p.Now(); left > 0 {
+				ctx, cancel := context.WithTimeout(context.Background(), left)
+				defer cancel()
+				p.consume(ctx, q, s.Node, s.Prefetch, false)
+			}
+		})
 	}
-	previous, end := p.latest[lane], p.now()+milliseconds(s.LastsMs)
-	p.latest[lane] = done
-	return func() {
-		if previous != nil {
-			<-previous
-		}
-		if s.Op != ops.Consume {
-			_ = p.perform(s, true) // the history has the error
-		} else if left := end - p.now(); left > 0 {
-			ctx, cancel := context.WithTimeout(context.Background(), left)
-			defer cancel()
-			p.consume(ctx, lane, s.Node, s.Prefetch, false)
-		}
-	}
+	return p.sequencer.Start(&p.steps, "operator", func() {
+		_ = p.perform(s, true) // the history records the error
+	})
 }
 
 // perform sends and records a request.
@@ -110,7 +104,7 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 	p.record(func(h *model.History) {
 		switch {
 		case err == nil:
-			r.To = p.now()
+			r.To = p.Now()
 		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it has certainly had no effect
 			h.Requests = slices.DeleteFunc(h.Requests, func(other *model.Request) bool { return other == r })
 		default:
@@ -131,7 +125,7 @@ func (p *program) report(result *search.Result) {
 			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
 		}
 		for _, v := range found {
-			result.Violations = append(result.Violations, search.Violation{Property: v.Property, Text: fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text)})
+			result.Add(v.Property, fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text))
 		}
 		if result.Messages += len(h.Messages); len(found) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())

@@ -22,14 +22,14 @@ const (
 // show which nodes run a link, whatever its status says.
 type tap struct {
 	port.Network
-	world *world
-	side  int
-	node  string
+	workload *workload
+	side     int
+	node     string
 }
 
 // Dial implements port.Network.
 func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	for _, p := range t.world.programs {
+	for _, p := range t.workload.programs {
 		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gate)); gated {
 			if !p.opened.Load() {
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
@@ -47,12 +47,12 @@ func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
 type tapped struct {
 	net.Conn
 	tap
-	record *model.Connection // nil until connection.open has named a vhost; world.mu guards it
+	record *model.Connection // nil until connection.open has named a vhost; workload.mu guards it
 }
 
 // Write implements net.Conn.
 func (c *tapped) Write(b []byte) (int, error) {
-	w := c.world
+	w := c.workload
 	w.mu.Lock()
 	for _, p := range w.programs {
 		if c.record == nil && bytes.Contains(b, []byte(p.vhost)) {
@@ -80,9 +80,9 @@ func (c *tapped) Close() error {
 }
 
 func (c *tapped) ended() {
-	c.world.mu.Lock()
-	defer c.world.mu.Unlock()
+	c.workload.mu.Lock()
+	defer c.workload.mu.Unlock()
 	if c.record != nil {
-		c.record.To = min(c.record.To, c.world.now())
+		c.record.To = min(c.record.To, c.workload.Now())
 	}
 }

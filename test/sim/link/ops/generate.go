@@ -3,10 +3,6 @@ package ops
 import (
 	"math/rand/v2"
 	"slices"
-	"time"
-
-	"warren/internal/tuning"
-	"warren/test/harness/fault"
 )
 
 type generator struct{ rnd *rand.Rand }
@@ -15,50 +11,42 @@ func (g generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
 func pick[T any](g generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
 
-// Generate returns the schedule of a seed.
-func Generate(seed uint64) *Schedule {
-	g := generator{rand.New(rand.NewPCG(seed, 5))}
-	s := &Schedule{Seed: seed}
-	for side := range s.Clusters {
-		s.Clusters[side] = Cluster{Nodes: pick(g, 3, 3, 1), Groups: 2}
-		if g.chance(0.6) {
-			s.Clusters[side].Limits = tuning.Draw(g.rnd)
-		}
+// Workload is a set of generated programs.
+type Workload struct {
+	Programs []Program
+	Steps    []Step
+}
+
+// Generate returns a workload with the given number of programs, and often one more shovel from or to
+// a stream. If alone is set, no other workload shares the clusters, and it may return a migration instead.
+func Generate(rnd *rand.Rand, programs int, alone bool) *Workload {
+	g, w := generator{rnd}, new(Workload)
+	for range programs {
+		w.Programs = append(w.Programs, g.program())
 	}
-	for range pick(g, 2, 4, 4) {
-		s.Programs = append(s.Programs, g.program())
+	if alone && g.chance(0.2) { // a migration covers all vhosts, so it is the only program
+		w.Programs = []Program{g.migration()}
 	}
-	actions := len(s.Programs) * (6 + g.rnd.IntN(10))
-	if g.chance(0.2) { // a migration covers all vhosts, so it is the only program
-		s.Programs = []Program{g.migration()}
+	for range programs * (6 + rnd.IntN(10)) {
+		at := rnd.IntN(len(w.Programs))
+		step := g.action(&w.Programs[at])
+		step.Program, step.Node, step.PauseMs = at, rnd.IntN(3), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
+		w.Steps = append(w.Steps, step)
 	}
-	for range actions {
-		at := g.rnd.IntN(len(s.Programs))
-		step := g.action(&s.Programs[at])
-		step.Program, step.Node, step.PauseMs = at, g.rnd.IntN(3), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
-		s.Steps = append(s.Steps, step)
-	}
-	for at, p := range s.Programs {
+	for at, p := range w.Programs {
 		if p.Late {
-			s.Steps = slices.Insert(s.Steps, g.rnd.IntN(len(s.Steps)/2), Step{Op: SetLink, Program: at, Prefetch: p.Prefetch})
+			w.Steps = slices.Insert(w.Steps, rnd.IntN(len(w.Steps)/2), Step{Op: SetLink, Program: at, Prefetch: p.Prefetch})
 		}
 	}
-	for range pick(g, 0, 1, 2, 2, 3, 4, 5) {
-		g.addFault(s, g.place(s))
+	if w.Programs[0].Kind != Migration && g.chance(0.6) {
+		g.addStreamShovel(w)
 	}
-	for range pick(g, 0, 0, 2, 5) {
-		g.addDoubt(s, g.place(s))
-	}
-	// A second generator leaves the rest of a seed's schedule independent of this part.
-	if g := (generator{rand.New(rand.NewPCG(seed, 7))}); s.Programs[0].Kind != Migration && g.chance(0.6) {
-		g.addStreamShovel(s)
-	}
-	for at := range s.Programs {
-		if g := (generator{rand.New(rand.NewPCG(seed, 11+uint64(at)))}); g.chance(0.3) {
-			g.addConditionalDeletions(s, at)
+	for at := range w.Programs {
+		if g.chance(0.3) {
+			g.addConditionalDeletions(w, at)
 		}
 	}
-	return s
+	return w
 }
 
 func (g generator) program() Program {
@@ -163,71 +151,17 @@ func (g generator) publish(p *Program, s Step) Step {
 }
 
 // addConditionalDeletions deletes a shovel's destination, if it is empty, while published messages are on their way to it.
-func (g generator) addConditionalDeletions(s *Schedule, program int) {
-	p := &s.Programs[program]
+func (g generator) addConditionalDeletions(w *Workload, program int) {
+	p := &w.Programs[program]
 	if p.Kind != Shovel || p.ToExchange || p.ToStream || p.DeleteAfter != 0 {
 		return
 	}
-	for at, step := range slices.Backward(s.Steps) {
+	for at, step := range slices.Backward(w.Steps) {
 		if step.Program == program && step.Op == Publish {
-			s.Steps[at].Async = true
-			s.Steps = slices.Insert(s.Steps, at+1, Step{
+			w.Steps[at].Async = true
+			w.Steps = slices.Insert(w.Steps, at+1, Step{
 				Op: DeleteQueue, IfEmpty: true, Program: program, Side: p.To, Queue: Out, Node: g.rnd.IntN(3), PauseMs: g.rnd.IntN(8), Async: true,
 			})
 		}
 	}
-}
-
-// place returns the index of a step, which is nearly always a publish.
-func (g generator) place(s *Schedule) int {
-	at := g.rnd.IntN(len(s.Steps))
-	for range 5 {
-		if s.Steps[at].Op != Publish {
-			at = g.rnd.IntN(len(s.Steps))
-		}
-	}
-	return at
-}
-
-// addDoubt holds back one direction during a step, and then resets the connections. Usually
-// the messages arrive, and their confirms or acknowledgements are lost.
-func (g generator) addDoubt(s *Schedule, at int) {
-	next := &s.Steps[at]
-	hold := fault.Fault{Kind: fault.HoldLink, Lasts: time.Duration(pick(g, 15, 40, 150)) * time.Millisecond}
-	step := Step{Op: Impair, Side: pick(g, 1-next.Side, 1-next.Side, next.Side), Fault: hold, Reset: true, Async: true, PauseMs: next.PauseMs + 100}
-	next.PauseMs = 0
-	s.Steps = slices.Insert(s.Steps, at, step)
-}
-
-// addFault inserts a fault just after a step, while the messages of a publish cross the link.
-func (g generator) addFault(s *Schedule, at int) {
-	before := &s.Steps[at]
-	step := Step{Program: before.Program, Side: g.rnd.IntN(2), Async: g.chance(0.8), PauseMs: g.rnd.IntN(1 + pick(g, 8, 20, 100))}
-	before.Async = true
-	switch n := g.rnd.IntN(10); {
-	case n < 4:
-		step.Op, step.Reset = Impair, g.chance(0.5)
-		step.Fault = fault.Draw(g.rnd, pick(g, fault.OneWay, fault.OneWay, fault.HoldLink, fault.HoldLink, fault.ResetLinks, fault.SlowLinks, fault.LossyLinks), 1)
-		step.Fault.All = g.chance(0.3)
-	case n < 7:
-		step.Op, step.Side, step.AtHost = Inject, s.Programs[step.Program].Host, true
-		step.Fault = g.fault(s, step.Side, pick(g, fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Isolate, fault.Deaf, fault.LagMetadata, fault.Drain))
-		if g.chance(0.25) { // the other nodes give up on the host
-			step.Fault.Lasts = time.Duration(11+g.rnd.IntN(8)) * time.Second
-		}
-	default:
-		step.Op, step.Fault = Inject, g.fault(s, step.Side, pick(g, fault.Kinds()...))
-	}
-	if p := &s.Programs[0]; p.Kind == Migration && step.Side == p.From && slices.Contains([]fault.Kind{fault.Shrink, fault.Forget, fault.Recover}, step.Fault.Kind) {
-		return // a migration keeps the URLs of its start, so one of those nodes must remain
-	}
-	s.Steps = slices.Insert(s.Steps, at+1, step)
-}
-
-func (g generator) fault(s *Schedule, side int, kind fault.Kind) fault.Fault {
-	f := fault.Draw(g.rnd, kind, s.Clusters[side].Nodes)
-	if g.chance(0.2) {
-		f.When = fault.DrawTrigger(g.rnd, fault.Applying)
-	}
-	return f
 }

@@ -3,38 +3,27 @@ package ops
 import "slices"
 
 // addStreamShovel adds a shovel from or to a stream. Its steps take no time, so the other programs keep their timing.
-func (g generator) addStreamShovel(s *Schedule) {
-	p, number := g.streamShovel(), len(s.Programs)
-	s.Programs = append(s.Programs, p)
+func (g generator) addStreamShovel(w *Workload) {
+	p, number := g.streamShovel(), len(w.Programs)
+	w.Programs = append(w.Programs, p)
 	insert := func(at int, step Step) {
 		step.Program, step.Node, step.Async = number, g.rnd.IntN(3), true
-		s.Steps = slices.Insert(s.Steps, at, step)
+		w.Steps = slices.Insert(w.Steps, at, step)
 	}
 	for range 6 + g.rnd.IntN(8) {
-		at := g.rnd.IntN(len(s.Steps))
-		for tries := 0; tries < 5 && !s.Steps[at].IsFault(); tries++ {
-			at = g.rnd.IntN(len(s.Steps))
-		}
+		at := g.rnd.IntN(len(w.Steps))
 		for i, step := range g.streamActions(&p) {
 			insert(at+i, step)
 		}
 	}
 	if p.Late {
-		insert(g.rnd.IntN(len(s.Steps)/2), Step{Op: SetLink, Prefetch: p.Prefetch})
+		insert(g.rnd.IntN(len(w.Steps)/2), Step{Op: SetLink, Prefetch: p.Prefetch})
 	}
 	if p.LateSource {
-		insert(g.rnd.IntN(len(s.Steps)/2), Step{Op: DeclareQueue, Side: p.From, Queue: In})
+		insert(g.rnd.IntN(len(w.Steps)/2), Step{Op: DeclareQueue, Side: p.From, Queue: In})
 	}
 	if p.LateDestination {
-		insert(g.rnd.IntN(len(s.Steps)), Step{Op: OpenDestination})
-	}
-	if !slices.ContainsFunc(s.Steps, func(step Step) bool { return step.IsFault() }) {
-		return // the model demands more of a run without faults
-	}
-	for _, add := range []func(*Schedule, int){g.addFault, g.addDoubt} {
-		at := g.rnd.IntN(len(s.Steps))
-		insert(at, g.publish(&p, Step{Op: Publish}))
-		add(s, at)
+		insert(g.rnd.IntN(len(w.Steps)), Step{Op: OpenDestination})
 	}
 }
 

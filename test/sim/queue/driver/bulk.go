@@ -40,7 +40,7 @@ func (d *Driver) importDefinitions(node int, s ops.Step) error {
 
 // list opens many connections with one channel each on the client's node, and lists them through the next node.
 func (d *Driver) list(s ops.Step) {
-	index := d.schedule.Clients[s.Client].Node
+	index := d.specs[s.Client].Node
 	opened := map[string]*channel{} // by the name of its connection
 	for i := range listedConnections {
 		d.mu.Lock()

@@ -19,7 +19,7 @@ type client struct {
 	ops.Client
 	driver     *Driver
 	idle       <-chan struct{} // closed when the steps so far have ended
-	blocked    <-chan struct{} // the latest step that took too long to wait for; only Perform uses it
+	blocked    <-chan struct{} // the latest step that took too long to wait for; only startStep uses it
 	connection *connection     // nil while it has none
 	// connectionName is the client property connection_name, if it is not empty.
 	connectionName string

@@ -37,7 +37,7 @@ func (d *Driver) command(s ops.Step) {
 	}
 }
 
-func (d *Driver) node(s ops.Step) int { return d.broker.Node(d.schedule.Clients[s.Client].Node) }
+func (d *Driver) node(s ops.Step) int { return d.broker.Node(d.specs[s.Client].Node) }
 
 // errNothingToDo says that a command has no object, such as a restore without a backup.
 var errNothingToDo = errors.New("nothing to do")
@@ -196,12 +196,12 @@ func (e *statusError) Unwrap() error { return e.error }
 // logins tries the restricted user's credentials several times, on each node in turn.
 func (d *Driver) logins(s ops.Step) {
 	for i := range max(s.Count, 1) {
-		node := d.broker.Node(d.schedule.Clients[s.Client].Node + i)
+		node := d.broker.Node(d.specs[s.Client].Node + i)
 		if s.Op == ops.HTTPLogin {
 			d.pending.Go(func() { d.httpLogin(node, s) })
 		} else {
 			d.pending.Go(func() {
-				if c, _ := d.connect(node, nil, d.schedule.Clients[s.Client].STOMP, s.Password); c != nil {
+				if c, _ := d.connect(node, nil, d.specs[s.Client].STOMP, s.Password); c != nil {
 					c.close()
 				}
 			})

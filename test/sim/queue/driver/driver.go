@@ -1,8 +1,3 @@
-// Package driver performs the steps of a schedule on a broker, as clients and operators, and
-// records a history. It works in simulated time and against a real broker.
-//
-// It has AMQP and STOMP clients of its own: the oracle needs the exact order of all frames, and client
-// libraries discard the deliveries that arrive while a channel closes.
 package driver
 
 import (
@@ -12,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"warren/test/harness/fault"
 	"warren/test/sim/queue/history"
 	"warren/test/sim/queue/ops"
 )
@@ -34,18 +28,16 @@ type Broker interface {
 	DialSTOMP(ctx context.Context, node int) (net.Conn, error)
 	// HTTP returns a client for a node's HTTP API, and its base URL.
 	HTTP(node int) (*http.Client, string)
-	// Inject returns when the fault is over.
-	Inject(fault.Fault)
 }
 
 // Driver runs the steps of one vhost.
 type Driver struct {
-	broker   Broker
-	schedule *ops.Schedule
-	name     string // of the vhost and of the restricted user
-	start    time.Time
-	pending  sync.WaitGroup // steps
-	readers  sync.WaitGroup
+	broker  Broker
+	specs   []ops.Client
+	name    string // of the vhost and of the restricted user
+	start   time.Time
+	pending sync.WaitGroup // steps
+	readers sync.WaitGroup
 
 	// mu guards the rest, and all clients and connections. It is never held while waiting.
 	mu        sync.Mutex
@@ -60,13 +52,13 @@ type Driver struct {
 	password  string // the latest that was given to the restricted user
 }
 
-// New returns a Driver for a vhost with the given name. The time of its history begins at start.
-func New(b Broker, s *ops.Schedule, name string, start time.Time) *Driver {
+// newDriver returns a Driver for a vhost with the given name. The time of its history begins at start.
+func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driver {
 	d := &Driver{
-		broker: b, schedule: s, name: name, start: start,
+		broker: b, specs: specs, name: name, start: start,
 		drainers: map[string]*client{}, refusals: map[int]int{},
 	}
-	for _, c := range s.Clients {
+	for _, c := range specs {
 		d.clients = append(d.clients, &client{Client: c, driver: d})
 	}
 	return d
@@ -78,25 +70,18 @@ func (d *Driver) now() history.Time {
 	return d.last
 }
 
-// Open creates the vhost.
-func (d *Driver) Open() { d.command(ops.Step{Op: ops.AddVHost}) }
-
-// Perform starts a step after its pause, and returns when the next step may begin.
-func (d *Driver) Perform(s ops.Step) {
-	pause(time.Duration(s.PauseMs) * time.Millisecond)
-	done := d.begin(s)
-	switch c := d.clients[s.Client]; {
-	case s.Async:
-	case s.Op == ops.Inject:
-		<-done
-	case c.blocked != nil && !await(c.blocked, time.Microsecond): // the other clients go on during an outage
-	case !await(done, stepWait):
-		c.blocked = done
+// startStep starts a step. wait returns when the next step may begin.
+func (d *Driver) startStep(s ops.Step) (wait func()) {
+	c, done := d.clients[s.Client], d.begin(s)
+	return func() {
+		if c.blocked != nil && !await(c.blocked, time.Microsecond) {
+			return // the other clients continue during an outage
+		}
+		if !await(done, stepWait) {
+			c.blocked = done
+		}
 	}
 }
-
-// Wait returns when all steps have ended. Consumers go on.
-func (d *Driver) Wait() { d.pending.Wait() }
 
 // begin starts a step. Commands keep their place among the steps of their client.
 func (d *Driver) begin(s ops.Step) <-chan struct{} {
@@ -104,8 +89,6 @@ func (d *Driver) begin(s ops.Step) <-chan struct{} {
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
 	switch {
-	case s.Op == ops.Inject:
-		return d.after(nil, func() { d.broker.Inject(s.Fault) })
 	case s.Op == ops.Tail:
 		return d.after(nil, func() { d.tail(s) })
 	case s.Op == ops.List:

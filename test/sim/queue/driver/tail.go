@@ -29,7 +29,7 @@ func (d *Driver) tail(s ops.Step) {
 	d.mu.Unlock()
 	end := time.Now().Add(time.Duration(s.Count) * tailPause) // an outage does not prolong it
 	for i := 0; time.Now().Before(end); i++ {
-		node := d.broker.Node(d.schedule.Clients[s.Client].Node + i)
+		node := d.broker.Node(d.specs[s.Client].Node + i)
 		response, err := d.http(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
 		var got api.Tailed
 		if err == nil && json.Unmarshal(response, &got) == nil {

@@ -1,32 +1,20 @@
 package ops
 
-import (
-	"fmt"
-	"math/rand/v2"
-	"slices"
+import "fmt"
 
-	"warren/test/harness/fault"
-)
-
-// addBulk gives a few schedules a large import, or a list of several pages. Both cost more than a whole program.
-// It draws from a random stream of its own, so the other steps of a seed do not depend on it.
-func addBulk(s *Schedule, g *generator, setUpSteps int) {
-	g.rnd = rand.New(rand.NewPCG(s.Seed, 11))
-	var steps []Step
+// addBulk gives a few workloads a large import, or a list of several pages. Each costs more than a whole program.
+func (g *generator) addBulk(w *Workload) {
 	switch n := g.rnd.IntN(100); {
 	case n < 4:
-		steps = g.largeImport(s)
+		g.insert(w, g.largeImport()...)
 	case n < 6:
-		steps = []Step{{Op: List, Client: g.clients[0], Async: true}}
-	default:
-		return
+		g.insert(w, Step{Op: List, Client: g.clients[0], Async: true})
 	}
-	s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), steps...)
 }
 
-// largeImport imports enough queues that their declarations share log entries. A fault or another client may
+// largeImport imports enough queues that their declarations share log entries. Another client may
 // interfere, and the operator may repeat the import. A message to all queues then checks the bindings.
-func (g *generator) largeImport(s *Schedule) []Step {
+func (g *generator) largeImport() []Step {
 	load := Step{Op: Import, Client: g.clients[0], Exchange: "imported", Count: 36 + g.rnd.IntN(10)}
 	steps := []Step{load}
 	steps[0].Async = true
@@ -35,11 +23,6 @@ func (g *generator) largeImport(s *Schedule) []Step {
 		rival.Op, rival.Client = pick(g, DeclareQueue, DeleteQueue), g.clients[1]
 		rival.Async, rival.PauseMs = true, g.rnd.IntN(10)
 		steps = append(steps, rival)
-	}
-	if g.chance(0.6) {
-		f := g.inject(fault.Draw(g.rnd, pick(g, fault.Restart, fault.Kill, fault.PowerOff, fault.Isolate, fault.ResetLinks), s.Nodes), 1)
-		f.PauseMs = g.rnd.IntN(15)
-		steps = append(steps, f)
 	}
 	if g.chance(0.5) {
 		load.PauseMs = pick(g, 0, 500, 2000)

@@ -18,7 +18,7 @@ type generator struct {
 	intense bool
 	// routed is the share of publishes that go to a declared exchange.
 	routed  float64
-	clients []int // indexes of Schedule.Clients
+	clients []int // indexes of Workload.Clients
 
 	queues, exchanges []string
 	// declarations are the variants of each queue and exchange. Two variants are never equivalent.
@@ -33,66 +33,88 @@ type generator struct {
 	requested bool // a client has begun to consume direct replies
 }
 
-// Generate returns the schedule of a seed.
-func Generate(seed uint64) *Schedule {
-	g := &generator{rnd: rand.New(rand.NewPCG(seed, 0))}
-	s := &Schedule{Seed: seed, Nodes: pick(g, 3, 3, 3, 3, 3, 3, 3, 3, 3, 1, 1, 5), Groups: pick(g, 2, 2, 3), QuietMs: g.quiet()}
-	if g.chance(0.85) {
-		s.Limits = tuning.Draw(g.rnd)
-	}
-	var programs [][][]Step
-	var generators []*generator
-	for vhost := range pick(g, 1, 4, 4, 6) {
-		program := newGenerator(g.rnd, s, vhost, false)
-		s.Steps = append(s.Steps, program.setUp()...)
-		programs, generators = append(programs, program.work()), append(generators, program)
-	}
-	work := g.interleave(programs, g.faults(s))
-	if g.chance(0.6) {
-		work = g.aim(work, s.Nodes)
-	}
-	work[0].PauseMs += pick(g, 0, 400) // after the pause, no fault can undo the set-up
-	s.Steps = append(s.Steps, work...)
-	setUpSteps := len(s.Steps) - len(work)
-	addUserMoves(s, generators, setUpSteps)
-	addSTOMP(s, generators, setUpSteps)
-	addTails(s, generators, setUpSteps)
-	addDistance(s, generators, setUpSteps)
-	addBulk(s, generators[0], setUpSteps)
-	return s
+// Workload is a set of generated programs, each in its own vhost.
+type Workload struct {
+	Clients []Client
+	// QuietMs is how long the run waits for late duplicates after the last delivery.
+	QuietMs int
+	// SetUp creates the topology. It runs before Steps and before any fault.
+	SetUp, Steps []Step
+
+	programs []*generator
 }
 
-// Portable returns a schedule without faults that RabbitMQ can run, too.
-func Portable(seed uint64) *Schedule {
-	s := &Schedule{Seed: seed, Nodes: 3, Groups: 2, QuietMs: 2000}
-	g := newGenerator(rand.New(rand.NewPCG(seed, 0)), s, 0, true)
-	s.Steps = g.setUp()
-	s.Steps = append(s.Steps, g.interleave([][][]Step{g.work()}, nil)...)
+// Generate returns a workload with the given number of programs, for a cluster with the given limits.
+func Generate(rnd *rand.Rand, limits tuning.Limits, programs int) *Workload {
+	w := generateBase(rnd, limits, programs, false)
+	w.QuietMs = pick(w.programs[0], 250, 250, 250, 250, 250, 2000, 6000)
+	for _, add := range []func(*generator, *Workload){(*generator).addUserMoves, (*generator).addSTOMP, (*generator).addTail} {
+		for _, g := range w.programs {
+			add(g, w)
+		}
+	}
+	w.programs[0].addBulk(w)
+	return w
+}
+
+// Portable returns a workload of one program that RabbitMQ can also run.
+func Portable(rnd *rand.Rand) *Workload {
+	w := generateBase(rnd, tuning.Limits{}, 1, true)
+	w.QuietMs = 2000
 	// RabbitMQ's HTTP API has no equivalent of these.
 	lacking := []Op{ChangePassword, ClearPassword, SetUserTags, HTTPLogin, CloseAllConnections, TraceOn, TraceOff, SetVHostLimits, ClearVHostLimits}
-	s.Steps = slices.DeleteFunc(s.Steps, func(s Step) bool { return slices.Contains(lacking, s.Op) })
-	return s
+	isLacking := func(s Step) bool { return slices.Contains(lacking, s.Op) }
+	w.SetUp, w.Steps = slices.DeleteFunc(w.SetUp, isLacking), slices.DeleteFunc(w.Steps, isLacking)
+	return w
 }
 
-// newGenerator draws the features of a program, and adds its clients to the schedule.
-func newGenerator(rnd *rand.Rand, s *Schedule, vhost int, portable bool) *generator {
-	g := &generator{rnd: rnd, portable: portable, limits: s.Limits, declarations: map[string][]Step{}}
+// generateBase returns the set-up and the interleaved actions of the programs.
+func generateBase(rnd *rand.Rand, limits tuning.Limits, programs int, portable bool) *Workload {
+	w := new(Workload)
+	var actions [][][]Step
+	for vhost := range programs {
+		g := &generator{rnd: rnd, portable: portable, limits: limits, declarations: map[string][]Step{}}
+		g.initProgram(w, vhost)
+		w.SetUp = append(w.SetUp, g.setUp()...)
+		w.programs, actions = append(w.programs, g), append(actions, g.work())
+	}
+	w.Steps = w.programs[0].interleave(actions)
+	return w
+}
+
+// SteadyPublishes returns steps of one program that publish several times per round trip.
+func (w *Workload) SteadyPublishes(latencyMs int) (steps []Step) {
+	g := pick(w.programs[0], w.programs...)
+	queues := []string{g.queues[0], pick(g, g.queues...)}
+	for range 32 {
+		publish := Step{Op: Publish, Client: pick(g, g.clients[0], pick(g, g.clients...)), Key: pick(g, queues...), Count: 1, Message: g.message()}
+		publish.Message.Bytes = min(publish.Message.Bytes, 1000)
+		publish.Async, publish.PauseMs = true, latencyMs/3
+		steps = append(steps, publish)
+	}
+	return steps
+}
+
+// initProgram draws the features of a program, and adds its clients to the workload.
+func (g *generator) initProgram(w *Workload, vhost int) {
 	g.intense, g.routed = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
 	for f := range featureCount {
-		g.enabled[f] = g.chance(f.share()) && (!portable || f.portable())
+		g.enabled[f] = g.chance(f.share()) && (!g.portable || f.portable())
 	}
 	for i := range 2 + g.rnd.IntN(2) {
-		g.clients = append(g.clients, len(s.Clients))
-		s.Clients = append(s.Clients, Client{
+		g.clients = append(g.clients, len(w.Clients))
+		w.Clients = append(w.Clients, Client{
 			Node: g.rnd.IntN(5), VHost: vhost,
 			Transactional: i > 0 && g.uses(transactions, 0.6),
 			Restricted:    i > 0 && g.uses(access, 0.3),
 		})
 	}
-	return g
 }
 
-func (g *generator) quiet() int { return pick(g, 250, 250, 250, 250, 250, 2000, 6000) }
+// insert inserts steps at a random position after the first step.
+func (g *generator) insert(w *Workload, steps ...Step) {
+	w.Steps = slices.Insert(w.Steps, 1+g.rnd.IntN(len(w.Steps)), steps...)
+}
 
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
@@ -130,14 +152,13 @@ func (g *generator) work() (program [][]Step) {
 	return program
 }
 
-// interleave merges programs in runs of a few actions. The faults begin at random places among
-// the steps, in their order.
-func (g *generator) interleave(programs [][][]Step, faults []Step) (steps []Step) {
+// interleave merges programs in runs of a few actions.
+func (g *generator) interleave(programs [][][]Step) (steps []Step) {
 	for count := len(programs); len(programs) > 0; {
 		at := g.rnd.IntN(len(programs))
 		run := min(len(programs[at]), 1+g.rnd.IntN(6))
 		for _, action := range programs[at][:run] {
-			if action[0].PauseMs = g.pause(); action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
+			if action[0].PauseMs = DrawPause(g.rnd); action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
 				action[0].PauseMs = 0 // the other programs' pauses count for this one, too
 			}
 			steps = append(steps, action...)
@@ -146,43 +167,19 @@ func (g *generator) interleave(programs [][][]Step, faults []Step) (steps []Step
 			programs = slices.Delete(programs, at, at+1)
 		}
 	}
-	places := make([]int, len(faults))
-	for i := range places {
-		if places[i] = g.place(steps); i > 0 && g.chance(0.3) {
-			places[i] = places[i-1] // the two faults overlap
-		}
-	}
-	slices.Sort(places)
-	for i, f := range faults {
-		if f.PauseMs = g.pause(); g.chance(0.5) { // it begins in the middle of the step before it
-			before := &steps[places[i]+i-1]
-			before.Async, f.PauseMs = before.Async || before.Op != Inject, g.rnd.IntN(1+pick(g, 4, 20))
-		}
-		steps = slices.Insert(steps, places[i]+i, f)
-	}
 	return steps
 }
 
-// place returns an index for a fault. It prefers the places after steps that take several commits.
-func (g *generator) place(steps []Step) int {
-	at := g.rnd.IntN(len(steps))
-	for range pick(g, 0, 3, 10) {
-		if op := steps[at].Op; !op.IsCommand() && op != DeleteQueue && op != Settle {
-			at = g.rnd.IntN(len(steps))
-		}
-	}
-	return at + 1
-}
-
-// pause is mostly 0 or about as long as a commit, so that steps race, and sometimes longer than a TTL.
-func (g *generator) pause() int {
-	switch n := g.rnd.IntN(100); {
+// DrawPause returns a pause in milliseconds. It is mostly 0 or about as long as a commit, so that steps
+// race, and sometimes longer than a TTL.
+func DrawPause(rnd *rand.Rand) int {
+	switch n := rnd.IntN(100); {
 	case n < 55:
 		return 0
 	case n < 78:
-		return 1 + g.rnd.IntN(8)
+		return 1 + rnd.IntN(8)
 	case n < 94:
-		return 10 + g.rnd.IntN(200)
+		return 10 + rnd.IntN(200)
 	}
-	return 200 + g.rnd.IntN(1200)
+	return 200 + rnd.IntN(1200)
 }

@@ -1,11 +1,24 @@
+// Package ops defines the steps of the queue workload, and generates them.
 package ops
 
 import (
 	"maps"
 	"strings"
-
-	"warren/test/harness/fault"
 )
+
+// Client has one connection with one channel at a time, and reopens them when a step needs them.
+type Client struct {
+	// Node is the preferred node, modulo the number of members.
+	Node int
+	// VHost numbers the vhosts from 0.
+	VHost int `json:",omitempty"`
+	// Transactional clients use tx.select; the others use publisher confirms.
+	Transactional bool `json:",omitempty"`
+	// Restricted clients log in as the user whose credentials the steps change.
+	Restricted bool `json:",omitempty"`
+	// STOMP is the client's STOMP version, 1.1 or 1.2. It is empty for AMQP.
+	STOMP string `json:",omitempty"`
+}
 
 // Op is the kind of a step. Names with a dot are AMQP methods or other actions of a client. The
 // others are operators' commands, under their names in `warren ctl`.
@@ -41,7 +54,6 @@ const (
 	HTTPLogin Op = "http.login"
 	Tail      Op = "http.tail" // Count polls of a live tail of Queue, or of Exchange with the pattern Key
 	List      Op = "http.list" // of many connections of its own, and of their channels
-	Inject    Op = "cluster.fault"
 )
 
 // Commands of operators.
@@ -139,8 +151,10 @@ type Step struct {
 	Message Message `json:",omitzero"`
 	// Settlements are applied to deliveries in turn.
 	Settlements []Settlement `json:",omitempty"`
-	Fault       fault.Fault  `json:",omitzero"`
 }
+
+// Timing implements schedule.Step.
+func (s *Step) Timing() (pauseMs *int, async *bool) { return &s.PauseMs, &s.Async }
 
 // Message holds the properties of published messages.
 type Message struct {

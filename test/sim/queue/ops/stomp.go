@@ -2,7 +2,6 @@ package ops
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"slices"
 )
 
@@ -13,9 +12,9 @@ const subscriptionQueue = "subscription"
 // and binds it to Exchange with Key.
 func (s Step) SubscribesToExchange() bool { return s.Op == Consume && s.Exchange != "" }
 
-// existsInSTOMP reports whether a STOMP client can perform the step. Qos sets the prefetch count of
+// ExistsInSTOMP reports whether a STOMP client can perform the step. Qos sets the prefetch count of
 // later subscriptions.
-func (s Step) existsInSTOMP() bool {
+func (s Step) ExistsInSTOMP() bool {
 	switch s.Op {
 	case Publish: // STOMP headers are strings, and STOMP returns no messages
 		return s.Message.CC == "" && s.Message.BCC == "" && !s.Message.NoHistory && !s.Message.Mandatory
@@ -25,28 +24,24 @@ func (s Step) existsInSTOMP() bool {
 	return slices.Contains([]Op{Cancel, Commit, Rollback, CloseConnection, Crash, StopReading, Login}, s.Op)
 }
 
-// addSTOMP gives some clients a STOMP client that takes over their publishes and consumers. It draws
-// from a random stream of its own, so the other steps of a seed do not depend on it.
-func addSTOMP(s *Schedule, programs []*generator, setUpSteps int) {
-	rnd := rand.New(rand.NewPCG(s.Seed, 2))
-	for _, g := range programs {
-		if g.rnd = rnd; !g.chance(0.4) {
-			continue
-		}
-		dead := g.deadLetterQueues(s.Steps)
-		for _, client := range g.clients {
-			if g.chance(0.6) {
-				g.splitClient(s, client, dead)
-				s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.stompWorker(s, dead)...)
-			}
+// addSTOMP may give some of the program's clients a STOMP client that takes over their publishes and consumers.
+func (g *generator) addSTOMP(w *Workload) {
+	if !g.chance(0.4) {
+		return
+	}
+	dead := g.deadLetterQueues(slices.Concat(w.SetUp, w.Steps))
+	for _, client := range g.clients {
+		if g.chance(0.6) {
+			g.splitClient(w, client, dead)
+			g.insert(w, g.stompWorker(w, dead)...)
 		}
 	}
 }
 
 // stompWorker returns steps for the newest client. It takes a backlog and settles a part of it, which
 // shows whether a settlement covers the right messages.
-func (g *generator) stompWorker(s *Schedule, dead map[string]bool) []Step {
-	queue, client := pick(g, g.queues...), len(s.Clients)-1
+func (g *generator) stompWorker(w *Workload, dead map[string]bool) []Step {
+	queue, client := pick(g, g.queues...), len(w.Clients)-1
 	if dead[queue] {
 		return nil
 	}
@@ -57,7 +52,7 @@ func (g *generator) stompWorker(s *Schedule, dead map[string]bool) []Step {
 		{Op: pick(g, Cancel, CloseConnection, CloseConnection, Crash), PauseMs: pick(g, 0, 20)},
 	}
 	for i := range steps {
-		steps[i] = g.toSTOMP(steps[i], s.Clients[client], dead)
+		steps[i] = g.toSTOMP(steps[i], w.Clients[client], dead)
 		steps[i].Client = client
 	}
 	return steps
@@ -65,21 +60,21 @@ func (g *generator) stompWorker(s *Schedule, dead map[string]bool) []Step {
 
 // splitClient adds a STOMP client, and moves the steps of an AMQP client to it where possible. A step
 // that acts on the state of a connection goes to both, once the AMQP client may have such state.
-func (g *generator) splitClient(s *Schedule, client int, dead map[string]bool) {
-	twin := s.Clients[client]
+func (g *generator) splitClient(w *Workload, client int, dead map[string]bool) {
+	twin := w.Clients[client]
 	twin.STOMP = pick(g, "1.2", "1.2", "1.1")
-	s.Clients = append(s.Clients, twin)
+	w.Clients = append(w.Clients, twin)
 	var steps []Step
 	stateful := false
-	for _, step := range s.Steps {
+	for _, step := range w.Steps {
 		if step.Client != client {
 			steps = append(steps, step)
 			continue
 		}
 		moved := g.toSTOMP(step, twin, dead)
-		moved.Client = len(s.Clients) - 1
+		moved.Client = len(w.Clients) - 1
 		switch {
-		case !moved.existsInSTOMP() || step.Op == Consume && dead[moved.Queue]:
+		case !moved.ExistsInSTOMP() || step.Op == Consume && dead[moved.Queue]:
 			stateful = stateful || step.Op == Get || step.Op == Consume || step.Op == Publish
 			steps = append(steps, step)
 		case step.Op == Qos || stateful && step.Op != Publish && step.Op != Consume && step.Op != Login:
@@ -89,7 +84,7 @@ func (g *generator) splitClient(s *Schedule, client int, dead map[string]bool) {
 			steps = append(steps, moved)
 		}
 	}
-	s.Steps = steps
+	w.Steps = steps
 }
 
 // toSTOMP replaces the parts of a step that STOMP lacks but can approximate, and draws STOMP's own choices.

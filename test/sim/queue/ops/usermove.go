@@ -1,25 +1,15 @@
 package ops
 
-import (
-	"math/rand/v2"
-	"slices"
-)
+import "slices"
 
-// addUserMoves gives some programs a move by the restricted user, who may lose a right before or
-// during it. It draws from a random stream of its own, so the other steps of a seed do not depend on it.
-func addUserMoves(s *Schedule, programs []*generator, setUpSteps int) {
-	rnd := rand.New(rand.NewPCG(s.Seed, 1))
-	for _, g := range programs {
-		if g.rnd = rnd; !g.enabled[messageMoves] || !g.chance(0.7) {
-			continue
-		}
-		s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.userMove()...)
+// addUserMoves may add a move by the restricted user, who loses a permission before or during it,
+// and a retry of one group of dead letters.
+func (g *generator) addUserMoves(w *Workload) {
+	if g.enabled[messageMoves] && g.chance(0.7) {
+		g.insert(w, g.userMove()...)
 	}
-	rnd = rand.New(rand.NewPCG(s.Seed, 0xdead))
-	for _, g := range programs {
-		if g.rnd = rnd; g.enabled[messageMoves] && g.enabled[deadLetters] {
-			s.Steps = slices.Insert(s.Steps, g.insertionPoint(s, setUpSteps), g.groupRetry()...)
-		}
+	if g.enabled[messageMoves] && g.enabled[deadLetters] {
+		g.insert(w, g.groupRetry()...)
 	}
 }
 
@@ -44,15 +34,6 @@ func (g *generator) groupRetry() []Step {
 		steps[i].Client = g.clients[0]
 	}
 	return steps
-}
-
-// insertionPoint returns a random index for further steps of a finished schedule.
-func (g *generator) insertionPoint(s *Schedule, setUpSteps int) int {
-	at := setUpSteps + 1 + g.rnd.IntN(len(s.Steps)-setUpSteps)
-	for at < len(s.Steps) && s.Steps[at-1].Op == Inject { // a fault may be aimed at the next step
-		at++
-	}
-	return at
 }
 
 func (g *generator) userMove() (steps []Step) {

@@ -9,6 +9,7 @@ import (
 	"warren/mq"
 	"warren/mq/format"
 	"warren/test/sim/remote"
+	"warren/test/sim/runner"
 	"warren/test/sim/stream/model"
 	"warren/test/sim/stream/ops"
 )
@@ -39,7 +40,7 @@ func (p *program) publishAMQP(step ops.Step) error {
 		} else if step.GapMs > 0 && len(unconfirmed) > step.Ahead || sent == step.Count {
 			err = p.awaitConfirms(s, unconfirmed)
 		}
-		time.Sleep(milliseconds(step.GapMs))
+		time.Sleep(runner.Milliseconds(step.GapMs))
 	}
 	return err
 }
@@ -93,7 +94,7 @@ func (p *program) consumeArguments(r *model.Reading) mq.Table {
 	case ops.Offset:
 		args[0].Value = int64(r.Step.Offset)
 	case ops.Time:
-		args[0].Value = p.start.Add(r.Since)
+		args[0].Value = p.Epoch.Add(r.Since)
 	case ops.Tracked:
 		if args[0].Value = "first"; r.Step.OrNext {
 			args[0].Value = "next"

@@ -13,6 +13,7 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/test/sim/remote"
+	"warren/test/sim/runner"
 	"warren/test/sim/stream/model"
 	"warren/test/sim/stream/ops"
 )
@@ -41,7 +42,7 @@ func (p *program) takeBackup(node int) error {
 	for q := new(backup.Queue); ; {
 		switch record, err := in.Next(); {
 		case errors.Is(err, io.EOF):
-			if b.To = p.now(); len(b.pieces) > 0 {
+			if b.To = p.Now(); len(b.pieces) > 0 {
 				p.backup = b
 			}
 			return nil
@@ -122,7 +123,7 @@ func (p *program) visit(s ops.Step, ended chan<- error) {
 		s.OrNext = s.OrNext && p.doubted == model.Never && h.Tracks(s.Name, p.backup.Span)
 	})
 	p.readers.Go(func() { ended <- p.perform(s) })
-	if time.Sleep(milliseconds(s.PauseMs)); !s.Async {
+	if time.Sleep(runner.Milliseconds(s.PauseMs)); !s.Async {
 		time.Sleep(pollEvery)
 	}
 }

@@ -7,13 +7,12 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"warren/frontend/stream/wire"
 	"warren/mq"
-	"warren/node"
 	"warren/test/sim/remote"
+	"warren/test/sim/runner"
 	"warren/test/sim/stream/model"
 	"warren/test/sim/stream/ops"
 )
@@ -23,12 +22,6 @@ const (
 	// attemptsMax is how many connections a named publisher uses for one step.
 	attemptsMax = 6
 )
-
-// listen enables the stream protocol on a node.
-func listen(cfg *node.Config) {
-	host, _, _ := strings.Cut(cfg.AMQPListen, ":")
-	cfg.Stream.Listen = fmt.Sprint(host, ":", nativePort)
-}
 
 // native is a connection of the stream protocol.
 type native struct {
@@ -91,7 +84,7 @@ func (p *program) query(n *native, op model.NumberOp, name string, request wire.
 	if err != nil && wire.CodeOf(err) != wire.NoOffset {
 		return 0, err
 	}
-	span.To = p.now()
+	span.To = p.Now()
 	p.record(func(h *model.History) {
 		h.Numbers = append(h.Numbers, &model.Number{Span: span, Op: op, Name: name, Value: response.Number})
 	})
@@ -116,7 +109,7 @@ func (p *program) useOffset(s ops.Step) error {
 	value, err := p.query(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
 	p.record(func(h *model.History) {
 		if err == nil && value == store.Value {
-			store.To = p.now()
+			store.To = p.Now()
 		} else if err == nil && store.Value != 0 && value == 0 && len(h.Resets(s.Name)) == 0 {
 			err = errors.New("the stored offset is unknown")
 		}
@@ -175,7 +168,7 @@ func (b *publisher) run() error {
 			if err := b.awaitConfirms(n, from, s.Ahead); err != nil {
 				return err
 			}
-			time.Sleep(milliseconds(s.GapMs))
+			time.Sleep(runner.Milliseconds(s.GapMs))
 		}
 	}
 	return b.awaitConfirms(n, from, 0)
@@ -245,7 +238,7 @@ func (p *program) subscription(r *model.Reading) *wire.Subscribe {
 		ops.Next:   {Type: wire.OffsetNext},
 		ops.Active: {Type: wire.OffsetNext},
 		ops.Offset: {Type: wire.OffsetAbsolute, Value: uint64(s.Offset)},
-		ops.Time:   {Type: wire.OffsetTimestamp, Value: uint64(p.start.Add(r.Since).UnixMilli())},
+		ops.Time:   {Type: wire.OffsetTimestamp, Value: uint64(p.Epoch.Add(r.Since).UnixMilli())},
 	}[s.Start]}
 	if s.Start == ops.Active {
 		request.Properties = wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: s.Name}}
@@ -266,7 +259,7 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	defer n.conn.Close()
 	r, single := subscribed, subscribed.Step.Start == ops.Active
 	if single {
-		member := &model.Reading{Span: model.Span{From: r.From, To: p.now()}, Step: r.Step, Ended: model.Never}
+		member := &model.Reading{Span: model.Span{From: r.From, To: p.Now()}, Step: r.Step, Ended: model.Never}
 		p.record(func(h *model.History) { h.Members = append(h.Members, member) })
 		defer p.end(member)
 	} else {
@@ -304,7 +297,7 @@ func (p *program) takeTurn(n *native, update *wire.ConsumerUpdate, subscribed *m
 	if !update.Active {
 		return subscribed, n.Send(response)
 	}
-	turn := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.now(), Ended: model.Never}
+	turn := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.Now(), Ended: model.Never}
 	stored, err := n.Call(&wire.QueryOffset{Reference: turn.Step.Name, Stream: streamName})
 	if err == nil {
 		turn.Step.Offset = int(stored.Number) + 1

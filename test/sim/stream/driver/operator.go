@@ -120,7 +120,7 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 		return create(s.Node)
 	}))
 	p.record(func(*model.History) {
-		if b.To = p.now(); err != nil {
+		if b.To = p.Now(); err != nil {
 			p.doubted = min(p.doubted, b.From)
 		}
 	})
@@ -143,7 +143,7 @@ func (p *program) resetOffset(s ops.Step) error {
 			reset.Op, err = model.QueryOffset, nil
 		}
 		if err == nil {
-			reset.To = p.now()
+			reset.To = p.Now()
 		}
 	})
 	return err
@@ -162,7 +162,7 @@ func (p *program) setPolicy(node int, r ops.Retention) (err error) {
 		err = remote.Request(p.cluster, node, http.MethodPut, path, object{"pattern": "^" + streamName + "$", "definition": definition}, nil)
 	}
 	if err == nil {
-		p.record(func(*model.History) { request.To = p.now() })
+		p.record(func(*model.History) { request.To = p.Now() })
 	}
 	return err
 }

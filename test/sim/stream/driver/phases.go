@@ -74,7 +74,7 @@ func (p *program) repair() error {
 	if err != nil {
 		b := &model.Break{Span: model.Span{From: p.doubted, To: model.Never}}
 		p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
-		defer p.record(func(*model.History) { b.To = p.now() })
+		defer p.record(func(*model.History) { b.To = p.Now() })
 	}
 	return p.declare(0, ops.Native)
 }
@@ -84,7 +84,7 @@ func (p *program) repair() error {
 func (p *program) readAll() error {
 	defer p.stopReaders()
 	time.Sleep(time.Microsecond)
-	began, marker := p.now(), 0
+	began, marker := p.Now(), 0
 	p.record(func(h *model.History) { marker, h.Complete = len(h.Messages), true })
 	p.follow(ops.Native, 0)
 	p.follow(ops.Direct, 2)

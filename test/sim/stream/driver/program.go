@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"warren/test/sim/runner"
 	"warren/test/sim/search"
 	"warren/test/sim/stream/model"
 	"warren/test/sim/stream/ops"
@@ -25,13 +26,12 @@ const (
 
 // program runs the clients and the operator of one stream.
 type program struct {
-	*world
+	*workload
 	ops.Program
-	vhost   string
-	failure error // of the set-up or the end, when no fault lasts
-	// latest has the end of the latest step of each lane.
-	latest map[string]<-chan struct{}
-	backup *savedBackup
+	vhost     string
+	failure   error // of the set-up or the end, when no fault lasts
+	sequencer runner.Sequencer
+	backup    *savedBackup
 	// visitors are the steps that run during the restore.
 	visitors []ops.Step
 	// readers have no end of their own. They read until reading ends.
@@ -45,9 +45,9 @@ type program struct {
 	doubted time.Duration
 }
 
-func newProgram(w *world, spec ops.Program, vhost string) *program {
+func newProgram(w *workload, spec ops.Program, vhost string) *program {
 	p := &program{
-		world: w, Program: spec, vhost: vhost, latest: map[string]<-chan struct{}{},
+		workload: w, Program: spec, vhost: vhost, sequencer: runner.Sequencer{},
 		history: model.History{Program: spec}, doubted: model.Never,
 	}
 	p.reading, p.cancel = context.WithCancel(context.Background())
@@ -63,35 +63,37 @@ func (p *program) record(use func(*model.History)) {
 
 // attempt runs an operation, and records its failure.
 func (p *program) attempt(s ops.Step, do func() error) error {
-	began := p.now()
+	began := p.Now()
 	err := do()
 	if err != nil {
 		text := fmt.Sprintf("%s %s %s on member %d: %v", s.Op, s.Route, s.Name, s.Node, err)
 		p.record(func(h *model.History) {
-			h.Failures = append(h.Failures, model.Failure{Span: model.Span{From: began, To: p.now()}, Text: text})
+			h.Failures = append(h.Failures, model.Failure{Span: model.Span{From: began, To: p.Now()}, Text: text})
 		})
 	}
 	return err
 }
 
-// enqueue returns the work of a step, after which the caller closes done. The steps of one lane follow
-// each other: the operator's requests, a named publisher's messages and the tracked readers.
-func (p *program) enqueue(s ops.Step, done <-chan struct{}) (work func()) {
-	lane := "operator"
+// start starts a step. The operator's requests run in order, as do the steps of one named publisher or
+// tracked reader.
+func (p *program) start(s ops.Step) (wait func()) {
+	if s.RestoredPercent > 0 {
+		p.visitors = append(p.visitors, s)
+		return func() {}
+	}
+	key, group := "operator", &p.steps
 	switch {
 	case s.Op == ops.Publish, s.Start == ops.Tracked:
-		lane = s.Name
+		key = s.Name
 	case s.Op == ops.Read, s.Op == ops.StoreOffset, s.Op == ops.QueryOffset, s.Op == ops.ResetOffset:
-		lane = ""
+		key = ""
 	}
-	previous := p.latest[lane]
-	p.latest[lane] = done
-	return func() {
-		if lane != "" && previous != nil {
-			<-previous
-		}
-		_ = p.attempt(s, func() error { return p.perform(s) }) // the history has the error
+	if s.Op == ops.Read && s.LastsMs == 0 {
+		group = &p.readers
 	}
+	return p.sequencer.Start(group, key, func() {
+		_ = p.attempt(s, func() error { return p.perform(s) }) // the history records the error
+	})
 }
 
 func (p *program) perform(s ops.Step) error {
@@ -105,7 +107,7 @@ func (p *program) perform(s ops.Step) error {
 		ctx := p.reading
 		if s.LastsMs > 0 {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, milliseconds(s.LastsMs))
+			ctx, cancel = context.WithTimeout(ctx, runner.Milliseconds(s.LastsMs))
 			defer cancel()
 		}
 		return p.read(ctx, s, new(model.Reading))
@@ -138,7 +140,7 @@ func (p *program) newMessage(s ops.Step, first *model.Message) *model.Message {
 func (p *program) confirm(all ...*model.Message) {
 	p.record(func(*model.History) {
 		for _, m := range all {
-			m.To = min(m.To, p.now())
+			m.To = min(m.To, p.Now())
 		}
 	})
 }
@@ -162,7 +164,7 @@ func identify(h *model.History, received []byte) int {
 // read records one subscription in r, until ctx or the subscription ends.
 func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error {
 	*r = model.Reading{Span: p.begin(), Step: s, Ended: model.Never}
-	since := time.Now().Add(-milliseconds(s.AgoMs))
+	since := time.Now().Add(-runner.Milliseconds(s.AgoMs))
 	subscribe := p.readNative
 	switch s.Route {
 	case ops.Direct:
@@ -170,7 +172,7 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 	case ops.STOMP:
 		subscribe, since = p.readSTOMP, since.Truncate(time.Second)
 	}
-	r.Since = since.Sub(p.start)
+	r.Since = since.Sub(p.Epoch)
 	err := subscribe(ctx, r)
 	if p.end(r); ctx.Err() != nil {
 		return nil
@@ -180,19 +182,19 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 
 // accept records that a subscription has begun.
 func (p *program) accept(r *model.Reading) {
-	p.record(func(h *model.History) { r.To, h.Readings = p.now(), append(h.Readings, r) })
+	p.record(func(h *model.History) { r.To, h.Readings = p.Now(), append(h.Readings, r) })
 }
 
 func (p *program) end(r *model.Reading) {
-	p.record(func(*model.History) { r.Ended = min(r.Ended, p.now()) })
+	p.record(func(*model.History) { r.Ended = min(r.Ended, p.Now()) })
 }
 
 func (p *program) deliver(r *model.Reading, offset int, body []byte) {
 	p.record(func(h *model.History) {
 		if len(r.Deliveries) == 0 && r.Step.Start == ops.Active {
-			r.To = p.now()
+			r.To = p.Now()
 		}
-		r.Deliveries = append(r.Deliveries, model.Delivery{At: p.now(), Offset: offset, ID: identify(h, body)})
+		r.Deliveries = append(r.Deliveries, model.Delivery{At: p.Now(), Offset: offset, ID: identify(h, body)})
 	})
 }
 
@@ -243,7 +245,7 @@ func (p *program) report(result *search.Result) {
 			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
 		}
 		for _, v := range found {
-			result.Violations = append(result.Violations, search.Violation{Property: v.Property, Text: p.vhost + ": " + v.Text})
+			result.Add(v.Property, p.vhost+": "+v.Text)
 		}
 		if result.Messages += len(h.Messages); len(found) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())

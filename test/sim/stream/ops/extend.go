@@ -5,13 +5,13 @@ import "slices"
 // extension adds steps for one program. They take no time, so the other steps keep their timing.
 type extension struct {
 	generator
-	*Schedule
+	*Workload
 	program int
 }
 
 // extend adds STOMP readers, resets of offsets, a super stream and the clients of a restore.
-func (g generator) extend(s *Schedule, program int) {
-	e := extension{g, s, program}
+func (g generator) extend(w *Workload, program int) {
+	e := extension{g, w, program}
 	for range pick(g, 0, 1, 2) {
 		e.insert(e.anywhere(), e.stompReader())
 	}
@@ -66,7 +66,7 @@ func (e extension) addReset() {
 
 // addSuperStream makes the stream a partition, whose active consumer changes as others join and leave.
 func (e extension) addSuperStream() {
-	e.Streams[e.program].Partition = pick(e.generator, 1, 1, 2)
+	e.Programs[e.program].Partition = pick(e.generator, 1, 1, 2)
 	for range pick(e.generator, 2, 3, 4) {
 		e.insert(e.anywhere(), Step{
 			Op: Read, Route: Native, Start: Active, Name: "partitioned", Super: true,
@@ -94,6 +94,6 @@ func (e extension) addVisitors() {
 		if s.Async {
 			s.PauseMs = e.rnd.IntN(12)
 		}
-		e.Steps = append(e.Steps, s)
+		e.DuringRestore = append(e.DuringRestore, s)
 	}
 }

@@ -2,11 +2,8 @@ package ops
 
 import (
 	"math/rand/v2"
-	"slices"
-	"time"
 
 	"warren/internal/tuning"
-	"warren/test/harness/fault"
 )
 
 type generator struct{ rnd *rand.Rand }
@@ -15,45 +12,57 @@ func (g generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
 func pick[T any](g generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
 
-// Generate returns the schedule of a seed.
-func Generate(seed uint64) *Schedule {
-	g := generator{rand.New(rand.NewPCG(seed, 6))}
-	s := &Schedule{Seed: seed, Nodes: pick(g, 1, 3, 3, 3, 3, 5)}
-	if g.chance(0.7) {
-		s.Limits = tuning.Draw(g.rnd)
-	}
+// Workload is a set of generated programs.
+type Workload struct {
+	Programs []Program
+	Steps    []Step
+	// DuringRestore holds the steps that have RestoredPercent set.
+	DuringRestore []Step
+}
+
+// AdjustLimits adapts the limits of a cluster to the stream workload.
+func AdjustLimits(rnd *rand.Rand, limits *tuning.Limits) {
+	g := generator{rnd}
 	if g.chance(0.6) { // a short absence makes a replica need a snapshot
-		s.Limits.QueueSnapshotEntries, s.Limits.QueueTrailingEntries = pick(g, 2, 5, 20), pick(g, 1, 2, 8)
+		limits.QueueSnapshotEntries, limits.QueueTrailingEntries = pick(g, 2, 5, 20), pick(g, 1, 2, 8)
 	}
-	if s.Limits.BackupPageBytes > 0 { // or a backup of large messages takes longer than its request may
-		s.Limits.BackupPageBytes = max(s.Limits.BackupPageBytes, 1024)
+	if limits.BackupPageBytes > 0 { // otherwise a backup of large messages exceeds its request timeout
+		limits.BackupPageBytes = max(limits.BackupPageBytes, 1024)
 	}
-	for range pick(g, 1, 2, 3, 4) {
-		s.Streams = append(s.Streams, g.program())
+}
+
+// Generate returns a workload with the given number of programs.
+func Generate(rnd *rand.Rand, programs int) *Workload {
+	g, w := generator{rnd}, new(Workload)
+	for range programs {
+		w.Programs = append(w.Programs, g.program())
 	}
-	// Half of the programs keep all messages, so that no loss has an excuse.
-	keeps := g.rnd.Uint64()
-	for range len(s.Streams) * (10 + g.rnd.IntN(15)) {
-		at := g.rnd.IntN(len(s.Streams))
+	// Half of the programs keep all messages, so that retention cannot explain a loss.
+	keeps := rnd.Uint64()
+	for range programs * (10 + rnd.IntN(15)) {
+		at := rnd.IntN(programs)
 		step := g.action(keeps>>at&1 == 1)
-		step.Program, step.Node, step.PauseMs = at, g.rnd.IntN(5), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
-		s.Steps = append(s.Steps, step)
+		step.Program, step.Node, step.PauseMs = at, rnd.IntN(5), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
+		w.Steps = append(w.Steps, step)
 	}
-	for at := range s.Streams {
+	for at := range programs {
 		if keeps>>at&1 == 0 && g.chance(0.5) {
-			s.Streams[at].Retention = g.retention()
+			w.Programs[at].Retention = g.retention()
 		}
+		g.extend(w, at)
 	}
-	for range pick(g, 0, 1, 2, 2, 3, 4, 5) {
-		g.addFault(s)
+	return w
+}
+
+// SteadyPublishes returns two steps of one program that each publish several times per round trip.
+func SteadyPublishes(rnd *rand.Rand, programs, latencyMs int) (steps []Step) {
+	program, route := rnd.IntN(programs), pick(generator{rnd}, Native, Direct, Fanout, DeadLetter)
+	for _, publish := range []Step{{Route: Native, Name: "steady-publisher"}, {Route: route}} {
+		publish.Op, publish.Program, publish.Node, publish.Async = Publish, program, rnd.IntN(5), true
+		publish.Count, publish.Batch, publish.Ahead, publish.GapMs, publish.Bytes = 100, 1, 12, latencyMs/2, 20
+		steps = append(steps, publish)
 	}
-	// A second generator leaves the rest of a seed's schedule independent of this part.
-	g = generator{rand.New(rand.NewPCG(seed, 7))}
-	for at := range s.Streams {
-		g.extend(s, at)
-	}
-	addDistance(s)
-	return s
+	return steps
 }
 
 func (g generator) program() Program {
@@ -126,24 +135,4 @@ func (g generator) read(s *Step) {
 	if g.chance(0.3) {
 		s.Filter, s.Unfiltered = pick(g, "red", "green"), g.chance(0.3)
 	}
-}
-
-// addFault inserts a fault. Most begin just after a publish, while its messages are being replicated.
-func (g generator) addFault(s *Schedule) {
-	at := g.rnd.IntN(len(s.Steps))
-	for tries := 0; tries < 3 && s.Steps[at].Op != Publish; tries++ {
-		at = g.rnd.IntN(len(s.Steps))
-	}
-	s.Steps[at].Async = true
-	likely := pick(g, fault.Kill, fault.PowerOff, fault.PowerOff, fault.PowerOffAll, fault.PowerOffAll, fault.Isolate, fault.LagGroup, fault.ResetLinks, fault.Forget, fault.Grow)
-	f := fault.Draw(g.rnd, pick(g, likely, pick(g, fault.Kinds()...)), s.Nodes)
-	if g.chance(0.25) {
-		event := pick(g, fault.Applying, fault.Applying, fault.Installed, fault.Installed, fault.Elected, fault.Reconfiguring)
-		if f.When = fault.DrawTrigger(g.rnd, event); event != fault.Applying {
-			f.Node, f.When.There = 0, true
-		}
-	} else if f.Kind == fault.Isolate && g.chance(0.25) { // the other nodes give up on the node
-		f.Lasts = time.Duration(11+g.rnd.IntN(8)) * time.Second
-	}
-	s.Steps = slices.Insert(s.Steps, at+1, Step{Op: Inject, Fault: f, Async: g.chance(0.8), PauseMs: g.rnd.IntN(1 + pick(g, 8, 20, 100))})
 }

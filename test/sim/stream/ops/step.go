@@ -1,30 +1,5 @@
-// Package ops describes one test of streams, generates such tests from seeds, and reads and
-// writes them as text.
-//
-// Every subset of a schedule's steps is a valid schedule, so that a failing one can be shrunk.
+// Package ops defines the steps of the stream workload, and generates them.
 package ops
-
-import (
-	"bytes"
-	"fmt"
-	"slices"
-
-	"warren/internal/tuning"
-	"warren/test/harness/fault"
-	"warren/test/sim/lines"
-)
-
-// Schedule is the input of one run. Its programs share the cluster and its faults.
-type Schedule struct {
-	// Seed drives the simulated network and disks.
-	Seed    uint64
-	Nodes   int
-	Limits  tuning.Limits `json:",omitzero"`
-	Streams []Program
-	// LatencyMs is the mean one-way delay between nodes. With 0 they are on a local network.
-	LatencyMs int    `json:",omitempty"`
-	Steps     []Step `json:"-"`
-}
 
 // Program is one stream in a vhost of its own.
 type Program struct {
@@ -59,7 +34,6 @@ const (
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
 	Backup      Op = "backup"    // the end of the run restores the latest one
-	Inject      Op = "inject"    // belongs to no program
 )
 
 // Route is the way of a message into the stream.
@@ -136,29 +110,13 @@ type Step struct {
 	// Super makes an Active reader name the super stream.
 	Super bool `json:",omitempty"`
 
-	Retention Retention   `json:",omitzero"`
-	Fault     fault.Fault `json:",omitzero"`
+	Retention Retention `json:",omitzero"`
 }
 
-// Used reports whether a program has steps. The other programs are not set up.
-func (s *Schedule) Used(program int) bool {
-	return slices.ContainsFunc(s.Steps, func(step Step) bool { return step.Op != Inject && step.Program == program })
-}
-
-// Marshal returns the schedule as JSON lines: the cluster and the programs, then one line for each step.
-func (s *Schedule) Marshal() []byte { return lines.Marshal(s, s.Steps) }
-
-// Recognizes reports whether text is a schedule of streams.
-func Recognizes(text []byte) bool { return bytes.Contains(text, []byte(`"Streams":`)) }
-
-// Parse reads the format of Marshal.
-func Parse(text []byte) (s *Schedule, err error) {
-	s = new(Schedule)
-	s.Steps, err = lines.Parse(text, s, func(step *Step) error {
-		if step.Program < 0 || step.Program >= len(s.Streams) {
-			return fmt.Errorf("there is no program %d", step.Program)
-		}
-		return nil
-	})
-	return s, err
+// Timing implements schedule.Step. A step that is deferred to the restore takes no time in the step loop.
+func (s *Step) Timing() (pauseMs *int, async *bool) {
+	if s.RestoredPercent > 0 {
+		return new(int), new(bool)
+	}
+	return &s.PauseMs, &s.Async
 }

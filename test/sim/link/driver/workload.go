@@ -1,0 +1,132 @@
+// Package driver executes the steps of the link workload on two simulated clusters, and records a
+// history for each link.
+package driver
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"warren/node"
+	"warren/test/harness/fault"
+	"warren/test/sim/link/model"
+	"warren/test/sim/link/ops"
+	"warren/test/sim/runner"
+	"warren/test/sim/schedule"
+	"warren/test/sim/search"
+)
+
+// workload implements runner.Workload.
+type workload struct {
+	*runner.World
+	programs map[int]*program // those that have steps
+	nodes    [2][]int         // the node numbers of each side, including nodes that join later
+	steps    sync.WaitGroup
+	setUpErr error
+
+	mu sync.Mutex // guards the histories of all programs
+}
+
+// New returns the link workload of a world.
+func New(world *runner.World) runner.Workload {
+	w := &workload{World: world, programs: map[int]*program{}}
+	for _, s := range schedule.StepsOf[*ops.Step](world.Schedule) {
+		if w.programs[s.Program] == nil {
+			w.programs[s.Program] = newProgram(w, world.Schedule.Links[s.Program], s.Program)
+		}
+	}
+	world.LinkHost = func(program, side int) string {
+		if p := w.programs[program]; p != nil {
+			return p.lastHost(side)
+		}
+		return ""
+	}
+	return w
+}
+
+// begin returns a span that starts now and has not ended.
+func (w *workload) begin() model.Span { return model.Span{From: w.Now(), To: model.Never} }
+
+// Configure makes a process record the connections that its links open.
+func (w *workload) Configure(side int, cfg *node.Config) {
+	cfg.Network = tap{cfg.Network, w, side, cfg.Name}
+}
+
+// SetUp creates the links' user on both sides, and sets up each program.
+func (w *workload) SetUp() bool {
+	for side := range w.Clusters {
+		w.nodes[side] = w.nodeNumbers(side)
+		w.setUpErr = w.request(side, 0, http.MethodPut, "/api/users/"+user, object{"password": password, "tags": "administrator"}, nil)
+		if w.setUpErr != nil {
+			return false
+		}
+	}
+	defer time.Sleep(runner.SetUpPause)
+	return w.runPhase((*program).setUp)
+}
+
+// nodeNumbers returns the numbers of a side's nodes, and of those that the schedule's faults may add.
+func (w *workload) nodeNumbers(side int) (numbers []int) {
+	c := w.Clusters[side]
+	machines := c.Size()
+	for _, f := range schedule.StepsOf[*schedule.Fault](w.Schedule) {
+		if f.Side == side {
+			machines += map[fault.Kind]int{fault.Grow: 1, fault.Forget: 1, fault.Recover: machines}[f.Fault.Kind]
+		}
+	}
+	for i := range machines {
+		numbers = append(numbers, c.Node(0)+i)
+	}
+	return numbers
+}
+
+// Start implements runner.Workload.
+func (w *workload) Start(step schedule.Step) (wait func()) {
+	s := step.(*ops.Step)
+	return w.programs[s.Program].start(*s)
+}
+
+// Wait implements runner.Workload.
+func (w *workload) Wait() { w.steps.Wait() }
+
+// Verify checks that each link forwards its backlog and new messages, and then deletes its vhosts.
+func (w *workload) Verify() bool {
+	var faults []model.Fault
+	for _, f := range w.Faults {
+		faults = append(faults, model.Fault{Span: model.Span{From: f.From, To: f.To}, Fault: f.Fault, Side: f.Side, Between: f.Between, LosesData: f.LosesData})
+	}
+	for _, p := range w.programs {
+		p.record(func(h *model.History) { h.Faults = faults })
+	}
+	return w.runPhase((*program).finish)
+}
+
+// TearDown does nothing, because Verify stops all clients.
+func (w *workload) TearDown(bool) {}
+
+// Report implements runner.Workload.
+func (w *workload) Report(result *search.Result) {
+	if w.setUpErr != nil {
+		result.Add(model.Progress, w.setUpErr.Error())
+	}
+	for _, i := range slices.Sorted(maps.Keys(w.programs)) {
+		w.programs[i].report(result)
+	}
+	for side, c := range w.Clusters {
+		if strings.Contains(c.Log(), password) {
+			result.Add("health", fmt.Sprintf("side %d: the log contains a link's password", side))
+		}
+	}
+}
+
+// runPhase runs a phase in all programs concurrently, and reports whether all succeeded.
+func (w *workload) runPhase(phase func(*program) error) bool {
+	return runner.All(w.programs, func(p *program) bool {
+		p.failure = phase(p)
+		return p.failure == nil
+	})
+}

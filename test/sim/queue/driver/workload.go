@@ -1,0 +1,209 @@
+// Package driver executes the steps of the queue workload as clients and operators, and records a
+// history. It works in simulated time and against a real broker.
+//
+// It has its own AMQP and STOMP clients, because the model needs the exact order of all frames, and client
+// libraries discard the deliveries that arrive while a channel closes.
+package driver
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"warren/node"
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/model"
+	"warren/test/sim/queue/ops"
+	"warren/test/sim/runner"
+	"warren/test/sim/schedule"
+	"warren/test/sim/search"
+)
+
+const (
+	// drainInterval is how often the drain checks for new deliveries.
+	drainInterval = 250 * time.Millisecond
+	// drainIdleMax is how long the drain waits for a missing message after the last delivery.
+	// A refused dead letter is retried every 5 s.
+	drainIdleMax = 20 * time.Second
+	// drainMax ends the drain if the broker never stops delivering.
+	drainMax = 2 * time.Minute
+)
+
+// workload implements runner.Workload.
+type workload struct {
+	world    *runner.World
+	broker   Broker
+	prefix   string
+	traits   model.Broker
+	programs map[int]*program // by vhost number
+}
+
+// program is the driver, the steps and the violations of one vhost.
+type program struct {
+	*workload
+	driver *Driver
+	steps  []ops.Step
+	found  []model.Violation
+}
+
+// New returns the queue workload of a world. It runs on broker, or on side 0 if broker is nil.
+// The names of its vhosts begin with prefix.
+func New(world *runner.World, broker Broker, prefix string, traits model.Broker) runner.Workload {
+	return &workload{world: world, broker: broker, prefix: prefix, traits: traits, programs: map[int]*program{}}
+}
+
+// Configure implements runner.Workload.
+func (w *workload) Configure(int, *node.Config) {}
+
+// SetUp creates the vhosts that have steps. The model, not SetUp, reports a failed command.
+func (w *workload) SetUp() bool {
+	if w.broker == nil {
+		w.broker = w.world.Clusters[0]
+	}
+	s := w.world.Schedule
+	for _, step := range schedule.StepsOf[*ops.Step](s) {
+		vhost := s.ProgramOf(step).Index
+		if w.programs[vhost] == nil {
+			w.programs[vhost] = &program{workload: w, driver: newDriver(w.broker, s.Clients, fmt.Sprint(w.prefix, vhost), w.world.Epoch)}
+		}
+		w.programs[vhost].steps = append(w.programs[vhost].steps, *step)
+	}
+	return runner.All(w.programs, func(p *program) bool {
+		p.driver.command(ops.Step{Op: ops.AddVHost})
+		return true
+	})
+}
+
+// Start implements runner.Workload.
+func (w *workload) Start(step schedule.Step) (wait func()) {
+	return w.programs[w.world.Schedule.ProgramOf(step).Index].driver.startStep(*step.(*ops.Step))
+}
+
+// Wait implements runner.Workload. Consumers keep running.
+func (w *workload) Wait() {
+	for _, p := range w.programs {
+		p.driver.pending.Wait()
+	}
+}
+
+// Verify drains all queues and checks the histories.
+func (w *workload) Verify() bool {
+	return runner.All(w.programs, func(p *program) bool {
+		p.found = p.drainAll()
+		return len(p.found) == 0
+	})
+}
+
+// TearDown implements runner.Workload.
+func (w *workload) TearDown(bool) {
+	runner.All(w.programs, func(p *program) bool {
+		p.driver.Close()
+		return true
+	})
+}
+
+// Report implements runner.Workload.
+func (w *workload) Report(result *search.Result) {
+	for _, vhost := range slices.Sorted(maps.Keys(w.programs)) {
+		p := w.programs[vhost]
+		p.driver.History(func(h *history.History) {
+			result.Messages += len(h.Messages)
+			if len(p.found) > 0 {
+				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
+			}
+		})
+		for _, v := range p.found {
+			result.Add(string(v.Property), p.driver.name+": "+v.Text)
+		}
+	}
+}
+
+// drainAll drains the queues that may be full last, to check that they do not delay messages for other queues.
+func (p *program) drainAll() []model.Violation {
+	p.driver.BeginDrain()
+	queues, refusing := queuesOf(p.steps)
+	if len(refusing) > 0 {
+		if found := p.drain(queues, refusing, 0); len(found) > 0 {
+			if again := p.drain(queues, nil, 0); len(again) > 0 {
+				return again
+			}
+			for i, v := range found {
+				found[i] = model.Violation{Property: model.Progress, Text: "until the full queues were consumed, " + v.Text}
+			}
+			return found
+		}
+	}
+	return p.drain(queues, nil, runner.Milliseconds(p.world.Schedule.QuietMs))
+}
+
+// drain consumes queues until the history is valid and no message has arrived for the quiet time,
+// or until no message has arrived for drainIdleMax.
+func (p *program) drain(queues []string, undrained map[string]bool, quiet time.Duration) (found []model.Violation) {
+	queues = slices.DeleteFunc(slices.Clone(queues), func(q string) bool { return undrained[q] })
+	began, changed, seen := time.Now(), time.Now(), -1
+	ticker := time.NewTicker(drainInterval)
+	defer ticker.Stop()
+	for wait := quiet; ; <-ticker.C {
+		if seen < 0 || time.Since(changed) >= wait {
+			p.driver.Drain(queues)
+		}
+		p.driver.History(func(h *history.History) {
+			if len(h.Deliveries) != seen {
+				seen, changed, wait = len(h.Deliveries), time.Now(), max(quiet, drainInterval)
+			}
+		})
+		endless := time.Since(began) > drainMax
+		if time.Since(changed) < wait && !endless {
+			continue
+		}
+		found = p.check(undrained)
+		if endless {
+			found = append(found, model.Violation{Property: model.Uniqueness, Text: fmt.Sprint("deliveries went on for ", drainMax)})
+		}
+		if len(found) == 0 || wait >= drainIdleMax || endless {
+			return found
+		}
+		wait = min(2*wait, drainIdleMax)
+	}
+}
+
+// check runs the model on the history so far.
+func (p *program) check(undrained map[string]bool) (found []model.Violation) {
+	p.driver.History(func(h *history.History) {
+		h.Undrained, h.Faults = undrained, nil
+		for _, f := range p.world.FaultsWithin(0) {
+			h.Faults = append(h.Faults, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, LosesData: f.LosesData, ClockShift: f.ClockShift})
+		}
+		found = model.Check(h, p.traits)
+	})
+	return found
+}
+
+// queuesOf returns the queues that a program declares, and those of them that may refuse messages.
+func queuesOf(steps []ops.Step) (queues []string, refusing map[string]bool) {
+	declared, refusing := map[string]bool{}, map[string]bool{}
+	for _, step := range steps {
+		if step.Op == ops.DeclareQueue || step.SubscribesToExchange() {
+			declared[step.Queue] = true
+		}
+		if step.Op == ops.Import {
+			imported, _ := queuesOf(step.Declarations())
+			for _, q := range imported {
+				declared[q] = true
+			}
+		}
+	}
+	for _, step := range steps {
+		for q := range declared {
+			byArgument, _ := step.Args.Text("x-overflow")
+			byPolicy, _ := step.Args.Text("overflow")
+			if strings.HasPrefix(byArgument, "reject") && step.Queue == q || strings.HasPrefix(byPolicy, "reject") && regexp.MustCompile(step.Pattern).MatchString(q) {
+				refusing[q] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(declared)), refusing
+}

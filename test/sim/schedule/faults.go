@@ -1,0 +1,214 @@
+package schedule
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/harness/fault"
+	linkops "warren/test/sim/link/ops"
+	queueops "warren/test/sim/queue/ops"
+	streamops "warren/test/sim/stream/ops"
+)
+
+// addFaults inserts all faults of the schedule: an optional scenario, then independent faults, and
+// finally faults that target particular steps.
+func (g *generator) addFaults(p profile) {
+	scenario, nodes := g.scenario()
+	independent := pick(g, p.faults...)
+	if len(scenario) > 0 {
+		independent /= 2
+	}
+	positions := make([]int, len(scenario)+independent)
+	for i := range positions {
+		positions[i] = g.position()
+		if i > 0 && g.chance(0.3) {
+			positions[i] = positions[i-1] // the two faults overlap
+		}
+	}
+	slices.Sort(positions)
+	faults := scenario
+	for _, at := range positions[len(scenario):] {
+		faults = append(faults, g.independentFault(g.Steps[at], nodes))
+	}
+	for i, f := range faults {
+		g.insertAfter(positions[i]+i, f)
+	}
+	if g.queues != nil {
+		g.targetCommits()
+		g.targetImport()
+	}
+	if len(g.Links) > 0 {
+		g.targetLinks()
+	} else {
+		g.addLatency()
+	}
+}
+
+// position returns the index of a step for a fault to follow. It prefers steps that are sensitive to faults.
+func (g *generator) position() int {
+	at := g.rnd.IntN(len(g.Steps))
+	for range pick(g, 0, 3, 10) {
+		if !isPublishBurst(g.Steps[at]) && !takesSeveralCommits(g.Steps[at]) {
+			at = g.rnd.IntN(len(g.Steps))
+		}
+	}
+	return at
+}
+
+// isPublishBurst reports whether a step publishes to a stream or a link.
+func isPublishBurst(step Step) bool {
+	switch s := step.(type) {
+	case *streamops.Step:
+		return s.Op == streamops.Publish
+	case *linkops.Step:
+		return s.Op == linkops.Publish
+	}
+	return false
+}
+
+func takesSeveralCommits(step Step) bool {
+	s, ok := step.(*queueops.Step)
+	return ok && (s.Op.IsCommand() || s.Op == queueops.DeleteQueue || s.Op == queueops.Settle)
+}
+
+// insertAfter inserts a fault after the step at an index. The fault often begins while that step still runs.
+func (g *generator) insertAfter(at int, f *Fault) {
+	previous := g.Steps[at]
+	_, async := previous.Timing()
+	_, isFault := previous.(*Fault)
+	switch {
+	case isPublishBurst(previous):
+		*async, f.PauseMs = true, g.rnd.IntN(1+pick(g, 8, 20, 100))
+	case g.chance(0.5):
+		*async, f.PauseMs = *async || !isFault, g.rnd.IntN(1+pick(g, 4, 20))
+	default:
+		f.PauseMs = queueops.DrawPause(g.rnd)
+	}
+	g.insert(at+1, f)
+}
+
+func (g *generator) insert(at int, steps ...Step) { g.Steps = slices.Insert(g.Steps, at, steps...) }
+
+// inject returns the step for a fault on side 0. It is asynchronous with the given probability.
+func (g *generator) inject(f fault.Fault, async float64) *Fault {
+	return &Fault{Op: Inject, Fault: f, Async: g.chance(async)}
+}
+
+// scenario sometimes returns a sequence of faults in which one prepares the state for the next.
+// It also returns the size of side 0 after that sequence.
+func (g *generator) scenario() (steps []*Fault, nodes int) {
+	nodes, limits := g.Clusters[0].Nodes, &g.Clusters[0].Limits
+	switch {
+	case nodes == 1 && g.chance(0.7): // the log of a grown cluster has old entries with other members
+		if g.chance(0.4) {
+			steps = g.reaction(fault.Reconfiguring, nodes)
+			steps[0].Fault.When.Metadata = g.chance(0.6) // the metadata group is reconfigured first
+		}
+		for range pick(g, 2, 2, 3) {
+			steps = append(steps, g.inject(fault.Draw(g.rnd, fault.Grow, nodes), 0.3))
+			nodes++
+		}
+		if g.chance(0.3) {
+			steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, fault.RestartLagging, fault.RestartAll), nodes), 0.7))
+		}
+	case nodes == 1:
+	case g.chance(0.08):
+		change := pick(g, fault.Grow, fault.Grow, fault.Grow, fault.Shrink, fault.Forget)
+		steps = append(g.reaction(fault.Reconfiguring, nodes), g.inject(fault.Draw(g.rnd, change, nodes), 0.7))
+	case g.chance(0.06):
+		steps = g.unevenRecovery(nodes)
+	case limits.QueueSnapshotEntries > 0 && limits.QueueTrailingEntries > 0 && g.chance(0.3): // a short absence requires a snapshot
+		absence := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
+		absence.Lasts = max(absence.Lasts, time.Second)
+		steps = append(g.reaction(fault.Installed, nodes), g.inject(absence, 1))
+	case g.chance(0.06):
+		steps = append(g.reaction(fault.Elected, nodes), g.inject(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
+	}
+	return steps, nodes
+}
+
+// reaction returns a fault that waits for an event. It must precede the fault that causes the event.
+func (g *generator) reaction(event fault.Event, nodes int) []*Fault {
+	likely := map[fault.Event][]fault.Kind{
+		fault.Reconfiguring: {fault.OutageInTurn, fault.OutageInTurn, fault.ApprovedOutage}, // replicas disagree on the members
+		fault.Installed:     {fault.ResetLinks, fault.ResetLinks, fault.PowerOff},           // the log is about to continue the snapshot
+		fault.Elected:       {fault.Outage, fault.Isolate, fault.PowerOff},                  // the leader has committed nothing yet
+	}
+	kind := pick(g, likely[event]...)
+	if g.chance(0.2) {
+		kind = pick(g, fault.Kinds()...)
+	}
+	f := fault.Draw(g.rnd, kind, nodes)
+	f.When = fault.DrawTrigger(g.rnd, event)
+	if event != fault.Reconfiguring && g.chance(0.8) {
+		f.Node, f.When.There = 0, true
+	}
+	return []*Fault{g.inject(f, 0)}
+}
+
+// unevenRecovery loses a majority while a survivor is behind in some groups. The next step waits
+// for the recovery, because the models guarantee little about earlier messages.
+func (g *generator) unevenRecovery(nodes int) []*Fault {
+	loss := fault.Draw(g.rnd, fault.Recover, nodes)
+	survivor := loss.Node + nodes - 1
+	behind := fault.Fault{Kind: fault.HoldLink, Node: loss.Node + g.rnd.IntN(nodes-1), Peer: survivor, Lasts: 4 * time.Second}
+	if nodes > 3 && g.chance(0.5) {
+		behind = fault.Fault{Kind: fault.Kill, Node: survivor, Lasts: behind.Lasts}
+	}
+	return []*Fault{g.inject(behind, 1), g.inject(loss, 0)}
+}
+
+// independentFault returns a fault that suits the workload of the preceding step. nodes is the size of side 0.
+func (g *generator) independentFault(previous Step, nodes int) *Fault {
+	program := g.ProgramOf(previous)
+	w, p := program.Workload, profileOf(program.Workload)
+	if w == Link {
+		return g.linkFault(program.Index)
+	}
+	for len(g.kinds[w]) < 3 {
+		g.kinds[w] = append(g.kinds[w], pick(g, pick(g, p.favoured...), pick(g, fault.Kinds()...)))
+	}
+	step := g.inject(fault.Draw(g.rnd, pick(g, g.kinds[w]...), nodes), 0.75)
+	switch f := &step.Fault; {
+	case g.chance(p.triggered):
+		event := pick(g, fault.Applying, fault.Applying, fault.Installed, fault.Installed, fault.Elected, fault.Reconfiguring)
+		f.When = fault.DrawTrigger(g.rnd, event)
+		if event != fault.Applying {
+			f.Node, f.When.There = 0, true
+		}
+	case f.Kind == fault.Isolate && g.chance(p.longIsolation):
+		f.Lasts = g.untilDeclaredDown()
+	case (f.Kind == fault.LagMetadata || f.Kind == fault.LagGroup) && g.chance(0.6): // most steps then see a stale node
+		step.Async, f.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
+		f.Amount = pick(g, f.Lasts, 700*time.Millisecond, 100*time.Millisecond)
+	}
+	return step
+}
+
+// untilDeclaredDown returns a duration after which the other nodes have declared an unreachable node down.
+func (g *generator) untilDeclaredDown() time.Duration {
+	return time.Duration(11+g.rnd.IntN(8)) * time.Second
+}
+
+// linkFault returns a fault between the clusters, on the host of a link, or on any node of either side.
+func (g *generator) linkFault(program int) *Fault {
+	step, p := &Fault{Op: Inject, Side: g.rnd.IntN(2), Async: g.chance(0.8)}, profileOf(Link)
+	kind := pick(g, fault.Kinds()...)
+	switch n := g.rnd.IntN(10); {
+	case n < 4:
+		kind = pick(g, fault.OneWay, fault.OneWay, fault.HoldLink, fault.HoldLink, fault.ResetLinks, fault.SlowLinks, fault.LossyLinks)
+		step.Op, step.Reset, step.Fault = Impair, g.chance(0.5), fault.Draw(g.rnd, kind, 1)
+		step.Fault.All = g.chance(0.3)
+		return step
+	case n < 7:
+		kind, step.Side, step.AtHost, step.Program = pick(g, p.favoured...), g.Links[program].Host, true, program
+	}
+	step.Fault = fault.Draw(g.rnd, kind, g.Clusters[step.Side].Nodes)
+	if g.chance(p.triggered) {
+		step.Fault.When = fault.DrawTrigger(g.rnd, fault.Applying)
+	}
+	if step.AtHost && g.chance(0.25) {
+		step.Fault.Lasts = g.untilDeclaredDown()
+	}
+	return step
+}

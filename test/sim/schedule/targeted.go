@@ -1,0 +1,139 @@
+package schedule
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/harness/fault"
+	linkops "warren/test/sim/link/ops"
+	queueops "warren/test/sim/queue/ops"
+	streamops "warren/test/sim/stream/ops"
+)
+
+// indexesOf returns the indexes of the steps of type S that match.
+func indexesOf[S Step](g *generator, match func(S) bool) (all []int) {
+	for i, step := range g.Steps {
+		if s, ok := step.(S); ok && match(s) {
+			all = append(all, i)
+		}
+	}
+	return all
+}
+
+// insertBefore inserts a fault directly before the step at an index, and moves the step's pause to the fault.
+func (g *generator) insertBefore(at int, f *Fault) {
+	pauseMs, _ := g.Steps[at].Timing()
+	f.PauseMs, *pauseMs = f.PauseMs+*pauseMs, 0
+	g.insert(at, f)
+}
+
+// targetCommits arms faults of one kind before some steps of a queue operation that takes several commits.
+// Each fault begins between two log entries, which a fault at a random time rarely does.
+func (g *generator) targetCommits() {
+	if !g.chance(0.6) {
+		return
+	}
+	// Each operation is listed about as often as it has commits.
+	op := pick(g,
+		queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue,
+		queueops.MoveMessages, queueops.MoveMessages, queueops.Backup, queueops.Restore, queueops.DeleteVHost,
+		queueops.DeleteQueue, queueops.Settle, queueops.Commit, queueops.SetPolicy, queueops.Cancel)
+	kind := pick(g, fault.LagMetadata, pick(g, fault.LagGroup, fault.LagGroup, fault.Kill, fault.Kill, fault.PowerOff, fault.Mute, fault.Isolate, fault.HoldLink))
+	left := pick(g, 1, 2, 4, 4)
+	for i, at := range slices.Backward(indexesOf(g, func(s *queueops.Step) bool { return s.Op == op })) {
+		if g.rnd.IntN(i+1) < left {
+			left--
+			g.insertBefore(at, g.inject(g.betweenEntries(kind), 0))
+		}
+	}
+}
+
+// betweenEntries returns a short fault that begins just before one of the next log entries is applied.
+func (g *generator) betweenEntries(kind fault.Kind) fault.Fault {
+	f := fault.Draw(g.rnd, kind, g.Clusters[0].Nodes)
+	f.When, f.Lasts = fault.DrawTrigger(g.rnd, fault.Applying), min(f.Lasts, 2*time.Second)
+	if kind == fault.LagMetadata || kind == fault.LagGroup {
+		f.When.Metadata, f.Lasts = kind == fault.LagMetadata, time.Duration(700+g.rnd.IntN(2000))*time.Millisecond
+		f.Amount = pick(g, f.Lasts, f.Lasts, f.Lasts, min(f.Amount, f.Lasts))
+	}
+	if f.When.Metadata { // an operation has few entries in that log
+		f.When.Skip = pick(g, 0, 1, 1, 2)
+	}
+	return f
+}
+
+// targetImport usually interrupts a large import of definitions, if there is one.
+func (g *generator) targetImport() {
+	imports := indexesOf(g, func(s *queueops.Step) bool { return s.Op == queueops.Import })
+	if len(imports) == 0 || !g.chance(0.6) {
+		return
+	}
+	kind := pick(g, fault.Restart, fault.Kill, fault.PowerOff, fault.Isolate, fault.ResetLinks)
+	f := g.inject(fault.Draw(g.rnd, kind, g.Clusters[0].Nodes), 1)
+	f.PauseMs = g.rnd.IntN(15)
+	g.insert(imports[0]+1, f)
+}
+
+// targetLinks adds faults while published messages cross a link.
+func (g *generator) targetLinks() {
+	last := len(g.Links) - 1
+	for range pick(g, 0, 0, 2, 5) {
+		if all := indexesOf(g, func(s *linkops.Step) bool { return s.Op == linkops.Publish }); len(all) > 0 {
+			g.loseConfirms(pick(g, all...))
+		}
+	}
+	// A run without faults stays so, because the model is stricter for it.
+	if p := g.Links[last]; (p.FromStream || p.ToStream) && len(StepsOf[*Fault](g.Schedule)) > 0 {
+		isPublish := func(s *linkops.Step) bool { return s.Op == linkops.Publish && s.Program == last }
+		if all := indexesOf(g, isPublish); len(all) > 0 {
+			g.insertAfter(pick(g, all...), g.linkFault(last))
+			g.loseConfirms(pick(g, indexesOf(g, isPublish)...))
+		}
+	}
+	// A migration keeps the URLs that it was started with, so one of those nodes must remain.
+	g.Steps = slices.DeleteFunc(g.Steps, func(step Step) bool {
+		f, ok := step.(*Fault)
+		return ok && g.Links[0].Kind == linkops.Migration && f.Side == g.Links[0].From &&
+			slices.Contains([]fault.Kind{fault.Shrink, fault.Forget, fault.Recover}, f.Fault.Kind)
+	})
+}
+
+// loseConfirms blocks one direction between the clusters during the link step at an index, and then resets
+// the connections. Usually the messages arrive, and their confirms or acknowledgements are lost.
+func (g *generator) loseConfirms(at int) {
+	side := g.Steps[at].(*linkops.Step).Side
+	hold := fault.Fault{Kind: fault.HoldLink, Lasts: time.Duration(pick(g, 15, 40, 150)) * time.Millisecond}
+	g.insertBefore(at, &Fault{Op: Impair, Side: pick(g, 1-side, 1-side, side), Fault: hold, Reset: true, Async: true, PauseMs: 100})
+}
+
+// addLatency gives a tenth of the schedules a slow network, and interrupts steady publishers with faults.
+// Only a steady publisher on such a network keeps the maximum number of batches and entries in flight.
+func (g *generator) addLatency() {
+	c := &g.Clusters[0]
+	if c.Nodes == 1 || !g.chance(0.1) {
+		return
+	}
+	g.LatencyMs = 4 + g.rnd.IntN(5)
+	c.Limits.EntriesInFlight, c.Limits.BatchesInFlight, c.Limits.OutboxBytes = 0, 0, 0
+	if len(g.Streams) > 0 { // with small parts, a large message needs more round trips than its client waits for
+		c.Limits.PartBytes, c.Limits.PieceBytes, c.Limits.BackupPageBytes = 0, 0, 0
+	}
+	for range 3 {
+		// Drain transfers the leadership, which fails proposals within a term. The other faults end the term.
+		kind := pick(g, fault.Drain, fault.Drain, fault.Restart, fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Isolate, fault.Deaf, fault.ResetLinks)
+		f := g.inject(fault.Draw(g.rnd, kind, c.Nodes), 1)
+		var flow []Step
+		if pick(g, g.Workloads()...) == Queue {
+			flow = toSteps(g.queues.SteadyPublishes(g.LatencyMs))
+			flow = slices.Insert(flow, len(flow)*3/4, Step(f))
+		} else {
+			f.Async, f.PauseMs = false, g.LatencyMs*(20+g.rnd.IntN(25)) // after the publishers have connected
+			flow = append(toSteps(streamops.SteadyPublishes(g.rnd, len(g.Streams), g.LatencyMs)), f)
+		}
+		at := 1 + g.rnd.IntN(len(g.Steps))
+		for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) { // a fault may target the next step
+			at++
+		}
+		g.insert(at, flow...)
+	}
+}
