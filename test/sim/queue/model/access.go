@@ -14,20 +14,20 @@ func (m *model) checkAccess() {
 		if r.Outcome != history.Done {
 			continue
 		}
-		knows := func(s *ops.Step) bool { return s.Password == r.Password }
+		passwordMatches := func(s *ops.Step) bool { return s.Password == r.Password }
 		switch r.Op {
 		case ops.Login:
-			if !m.password.may(r.Span, knows) || !m.permissions.mayExist(r.Span) {
-				m.violate(Access, "the login at %v succeeded with a revoked password or permission", r.From)
+			if !m.password.mayMatch(r.Span, passwordMatches) || !m.permissions.mayExist(r.Span) {
+				m.addViolation(Access, "the login at %v succeeded with a revoked password or permission", r.From)
 			}
 		case ops.HTTPLogin:
-			if !m.password.may(r.Span, knows) || !m.tag.may(r.Span, func(s *ops.Step) bool { return s.Tag != "" }) {
-				m.violate(Access, "the HTTP login at %v succeeded with a revoked password or tag", r.From)
+			if !m.password.mayMatch(r.Span, passwordMatches) || !m.tag.mayMatch(r.Span, func(s *ops.Step) bool { return s.Tag != "" }) {
+				m.addViolation(Access, "the HTTP login at %v succeeded with a revoked password or tag", r.From)
 			}
 		case ops.DeclareQueue, ops.DeleteQueue, ops.Purge, ops.DeclareExchange, ops.DeleteExchange,
 			ops.Bind, ops.Unbind, ops.Consume, ops.Get:
 			if r.Channel.Restricted && r.Queue != ops.ReplyQueue && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
-				m.violate(Access, "%s at %v succeeded without permission", r.Op, r.From)
+				m.addViolation(Access, "%s at %v succeeded without permission", r.Op, r.From)
 			}
 		}
 	}
@@ -35,10 +35,10 @@ func (m *model) checkAccess() {
 		if message.Outcome != history.Done || !message.Channel.Restricted {
 			continue
 		}
-		topic := !m.exchanges[message.Exchange].may(message.Span, func(x *ops.Step) bool { return x.Type != "topic" })
+		topic := !m.exchanges[message.Exchange].mayMatch(message.Span, func(x *ops.Step) bool { return x.Type != "topic" })
 		during := m.checkedDuring(message.Channel, message.Span)
 		if !m.permitted(during) || topic && m.topicPermissions[message.Exchange].mustExist(during) {
-			m.violate(Access, "message %d was confirmed without permission", message.ID)
+			m.addViolation(Access, "message %d was confirmed without permission", message.ID)
 		}
 	}
 }
@@ -52,5 +52,5 @@ func (m *model) checkedDuring(ch *history.Channel, request span) span {
 }
 
 func (m *model) permitted(during span) bool {
-	return m.permissions.may(during, func(s *ops.Step) bool { return s.Pattern == ".*" })
+	return m.permissions.mayMatch(during, func(s *ops.Step) bool { return s.Pattern == ".*" })
 }

@@ -8,64 +8,64 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// script builds the history of one client. Each event begins 10 s after the one before it.
-type script struct {
+// historyBuilder builds the history of one client. Each event begins 10 s after the one before it.
+type historyBuilder struct {
 	history.History
-	now     moment
+	now     timestamp
 	channel *history.Channel
 }
 
-func newScript() *script {
+func newHistoryBuilder() *historyBuilder {
 	open := span{From: never, To: never}
-	s := &script{channel: &history.Channel{Connection: &history.Connection{End: open}, End: open}}
+	s := &historyBuilder{channel: &history.Channel{Connection: &history.Connection{End: open}, End: open}}
 	s.Channels = append(s.Channels, s.channel)
 	return s
 }
 
-func (s *script) next() span {
+func (s *historyBuilder) next() span {
 	s.now += 10 * time.Second
 	return span{From: s.now, To: s.now + time.Millisecond}
 }
 
-func (s *script) do(step ops.Step) *history.Request {
+func (s *historyBuilder) do(step ops.Step) *history.Request {
 	r := &history.Request{Step: step, Span: s.next(), Outcome: history.Done, Channel: s.channel}
 	s.Requests = append(s.Requests, r)
 	return r
 }
 
-func (s *script) declare(queue string, args ops.Table) {
+func (s *historyBuilder) declare(queue string, args ops.Table) {
 	s.do(ops.Step{Op: ops.DeclareQueue, Queue: queue, Args: args})
 }
 
 // declareWithDeadLetters declares q, whose dead letters go to the queue named dead.
-func (s *script) declareWithDeadLetters() {
+func (s *historyBuilder) declareWithDeadLetters() {
 	s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 	s.declare("dead", nil)
 }
 
-func (s *script) publish(queue string) *history.Message {
+func (s *historyBuilder) publish(queue string) *history.Message {
 	m := &history.Message{Span: s.next(), ID: len(s.Messages), Key: queue, Outcome: history.Done, Channel: s.channel}
 	s.Messages = append(s.Messages, m)
 	return m
 }
 
-func (s *script) get(queue string, message int, settlement ops.Settlement, deaths ...history.Death) *history.Delivery {
+func (s *historyBuilder) get(queue string, message int, settlement ops.Settlement, deaths ...history.Death) *history.Delivery {
 	r := s.do(ops.Step{Op: ops.Get, Queue: queue})
 	d := &history.Delivery{Message: message, Deaths: deaths, At: r.To, Request: r, Settlement: settlement, SettledAt: r.To + 1}
 	s.Deliveries = append(s.Deliveries, d)
 	return d
 }
 
-func (s *script) getNothing(queue string) {
+func (s *historyBuilder) getEmpty(queue string) {
 	s.do(ops.Step{Op: ops.Get, Queue: queue}).Empty = true
 }
 
-// fault begins during the previous event.
-func (s *script) fault(kind fault.Kind) {
+// addFault begins during the previous event.
+func (s *historyBuilder) addFault(kind fault.Kind) {
 	s.Faults = append(s.Faults, history.Fault{Fault: fault.Fault{Kind: kind}, Span: span{From: s.now, To: s.now + time.Second}})
 }
 
-func (s *script) violated() (all []Property) {
+func (s *historyBuilder) violations() (all []Property) {
 	for _, v := range Check(&s.History, Broker{Latency: 100 * time.Millisecond, DeadLettersKept: 512}) {
 		all = append(all, v.Property)
 	}

@@ -9,29 +9,29 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-func TestAListShowsAnOpenChannelOnceUnlessANodeFails(t *testing.T) {
+func TestCheckLists(t *testing.T) {
 	for _, c := range []struct {
-		times          int
-		failed, broken bool
-	}{{times: 1}, {times: 0, broken: true}, {times: 2, broken: true}, {times: 0, failed: true}} {
-		s := newScript()
+		times                 int
+		failed, wantViolation bool
+	}{{times: 1}, {times: 0, wantViolation: true}, {times: 2, wantViolation: true}, {times: 0, failed: true}} {
+		s := newHistoryBuilder()
 		s.Listed = []history.Listed{{Span: s.next(), Channel: s.channel, Times: c.times}}
 		if c.failed {
-			s.fault(fault.Kill)
+			s.addFault(fault.Kill)
 		}
-		if got := s.violated(); slices.Contains(got, Progress) != c.broken {
+		if got := s.violations(); slices.Contains(got, Progress) != c.wantViolation {
 			t.Errorf("%+v violates %v", c, got)
 		}
 	}
 }
 
-func TestOnlyACompleteImportMustRouteToAllItsQueues(t *testing.T) {
+func TestImportRoutingDependsOnOutcome(t *testing.T) {
 	for outcome, want := range map[history.Outcome][]Property{history.Done: {Conservation}, history.Unknown: nil} {
-		s := newScript()
+		s := newHistoryBuilder()
 		s.do(ops.Step{Op: ops.Import, Exchange: "x", Count: 2}).Outcome = outcome
 		s.publish("").Exchange = "x"
 		s.get("x.0", 0, ops.Ack)
-		if got := s.violated(); !slices.Equal(got, want) {
+		if got := s.violations(); !slices.Equal(got, want) {
 			t.Errorf("after an import with the outcome %v, a missing copy violates %v, want %v", outcome, got, want)
 		}
 	}

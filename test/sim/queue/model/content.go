@@ -81,8 +81,8 @@ func (c content) deadLetter(queue, reason string, s setting) content {
 	return c
 }
 
-// cycles reports whether a dead letter would return to a queue without a rejection since it died there.
-func (c content) cycles(queue string) bool {
+// wouldCycle reports whether a dead letter would return to a queue without a rejection since it died there.
+func (c content) wouldCycle(queue string) bool {
 	for _, d := range c.deaths {
 		if d.Reason == rejected {
 			return false

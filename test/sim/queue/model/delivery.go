@@ -9,16 +9,16 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// place is where an observer finds a message. Copies that come different ways differ in their
+// location is where an observer finds a message. Copies that come different ways differ in their
 // x-death header, unless an operator has moved or restored one.
-type place struct {
+type location struct {
 	message int
 	name    string // of a queue, or of an exchange that keeps messages
 	header  string
 }
 
 // String is for the text of violations.
-func (p place) String() string {
+func (p location) String() string {
 	if p.header == "" {
 		return fmt.Sprintf("message %d in %s", p.message, p.name)
 	}
@@ -30,46 +30,46 @@ type delivery struct {
 	*history.Delivery
 	channel *history.Channel
 	// earliest is the first moment at which the broker may have dispatched it.
-	earliest moment
+	earliest timestamp
 	// processed is the time by which its settlement has taken effect, if it ever does.
-	processed moment
-	// sure says that the settlement has taken effect.
-	sure bool
+	processed timestamp
+	// settled says that the settlement has taken effect.
+	settled bool
 	// released is the first moment at which the message may be ready again.
-	released moment
+	released timestamp
 }
 
 func (m *model) indexDeliveries() {
-	m.deliveries = map[place][]*delivery{}
-	earlier := map[*history.Consumer][]moment{} // the times of the settlements
+	m.deliveries = map[location][]*delivery{}
+	earlier := map[*history.Consumer][]timestamp{} // the times of the settlements
 	for _, record := range m.Deliveries {
 		if record.Message < 0 {
-			m.violate(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
+			m.addViolation(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
 			continue
 		}
 		if record.Request.Queue == ops.ReplyQueue {
 			continue
 		}
 		d := &delivery{Delivery: record, channel: record.Request.Channel, earliest: record.Request.From}
-		timeouts := m.mayHave(d.Request.Queue, always(), has("x-consumer-timeout"))
+		timeouts := m.mayHave(d.Request.Queue, always(), hasArgument("x-consumer-timeout"))
 		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !timeouts {
 			// The consumer had credit for it only after enough settlements.
-			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.faults.connected(span{From: c.Start.From, To: d.At}) {
+			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
 				d.earliest = slices.Sorted(slices.Values(earlier[c]))[n]
 			}
 			earlier[c] = append(earlier[c], d.SettledAt)
 		}
 		if d.earliest > d.At {
-			m.violate(Progress, "a consumer of %s received message %d beyond its prefetch count", d.Request.Queue, d.Message)
+			m.addViolation(Progress, "a consumer of %s received message %d beyond its prefetch count", d.Request.Queue, d.Message)
 			d.earliest = d.Request.From
 		}
-		m.judgeSettlement(d, timeouts)
-		p := place{d.Message, d.Request.Queue, headerOf(d.Deaths)}
+		m.boundSettlement(d, timeouts)
+		p := location{d.Message, d.Request.Queue, headerOf(d.Deaths)}
 		m.deliveries[p] = append(m.deliveries[p], d)
 	}
 }
 
-func (m *model) judgeSettlement(d *delivery, timeouts bool) {
+func (m *model) boundSettlement(d *delivery, timeouts bool) {
 	sent := d.SettledAt
 	for _, message := range m.Messages { // the broker may not read on while it waits for an earlier publish
 		if message.Channel == d.channel && message.From < d.SettledAt && !d.channel.Transactional {
@@ -86,21 +86,21 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
 	case d.Settlement == ops.Hold || timeouts || d.processed == never:
 	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
-		d.sure = m.faults.connected(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
+		d.settled = m.faults.noDisruption(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
 	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
-		d.sure = m.faults.calm(span{From: dispatched - rebalanceWait, To: d.processed})
+		d.settled = m.faults.undisturbed(span{From: dispatched - rebalanceWait, To: d.processed})
 	case closed && d.processed > d.channel.End.From:
-		d.sure = m.faults.calm(during)
+		d.settled = m.faults.undisturbed(during)
 	default:
-		d.sure = d.processed <= d.channel.End.From && m.faults.connected(during)
+		d.settled = d.processed <= d.channel.End.From && m.faults.noDisruption(during)
 	}
 	d.released = never
 	if d.Settlement == ops.Requeue || d.Settlement == ops.Fail {
 		d.released = d.SettledAt
 	}
-	if !d.sure && d.Request.NoAck {
+	if !d.settled && d.Request.NoAck {
 		d.released = d.earliest
-	} else if !d.sure {
+	} else if !d.settled {
 		d.released = min(d.released, d.channel.End.From, m.faults.nextDisruption(dispatched))
 	}
 	if timeouts {
@@ -110,7 +110,7 @@ func (m *model) judgeSettlement(d *delivery, timeouts bool) {
 
 // removes reports whether the delivery has certainly taken the message out of its queue.
 func (d *delivery) removes() bool {
-	return d.sure && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)
+	return d.settled && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)
 }
 
 // precedes reports whether the broker has certainly dispatched d before later.
@@ -120,8 +120,8 @@ func (d *delivery) precedes(later *delivery) bool {
 }
 
 // tookEffectBefore reports whether a sure settlement precedes a frame that a connection sent at t.
-func (d *delivery) tookEffectBefore(c *history.Connection, t moment) bool {
-	return d.sure && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
+func (d *delivery) tookEffectBefore(c *history.Connection, t timestamp) bool {
+	return d.settled && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
 }
 
 // readDelay bounds the time from a dispatch until a healthy client reads the delivery: it may stop

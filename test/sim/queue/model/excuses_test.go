@@ -17,15 +17,15 @@ func either[T any](wrong bool, right, otherwise T) T {
 	return right
 }
 
-func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
-	checkTwins(t, []twin{
-		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *script, wrong bool) {
+func TestExemptionsAreNarrow(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *historyBuilder, wrong bool) {
 			if s.declare("q", nil); !wrong {
 				s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
 			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
 		}},
-		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *script, wrong bool) {
+		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			for _, x := range []string{"fanout", "x-random"} {
 				s.do(ops.Step{Op: ops.DeclareExchange, Exchange: x, Type: x})
@@ -40,22 +40,22 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			s.get("a", 0, ops.Ack, rejectedIn("q"))
 			s.get("b", 0, ops.Ack, rejectedIn("q"))
 		}},
-		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *script, wrong bool) {
+		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *historyBuilder, wrong bool) {
 			s.do(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
 			s.next()
-			s.fault(fault.Kill)
+			s.addFault(fault.Kill)
 			if wrong {
-				s.getNothing("q")
+				s.getEmpty("q")
 			}
 			s.publish("q")
 		}},
-		{"a lag loses no delivery without acknowledgement", Conservation, func(s *script, wrong bool) {
+		{"a lag loses no delivery without acknowledgement", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack).Request.NoAck = true
-			s.fault(either(wrong, fault.Kill, fault.LagMetadata))
+			s.addFault(either(wrong, fault.Kill, fault.LagMetadata))
 		}},
-		{"a late unbind drops no dead letter", Conservation, func(s *script, wrong bool) {
+		{"a late unbind drops no dead letter", Conservation, func(s *historyBuilder, wrong bool) {
 			binding := ops.Step{Op: ops.Bind, Exchange: "x", ToQueue: "dead"}
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "x"})
@@ -67,7 +67,7 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 				unbind.From = reject.SettledAt
 			}
 		}},
-		{"dead letters without a destination clog only a queue that keeps them", Conservation, func(s *script, wrong bool) {
+		{"dead letters without a destination clog only a queue that keeps them", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 			s.declare("dead", ops.Table{
 				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
@@ -76,14 +76,14 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			s.get("dead", s.publish("dead").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
 		}},
-		{"a purge explains no earlier loss", Conservation, func(s *script, wrong bool) {
+		{"a purge explains no earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			if s.publish("q"); wrong {
-				s.getNothing("q")
+				s.getEmpty("q")
 			}
 			s.do(ops.Step{Op: ops.Purge, Queue: "q"})
 		}},
-		{"an exchange filters a delayed message that it has passed before", Conservation, func(s *script, wrong bool) {
+		{"an exchange filters a delayed message that it has passed before", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
@@ -94,7 +94,7 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, ops.Ack)
 		}},
-		{"a dead letter may pass a filter while its publish is on the way", Conservation, func(s *script, wrong bool) {
+		{"a dead letter may pass a filter while its publish is on the way", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.declare("full", ops.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
@@ -105,7 +105,7 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: maxLength, Count: 1})
 			}
 		}},
-		{"only a message that the queue has taken leaves a key", Conservation, func(s *script, wrong bool) {
+		{"only a message that the queue has taken leaves a key", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
 			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
@@ -116,7 +116,7 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 				s.get("q", first.ID, ops.Ack)
 			}
 		}},
-		{"a refused message follows a policy that is set during its publish", Origin, func(s *script, wrong bool) {
+		{"a refused message follows a policy that is set during its publish", Origin, func(s *historyBuilder, wrong bool) {
 			policy := ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "^q", Args: ops.Table{"max-length": 0, "overflow": "reject-publish-dlx", "dead-letter-exchange": "missing"}}
 			s.declare("q", nil)
 			s.declare("dead", nil)
@@ -129,11 +129,11 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 			}
 			s.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: maxLength, Count: 1})
 		}},
-		{"a TTL that outlasts the run drops nothing", Conservation, func(s *script, wrong bool) {
+		{"a TTL that outlasts the run drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q").TTLMs = either(wrong, 1000, 3_600_000)
 		}},
-		{"a length limit counts the messages of one moment", Conservation, func(s *script, wrong bool) {
+		{"a length limit counts the messages of one moment", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 2})
 			s.publish("q")
 			if s.publish("q"); wrong {
@@ -147,12 +147,12 @@ func TestAnExcuseCoversOnlyItsOwnCase(t *testing.T) {
 	})
 }
 
-func TestADeletionMayBeUndoneByARecovery(t *testing.T) {
-	checkTwins(t, []twin{
-		{"the queue is missing until then", Progress, func(s *script, wrong bool) {
+func TestRecoveryMayUndoDeletion(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"the queue is missing until then", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.next()
-			s.fault(fault.Kill)
+			s.addFault(fault.Kill)
 			s.Faults[0].To += 30 * time.Second
 			if !wrong {
 				s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
@@ -160,22 +160,22 @@ func TestADeletionMayBeUndoneByARecovery(t *testing.T) {
 			get := s.do(ops.Step{Op: ops.Get, Queue: "q"})
 			get.Outcome, get.Code = history.Refused, notFound
 			s.next()
-			s.fault(fault.Recover)
+			s.addFault(fault.Recover)
 			s.Faults[1].LosesData = true
 			s.next()
-			s.getNothing("q")
+			s.getEmpty("q")
 		}},
 	})
 }
 
-func TestAMessageInDoubtMayEnterTheSuccessorOfADeletedQueue(t *testing.T) {
-	twice := func(s *script, strategy string, failover, deletion bool) {
+func TestResendToRedeclaredQueue(t *testing.T) {
+	twice := func(s *historyBuilder, strategy string, failover, deletion bool) {
 		s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-dead-letter-strategy": strategy})
 		s.declare("dead", nil)
 		s.get("q", s.publish("q").ID, ops.Reject)
 		s.get("dead", 0, ops.Ack, rejectedIn("q"))
 		if s.next(); failover {
-			s.fault(fault.Kill)
+			s.addFault(fault.Kill)
 		}
 		if deletion {
 			s.do(ops.Step{Op: ops.DeleteQueue, Queue: "dead"})
@@ -183,22 +183,24 @@ func TestAMessageInDoubtMayEnterTheSuccessorOfADeletedQueue(t *testing.T) {
 		}
 		s.get("dead", 0, ops.Ack, rejectedIn("q"))
 	}
-	checkTwins(t, []twin{
-		{"unless it can be dropped", Uniqueness, func(s *script, wrong bool) { twice(s, either(wrong, "at-least-once", "at-most-once"), true, true) }},
-		{"only after a failover", Uniqueness, func(s *script, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
-		{"but not the same queue", Uniqueness, func(s *script, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
+	checkPairs(t, []historyPair{
+		{"unless it can be dropped", Uniqueness, func(s *historyBuilder, wrong bool) {
+			twice(s, either(wrong, "at-least-once", "at-most-once"), true, true)
+		}},
+		{"only after a failover", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
+		{"but not the same queue", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
 	})
 }
 
-func TestAMessageIsNotReadyWhileAMoveIsTried(t *testing.T) {
+func TestMessageNotReadyDuringMove(t *testing.T) {
 	// during runs a request within a move that finds no destination.
-	during := func(s *script, copies bool, request func()) {
+	during := func(s *historyBuilder, copies bool, request func()) {
 		move := s.do(ops.Step{Op: ops.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
 		request()
 		move.To = s.now + time.Second
 	}
-	checkTwins(t, []twin{
-		{"a purge misses it, but not after the move", Order, func(s *script, wrong bool) {
+	checkPairs(t, []historyPair{
+		{"a purge misses it, but not after the move", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			purge := func() { s.do(ops.Step{Op: ops.Purge, Queue: "q"}) }
@@ -207,7 +209,7 @@ func TestAMessageIsNotReadyWhileAMoveIsTried(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack)
 		}},
-		{"a later message overtakes it, but not during a copy", Order, func(s *script, wrong bool) {
+		{"a later message overtakes it, but not during a copy", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.publish("q")
@@ -217,28 +219,28 @@ func TestAMessageIsNotReadyWhileAMoveIsTried(t *testing.T) {
 	})
 }
 
-func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
-	checkTwins(t, []twin{
-		{"a committed ack survives a loss of power", Uniqueness, func(s *script, wrong bool) {
+func TestSettlementEffectAndOrder(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"a committed ack survives a loss of power", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.channel.Transactional = wrong
 			d := s.get("q", s.publish("q").ID, ops.Ack)
 			d.SettledAt += time.Second
 			d.CommittedAt = either(wrong, 0, d.SettledAt+time.Millisecond)
 			s.now = d.SettledAt + 2*time.Millisecond
-			s.fault(fault.PowerOff)
+			s.addFault(fault.PowerOff)
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"a delivery without ack can be repeated only soon after a fault", Uniqueness, func(s *script, wrong bool) {
+		{"a delivery without ack can be repeated only soon after a fault", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
-			s.fault(fault.Grow)
+			s.addFault(fault.Grow)
 			s.now -= either(wrong, 5*time.Second, 0)
 			s.get("q", 0, ops.Ack).Request.NoAck = true
 			again := s.get("q", 0, ops.Ack)
 			again.Redelivered, again.Request.NoAck = true, true
 		}},
-		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *script, wrong bool) {
+		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			consumer := &history.Consumer{Start: s.do(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.next()}
@@ -248,25 +250,25 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"a committed reject follows a later policy only during a fault", Origin, func(s *script, wrong bool) {
+		{"a committed reject follows a later policy only during a fault", Origin, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.declare("dead", nil)
 			rejection := s.get("q", s.publish("q").ID, ops.Reject)
 			if rejection.CommittedAt = rejection.SettledAt + 1; !wrong {
-				s.fault(fault.LagMetadata)
+				s.addFault(fault.LagMetadata)
 			}
 			s.now -= 9 * time.Second
 			s.do(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
 			s.get("dead", 0, ops.Ack, rejectedIn("q"))
 		}},
-		{"dead letters keep the order of their rejects", Order, func(s *script, wrong bool) {
+		{"dead letters keep the order of their rejects", Order, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
 			s.get("dead", either(wrong, 0, 1), ops.Ack, rejectedIn("q"))
 			s.get("dead", either(wrong, 1, 0), ops.Ack, rejectedIn("q"))
 		}},
-		{"a backup has no acknowledged message", Backup, func(s *script, wrong bool) {
+		{"a backup has no acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
 			s.do(ops.Step{Op: ops.Backup}).Saved = either(wrong, nil, []history.Saved{{Queue: "q"}})
@@ -274,14 +276,14 @@ func TestSettlementsKeepTheirEffectAndOrder(t *testing.T) {
 	})
 }
 
-func TestADirectReplyMayBeLostWithItsNode(t *testing.T) {
-	checkTwins(t, []twin{
-		{"a kill excuses it, but a lag does not", Conservation, func(s *script, wrong bool) {
+func TestDirectReplyLostOnNodeFailure(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"a kill excuses it, but a lag does not", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			requester := &history.Consumer{Start: s.do(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
 			reply := s.publish("nowhere")
 			reply.Requester = requester
-			s.fault(either(wrong, fault.Kill, fault.LagGroup))
+			s.addFault(either(wrong, fault.Kill, fault.LagGroup))
 		}},
 	})
 }

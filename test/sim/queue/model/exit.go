@@ -32,38 +32,38 @@ type exit struct {
 
 // exits returns all ways to go on, but for acknowledgements and removals without a destination.
 func (m *model) exits(s *stay, w window) []exit {
-	switch s.keeper {
+	switch s.exchangeType {
 	case delayedExchange:
-		return append(m.releases(s, w), m.restores(s)...)
+		return append(m.releaseExits(s, w), m.restoreExits(s)...)
 	case historyExchange:
-		return append(m.replays(s, w), m.restores(s)...)
+		return append(m.replayExits(s, w), m.restoreExits(s)...)
 	}
 	var all []exit
-	for _, d := range m.deliveries[s.place] {
+	for _, d := range m.deliveries[s.location] {
 		if d.Settlement == ops.Reject && d.At > s.enter.From {
-			all = append(all, m.deaths(s, rejected, w.present.Intersect(span{From: d.SettledAt, To: d.processed}), nil)...)
+			all = append(all, m.deadLetterExits(s, rejected, w.present.Intersect(span{From: d.SettledAt, To: d.processed}), nil)...)
 		}
 	}
 	if s.expires < m.lastRequest()+runTail {
 		due := s.expires
-		if end := w.ready.To; end > 0 && end < due && !m.faults.calm(span{From: end, To: end}) && due < m.faults.deadline(end) {
+		if end := w.ready.To; end > 0 && end < due && !m.faults.undisturbed(span{From: end, To: end}) && due < m.faults.deadline(end) {
 			due = end // the leader may learn late that the queue is deleted
 		}
-		all = append(all, m.deaths(s, expired, w.ready.Intersect(since(due)), nil)...)
+		all = append(all, m.deadLetterExits(s, expired, w.ready.Intersect(since(due)), nil)...)
 	}
-	all = append(all, m.deaths(s, maxLength, w.ready, func(x setting) bool { return m.overflows(s, x, w) })...)
-	failures := m.failures(s)
-	all = append(all, m.deaths(s, deliveryLimit, w.ready, func(x setting) bool {
+	all = append(all, m.deadLetterExits(s, maxLength, w.ready, func(x setting) bool { return m.mayOverflow(s, x, w) })...)
+	failures := m.maxFailures(s)
+	all = append(all, m.deadLetterExits(s, deliveryLimit, w.ready, func(x setting) bool {
 		limit, ok := x.deliveryLimit()
 		return ok && failures > limit
 	})...)
-	return slices.Concat(distinct(all), m.moves(s, w), m.restores(s))
+	return slices.Concat(dedupeExits(all), m.moveExits(s, w), m.restoreExits(s))
 }
 
-// deaths returns an exit for each setting during a span under which the message may die.
+// deadLetterExits returns an exit for each setting during a span under which the message may die.
 // applies may be nil.
-func (m *model) deaths(s *stay, reason string, during span, applies func(setting) bool) (all []exit) {
-	seen := map[string]moment{}
+func (m *model) deadLetterExits(s *stay, reason string, during span, applies func(setting) bool) (all []exit) {
+	seen := map[string]timestamp{}
 	for _, x := range m.settingsOf(s, during) {
 		if applies != nil && !applies(x) {
 			continue
@@ -71,45 +71,45 @@ func (m *model) deaths(s *stay, reason string, during span, applies func(setting
 		candidates := []setting{x}
 		if x.keepsDeadLetters() { // an unroutable dead letter waits, and follows a new policy
 			candidates = append(candidates, m.settingsOf(s, since(x.From))...)
-		} else if reason == maxLength && x.refuses() { // the address is chosen once the refusal is committed
+		} else if reason == maxLength && x.rejectsPublishes() { // the address is chosen once the refusal is committed
 			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(min(x.To, s.enter.To))})...)
-		} else if reason == rejected && !m.faults.calm(during) { // a lagging leader routes it long after the reject is committed
+		} else if reason == rejected && !m.faults.undisturbed(during) { // a lagging leader routes it long after the reject is committed
 			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(during.To)})...)
 		}
 		for _, x := range candidates {
 			key := fmt.Sprint(x.Table["x-dead-letter-exchange"], " ", x.Table["x-dead-letter-routing-key"], x.keepsDeadLetters())
 			if from, ok := seen[key]; !ok || x.From < from {
 				seen[key] = x.From
-				all = append(all, m.death(s, reason, x))
+				all = append(all, m.deadLetterExit(s, reason, x))
 			}
 		}
 	}
 	return all
 }
 
-func (m *model) death(s *stay, reason string, x setting) exit {
+func (m *model) deadLetterExit(s *stay, reason string, x setting) exit {
 	exchange, ok := x.Text("x-dead-letter-exchange")
 	if !ok {
 		return exit{reason: reason}
 	}
-	next := s.next(reason, x.From, nil)
+	next := s.successor(reason, x.From, nil)
 	next.content, next.droppable = s.content.deadLetter(s.name, reason, x), !x.keepsDeadLetters()
 	if reason == rejected && next.droppable {
 		next.enter.To = m.rejectedArrival(s)
 	}
-	r := m.route(exchange, next.content.keys(), next.content, next.enter, next.content.cycles)
-	if inMemory(x.declaration) && !m.faults.calm(next.enter) {
+	r := m.route(exchange, next.content.keys(), next.content, next.enter, next.content.wouldCycle)
+	if inMemory(x.declaration) && !m.faults.undisturbed(next.enter) {
 		r.must = nil // it is lost with its node
 	}
 	return exit{fork: m.fork(next, r), reason: reason}
 }
 
 // rejectedArrival returns the time by which the dead letter of a rejected message has arrived.
-func (m *model) rejectedArrival(s *stay) (by moment) {
+func (m *model) rejectedArrival(s *stay) (by timestamp) {
 	if m.anyQueueRefuses() {
 		return never
 	}
-	for _, d := range m.deliveries[s.place] {
+	for _, d := range m.deliveries[s.location] {
 		if d.Settlement == ops.Reject {
 			by = max(by, m.faults.deadlineAfter(d.processed, handoverTime))
 		}
@@ -120,17 +120,17 @@ func (m *model) rejectedArrival(s *stay) (by moment) {
 // anyQueueRefuses reports whether a dead letter may have to wait for room.
 func (m *model) anyQueueRefuses() bool {
 	for _, settings := range m.settings {
-		if slices.ContainsFunc(settings, setting.refuses) {
+		if slices.ContainsFunc(settings, setting.rejectsPublishes) {
 			return true
 		}
 	}
 	return false
 }
 
-func (m *model) lastRequest() moment { return m.Requests[len(m.Requests)-1].From }
+func (m *model) lastRequest() timestamp { return m.Requests[len(m.Requests)-1].From }
 
-// distinct drops each exit that leads to the same stays as another, and begins no earlier.
-func distinct(exits []exit) (kept []exit) {
+// dedupeExits drops each exit that leads to the same stays as another, and begins no earlier.
+func dedupeExits(exits []exit) (kept []exit) {
 	describe := func(e exit) string {
 		text := fmt.Sprint(e.reason, len(e.must))
 		for _, s := range e.may {
@@ -138,7 +138,7 @@ func distinct(exits []exit) (kept []exit) {
 		}
 		return text
 	}
-	from := map[string]moment{}
+	from := map[string]timestamp{}
 	for _, e := range exits {
 		begins := -never
 		if len(e.may) > 0 {
@@ -151,13 +151,13 @@ func distinct(exits []exit) (kept []exit) {
 	return kept
 }
 
-// overflows reports whether a length limit may drop the message, or refuse it into a dead letter.
-func (m *model) overflows(s *stay, x setting, w window) bool {
-	if x.refuses() {
+// mayOverflow reports whether a length limit may drop the message, or refuse it into a dead letter.
+func (m *model) mayOverflow(s *stay, x setting, w window) bool {
+	if x.rejectsPublishes() {
 		confirmed := s.parent == nil && s.message.Outcome == history.Done
 		return x.Table["x-overflow"] == "reject-publish-dlx" && !confirmed && x.Overlaps(s.enter)
 	}
-	if !w.exact || m.crowded {
+	if !w.exact || m.truncated {
 		return x.exceededBy(math.MaxInt, math.MaxInt)
 	}
 	return m.hasEnoughBehind(s, x) && m.isEverTooLong(s.name, x)
@@ -166,7 +166,7 @@ func (m *model) overflows(s *stay, x setting, w window) bool {
 // hasEnoughBehind reports whether a message and those that may be behind it exceed a length limit.
 func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 	messages, bytes := 0, 0
-	reordered := x.hasPriorities() || m.mayHave(s.name, always(), has("x-delayed-retry-min"))
+	reordered := x.hasPriorities() || m.mayHave(s.name, always(), hasArgument("x-delayed-retry-min"))
 	for _, other := range m.inQueue[s.name] {
 		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
 			if messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes; x.exceededBy(messages, bytes) {
@@ -182,14 +182,14 @@ func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 func (m *model) isEverTooLong(queue string, x setting) bool {
 	exceeds := func(l length) bool { return x.exceededBy(l.messages, l.bytes) }
 	return slices.ContainsFunc(m.inQueue[queue], func(s *stay) bool {
-		return x.From <= s.enter.From && s.enter.From <= x.To && exceeds(s.meets)
+		return x.From <= s.enter.From && s.enter.From <= x.To && exceeds(s.lengthOnEntry)
 	}) || exceeds(m.lengthAt(queue, x.From))
 }
 
 // length is an upper bound for the contents of a queue.
 type length struct{ messages, bytes int }
 
-func (m *model) lengthAt(queue string, t moment) (l length) {
+func (m *model) lengthAt(queue string, t timestamp) (l length) {
 	for _, s := range m.inQueue[queue] {
 		if s.enter.From <= t && t <= s.goneBy {
 			l = length{l.messages + 1, l.bytes + s.message.Bytes + m.broker.HeaderBytes}
@@ -198,17 +198,17 @@ func (m *model) lengthAt(queue string, t moment) (l length) {
 	return l
 }
 
-// failures bounds the number of failed deliveries of a message from a queue. Only a client's own
+// maxFailures bounds the number of failed deliveries of a message from a queue. Only a client's own
 // failure counts: basic.reject with requeue, and the end of its channel.
-func (m *model) failures(s *stay) (n int) {
+func (m *model) maxFailures(s *stay) (n int) {
 	failed := func(how history.Ending) bool { return how == history.Closed || how == history.Crashed }
 	counted := map[*history.Request]bool{}
 	for p, deliveries := range m.deliveries {
-		if p.message != s.place.message || p.name != s.name {
+		if p.message != s.location.message || p.name != s.name {
 			continue
 		}
 		for _, d := range deliveries {
-			if d.Settlement == ops.Fail || !d.sure && failed(d.channel.Ending) {
+			if d.Settlement == ops.Fail || !d.settled && failed(d.channel.Ending) {
 				n++
 				counted[d.Request] = d.Settlement == ops.Hold
 			}
@@ -229,52 +229,52 @@ func (m *model) failures(s *stay) (n int) {
 }
 
 // firstArrival is enter.From, or that of the original if the message was restored with its counts.
-func (s *stay) firstArrival() moment {
+func (s *stay) firstArrival() timestamp {
 	if s.restored {
 		return s.parent.firstArrival()
 	}
 	return s.enter.From
 }
 
-// releases returns the exit from a delayed exchange.
-func (m *model) releases(s *stay, w window) []exit {
+// releaseExits returns the exit from a delayed exchange.
+func (m *model) releaseExits(s *stay, w window) []exit {
 	due := s.firstArrival() + time.Duration(s.message.DelayMs)*time.Millisecond - m.faults.clockError()
 	for _, r := range m.requests(w.present, ops.SendDelayed) {
 		due = min(due, r.From)
 	}
-	next := s.next("released", max(due, s.enter.From), nil)
+	next := s.successor("released", max(due, s.enter.From), nil)
 	next.content.delayed = false
 	return []exit{{fork: m.fork(next, m.route(s.name, next.content.keys(), next.content, next.enter, nil)), reason: "released"}}
 }
 
 // replays: a history exchange may send the messages that it keeps through each new binding.
-func (m *model) replays(s *stay, w window) (all []exit) {
+func (m *model) replayExits(s *stay, w window) (all []exit) {
 	for _, r := range m.requests(w.present, ops.Bind, ops.Restore) {
-		if s.cameBy(r) || r.Op == ops.Bind && r.Exchange != s.name {
+		if s.wasCausedBy(r) || r.Op == ops.Bind && r.Exchange != s.name {
 			continue
 		}
 		for _, moved := range []bool{true, s.content.moved} { // whether the deaths still count is not specified
-			next := s.next("replayed", r.From, r)
+			next := s.successor("replayed", r.From, r)
 			next.content.moved = moved
 			routes := m.route(s.name, next.content.keys(), next.content, next.enter, nil)
 			routes.must = nil
 			all = append(all, exit{fork: m.fork(next, routes), reason: "replayed", copies: true})
 		}
 	}
-	return distinct(all)
+	return dedupeExits(all)
 }
 
-// moves returns the exits by move_messages.
-func (m *model) moves(s *stay, w window) (all []exit) {
+// moveExits returns the exits by move_messages.
+func (m *model) moveExits(s *stay, w window) (all []exit) {
 	for _, r := range m.requests(always(), ops.MoveMessages) {
 		during := w.ready
 		if r.Copy { // a copy is also made of a message that a client holds
-			during = m.widest(s).present
+			during = m.widestWindow(s).present
 		}
-		if r.Queue != s.name || r.Discard || s.cameBy(r) || !m.lasting(r).Overlaps(during) {
+		if r.Queue != s.name || r.Discard || s.wasCausedBy(r) || !m.requestSpan(r).Overlaps(during) {
 			continue
 		}
-		next := s.next("moved", max(r.From, s.enter.From), r)
+		next := s.successor("moved", max(r.From, s.enter.From), r)
 		next.content.moved = true
 		exchange, keys := "", []string{r.ToQueue}
 		origin := slices.IndexFunc(s.content.deaths, func(d death) bool { return d.Queue != s.name })
@@ -294,15 +294,15 @@ func (m *model) moves(s *stay, w window) (all []exit) {
 	return all
 }
 
-// restores returns an exit for each restore of a backup that has the message.
-func (m *model) restores(s *stay) (all []exit) {
+// restoreExits returns an exit for each restore of a backup that has the message.
+func (m *model) restoreExits(s *stay) (all []exit) {
 	for _, r := range m.requests(since(s.enter.From), ops.Restore) {
-		if s.cameBy(r) || r.Queue != "" && r.Queue != s.name || s.enter.From > r.Source.To || saved(r.Source, s.place) == 0 {
+		if s.wasCausedBy(r) || r.Queue != "" && r.Queue != s.name || s.enter.From > r.Source.To || countSaved(r.Source, s.location) == 0 {
 			continue
 		}
-		next := s.next("restored", r.From, r)
-		next.enter, next.restored = m.faults.effect(r.Span, r.Outcome), true
-		f := m.fork(next, routing{may: []target{{name: s.name, keeper: s.keeper}}})
+		next := s.successor("restored", r.From, r)
+		next.enter, next.restored = m.faults.effectSpan(r.Span, r.Outcome), true
+		f := m.fork(next, routing{may: []target{{name: s.name, exchangeType: s.exchangeType}}})
 		if s.expires != never {
 			f.may[0].expires = r.From - m.faults.clockError()
 		}

@@ -9,23 +9,23 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// fate judges the stays of one message against its deliveries.
-type fate struct {
+// messageChecker judges the stays of one message against its deliveries.
+type messageChecker struct {
 	*model
-	exitsOf  map[*stay][]exit
-	reached  map[place]span // where, and when, the message may be
-	accounts map[*stay]bool
+	exitsOf        map[*stay][]exit
+	reached        map[location]span // where, and when, the message may be
+	accountedCache map[*stay]bool
 }
 
-// checkFate checks conservation, and that each copy leaves by one exit.
-func (m *model) checkFate(message *history.Message) {
-	f := fate{model: m, exitsOf: map[*stay][]exit{}, reached: map[place]span{}, accounts: map[*stay]bool{}}
-	first := m.publish(message)
+// checkMessage checks conservation, and that each copy leaves by one exit.
+func (m *model) checkMessage(message *history.Message) {
+	f := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reached: map[location]span{}, accountedCache: map[*stay]bool{}}
+	first := m.initialStays(message)
 	f.explore(first)
 	if message.Returned && len(first.must) > 0 {
-		m.violate(Conservation, "%v was returned as unroutable", first.must[0][0].place)
-	} else if missing := f.missing(first); missing != nil {
-		m.violate(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.place, message.To)
+		m.addViolation(Conservation, "%v was returned as unroutable", first.must[0][0].location)
+	} else if missing := f.findMissing(first); missing != nil {
+		m.addViolation(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.location, message.To)
 	}
 	for p, deliveries := range m.deliveries {
 		if p.message != message.ID {
@@ -33,175 +33,177 @@ func (m *model) checkFate(message *history.Message) {
 		}
 		when, ok := f.reached[p]
 		if !ok {
-			m.violate(Origin, "%v was delivered, but no permitted way leads there", p)
+			m.addViolation(Origin, "%v was delivered, but no permitted way leads there", p)
 			continue
 		}
 		for _, d := range deliveries {
 			if !when.Overlaps(span{From: d.earliest, To: d.At}) {
-				m.violate(Origin, "%v was delivered at %v, but can be there only from %v to %v", p, d.At, when.From, when.To)
+				m.addViolation(Origin, "%v was delivered at %v, but can be there only from %v to %v", p, d.At, when.From, when.To)
 			}
 		}
 	}
 }
 
-func (f *fate) explore(from fork) {
+func (f *messageChecker) explore(from fork) {
 	chosen := map[string]*stay{}
 	for _, s := range from.may {
-		present := f.widest(s).present
-		if old, ok := f.reached[s.place]; ok {
+		present := f.widestWindow(s).present
+		if old, ok := f.reached[s.location]; ok {
 			present = span{From: min(old.From, present.From), To: max(old.To, present.To)}
 		}
-		f.reached[s.place] = present
+		f.reached[s.location] = present
 		otherWay := func(other *stay) bool { return other.chosenBy != s.chosenBy }
-		if s.chosenBy != "" && f.proved(s) && !slices.ContainsFunc(f.stays[s.place], otherWay) {
+		if s.chosenBy != "" && f.isProven(s) && !slices.ContainsFunc(f.stays[s.location], otherWay) {
 			if other := chosen[s.chosenBy]; other != nil {
-				f.violate(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.place, s.place)
+				f.addViolation(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.location, s.location)
 			}
 			chosen[s.chosenBy] = s
 		}
-		f.exitsOf[s] = f.exits(s, f.narrowest(s))
+		f.exitsOf[s] = f.exits(s, f.narrowestWindow(s))
 		taken := map[string]bool{}
 		for _, e := range f.exitsOf[s] {
 			f.explore(e.fork)
-			if !e.copies && slices.ContainsFunc(e.may, f.proved) {
+			if !e.copies && slices.ContainsFunc(e.may, f.isProven) {
 				taken[e.reason] = true
 			}
 		}
-		if len(taken) > 1 && f.unique(s.place) {
-			f.violate(Uniqueness, "%v left in several ways: %q", s.place, slices.Sorted(maps.Keys(taken)))
+		if len(taken) > 1 && f.hasSingleCopy(s.location) {
+			f.addViolation(Uniqueness, "%v left in several ways: %q", s.location, slices.Sorted(maps.Keys(taken)))
 		}
-		if s.restored && f.mustRestore(s) && !f.accounted(s) {
-			f.violate(Backup, "%v is missing after the restore at %v", s.place, s.cause.From)
+		if s.restored && f.mustRestore(s) && !f.isAccountedFor(s) {
+			f.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
 		}
 	}
 }
 
-// proved reports whether a delivery shows that the stay took place.
-func (f *fate) proved(s *stay) bool { return f.unique(s.place) && len(f.deliveries[s.place]) > 0 }
+// isProven reports whether a delivery shows that the stay took place.
+func (f *messageChecker) isProven(s *stay) bool {
+	return f.hasSingleCopy(s.location) && len(f.deliveries[s.location]) > 0
+}
 
 // mustRestore is false after an earlier restore of the same backup, which a queue remembers.
-func (f *fate) mustRestore(s *stay) bool {
+func (f *messageChecker) mustRestore(s *stay) bool {
 	earlier := slices.ContainsFunc(f.requests(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
 		return r != s.cause && r.Source == s.cause.Source
 	})
-	return s.cause.Outcome == history.Done && s.keeper != historyExchange && !earlier &&
-		!slices.ContainsFunc(f.stays[s.place], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
+	return s.cause.Outcome == history.Done && s.exchangeType != historyExchange && !earlier &&
+		!slices.ContainsFunc(f.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 
-// missing returns a stay that must take place and is not accounted for, or nil.
-func (f *fate) missing(from fork) *stay {
+// findMissing returns a stay that must take place and is not accounted for, or nil.
+func (f *messageChecker) findMissing(from fork) *stay {
 	for _, some := range from.must {
-		if !slices.ContainsFunc(some, f.accounted) {
+		if !slices.ContainsFunc(some, f.isAccountedFor) {
 			return some[0]
 		}
 	}
 	return nil
 }
 
-// accounted reports whether the history shows, or permits, an end of the stay.
-func (f *fate) accounted(s *stay) bool {
-	if known, ok := f.accounts[s]; ok {
+// isAccountedFor reports whether the history shows, or permits, an end of the stay.
+func (f *messageChecker) isAccountedFor(s *stay) bool {
+	if known, ok := f.accountedCache[s]; ok {
 		return known
 	}
-	ok := f.Undrained[s.name] || f.acknowledged(s) || f.keptOut(s) || f.removed(s) || f.postponed(s) ||
+	ok := f.Undrained[s.name] || f.acknowledged(s) || f.mayBeRefused(s) || f.mayBeRemoved(s) || f.mayStillBeDelayed(s) ||
 		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
-			return !e.copies && f.missing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.may, f.accounted))
+			return !e.copies && f.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.may, f.isAccountedFor))
 		})
-	f.accounts[s] = ok
+	f.accountedCache[s] = ok
 	return ok
 }
 
-func (f *fate) acknowledged(s *stay) bool {
-	return slices.ContainsFunc(f.deliveries[s.place], func(d *delivery) bool {
+func (f *messageChecker) acknowledged(s *stay) bool {
+	return slices.ContainsFunc(f.deliveries[s.location], func(d *delivery) bool {
 		return d.Settlement == ops.Ack && d.At > s.enter.From
 	})
 }
 
-// postponed reports whether a delay may last beyond the run, because it began by a clock that was ahead.
-func (f *fate) postponed(s *stay) bool {
-	delayed := s.keeper == delayedExchange || f.mayHave(s.name, since(s.enter.From), has("x-delayed-retry-min"))
+// mayStillBeDelayed reports whether a delay may last beyond the run, because it began by a clock that was ahead.
+func (f *messageChecker) mayStillBeDelayed(s *stay) bool {
+	delayed := s.exchangeType == delayedExchange || f.mayHave(s.name, since(s.enter.From), hasArgument("x-delayed-retry-min"))
 	return delayed && slices.ContainsFunc(f.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
 }
 
-// keptOut reports whether the queue may not have taken the message.
-func (f *fate) keptOut(s *stay) bool {
-	if f.proved(s) {
+// mayBeRefused reports whether the queue may not have taken the message.
+func (f *messageChecker) mayBeRefused(s *stay) bool {
+	if f.isProven(s) {
 		return false
 	}
 	// A message that never fits waits for ever; a dead letter is dropped when too many wait.
 	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
 		waiting := len(f.inQueue[s.name])
-		return x.refuses() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.crowded))
+		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.truncated))
 	})
-	return full || s.parent != nil && f.mayBeClogged(s.name) || f.duplicate(s)
+	return full || s.parent != nil && f.mayStayFull(s.name) || f.mayBeDeduplicated(s)
 }
 
-// mayBeClogged reports whether a queue may refuse messages for ever, because its room is taken by
+// mayStayFull reports whether a queue may refuse messages for ever, because its room is taken by
 // dead letters that have no destination, or that a full queue refuses, such as itself.
-func (m *model) mayBeClogged(queue string) bool {
-	refuses := func(name string) bool { return m.mayHave(name, always(), setting.refuses) }
+func (m *model) mayStayFull(queue string) bool {
+	refuses := func(name string) bool { return m.mayHave(name, always(), setting.rejectsPublishes) }
 	if !refuses(queue) {
 		return false
 	}
-	blocked, routed := 0, map[place]bool{}
+	blocked, routed := 0, map[location]bool{}
 	for name, stays := range m.inQueue {
 		for _, s := range stays {
 			if s.parent == nil || s.parent.name != queue {
 				continue
 			}
-			if routed[s.parent.place] = true; refuses(name) {
+			if routed[s.parent.location] = true; refuses(name) {
 				blocked++
 			}
 		}
 	}
 	if m.mayHave(queue, always(), setting.keepsDeadLetters) {
-		blocked += len(slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool { return routed[s.place] }))
+		blocked += len(slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool { return routed[s.location] }))
 	}
 	return blocked > m.broker.DeadLettersFree
 }
 
-// duplicate reports whether deduplication may have filtered the message.
-func (f *fate) duplicate(s *stay) bool {
+// mayBeDeduplicated reports whether deduplication may have filtered the message.
+func (f *messageChecker) mayBeDeduplicated(s *stay) bool {
 	key := s.message.DedupKey
 	if key == "" {
 		return false
 	}
-	if s.filtered && (s.parent != nil && s.parent.keeper == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
-		return other != s.message && other.DedupKey == key && other.From <= s.enter.To && f.mayHaveTaken(s.name, other)
+	if s.filtered && (s.parent != nil && s.parent.exchangeType == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
+		return other != s.message && other.DedupKey == key && other.From <= s.enter.To && f.mayHaveAccepted(s.name, other)
 	})) {
 		return true
 	}
 	if s.filtered && slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
-		overtook := other.parent != nil && other.enter.From <= s.enter.To && f.proved(other)
+		overtook := other.parent != nil && other.enter.From <= s.enter.To && f.isProven(other)
 		return other.message == s.message && other.filtered && (other.enter.From < s.enter.From || overtook)
 	}) {
 		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue takes the first copy
 	}
-	if !f.mayHave(s.name, s.enter, has(dedupExchange)) {
+	if !f.mayHave(s.name, s.enter, hasArgument(dedupExchange)) {
 		return false
 	}
-	return f.crowded || slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
+	return f.truncated || slices.ContainsFunc(f.inQueue[s.name], func(other *stay) bool {
 		same := other.message == s.message && (other.origin == s.origin || s.movedFrom(other))
 		return other.message.DedupKey == key && !same && other.enter.From <= s.enter.To && !f.leftBefore(other, s) && f.mayHaveEntered(other)
 	})
 }
 
-// mayHaveTaken reports whether a queue may have taken a message, and so may remember its key.
-func (f *fate) mayHaveTaken(queue string, message *history.Message) bool {
-	return f.crowded || f.unjudged[message.ID] || slices.ContainsFunc(f.inQueue[queue], func(s *stay) bool {
+// mayHaveAccepted reports whether a queue may have taken a message, and so may remember its key.
+func (f *messageChecker) mayHaveAccepted(queue string, message *history.Message) bool {
+	return f.truncated || f.unchecked[message.ID] || slices.ContainsFunc(f.inQueue[queue], func(s *stay) bool {
 		return s.message == message && f.mayHaveEntered(s)
 	})
 }
 
 // mayHaveEntered is false for a publish that was never delivered, and that can have left its queue
 // only as a refused message. A confirm proves nothing: a filtered message is confirmed, too.
-func (f *fate) mayHaveEntered(s *stay) bool {
-	if s.parent != nil || s.keeper != "" || f.crowded || f.unjudged[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.place]) > 0 {
+func (f *messageChecker) mayHaveEntered(s *stay) bool {
+	if s.parent != nil || s.exchangeType != "" || f.truncated || f.unchecked[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.location]) > 0 {
 		return true
 	}
-	dropsHead := f.mayHave(s.name, since(s.enter.From), func(x setting) bool { return !x.refuses() && x.exceededBy(math.MaxInt, math.MaxInt) })
-	leaves := slices.ContainsFunc(f.exits(s, f.narrowest(s)), func(e exit) bool { return e.reason != maxLength || dropsHead })
-	return leaves || f.removed(s) || f.postponed(s)
+	dropsHead := f.mayHave(s.name, since(s.enter.From), func(x setting) bool { return !x.rejectsPublishes() && x.exceededBy(math.MaxInt, math.MaxInt) })
+	leaves := slices.ContainsFunc(f.exits(s, f.narrowestWindow(s)), func(e exit) bool { return e.reason != maxLength || dropsHead })
+	return leaves || f.mayBeRemoved(s) || f.mayStillBeDelayed(s)
 }
 
 // movedFrom reports whether the message has left another stay on its way to s.
@@ -218,19 +220,19 @@ func (s *stay) movedFrom(other *stay) bool {
 }
 
 // leftBefore reports whether one message has certainly left its queue before another arrives.
-func (f *fate) leftBefore(gone, s *stay) bool {
+func (f *messageChecker) leftBefore(gone, s *stay) bool {
 	var publisher *history.Connection
 	if s.parent == nil && !s.message.Channel.Transactional {
 		publisher = s.message.Channel.Connection
 	}
-	return f.unique(gone.place) && slices.ContainsFunc(f.deliveries[gone.place], func(d *delivery) bool {
+	return f.hasSingleCopy(gone.location) && slices.ContainsFunc(f.deliveries[gone.location], func(d *delivery) bool {
 		return d.removes() && !d.Request.NoAck && d.tookEffectBefore(publisher, s.enter.From)
 	})
 }
 
-// removed reports whether the message may have been removed without a trace.
-func (f *fate) removed(s *stay) bool {
-	w := f.narrowest(s)
+// mayBeRemoved reports whether the message may have been removed without a trace.
+func (f *messageChecker) mayBeRemoved(s *stay) bool {
+	w := f.narrowestWindow(s)
 	if missed := f.missedAt(s); missed != never {
 		w.present.To, w.ready.To = min(w.present.To, missed), min(w.ready.To, missed)
 	}
@@ -239,15 +241,15 @@ func (f *fate) removed(s *stay) bool {
 			return true
 		}
 	}
-	return f.lostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
+	return f.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
 		return deletion.Overlaps(w.present) && !f.survives(s, deletion)
 	})
 }
 
 // missedAt returns the time of the first basic.get that found the queue empty, although the message
 // had no way out of it and no client can have held it. A later removal does not explain its loss.
-func (f *fate) missedAt(s *stay) moment {
-	if s.parent != nil || s.keeper != "" || !f.unique(s.place) || len(f.deliveries[s.place]) > 0 || len(f.exitsOf[s]) > 0 {
+func (f *messageChecker) missedAt(s *stay) timestamp {
+	if s.parent != nil || s.exchangeType != "" || !f.hasSingleCopy(s.location) || len(f.deliveries[s.location]) > 0 || len(f.exitsOf[s]) > 0 {
 		return never
 	}
 	for _, r := range f.Requests {
@@ -260,30 +262,30 @@ func (f *fate) missedAt(s *stay) moment {
 
 // survives reports whether a deletion of the queue cannot have removed the message: it had been
 // rejected before, or it was ready and the deletion was for an empty queue.
-func (f *fate) survives(s *stay, deletion write) bool {
-	if !f.unique(s.place) {
+func (f *messageChecker) survives(s *stay, deletion write) bool {
+	if !f.hasSingleCopy(s.location) {
 		return false
 	}
-	deliveries := f.deliveries[s.place]
+	deliveries := f.deliveries[s.location]
 	if slices.ContainsFunc(deliveries, func(d *delivery) bool { return d.removes() && d.tookEffectBefore(deletion.connection, deletion.From) }) {
 		return true
 	}
-	return deletion.ifEmpty && len(deliveries) == 0 && s.enter.To < deletion.From && f.faults.calm(deletion.span) &&
+	return deletion.ifEmpty && len(deliveries) == 0 && s.enter.To < deletion.From && f.faults.undisturbed(deletion.span) &&
 		s.expires > deletion.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: deletion.To})
 }
 
-// lostInFlight reports whether a delivery without acknowledgement may have been lost with a
+// mayBeLostInFlight reports whether a delivery without acknowledgement may have been lost with a
 // connection, a node or a link.
-func (f *fate) lostInFlight(s *stay, ready span) bool {
+func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 	for _, c := range f.consumers[s.name] {
 		exposed := f.maybeSubscribed(c).Intersect(ready)
 		broken := c.Ending == history.Crashed || c.Ending == history.Lost
-		if c.Start.NoAck && !exposed.Empty() && (broken || !f.faults.intact(exposed)) {
+		if c.Start.NoAck && !exposed.Empty() && (broken || !f.faults.noBreakdown(exposed)) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(f.requests(ready, ops.Get), func(r *history.Request) bool {
-		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.faults.intact(r.Span))
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.faults.noBreakdown(r.Span))
 	})
 }
 
@@ -292,6 +294,6 @@ func (f *fate) lostInFlight(s *stay, ready span) bool {
 func (m *model) mayBeHeldUnseen(queue string, during span) bool {
 	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.maybeSubscribed(c).Overlaps(during) }) ||
 		slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool {
-			return r.Queue == queue && (r.Outcome == history.Unknown || !m.faults.calm(r.Span))
+			return r.Queue == queue && (r.Outcome == history.Unknown || !m.faults.undisturbed(r.Span))
 		})
 }

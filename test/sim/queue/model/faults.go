@@ -9,9 +9,9 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// aftermath is how long a healthy cluster may still be busy with a fault: a new leader waits 2 s for
+// recoveryTime is how long a healthy cluster may still be busy with a fault: a new leader waits 2 s for
 // the other nodes to claim their deliveries.
-const aftermath = 2500 * time.Millisecond
+const recoveryTime = 2500 * time.Millisecond
 
 // rebalanceWait is how long after the aftermath the cluster may still hand over leaderships to even them out.
 const rebalanceWait = 5 * time.Second
@@ -31,10 +31,10 @@ type faultSpans struct {
 func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 	fs := &faultSpans{all: h.Faults, latency: latency}
 	for _, f := range fs.all {
-		touched := span{From: f.From - fs.latency, To: f.To + aftermath}
-		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, touched) {
+		affected := span{From: f.From - fs.latency, To: f.To + recoveryTime}
+		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, affected) {
 			// The queue's new leader stops waiting for a node that has not learned of the move.
-			fs.breakdowns, fs.disruptions = append(fs.breakdowns, touched), append(fs.disruptions, touched)
+			fs.breakdowns, fs.disruptions = append(fs.breakdowns, affected), append(fs.disruptions, affected)
 		}
 		switch f.Kind {
 		case fault.ClockJump:
@@ -42,12 +42,12 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance:
 		default:
 			if f.Kind != fault.RestartLagging || f.All {
-				fs.disruptions = append(fs.disruptions, touched)
+				fs.disruptions = append(fs.disruptions, affected)
 			}
 		}
-		fs.disturbances = append(fs.disturbances, touched)
+		fs.disturbances = append(fs.disturbances, affected)
 		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance}, f.Kind) {
-			fs.breakdowns = append(fs.breakdowns, touched)
+			fs.breakdowns = append(fs.breakdowns, affected)
 		}
 	}
 	fs.delays = slices.Clone(fs.disturbances)
@@ -67,17 +67,23 @@ func movesQueue(h *history.History, s span) bool {
 	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Op == ops.MoveQueue && r.Overlaps(s) })
 }
 
-// calm reports whether no disturbance touches the span.
-func (fs *faultSpans) calm(s span) bool { return !slices.ContainsFunc(fs.disturbances, s.Overlaps) }
+// undisturbed reports whether no disturbance touches the span.
+func (fs *faultSpans) undisturbed(s span) bool {
+	return !slices.ContainsFunc(fs.disturbances, s.Overlaps)
+}
 
-// intact reports whether no breakdown touches the span.
-func (fs *faultSpans) intact(s span) bool { return !slices.ContainsFunc(fs.breakdowns, s.Overlaps) }
+// noBreakdown reports whether no breakdown touches the span.
+func (fs *faultSpans) noBreakdown(s span) bool {
+	return !slices.ContainsFunc(fs.breakdowns, s.Overlaps)
+}
 
-// connected reports whether no disruption touches the span.
-func (fs *faultSpans) connected(s span) bool { return !slices.ContainsFunc(fs.disruptions, s.Overlaps) }
+// noDisruption reports whether no disruption touches the span.
+func (fs *faultSpans) noDisruption(s span) bool {
+	return !slices.ContainsFunc(fs.disruptions, s.Overlaps)
+}
 
 // nextDisruption returns the first moment from t on that a disruption touches.
-func (fs *faultSpans) nextDisruption(t moment) moment {
+func (fs *faultSpans) nextDisruption(t timestamp) timestamp {
 	first := never
 	for _, d := range fs.disruptions {
 		if d.To >= t {
@@ -88,9 +94,9 @@ func (fs *faultSpans) nextDisruption(t moment) moment {
 }
 
 // deadline returns the time by which a frame that was sent at t has taken effect, if it ever does.
-func (fs *faultSpans) deadline(t moment) moment {
+func (fs *faultSpans) deadline(t timestamp) timestamp {
 	end := t + fs.latency
-	for before := moment(0); before != end; {
+	for before := timestamp(0); before != end; {
 		before = end
 		for _, d := range fs.delays {
 			if d.Overlaps(span{From: t, To: end}) {
@@ -102,7 +108,7 @@ func (fs *faultSpans) deadline(t moment) moment {
 }
 
 // deadlineAfter returns the end of the first time after t that lasts for d without a delay.
-func (fs *faultSpans) deadlineAfter(t moment, d time.Duration) moment {
+func (fs *faultSpans) deadlineAfter(t timestamp, d time.Duration) timestamp {
 	for ; t < never; t += fs.latency {
 		if !slices.ContainsFunc(fs.delays, span{From: t, To: t + d}.Overlaps) {
 			return t + d
@@ -112,8 +118,8 @@ func (fs *faultSpans) deadlineAfter(t moment, d time.Duration) moment {
 	return never
 }
 
-// effect returns the span in which a request takes effect.
-func (fs *faultSpans) effect(s span, o history.Outcome) span {
+// effectSpan returns the span in which a request takes effect.
+func (fs *faultSpans) effectSpan(s span, o history.Outcome) span {
 	if o == history.Unknown {
 		s.To = fs.deadline(s.To)
 	}
@@ -131,12 +137,12 @@ func (fs *faultSpans) clockError() time.Duration {
 
 // mayBeRolledBack reports whether `warren recover` may have undone a change that ended at t. The
 // survivor has all changes from before the faults that led up to it.
-func (fs *faultSpans) mayBeRolledBack(t moment) bool {
+func (fs *faultSpans) mayBeRolledBack(t timestamp) bool {
 	return fs.mayBeRolledBackBefore(span{From: t, To: t}, never)
 }
 
 // mayBeRolledBackBefore is mayBeRolledBack for a change at any moment of a span, and a rollback that began by t.
-func (fs *faultSpans) mayBeRolledBackBefore(change span, t moment) bool {
+func (fs *faultSpans) mayBeRolledBackBefore(change span, t timestamp) bool {
 	return slices.ContainsFunc(fs.all, func(f history.Fault) bool {
 		return f.LosesData && f.From <= t && change.From <= f.To && fs.deadline(change.To) >= f.From
 	})
@@ -144,6 +150,6 @@ func (fs *faultSpans) mayBeRolledBackBefore(change span, t moment) bool {
 
 // beforeDataLoss reports whether `warren recover` ended after t. It can lose whole groups, and the
 // acknowledgements of any earlier message.
-func (fs *faultSpans) beforeDataLoss(t moment) bool {
+func (fs *faultSpans) beforeDataLoss(t timestamp) bool {
 	return slices.ContainsFunc(fs.all, func(f history.Fault) bool { return f.LosesData && t <= f.To })
 }

@@ -11,8 +11,8 @@ import (
 // addImplicitDeletions adds the deletions that no request asks for. None of them is certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
-		all := slices.Concat(reg, m.endsOfMemory(name), m.autoDeletions(name), m.expiries(name))
-		m.queues[name] = slices.DeleteFunc(all, func(w write) bool { return m.refuted(name, w) })
+		all := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiries(name))
+		m.queues[name] = slices.DeleteFunc(all, func(w write) bool { return m.isRefuted(name, w) })
 	}
 	var unbinds register
 	for _, reg := range m.bindings {
@@ -25,16 +25,16 @@ func (m *model) addImplicitDeletions() {
 	}
 	for name, reg := range m.exchanges {
 		for _, w := range unbinds {
-			if reg.may(w.span, func(x *ops.Step) bool { return x.AutoDelete }) {
+			if reg.mayMatch(w.span, func(x *ops.Step) bool { return x.AutoDelete }) {
 				m.exchanges[name] = append(m.exchanges[name], write{span: span{From: w.From, To: m.faults.deadline(w.To)}})
 			}
 		}
 	}
 }
 
-// refuted reports whether a possible deletion has not happened: a client has used the queue
+// isRefuted reports whether a possible deletion has not happened: a client has used the queue
 // afterwards, and neither a declaration nor a rollback of the deletion lies between.
-func (m *model) refuted(queue string, w write) bool {
+func (m *model) isRefuted(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
 		return uses && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
@@ -45,15 +45,15 @@ func (m *model) refuted(queue string, w write) bool {
 
 func inMemory(queue *ops.Step) bool { return queue.Transient || queue.Exclusive }
 
-// endsOfMemory: an exclusive queue ends with its connection, and a queue in memory with its node.
-func (m *model) endsOfMemory(queue string) (all register) {
+// transientDeletions: an exclusive queue ends with its connection, and a queue in memory with its node.
+func (m *model) transientDeletions(queue string) (all register) {
 	for _, w := range m.queues[queue] {
 		if w.value != nil && w.value.Exclusive && w.connection.End.From != never {
-			all = append(all, write{span: m.faults.effect(w.connection.End, history.Unknown), connection: w.connection})
+			all = append(all, write{span: m.faults.effectSpan(w.connection.End, history.Unknown), connection: w.connection})
 		}
 	}
 	for _, d := range m.faults.disturbances {
-		if m.queues[queue].may(d, inMemory) {
+		if m.queues[queue].mayMatch(d, inMemory) {
 			all = append(all, write{span: d})
 		}
 	}
@@ -64,10 +64,10 @@ func (m *model) endsOfMemory(queue string) (all register) {
 // take a consumer's node for dead.
 func (m *model) autoDeletions(queue string) (all register) {
 	for _, c := range m.consumers[queue] {
-		if !m.queues[queue].may(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete }) {
+		if !m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete }) {
 			continue
 		}
-		end := m.faults.effect(c.End, history.Unknown)
+		end := m.faults.effectSpan(c.End, history.Unknown)
 		outlived := slices.ContainsFunc(m.consumers[queue], func(other *history.Consumer) bool {
 			sure := m.subscribed(other)
 			return sure.From < c.End.From && sure.To > end.To
@@ -87,7 +87,7 @@ func (m *model) autoDeletions(queue string) (all register) {
 // expiries: a queue with x-expires ends when it has been unused for that long.
 func (m *model) expiries(queue string) (all register) {
 	// A use has begun at the latest by begun, and the queue is idle again from idleFrom at the earliest.
-	type use struct{ begun, idleFrom moment }
+	type use struct{ begun, idleFrom timestamp }
 	var uses []use
 	for _, r := range m.Requests {
 		if r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.DeclareQueue || r.Op == ops.Get) {
@@ -100,12 +100,12 @@ func (m *model) expiries(queue string) (all register) {
 		}
 	}
 	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.begun, b.begun) })
-	idleFrom := moment(0)
+	idleFrom := timestamp(0)
 	for _, u := range append(uses, use{never, never}) {
 		for _, s := range m.settings[queue] {
 			if limit, ok := s.duration("x-expires"); ok && idleFrom != never {
 				if due := s.Intersect(span{From: idleFrom + limit - timerError, To: u.begun}); !due.Empty() {
-					all = append(all, write{span: m.faults.effect(due, history.Unknown)})
+					all = append(all, write{span: m.faults.effectSpan(due, history.Unknown)})
 				}
 			}
 		}

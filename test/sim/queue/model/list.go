@@ -8,8 +8,8 @@ func (m *model) checkLists() {
 	for _, l := range m.Listed {
 		life := span{From: l.Channel.Opened, To: l.To}
 		open := l.Channel.End.From > l.To && len(m.requests(life, ops.CloseAllConnections, ops.DeleteVHost)) == 0
-		if l.Times != 1 && open && m.faults.calm(life) {
-			m.violate(Progress, "the list of %s at %v shows %v %d times", l.List, l.From, l.Channel, l.Times)
+		if l.Times != 1 && open && m.faults.undisturbed(life) {
+			m.addViolation(Progress, "the list of %s at %v shows %v %d times", l.List, l.From, l.Channel, l.Times)
 		}
 	}
 }

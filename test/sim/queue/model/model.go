@@ -64,15 +64,15 @@ type Violation struct {
 
 // Short names for the time of a history.
 type (
-	moment = history.Time
-	span   = history.Span
+	timestamp = history.Time
+	span      = history.Span
 )
 
 const never = history.Never
 
 func always() span { return span{From: -never, To: never} }
 
-func since(t moment) span { return span{From: t, To: never} }
+func since(t timestamp) span { return span{From: t, To: never} }
 
 // model is the knowledge about one history.
 type model struct {
@@ -82,12 +82,12 @@ type model struct {
 	topology
 	settings   map[string][]setting // by queue
 	consumers  map[string][]*history.Consumer
-	deliveries map[place][]*delivery // in the order of their arrival
-	stays      map[place][]*stay     // all that are possible, whatever was observed
+	deliveries map[location][]*delivery // in the order of their arrival
+	stays      map[location][]*stay     // all that are possible, whatever was observed
 	inQueue    map[string][]*stay
-	copies     map[place]int // how many copies of a message can come to a place
-	unjudged   map[int]bool  // messages
-	crowded    bool          // the stays of some message are incomplete, or those of a queue too many
+	copies     map[location]int // how many copies of a message can come to a place
+	unchecked  map[int]bool     // messages
+	truncated  bool             // the stays of some message are incomplete, or those of a queue too many
 	violations []Violation
 }
 
@@ -99,8 +99,8 @@ func Check(h *history.History, b Broker) []Violation {
 	m.indexDeliveries()
 	m.findStays()
 	for _, message := range h.Messages {
-		if !m.unjudged[message.ID] {
-			m.checkFate(message)
+		if !m.unchecked[message.ID] {
+			m.checkMessage(message)
 		}
 	}
 	m.checkUniqueness()
@@ -114,6 +114,6 @@ func Check(h *history.History, b Broker) []Violation {
 	return m.violations
 }
 
-func (m *model) violate(p Property, format string, args ...any) {
+func (m *model) addViolation(p Property, format string, args ...any) {
 	m.violations = append(m.violations, Violation{p, fmt.Sprintf(format, args...)})
 }

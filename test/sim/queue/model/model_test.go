@@ -9,23 +9,23 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// twin is a history that is right, and with one change violates a property.
-type twin struct {
+// historyPair is a history that is right, and with one change violates a property.
+type historyPair struct {
 	name     string
 	property Property
-	write    func(s *script, wrong bool)
+	write    func(s *historyBuilder, wrong bool)
 }
 
-func checkTwins(t *testing.T, twins []twin) {
-	for _, c := range twins {
+func checkPairs(t *testing.T, pairs []historyPair) {
+	for _, c := range pairs {
 		t.Run(c.name, func(t *testing.T) {
-			right, wrong := newScript(), newScript()
+			right, wrong := newHistoryBuilder(), newHistoryBuilder()
 			c.write(right, false)
 			c.write(wrong, true)
-			if got := right.violated(); len(got) > 0 {
+			if got := right.violations(); len(got) > 0 {
 				t.Errorf("the right history violates %v", got)
 			}
-			if got := wrong.violated(); !slices.Contains(got, c.property) {
+			if got := wrong.violations(); !slices.Contains(got, c.property) {
 				t.Errorf("the wrong history violates %v, want %s", got, c.property)
 			}
 		})
@@ -36,15 +36,15 @@ func rejectedIn(queue string) history.Death {
 	return history.Death{Queue: queue, Reason: rejected, Count: 1}
 }
 
-func TestAMessageIsGoneOnlyForAReason(t *testing.T) {
-	checkTwins(t, []twin{
-		{"an unconfirmed message may be lost", Conservation, func(s *script, wrong bool) {
+func TestConservation(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"an unconfirmed message may be lost", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			if m := s.publish("q"); !wrong {
 				m.Outcome = history.Unknown
 			}
 		}},
-		{"a cleared policy drops nothing", Conservation, func(s *script, wrong bool) {
+		{"a cleared policy drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.do(ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "q", Args: ops.Table{"max-length": 1}})
 			if wrong {
@@ -53,20 +53,20 @@ func TestAMessageIsGoneOnlyForAReason(t *testing.T) {
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack)
 		}},
-		{"a length limit drops only the excess", Conservation, func(s *script, wrong bool) {
+		{"a length limit drops only the excess", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1})
 			if s.publish("q"); !wrong {
 				s.get("q", s.publish("q").ID, ops.Ack)
 			}
 		}},
-		{"a dead letter outlives its queue", Conservation, func(s *script, wrong bool) {
+		{"a dead letter outlives its queue", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
 			if s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"}); !wrong {
 				s.get("dead", 0, ops.Ack, rejectedIn("q"))
 			}
 		}},
-		{"only a failure counts towards a delivery limit", Conservation, func(s *script, wrong bool) {
+		{"only a failure counts towards a delivery limit", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-delivery-limit": 0})
 			if d := s.get("q", s.publish("q").ID, ops.Fail); wrong {
 				d.Settlement = ops.Requeue
@@ -75,32 +75,32 @@ func TestAMessageIsGoneOnlyForAReason(t *testing.T) {
 	})
 }
 
-func TestAMessageArrivesOnceByAPermittedWay(t *testing.T) {
-	checkTwins(t, []twin{
-		{"an acknowledged message is no dead letter", Origin, func(s *script, wrong bool) {
+func TestOriginAndUniqueness(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"an acknowledged message is no dead letter", Origin, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			if d := s.get("q", s.publish("q").ID, ops.Reject); wrong {
 				d.Settlement = ops.Ack
 			}
 			s.get("dead", 0, ops.Ack, rejectedIn("q"))
 		}},
-		{"a redelivery says so", Uniqueness, func(s *script, wrong bool) {
+		{"a redelivery says so", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			s.get("q", 0, ops.Ack).Redelivered = !wrong
 		}},
-		{"an acknowledgement outlives the crash of another node", Uniqueness, func(s *script, wrong bool) {
+		{"an acknowledgement outlives the crash of another node", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
-			s.fault(map[bool]fault.Kind{false: fault.Isolate, true: fault.Kill}[wrong])
+			s.addFault(map[bool]fault.Kind{false: fault.Isolate, true: fault.Kill}[wrong])
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
 	})
 }
 
-func TestAReadyMessageIsNotOvertaken(t *testing.T) {
-	checkTwins(t, []twin{
-		{"by a later one", Order, func(s *script, wrong bool) {
+func TestOrder(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"by a later one", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-priority": 1})
 			if _, later := s.publish("q"), s.publish("q"); !wrong {
 				later.Priority = 1
@@ -108,7 +108,7 @@ func TestAReadyMessageIsNotOvertaken(t *testing.T) {
 			s.get("q", 1, ops.Ack)
 			s.get("q", 0, ops.Ack)
 		}},
-		{"after it has returned", Order, func(s *script, wrong bool) {
+		{"after it has returned", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", map[bool]ops.Table{false: {"x-delayed-retry-min": 60_000}}[wrong])
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			s.do(ops.Step{Op: ops.Get, Queue: "q"}).Empty = true
@@ -117,9 +117,9 @@ func TestAReadyMessageIsNotOvertaken(t *testing.T) {
 	})
 }
 
-func TestBackupsCredentialsAndQueuesAreKept(t *testing.T) {
-	checkTwins(t, []twin{
-		{"a backup has the messages that stay", Backup, func(s *script, wrong bool) {
+func TestBackupAccessAndExpiry(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"a backup has the messages that stay", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			if backup := s.do(ops.Step{Op: ops.Backup}); !wrong {
@@ -127,7 +127,7 @@ func TestBackupsCredentialsAndQueuesAreKept(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack)
 		}},
-		{"a deleted user stays out", Access, func(s *script, wrong bool) {
+		{"a deleted user stays out", Access, func(s *historyBuilder, wrong bool) {
 			s.do(ops.Step{Op: ops.AddUser, Password: "secret"})
 			s.do(ops.Step{Op: ops.SetUserTags, Tag: "administrator"})
 			if deletion := s.do(ops.Step{Op: ops.DeleteUser}); !wrong {
@@ -135,7 +135,7 @@ func TestBackupsCredentialsAndQueuesAreKept(t *testing.T) {
 			}
 			s.do(ops.Step{Op: ops.HTTPLogin, Password: "secret"})
 		}},
-		{"a queue expires only after its time", Progress, func(s *script, wrong bool) {
+		{"a queue expires only after its time", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-expires": map[bool]int{false: 1000, true: 60_000}[wrong]})
 			r := s.do(ops.Step{Op: ops.Get, Queue: "q"})
 			r.Outcome, r.Code = history.Refused, notFound

@@ -7,8 +7,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// wait is a message that is ready in its queue until one of its deliveries.
-type wait struct {
+// readyPeriod is a message that is ready in its queue until one of its deliveries.
+type readyPeriod struct {
 	*stay
 	// previous is the delivery after which it returned, or nil. next ends the wait.
 	previous, next *delivery
@@ -19,36 +19,36 @@ type wait struct {
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.inQueue) {
 		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
-			return !m.unique(s.place) || (s.parent != nil || s.message.Outcome != history.Done) && m.rejectOf(s) == nil
+			return !m.hasSingleCopy(s.location) || (s.parent != nil || s.message.Outcome != history.Done) && m.rejectOf(s) == nil
 		})
 		for _, s := range ordered {
 			var previous *delivery
-			for _, next := range m.deliveries[s.place] {
-				w := wait{s, previous, next}
-				if previous = next; m.mayBeParked(w) {
+			for _, next := range m.deliveries[s.location] {
+				w := readyPeriod{s, previous, next}
+				if previous = next; m.mayBeHeldByPrefetch(w) {
 					continue
 				}
 				if s.parent == nil || w.previous != nil {
 					m.checkRequestsDuring(w)
 				}
-				if overtaker := m.overtaker(w, ordered); overtaker != nil {
-					m.violate(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.place, next.At, overtaker.Message, overtaker.At)
+				if overtaker := m.findOvertaker(w, ordered); overtaker != nil {
+					m.addViolation(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.location, next.At, overtaker.Message, overtaker.At)
 				}
 			}
 		}
 	}
 }
 
-// mayBeParked: under a global prefetch count the client's node may hold a message for a moment that
+// mayBeHeldByPrefetch: under a global prefetch count the client's node may hold a message for a moment that
 // the channel cannot take, and give it back (docs/reference/compatibility.md).
-func (m *model) mayBeParked(w wait) bool {
+func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	during := span{From: w.enter.From, To: w.next.At}
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
 }
 
 // mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended
 // before it was written. It then returns without a trace. The successor of a single active consumer waits for it.
-func (m *model) mayBeUnwritten(w wait, t moment) bool {
+func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
 	from := w.enter.From
 	if w.previous != nil {
 		from = w.previous.released
@@ -61,7 +61,7 @@ func (m *model) mayBeUnwritten(w wait, t moment) bool {
 
 // mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message
 // returns to its place if the destination does not take it.
-func (m *model) mayBeMoving(w wait, during span) bool {
+func (m *model) mayBeMoving(w readyPeriod, during span) bool {
 	return slices.ContainsFunc(m.requests(during.Intersect(since(w.enter.From)), ops.MoveMessages), func(r *history.Request) bool {
 		return r.Queue == w.name && !r.Copy && !r.Discard
 	})
@@ -71,18 +71,18 @@ func (m *model) singleActive(queue string) bool {
 	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
 }
 
-// overtaker returns a delivery of a later message during the wait, or nil.
-func (m *model) overtaker(w wait, ordered []*stay) *delivery {
+// findOvertaker returns a delivery of a later message during the wait, or nil.
+func (m *model) findOvertaker(w readyPeriod, ordered []*stay) *delivery {
 	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
 	for _, later := range ordered {
 		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
 			continue
 		}
-		for _, d := range m.deliveries[later.place] {
+		for _, d := range m.deliveries[later.location] {
 			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliest, To: d.At}) {
 				continue
 			}
-			if w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.handedOn(w, d) {
+			if w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.hadSoleConsumer(w, d) {
 				return d
 			}
 		}
@@ -98,16 +98,16 @@ func (m *model) entersBefore(s, later *stay) bool {
 	}
 	a, b := m.rejectOf(s), m.rejectOf(later)
 	return a != nil && b != nil && s.parent.name == later.parent.name && a.channel == b.channel && a.SettledAt < b.SettledAt &&
-		m.faults.calm(span{From: a.SettledAt, To: later.enter.To})
+		m.faults.undisturbed(span{From: a.SettledAt, To: later.enter.To})
 }
 
 // rejectOf returns the delivery whose reject has certainly sent a dead letter to a stay without a wait, or nil.
 func (m *model) rejectOf(s *stay) *delivery {
-	if s.parent == nil || s.parent.keeper != "" || s.cause != nil || s.enter.To == never || !m.unique(s.parent.place) {
+	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || s.enter.To == never || !m.hasSingleCopy(s.parent.location) {
 		return nil
 	}
-	for _, d := range m.deliveries[s.parent.place] {
-		if d.sure && d.Settlement == ops.Reject && !d.channel.Transactional {
+	for _, d := range m.deliveries[s.parent.location] {
+		if d.settled && d.Settlement == ops.Reject && !d.channel.Transactional {
 			return d
 		}
 	}
@@ -115,15 +115,15 @@ func (m *model) rejectOf(s *stay) *delivery {
 }
 
 // isFirst reports whether no consumer has had the message before.
-func (w wait) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
+func (w readyPeriod) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
 
 // readyFor reports whether the message is ready for a frame that a channel sends at t.
-func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
+func (m *model) readyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
 	if w.isFirst() {
 		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
 	}
 	p := w.previous
-	if p == nil || !m.returnsAtOnce(w.name) || !m.faults.connected(span{From: p.earliest, To: w.next.At}) {
+	if p == nil || !m.requeuesInPlace(w.name) || !m.faults.noDisruption(span{From: p.earliest, To: w.next.At}) {
 		return false
 	}
 	var connection *history.Connection
@@ -135,15 +135,15 @@ func (m *model) readyFor(w wait, ch *history.Channel, t moment) bool {
 	// Only a consumer that ends can have had the message without a trace. A cancelled one has returned it by cancel-ok.
 	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 		return c.Ending == history.Cancelled && c.End.Overlaps(span{From: t, To: w.next.At}) ||
-			c.Ending > history.Cancelled && m.faults.effect(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
+			c.Ending > history.Cancelled && m.faults.effectSpan(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
 			c.Ending > history.Cancelled && c.Start.From < w.next.At && c.End.To > p.At && c.Start.Channel != p.channel
 	})
 }
 
-// handedOn reports whether the message was ready when d was dispatched, because d's consumer was the
+// hadSoleConsumer reports whether the message was ready when d was dispatched, because d's consumer was the
 // only one to receive anything: the only consumer so far, or the successor of a single active consumer.
-func (m *model) handedOn(w wait, d *delivery) bool {
-	if d.Consumer == nil || d.Consumer != w.next.Consumer || !m.returnsAtOnce(w.name) {
+func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
+	if d.Consumer == nil || d.Consumer != w.next.Consumer || !m.requeuesInPlace(w.name) {
 		return false
 	}
 	if p := w.previous; p != nil {
@@ -155,9 +155,9 @@ func (m *model) handedOn(w wait, d *delivery) bool {
 		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
 }
 
-// returnsAtOnce reports whether messages return to their place in a queue without a delay, and only
+// requeuesInPlace reports whether messages return to their place in a queue without a delay, and only
 // when clients say so.
-func (m *model) returnsAtOnce(queue string) bool {
+func (m *model) requeuesInPlace(queue string) bool {
 	return !m.mayHave(queue, always(), func(x setting) bool {
 		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||
 			m.broker.ReordersReturns && x.Table["x-queue-type"] == "quorum"
@@ -165,14 +165,14 @@ func (m *model) returnsAtOnce(queue string) bool {
 }
 
 // checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.
-func (m *model) checkRequestsDuring(w wait) {
+func (m *model) checkRequestsDuring(w readyPeriod) {
 	for _, r := range m.Requests {
 		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliest {
 			continue
 		}
 		missed := r.Op == ops.Get && r.Empty || r.Op == ops.Purge || r.Op == ops.ForcePurge || m.endsIdleConsumer(r)
 		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.readyFor(w, r.Channel, r.From) {
-			m.violate(Order, "%v was ready until %v, and %s missed it at %v", w.place, w.next.At, r.Op, r.From)
+			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}
 	}
 }
@@ -180,7 +180,7 @@ func (m *model) checkRequestsDuring(w wait) {
 // endsIdleConsumer reports whether a request cancels an active consumer with unlimited credit that
 // has received nothing.
 func (m *model) endsIdleConsumer(r *history.Request) bool {
-	if r.Op != ops.Cancel || !m.faults.calm(r.Span) || m.mayHave(r.Queue, always(), has("x-single-active-consumer")) {
+	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHave(r.Queue, always(), hasArgument("x-single-active-consumer")) {
 		return false
 	}
 	return !m.broker.Overtakes && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {

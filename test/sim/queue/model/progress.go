@@ -10,33 +10,33 @@ import (
 
 const (
 	notFound = 404
-	// answerWait is how long a healthy cluster may take to answer a request that is pending.
-	answerWait = 10 * time.Second
+	// responseTimeout is how long a healthy cluster may take to answer a request that is pending.
+	responseTimeout = 10 * time.Second
 )
 
 // checkProgress finds stalls, and connections, queues and consumers that end without a cause.
 // A consumer that is not served shows as a violation of conservation.
 func (m *model) checkProgress() {
 	for _, text := range m.ProtocolErrors {
-		m.violate(Progress, "%s", text)
+		m.addViolation(Progress, "%s", text)
 	}
 	for _, r := range m.Requests {
 		m.checkResponse(r)
 	}
 	for _, message := range m.Messages {
 		if message.To == never && !message.Channel.Transactional {
-			m.violate(Progress, "message %d was neither confirmed nor refused", message.ID)
+			m.addViolation(Progress, "message %d was neither confirmed nor refused", message.ID)
 		}
 	}
 	for _, c := range m.Consumers {
 		if during := (span{From: c.Start.From, To: c.End.To}); c.Ending == history.Revoked && m.queues[c.Start.Queue].mustExist(during) && !m.faults.beforeDataLoss(during.From) {
-			m.violate(Progress, "the broker cancelled a consumer of %s at %v, although the queue exists", c.Start.Queue, c.End.To)
+			m.addViolation(Progress, "the broker cancelled a consumer of %s at %v, although the queue exists", c.Start.Queue, c.End.To)
 		}
 	}
 	for _, ch := range m.Channels {
 		closings := m.requests(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)
-		if ch.Ending == history.Lost && m.faults.calm(ch.End) && len(closings) == 0 && !(m.broker.FailsAtDeletions && m.anyDeletion(ch.End)) {
-			m.violate(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
+		if ch.Ending == history.Lost && m.faults.undisturbed(ch.End) && len(closings) == 0 && !(m.broker.FailsAtDeletions && m.anyDeletion(ch.End)) {
+			m.addViolation(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
 		}
 	}
 }
@@ -56,19 +56,19 @@ func (m *model) checkResponse(r *history.Request) {
 	queue := m.queues[r.Queue]
 	switch {
 	case r.Queue == ops.ReplyQueue && r.Error != history.NoResponse:
-	case r.Error == history.NoResponse && m.faults.calm(span{From: r.To - answerWait, To: r.To}):
-		m.violate(Progress, "%s at %v got no response", r.Op, r.From)
+	case r.Error == history.NoResponse && m.faults.undisturbed(span{From: r.To - responseTimeout, To: r.To}):
+		m.addViolation(Progress, "%s at %v got no response", r.Op, r.From)
 	case r.Op == ops.Get || r.Op == ops.Consume || r.Op == ops.Purge:
 		if r.Code == notFound && queue.mustExist(r.Span) {
-			m.violate(Progress, "%s at %v did not find %s, which exists", r.Op, r.From, r.Queue)
+			m.addViolation(Progress, "%s at %v did not find %s, which exists", r.Op, r.From, r.Queue)
 		}
 		if r.Outcome == history.Done && !queue.mayExist(r.Span) {
-			m.violate(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
+			m.addViolation(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
 		}
 	case r.Op == ops.DeclareQueue && r.Outcome == history.Done && !r.Channel.STOMP && r.Consumers < m.consumersAt(r):
-		m.violate(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.consumersAt(r), r.From, r.Consumers)
+		m.addViolation(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.consumersAt(r), r.From, r.Consumers)
 	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.consumersAt(r) > 0:
-		m.violate(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
+		m.addViolation(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
 	}
 }
 

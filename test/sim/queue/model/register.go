@@ -49,9 +49,9 @@ func (r register) versions() (all []version) {
 	return all
 }
 
-// possible returns the distinct values that may be current at some moment of s: those of the
+// possibleValues returns the distinct values that may be current at some moment of s: those of the
 // versions that overlap s. It avoids the quadratic time of versions, because every stay calls it.
-func (r register) possible(s span) (values []*ops.Step) {
+func (r register) possibleValues(s span) (values []*ops.Step) {
 	overwritten := -never // the writes that ended before this are no longer current in s
 	for _, w := range r {
 		if w.certain && w.To < s.From {
@@ -69,15 +69,15 @@ func (r register) possible(s span) (values []*ops.Step) {
 	return values
 }
 
-// may reports whether the object may exist at some moment of s, with a value that passes the test.
-func (r register) may(s span, test func(*ops.Step) bool) bool {
-	return slices.ContainsFunc(r.possible(s), func(v *ops.Step) bool { return v != nil && test(v) })
+// mayMatch reports whether the object may exist at some moment of s, with a value that passes the test.
+func (r register) mayMatch(s span, test func(*ops.Step) bool) bool {
+	return slices.ContainsFunc(r.possibleValues(s), func(v *ops.Step) bool { return v != nil && test(v) })
 }
 
-func (r register) mayExist(s span) bool { return r.may(s, func(*ops.Step) bool { return true }) }
+func (r register) mayExist(s span) bool { return r.mayMatch(s, func(*ops.Step) bool { return true }) }
 
 // mustExist reports whether the object exists during all of s.
-func (r register) mustExist(s span) bool { return !slices.Contains(r.possible(s), nil) }
+func (r register) mustExist(s span) bool { return !slices.Contains(r.possibleValues(s), nil) }
 
 // deletions returns the writes that remove the object.
 func (r register) deletions() register {

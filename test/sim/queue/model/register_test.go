@@ -8,11 +8,11 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-func TestPossibleValuesAreThoseOfTheOverlappingVersions(t *testing.T) {
+func TestPossibleValuesMatchVersions(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	someSpan := func() span {
-		from := moment(random.IntN(12))
-		return []span{{From: from, To: from + moment(random.IntN(4))}, since(from)}[random.IntN(5)/4]
+		from := timestamp(random.IntN(12))
+		return []span{{From: from, To: from + timestamp(random.IntN(4))}, since(from)}[random.IntN(5)/4]
 	}
 	values := []*ops.Step{nil, {}, {}, {}}
 	for range 10000 {
@@ -27,7 +27,7 @@ func TestPossibleValuesAreThoseOfTheOverlappingVersions(t *testing.T) {
 				want = append(want, v.value)
 			}
 		}
-		if got := r.possible(s); !slices.Equal(got, want) {
+		if got := r.possibleValues(s); !slices.Equal(got, want) {
 			t.Fatalf("%v during %v: got %v, want %v", r, s, got, want)
 		}
 	}

@@ -16,12 +16,12 @@ func (m *model) checkReplies() {
 		received := slices.DeleteFunc(slices.Clone(m.Deliveries), func(d *history.Delivery) bool { return d.Message != reply.ID })
 		switch {
 		case len(received) > 1:
-			m.violate(Uniqueness, "direct reply %d was delivered %d times", reply.ID, len(received))
+			m.addViolation(Uniqueness, "direct reply %d was delivered %d times", reply.ID, len(received))
 		case len(received) == 1 && (received[0].Consumer != reply.Requester || reply.Outcome == history.Refused):
-			m.violate(Origin, "direct reply %d was delivered to another consumer, or after a rollback", reply.ID)
+			m.addViolation(Origin, "direct reply %d was delivered to another consumer, or after a rollback", reply.ID)
 		case len(received) == 0 && reply.Outcome == history.Done && m.subscribed(reply.Requester).To > reply.To+readDelay &&
-			m.faults.intact(span{From: reply.From, To: reply.To + readDelay}): // it may be on its way from a node that fails
-			m.violate(Conservation, "direct reply %d is missing, although its requester was reading", reply.ID)
+			m.faults.noBreakdown(span{From: reply.From, To: reply.To + readDelay}): // it may be on its way from a node that fails
+			m.addViolation(Conservation, "direct reply %d is missing, although its requester was reading", reply.ID)
 		}
 	}
 }

@@ -24,8 +24,8 @@ type routing struct {
 
 type target struct {
 	name string
-	// keeper is the type of the exchange that keeps the message; empty for a queue.
-	keeper string
+	// exchangeType is the type of the exchange that keeps the message; empty for a queue.
+	exchangeType string
 	// filtered says that a deduplicating exchange may be on the way, and filter names one that must be.
 	filtered bool
 	filter   string
@@ -43,8 +43,8 @@ type walk struct {
 	avoid   func(queue string) bool
 }
 
-// way is the path of a walk to an exchange.
-type way struct {
+// path is the path of a walk to an exchange.
+type path struct {
 	target
 	exchanges []string
 	certain   bool
@@ -53,41 +53,41 @@ type way struct {
 // route routes by all keys. avoid, which may be nil, excludes queues.
 func (m *model) route(exchange string, keys []string, c content, during span, avoid func(string) bool) routing {
 	w := walk{model: m, during: during, keys: keys, content: c, avoid: avoid}
-	w.enter(exchange, way{certain: true})
+	w.visitExchange(exchange, path{certain: true})
 	return w.routing
 }
 
-func (w *walk) enter(name string, via way) {
+func (w *walk) visitExchange(name string, via path) {
 	if slices.Contains(via.exchanges, name) {
 		return
 	}
 	via.exchanges = append(slices.Clip(via.exchanges), name)
 	if name == "" {
 		for _, key := range w.keys {
-			w.reach(key, via)
+			w.visitQueue(key, via)
 		}
 		return
 	}
-	declarations := w.exchanges[name].possible(w.during)
+	declarations := w.exchanges[name].possibleValues(w.during)
 	via.certain = via.certain && len(declarations) == 1
 	for _, x := range declarations {
 		if x != nil {
-			w.through(x, via)
+			w.followBindings(x, via)
 		}
 	}
 }
 
-func (w *walk) through(x *ops.Step, via way) {
+func (w *walk) followBindings(x *ops.Step, via path) {
 	kind := x.Type
 	switch kind {
 	case delayedExchange:
 		if kind, _ = x.Args.Text("x-delayed-type"); w.content.delayed {
-			w.add(x.Exchange, delayedExchange, via, true)
+			w.addTarget(x.Exchange, delayedExchange, via, true)
 			return
 		}
 	case historyExchange:
 		if !w.content.noHistory {
-			w.add(x.Exchange, historyExchange, via, false)
+			w.addTarget(x.Exchange, historyExchange, via, false)
 		}
 	case dedupExchange:
 		via.filtered, via.filter = true, x.Exchange
@@ -96,7 +96,7 @@ func (w *walk) through(x *ops.Step, via way) {
 	var mayMatch, mustMatch bool
 	var choices []string
 	for b, reg := range w.bindings {
-		if b.source != x.Exchange || !reg.may(w.during, func(s *ops.Step) bool { return w.matches(kind, s) }) {
+		if b.source != x.Exchange || !reg.mayMatch(w.during, func(s *ops.Step) bool { return w.matches(kind, s) }) {
 			continue
 		}
 		next, bound := via, reg.mustExist(w.during)
@@ -105,22 +105,22 @@ func (w *walk) through(x *ops.Step, via way) {
 			next.chosenBy = x.Exchange
 		}
 		if choices = append(choices, b.queue); b.exchange != "" {
-			w.enter(b.exchange, next)
+			w.visitExchange(b.exchange, next)
 		} else {
-			w.reach(b.queue, next)
+			w.visitQueue(b.queue, next)
 		}
 	}
 	// x-local-random reaches no queue in the memory of another node.
-	if chooses && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.doubtful) {
+	if chooses && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.mayNotAccept) {
 		w.must = append(w.must, choices)
 	}
 	if !mustMatch || kind == "x-local-random" {
 		via.certain = via.certain && !mayMatch
-		w.alternate(x.Exchange, via)
+		w.visitAlternate(x.Exchange, via)
 	}
 }
 
-func (w *walk) alternate(exchange string, via way) {
+func (w *walk) visitAlternate(exchange string, via path) {
 	var names []any
 	for _, s := range w.settings[exchange] {
 		if name := s.Table["alternate-exchange"]; s.Overlaps(w.during) && !slices.Contains(names, name) {
@@ -130,29 +130,29 @@ func (w *walk) alternate(exchange string, via way) {
 	via.certain = via.certain && len(names) == 1
 	for _, name := range names {
 		if name, ok := name.(string); ok {
-			w.enter(name, via)
+			w.visitExchange(name, via)
 		}
 	}
 }
 
-// doubtful reports whether a queue may not take a message that is routed to it.
-func (w *walk) doubtful(queue string) bool {
+// mayNotAccept reports whether a queue may not take a message that is routed to it.
+func (w *walk) mayNotAccept(queue string) bool {
 	return !w.queues[queue].mustExist(w.during) || w.avoid != nil && w.avoid(queue)
 }
 
-func (w *walk) reach(queue string, via way) {
+func (w *walk) visitQueue(queue string, via path) {
 	if w.queues[queue].mayExist(w.during) && (w.avoid == nil || !w.avoid(queue)) {
-		w.add(queue, "", via, !w.doubtful(queue))
+		w.addTarget(queue, "", via, !w.mayNotAccept(queue))
 	}
 }
 
-func (w *walk) add(name, keeper string, via way, takes bool) {
-	if via.certain && takes {
+func (w *walk) addTarget(name, keeper string, via path, accepts bool) {
+	if via.certain && accepts {
 		w.must = append(w.must, []string{name})
 	}
 	at := slices.IndexFunc(w.may, func(t target) bool { return t.name == name })
 	if at < 0 {
-		via.name, via.keeper = name, keeper
+		via.name, via.exchangeType = name, keeper
 		w.may = append(w.may, via.target)
 		return
 	}

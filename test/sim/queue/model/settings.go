@@ -28,16 +28,16 @@ type setting struct {
 func (m *model) findSettings() {
 	m.settings = map[string][]setting{}
 	for name, reg := range m.queues {
-		m.settings[name] = m.combine(name, reg, "x-")
+		m.settings[name] = m.combineSettings(name, reg, "x-")
 	}
 	for name, reg := range m.exchanges {
-		m.settings[name] = m.combine(name, reg, "")
+		m.settings[name] = m.combineSettings(name, reg, "")
 	}
 }
 
-// combine returns a setting for each combination of a declaration and policies that may coexist.
+// combineSettings returns a setting for each combination of a declaration and policies that may coexist.
 // The key of an argument is the prefix and the key of the policy.
-func (m *model) combine(name string, declarations register, prefix string) (all []setting) {
+func (m *model) combineSettings(name string, declarations register, prefix string) (all []setting) {
 	type combination struct {
 		span
 		policy, operator *ops.Step
@@ -64,7 +64,7 @@ func (m *model) combine(name string, declarations register, prefix string) (all 
 	for _, v := range declarations.versions() {
 		for _, c := range combinations {
 			if s := c.Intersect(v.span); v.value != nil && !s.Empty() {
-				all = append(all, setting{s, v.value, merge(v.value.Args, c.policy, c.operator, prefix)})
+				all = append(all, setting{s, v.value, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
 			}
 		}
 	}
@@ -73,9 +73,9 @@ func (m *model) combine(name string, declarations register, prefix string) (all 
 	return all
 }
 
-// merge takes the lowest of the numbers. Of other values an argument comes before an operator
+// mergeArguments takes the lowest of the numbers. Of other values an argument comes before an operator
 // policy, and that before a policy.
-func merge(args ops.Table, policy, operator *ops.Step, prefix string) ops.Table {
+func mergeArguments(args ops.Table, policy, operator *ops.Step, prefix string) ops.Table {
 	merged := ops.Table{}
 	maps.Copy(merged, args)
 	for _, p := range []*ops.Step{operator, policy} {
@@ -98,8 +98,10 @@ func (m *model) mayHave(queue string, s span, test func(setting) bool) bool {
 	return slices.ContainsFunc(m.settings[queue], func(x setting) bool { return x.Overlaps(s) && test(x) })
 }
 
-// has returns the test for an argument with any value.
-func has(key string) func(setting) bool { return func(s setting) bool { return s.Table[key] != nil } }
+// hasArgument returns the test for an argument with any value.
+func hasArgument(key string) func(setting) bool {
+	return func(s setting) bool { return s.Table[key] != nil }
+}
 
 func (s setting) duration(key string) (time.Duration, bool) {
 	ms, ok := s.Int(key)
@@ -113,7 +115,7 @@ func (s setting) exceededBy(messages, bytes int) bool {
 	return limited && messages > maxMessages || limitedBytes && bytes > maxBytes
 }
 
-func (s setting) refuses() bool {
+func (s setting) rejectsPublishes() bool {
 	return s.Table["x-overflow"] == "reject-publish" || s.Table["x-overflow"] == "reject-publish-dlx"
 }
 

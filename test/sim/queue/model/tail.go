@@ -16,11 +16,11 @@ func (m *model) checkTails() {
 		for _, x := range t.Shown {
 			switch earlier, shown := positions[x.Position]; {
 			case x.Message < 0:
-				m.violate(Origin, "the tail of %s shows a message that was not published", subject)
+				m.addViolation(Origin, "the tail of %s shows a message that was not published", subject)
 			case x.HasBCC:
-				m.violate(Access, "the tail of %s shows the BCC header of message %d", subject, x.Message)
+				m.addViolation(Access, "the tail of %s shows the BCC header of message %d", subject, x.Message)
 			case t.Queue != "" && shown && !reusesPositions && (!replaced || earlier == x.Message):
-				m.violate(Uniqueness, "the tail of %s shows position %d twice", subject, x.Position)
+				m.addViolation(Uniqueness, "the tail of %s shows position %d twice", subject, x.Position)
 			}
 			positions[x.Position] = x.Message
 		}

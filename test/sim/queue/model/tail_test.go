@@ -7,7 +7,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-func TestATailMayShowOnlyPublishedMessagesOnce(t *testing.T) {
+func TestCheckTails(t *testing.T) {
 	for want, shown := range map[Property][]history.Tailed{
 		"":         {{Position: 1}, {Position: 2}},
 		Origin:     {{Message: -1}},

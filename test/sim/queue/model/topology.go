@@ -65,7 +65,7 @@ func (m *model) buildTopology() {
 
 // writeOf returns the write of a request, as a deletion.
 func (m *model) writeOf(r *history.Request) write {
-	w := write{span: m.faults.effect(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
+	w := write{span: m.faults.effectSpan(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
 	if r.Channel != nil {
 		w.connection = r.Channel.Connection
 	}
@@ -117,8 +117,8 @@ func (m *model) valueOf(s ops.Step) *ops.Step {
 // restore may bring back any object that may have existed during the backup.
 func (m *model) restore(r *history.Request, w write) {
 	w.certain = false
-	again := func(reg register) register {
-		for _, w.value = range reg.possible(r.Source.Span) {
+	withRestored := func(reg register) register {
+		for _, w.value = range reg.possibleValues(r.Source.Span) {
 			if w.value != nil && !inMemory(w.value) {
 				reg = append(reg, w)
 			}
@@ -127,24 +127,24 @@ func (m *model) restore(r *history.Request, w write) {
 	}
 	for name, reg := range m.queues {
 		if r.Queue == "" || r.Queue == name {
-			m.queues[name] = again(reg)
+			m.queues[name] = withRestored(reg)
 		}
 	}
 	for b, reg := range m.bindings {
 		if r.Queue == "" || r.Queue == b.queue {
-			m.bindings[b] = again(reg)
+			m.bindings[b] = withRestored(reg)
 		}
 	}
 	for name, reg := range m.exchanges {
-		m.exchanges[name] = again(reg)
+		m.exchanges[name] = withRestored(reg)
 	}
 	if r.Queue == "" {
 		for _, registers := range []map[string]register{m.policies, m.topicPermissions} {
 			for name, reg := range registers {
-				registers[name] = again(reg)
+				registers[name] = withRestored(reg)
 			}
 		}
-		m.permissions = again(m.permissions)
+		m.permissions = withRestored(m.permissions)
 	}
 }
 

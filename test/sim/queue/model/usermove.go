@@ -8,17 +8,17 @@ import (
 // checkUserMove holds a move of the restricted user against its rights, at the start and at each step.
 func (m *model) checkUserMove(r *history.Request) {
 	start := span{From: r.From, To: r.Accepted}
-	if !m.password.may(start, func(s *ops.Step) bool { return s.Password == r.Password }) || !m.mayMove(r, start, r.Key != "") {
-		m.violate(Access, "the move at %v began without the right", r.From)
+	if !m.password.mayMatch(start, func(s *ops.Step) bool { return s.Password == r.Password }) || !m.mayMove(r, start, r.Key != "") {
+		m.addViolation(Access, "the move at %v began without the right", r.From)
 	}
-	if !m.queues[r.Queue].may(start, func(q *ops.Step) bool { return !q.Exclusive }) {
-		m.violate(Access, "the move at %v began on an exclusive queue", r.From)
+	if !m.queues[r.Queue].mayMatch(start, func(q *ops.Step) bool { return !q.Exclusive }) {
+		m.addViolation(Access, "the move at %v began on an exclusive queue", r.From)
 	}
 	// A step is checked after the step before it has ended.
 	from := r.From
 	for _, step := range r.Progress {
 		if !m.mayMove(r, span{From: from, To: step.To}, true) {
-			m.violate(Access, "the move at %v went on without the right between %v and %v", r.From, from, step.To)
+			m.addViolation(Access, "the move at %v went on without the right between %v and %v", r.From, from, step.To)
 			return
 		}
 		from = step.From
@@ -28,11 +28,11 @@ func (m *model) checkUserMove(r *history.Request) {
 // mayMove reports whether the user may have had each right for a move during a span. The topic
 // permissions of schedules refuse every key.
 func (m *model) mayMove(r *history.Request, during span, hasKey bool) bool {
-	topic := r.ToExchange != "" && !m.exchanges[r.ToExchange].may(during, func(x *ops.Step) bool { return x.Type != "topic" })
+	topic := r.ToExchange != "" && !m.exchanges[r.ToExchange].mayMatch(during, func(x *ops.Step) bool { return x.Type != "topic" })
 	if hasKey && topic && m.topicPermissions[r.ToExchange].mustExist(during) {
 		return false
 	}
-	return m.permitted(during) && m.tag.may(during, func(s *ops.Step) bool { return s.Tag != "" })
+	return m.permitted(during) && m.tag.mayMatch(during, func(s *ops.Step) bool { return s.Tag != "" })
 }
 
 // inGroup reports whether a message can belong to the group of dead letters that r retries: the broker wrote its

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-func TestAUsersMoveNeedsItsRightsAtTheStartAndAtEachStep(t *testing.T) {
+func TestUserMovePermissions(t *testing.T) {
 	during := func(from, to time.Duration) span { return span{From: from * time.Second, To: to * time.Second} }
 	for _, revocation := range []ops.Step{
 		{Op: ops.DeleteUser}, {Op: ops.SetUserTags}, {Op: ops.ClearPermissions},
@@ -46,8 +46,8 @@ func TestAUsersMoveNeedsItsRightsAtTheStartAndAtEachStep(t *testing.T) {
 	}
 }
 
-func TestARetryMovesOnlyTheCountedGroup(t *testing.T) {
-	retry := func(s *script, reason string, countedBefore bool) {
+func TestRetryMovesOnlyCountedGroup(t *testing.T) {
+	retry := func(s *historyBuilder, reason string, countedBefore bool) {
 		s.declareWithDeadLetters()
 		counted := s.now
 		s.get("q", s.publish("q").ID, ops.Reject)
@@ -55,8 +55,8 @@ func TestARetryMovesOnlyTheCountedGroup(t *testing.T) {
 		r.Retried, r.Counted = history.Death{Queue: "q", Reason: reason}, either(countedBefore, r.From, counted)
 		s.get("q", 0, ops.Ack, rejectedIn("q"))
 	}
-	checkTwins(t, []twin{
-		{"not another reason", Origin, func(s *script, wrong bool) { retry(s, either(wrong, "rejected", "expired"), false) }},
-		{"not a later arrival", Origin, func(s *script, wrong bool) { retry(s, "rejected", wrong) }},
+	checkPairs(t, []historyPair{
+		{"not another reason", Origin, func(s *historyBuilder, wrong bool) { retry(s, either(wrong, "rejected", "expired"), false) }},
+		{"not a later arrival", Origin, func(s *historyBuilder, wrong bool) { retry(s, "rejected", wrong) }},
 	})
 }
