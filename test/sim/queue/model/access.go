@@ -5,7 +5,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// checkAccess holds each success of the restricted user against its credentials.
+// checkAccess checks each successful request of the restricted user against the user's credentials.
 func (m *model) checkAccess() {
 	for _, r := range m.Requests {
 		if r.Accepted != 0 {

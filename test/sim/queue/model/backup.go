@@ -8,7 +8,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// countSaved counts the copies of a place in a backup.
+// countSaved returns the number of copies at a location in a backup.
 func countSaved(backup *history.Request, p location) (n int) {
 	for _, s := range backup.Saved {
 		if savedAt(s) == p {

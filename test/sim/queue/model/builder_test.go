@@ -60,7 +60,7 @@ func (s *historyBuilder) getEmpty(queue string) {
 	s.do(ops.Step{Op: ops.Get, Queue: queue}).Empty = true
 }
 
-// addFault begins during the previous event.
+// addFault adds a fault that begins during the previous event.
 func (s *historyBuilder) addFault(kind fault.Kind) {
 	s.Faults = append(s.Faults, history.Fault{Fault: fault.Fault{Kind: kind}, Span: span{From: s.now, To: s.now + time.Second}})
 }

@@ -16,20 +16,21 @@ const (
 	deliveryLimit = "delivery_limit"
 )
 
-// content is the part of a message that decides on its way and changes on it.
+// content holds the message properties that affect routing or change during dead-lettering.
 type content struct {
 	key, cc, bcc, colour string
-	ttl                  time.Duration // its own; 0 for none
-	delayed              bool          // a delayed exchange would keep it
-	noHistory            bool          // a history exchange would not
-	deaths               []death       // the latest is first
-	// moved says that an operator has moved it since its latest death. The next one starts a new list.
+	ttl                  time.Duration // per-message TTL; 0 for none
+	delayed              bool          // a delayed exchange would hold it
+	noHistory            bool          // a history exchange would not store it
+	deaths               []death       // latest first
+	// moved is set if an operator has moved the message since it was last dead-lettered. The next death
+	// starts a new list.
 	moved bool
 }
 
 type death struct {
 	history.Death
-	key string // that the message had at the first such death
+	key string // the routing key at the first death with this queue and reason
 }
 
 func contentOf(m *history.Message) content {
@@ -39,12 +40,12 @@ func contentOf(m *history.Message) content {
 	}
 }
 
-// keys are all routing keys.
+// keys returns all routing keys.
 func (c content) keys() []string {
 	return slices.DeleteFunc([]string{c.key, c.cc, c.bcc}, func(key string) bool { return key == "" })
 }
 
-// header is the x-death header as a comparable value.
+// header returns the x-death header as a comparable value.
 func (c content) header() string {
 	var all []history.Death
 	for _, d := range c.deaths {
@@ -60,7 +61,7 @@ func headerOf(deaths []history.Death) string {
 	return fmt.Sprint(deaths)
 }
 
-// deadLetter returns the content after a death in a queue with the given setting.
+// deadLetter returns the content after it is dead-lettered from a queue with the given setting.
 func (c content) deadLetter(queue, reason string, s setting) content {
 	latest := death{history.Death{Queue: queue, Reason: reason}, c.key}
 	var earlier []death
@@ -81,7 +82,8 @@ func (c content) deadLetter(queue, reason string, s setting) content {
 	return c
 }
 
-// wouldCycle reports whether a dead letter would return to a queue without a rejection since it died there.
+// wouldCycle reports whether a dead letter would return to a queue without having been rejected since it left
+// it.
 func (c content) wouldCycle(queue string) bool {
 	for _, d := range c.deaths {
 		if d.Reason == rejected {

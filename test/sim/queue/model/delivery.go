@@ -9,15 +9,15 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// location is where an observer finds a message. Copies that come different ways differ in their
-// x-death header, unless an operator has moved or restored one.
+// location identifies a copy of a message as a client observes it. Copies that took different routes differ
+// in their x-death header, unless an operator has moved or restored one.
 type location struct {
 	message int
-	name    string // of a queue, or of an exchange that keeps messages
+	name    string // of a queue, or of an exchange that stores messages
 	header  string
 }
 
-// String is for the text of violations.
+// String formats the location for a violation.
 func (p location) String() string {
 	if p.header == "" {
 		return fmt.Sprintf("message %d in %s", p.message, p.name)
@@ -25,17 +25,17 @@ func (p location) String() string {
 	return fmt.Sprintf("message %d in %s with the deaths %s", p.message, p.name, p.header)
 }
 
-// delivery is a history.Delivery and the conclusions from it.
+// delivery is a history.Delivery with the bounds derived from it.
 type delivery struct {
 	*history.Delivery
 	channel *history.Channel
-	// earliest is the first moment at which the broker may have dispatched it.
+	// earliest is the earliest time at which the broker may have dispatched it.
 	earliest timestamp
 	// processed is the time by which its settlement has taken effect, if it ever does.
 	processed timestamp
-	// settled says that the settlement has taken effect.
+	// settled is set if the settlement has certainly taken effect.
 	settled bool
-	// released is the first moment at which the message may be ready again.
+	// released is the earliest time at which the message may be ready again.
 	released timestamp
 }
 
@@ -69,9 +69,10 @@ func (m *model) indexDeliveries() {
 	}
 }
 
+// boundSettlement sets the processed, settled and released fields of d.
 func (m *model) boundSettlement(d *delivery, timeouts bool) {
 	sent := d.SettledAt
-	for _, message := range m.Messages { // the broker may not read on while it waits for an earlier publish
+	for _, message := range m.Messages { // the broker may stop reading while it waits for an earlier publish
 		if message.Channel == d.channel && message.From < d.SettledAt && !d.channel.Transactional {
 			sent = max(sent, message.To)
 		}
@@ -80,7 +81,7 @@ func (m *model) boundSettlement(d *delivery, timeouts bool) {
 	if d.CommittedAt != 0 {
 		d.processed = d.CommittedAt
 	}
-	// The client may have read the delivery late, and a fault may have taken it back before that.
+	// The client may have read the delivery late, and a fault may have requeued the message before that.
 	dispatched := max(d.earliest, d.At-readDelay)
 	during := span{From: dispatched, To: d.processed}
 	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
@@ -119,7 +120,7 @@ func (d *delivery) precedes(later *delivery) bool {
 	return d.At < later.earliest || sameStream && d.At < later.At
 }
 
-// tookEffectBefore reports whether a sure settlement precedes a frame that a connection sent at t.
+// tookEffectBefore reports whether the settlement certainly precedes a frame that a connection sent at t.
 func (d *delivery) tookEffectBefore(c *history.Connection, t timestamp) bool {
 	return d.settled && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
 }

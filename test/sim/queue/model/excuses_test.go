@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// either returns the first value for a right history, and the second for a wrong one.
+// either returns the first value for a valid history, and the second for an invalid one.
 func either[T any](wrong bool, right, otherwise T) T {
 	if wrong {
 		return otherwise
@@ -67,7 +67,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 				unbind.From = reject.SettledAt
 			}
 		}},
-		{"dead letters without a destination clog only a queue that keeps them", Conservation, func(s *historyBuilder, wrong bool) {
+		{"dead letters without a destination fill only a queue that keeps them", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 			s.declare("dead", ops.Table{
 				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
@@ -105,7 +105,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: maxLength, Count: 1})
 			}
 		}},
-		{"only a message that the queue has taken leaves a key", Conservation, func(s *historyBuilder, wrong bool) {
+		{"only a message that the queue has accepted records a key", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
 			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
 			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
@@ -278,7 +278,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 
 func TestDirectReplyLostOnNodeFailure(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"a kill excuses it, but a lag does not", Conservation, func(s *historyBuilder, wrong bool) {
+		{"allowed after a kill but not after a lag", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			requester := &history.Consumer{Start: s.do(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
 			reply := s.publish("nowhere")

@@ -10,7 +10,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// moveWait is a little less than move_messages waits before it reports that the move goes on.
+// moveWait is slightly less than the time after which move_messages reports that the move is still running.
 const moveWait = 14 * time.Second
 
 // runTail bounds the time from the last request of a run until its end.
@@ -19,18 +19,17 @@ const runTail = 3 * time.Minute
 // handoverTime bounds the time that a dead letter waits behind others while there is no fault.
 const handoverTime = time.Second
 
-// exit is a way in which a message may go on from a stay. An exit without stays that must follow
-// may drop the message.
+// exit is a way in which a message may leave a stay. If no stay must follow, the message may be dropped.
 type exit struct {
 	fork
 	reason string
-	// copies says that the message also remains where it is.
+	// copies is set if the message also remains where it is.
 	copies bool
-	// needsTarget says that the message remains unless one of the stays takes place.
+	// needsTarget is set if the message remains unless one of the following stays occurs.
 	needsTarget bool
 }
 
-// exits returns all ways to go on, but for acknowledgements and removals without a destination.
+// exits returns all exits of a stay, except acknowledgements and removals without a destination.
 func (m *model) exits(s *stay, w window) []exit {
 	switch s.exchangeType {
 	case delayedExchange:
@@ -60,8 +59,8 @@ func (m *model) exits(s *stay, w window) []exit {
 	return slices.Concat(dedupeExits(all), m.moveExits(s, w), m.restoreExits(s))
 }
 
-// deadLetterExits returns an exit for each setting during a span under which the message may die.
-// applies may be nil.
+// deadLetterExits returns an exit for each setting during a span under which the message may be
+// dead-lettered. applies may be nil.
 func (m *model) deadLetterExits(s *stay, reason string, during span, applies func(setting) bool) (all []exit) {
 	seen := map[string]timestamp{}
 	for _, x := range m.settingsOf(s, during) {
@@ -117,7 +116,7 @@ func (m *model) rejectedArrival(s *stay) (by timestamp) {
 	return by
 }
 
-// anyQueueRefuses reports whether a dead letter may have to wait for room.
+// anyQueueRefuses reports whether a dead letter may have to wait for a full queue.
 func (m *model) anyQueueRefuses() bool {
 	for _, settings := range m.settings {
 		if slices.ContainsFunc(settings, setting.rejectsPublishes) {
@@ -151,7 +150,7 @@ func dedupeExits(exits []exit) (kept []exit) {
 	return kept
 }
 
-// mayOverflow reports whether a length limit may drop the message, or refuse it into a dead letter.
+// mayOverflow reports whether a length limit may drop the message, or reject and dead-letter it.
 func (m *model) mayOverflow(s *stay, x setting, w window) bool {
 	if x.rejectsPublishes() {
 		confirmed := s.parent == nil && s.message.Outcome == history.Done
@@ -177,8 +176,8 @@ func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 	return false
 }
 
-// isEverTooLong reports whether a queue may exceed a length limit at one moment of its span. It is
-// longest when a message has just arrived, or at the beginning.
+// isEverTooLong reports whether a queue may exceed a length limit at some time in the setting's span. The
+// queue is longest just after an arrival, or at the start of the span.
 func (m *model) isEverTooLong(queue string, x setting) bool {
 	exceeds := func(l length) bool { return x.exceededBy(l.messages, l.bytes) }
 	return slices.ContainsFunc(m.inQueue[queue], func(s *stay) bool {
@@ -198,8 +197,8 @@ func (m *model) lengthAt(queue string, t timestamp) (l length) {
 	return l
 }
 
-// maxFailures bounds the number of failed deliveries of a message from a queue. Only a client's own
-// failure counts: basic.reject with requeue, and the end of its channel.
+// maxFailures bounds the number of failed deliveries of a message from a queue. Only a client's own failure
+// counts: basic.reject with requeue, and the end of its channel.
 func (m *model) maxFailures(s *stay) (n int) {
 	failed := func(how history.Ending) bool { return how == history.Closed || how == history.Crashed }
 	counted := map[*history.Request]bool{}
@@ -228,7 +227,7 @@ func (m *model) maxFailures(s *stay) (n int) {
 	return n
 }
 
-// firstArrival is enter.From, or that of the original if the message was restored with its counts.
+// firstArrival returns enter.From, or that of the original if the message was restored with its counts.
 func (s *stay) firstArrival() timestamp {
 	if s.restored {
 		return s.parent.firstArrival()
@@ -247,7 +246,8 @@ func (m *model) releaseExits(s *stay, w window) []exit {
 	return []exit{{fork: m.fork(next, m.route(s.name, next.content.keys(), next.content, next.enter, nil)), reason: "released"}}
 }
 
-// replays: a history exchange may send the messages that it keeps through each new binding.
+// replayExits returns the exits from a history exchange, which may send its stored messages through each new
+// binding.
 func (m *model) replayExits(s *stay, w window) (all []exit) {
 	for _, r := range m.requests(w.present, ops.Bind, ops.Restore) {
 		if s.wasCausedBy(r) || r.Op == ops.Bind && r.Exchange != s.name {
@@ -264,7 +264,7 @@ func (m *model) replayExits(s *stay, w window) (all []exit) {
 	return dedupeExits(all)
 }
 
-// moveExits returns the exits by move_messages.
+// moveExits returns the exits caused by move_messages.
 func (m *model) moveExits(s *stay, w window) (all []exit) {
 	for _, r := range m.requests(always(), ops.MoveMessages) {
 		during := w.ready

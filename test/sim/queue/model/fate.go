@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// messageChecker judges the stays of one message against its deliveries.
+// messageChecker checks the stays of one message against its deliveries.
 type messageChecker struct {
 	*model
 	exitsOf        map[*stay][]exit
@@ -76,12 +76,13 @@ func (f *messageChecker) explore(from fork) {
 	}
 }
 
-// isProven reports whether a delivery shows that the stay took place.
+// isProven reports whether a delivery shows that the stay occurred.
 func (f *messageChecker) isProven(s *stay) bool {
 	return f.hasSingleCopy(s.location) && len(f.deliveries[s.location]) > 0
 }
 
-// mustRestore is false after an earlier restore of the same backup, which a queue remembers.
+// mustRestore reports whether a restore must create the stay. It need not after an earlier restore of the
+// same backup, which the queue remembers.
 func (f *messageChecker) mustRestore(s *stay) bool {
 	earlier := slices.ContainsFunc(f.requests(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
 		return r != s.cause && r.Source == s.cause.Source
@@ -90,7 +91,7 @@ func (f *messageChecker) mustRestore(s *stay) bool {
 		!slices.ContainsFunc(f.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 
-// findMissing returns a stay that must take place and is not accounted for, or nil.
+// findMissing returns a stay that must occur and is not accounted for, or nil.
 func (f *messageChecker) findMissing(from fork) *stay {
 	for _, some := range from.must {
 		if !slices.ContainsFunc(some, f.isAccountedFor) {
@@ -100,7 +101,7 @@ func (f *messageChecker) findMissing(from fork) *stay {
 	return nil
 }
 
-// isAccountedFor reports whether the history shows, or permits, an end of the stay.
+// isAccountedFor reports whether the history shows or permits an end of the stay.
 func (f *messageChecker) isAccountedFor(s *stay) bool {
 	if known, ok := f.accountedCache[s]; ok {
 		return known
@@ -119,18 +120,19 @@ func (f *messageChecker) acknowledged(s *stay) bool {
 	})
 }
 
-// mayStillBeDelayed reports whether a delay may last beyond the run, because it began by a clock that was ahead.
+// mayStillBeDelayed reports whether a delay may outlast the run, because it was started while a clock was
+// ahead.
 func (f *messageChecker) mayStillBeDelayed(s *stay) bool {
 	delayed := s.exchangeType == delayedExchange || f.mayHave(s.name, since(s.enter.From), hasArgument("x-delayed-retry-min"))
 	return delayed && slices.ContainsFunc(f.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
 }
 
-// mayBeRefused reports whether the queue may not have taken the message.
+// mayBeRefused reports whether the queue may not have accepted the message.
 func (f *messageChecker) mayBeRefused(s *stay) bool {
 	if f.isProven(s) {
 		return false
 	}
-	// A message that never fits waits for ever; a dead letter is dropped when too many wait.
+	// A message that never fits waits forever. A dead letter is dropped when too many are waiting.
 	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
 		waiting := len(f.inQueue[s.name])
 		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.truncated))
@@ -138,8 +140,8 @@ func (f *messageChecker) mayBeRefused(s *stay) bool {
 	return full || s.parent != nil && f.mayStayFull(s.name) || f.mayBeDeduplicated(s)
 }
 
-// mayStayFull reports whether a queue may refuse messages for ever, because its room is taken by
-// dead letters that have no destination, or that a full queue refuses, such as itself.
+// mayStayFull reports whether a queue may refuse messages forever, because it is filled with dead letters
+// that have no destination, or whose destination is a full queue such as itself.
 func (m *model) mayStayFull(queue string) bool {
 	refuses := func(name string) bool { return m.mayHave(name, always(), setting.rejectsPublishes) }
 	if !refuses(queue) {
@@ -177,7 +179,7 @@ func (f *messageChecker) mayBeDeduplicated(s *stay) bool {
 		overtook := other.parent != nil && other.enter.From <= s.enter.To && f.isProven(other)
 		return other.message == s.message && other.filtered && (other.enter.From < s.enter.From || overtook)
 	}) {
-		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue takes the first copy
+		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue accepts the first copy
 	}
 	if !f.mayHave(s.name, s.enter, hasArgument(dedupExchange)) {
 		return false
@@ -188,15 +190,15 @@ func (f *messageChecker) mayBeDeduplicated(s *stay) bool {
 	})
 }
 
-// mayHaveAccepted reports whether a queue may have taken a message, and so may remember its key.
+// mayHaveAccepted reports whether a queue may have accepted a message, and so may remember its key.
 func (f *messageChecker) mayHaveAccepted(queue string, message *history.Message) bool {
 	return f.truncated || f.unchecked[message.ID] || slices.ContainsFunc(f.inQueue[queue], func(s *stay) bool {
 		return s.message == message && f.mayHaveEntered(s)
 	})
 }
 
-// mayHaveEntered is false for a publish that was never delivered, and that can have left its queue
-// only as a refused message. A confirm proves nothing: a filtered message is confirmed, too.
+// mayHaveEntered returns false for a publish that was never delivered, and that can have left its queue only
+// by being refused. A confirm proves nothing, because a filtered message is also confirmed.
 func (f *messageChecker) mayHaveEntered(s *stay) bool {
 	if s.parent != nil || s.exchangeType != "" || f.truncated || f.unchecked[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.location]) > 0 {
 		return true
@@ -206,7 +208,7 @@ func (f *messageChecker) mayHaveEntered(s *stay) bool {
 	return leaves || f.mayBeRemoved(s) || f.mayStillBeDelayed(s)
 }
 
-// movedFrom reports whether the message has left another stay on its way to s.
+// movedFrom reports whether the message was moved out of another stay before it reached s.
 func (s *stay) movedFrom(other *stay) bool {
 	for ; s.parent != nil; s = s.parent {
 		if s.cause != nil && (s.cause.Copy || s.cause.Op != ops.MoveMessages) {
@@ -230,7 +232,7 @@ func (f *messageChecker) leftBefore(gone, s *stay) bool {
 	})
 }
 
-// mayBeRemoved reports whether the message may have been removed without a trace.
+// mayBeRemoved reports whether the message may have been removed without any client observing it.
 func (f *messageChecker) mayBeRemoved(s *stay) bool {
 	w := f.narrowestWindow(s)
 	if missed := f.missedAt(s); missed != never {
@@ -246,8 +248,8 @@ func (f *messageChecker) mayBeRemoved(s *stay) bool {
 	})
 }
 
-// missedAt returns the time of the first basic.get that found the queue empty, although the message
-// had no way out of it and no client can have held it. A later removal does not explain its loss.
+// missedAt returns the time of the first basic.get that found the queue empty, although the message had no
+// exit and no client can have held it. A later removal does not explain its loss.
 func (f *messageChecker) missedAt(s *stay) timestamp {
 	if s.parent != nil || s.exchangeType != "" || !f.hasSingleCopy(s.location) || len(f.deliveries[s.location]) > 0 || len(f.exitsOf[s]) > 0 {
 		return never
@@ -274,8 +276,7 @@ func (f *messageChecker) survives(s *stay, deletion write) bool {
 		s.expires > deletion.To && !f.mayBeHeldUnseen(s.name, span{From: s.enter.From, To: deletion.To})
 }
 
-// mayBeLostInFlight reports whether a delivery without acknowledgement may have been lost with a
-// connection, a node or a link.
+// mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.
 func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 	for _, c := range f.consumers[s.name] {
 		exposed := f.maybeSubscribed(c).Intersect(ready)

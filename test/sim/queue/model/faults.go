@@ -9,18 +9,18 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// recoveryTime is how long a healthy cluster may still be busy with a fault: a new leader waits 2 s for
+// recoveryTime is how long a healthy cluster may still be recovering from a fault: a new leader waits 2 s for
 // the other nodes to claim their deliveries.
 const recoveryTime = 2500 * time.Millisecond
 
-// rebalanceWait is how long after the aftermath the cluster may still hand over leaderships to even them out.
+// rebalanceWait is how long after recoveryTime the cluster may still transfer leaderships to balance them.
 const rebalanceWait = 5 * time.Second
 
-// faultSpans holds the spans that faults touch, and bounds the time at which a request takes effect.
+// faultSpans holds the spans that faults affect, and bounds the time at which a request takes effect.
 //
-// In a disturbance, requests may be delayed. In a breakdown, nodes or links may also fail and lose
-// deliveries without acknowledgement; clients of the other nodes lose nothing else. In a disruption,
-// the cluster may also take a node for dead whose clients do not notice that at once.
+// During a disturbance, requests may be delayed. During a breakdown, nodes or links may also fail and lose
+// no-ack deliveries; clients of the other nodes lose nothing else. During a disruption, the cluster may also
+// declare a node down before its clients notice.
 type faultSpans struct {
 	all                                   []history.Fault
 	latency                               time.Duration // Broker.Latency
@@ -59,7 +59,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 	return fs
 }
 
-// reportWait is how long a new leader waits for a node to report what its consumers hold.
+// reportWait is how long a new leader waits for a node to report its consumers' unacknowledged deliveries.
 const reportWait = 2 * time.Second
 
 // movesQueue reports whether an operator moves a queue in the span.
@@ -67,22 +67,22 @@ func movesQueue(h *history.History, s span) bool {
 	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Op == ops.MoveQueue && r.Overlaps(s) })
 }
 
-// undisturbed reports whether no disturbance touches the span.
+// undisturbed reports whether no disturbance overlaps the span.
 func (fs *faultSpans) undisturbed(s span) bool {
 	return !slices.ContainsFunc(fs.disturbances, s.Overlaps)
 }
 
-// noBreakdown reports whether no breakdown touches the span.
+// noBreakdown reports whether no breakdown overlaps the span.
 func (fs *faultSpans) noBreakdown(s span) bool {
 	return !slices.ContainsFunc(fs.breakdowns, s.Overlaps)
 }
 
-// noDisruption reports whether no disruption touches the span.
+// noDisruption reports whether no disruption overlaps the span.
 func (fs *faultSpans) noDisruption(s span) bool {
 	return !slices.ContainsFunc(fs.disruptions, s.Overlaps)
 }
 
-// nextDisruption returns the first moment from t on that a disruption touches.
+// nextDisruption returns the first time at or after t that lies in a disruption.
 func (fs *faultSpans) nextDisruption(t timestamp) timestamp {
 	first := never
 	for _, d := range fs.disruptions {
@@ -107,7 +107,7 @@ func (fs *faultSpans) deadline(t timestamp) timestamp {
 	return min(end, never)
 }
 
-// deadlineAfter returns the end of the first time after t that lasts for d without a delay.
+// deadlineAfter returns the end of the first period of length d after t that has no delay.
 func (fs *faultSpans) deadlineAfter(t timestamp, d time.Duration) timestamp {
 	for ; t < never; t += fs.latency {
 		if !slices.ContainsFunc(fs.delays, span{From: t, To: t + d}.Overlaps) {

@@ -8,7 +8,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// addImplicitDeletions adds the deletions that no request asks for. None of them is certain.
+// addImplicitDeletions adds the deletions that happen without a request. None of them is certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
 		all := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiries(name))
@@ -32,8 +32,8 @@ func (m *model) addImplicitDeletions() {
 	}
 }
 
-// isRefuted reports whether a possible deletion has not happened: a client has used the queue
-// afterwards, and neither a declaration nor a rollback of the deletion lies between.
+// isRefuted reports whether a possible deletion certainly did not happen: a client used the queue afterwards,
+// with no declaration or rollback of the deletion in between.
 func (m *model) isRefuted(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
@@ -45,7 +45,8 @@ func (m *model) isRefuted(queue string, w write) bool {
 
 func inMemory(queue *ops.Step) bool { return queue.Transient || queue.Exclusive }
 
-// transientDeletions: an exclusive queue ends with its connection, and a queue in memory with its node.
+// transientDeletions returns the possible deletions of an exclusive queue with its connection, and of an
+// in-memory queue with its node.
 func (m *model) transientDeletions(queue string) (all register) {
 	for _, w := range m.queues[queue] {
 		if w.value != nil && w.value.Exclusive && w.connection.End.From != never {
@@ -60,8 +61,8 @@ func (m *model) transientDeletions(queue string) (all register) {
 	return all
 }
 
-// autoDeletions: an auto-delete queue ends with its last consumer. During a disruption, the cluster may
-// take a consumer's node for dead.
+// autoDeletions returns the possible deletions of an auto-delete queue when its last consumer ends. During a
+// disruption, the cluster may declare a consumer's node down.
 func (m *model) autoDeletions(queue string) (all register) {
 	for _, c := range m.consumers[queue] {
 		if !m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete }) {
@@ -84,9 +85,9 @@ func (m *model) autoDeletions(queue string) (all register) {
 	return all
 }
 
-// expiries: a queue with x-expires ends when it has been unused for that long.
+// expiries returns the possible deletions of a queue that was unused for its x-expires.
 func (m *model) expiries(queue string) (all register) {
-	// A use has begun at the latest by begun, and the queue is idle again from idleFrom at the earliest.
+	// A use has started by begun at the latest, and the queue is idle again from idleFrom at the earliest.
 	type use struct{ begun, idleFrom timestamp }
 	var uses []use
 	for _, r := range m.Requests {
@@ -123,7 +124,7 @@ func (m *model) indexConsumers() {
 	}
 }
 
-// subscribed is the span in which a queue certainly has the consumer. It may be empty.
+// subscribed returns the span in which a queue certainly has the consumer. It may be empty.
 func (m *model) subscribed(c *history.Consumer) span {
 	if c.Start.Outcome != history.Done {
 		return span{From: never, To: -never}
@@ -131,7 +132,7 @@ func (m *model) subscribed(c *history.Consumer) span {
 	return span{From: c.Start.To, To: min(c.End.From, m.faults.nextDisruption(c.Start.From))}
 }
 
-// maybeSubscribed is the span in which a queue may have the consumer.
+// maybeSubscribed returns the span in which a queue may have the consumer.
 func (m *model) maybeSubscribed(c *history.Consumer) span {
 	return span{From: c.Start.From, To: m.faults.deadline(c.End.To)}
 }

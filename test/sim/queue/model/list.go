@@ -2,8 +2,8 @@ package model
 
 import "warren/test/sim/queue/ops"
 
-// checkLists checks that a list shows an open connection or channel once. A list omits the nodes that do not
-// respond, and is not a snapshot if its pages are delayed, so only lists without a disturbance are judged.
+// checkLists checks that a list shows each open connection or channel once. A list omits nodes that do not
+// respond, and is not a snapshot if its pages are delayed, so only lists without a disturbance are checked.
 func (m *model) checkLists() {
 	for _, l := range m.Listed {
 		life := span{From: l.Channel.Opened, To: l.To}

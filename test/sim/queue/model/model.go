@@ -1,10 +1,9 @@
-// Package model is a reference model of an AMQP broker, and the oracle that holds a history against
-// it. It follows docs/develop/guarantees.md and imports none of the engine.
+// Package model is a reference model of an AMQP broker, and checks a history against it. It follows
+// docs/develop/guarantees.md and imports no engine code.
 //
-// Clients work concurrently, and a request may have an unknown outcome. So the model does not
-// compute one state. For each span of time it computes all states that are possible: of the
-// topology (register.go), and of each message (stay.go). A violation is an observation that no
-// possible state explains.
+// Clients run concurrently, and a request may have an unknown outcome, so the model does not compute a single
+// state. For each time span it computes all possible states of the topology (register.go) and of each message
+// (stay.go). A violation is an observation that no possible state explains.
 package model
 
 import (
@@ -18,37 +17,39 @@ import (
 type Broker struct {
 	// Latency bounds the time that a frame needs to take effect while there is no fault.
 	Latency time.Duration
-	// DeadLettersKept is how many dead letters of one queue wait for room in a full queue.
+	// DeadLettersKept is how many dead letters of one queue can wait for capacity in a full queue.
 	DeadLettersKept int
-	// DeadLettersFree is how many of them take no room in their own queue.
+	// DeadLettersFree is how many of them do not count towards the length of their own queue.
 	DeadLettersFree int
-	// Overtakes says that a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
+	// Overtakes is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	Overtakes bool
-	// ReordersReturns says that messages of a quorum queue come back in the order of their return.
+	// ReordersReturns is set if a quorum queue requeues messages in the order in which they were returned.
 	ReordersReturns bool
 	// HeaderBytes bounds the bytes that a length limit counts for a message besides its body.
 	HeaderBytes int
-	// FailsAtDeletions says that a request which races the deletion of a queue or an exchange may close the connection.
+	// FailsAtDeletions is set if a request that races with the deletion of a queue or an exchange may close
+	// the connection.
 	FailsAtDeletions bool
-	// CachesPermissions says that a channel keeps the permissions that it has used.
+	// CachesPermissions is set if a channel caches the permissions that it has used.
 	CachesPermissions bool
 }
 
-// Property is a promise that the oracle checks.
+// Property is a guarantee that the model checks.
 type Property string
 
 // The properties. The simulated cluster checks crashes and leaks itself.
 const (
-	// Conservation: a confirmed message ends in a permitted place, or is gone for a reason that applied while it lived.
+	// Conservation: a confirmed message reaches a permitted destination, or is removed for a reason that
+	// applied at the time.
 	Conservation Property = "conservation"
-	// Origin: a delivered message was published, is intact, and has come a permitted way.
+	// Origin: a delivered message was published, is intact, and took a permitted route.
 	Origin Property = "origin"
 	// Uniqueness: there are no duplicates beyond at-least-once delivery, and redelivered=false is true.
 	Uniqueness Property = "uniqueness"
 	// Order: a ready message is not overtaken by a later one, a basic.get or a purge.
 	Order Property = "order"
-	// Progress: a healthy cluster answers, and keeps its connections, queues and consumers.
+	// Progress: a healthy cluster responds, and keeps its connections, queues and consumers.
 	Progress Property = "progress"
 	// Backup: a backup has every message that was in its queue during the whole backup.
 	Backup Property = "backup"
@@ -62,7 +63,7 @@ type Violation struct {
 	Text     string
 }
 
-// Short names for the time of a history.
+// Aliases for the time types of a history.
 type (
 	timestamp = history.Time
 	span      = history.Span
@@ -74,7 +75,7 @@ func always() span { return span{From: -never, To: never} }
 
 func since(t timestamp) span { return span{From: t, To: never} }
 
-// model is the knowledge about one history.
+// model holds a history and the indexes derived from it.
 type model struct {
 	*history.History
 	broker Broker
@@ -82,16 +83,16 @@ type model struct {
 	topology
 	settings   map[string][]setting // by queue
 	consumers  map[string][]*history.Consumer
-	deliveries map[location][]*delivery // in the order of their arrival
-	stays      map[location][]*stay     // all that are possible, whatever was observed
+	deliveries map[location][]*delivery // in arrival order
+	stays      map[location][]*stay     // all possible stays, regardless of observations
 	inQueue    map[string][]*stay
-	copies     map[location]int // how many copies of a message can come to a place
-	unchecked  map[int]bool     // messages
-	truncated  bool             // the stays of some message are incomplete, or those of a queue too many
+	copies     map[location]int // how many copies of a message can reach a location
+	unchecked  map[int]bool     // by message ID
+	truncated  bool             // a message exceeded staysMax, or a queue exceeded comparedMax
 	violations []Violation
 }
 
-// Check returns the violations in a history. All queues but h.Undrained must have been consumed to their end.
+// Check returns the violations in a history. All queues except h.Undrained must have been drained.
 func Check(h *history.History, b Broker) []Violation {
 	m := &model{History: h, broker: b, faults: classifyFaults(h, b.Latency)}
 	m.indexConsumers()

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// historyPair is a history that is right, and with one change violates a property.
+// historyPair builds a valid history and, with one change, a history that violates a property.
 type historyPair struct {
 	name     string
 	property Property
@@ -23,10 +23,10 @@ func checkPairs(t *testing.T, pairs []historyPair) {
 			c.write(right, false)
 			c.write(wrong, true)
 			if got := right.violations(); len(got) > 0 {
-				t.Errorf("the right history violates %v", got)
+				t.Errorf("valid history: violations = %v, want none", got)
 			}
 			if got := wrong.violations(); !slices.Contains(got, c.property) {
-				t.Errorf("the wrong history violates %v, want %s", got, c.property)
+				t.Errorf("invalid history: violations = %v, want %s", got, c.property)
 			}
 		})
 	}
@@ -77,14 +77,14 @@ func TestConservation(t *testing.T) {
 
 func TestOriginAndUniqueness(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"an acknowledged message is no dead letter", Origin, func(s *historyBuilder, wrong bool) {
+		{"an acknowledged message is not dead-lettered", Origin, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			if d := s.get("q", s.publish("q").ID, ops.Reject); wrong {
 				d.Settlement = ops.Ack
 			}
 			s.get("dead", 0, ops.Ack, rejectedIn("q"))
 		}},
-		{"a redelivery says so", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"a redelivery sets redelivered", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			s.get("q", 0, ops.Ack).Redelivered = !wrong
@@ -100,7 +100,7 @@ func TestOriginAndUniqueness(t *testing.T) {
 
 func TestOrder(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"by a later one", Order, func(s *historyBuilder, wrong bool) {
+		{"overtaken by a later message", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-priority": 1})
 			if _, later := s.publish("q"), s.publish("q"); !wrong {
 				later.Priority = 1
@@ -108,7 +108,7 @@ func TestOrder(t *testing.T) {
 			s.get("q", 1, ops.Ack)
 			s.get("q", 0, ops.Ack)
 		}},
-		{"after it has returned", Order, func(s *historyBuilder, wrong bool) {
+		{"missed after a requeue", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", map[bool]ops.Table{false: {"x-delayed-retry-min": 60_000}}[wrong])
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			s.do(ops.Step{Op: ops.Get, Queue: "q"}).Empty = true
@@ -119,7 +119,7 @@ func TestOrder(t *testing.T) {
 
 func TestBackupAccessAndExpiry(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"a backup has the messages that stay", Backup, func(s *historyBuilder, wrong bool) {
+		{"a backup contains the queued messages", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			if backup := s.do(ops.Step{Op: ops.Backup}); !wrong {
@@ -127,7 +127,7 @@ func TestBackupAccessAndExpiry(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack)
 		}},
-		{"a deleted user stays out", Access, func(s *historyBuilder, wrong bool) {
+		{"a deleted user cannot log in", Access, func(s *historyBuilder, wrong bool) {
 			s.do(ops.Step{Op: ops.AddUser, Password: "secret"})
 			s.do(ops.Step{Op: ops.SetUserTags, Tag: "administrator"})
 			if deletion := s.do(ops.Step{Op: ops.DeleteUser}); !wrong {

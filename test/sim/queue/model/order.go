@@ -7,15 +7,15 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// readyPeriod is a message that is ready in its queue until one of its deliveries.
+// readyPeriod is a period in which a message is ready in its queue. It ends with a delivery.
 type readyPeriod struct {
 	*stay
-	// previous is the delivery after which it returned, or nil. next ends the wait.
+	// previous is the delivery after which the message was requeued, or nil. next ends the period.
 	previous, next *delivery
 }
 
-// checkOrder looks at published messages and at the dead letters of rejects, if they have a single
-// copy in their queue. A later delivery proves that such a message was still there.
+// checkOrder checks published messages and the dead letters of rejects, if they have a single copy in their
+// queue. A later delivery proves that such a message was still there.
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.inQueue) {
 		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
@@ -39,15 +39,15 @@ func (m *model) checkOrder() {
 	}
 }
 
-// mayBeHeldByPrefetch: under a global prefetch count the client's node may hold a message for a moment that
-// the channel cannot take, and give it back (docs/reference/compatibility.md).
+// mayBeHeldByPrefetch reports whether a consumer had a global prefetch count. The client's node may then
+// briefly hold a message that the channel cannot accept, and return it (docs/reference/compatibility.md).
 func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	during := span{From: w.enter.From, To: w.next.At}
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
 }
 
-// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended
-// before it was written. It then returns without a trace. The successor of a single active consumer waits for it.
+// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before it
+// was written. It is then requeued unobserved. The successor of a single active consumer waits for it.
 func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
 	from := w.enter.From
 	if w.previous != nil {
@@ -59,8 +59,8 @@ func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
 	}) && !m.singleActive(w.name)
 }
 
-// mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message
-// returns to its place if the destination does not take it.
+// mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message returns
+// to its position if the destination does not accept it.
 func (m *model) mayBeMoving(w readyPeriod, during span) bool {
 	return slices.ContainsFunc(m.requests(during.Intersect(since(w.enter.From)), ops.MoveMessages), func(r *history.Request) bool {
 		return r.Queue == w.name && !r.Copy && !r.Discard
@@ -71,7 +71,7 @@ func (m *model) singleActive(queue string) bool {
 	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
 }
 
-// findOvertaker returns a delivery of a later message during the wait, or nil.
+// findOvertaker returns a delivery of a later message during the period, or nil.
 func (m *model) findOvertaker(w readyPeriod, ordered []*stay) *delivery {
 	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
 	for _, later := range ordered {
@@ -101,7 +101,7 @@ func (m *model) entersBefore(s, later *stay) bool {
 		m.faults.undisturbed(span{From: a.SettledAt, To: later.enter.To})
 }
 
-// rejectOf returns the delivery whose reject has certainly sent a dead letter to a stay without a wait, or nil.
+// rejectOf returns the delivery whose reject has certainly caused the stay without delay, or nil.
 func (m *model) rejectOf(s *stay) *delivery {
 	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || s.enter.To == never || !m.hasSingleCopy(s.parent.location) {
 		return nil
@@ -114,7 +114,7 @@ func (m *model) rejectOf(s *stay) *delivery {
 	return nil
 }
 
-// isFirst reports whether no consumer has had the message before.
+// isFirst reports whether the message has not been dispatched before.
 func (w readyPeriod) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
 
 // readyFor reports whether the message is ready for a frame that a channel sends at t.
@@ -132,7 +132,8 @@ func (m *model) readyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
 	}
 	returned := p.Settlement != ops.Hold && p.tookEffectBefore(connection, t) ||
 		p.Settlement == ops.Hold && p.channel.Ending == history.Closed && m.faults.deadline(p.channel.End.To) < t
-	// Only a consumer that ends can have had the message without a trace. A cancelled one has returned it by cancel-ok.
+	// Only a consumer that ends can have held the message unobserved. A cancelled one has returned it by
+	// cancel-ok.
 	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 		return c.Ending == history.Cancelled && c.End.Overlaps(span{From: t, To: w.next.At}) ||
 			c.Ending > history.Cancelled && m.faults.effectSpan(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||
@@ -140,8 +141,8 @@ func (m *model) readyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
 	})
 }
 
-// hadSoleConsumer reports whether the message was ready when d was dispatched, because d's consumer was the
-// only one to receive anything: the only consumer so far, or the successor of a single active consumer.
+// hadSoleConsumer reports whether the message was ready when d was dispatched, because only d's consumer
+// could receive messages: it is the only consumer so far, or the successor of a single active consumer.
 func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 	if d.Consumer == nil || d.Consumer != w.next.Consumer || !m.requeuesInPlace(w.name) {
 		return false
@@ -155,8 +156,8 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
 }
 
-// requeuesInPlace reports whether messages return to their place in a queue without a delay, and only
-// when clients say so.
+// requeuesInPlace reports whether messages return to their position in a queue without a delay, and only at a
+// client's request.
 func (m *model) requeuesInPlace(queue string) bool {
 	return !m.mayHave(queue, always(), func(x setting) bool {
 		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||

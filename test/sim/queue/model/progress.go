@@ -10,12 +10,12 @@ import (
 
 const (
 	notFound = 404
-	// responseTimeout is how long a healthy cluster may take to answer a request that is pending.
+	// responseTimeout is how long a healthy cluster may take to respond to a pending request.
 	responseTimeout = 10 * time.Second
 )
 
-// checkProgress finds stalls, and connections, queues and consumers that end without a cause.
-// A consumer that is not served shows as a violation of conservation.
+// checkProgress finds stalls, and connections, queues and consumers that end without a cause. A consumer that
+// receives nothing is reported as a conservation violation.
 func (m *model) checkProgress() {
 	for _, text := range m.ProtocolErrors {
 		m.addViolation(Progress, "%s", text)

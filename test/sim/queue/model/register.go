@@ -7,16 +7,16 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// register is one object of the topology over time. Its value is the step that made the object,
-// or nil while the object is absent.
+// register is the history of one topology object. Its value is the step that created the object, or nil while
+// the object is absent.
 type register []write
 
-// write changes a register at one moment of its span, or never if it is not certain.
+// write changes a register at one point in its span. If it is not certain, it may never take effect.
 type write struct {
 	span
 	value   *ops.Step
 	certain bool
-	// connection is the one whose frame causes the write, if any.
+	// connection is the connection whose frame causes the write, or nil.
 	connection *history.Connection
 	// ifEmpty marks the deletion of a queue that has no ready messages.
 	ifEmpty bool
@@ -30,9 +30,9 @@ type version struct {
 	value *ops.Step
 }
 
-// versions returns all values. A value may be current from the start of its write until the end
-// of a certain write that began after it. It omits a version whose span lies within that of an equal one:
-// settings multiply the versions of several registers.
+// versions returns all values. A value may be current from the start of its write until the end of a certain
+// write that began after it. A version whose span lies within that of an equal one is omitted, because
+// combining settings multiplies the versions of several registers.
 func (r register) versions() (all []version) {
 	initial := write{span: span{From: -never, To: -never}}
 	for _, w := range append(register{initial}, r...) {
@@ -49,8 +49,8 @@ func (r register) versions() (all []version) {
 	return all
 }
 
-// possibleValues returns the distinct values that may be current at some moment of s: those of the
-// versions that overlap s. It avoids the quadratic time of versions, because every stay calls it.
+// possibleValues returns the distinct values of the versions that overlap s. It is called for every stay, so
+// it avoids the quadratic cost of versions.
 func (r register) possibleValues(s span) (values []*ops.Step) {
 	overwritten := -never // the writes that ended before this are no longer current in s
 	for _, w := range r {
@@ -69,7 +69,7 @@ func (r register) possibleValues(s span) (values []*ops.Step) {
 	return values
 }
 
-// mayMatch reports whether the object may exist at some moment of s, with a value that passes the test.
+// mayMatch reports whether the object may exist at some time in s with a value that passes test.
 func (r register) mayMatch(s span, test func(*ops.Step) bool) bool {
 	return slices.ContainsFunc(r.possibleValues(s), func(v *ops.Step) bool { return v != nil && test(v) })
 }

@@ -6,8 +6,8 @@ import (
 	"warren/test/sim/queue/history"
 )
 
-// checkReplies: a direct reply passes no queue. It reaches its requester at most once, and is lost
-// only in a fault or with the requester.
+// checkReplies checks direct replies, which bypass queues. A reply reaches its requester at most once, and is
+// lost only during a fault or when the requester ends.
 func (m *model) checkReplies() {
 	for _, reply := range m.Messages {
 		if reply.Requester == nil {
@@ -20,7 +20,7 @@ func (m *model) checkReplies() {
 		case len(received) == 1 && (received[0].Consumer != reply.Requester || reply.Outcome == history.Refused):
 			m.addViolation(Origin, "direct reply %d was delivered to another consumer, or after a rollback", reply.ID)
 		case len(received) == 0 && reply.Outcome == history.Done && m.subscribed(reply.Requester).To > reply.To+readDelay &&
-			m.faults.noBreakdown(span{From: reply.From, To: reply.To + readDelay}): // it may be on its way from a node that fails
+			m.faults.noBreakdown(span{From: reply.From, To: reply.To + readDelay}): // it may be in transit from a node that fails
 			m.addViolation(Conservation, "direct reply %d is missing, although its requester was reading", reply.ID)
 		}
 	}

@@ -7,33 +7,33 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// Exchange types with a behaviour beyond matching.
+// Exchange types that do more than match bindings.
 const (
 	delayedExchange = "x-delayed-message"
 	historyExchange = "x-recent-history"
 	dedupExchange   = "x-message-deduplication"
 )
 
-// routing is the result of publishing a message to an exchange at some moment of a span.
+// routing is the result of publishing a message to an exchange at some time in a span.
 type routing struct {
-	// may are the queues that can receive it, and the exchanges that can keep it.
+	// may lists the queues that can receive the message, and the exchanges that can store it.
 	may []target
-	// At least one name of each element of must receives it.
+	// At least one name in each element of must receives the message.
 	must [][]string
 }
 
 type target struct {
 	name string
-	// exchangeType is the type of the exchange that keeps the message; empty for a queue.
+	// exchangeType is the type of the exchange that stores the message. It is empty for a queue.
 	exchangeType string
-	// filtered says that a deduplicating exchange may be on the way, and filter names one that must be.
+	// filtered is set if the route may pass a deduplicating exchange. filter names one that it must pass.
 	filtered bool
 	filter   string
-	// chosenBy names the exchange that picks one of its bindings, if every way leads through that choice.
+	// chosenBy names the exchange that picks one of its bindings, if every route depends on that choice.
 	chosenBy string
 }
 
-// walk follows all possible ways of a message.
+// walk follows all possible routes of a message.
 type walk struct {
 	*model
 	routing
@@ -43,14 +43,14 @@ type walk struct {
 	avoid   func(queue string) bool
 }
 
-// path is the path of a walk to an exchange.
+// path is the route by which a walk has reached an exchange.
 type path struct {
 	target
 	exchanges []string
 	certain   bool
 }
 
-// route routes by all keys. avoid, which may be nil, excludes queues.
+// route routes a message by all keys. avoid, which may be nil, excludes queues.
 func (m *model) route(exchange string, keys []string, c content, during span, avoid func(string) bool) routing {
 	w := walk{model: m, during: during, keys: keys, content: c, avoid: avoid}
 	w.visitExchange(exchange, path{certain: true})
@@ -110,7 +110,7 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 			w.visitQueue(b.queue, next)
 		}
 	}
-	// x-local-random reaches no queue in the memory of another node.
+	// x-local-random skips in-memory queues on other nodes.
 	if chooses && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.mayNotAccept) {
 		w.must = append(w.must, choices)
 	}
@@ -135,7 +135,7 @@ func (w *walk) visitAlternate(exchange string, via path) {
 	}
 }
 
-// mayNotAccept reports whether a queue may not take a message that is routed to it.
+// mayNotAccept reports whether a queue may fail to accept a message that is routed to it.
 func (w *walk) mayNotAccept(queue string) bool {
 	return !w.queues[queue].mustExist(w.during) || w.avoid != nil && w.avoid(queue)
 }

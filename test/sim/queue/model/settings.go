@@ -17,7 +17,7 @@ const (
 	quorumDeliveryLimit = 20
 )
 
-// setting is the arguments that a queue or an exchange may work by during a span: those of its
+// setting holds the arguments that may be in effect for a queue or an exchange during a span: those of its
 // declaration, merged with a policy and an operator policy.
 type setting struct {
 	span
@@ -35,8 +35,8 @@ func (m *model) findSettings() {
 	}
 }
 
-// combineSettings returns a setting for each combination of a declaration and policies that may coexist.
-// The key of an argument is the prefix and the key of the policy.
+// combineSettings returns a setting for each combination of a declaration and policies that may coexist. An
+// argument's key is prefix followed by the policy key.
 func (m *model) combineSettings(name string, declarations register, prefix string) (all []setting) {
 	type combination struct {
 		span
@@ -68,13 +68,14 @@ func (m *model) combineSettings(name string, declarations register, prefix strin
 			}
 		}
 	}
-	// Of equal ways into a queue, only the first counts towards its length, so that must be the earliest.
+	// Of several equal routes into a queue, only the first counts towards its length, so it must be the
+	// earliest.
 	slices.SortStableFunc(all, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
 	return all
 }
 
-// mergeArguments takes the lowest of the numbers. Of other values an argument comes before an operator
-// policy, and that before a policy.
+// mergeArguments uses the lowest of numeric values. For other values, an argument takes precedence over an
+// operator policy, and an operator policy over a policy.
 func mergeArguments(args ops.Table, policy, operator *ops.Step, prefix string) ops.Table {
 	merged := ops.Table{}
 	maps.Copy(merged, args)
@@ -98,7 +99,7 @@ func (m *model) mayHave(queue string, s span, test func(setting) bool) bool {
 	return slices.ContainsFunc(m.settings[queue], func(x setting) bool { return x.Overlaps(s) && test(x) })
 }
 
-// hasArgument returns the test for an argument with any value.
+// hasArgument returns a test for the presence of an argument.
 func hasArgument(key string) func(setting) bool {
 	return func(s setting) bool { return s.Table[key] != nil }
 }
@@ -108,7 +109,7 @@ func (s setting) duration(key string) (time.Duration, bool) {
 	return time.Duration(ms) * time.Millisecond, ok
 }
 
-// exceededBy reports whether so many ready messages, with so many bytes, are above a length limit.
+// exceededBy reports whether the given count and size of ready messages exceed a length limit.
 func (s setting) exceededBy(messages, bytes int) bool {
 	maxMessages, limited := s.Int("x-max-length")
 	maxBytes, limitedBytes := s.Int("x-max-length-bytes")

@@ -9,15 +9,15 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// staysMax bounds the stays of one message. Fanouts in dead-letter cycles multiply them; a message
-// with more is not judged.
+// staysMax bounds the stays of one message. Fanouts in dead-letter cycles multiply them. A message with more
+// stays is not checked.
 const staysMax = 200
 
 // comparedMax bounds the stays of one queue that are compared with each other, which takes quadratic time.
 const comparedMax = 2000
 
-// stay is a possible visit of a message to a queue, or to an exchange that keeps it. A publish leads
-// to stays, and each exit from a stay leads to further ones.
+// stay is a possible presence of a message in a queue, or in an exchange that stores it. A publish leads to
+// stays, and each exit from a stay leads to further ones.
 type stay struct {
 	target
 	location location
@@ -25,27 +25,27 @@ type stay struct {
 	content  content
 	// enter is the span in which the message arrives.
 	enter span
-	// expires is the first moment at which its TTL may end.
+	// expires is the earliest time at which its TTL may end.
 	expires timestamp
 	// goneBy is the time by which it has left. It is set for the stays in model.inQueue.
 	goneBy timestamp
 	// lengthOnEntry is the length of the queue at enter.From. It is set for the same stays.
 	lengthOnEntry length
-	// origin identifies the copy: the exits and places before this one.
+	// origin identifies the copy by the exits and locations that precede this stay.
 	origin string
 	parent *stay // nil after a publish
-	// cause is the request that brought it here, if an operator did or a binding.
+	// cause is the operator request or binding that brought the message here, or nil.
 	cause *history.Request
-	// droppable marks a dead letter that a full queue may cause to be dropped.
+	// droppable marks a dead letter that may be dropped if its destination is full.
 	droppable bool
 	// restored marks the copy of its parent that a restore has made.
 	restored bool
 }
 
-// fork is the stays that a publish or an exit leads to.
+// fork holds the stays that a publish or an exit leads to.
 type fork struct {
 	may []*stay
-	// At least one stay of each element of must takes place.
+	// At least one stay in each element of must occurs.
 	must [][]*stay
 }
 
@@ -72,7 +72,7 @@ func (m *model) fork(template stay, r routing) (f fork) {
 	return f
 }
 
-// firstExpiry: the TTL is fixed when the message is routed.
+// firstExpiry returns the earliest expiry of a stay. The TTL is fixed when the message is routed.
 func (m *model) firstExpiry(s *stay) timestamp {
 	ttl := never
 	if s.content.ttl > 0 {
@@ -99,14 +99,14 @@ func (m *model) initialStays(message *history.Message) fork {
 	if message.Outcome != history.Done {
 		r.must = nil
 	}
-	if message.Returned && len(r.must) == 0 { // a history exchange keeps it all the same
+	if message.Returned && len(r.must) == 0 { // a history exchange still stores it
 		r.may = slices.DeleteFunc(r.may, func(t target) bool { return t.exchangeType != historyExchange })
 	}
 	return m.fork(s, r)
 }
 
-// findStays lists the stays of all messages without the knowledge of when they were delivered. That
-// tells how many copies each place can have; only of a single copy do deliveries narrow the stay.
+// findStays lists the stays of all messages, ignoring their deliveries. This yields the number of copies that
+// each location can have. Deliveries narrow a stay only if there is a single copy.
 func (m *model) findStays() {
 	m.stays, m.inQueue, m.copies, m.unchecked = map[location][]*stay{}, map[string][]*stay{}, map[location]int{}, map[int]bool{}
 	for _, message := range m.Messages {
@@ -139,8 +139,8 @@ func (m *model) findStays() {
 	}
 }
 
-// mayBeRoutedAgain reports whether a queue may take or dead-letter a message from another queue, and be
-// deleted before the sender knows that. The sender then routes it again (docs/develop/guarantees.md).
+// mayBeRoutedAgain reports whether a queue may accept or dead-letter a message from another queue, and be
+// deleted before the sender learns the result. The sender then routes it again (docs/develop/guarantees.md).
 func (m *model) mayBeRoutedAgain(s *stay) bool {
 	if m.resentAfterFailover(s) {
 		return true
@@ -161,7 +161,7 @@ func (m *model) resentAfterFailover(s *stay) bool {
 		slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(between) })
 }
 
-// window bounds a stay.
+// window bounds the time of a stay.
 type window struct {
 	// present is the span in which the message may leave, and ready the part of it in which no client holds it.
 	present, ready span
@@ -170,7 +170,7 @@ type window struct {
 }
 
 // widestWindow ends a stay only at the certain deletion of its queue. A declaration is visible on all nodes
-// only after its response, so a deletion before that may find no queue.
+// only after its response, so an earlier deletion may find no queue.
 func (m *model) widestWindow(s *stay) window {
 	present := since(s.enter.From)
 	for _, w := range m.registerOf(s).deletions() {
@@ -210,7 +210,7 @@ func (m *model) registerOf(s *stay) register {
 	return m.queues[s.name]
 }
 
-// settingsOf returns the settings that may apply to a stay during a span, cut to that span.
+// settingsOf returns the settings that may apply to a stay during a span, clipped to that span.
 func (m *model) settingsOf(s *stay, during span) (all []setting) {
 	declarations := m.registerOf(s).possibleValues(s.enter)
 	for _, x := range m.settings[s.name] {
@@ -221,7 +221,7 @@ func (m *model) settingsOf(s *stay, during span) (all []setting) {
 	return all
 }
 
-// successor returns the template of the stays after an exit that begins at the earliest at from.
+// successor returns the template for the stays after an exit that begins no earlier than from.
 func (s *stay) successor(how string, from timestamp, cause *history.Request) stay {
 	if cause != nil {
 		how = fmt.Sprint(how, "@", cause.From)
@@ -229,7 +229,7 @@ func (s *stay) successor(how string, from timestamp, cause *history.Request) sta
 	return stay{message: s.message, content: s.content, enter: since(from), origin: s.origin + " " + how, parent: s, cause: cause}
 }
 
-// wasCausedBy reports whether a request has acted on this copy before.
+// wasCausedBy reports whether a request caused this stay or one of its ancestors.
 func (s *stay) wasCausedBy(r *history.Request) bool {
 	return s != nil && (s.cause == r || s.parent.wasCausedBy(r))
 }
@@ -244,7 +244,7 @@ func (m *model) requests(during span, kinds ...ops.Op) (all []*history.Request) 
 	return all
 }
 
-// requestSpan is the span of a request's effect. A move may go on after its response.
+// requestSpan returns the span of a request's effect. A move may continue after its response.
 func (m *model) requestSpan(r *history.Request) span {
 	if r.Op == ops.MoveMessages && (r.Outcome == history.Unknown || r.To-r.From > moveWait) {
 		return since(r.From)

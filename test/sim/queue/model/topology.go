@@ -114,7 +114,7 @@ func (m *model) valueOf(s ops.Step) *ops.Step {
 	return m.values[key]
 }
 
-// restore may bring back any object that may have existed during the backup.
+// restore adds a possible write for each object that may have existed during the backup.
 func (m *model) restore(r *history.Request, w write) {
 	w.certain = false
 	withRestored := func(reg register) register {

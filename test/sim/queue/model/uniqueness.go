@@ -45,8 +45,8 @@ func (m *model) checkSingleCopy(p location, deliveries []*delivery) {
 	}
 }
 
-// checkDeduplication: a queue receives one message for each key through a deduplicating exchange,
-// as long as the exchange remembers the key.
+// checkDeduplication checks that a queue receives one message per key through a deduplicating exchange, as
+// long as the exchange remembers the key.
 func (m *model) checkDeduplication() {
 	for _, queue := range sortedKeys(m.inQueue) {
 		first := map[[2]string]*stay{} // by exchange and key
@@ -65,7 +65,7 @@ func (m *model) checkDeduplication() {
 	}
 }
 
-// retainsKeys reports whether the keys that came to a stay through its filter are kept during a span.
+// retainsKeys reports whether the deduplicating exchange of a stay retains its keys throughout a span.
 func (m *model) retainsKeys(s *stay, during span) bool {
 	forgets := m.exchanges[s.filter].mayMatch(during, func(x *ops.Step) bool {
 		size, _ := x.Args.Int("x-cache-size")

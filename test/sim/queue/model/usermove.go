@@ -5,7 +5,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// checkUserMove holds a move of the restricted user against its rights, at the start and at each step.
+// checkUserMove checks a move by the restricted user against the user's permissions, at the start and at each
+// step.
 func (m *model) checkUserMove(r *history.Request) {
 	start := span{From: r.From, To: r.Accepted}
 	if !m.password.mayMatch(start, func(s *ops.Step) bool { return s.Password == r.Password }) || !m.mayMove(r, start, r.Key != "") {
@@ -14,7 +15,7 @@ func (m *model) checkUserMove(r *history.Request) {
 	if !m.queues[r.Queue].mayMatch(start, func(q *ops.Step) bool { return !q.Exclusive }) {
 		m.addViolation(Access, "the move at %v began on an exclusive queue", r.From)
 	}
-	// A step is checked after the step before it has ended.
+	// The broker authorizes a step after the previous step has ended.
 	from := r.From
 	for _, step := range r.Progress {
 		if !m.mayMove(r, span{From: from, To: step.To}, true) {
@@ -25,8 +26,8 @@ func (m *model) checkUserMove(r *history.Request) {
 	}
 }
 
-// mayMove reports whether the user may have had each right for a move during a span. The topic
-// permissions of schedules refuse every key.
+// mayMove reports whether the user may have had all permissions for a move during a span. The topic
+// permissions in schedules deny every key.
 func (m *model) mayMove(r *history.Request, during span, hasKey bool) bool {
 	topic := r.ToExchange != "" && !m.exchanges[r.ToExchange].mayMatch(during, func(x *ops.Step) bool { return x.Type != "topic" })
 	if hasKey && topic && m.topicPermissions[r.ToExchange].mustExist(during) {
