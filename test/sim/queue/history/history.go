@@ -1,5 +1,5 @@
-// Package history is the record of one run: the requests of all clients and operators, the
-// responses, the deliveries, and the faults. Package driver writes it, and package model judges it.
+// Package history records one program of the queue workload: the requests of all clients and operators, the
+// responses, the deliveries, and the faults. Package driver writes it, and package model checks it.
 package history
 
 import (
@@ -10,7 +10,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// Time is the time since the start of the run. No two events have the same.
+// Time is the time since the start of the run. Each event has a distinct Time.
 type Time = time.Duration
 
 // Never is later than every event. Adding a duration to it does not overflow.
@@ -19,13 +19,13 @@ const Never Time = math.MaxInt64 / 4
 // Span is a closed interval of time.
 type Span struct{ From, To Time }
 
-// Overlaps reports whether two spans have a moment in common.
+// Overlaps reports whether two spans intersect.
 func (s Span) Overlaps(t Span) bool { return !s.Intersect(t).Empty() }
 
 // Intersect returns the common part of two spans, which may be empty.
 func (s Span) Intersect(t Span) Span { return Span{max(s.From, t.From), min(s.To, t.To)} }
 
-// Empty reports whether the span has no moment.
+// Empty reports whether the span contains no point in time.
 func (s Span) Empty() bool { return s.From > s.To }
 
 // Outcome is a client's knowledge of a request's effect.
@@ -38,7 +38,7 @@ const (
 	Refused // it has no effect
 )
 
-// History holds each kind of event in the order of time.
+// History holds each kind of event in chronological order.
 type History struct {
 	Requests   []*Request
 	Messages   []*Message // Messages[i].ID is i
@@ -50,7 +50,7 @@ type History struct {
 	Faults     []Fault
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
-	// Undrained names the queues that may still hold messages when the history is judged.
+	// Undrained names the queues that may still hold messages when the history is checked.
 	Undrained map[string]bool
 }
 
@@ -64,15 +64,15 @@ type Request struct {
 	// Code is the AMQP reply code or the exit code of a failure, and Error its text.
 	Code  int
 	Error string
-	// Empty says that a basic.get found no message.
+	// Empty is set if a basic.get found no message.
 	Empty bool
 	// Consumers is the count in queue.declare-ok.
 	Consumers int
 	// Saved are the messages in a backup. Source is the backup that a restore reads.
 	Saved  []Saved
 	Source *Request
-	// Accepted is when the response to the start of a user's move arrived, or 0. In each span of
-	// Progress at least one step of it that moved messages has ended.
+	// Accepted is when the response to the start of a user's move arrived, or 0. During each span of
+	// Progress, at least one step of the move that moved messages has ended.
 	Accepted Time
 	Progress []Span
 	// Retried is the origin and reason of the group that a move retries. Its count arrived at Counted.
@@ -80,7 +80,7 @@ type Request struct {
 	Counted Time
 }
 
-// NoResponse is the Error of a request that the client has given up.
+// NoResponse is the Error of a request that timed out.
 const NoResponse = "no response"
 
 // Saved is a message in a backup.
@@ -102,11 +102,11 @@ type Message struct {
 	Channel       *Channel
 	// Requester is the destination of a direct reply; nil for other messages.
 	Requester *Consumer
-	// Returned says that the broker sent it back as unroutable.
+	// Returned is set if the broker returned it as unroutable.
 	Returned bool
 }
 
-// Ending says why a channel or a consumer ended.
+// Ending is the reason why a channel or a consumer ended.
 type Ending int
 
 // The endings.
@@ -124,11 +124,11 @@ type Connection struct {
 	Node int
 	// STOMP is false for AMQP.
 	STOMP bool
-	// Restricted says that it belongs to the user whose credentials the schedule changes.
+	// Restricted is set if it belongs to the user whose credentials the schedule changes.
 	Restricted bool
 	// Error is the reason that the broker gave for closing it.
 	Error string
-	// End lasts from the earliest moment at which the broker may have seen the end until the client saw it.
+	// End lasts from the earliest time at which the broker may have seen the end until the client saw it.
 	End Span
 }
 
@@ -147,7 +147,7 @@ type Consumer struct {
 	Start *Request
 	// Prefetch is the limit that held during the consumer's whole life: 0 for none, -1 if it changed or was shared.
 	Prefetch int
-	// Shared says that its channel had a global prefetch count.
+	// Shared is set if its channel had a global prefetch count.
 	Shared bool
 	End    Span
 	Ending Ending
@@ -192,7 +192,7 @@ type Tailed struct {
 	HasBCC   bool
 }
 
-// Listed says how often a list of the HTTP API has shown a channel, or its connection.
+// Listed records how often a list of the HTTP API showed a channel, or its connection.
 type Listed struct {
 	Span
 	List    string
@@ -204,7 +204,7 @@ type Listed struct {
 type Fault struct {
 	fault.Fault
 	Span
-	// LosesData says that committed entries may be lost.
+	// LosesData is set if committed entries may be lost.
 	LosesData  bool
 	ClockShift time.Duration
 }

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// Timeline lists all events, one on each line, for the report of a failure.
+// Timeline lists all events, one per line, for a failure report.
 func (h *History) Timeline() string {
 	var t timeline
 	for _, r := range h.Requests {
@@ -87,10 +87,10 @@ func (c *Channel) String() string {
 	return fmt.Sprintf("channel %d at node%d", c.ID, c.Node)
 }
 
-// String is the name of the constant.
+// String returns the name of the outcome.
 func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
 
-// String is the name of the constant.
+// String returns the name of the ending.
 func (e Ending) String() string {
 	return [...]string{"open", "cancelled", "cancelled by the broker", "closed", "crashed", "lost"}[e]
 }
