@@ -84,7 +84,7 @@ func (c *amqp) appendMessage(frames []byte, m *history.Message) []byte {
 	return appendPublish(frames, c.channel.number, m)
 }
 
-func (c *amqp) appendSettlements(frames []byte, all []held) []byte {
+func (c *amqp) appendSettlements(frames []byte, all []heldDelivery) []byte {
 	for _, h := range all {
 		switch h.settlement {
 		case ops.Ack:

@@ -28,7 +28,7 @@ type savedQueue struct {
 
 // makeBackup downloads a backup and records its messages.
 func (d *Driver) makeBackup(node int, r *history.Request) error {
-	file, err := d.http(node, http.MethodPost, api.BackupPath+"?rate=0", nil, adminUser, adminPassword)
+	file, err := d.doHTTP(node, http.MethodPost, api.BackupPath+"?rate=0", nil, adminUser, adminPassword)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 			if err != nil {
 				return err
 			}
-			saved := history.Saved{Message: identify(d.history.Messages, &p, record.Message.Content.Body()), Deaths: deaths(&p), Queue: q.Name}
+			saved := history.Saved{Message: identify(d.history.Messages, &p, record.Message.Content.Body()), Deaths: parseDeaths(&p), Queue: q.Name}
 			if q.Kind != backup.KindQueue {
 				saved.Queue, saved.Exchange = "", q.Name
 			}
@@ -88,7 +88,7 @@ func (d *Driver) restore(node int, r *history.Request) error {
 		if q.piece.Messages == 0 || r.Queue != "" && (q.Name != r.Queue || q.Kind != backup.KindQueue) {
 			continue
 		}
-		response, err := d.http(node, http.MethodPost, api.RestorePath, q.piece.Bytes(), adminUser, adminPassword)
+		response, err := d.doHTTP(node, http.MethodPost, api.RestorePath, q.piece.Bytes(), adminUser, adminPassword)
 		if err != nil {
 			return err
 		}

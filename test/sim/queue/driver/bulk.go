@@ -38,8 +38,8 @@ func (d *Driver) importDefinitions(node int, s ops.Step) error {
 	return err
 }
 
-// list opens many connections with one channel each on the client's node, and lists them through the next node.
-func (d *Driver) list(s ops.Step) {
+// listConnections opens many connections with one channel each on the client's node, and lists them through the next node.
+func (d *Driver) listConnections(s ops.Step) {
 	index := d.specs[s.Client].Node
 	opened := map[string]*channel{} // by the name of its connection
 	for i := range listedConnections {
@@ -63,7 +63,7 @@ func (d *Driver) readList(node int, kind string, opened map[string]*channel) {
 	d.mu.Lock()
 	from := d.now()
 	d.mu.Unlock()
-	response, err := d.http(node, http.MethodGet, "/api/vhosts/"+url.PathEscape(d.name)+"/"+kind, nil, adminUser, adminPassword)
+	response, err := d.doHTTP(node, http.MethodGet, "/api/vhosts/"+url.PathEscape(d.name)+"/"+kind, nil, adminUser, adminPassword)
 	var rows []struct {
 		Name       string `json:"user_provided_name"`
 		Connection struct {

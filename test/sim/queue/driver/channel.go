@@ -23,11 +23,11 @@ type channel struct {
 
 // call is a request that waits for its response.
 type call struct {
-	request  *history.Request
-	method   wire.Method
-	answered chan struct{}
-	// then runs when the response arrives, before any later frame is handled.
-	then func()
+	request *history.Request
+	method  wire.Method
+	done    chan struct{}
+	// onSuccess runs when the response arrives, before any later frame is handled.
+	onSuccess func()
 	// implied are further requests that the same frame makes. They share its response.
 	implied []*history.Request
 }
@@ -57,18 +57,18 @@ func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) 
 		d.mu.Unlock()
 		return &history.Request{Outcome: history.Refused}
 	}
-	c := &call{request: &history.Request{Span: history.Span{From: d.now()}}, method: m, answered: make(chan struct{})}
+	c := &call{request: &history.Request{Span: history.Span{From: d.now()}}, method: m, done: make(chan struct{})}
 	if s.Op != "" {
-		c.request = d.request(s, ch.record)
+		c.request = d.recordRequest(s, ch.record)
 	}
 	if begin != nil {
-		c.then = begin(c.request)
+		c.onSuccess = begin(c.request)
 	}
 	ch.pending = c
 	ch.send(ch.number, m)
 	d.mu.Unlock()
 
-	await(c.answered, responseWait)
+	awaitClosed(c.done, responseWait)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if ch.pending == c {
@@ -78,8 +78,8 @@ func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) 
 	return c.request
 }
 
-// answer completes the pending request.
-func (ch *channel) answer(o history.Outcome) {
+// completeCall completes the pending request.
+func (ch *channel) completeCall(o history.Outcome) {
 	c := ch.pending
 	if c == nil {
 		return
@@ -89,15 +89,15 @@ func (ch *channel) answer(o history.Outcome) {
 	for _, r := range c.implied {
 		r.To, r.Outcome = c.request.To, o
 	}
-	if o == history.Done && c.then != nil {
-		c.then()
+	if o == history.Done && c.onSuccess != nil {
+		c.onSuccess()
 	}
-	close(c.answered)
+	close(c.done)
 }
 
 func (ch *channel) handle(f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
-		return ch.content(f)
+		return ch.handleContent(f)
 	}
 	m, err := wire.ParseMethod(f.Payload)
 	if err != nil {
@@ -114,7 +114,7 @@ func (ch *channel) handle(f wire.Frame) error {
 		now := ch.driver.now()
 		ch.endConsumer(m.ConsumerTag, history.Revoked, history.Span{From: now - noticeDelay, To: now})
 	case *wire.ChannelClose:
-		ch.closedByBroker(m)
+		ch.handleClose(m)
 	default:
 		if ch.pending == nil {
 			return fmt.Errorf("%s without a request", wire.MethodName(m.ID()))
@@ -123,13 +123,13 @@ func (ch *channel) handle(f wire.Frame) error {
 		if ok, declared := m.(*wire.QueueDeclareOk); declared {
 			ch.pending.request.Consumers = int(ok.ConsumerCount)
 		}
-		ch.answer(history.Done)
+		ch.completeCall(history.Done)
 	}
 	return nil
 }
 
-// closedByBroker handles a channel error. Only an error about the pending request refuses that.
-func (ch *channel) closedByBroker(m *wire.ChannelClose) {
+// handleError handles a channel error. Only an error about the pending request refuses that.
+func (ch *channel) handleClose(m *wire.ChannelClose) {
 	ch.send(ch.number, wire.ChannelCloseOk{})
 	how, from := history.Closed, ch.driver.now()-noticeDelay
 	if m.ReplyCode >= mq.FrameError {
@@ -139,7 +139,7 @@ func (ch *channel) closedByBroker(m *wire.ChannelClose) {
 		c.request.Error = m.ReplyText
 		if class, method := c.method.ID(); how == history.Closed && class == m.ClassID && method == m.MethodID {
 			c.request.Code, from = int(m.ReplyCode), c.request.From
-			ch.answer(history.Refused)
+			ch.completeCall(history.Refused)
 		}
 	}
 	ch.end(how, from)
@@ -152,9 +152,9 @@ func (ch *channel) beginClose(at history.Time) { ch.closing, ch.record.End.From 
 func (ch *channel) end(how history.Ending, from history.Time) {
 	r := ch.record
 	r.Ending, r.End = how, history.Span{From: min(r.End.From, from), To: ch.driver.now()}
-	ch.answer(history.Unknown)
+	ch.completeCall(history.Unknown)
 	ch.confirm(ch.published, true, history.Unknown)
-	ch.finish(ch.uncommitted, history.Refused)
+	ch.setOutcome(ch.uncommitted, history.Refused)
 	for len(ch.consumers) > 0 {
 		ch.endConsumer(ch.consumers[0].tag, how, r.End)
 	}

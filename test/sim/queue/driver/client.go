@@ -27,7 +27,7 @@ type client struct {
 
 // enqueue runs work after the client's earlier steps. The driver's mutex is held.
 func (c *client) enqueue(work func()) <-chan struct{} {
-	c.idle = c.driver.after(c.idle, work)
+	c.idle = c.driver.runAfter(c.idle, work)
 	return c.idle
 }
 

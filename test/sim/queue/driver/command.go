@@ -20,15 +20,15 @@ import (
 // loginPause separates the attempts of a login step.
 const loginPause = 40 * time.Millisecond
 
-// command performs an operator's command and records it.
-func (d *Driver) command(s ops.Step) {
+// runCommand performs an operator's command and records it.
+func (d *Driver) runCommand(s ops.Step) {
 	d.mu.Lock()
-	r := d.request(s, nil)
+	r := d.recordRequest(s, nil)
 	if s.Op == ops.AddUser || s.Op == ops.ChangePassword {
 		d.password = s.Password
 	}
 	d.mu.Unlock()
-	err := d.run(d.node(s), r)
+	err := d.sendCommand(d.node(s), r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	r.To, r.Outcome = d.now(), outcome(s.Op, err)
@@ -60,7 +60,7 @@ func outcome(op ops.Op, err error) history.Outcome {
 	return history.Unknown
 }
 
-func (d *Driver) run(node int, r *history.Request) error {
+func (d *Driver) sendCommand(node int, r *history.Request) error {
 	if r.Group {
 		return d.retryGroup(node, r)
 	}
@@ -75,9 +75,9 @@ func (d *Driver) run(node int, r *history.Request) error {
 	case ops.Import:
 		return d.importDefinitions(node, r.Step)
 	case ops.CancelMove:
-		return d.onFirst(node, api.Request{Verb: "list_moves"}, "id", r.Op)
+		return d.runOnFirstRow(node, api.Request{Verb: "list_moves"}, "id", r.Op)
 	case ops.CancelDelayed, ops.SendDelayed:
-		return d.onFirst(node, api.Request{Verb: "list_delayed_messages", Args: []string{r.Exchange}}, "position", r.Op)
+		return d.runOnFirstRow(node, api.Request{Verb: "list_delayed_messages", Args: []string{r.Exchange}}, "position", r.Op)
 	}
 	_, err := d.control(node, d.commandLine(r.Step))
 	if err == nil && r.Op == ops.AddVHost {
@@ -86,8 +86,8 @@ func (d *Driver) run(node int, r *history.Request) error {
 	return err
 }
 
-// onFirst runs a command on the first row of a list, which it names by a column.
-func (d *Driver) onFirst(node int, list api.Request, column string, op ops.Op) error {
+// runOnFirstRow runs a command on the first row of a list, which it names by a column.
+func (d *Driver) runOnFirstRow(node int, list api.Request, column string, op ops.Op) error {
 	reply, err := d.control(node, list)
 	if err != nil || len(reply.Rows) == 0 {
 		return errors.Join(errNothingToDo, err)
@@ -152,7 +152,7 @@ func (d *Driver) control(node int, r api.Request) (reply api.Reply, err error) {
 	if err != nil {
 		return reply, err
 	}
-	response, err := d.http(node, http.MethodPost, api.ControlPath, request, adminUser, adminPassword)
+	response, err := d.doHTTP(node, http.MethodPost, api.ControlPath, request, adminUser, adminPassword)
 	if err != nil {
 		return reply, err
 	}
@@ -161,8 +161,8 @@ func (d *Driver) control(node int, r api.Request) (reply api.Reply, err error) {
 	return reply, decoder.Decode(&reply)
 }
 
-// http returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.
-func (d *Driver) http(node int, method, path string, body []byte, user, password string) ([]byte, error) {
+// doHTTP returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.
+func (d *Driver) doHTTP(node int, method, path string, body []byte, user, password string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseWait)
 	defer cancel()
 	client, base := d.broker.HTTP(node)
@@ -193,8 +193,8 @@ type statusError struct {
 
 func (e *statusError) Unwrap() error { return e.error }
 
-// logins tries the restricted user's credentials several times, on each node in turn.
-func (d *Driver) logins(s ops.Step) {
+// tryLogins tries the restricted user's credentials several times, on each node in turn.
+func (d *Driver) tryLogins(s ops.Step) {
 	for i := range max(s.Count, 1) {
 		node := d.broker.Node(d.specs[s.Client].Node + i)
 		if s.Op == ops.HTTPLogin {
@@ -212,9 +212,9 @@ func (d *Driver) logins(s ops.Step) {
 
 func (d *Driver) httpLogin(node int, s ops.Step) {
 	d.mu.Lock()
-	r := d.request(s, nil)
+	r := d.recordRequest(s, nil)
 	d.mu.Unlock()
-	_, err := d.http(node, http.MethodGet, "/api/whoami", nil, d.name, s.Password)
+	_, err := d.doHTTP(node, http.MethodGet, "/api/whoami", nil, d.name, s.Password)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if r.To, r.Outcome = d.now(), history.Done; err != nil {

@@ -33,7 +33,7 @@ type protocol interface {
 	send(channel uint16, m wire.Method)
 	// appendMessage encodes the message that the open channel has tracked last.
 	appendMessage(frames []byte, m *history.Message) []byte
-	appendSettlements(frames []byte, all []held) []byte
+	appendSettlements(frames []byte, all []heldDelivery) []byte
 }
 
 // connection is a connection with at most one open channel.
@@ -58,7 +58,7 @@ func (d *Driver) connect(node int, c *client, stompVersion, password string) (co
 	user, login := d.name, new(history.Request)
 	d.mu.Lock()
 	if restricted {
-		login = d.request(ops.Step{Op: ops.Login, Password: password}, nil)
+		login = d.recordRequest(ops.Step{Op: ops.Login, Password: password}, nil)
 	} else {
 		user, password = adminUser, adminPassword
 	}
@@ -79,7 +79,7 @@ func (d *Driver) connect(node int, c *client, stompVersion, password string) (co
 	if c != nil {
 		c.connection = conn
 	}
-	d.readers.Go(conn.read)
+	d.readers.Go(conn.readLoop)
 	return conn, false
 }
 
@@ -107,8 +107,8 @@ func (c *connection) dial(stompVersion, user, password string) (err error) {
 // write ignores errors: the reader sees that the socket has failed.
 func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
 
-// read handles frames until the connection ends.
-func (c *connection) read() {
+// readLoop handles frames until the connection ends.
+func (c *connection) readLoop() {
 	d := c.driver
 	for {
 		handle, err := c.next()
@@ -146,7 +146,7 @@ func (c *connection) close() {
 		c.send(0, wire.ConnectionClose{ReplyCode: 200})
 	}
 	d.mu.Unlock()
-	await(c.ended, responseWait)
+	awaitClosed(c.ended, responseWait)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.end(history.Lost)

@@ -21,10 +21,10 @@ type deliveries struct {
 	prefetch     int
 	sharedLimit  bool // a global prefetch was set
 	incoming     incoming
-	gets         int    // messages that the current Get step has received
-	held         []held // not settled
-	unapplied    []held // settled in the open transaction
-	deferred     []held // to be settled after the commit that is in flight
+	gets         int            // messages that the current Get step has received
+	held         []heldDelivery // not settled
+	unapplied    []heldDelivery // settled in the open transaction
+	deferred     []heldDelivery // to be settled after the commit that is in flight
 	commitQueued bool
 }
 
@@ -34,7 +34,7 @@ type consumer struct {
 	received int
 }
 
-type held struct {
+type heldDelivery struct {
 	tag        uint64
 	record     *history.Delivery
 	settlement ops.Settlement
@@ -50,7 +50,7 @@ type incoming struct {
 
 func (ch *channel) consume(s ops.Step) *history.Request {
 	tag := fmt.Sprint("consumer-", ch.nextTag())
-	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: table(s.Args)}
+	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: toTable(s.Args)}
 	return ch.call(s, m, func(r *history.Request) func() {
 		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
 		if ch.sharedLimit {
@@ -131,8 +131,8 @@ func (ch *channel) recoverHeld(s ops.Step) {
 	})
 }
 
-// content handles a header or body frame.
-func (ch *channel) content(f wire.Frame) error {
+// handleContent handles a header or body frame.
+func (ch *channel) handleContent(f wire.Frame) error {
 	in := &ch.incoming
 	switch {
 	case in.method == nil:
@@ -159,7 +159,7 @@ func (ch *channel) content(f wire.Frame) error {
 func (ch *channel) receive(in *incoming) error {
 	h := &ch.driver.history
 	d := &history.Delivery{
-		Message: identify(h.Messages, &in.properties, in.body), Deaths: deaths(&in.properties),
+		Message: identify(h.Messages, &in.properties, in.body), Deaths: parseDeaths(&in.properties),
 		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never,
 	}
 	switch m := in.method.(type) {
@@ -167,15 +167,15 @@ func (ch *channel) receive(in *incoming) error {
 		if d.Message >= 0 {
 			h.Messages[d.Message].Returned = true
 		} else {
-			ch.noteAddress(ops.ReplyQueue, in.properties.ReplyTo)
+			ch.setReplyAddress(ops.ReplyQueue, in.properties.ReplyTo)
 		}
 	case *wire.BasicGetOk:
 		if ch.pending == nil {
 			return errors.New("basic.get-ok without a request")
 		}
 		d.Redelivered, d.Request = m.Redelivered, ch.pending.request
-		ch.answer(history.Done)
-		ch.react(d, m.DeliveryTag, ch.gets)
+		ch.completeCall(history.Done)
+		ch.handleDelivery(d, m.DeliveryTag, ch.gets)
 	case *wire.BasicDeliver:
 		at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == m.ConsumerTag })
 		if at < 0 {
@@ -184,14 +184,14 @@ func (ch *channel) receive(in *incoming) error {
 		}
 		c := ch.consumers[at]
 		d.Redelivered, d.Request, d.Consumer = m.Redelivered, c.record.Start, c.record
-		ch.react(d, m.DeliveryTag, c.received)
+		ch.handleDelivery(d, m.DeliveryTag, c.received)
 		c.received++
 	}
 	return nil
 }
 
-// react records the n-th delivery of a step, and settles it as the step says.
-func (ch *channel) react(d *history.Delivery, tag uint64, n int) {
+// handleDelivery records the n-th delivery of a step, and settles it as the step says.
+func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 	driver := ch.driver
 	driver.history.Deliveries = append(driver.history.Deliveries, d)
 	if d.Request.NoAck {
@@ -203,18 +203,18 @@ func (ch *channel) react(d *history.Delivery, tag uint64, n int) {
 		s = all[n%len(all)]
 	}
 	if s == ops.Hold || ch.closing {
-		ch.held = append(ch.held, held{tag: tag, record: d})
+		ch.held = append(ch.held, heldDelivery{tag: tag, record: d})
 		return
 	}
-	ch.sendSettlements(append(ch.takeCovered(d.Consumer, s), held{tag, d, s})...)
+	ch.sendSettlements(append(ch.takeCovered(d.Consumer, s), heldDelivery{tag, d, s})...)
 }
 
 // takeCovered returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
-func (ch *channel) takeCovered(c *history.Consumer, s ops.Settlement) (covered []held) {
-	ch.held = slices.DeleteFunc(ch.held, func(h held) bool {
+func (ch *channel) takeCovered(c *history.Consumer, s ops.Settlement) (covered []heldDelivery) {
+	ch.held = slices.DeleteFunc(ch.held, func(h heldDelivery) bool {
 		included := h.record.Consumer == c && h.record.Request.Cumulative
 		if included {
-			covered = append(covered, held{h.tag, h.record, s})
+			covered = append(covered, heldDelivery{h.tag, h.record, s})
 		}
 		return included
 	})
@@ -238,7 +238,7 @@ func (ch *channel) settle(n int, s ops.Settlement) {
 }
 
 // sendSettlements waits for the end of a commit: RabbitMQ closes a connection that settles during one.
-func (ch *channel) sendSettlements(all ...held) {
+func (ch *channel) sendSettlements(all ...heldDelivery) {
 	if ch.pending != nil && ch.pending.request.Op == ops.Commit {
 		ch.deferred = append(ch.deferred, all...)
 		return
@@ -252,7 +252,7 @@ func (ch *channel) sendSettlements(all ...held) {
 	}
 }
 
-func (ch *channel) recordSettlement(h held) {
+func (ch *channel) recordSettlement(h heldDelivery) {
 	if ch.record.Transactional {
 		ch.unapplied = append(ch.unapplied, h)
 	} else {

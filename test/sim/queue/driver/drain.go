@@ -13,9 +13,9 @@ const resourceLocked = 405
 // BeginDrain makes all clients acknowledge the messages that they hold and receive from now on.
 func (d *Driver) BeginDrain() {
 	// Steps may have failed, or been removed by the shrinker.
-	d.command(ops.Step{Op: ops.AddVHost})
+	d.runCommand(ops.Step{Op: ops.AddVHost})
 	if d.hasUser() {
-		d.command(ops.Step{Op: ops.SetPermissions, Pattern: ".*"})
+		d.runCommand(ops.Step{Op: ops.SetPermissions, Pattern: ".*"})
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -39,10 +39,10 @@ func (d *Driver) hasUser() bool {
 func (d *Driver) Drain(queues []string) {
 	for _, q := range queues {
 		step := ops.Step{Op: ops.Consume, Queue: q}
-		if d.consumed(q) || d.performOn(d.drainer(q), step).Code != resourceLocked {
+		if d.hasConsumer(q) || d.performOn(d.drainer(q), step).Code != resourceLocked {
 			continue
 		}
-		if owner := d.owner(q); owner != nil {
+		if owner := d.exclusiveOwner(q); owner != nil {
 			d.performOn(owner, step)
 		}
 	}
@@ -62,7 +62,7 @@ func (d *Driver) performOn(c *client, s ops.Step) *history.Request {
 	return r
 }
 
-func (d *Driver) consumed(queue string) bool {
+func (d *Driver) hasConsumer(queue string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(d.history.Consumers, func(c *history.Consumer) bool {
@@ -81,8 +81,8 @@ func (d *Driver) drainer(queue string) *client {
 	return d.drainers[queue]
 }
 
-// owner returns the connected client that last declared a queue exclusively, or nil.
-func (d *Driver) owner(queue string) *client {
+// exclusiveOwner returns the connected client that last declared a queue exclusively, or nil.
+func (d *Driver) exclusiveOwner(queue string) *client {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, r := range slices.Backward(d.history.Requests) {

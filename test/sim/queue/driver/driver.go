@@ -72,39 +72,39 @@ func (d *Driver) now() history.Time {
 
 // startStep starts a step. wait returns when the next step may begin.
 func (d *Driver) startStep(s ops.Step) (wait func()) {
-	c, done := d.clients[s.Client], d.begin(s)
+	c, done := d.clients[s.Client], d.launch(s)
 	return func() {
-		if c.blocked != nil && !await(c.blocked, time.Microsecond) {
+		if c.blocked != nil && !awaitClosed(c.blocked, time.Microsecond) {
 			return // the other clients continue during an outage
 		}
-		if !await(done, stepWait) {
+		if !awaitClosed(done, stepWait) {
 			c.blocked = done
 		}
 	}
 }
 
-// begin starts a step. Commands keep their place among the steps of their client.
-func (d *Driver) begin(s ops.Step) <-chan struct{} {
+// launch starts a step. Commands keep their place among the steps of their client.
+func (d *Driver) launch(s ops.Step) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
 	switch {
 	case s.Op == ops.Tail:
-		return d.after(nil, func() { d.tail(s) })
+		return d.runAfter(nil, func() { d.tail(s) })
 	case s.Op == ops.List:
-		return d.after(nil, func() { d.list(s) })
+		return d.runAfter(nil, func() { d.listConnections(s) })
 	case s.Op == ops.Login || s.Op == ops.HTTPLogin:
-		return d.after(nil, func() { d.logins(s) })
+		return d.runAfter(nil, func() { d.tryLogins(s) })
 	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
-		return d.after(c.idle, func() { d.command(s) }) // these last long, and overlap the client's next steps
+		return d.runAfter(c.idle, func() { d.runCommand(s) }) // these last long, and overlap the client's next steps
 	case s.Op.IsCommand():
-		return c.enqueue(func() { d.command(s) })
+		return c.enqueue(func() { d.runCommand(s) })
 	}
 	return c.enqueue(func() { c.perform(s) })
 }
 
-// after runs work once previous is closed, or at once if it is nil.
-func (d *Driver) after(previous <-chan struct{}, work func()) <-chan struct{} {
+// runAfter runs work once previous is closed, or at once if it is nil.
+func (d *Driver) runAfter(previous <-chan struct{}, work func()) <-chan struct{} {
 	done := make(chan struct{})
 	d.pending.Go(func() {
 		defer close(done)
@@ -135,21 +135,21 @@ func (d *Driver) Close() {
 	d.mu.Unlock()
 	d.readers.Wait()
 	d.pending.Wait()
-	d.command(ops.Step{Op: ops.DeleteVHost})
+	d.runCommand(ops.Step{Op: ops.DeleteVHost})
 	if d.hasUser() {
-		d.command(ops.Step{Op: ops.DeleteUser})
+		d.runCommand(ops.Step{Op: ops.DeleteUser})
 	}
 }
 
-// request records the start of a step. d.mu is held.
-func (d *Driver) request(s ops.Step, ch *history.Channel) *history.Request {
+// recordRequest records the start of a step. d.mu is held.
+func (d *Driver) recordRequest(s ops.Step, ch *history.Channel) *history.Request {
 	r := &history.Request{Step: s, Span: history.Span{From: d.now(), To: history.Never}, Channel: ch}
 	d.history.Requests = append(d.history.Requests, r)
 	return r
 }
 
-// await reports whether done was closed within the limit.
-func await(done <-chan struct{}, limit time.Duration) bool {
+// awaitClosed reports whether done was closed within the limit.
+func awaitClosed(done <-chan struct{}, limit time.Duration) bool {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {
@@ -162,6 +162,6 @@ func await(done <-chan struct{}, limit time.Duration) bool {
 
 func pause(d time.Duration) {
 	if d > 0 {
-		await(nil, d)
+		awaitClosed(nil, d)
 	}
 }

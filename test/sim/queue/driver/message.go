@@ -41,7 +41,7 @@ func properties(m *history.Message) format.Properties {
 	if m.TTLMs > 0 {
 		p.Present, p.Expiration = p.Present|format.HasExpiration, strconv.Itoa(m.TTLMs)
 	}
-	p.Headers = table(m.Headers())
+	p.Headers = toTable(m.Headers())
 	for i, f := range p.Headers {
 		if f.Key == "CC" || f.Key == "BCC" {
 			p.Headers[i].Value = []any{f.Value}
@@ -63,7 +63,7 @@ func identify(published []*history.Message, p *format.Properties, received []byt
 	return id
 }
 
-func deaths(p *format.Properties) (all []history.Death) {
+func parseDeaths(p *format.Properties) (all []history.Death) {
 	header, _ := p.Headers.Get("x-death")
 	entries, _ := header.([]any)
 	for _, e := range entries {

@@ -18,14 +18,14 @@ func (ch *channel) perform(s ops.Step) {
 		ch.publish(s)
 	case ops.Consume:
 		if ch.consume(s); s.Queue == ops.ReplyQueue {
-			ch.askForAddress(s.Queue)
+			ch.requestReplyAddress(s.Queue)
 		}
 	case ops.Get:
 		ch.get(s)
 	case ops.Qos:
 		ch.qos(s)
 	default:
-		ch.call(s, method(s), nil)
+		ch.call(s, methodFor(s), nil)
 	}
 }
 
@@ -64,14 +64,14 @@ func (ch *channel) performIfOpen(s ops.Step) {
 // stopReading ignores the step unless the client has had time to catch up with the previous one.
 func (ch *channel) stopReading(s ops.Step) {
 	if lasts := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
-		r := ch.driver.request(s, ch.record)
+		r := ch.driver.recordRequest(s, ch.record)
 		r.To, r.Outcome, ch.resumeAt = r.From+lasts, history.Done, time.Now().Add(lasts)
 	}
 }
 
-// method returns the method of a step that changes the topology or purges a queue.
-func method(s ops.Step) wire.Method {
-	args := table(s.Args)
+// methodFor returns the method of a step that changes the topology or purges a queue.
+func methodFor(s ops.Step) wire.Method {
+	args := toTable(s.Args)
 	switch {
 	case s.Op == ops.DeclareQueue:
 		durable := !s.Transient && !s.Exclusive
@@ -96,7 +96,7 @@ func method(s ops.Step) wire.Method {
 	panic("client: unknown step " + s.Op)
 }
 
-func table(args ops.Table) (t mq.Table) {
+func toTable(args ops.Table) (t mq.Table) {
 	for _, key := range slices.Sorted(maps.Keys(args)) {
 		value := args[key]
 		if n, ok := args.Int(key); ok {

@@ -47,7 +47,7 @@ func (ch *channel) publish(s ops.Step) {
 	if s.Message.NoReceipt {
 		ch.connection.close()
 	} else if !s.Async && confirmed != nil {
-		await(confirmed, stepWait)
+		awaitClosed(confirmed, stepWait)
 	}
 }
 
@@ -69,7 +69,7 @@ func (ch *channel) confirm(tag uint64, multiple bool, o history.Outcome) {
 	}
 	for t, m := range ch.unconfirmed {
 		if t == tag || multiple && t < tag {
-			ch.finish([]*history.Message{m}, o)
+			ch.setOutcome([]*history.Message{m}, o)
 			delete(ch.unconfirmed, t)
 		}
 	}
@@ -78,7 +78,7 @@ func (ch *channel) confirm(tag uint64, multiple bool, o history.Outcome) {
 	}
 }
 
-func (ch *channel) finish(messages []*history.Message, o history.Outcome) {
+func (ch *channel) setOutcome(messages []*history.Message, o history.Outcome) {
 	for _, m := range messages {
 		m.To, m.Outcome = ch.driver.now(), o
 	}
@@ -97,7 +97,7 @@ func (ch *channel) commit() {
 			s.record.Settlement, s.record.SettledAt = s.settlement, ch.driver.now() // in the order in which they were sent
 		}
 		return func() {
-			ch.finish(messages, history.Done)
+			ch.setOutcome(messages, history.Done)
 			for _, s := range settled {
 				s.record.CommittedAt = r.To
 			}
@@ -109,7 +109,7 @@ func (ch *channel) commit() {
 	if r.Outcome != history.Done {
 		ch.driver.mu.Lock()
 		defer ch.driver.mu.Unlock()
-		ch.finish(messages, history.Unknown)
+		ch.setOutcome(messages, history.Unknown)
 	}
 }
 
@@ -127,7 +127,7 @@ func (ch *channel) rollback() {
 		return
 	}
 	ch.call(ops.Step{Op: ops.Rollback}, wire.TxRollback{}, func(*history.Request) func() {
-		ch.finish(ch.uncommitted, history.Refused)
+		ch.setOutcome(ch.uncommitted, history.Refused)
 		ch.held = append(ch.unapplied, ch.held...)
 		ch.uncommitted, ch.unapplied = nil, nil
 		return nil

@@ -12,9 +12,9 @@ type requester struct {
 	address  string
 }
 
-// askForAddress makes the broker reveal the address of the channel's consumer of direct replies. It
+// requestReplyAddress makes the broker reveal the address of the channel's consumer of direct replies. It
 // sends a request that reaches no queue, and so comes back with its reply-to property rewritten.
-func (ch *channel) askForAddress(queue string) {
+func (ch *channel) requestReplyAddress(queue string) {
 	ch.driver.mu.Lock()
 	defer ch.driver.mu.Unlock()
 	if ch.record.Ending != history.Open || ch.record.Transactional {
@@ -26,8 +26,8 @@ func (ch *channel) askForAddress(queue string) {
 	ch.write(wire.AppendHeader(frames, ch.number, classBasic, 0, properties))
 }
 
-// noteAddress makes the channel's consumer the destination of all further replies.
-func (ch *channel) noteAddress(queue, address string) {
+// setReplyAddress makes the channel's consumer the destination of all further replies.
+func (ch *channel) setReplyAddress(queue, address string) {
 	for _, c := range ch.consumers {
 		if c.record.Start.Queue == queue {
 			ch.driver.requester = requester{c.record, address}

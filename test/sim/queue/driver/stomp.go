@@ -32,8 +32,8 @@ type stomp struct {
 type receipt struct {
 	id   string
 	sent history.Time
-	// then handles its arrival.
-	then func()
+	// onArrival handles its arrival.
+	onArrival func()
 	// refusable is set for a frame that has no effect if the broker responds with an error.
 	refusable bool
 }
@@ -61,22 +61,22 @@ func (c *stomp) requestReceipt(r receipt) string {
 
 func (c *stomp) send(_ uint16, m wire.Method) {
 	ch := c.channel
-	answer := receipt{then: func() { ch.answer(history.Done) }}
+	response := receipt{onArrival: func() { ch.completeCall(history.Done) }}
 	switch m := m.(type) {
 	case wire.ChannelOpen, wire.ConfirmSelect, wire.BasicQos: // these need no frame
-		answer.then()
+		response.onArrival()
 	case wire.TxSelect:
-		c.write(remote.AppendSTOMP(nil, "BEGIN", nil, transactionHeader, c.requestReceipt(answer)))
+		c.write(remote.AppendSTOMP(nil, "BEGIN", nil, transactionHeader, c.requestReceipt(response)))
 	case wire.TxCommit:
-		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "COMMIT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "COMMIT", nil, transactionHeader, c.requestReceipt(response)), "BEGIN", nil, transactionHeader))
 	case wire.TxRollback:
-		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(answer)), "BEGIN", nil, transactionHeader))
+		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(response)), "BEGIN", nil, transactionHeader))
 	case wire.BasicConsume:
 		c.subscribe(m.ConsumerTag, ch.pending.request.Step)
 	case wire.BasicCancel:
-		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(answer)))
+		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(response)))
 	case wire.ConnectionClose:
-		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{then: func() {
+		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{onArrival: func() {
 			if ch != nil { // a login probe has none
 				ch.confirm(ch.published, true, history.Done)
 			}
@@ -99,14 +99,14 @@ func (c *stomp) subscribe(id string, s ops.Step) {
 	if s.SubscribesToExchange() {
 		headers = append(headers, destination(s.Exchange, s.Key), "x-queue-name:"+s.Queue, "durable:true", "auto-delete:false", "exclusive:false")
 		ch.pending.implied = []*history.Request{
-			c.driver.request(ops.Step{Op: ops.DeclareQueue, Queue: s.Queue}, ch.record),
-			c.driver.request(ops.Step{Op: ops.Bind, Exchange: s.Exchange, Key: s.Key, ToQueue: s.Queue}, ch.record),
+			c.driver.recordRequest(ops.Step{Op: ops.DeclareQueue, Queue: s.Queue}, ch.record),
+			c.driver.recordRequest(ops.Step{Op: ops.Bind, Exchange: s.Exchange, Key: s.Key, ToQueue: s.Queue}, ch.record),
 		}
 	} else {
 		headers = append(headers, destination("", s.Queue))
 	}
-	answer := receipt{then: func() { ch.answer(history.Done) }, refusable: !s.SubscribesToExchange()}
-	c.write(remote.AppendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(answer))...))
+	response := receipt{onArrival: func() { ch.completeCall(history.Done) }, refusable: !s.SubscribesToExchange()}
+	c.write(remote.AppendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(response))...))
 }
 
 func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
@@ -114,14 +114,14 @@ func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
 	if tag := ch.published; ch.record.Transactional {
 		headers = append(headers, transactionHeader)
 	} else if !m.NoReceipt {
-		headers = append(headers, c.requestReceipt(receipt{then: func() { ch.confirm(tag, false, history.Done) }}))
+		headers = append(headers, c.requestReceipt(receipt{onArrival: func() { ch.confirm(tag, false, history.Done) }}))
 	}
 	return remote.AppendSTOMP(frames, "SEND", body(m), headers...)
 }
 
 // appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that are
 // settled alike. Outside a transaction, about every second frame requests a receipt.
-func (c *stomp) appendSettlements(frames []byte, all []held) []byte {
+func (c *stomp) appendSettlements(frames []byte, all []heldDelivery) []byte {
 	first := 0
 	for i, h := range all {
 		if h.record.Request.Cumulative && i+1 < len(all) && all[i+1].record.Consumer == h.record.Consumer && all[i+1].settlement == h.settlement {
@@ -131,7 +131,7 @@ func (c *stomp) appendSettlements(frames []byte, all []held) []byte {
 		if first = i + 1; c.channel.record.Transactional {
 			headers = append(headers, transactionHeader)
 		} else if h.record.Message%2 == 0 {
-			headers = append(headers, c.requestReceipt(receipt{then: func() {
+			headers = append(headers, c.requestReceipt(receipt{onArrival: func() {
 				for _, h := range covered {
 					h.record.CommittedAt = c.driver.now()
 				}
@@ -149,7 +149,7 @@ func (c *stomp) appendSettlements(frames []byte, all []held) []byte {
 func (c *stomp) next() (handle func() error, err error) {
 	f, err := remote.ReadSTOMP(c.reader)
 	if errors.Is(err, remote.ErrNoNUL) {
-		return func() error { return c.violation("%v", err) }, nil
+		return func() error { return c.protocolError("%v", err) }, nil
 	}
 	return func() error { return c.handle(f) }, err
 }
@@ -167,23 +167,23 @@ func (c *stomp) handle(f remote.STOMPFrame) error {
 		return ch.receive(&incoming{method: m, properties: propertiesOf(f), body: f.Body})
 	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
 		if len(c.awaited) == 0 || c.awaited[0].id != f.Headers["receipt-id"] {
-			return c.violation("receipt %q is out of order", f.Headers["receipt-id"])
+			return c.protocolError("receipt %q is out of order", f.Headers["receipt-id"])
 		}
 		r := c.awaited[0]
 		c.awaited = c.awaited[1:]
-		r.then()
+		r.onArrival()
 	case f.Headers["message"] == "Server cancelled subscription" && ch != nil:
 		now := c.driver.now()
 		ch.endConsumer(f.Headers["subscription"], history.Revoked, history.Span{From: now - noticeDelay, To: now})
 	default:
-		return c.closedByBroker(f)
+		return c.handleError(f)
 	}
 	return nil
 }
 
-// closedByBroker handles the ERROR that ends a connection. An error that would close only an AMQP
+// handleError handles the ERROR that ends a connection. An error that would close only an AMQP
 // channel, or that replaces a basic.nack, counts as caused by the client.
-func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
+func (c *stomp) handleError(f remote.STOMPFrame) error {
 	message, ch := f.Headers["message"], c.channel
 	c.record.Error = message + ": " + strings.TrimSpace(string(f.Body))
 	code := map[string]mq.Code{
@@ -191,11 +191,11 @@ func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
 	}[message]
 	switch {
 	case message == "Message not confirmed": // the DISCONNECT timed out
-		r := c.driver.request(ops.Step{Op: ops.CloseConnection}, nil)
+		r := c.driver.recordRequest(ops.Step{Op: ops.CloseConnection}, nil)
 		r.To, r.Error = r.From, history.NoResponse
 	case message == "Message rejected":
 	case f.Command != "ERROR" || message != strings.ToLower(message) || strings.Contains(c.record.Error, "unknown delivery tag"):
-		return c.violation("%s for a valid frame: %s", f.Command, c.record.Error)
+		return c.protocolError("%s for a valid frame: %s", f.Command, c.record.Error)
 	case code == 0:
 		return errors.New(c.record.Error)
 	}
@@ -204,7 +204,7 @@ func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
 	for _, r := range c.awaited {
 		if from = min(from, r.sent); r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
 			ch.pending.request.Code, ch.pending.request.Error = int(code), c.record.Error
-			ch.answer(history.Refused)
+			ch.completeCall(history.Refused)
 		}
 	}
 	c.record.End.From = min(c.record.End.From, from)
@@ -212,8 +212,8 @@ func (c *stomp) closedByBroker(f remote.STOMPFrame) error {
 	return nil
 }
 
-// violation records a frame that the broker must not send, and returns the error that ends the connection.
-func (c *stomp) violation(format string, args ...any) error {
+// protocolError records a frame that the broker must not send, and returns the error that ends the connection.
+func (c *stomp) protocolError(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
 	h := &c.driver.history
 	h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("STOMP connection at node%d: %v", c.record.Node, err))

@@ -32,7 +32,7 @@ func sendHeaders(m *history.Message) []string {
 		destination(m.Exchange, m.Key), fmt.Sprint("amqp-message-id:", m.ID), fmt.Sprint("content-length:", m.Bytes),
 		fmt.Sprint("persistent:", !m.Transient), optional(m.Priority > 0, "priority", m.Priority), optional(m.TTLMs > 0, "expiration", m.TTLMs),
 	}
-	for _, f := range table(m.Headers()) {
+	for _, f := range toTable(m.Headers()) {
 		headers = append(headers, fmt.Sprint(f.Key, ":", f.Value))
 	}
 	return headers

@@ -30,13 +30,13 @@ func (d *Driver) tail(s ops.Step) {
 	end := time.Now().Add(time.Duration(s.Count) * tailPause) // an outage does not prolong it
 	for i := 0; time.Now().Before(end); i++ {
 		node := d.broker.Node(d.specs[s.Client].Node + i)
-		response, err := d.http(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
+		response, err := d.doHTTP(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
 		var got api.Tailed
 		if err == nil && json.Unmarshal(response, &got) == nil {
 			query.Set("cursor", got.Cursor)
 			d.mu.Lock()
 			for j := range got.Items {
-				record.Shown = append(record.Shown, tailed(d.history.Messages, &got.Items[j]))
+				record.Shown = append(record.Shown, identifyTailed(d.history.Messages, &got.Items[j]))
 			}
 			d.mu.Unlock()
 		}
@@ -44,8 +44,8 @@ func (d *Driver) tail(s ops.Step) {
 	}
 }
 
-// tailed identifies a message of which a tail shows the beginning.
-func tailed(published []*history.Message, m *api.TailMessage) history.Tailed {
+// identifyTailed identifies a message of which a tail shows the beginning.
+func identifyTailed(published []*history.Message, m *api.TailMessage) history.Tailed {
 	headers, _ := m.Properties["headers"].(map[string]any)
 	shown := history.Tailed{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
 	start := []byte(m.Payload)

@@ -28,7 +28,7 @@ func (d *Driver) moveAsUser(node int, r *history.Request) error {
 	r.Password = d.password
 	d.mu.Unlock()
 	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + r.Queue + "/moves"
-	response, err := d.http(node, http.MethodPost, path, moveBody(r.Step), d.name, r.Password)
+	response, err := d.doHTTP(node, http.MethodPost, path, moveBody(r.Step), d.name, r.Password)
 	if status := (*statusError)(nil); errors.As(err, &status) && status.code < http.StatusInternalServerError {
 		return errors.Join(errNothingToDo, err)
 	}
@@ -46,7 +46,7 @@ func (d *Driver) moveAsUser(node int, r *history.Request) error {
 // which more dead letters can arrive.
 func (d *Driver) retryGroup(node int, r *history.Request) error {
 	vhost := url.PathEscape(d.name)
-	response, err := d.http(node, http.MethodGet, "/api/warren/dead-letters/"+vhost+"?queue="+r.Queue, nil, adminUser, adminPassword)
+	response, err := d.doHTTP(node, http.MethodGet, "/api/warren/dead-letters/"+vhost+"?queue="+r.Queue, nil, adminUser, adminPassword)
 	var inbox api.Inbox
 	if err != nil || json.Unmarshal(response, &inbox) != nil || len(inbox.Groups) == 0 {
 		return errors.Join(errNothingToDo, err)
@@ -60,7 +60,7 @@ func (d *Driver) retryGroup(node int, r *history.Request) error {
 		"to": map[string]any{"origin": true}, "rate": r.Rate, "queue_id": g.QueueID,
 		"dead_letters": api.DeadLetterSelection{Origin: g.Origin, Reason: g.Reason, FirstPosition: g.FirstPosition, LastPosition: g.LastPosition},
 	})
-	response, err = d.http(node, http.MethodPost, "/api/warren/queues/"+vhost+"/"+r.Queue+"/moves", body, adminUser, adminPassword)
+	response, err = d.doHTTP(node, http.MethodPost, "/api/warren/queues/"+vhost+"/"+r.Queue+"/moves", body, adminUser, adminPassword)
 	var m api.Move
 	if err != nil || json.Unmarshal(response, &m) != nil {
 		return fmt.Errorf("no move in the response %q: %w", response, err)
@@ -73,9 +73,9 @@ func (d *Driver) watchMove(node int, id string, r *history.Request) error {
 	moved, before := uint64(0), r.From
 	for range movePollsMax {
 		d.mu.Lock()
-		asked := d.now()
+		polledAt := d.now()
 		d.mu.Unlock()
-		response, err := d.http(node, http.MethodGet, "/api/warren/moves/"+id, nil, adminUser, adminPassword)
+		response, err := d.doHTTP(node, http.MethodGet, "/api/warren/moves/"+id, nil, adminUser, adminPassword)
 		var m api.Move
 		if err != nil || json.Unmarshal(response, &m) != nil {
 			return fmt.Errorf("no progress in the response %q: %w", response, err)
@@ -85,7 +85,7 @@ func (d *Driver) watchMove(node int, id string, r *history.Request) error {
 			r.Progress = append(r.Progress, history.Span{From: before, To: d.now()})
 			d.mu.Unlock()
 		}
-		moved, before = m.Moved, asked
+		moved, before = m.Moved, polledAt
 		switch {
 		case m.State == "failed":
 			return errors.New(m.Reason)

@@ -72,7 +72,7 @@ func (w *workload) SetUp() bool {
 		w.programs[vhost].steps = append(w.programs[vhost].steps, *step)
 	}
 	return runner.All(w.programs, func(p *program) bool {
-		p.driver.command(ops.Step{Op: ops.AddVHost})
+		p.driver.runCommand(ops.Step{Op: ops.AddVHost})
 		return true
 	})
 }

@@ -43,7 +43,7 @@ func (g *generator) actions() []action {
 		{queueMoves, action{2, g.moveQueue}},
 		{messageMoves, action{2, g.moveMessages}},
 		{backups, action{2, g.backup}},
-		{operators, action{2, g.operate}},
+		{operators, action{2, g.operatorCommand}},
 	} {
 		if g.enabled[a.needs] {
 			all = append(all, action{a.weight * pick(g, 1, 1, 2), a.steps})
@@ -52,8 +52,8 @@ func (g *generator) actions() []action {
 	return all
 }
 
-// toReceiver makes the client and the queue of a recent consume or get the subjects of the action.
-func (g *generator) toReceiver() {
+// selectReceiver makes the client and the queue of a recent consume or get the subjects of the action.
+func (g *generator) selectReceiver() {
 	if n := len(g.receivers); n > 0 {
 		r := pick(g, g.receivers[max(0, n-3):]...)
 		g.client, g.queue = r.Client, r.Queue
@@ -108,8 +108,8 @@ func (g *generator) retryRefused() []Step {
 	filler := Step{Op: Publish, Key: queue, Count: 1, Message: Message{Bytes: 16}}
 	refused := Step{Op: Publish, Exchange: exchange, Key: "a", Count: 1, Message: g.message()}
 	refused.Message.DedupKey = fmt.Sprint("r", g.rnd.IntN(1000))
-	room := Step{Op: Get, Queue: queue, Count: 2, Settlements: []Settlement{Ack}}
-	for _, s := range []Step{filler, refused, room, refused} {
+	drain := Step{Op: Get, Queue: queue, Count: 2, Settlements: []Settlement{Ack}}
+	for _, s := range []Step{filler, refused, drain, refused} {
 		if steps = append(steps, s); g.enabled[transactions] {
 			steps = append(steps, Step{Op: Commit})
 		}
@@ -223,7 +223,7 @@ func (g *generator) qos() []Step {
 
 // settle is sometimes followed at once by an operation that must see its effect.
 func (g *generator) settle() []Step {
-	g.toReceiver()
+	g.selectReceiver()
 	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.settlement()}}}
 	if g.uses(requeues, 0.1) {
 		steps[0] = Step{Op: Recover}
@@ -247,7 +247,7 @@ func (g *generator) settle() []Step {
 }
 
 func (g *generator) cancel() []Step {
-	g.toReceiver()
+	g.selectReceiver()
 	if g.chance(0.4) {
 		p := g.publish()
 		p[0].Async = true
@@ -279,7 +279,7 @@ func (g *generator) endTransaction() []Step {
 }
 
 func (g *generator) disconnect() []Step {
-	g.toReceiver()
+	g.selectReceiver()
 	s := Step{Op: pick(g, CloseChannel, CloseChannel, CloseConnection, Crash, StopReading)}
 	if s.Op == StopReading {
 		s.Count = pick(g, 20, 200, 1000)

@@ -6,14 +6,14 @@ import "slices"
 
 func (g *generator) changePolicy() []Step {
 	set := g.policy()
-	steps := pick(g, []Step{set}, []Step{set, clearing(set)}, []Step{clearing(set)})
+	steps := pick(g, []Step{set}, []Step{set, clearPolicyStep(set)}, []Step{clearPolicyStep(set)})
 	if g.chance(0.5) { // the change must count for the next step, on every node
 		steps = append(steps, pick(g, g.publish, g.publish, g.settle)()...)
 	}
 	return steps
 }
 
-func clearing(policy Step) Step {
+func clearPolicyStep(policy Step) Step {
 	if policy.Op == SetOperatorPolicy {
 		return Step{Op: ClearOperatorPolicy, Name: policy.Name}
 	}
@@ -105,7 +105,7 @@ func (g *generator) backup() []Step {
 	return []Step{{Op: Backup}}
 }
 
-func (g *generator) operate() []Step {
+func (g *generator) operatorCommand() []Step {
 	choices := []Step{
 		{Op: CloseAllConnections}, {Op: CloseAllConnections}, {Op: CloseUserConnections}, {Op: TraceOn}, {Op: TraceOff},
 		{Op: SetVHostLimits, Count: len(g.queues)}, {Op: ClearVHostLimits},

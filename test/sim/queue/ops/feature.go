@@ -50,9 +50,9 @@ const (
 	featureCount
 )
 
-// share is the probability that a schedule uses a feature. Features that excuse the loss of many
+// probability is the probability that a schedule uses a feature. Features that excuse the loss of many
 // messages are rare, and features that others depend on are frequent.
-func (f feature) share() float64 {
+func (f feature) probability() float64 {
 	switch f {
 	case consumers:
 		return 0.8

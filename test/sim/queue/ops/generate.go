@@ -76,7 +76,7 @@ func generateBase(rnd *rand.Rand, limits tuning.Limits, programs int, portable b
 		g := &generator{rnd: rnd, portable: portable, limits: limits, declarations: map[string][]Step{}}
 		g.initProgram(w, vhost)
 		w.SetUp = append(w.SetUp, g.setUp()...)
-		w.programs, actions = append(w.programs, g), append(actions, g.work())
+		w.programs, actions = append(w.programs, g), append(actions, g.generateActions())
 	}
 	w.Steps = w.programs[0].interleave(actions)
 	return w
@@ -99,7 +99,7 @@ func (w *Workload) SteadyPublishes(latencyMs int) (steps []Step) {
 func (g *generator) initProgram(w *Workload, vhost int) {
 	g.intense, g.routed = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
 	for f := range featureCount {
-		g.enabled[f] = g.chance(f.share()) && (!g.portable || f.portable())
+		g.enabled[f] = g.chance(f.probability()) && (!g.portable || f.portable())
 	}
 	for i := range 2 + g.rnd.IntN(2) {
 		g.clients = append(g.clients, len(w.Clients))
@@ -125,9 +125,9 @@ func (g *generator) uses(f feature, p float64) bool {
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
 
-// work returns the actions of a program. An action is a few steps of one client that follow each
+// generateActions returns the actions of a program. An action is a few steps of one client that follow each
 // other closely. It often has the client or the queue of the action before it.
-func (g *generator) work() (program [][]Step) {
+func (g *generator) generateActions() (program [][]Step) {
 	var actions []func() []Step
 	for _, a := range g.actions() {
 		actions = append(actions, slices.Repeat([]func() []Step{a.steps}, a.weight)...)
