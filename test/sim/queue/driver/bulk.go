@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// So many connections with names of this length fill more than one page of a list between nodes. JSON
-	// needs six bytes for each character of the padding.
+	// These connections and names fill more than one page of a list between nodes. JSON needs six bytes for
+	// each character of the padding.
 	listedConnections = 32
 	listedNameBytes   = 7000
 )

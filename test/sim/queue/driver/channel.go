@@ -26,7 +26,7 @@ type call struct {
 	request *history.Request
 	method  wire.Method
 	done    chan struct{}
-	// onSuccess runs when the response arrives, before any later frame is handled.
+	// onSuccess runs when a successful response arrives, before any later frame is handled.
 	onSuccess func()
 	// implied are further requests that the same frame makes. They share its response.
 	implied []*history.Request
@@ -48,8 +48,8 @@ func (c *connection) newChannel(transactional bool) *channel {
 	return ch
 }
 
-// call sends a method and waits for its response. It records the step, unless that is empty.
-// begin, which may be nil, runs just before the method is sent, and returns call.then or nil.
+// call sends a method and waits for its response. It records the step, unless the step is empty. begin, which
+// may be nil, runs just before the method is sent, and returns call.onSuccess or nil.
 func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) func()) *history.Request {
 	d := ch.driver
 	d.mu.Lock()
@@ -128,7 +128,8 @@ func (ch *channel) handle(f wire.Frame) error {
 	return nil
 }
 
-// handleError handles a channel error. Only an error about the pending request refuses that.
+// handleClose handles a channel error. The pending request counts as refused only if the error names its
+// method.
 func (ch *channel) handleClose(m *wire.ChannelClose) {
 	ch.send(ch.number, wire.ChannelCloseOk{})
 	how, from := history.Closed, ch.driver.now()-noticeDelay
@@ -145,7 +146,7 @@ func (ch *channel) handleClose(m *wire.ChannelClose) {
 	ch.end(how, from)
 }
 
-// beginClose stops all further frames of the client.
+// beginClose prevents the client from sending further frames.
 func (ch *channel) beginClose(at history.Time) { ch.closing, ch.record.End.From = true, at }
 
 // end records the end of the channel and of everything on it.

@@ -14,24 +14,24 @@ const (
 	redialPause  = 50 * time.Millisecond
 )
 
-// client performs its steps one after the other.
+// client performs its steps sequentially.
 type client struct {
 	ops.Client
 	driver     *Driver
-	idle       <-chan struct{} // closed when the steps so far have ended
-	blocked    <-chan struct{} // the latest step that took too long to wait for; only startStep uses it
-	connection *connection     // nil while it has none
+	idle       <-chan struct{} // closed when all enqueued steps have ended
+	blocked    <-chan struct{} // the latest step that exceeded stepWait; only startStep uses it
+	connection *connection     // nil while disconnected
 	// connectionName is the client property connection_name, if it is not empty.
 	connectionName string
 }
 
-// enqueue runs work after the client's earlier steps. The driver's mutex is held.
+// enqueue runs work after the client's earlier steps. The caller holds the driver's mutex.
 func (c *client) enqueue(work func()) <-chan struct{} {
 	c.idle = c.driver.runAfter(c.idle, work)
 	return c.idle
 }
 
-// channel returns the open channel, or nil. The driver's mutex is held.
+// channel returns the open channel, or nil. The caller holds the driver's mutex.
 func (c *client) channel() *channel {
 	if c.connection == nil {
 		return nil

@@ -17,7 +17,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// loginPause separates the attempts of a login step.
+// loginPause is the interval between the attempts of a login step.
 const loginPause = 40 * time.Millisecond
 
 // runCommand performs an operator's command and records it.
@@ -39,10 +39,10 @@ func (d *Driver) runCommand(s ops.Step) {
 
 func (d *Driver) node(s ops.Step) int { return d.broker.Node(d.specs[s.Client].Node) }
 
-// errNothingToDo says that a command has no object, such as a restore without a backup.
+// errNothingToDo is returned if a command has nothing to act on, such as a restore without a backup.
 var errNothingToDo = errors.New("nothing to do")
 
-// outcome is Refused only if the command has certainly changed nothing.
+// outcome classifies a command's error. It returns Refused only if the command has certainly changed nothing.
 func outcome(op ops.Op, err error) history.Outcome {
 	var dial *net.OpError
 	var refusal *api.Error
@@ -86,7 +86,7 @@ func (d *Driver) sendCommand(node int, r *history.Request) error {
 	return err
 }
 
-// runOnFirstRow runs a command on the first row of a list, which it names by a column.
+// runOnFirstRow runs a command whose last argument is a column of the first row of a list.
 func (d *Driver) runOnFirstRow(node int, list api.Request, column string, op ops.Op) error {
 	reply, err := d.control(node, list)
 	if err != nil || len(reply.Rows) == 0 {

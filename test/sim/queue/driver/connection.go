@@ -16,12 +16,12 @@ const (
 	dialWait      = time.Second
 	handshakeWait = 5 * time.Second
 	frameMax      = wire.FrameMaxDefault
-	// noticeDelay bounds the time from the broker's decision to close a connection until the client
-	// reads that: it may have stopped reading for a second.
+	// noticeDelay bounds the time from the broker's decision to close a connection until the client reads the
+	// close. The client may have stopped reading for a second.
 	noticeDelay = 1500 * time.Millisecond
 )
 
-// errRefused says that the broker closed a connection during the handshake.
+// errRefused is returned if the broker closes a connection during the handshake.
 var errRefused = errors.New("connection refused by the broker")
 
 // protocol encodes and decodes the frames of a connection. Requests are AMQP methods in every
@@ -51,8 +51,8 @@ type connection struct {
 	resumeAt    time.Time // the client reads nothing until then
 }
 
-// connect logs in for a client, or for a probe as the restricted user if c is nil. It records the
-// logins of that user. If it fails, refused tells a refusal from a failure of the node.
+// connect logs in for a client, or for a probe as the restricted user if c is nil. It records the logins of
+// that user. On failure, refused distinguishes a refusal from a node failure.
 func (d *Driver) connect(node int, c *client, stompVersion, password string) (conn *connection, refused bool) {
 	restricted := c == nil || c.Restricted
 	user, login := d.name, new(history.Request)
@@ -104,7 +104,7 @@ func (c *connection) dial(stompVersion, user, password string) (err error) {
 	return c.socket.SetDeadline(time.Time{})
 }
 
-// write ignores errors: the reader sees that the socket has failed.
+// write ignores errors, because the reader detects a failed socket.
 func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
 
 // readLoop handles frames until the connection ends.
@@ -152,7 +152,7 @@ func (c *connection) close() {
 	c.end(history.Lost)
 }
 
-// end closes the socket, unless the connection has ended. The driver's mutex is held.
+// end closes the socket, unless the connection has already ended. The caller holds the driver's mutex.
 func (c *connection) end(how history.Ending) {
 	if !c.isOpen() {
 		return

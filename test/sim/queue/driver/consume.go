@@ -11,8 +11,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// refusalsMax is how often consumers reject or requeue one message before they acknowledge it.
-// It ends the cycles of a schedule.
+// refusalsMax is how often consumers reject or requeue one message before they acknowledge it. It bounds
+// redelivery cycles.
 const refusalsMax = 4
 
 // deliveries is the consuming side of a channel.
@@ -113,8 +113,9 @@ func (ch *channel) get(s ops.Step) {
 	}
 }
 
-// recoverHeld requeues all unsettled deliveries. A delivery that arrives before the response may or may
-// not be among them, and the client could not settle it safely. So only a channel without consumers does it.
+// recoverHeld requeues all unsettled deliveries. A delivery that arrives before the response may or may not
+// be included, so the client could not settle it safely. Therefore only a channel without consumers sends
+// basic.recover.
 func (ch *channel) recoverHeld(s ops.Step) {
 	ch.driver.mu.Lock()
 	unsafe := len(ch.consumers) > 0 || ch.record.Transactional
@@ -190,7 +191,7 @@ func (ch *channel) receive(in *incoming) error {
 	return nil
 }
 
-// handleDelivery records the n-th delivery of a step, and settles it as the step says.
+// handleDelivery records the n-th delivery of a step, and applies the step's settlement.
 func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 	driver := ch.driver
 	driver.history.Deliveries = append(driver.history.Deliveries, d)
@@ -237,7 +238,8 @@ func (ch *channel) settle(n int, s ops.Settlement) {
 	ch.sendSettlements(some...)
 }
 
-// sendSettlements waits for the end of a commit: RabbitMQ closes a connection that settles during one.
+// sendSettlements sends settlements, or defers them until the pending commit ends: RabbitMQ closes a
+// connection that settles during a commit.
 func (ch *channel) sendSettlements(all ...heldDelivery) {
 	if ch.pending != nil && ch.pending.request.Op == ops.Commit {
 		ch.deferred = append(ch.deferred, all...)

@@ -34,8 +34,8 @@ func (d *Driver) hasUser() bool {
 	return d.password != ""
 }
 
-// Drain starts a consumer on each of the queues that exists and has none. A queue that has a
-// consumer gets no other: messages that a stalled consumer does not receive count as missing.
+// Drain starts a consumer on each existing queue that has none. It adds no second consumer, so that messages
+// which a stalled consumer does not receive count as missing.
 func (d *Driver) Drain(queues []string) {
 	for _, q := range queues {
 		step := ops.Step{Op: ops.Consume, Queue: q}

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// stepWait is how long the next step waits for a synchronous one. Steps go on during an outage.
+	// stepWait is how long the next step waits for a synchronous one, so that steps continue during an
+	// outage.
 	stepWait = 800 * time.Millisecond
 	// responseWait is longer than any timeout of the broker.
 	responseWait = 40 * time.Second
@@ -39,7 +40,7 @@ type Driver struct {
 	pending sync.WaitGroup // steps
 	readers sync.WaitGroup
 
-	// mu guards the rest, and all clients and connections. It is never held while waiting.
+	// mu guards the remaining fields, and all clients and connections. It is never held while waiting.
 	mu        sync.Mutex
 	history   history.History
 	last      history.Time
@@ -49,7 +50,7 @@ type Driver struct {
 	refusals  map[int]int // by message: settlements other than Ack so far
 	requester requester
 	backup    *savedBackup
-	password  string // the latest that was given to the restricted user
+	password  string // the restricted user's latest password
 }
 
 // newDriver returns a Driver for a vhost with the given name. The time of its history begins at start.
@@ -64,7 +65,7 @@ func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driv
 	return d
 }
 
-// now returns a time that is later than all it has returned. d.mu is held.
+// now returns a strictly increasing time. The caller holds d.mu.
 func (d *Driver) now() history.Time {
 	d.last = max(d.last+1, time.Since(d.start))
 	return d.last
@@ -83,7 +84,7 @@ func (d *Driver) startStep(s ops.Step) (wait func()) {
 	}
 }
 
-// launch starts a step. Commands keep their place among the steps of their client.
+// launch starts a step in the background. Commands stay in order with the other steps of their client.
 func (d *Driver) launch(s ops.Step) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,7 +97,7 @@ func (d *Driver) launch(s ops.Step) <-chan struct{} {
 	case s.Op == ops.Login || s.Op == ops.HTTPLogin:
 		return d.runAfter(nil, func() { d.tryLogins(s) })
 	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
-		return d.runAfter(c.idle, func() { d.runCommand(s) }) // these last long, and overlap the client's next steps
+		return d.runAfter(c.idle, func() { d.runCommand(s) }) // these are slow, and overlap the client's next steps
 	case s.Op.IsCommand():
 		return c.enqueue(func() { d.runCommand(s) })
 	}
@@ -141,7 +142,7 @@ func (d *Driver) Close() {
 	}
 }
 
-// recordRequest records the start of a step. d.mu is held.
+// recordRequest records the start of a step. The caller holds d.mu.
 func (d *Driver) recordRequest(s ops.Step, ch *history.Channel) *history.Request {
 	r := &history.Request{Step: s, Span: history.Span{From: d.now(), To: history.Never}, Channel: ch}
 	d.history.Requests = append(d.history.Requests, r)

@@ -14,7 +14,7 @@ import (
 // classBasic is the AMQP class of all content.
 const classBasic = 60
 
-// body differs in each message and at each offset, so that swapped parts are noticed.
+// body returns bytes that differ per message and per offset, so that swapped parts are detected.
 func body(m *history.Message) []byte {
 	b := fmt.Appendf(make([]byte, 0, m.Bytes+32), "message %d;", m.ID)
 	for x := uint32(m.ID + 1); len(b) < m.Bytes; {

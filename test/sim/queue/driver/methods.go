@@ -11,7 +11,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// perform carries out a step for which the client opens a channel.
+// perform executes a step that requires an open channel.
 func (ch *channel) perform(s ops.Step) {
 	switch s.Op {
 	case ops.Publish:
@@ -29,7 +29,7 @@ func (ch *channel) perform(s ops.Step) {
 	}
 }
 
-// performIfOpen carries out a step that has no effect on a new channel.
+// performIfOpen executes a step that would have no effect on a new channel.
 func (ch *channel) performIfOpen(s ops.Step) {
 	switch s.Op {
 	case ops.Cancel:
@@ -61,7 +61,7 @@ func (ch *channel) performIfOpen(s ops.Step) {
 	}
 }
 
-// stopReading ignores the step unless the client has had time to catch up with the previous one.
+// stopReading pauses the client's reads, unless it has not had time to catch up since the previous pause.
 func (ch *channel) stopReading(s ops.Step) {
 	if lasts := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
 		r := ch.driver.recordRequest(s, ch.record)
@@ -93,7 +93,7 @@ func methodFor(s ops.Step) wire.Method {
 	case s.Op == ops.Unbind:
 		return wire.QueueUnbind{Exchange: s.Exchange, Queue: s.ToQueue, RoutingKey: s.Key, Arguments: args}
 	}
-	panic("client: unknown step " + s.Op)
+	panic("driver: unknown step " + s.Op)
 }
 
 func toTable(args ops.Table) (t mq.Table) {

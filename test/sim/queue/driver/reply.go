@@ -12,8 +12,8 @@ type requester struct {
 	address  string
 }
 
-// requestReplyAddress makes the broker reveal the address of the channel's consumer of direct replies. It
-// sends a request that reaches no queue, and so comes back with its reply-to property rewritten.
+// requestReplyAddress discovers the address of the channel's direct reply consumer. It publishes an
+// unroutable message, which the broker returns with its reply-to property rewritten.
 func (ch *channel) requestReplyAddress(queue string) {
 	ch.driver.mu.Lock()
 	defer ch.driver.mu.Unlock()

@@ -30,9 +30,8 @@ type stomp struct {
 
 // receipt is a RECEIPT that the client has requested.
 type receipt struct {
-	id   string
-	sent history.Time
-	// onArrival handles its arrival.
+	id        string
+	sent      history.Time
 	onArrival func()
 	// refusable is set for a frame that has no effect if the broker responds with an error.
 	refusable bool
@@ -83,7 +82,7 @@ func (c *stomp) send(_ uint16, m wire.Method) {
 			c.end(history.Closed)
 		}})))
 	default:
-		panic(fmt.Sprintf("client: STOMP has no equivalent of %T", m))
+		panic(fmt.Sprintf("driver: STOMP has no equivalent of %T", m))
 	}
 }
 
@@ -119,8 +118,8 @@ func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
 	return remote.AppendSTOMP(frames, "SEND", body(m), headers...)
 }
 
-// appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that are
-// settled alike. Outside a transaction, about every second frame requests a receipt.
+// appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that have the
+// same settlement. Outside a transaction, about every second frame requests a receipt.
 func (c *stomp) appendSettlements(frames []byte, all []heldDelivery) []byte {
 	first := 0
 	for i, h := range all {

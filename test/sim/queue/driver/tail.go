@@ -14,10 +14,11 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// tailPause separates the polls of a tail.
+// tailPause is the interval between the polls of a tail.
 const tailPause = 150 * time.Millisecond
 
-// tail polls a live tail on each node in turn, and records its messages. It leaves the taps to their lease.
+// tail polls a live tail on each node in turn, and records its messages. The taps are left to expire with
+// their lease.
 func (d *Driver) tail(s ops.Step) {
 	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + s.Queue + "/tail?"
 	if s.Queue == "" {
@@ -44,7 +45,7 @@ func (d *Driver) tail(s ops.Step) {
 	}
 }
 
-// identifyTailed identifies a message of which a tail shows the beginning.
+// identifyTailed identifies a message from the prefix that a tail shows.
 func identifyTailed(published []*history.Message, m *api.TailMessage) history.Tailed {
 	headers, _ := m.Properties["headers"].(map[string]any)
 	shown := history.Tailed{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}

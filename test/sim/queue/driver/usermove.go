@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// movePoll separates the requests for the progress of a move. It is shorter than the pause between two steps.
+	// movePoll is the interval between progress requests. It is shorter than the pause between two steps of a
+	// move.
 	movePoll = 100 * time.Millisecond
-	// movePollsMax bounds them; the outcome of a longer move is unknown.
+	// movePollsMax bounds those requests. The outcome of a longer move is unknown.
 	movePollsMax = 100
 	// retryPause is the time that an operator takes to confirm the retry of a group.
 	retryPause = 200 * time.Millisecond
@@ -94,7 +95,7 @@ func (d *Driver) watchMove(node int, id string, r *history.Request) error {
 		}
 		pause(movePoll)
 	}
-	return errors.New("the move goes on")
+	return errors.New("the move is still running")
 }
 
 func moveBody(s ops.Step) []byte {

@@ -11,7 +11,7 @@ type action struct {
 	steps  func() []Step
 }
 
-// actions returns those of the enabled features. Each seed has weights of its own.
+// actions returns the actions of the enabled features, with randomized weights.
 func (g *generator) actions() []action {
 	all := []action{{7, g.publish}}
 	for _, a := range []struct {
@@ -52,7 +52,7 @@ func (g *generator) actions() []action {
 	return all
 }
 
-// selectReceiver makes the client and the queue of a recent consume or get the subjects of the action.
+// selectReceiver makes the client and the queue of a recent consume or get the targets of the action.
 func (g *generator) selectReceiver() {
 	if n := len(g.receivers); n > 0 {
 		r := pick(g, g.receivers[max(0, n-3):]...)
@@ -80,8 +80,8 @@ func (g *generator) roundTrip() []Step {
 	return slices.Concat(publish, g.get(), publish)
 }
 
-// retryRefused fills a queue behind a deduplicating exchange, makes room, and publishes the refused
-// key again. Independent steps rarely do all of that in this order.
+// retryRefused fills a queue behind a deduplicating exchange, frees capacity, and publishes the refused key
+// again. Independent steps rarely do all of that in this order.
 func (g *generator) retryRefused() []Step {
 	if !g.enabled[refusals] {
 		return g.publish()
@@ -199,7 +199,7 @@ func (g *generator) consume() []Step {
 	return steps
 }
 
-// batch is a worker that takes a backlog, settles all of it at once, and ends.
+// batch generates a worker that consumes a backlog, settles all of it at once, and ends.
 func (g *generator) batch() []Step {
 	publish := g.publish()
 	publish[0].Exchange, publish[0].Key = "", g.queue
@@ -221,7 +221,7 @@ func (g *generator) qos() []Step {
 	return []Step{{Op: Qos, Count: pick(g, 1, 1, 2, 5), Global: !g.portable && g.chance(0.2)}}
 }
 
-// settle is sometimes followed at once by an operation that must see its effect.
+// settle generates a settlement, sometimes directly followed by an operation that must see its effect.
 func (g *generator) settle() []Step {
 	g.selectReceiver()
 	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.settlement()}}}

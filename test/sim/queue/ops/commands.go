@@ -2,12 +2,12 @@ package ops
 
 import "slices"
 
-// The actions of operators.
+// This file generates the actions of operators.
 
 func (g *generator) changePolicy() []Step {
 	set := g.policy()
 	steps := pick(g, []Step{set}, []Step{set, clearPolicyStep(set)}, []Step{clearPolicyStep(set)})
-	if g.chance(0.5) { // the change must count for the next step, on every node
+	if g.chance(0.5) { // the change must apply to the next step, on every node
 		steps = append(steps, pick(g, g.publish, g.publish, g.settle)()...)
 	}
 	return steps
@@ -59,7 +59,7 @@ func (g *generator) moveQueue() []Step {
 		return append([]Step{s}, g.deleteQueue()...)
 	case g.chance(0.25):
 		return []Step{s, s}
-	case g.chance(0.4): // another action meets the move
+	case g.chance(0.4): // another action races with the move
 		s.Async = true
 		rivals := []func() []Step{g.publish, g.settle, g.consume, g.cancel, g.disconnect}
 		if g.enabled[queueDeletion] {

@@ -1,7 +1,7 @@
 package ops
 
-// feature is a part of the broker that a schedule may use. Each seed enables a random subset
-// (swarm testing), so that any two features often meet without a third one hiding the result.
+// feature is a part of the broker that a program may use. Each program enables a random subset (swarm
+// testing), so that any two features are often combined without a third one hiding the result.
 type feature int
 
 const (
@@ -50,7 +50,7 @@ const (
 	featureCount
 )
 
-// probability is the probability that a schedule uses a feature. Features that excuse the loss of many
+// probability returns how likely a program is to use the feature. Features that permit the loss of many
 // messages are rare, and features that others depend on are frequent.
 func (f feature) probability() float64 {
 	switch f {
@@ -70,7 +70,7 @@ func (f feature) probability() float64 {
 	return 0.25
 }
 
-// portable reports whether RabbitMQ has the feature, with the plugins that come with it.
+// portable reports whether RabbitMQ and its bundled plugins have the feature.
 func (f feature) portable() bool {
 	return f != delayedExchanges && f != deduplication && f != queueMoves && f != messageMoves && f != backups
 }

@@ -10,7 +10,7 @@ import (
 // generator holds the choices for the program of one vhost.
 type generator struct {
 	rnd *rand.Rand
-	// portable restricts the program to the features that RabbitMQ has, too.
+	// portable restricts the program to the features that RabbitMQ also has.
 	portable bool
 	limits   tuning.Limits
 	enabled  [featureCount]bool
@@ -25,7 +25,7 @@ type generator struct {
 	declarations map[string][]Step
 	bindings     []Step
 
-	// client and queue are the subjects of the current action.
+	// client and queue are the targets of the current action.
 	client int
 	queue  string
 	// receivers are the consume and get steps so far. Their clients may hold deliveries.
@@ -118,15 +118,16 @@ func (g *generator) insert(w *Workload, steps ...Step) {
 
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
-// uses is true with probability p, or a higher one, if the feature is enabled.
+// uses returns true with probability p if the feature is enabled, or with a higher one if the program is
+// intense.
 func (g *generator) uses(f feature, p float64) bool {
 	return g.enabled[f] && (g.chance(p) || g.intense && g.chance(p))
 }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
 
-// generateActions returns the actions of a program. An action is a few steps of one client that follow each
-// other closely. It often has the client or the queue of the action before it.
+// generateActions returns the actions of a program. An action is a few consecutive steps of one client. It
+// often reuses the client or the queue of the previous action.
 func (g *generator) generateActions() (program [][]Step) {
 	var actions []func() []Step
 	for _, a := range g.actions() {

@@ -104,14 +104,14 @@ const (
 	Hold    Settlement = "hold" // no response yet
 	Ack     Settlement = "ack"
 	Reject  Settlement = "reject"  // basic.reject without requeue
-	Requeue Settlement = "requeue" // basic.nack with requeue, which is no failed delivery
+	Requeue Settlement = "requeue" // basic.nack with requeue, which does not count as a failed delivery
 	Fail    Settlement = "fail"    // basic.reject with requeue, which counts towards a delivery limit
 )
 
 // Step is one action. Each Op uses a few of the fields.
 type Step struct {
 	Op Op
-	// PauseMs passes before the step begins.
+	// PauseMs is the delay before the step begins.
 	PauseMs int `json:",omitempty"`
 	// Async starts the next step without waiting for this one. The steps of one client keep their order.
 	Async bool `json:",omitempty"`
@@ -140,7 +140,8 @@ type Step struct {
 	Rate                    int  `json:",omitempty"`
 	// Group restricts ToOrigin to the largest group of the dead-letter inbox, as it is counted when the step begins.
 	Group bool `json:",omitempty"`
-	// AsUser has the restricted user begin a move over the HTTP API, instead of the administrator's command.
+	// AsUser makes the restricted user start a move over the HTTP API, instead of the administrator's
+	// command.
 	AsUser bool `json:",omitempty"`
 
 	// Name, Pattern and Priority are those of a policy. Pattern is also that of a permission.
@@ -188,7 +189,7 @@ const UniqueKey = "unique"
 // Table holds arguments: strings, booleans and whole numbers.
 type Table map[string]any
 
-// Int returns a number, which is a float64 after Parse.
+// Int returns an integer value. It also accepts the float64 that JSON decoding produces.
 func (t Table) Int(key string) (int, bool) {
 	switch n := t[key].(type) {
 	case int:

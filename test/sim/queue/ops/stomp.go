@@ -38,8 +38,8 @@ func (g *generator) addSTOMP(w *Workload) {
 	}
 }
 
-// stompWorker returns steps for the newest client. It takes a backlog and settles a part of it, which
-// shows whether a settlement covers the right messages.
+// stompWorker returns steps for the newest client. It consumes a backlog and settles part of it, which checks
+// that a settlement covers the right messages.
 func (g *generator) stompWorker(w *Workload, dead map[string]bool) []Step {
 	queue, client := pick(g, g.queues...), len(w.Clients)-1
 	if dead[queue] {

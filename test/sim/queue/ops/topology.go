@@ -42,7 +42,7 @@ func (g *generator) setUp() (steps []Step) {
 	return steps
 }
 
-// topology declares and binds everything.
+// topology returns the steps that declare and bind all queues and exchanges.
 func (g *generator) topology() (steps []Step) {
 	for _, name := range slices.Concat(g.exchanges, g.queues) {
 		steps = append(steps, g.declarations[name][0])
@@ -131,12 +131,12 @@ func (g *generator) binding(exchange string) Step {
 	return s
 }
 
-// key is a routing key. Some are names of queues, so that a message which goes through the default
-// exchange by mistake arrives somewhere.
+// key returns a routing key. Some keys are queue names, so that a message that is wrongly routed through the
+// default exchange is observed.
 func (g *generator) key() string { return pick(g, "a", "a", "a", "a", "a", "a.b", "q0", "q1") }
 
-// queueVariants returns one or two declarations of a queue. The second has a TTL that the first
-// has not, so the broker never takes one for the other.
+// queueVariants returns one or two declarations of a queue. Only the second has a TTL of an hour, so the
+// broker never treats them as equivalent.
 func (g *generator) queueVariants(name string) []Step {
 	variants := []Step{g.declaration(name)}
 	if g.uses(queueDeletion, 0.4) {
@@ -149,11 +149,11 @@ func (g *generator) queueVariants(name string) []Step {
 
 func (g *generator) declaration(name string) Step {
 	s := Step{Op: DeclareQueue, Queue: name, Args: Table{}}
-	// The last queue is often plain: a place where dead letters stay.
+	// The last queue often has no arguments, so that dead letters remain in it.
 	if len(g.queues) > 1 && name == g.queues[len(g.queues)-1] && g.chance(0.5) {
 		return s
 	}
-	if !g.uses(policies, 0.4) { // or else only policies decide
+	if !g.uses(policies, 0.4) { // otherwise only policies configure it
 		for key, value := range g.settings(name) {
 			s.Args["x-"+key] = value
 		}

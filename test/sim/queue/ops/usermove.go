@@ -14,7 +14,7 @@ func (g *generator) addUserMoves(w *Workload) {
 }
 
 // groupRetry fills a queue with dead letters of two reasons, and retries one group. More dead letters arrive
-// after the count, and retried messages die again.
+// after the count, and retried messages are dead-lettered again.
 func (g *generator) groupRetry() []Step {
 	const origin, dead = "retry.origin", "retry.dead"
 	publish := func(count, ttlMs int) Step {
