@@ -114,7 +114,7 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		return err
 	}
 	defer s.Close()
-	p.accept(r)
+	p.recordSubscribed(r)
 	s.Allow(time.Hour)
 	defer context.AfterFunc(ctx, func() {
 		s.Allow(remote.ResponseWait)
@@ -135,7 +135,7 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		if !ok || delivery.Redelivered {
 			received = nil // no message is like this
 		}
-		p.deliver(r, int(offset), received)
+		p.recordDelivery(r, int(offset), received)
 		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
 	}
 }

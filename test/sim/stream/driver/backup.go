@@ -72,7 +72,7 @@ func (p *program) restore() error {
 		definitions := api.Request{Verb: "restore", Args: []string{b.definitions, p.vhost, streamName}}
 		return remote.Request(p.cluster, node, http.MethodPost, api.ControlPath, definitions, nil)
 	})
-	ended := make(chan error, len(p.visitors))
+	ended := make(chan error, len(p.restoreSteps))
 	if err == nil {
 		err = p.sendPieces(born, ended)
 	}
@@ -86,17 +86,17 @@ func (p *program) restore() error {
 }
 
 // sendPieces sends each piece twice, as by a restore that is repeated, and starts the visitors in between.
-func (p *program) sendPieces(born *model.Break, ended chan<- error) error {
+func (p *program) sendPieces(restoreBreak *model.Break, ended chan<- error) error {
 	pieces := p.backup.pieces
 	for i := range 2 * len(pieces) {
-		for _, s := range p.visitors {
+		for _, s := range p.restoreSteps {
 			if s.RestoredPercent*len(pieces)/100 != i {
 				continue
 			}
 			if s.Op == ops.Publish && i < len(pieces) {
-				p.record(func(*model.History) { born.Abandoned = true })
+				p.record(func(*model.History) { restoreBreak.Abandoned = true })
 			}
-			p.visit(s, ended)
+			p.startDuringRestore(s, ended)
 		}
 		var result api.Restored
 		err := await(func() error {
@@ -104,23 +104,23 @@ func (p *program) sendPieces(born *model.Break, ended chan<- error) error {
 			return cmp.Or(err, json.Unmarshal(text, &result))
 		})
 		switch refused := result.Conflict != ""; {
-		case err != nil || refused && born.Abandoned:
+		case err != nil || refused && restoreBreak.Abandoned:
 			return err
-		case refused || result.Missing || born.Abandoned:
-			return fmt.Errorf("piece %d of %d has the result %+v (after a publisher: %t)", i, len(pieces), result, born.Abandoned)
+		case refused || result.Missing || restoreBreak.Abandoned:
+			return fmt.Errorf("piece %d of %d has the result %+v (after a publisher: %t)", i, len(pieces), result, restoreBreak.Abandoned)
 		}
 	}
 	return nil
 }
 
-// visit starts a client during the restore. A reader continues until the restored stream has been read.
-func (p *program) visit(s ops.Step, ended chan<- error) {
+// startDuringRestore starts a client during the restore. A reader continues until the restored stream has been read.
+func (p *program) startDuringRestore(s ops.Step, ended chan<- error) {
 	if s.Op == ops.Publish {
 		ended <- p.perform(s)
 		return
 	}
 	p.record(func(h *model.History) {
-		s.OrNext = s.OrNext && p.doubted == model.Never && h.Tracks(s.Name, p.backup.Span)
+		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.Tracks(s.Name, p.backup.Span)
 	})
 	p.readers.Go(func() { ended <- p.perform(s) })
 	if time.Sleep(runner.Milliseconds(s.PauseMs)); !s.Async {

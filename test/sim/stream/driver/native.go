@@ -23,23 +23,23 @@ const (
 	attemptsMax = 6
 )
 
-// native is a connection of the stream protocol.
-type native struct {
+// nativeConn is a connection of the stream protocol.
+type nativeConn struct {
 	*wire.Client
 	conn    net.Conn
 	pending []wire.Command // that arrived during a call
 }
 
 // connect opens a connection to the member at an index, and sends the requests.
-func (p *program) connect(node int, requests ...wire.Request) (*native, error) {
+func (p *program) connect(node int, requests ...wire.Request) (*nativeConn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), remote.ResponseWait)
 	defer cancel()
 	conn, err := p.cluster.Dial(ctx, p.cluster.Node(node), nativePort)
 	if err != nil {
 		return nil, err
 	}
-	n := &native{conn: conn}
-	n.allow(remote.ResponseWait)
+	n := &nativeConn{conn: conn}
+	n.setTimeout(remote.ResponseWait)
 	if n.Client, err = wire.Connect(conn, "guest", "guest", p.vhost); err == nil {
 		n.OnFrame = func(c wire.Command) {
 			if d, ok := c.(*wire.Deliver); ok {
@@ -58,10 +58,10 @@ func (p *program) connect(node int, requests ...wire.Request) (*native, error) {
 	return n, nil
 }
 
-func (n *native) allow(d time.Duration) { _ = n.conn.SetDeadline(time.Now().Add(d)) }
+func (n *nativeConn) setTimeout(d time.Duration) { _ = n.conn.SetDeadline(time.Now().Add(d)) }
 
 // next returns the next command, or an error if that ends the connection or its use of the stream.
-func (n *native) next() (c wire.Command, err error) {
+func (n *nativeConn) next() (c wire.Command, err error) {
 	if len(n.pending) > 0 {
 		c, n.pending = n.pending[0], n.pending[1:]
 	} else {
@@ -78,7 +78,7 @@ func (n *native) next() (c wire.Command, err error) {
 }
 
 // query asks for a number, and records the response. An unknown name has the number 0.
-func (p *program) query(n *native, op model.NumberOp, name string, request wire.Request) (uint64, error) {
+func (p *program) query(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
 	span := p.begin()
 	response, err := n.Call(request)
 	if err != nil && wire.CodeOf(err) != wire.NoOffset {
@@ -91,8 +91,8 @@ func (p *program) query(n *native, op model.NumberOp, name string, request wire.
 	return response.Number, nil
 }
 
-// useOffset queries a stored offset, after storing it if the step says so.
-func (p *program) useOffset(s ops.Step) error {
+// storeAndQueryOffset queries a stored offset, after storing it if the step says so.
+func (p *program) storeAndQueryOffset(s ops.Step) error {
 	n, err := p.connect(s.Node)
 	if err != nil {
 		return err
@@ -175,7 +175,7 @@ func (b *publisher) run() error {
 }
 
 // resend returns the index of the first entry that it has sent again.
-func (b *publisher) resend(n *native) (from int) {
+func (b *publisher) resend(n *nativeConn) (from int) {
 	b.record(func(*model.History) {
 		for from+1 < len(b.entries) && b.entries[from].messages[0].To != model.Never && b.entries[from+1].messages[0].To != model.Never {
 			from++
@@ -212,9 +212,9 @@ func (b *publisher) newEntry() mq.StreamEntry {
 }
 
 // awaitConfirms waits until this connection has confirmed the entries from an index on, but for ahead of them.
-func (b *publisher) awaitConfirms(n *native, from, ahead int) error {
+func (b *publisher) awaitConfirms(n *nativeConn, from, ahead int) error {
 	for len(b.confirmed) < len(b.entries)-from-ahead {
-		n.allow(remote.ResponseWait)
+		n.setTimeout(remote.ResponseWait)
 		c, err := n.next()
 		confirm, ok := c.(*wire.PublishConfirm)
 		if !ok {
@@ -261,26 +261,26 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	if single {
 		member := &model.Reading{Span: model.Span{From: r.From, To: p.Now()}, Step: r.Step, Ended: model.Never}
 		p.record(func(h *model.History) { h.Members = append(h.Members, member) })
-		defer p.end(member)
+		defer p.recordEnded(member)
 	} else {
-		p.accept(r)
+		p.recordSubscribed(r)
 	}
-	defer func() { p.end(r) }()
-	n.allow(time.Hour)
+	defer func() { p.recordEnded(r) }()
+	n.setTimeout(time.Hour)
 	defer context.AfterFunc(ctx, func() { n.conn.Close() })()
 	for err == nil {
 		var c wire.Command
 		switch c, err = n.next(); c := c.(type) {
 		case *wire.ConsumerUpdate:
 			p.record(func(*model.History) { r.Deactivated = !c.Active })
-			p.end(r)
-			r, err = p.takeTurn(n, c, subscribed)
+			p.recordEnded(r)
+			r, err = p.handleConsumerUpdate(n, c, subscribed)
 		case *wire.Deliver:
 			if single && r == subscribed {
 				return errors.New("a chunk arrived for a consumer that is not active")
 			}
 			for i, message := range decodeChunk(c) {
-				p.deliver(r, int(c.First())+i, message)
+				p.recordDelivery(r, int(c.First())+i, message)
 			}
 			if single {
 				_ = n.Send(&wire.StoreOffset{Reference: r.Step.Name, Stream: streamName, Offset: c.First() + uint64(c.Records()) - 1})
@@ -291,8 +291,8 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	return err
 }
 
-// takeTurn responds to a ConsumerUpdate. It returns the record of the new turn, or else subscribed.
-func (p *program) takeTurn(n *native, update *wire.ConsumerUpdate, subscribed *model.Reading) (*model.Reading, error) {
+// handleConsumerUpdate responds to a ConsumerUpdate. It returns the record of the new turn, or else subscribed.
+func (p *program) handleConsumerUpdate(n *nativeConn, update *wire.ConsumerUpdate, subscribed *model.Reading) (*model.Reading, error) {
 	response := wire.ResponseTo(update, wire.OK)
 	if !update.Active {
 		return subscribed, n.Send(response)
@@ -304,7 +304,7 @@ func (p *program) takeTurn(n *native, update *wire.ConsumerUpdate, subscribed *m
 	} else if wire.CodeOf(err) != wire.NoOffset {
 		return subscribed, err
 	}
-	p.accept(turn)
+	p.recordSubscribed(turn)
 	response.Offset = wire.OffsetSpec{Type: wire.OffsetAbsolute, Value: uint64(turn.Step.Offset)}
 	return turn, n.Send(response)
 }

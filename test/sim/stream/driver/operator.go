@@ -86,11 +86,11 @@ func (p *program) declare(node int, route ops.Route) error {
 }
 
 // call sends a request on a new connection. The code harmless says that an earlier attempt has succeeded.
-func (p *program) call(node int, request wire.Request, harmless wire.Code) error {
+func (p *program) call(node int, request wire.Request, alreadyDone wire.Code) error {
 	n, err := p.connect(node, request)
 	if err == nil {
 		return n.conn.Close()
-	} else if wire.CodeOf(err) == harmless {
+	} else if wire.CodeOf(err) == alreadyDone {
 		return nil
 	}
 	return err
@@ -111,7 +111,7 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 		s.Node++
 		err := p.deleteStream(s.Node, s.Route)
 		if err != nil {
-			p.record(func(*model.History) { p.doubted = min(p.doubted, b.From) })
+			p.record(func(*model.History) { p.mayVanishFrom = min(p.mayVanishFrom, b.From) })
 		}
 		return err
 	})
@@ -121,7 +121,7 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 	}))
 	p.record(func(*model.History) {
 		if b.To = p.Now(); err != nil {
-			p.doubted = min(p.doubted, b.From)
+			p.mayVanishFrom = min(p.mayVanishFrom, b.From)
 		}
 	})
 	time.Sleep(time.Microsecond) // later operations are after the break

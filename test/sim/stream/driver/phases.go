@@ -17,9 +17,9 @@ import (
 
 const (
 	pollEvery = 250 * time.Millisecond
-	// patience is how long a healthy cluster may take for any result. It covers the nodes' sweep, which
+	// awaitTimeout is how long a healthy cluster may take for any result. It covers the nodes' sweep, which
 	// completes an interrupted deletion.
-	patience = 75 * time.Second
+	awaitTimeout = 75 * time.Second
 )
 
 // errMissing ends a run whose history the model rejects.
@@ -28,7 +28,7 @@ var errMissing = errors.New("messages are missing")
 // await polls until try succeeds, and otherwise returns its last error.
 func await(try func() error) error {
 	for began := time.Now(); ; time.Sleep(max(pollEvery, time.Since(began)/5)) {
-		if err := try(); err == nil || time.Since(began) > patience {
+		if err := try(); err == nil || time.Since(began) > awaitTimeout {
 			return err
 		}
 	}
@@ -50,8 +50,8 @@ func (p *program) setUp() error {
 	return err
 }
 
-// audit runs after the healing. The whole stream has to be readable, and new messages have to reach every reader.
-func (p *program) audit() error {
+// verify runs after the healing. The whole stream has to be readable, and new messages have to reach every reader.
+func (p *program) verify() error {
 	if err := errors.Join(await(p.repair), await(p.drainQueue)); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (p *program) audit() error {
 
 // repair declares the stream again if it may have vanished.
 func (p *program) repair() error {
-	if p.doubted == model.Never {
+	if p.mayVanishFrom == model.Never {
 		return nil
 	}
 	err := remote.Change(p.cluster, 0, p.vhost, wire.QueueDeclare{Queue: streamName, Passive: true})
@@ -72,7 +72,7 @@ func (p *program) repair() error {
 		return err
 	}
 	if err != nil {
-		b := &model.Break{Span: model.Span{From: p.doubted, To: model.Never}}
+		b := &model.Break{Span: model.Span{From: p.mayVanishFrom, To: model.Never}}
 		p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
 		defer p.record(func(*model.History) { b.To = p.Now() })
 	}

@@ -32,8 +32,8 @@ type program struct {
 	failure   error // of the set-up or the end, when no fault lasts
 	sequencer runner.Sequencer
 	backup    *savedBackup
-	// visitors are the steps that run during the restore.
-	visitors []ops.Step
+	// restoreSteps are the steps that run during the restore.
+	restoreSteps []ops.Step
 	// readers have no end of their own. They read until reading ends.
 	readers sync.WaitGroup
 	reading context.Context
@@ -41,14 +41,14 @@ type program struct {
 
 	mu      sync.Mutex // guards the rest
 	history model.History
-	// doubted is the time from which the stream may vanish, after a deletion with an unknown outcome or a recovery.
-	doubted time.Duration
+	// mayVanishFrom is the time from which the stream may vanish, after a deletion with an unknown outcome or a recovery.
+	mayVanishFrom time.Duration
 }
 
 func newProgram(w *workload, spec ops.Program, vhost string) *program {
 	p := &program{
 		workload: w, Program: spec, vhost: vhost, sequencer: runner.Sequencer{},
-		history: model.History{Program: spec}, doubted: model.Never,
+		history: model.History{Program: spec}, mayVanishFrom: model.Never,
 	}
 	p.reading, p.cancel = context.WithCancel(context.Background())
 	return p
@@ -78,7 +78,7 @@ func (p *program) attempt(s ops.Step, do func() error) error {
 // tracked reader.
 func (p *program) start(s ops.Step) (wait func()) {
 	if s.RestoredPercent > 0 {
-		p.visitors = append(p.visitors, s)
+		p.restoreSteps = append(p.restoreSteps, s)
 		return func() {}
 	}
 	key, group := "operator", &p.steps
@@ -112,7 +112,7 @@ func (p *program) perform(s ops.Step) error {
 		}
 		return p.read(ctx, s, new(model.Reading))
 	case ops.StoreOffset, ops.QueryOffset:
-		return p.useOffset(s)
+		return p.storeAndQueryOffset(s)
 	case ops.ResetOffset:
 		return p.resetOffset(s)
 	case ops.SetPolicy, ops.ClearPolicy:
@@ -174,22 +174,22 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 	}
 	r.Since = since.Sub(p.Epoch)
 	err := subscribe(ctx, r)
-	if p.end(r); ctx.Err() != nil {
+	if p.recordEnded(r); ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// accept records that a subscription has begun.
-func (p *program) accept(r *model.Reading) {
+// recordSubscribed records that a subscription has begun.
+func (p *program) recordSubscribed(r *model.Reading) {
 	p.record(func(h *model.History) { r.To, h.Readings = p.Now(), append(h.Readings, r) })
 }
 
-func (p *program) end(r *model.Reading) {
+func (p *program) recordEnded(r *model.Reading) {
 	p.record(func(*model.History) { r.Ended = min(r.Ended, p.Now()) })
 }
 
-func (p *program) deliver(r *model.Reading, offset int, body []byte) {
+func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
 	p.record(func(h *model.History) {
 		if len(r.Deliveries) == 0 && r.Step.Start == ops.Active {
 			r.To = p.Now()

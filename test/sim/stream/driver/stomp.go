@@ -41,7 +41,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 	}
 	defer conn.Close()
 	frames := bufio.NewReader(conn)
-	allow := func(d time.Duration) { _ = conn.SetDeadline(time.Now().Add(d)) }
+	setTimeout := func(d time.Duration) { _ = conn.SetDeadline(time.Now().Add(d)) }
 	send := func(command string, headers ...string) {
 		_, _ = conn.Write(remote.AppendSTOMP(nil, command, nil, headers...)) // a failure shows in the next read
 	}
@@ -52,7 +52,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 		}
 		return f, err
 	}
-	allow(remote.ResponseWait)
+	setTimeout(remote.ResponseWait)
 	send("CONNECT", "accept-version:1.2", "host:"+p.vhost, "login:guest", "passcode:guest")
 	if _, err := expect("CONNECTED"); err != nil {
 		return err
@@ -61,10 +61,10 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 	if _, err := expect("RECEIPT"); err != nil {
 		return err
 	}
-	p.accept(r)
-	allow(time.Hour)
+	p.recordSubscribed(r)
+	setTimeout(time.Hour)
 	defer context.AfterFunc(ctx, func() {
-		allow(remote.ResponseWait)
+		setTimeout(remote.ResponseWait)
 		p.record(func(*model.History) { send("DISCONNECT", "receipt:disconnected") })
 	})()
 	for {
@@ -76,7 +76,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 		if err != nil {
 			f.Body = nil // no message is like this
 		}
-		p.deliver(r, offset, f.Body)
+		p.recordDelivery(r, offset, f.Body)
 		p.acknowledge(ctx, r, func() { send("ACK", "id:"+f.Headers["ack"]) })
 	}
 }

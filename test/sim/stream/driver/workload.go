@@ -72,7 +72,7 @@ func (w *workload) Wait() { w.steps.Wait() }
 // Verify reads each stream, restores its latest backup, and trims it.
 func (w *workload) Verify() bool {
 	w.faultsRecorded.Do(w.recordFaults)
-	return w.runPhase((*program).audit) && w.runPhase((*program).restore) && w.runPhase((*program).trim)
+	return w.runPhase((*program).verify) && w.runPhase((*program).restore) && w.runPhase((*program).trim)
 }
 
 // TearDown compares the replicas, deletes the streams, and checks that their files are gone. These checks
@@ -119,7 +119,7 @@ func (w *workload) recordFaults() {
 				h.Faults, h.ClocksJumped = append(h.Faults, lasted), h.ClocksJumped || f.ClockShift != 0
 				if f.LosesData {
 					h.Breaks = append(h.Breaks, &model.Break{Span: lasted, Recovery: true})
-					p.doubted = min(p.doubted, lasted.From)
+					p.mayVanishFrom = min(p.mayVanishFrom, lasted.From)
 				}
 			})
 		}

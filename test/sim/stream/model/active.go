@@ -16,14 +16,14 @@ const rebalanceMax = 300 * time.Millisecond
 func (c *checker) checkActive() {
 	for i, a := range c.Readings {
 		for j, b := range c.Readings[:i] {
-			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.disturbed(Span{b.From, a.Activated}) {
+			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.isDisturbed(Span{b.From, a.Activated}) {
 				continue
 			}
 			if a.Activated < b.Ended && b.Activated < a.Ended {
-				c.violate(Active, "%s became active at %v, while %s was", a.name(i), a.Activated, b.name(j))
+				c.addViolation(Active, "%s became active at %v, while %s was", a.name(i), a.Activated, b.name(j))
 			}
-			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.disturbed(Span{0, a.To}) {
-				c.violate(Numbers, "%s did not find the offset %d that %s had stored", a.name(i), b.Deliveries[n-1].Offset, b.name(j))
+			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.isDisturbed(Span{0, a.To}) {
+				c.addViolation(Numbers, "%s did not find the offset %d that %s had stored", a.name(i), b.Deliveries[n-1].Offset, b.name(j))
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func (c *checker) checkChoice(group ops.Step, at time.Duration) {
 			members = append(members, m)
 		}
 	}
-	if len(members) == 0 || c.disturbed(Span{0, at}) {
+	if len(members) == 0 || c.isDisturbed(Span{0, at}) {
 		return
 	}
 	slices.SortFunc(members, func(a, b *Reading) int { return cmp.Compare(a.From, b.From) })
@@ -61,6 +61,6 @@ func (c *checker) checkChoice(group ops.Step, at time.Duration) {
 	if !slices.ContainsFunc(c.Readings, func(turn *Reading) bool {
 		return turn.Step.Name == group.Name && turn.From == members[index].From && turn.Activated <= at && at < turn.Ended
 	}) {
-		c.violate(Active, "at %v, number %d of the %d consumers called %q was not active", at, index, len(members), group.Name)
+		c.addViolation(Active, "at %v, number %d of the %d consumers called %q was not active", at, index, len(members), group.Name)
 	}
 }

@@ -58,8 +58,8 @@ type Message struct {
 	Queued bool
 }
 
-// stored returns a time at which the message was certainly in the stream.
-func (m *Message) stored() time.Duration {
+// storedBy returns a time at which the message was certainly in the stream.
+func (m *Message) storedBy() time.Duration {
 	if m.Route == ops.DeadLetter {
 		return Never
 	}

@@ -26,8 +26,8 @@ const (
 // Violation is an observation that no correct broker explains.
 type Violation struct{ Property, Text string }
 
-// aftermath is how long after a fault an operation may still fail because of it.
-const aftermath = 2 * time.Second
+// recoveryTime is how long after a fault an operation may still fail because of it.
+const recoveryTime = 2 * time.Second
 
 type checker struct {
 	*History
@@ -36,70 +36,72 @@ type checker struct {
 	recovered time.Duration
 }
 
-func (c *checker) violate(property, format string, args ...any) {
+func (c *checker) addViolation(property, format string, args ...any) {
 	c.found = append(c.found, Violation{property, fmt.Sprintf(format, args...)})
 }
 
-// life is the stream between two breaks. Operations that overlap a break belong to no life.
-type life struct {
+// generation is the stream between two breaks. Operations that overlap a break belong to no life.
+type generation struct {
 	*checker
 	Span
-	born *Break // nil for the first life
+	createdBy *Break // nil for the first life
 	// log has the messages that any reader has seen, by offset, and offsets is its inverse.
 	log     map[int]*Message
 	offsets map[*Message]int
 }
 
-func (l *life) contains(s Span) bool { return l.From < s.From && s.To < l.To }
+func (l *generation) contains(s Span) bool { return l.From < s.From && s.To < l.To }
 
-// inherits reports whether the life may have begun with messages.
-func (l *life) inherits() bool { return l.recovered <= l.From || l.born != nil && l.born.Backup != nil }
+// mayInherit reports whether the life may have begun with messages.
+func (l *generation) mayInherit() bool {
+	return l.recovered <= l.From || l.createdBy != nil && l.createdBy.Backup != nil
+}
 
 // Check returns the violations of a history.
 func Check(h *History) []Violation {
 	c := &checker{History: h, recovered: Never}
-	lives := c.lives()
+	generations := c.splitGenerations()
 	for i, r := range h.Readings {
 		c.checkDeliveries(i, r)
 	}
-	for _, l := range lives {
-		l.collect()
+	for _, l := range generations {
+		l.buildLog()
 		l.checkOrder()
 		l.checkConservation()
 		l.checkReaders()
 		l.checkNumbers()
-		l.checkRestore(lives)
+		l.checkRestore(generations)
 	}
 	c.checkActive()
 	for _, m := range h.Messages {
 		if h.Complete && m.Route == ops.Fanout && m.To != Never && !m.Queued && c.recovered == Never {
-			c.violate(Conservation, "message %d was confirmed, and is not in the queue", m.ID)
+			c.addViolation(Conservation, "message %d was confirmed, and is not in the queue", m.ID)
 		}
 	}
 	for _, f := range h.Failures {
-		if !c.disturbed(f.Span) {
-			c.violate(Progress, "without a fault, at %v: %s", f.To, f.Text)
+		if !c.isDisturbed(f.Span) {
+			c.addViolation(Progress, "without a fault, at %v: %s", f.To, f.Text)
 		}
 	}
 	return c.found
 }
 
-func (c *checker) lives() []*life {
-	all := []*life{{checker: c, Span: Span{-1, Never}}}
+func (c *checker) splitGenerations() []*generation {
+	all := []*generation{{checker: c, Span: Span{-1, Never}}}
 	for _, b := range slices.SortedFunc(slices.Values(c.Breaks), func(a, b *Break) int { return cmp.Compare(a.From, b.From) }) {
 		if b.Recovery {
 			c.recovered = min(c.recovered, b.From)
 		}
 		previous := all[len(all)-1]
 		previous.To = b.From
-		all = append(all, &life{checker: c, Span: Span{max(previous.From, b.To), Never}, born: b})
+		all = append(all, &generation{checker: c, Span: Span{max(previous.From, b.To), Never}, createdBy: b})
 	}
 	return all
 }
 
-// disturbed reports whether a fault or a break may have affected a span.
-func (c *checker) disturbed(s Span) bool {
-	s.From -= aftermath
+// isDisturbed reports whether a fault or a break may have affected a span.
+func (c *checker) isDisturbed(s Span) bool {
+	s.From -= recoveryTime
 	return c.recovered <= s.To || slices.ContainsFunc(c.Faults, s.overlaps) ||
 		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.overlaps(s) })
 }
@@ -109,56 +111,56 @@ func (c *checker) checkDeliveries(index int, r *Reading) {
 	for i, d := range r.Deliveries {
 		switch {
 		case d.ID < 0:
-			c.violate(Origin, "%s got a message at offset %d that was never published", r.name(index), d.Offset)
+			c.addViolation(Origin, "%s got a message at offset %d that was never published", r.name(index), d.Offset)
 		case c.Messages[d.ID].RolledBack:
-			c.violate(Origin, "%s got message %d, which was rolled back", r.name(index), d.ID)
+			c.addViolation(Origin, "%s got message %d, which was rolled back", r.name(index), d.ID)
 		case i > 0 && d.Offset <= r.Deliveries[i-1].Offset:
-			c.violate(Offsets, "%s got offset %d after %d", r.name(index), d.Offset, r.Deliveries[i-1].Offset)
+			c.addViolation(Offsets, "%s got offset %d after %d", r.name(index), d.Offset, r.Deliveries[i-1].Offset)
 		}
 	}
 }
 
-// collect builds the log from all readers, which have to agree.
-func (l *life) collect() {
+// buildLog builds the log from all readers, which have to agree.
+func (l *generation) buildLog() {
 	l.log, l.offsets = map[int]*Message{}, map[*Message]int{}
 	for i, r := range l.Readings {
 		for _, d := range r.Deliveries {
 			if l.contains(r.Span) && d.ID >= 0 && l.log[d.Offset] != l.Messages[d.ID] {
-				l.add(r.name(i), d.Offset, l.Messages[d.ID])
+				l.addToLog(r.name(i), d.Offset, l.Messages[d.ID])
 			}
 		}
 	}
 }
 
-func (l *life) add(reader string, offset int, m *Message) {
+func (l *generation) addToLog(reader string, offset int, m *Message) {
 	other, twice := l.offsets[m]
 	switch {
 	case l.log[offset] != nil:
-		l.violate(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, l.log[offset].ID)
+		l.addViolation(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, l.log[offset].ID)
 		return
-	case twice && (m.Route != ops.DeadLetter || !l.inherits()):
-		l.violate(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
-	case l.born != nil && m.stored() < l.born.From && !m.Resent && !l.inherits():
-		l.violate(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
+	case twice && (m.Route != ops.DeadLetter || !l.mayInherit()):
+		l.addViolation(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
+	case l.createdBy != nil && m.storedBy() < l.createdBy.From && !m.Resent && !l.mayInherit():
+		l.addViolation(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
 	}
 	l.log[offset], l.offsets[m] = m, offset
 }
 
 // precedes reports whether a must have a lower offset than b, if both are in the life.
-func (l *life) precedes(a, b *Message) bool {
+func (l *generation) precedes(a, b *Message) bool {
 	if a.From <= l.From || b.From <= l.From {
 		return false
 	}
-	inTurn := a.Publisher == b.Publisher && a.Route != ops.DeadLetter || a.Reference != "" && a.Reference == b.Reference
-	return a.stored() < b.From || inTurn && a.ID < b.ID
+	sequential := a.Publisher == b.Publisher && a.Route != ops.DeadLetter || a.Reference != "" && a.Reference == b.Reference
+	return a.storedBy() < b.From || sequential && a.ID < b.ID
 }
 
-func (l *life) checkOrder() {
+func (l *generation) checkOrder() {
 	offsets := slices.Sorted(maps.Keys(l.log))
 	for i, early := range offsets {
 		for _, late := range offsets[i+1:] {
 			if l.precedes(l.log[late], l.log[early]) {
-				l.violate(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[early].ID, early, l.log[late].ID, late)
+				l.addViolation(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[early].ID, early, l.log[late].ID, late)
 				return
 			}
 		}
@@ -167,17 +169,17 @@ func (l *life) checkOrder() {
 
 // checkConservation requires a place for each confirmed message that no reader has seen: an offset
 // that no reader has seen either. checkReaders judges whether the readers could miss that offset.
-func (l *life) checkConservation() {
+func (l *generation) checkConservation() {
 	for _, m := range l.Messages {
 		_, seen := l.offsets[m]
 		routed := m.Route == ops.Native || m.Route == ops.Direct || l.recovered > m.To
-		if !seen && l.contains(m.Span) && routed && !l.hasPlace(m) {
-			l.violate(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
+		if !seen && l.contains(m.Span) && routed && !l.fitsUnseenOffset(m) {
+			l.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
 		}
 	}
 }
 
-func (l *life) hasPlace(m *Message) bool {
+func (l *generation) fitsUnseenOffset(m *Message) bool {
 	from, below, end := 0, -1, 0
 	for offset, other := range l.log {
 		if end = max(end, offset+1); l.precedes(other, m) {

@@ -8,8 +8,8 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// correct returns a history in which message i is published in second i, and one reader gets all five.
-func correct() *History {
+// validHistory returns a history in which message i is published in second i, and one reader gets all five.
+func validHistory() *History {
 	r := &Reading{Span: Span{10 * time.Second, 11 * time.Second}, Step: ops.Step{Start: ops.First}, Ended: Never}
 	h := &History{Readings: []*Reading{r}, Complete: true}
 	for i := range 5 {
@@ -33,7 +33,7 @@ func reads(ids ...int) func(*History) {
 	}
 }
 
-func TestEachViolationIsFound(t *testing.T) {
+func TestCheck(t *testing.T) {
 	type changes = []func(*History)
 	trimmed, second := reads(-2, -2, 2, 3, 4), func(n time.Duration) Span { return Span{n * time.Second, n*time.Second + tick} }
 	policy := func(at time.Duration, r ops.Retention) func(*History) {
@@ -45,11 +45,11 @@ func TestEachViolationIsFound(t *testing.T) {
 	start := func(s ops.Start) func(*History) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
-	secondReader := func(h *History) { h.Readings = append(h.Readings, correct().Readings...) }
+	secondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
 	// restored makes the reader's life the restore of a backup that has all five messages.
 	restored := func(abandoned bool) func(*History) {
 		return func(h *History) {
-			original, backup := correct().Readings[0], second(6)
+			original, backup := validHistory().Readings[0], second(6)
 			original.Span = second(5)
 			h.Readings, h.Breaks = append(h.Readings, original), []*Break{{Span: second(7), Backup: &backup, Abandoned: abandoned}}
 			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
@@ -98,7 +98,7 @@ func TestEachViolationIsFound(t *testing.T) {
 		"survives a deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: second(6)}} }}, Origin},
 		"failure without fault":    {changes{func(h *History) { h.Failures = []Failure{{Span: second(6)}} }}, Progress},
 	} {
-		h := correct()
+		h := validHistory()
 		for _, change := range c.changes {
 			change(h)
 		}

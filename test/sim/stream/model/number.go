@@ -2,21 +2,21 @@ package model
 
 import "slices"
 
-func (l *life) checkNumbers() {
+func (l *generation) checkNumbers() {
 	for _, n := range l.Numbers {
 		if !l.contains(n.Span) {
 			continue
 		}
 		if n.Op == QuerySequence {
 			l.checkSequence(n)
-		} else if n.Op == QueryOffset && !l.mayHold(n) {
-			l.violate(Numbers, "the query at %v for the offset %q returned %d, which was replaced or never stored", n.From, n.Name, n.Value)
+		} else if n.Op == QueryOffset && !l.isPossibleValue(n) {
+			l.addViolation(Numbers, "the query at %v for the offset %q returned %d, which was replaced or never stored", n.From, n.Name, n.Value)
 		}
 	}
 }
 
 // checkSequence requires a publishing ID that was sent, and is not below a confirmed one.
-func (l *life) checkSequence(query *Number) {
+func (l *generation) checkSequence(query *Number) {
 	var least, most uint64
 	for _, m := range l.Messages {
 		if m.Reference != query.Name || m.From > query.To {
@@ -27,19 +27,19 @@ func (l *life) checkSequence(query *Number) {
 		}
 	}
 	if query.Value < least || query.Value > most {
-		l.violate(Numbers, "the query at %v for the sequence of %q returned %d, not %d to %d", query.From, query.Name, query.Value, least, most)
+		l.addViolation(Numbers, "the query at %v for the sequence of %q returned %d, not %d to %d", query.From, query.Name, query.Value, least, most)
 	}
 }
 
-// mayHold reports whether the value of a query was written, and not certainly replaced before the query.
-func (l *life) mayHold(query *Number) bool {
+// isPossibleValue reports whether the value of a query was written, and not certainly replaced before the query.
+func (l *generation) isPossibleValue(query *Number) bool {
 	writes := slices.DeleteFunc(slices.Clone(l.Numbers), func(n *Number) bool { return n.Name != query.Name || n.Op != Store && n.Op != Reset })
-	lasts := func(written Span) bool {
+	notOverwritten := func(written Span) bool {
 		return !slices.ContainsFunc(writes, func(n *Number) bool { return l.contains(n.Span) && written.To < n.From && n.To < query.From })
 	}
-	return query.Value == 0 && lasts(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
-		deleted := l.born != nil && n.To < l.born.From && !l.inherits()
-		return n.Value == query.Value && n.From <= query.To && !deleted && lasts(n.Span)
+	return query.Value == 0 && notOverwritten(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
+		deleted := l.createdBy != nil && n.To < l.createdBy.From && !l.mayInherit()
+		return n.Value == query.Value && n.From <= query.To && !deleted && notOverwritten(n.Span)
 	})
 }
 

@@ -10,18 +10,18 @@ import (
 // tick is the resolution of a chunk's time.
 const tick = time.Millisecond
 
-func (l *life) checkReaders() {
+func (l *generation) checkReaders() {
 	for i, r := range l.Readings {
 		if !l.contains(r.Span) || len(r.Deliveries) == 0 {
 			continue
 		}
-		if first := r.Deliveries[0]; l.early(r, first.Offset) {
-			l.violate(Offsets, "%s began too early, at offset %d", r.name(i), first.Offset)
+		if first := r.Deliveries[0]; l.isTooEarly(r, first.Offset) {
+			l.addViolation(Offsets, "%s began too early, at offset %d", r.name(i), first.Offset)
 		}
 		next := l.latestStart(r)
 		for _, d := range r.Deliveries {
-			if missed := l.missed(r, next, d.Offset); missed >= 0 && !l.removable(missed, d.At) {
-				l.violate(Skip, "%s missed offset %d, and got %d at %v", r.name(i), missed, d.Offset, d.At)
+			if missed := l.lastMissed(r, next, d.Offset); missed >= 0 && !l.mayBeRemoved(missed, d.At) {
+				l.addViolation(Skip, "%s missed offset %d, and got %d at %v", r.name(i), missed, d.Offset, d.At)
 				break
 			}
 			next = d.Offset + 1
@@ -29,8 +29,8 @@ func (l *life) checkReaders() {
 	}
 }
 
-// missed returns the highest offset of a range that the reader's filter selects, or -1.
-func (l *life) missed(r *Reading, from, below int) int {
+// lastMissed returns the highest offset of a range that the reader's filter selects, or -1.
+func (l *generation) lastMissed(r *Reading, from, below int) int {
 	for offset := below - 1; offset >= from; offset-- {
 		m := l.log[offset]
 		if r.Step.Filter == "" || m != nil && (m.Filter == r.Step.Filter || m.Filter == "" && r.Step.Unfiltered) {
@@ -41,14 +41,14 @@ func (l *life) missed(r *Reading, from, below int) int {
 }
 
 // latestStart returns the highest offset at which a reader may start.
-func (l *life) latestStart(r *Reading) int {
+func (l *generation) latestStart(r *Reading) int {
 	switch r.Step.Start {
 	case ops.First:
 		return 0
 	case ops.Tracked:
 		acked := 0
 		for _, other := range l.Readings {
-			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.inherits()) && !l.rewound(other, r) {
+			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.mayInherit()) && !l.wasReset(other, r) {
 				acked = max(acked, other.Acked)
 			}
 		}
@@ -61,21 +61,21 @@ func (l *life) latestStart(r *Reading) int {
 		}
 		return r.Deliveries[0].Offset
 	case ops.Last:
-		if last := l.lastStoredBefore(r.From); last >= 0 && !l.inherits() && l.isIdle(r.Span) {
+		if last := l.lastStoredBefore(r.From); last >= 0 && !l.mayInherit() && l.isIdle(r.Span) {
 			return last
 		}
 	}
 	return l.firstSentAfter(r, r.To)
 }
 
-// rewound reports whether a reset has certainly replaced the offset of one tracked reader before another began.
-func (l *life) rewound(earlier, later *Reading) bool {
-	return !l.disturbed(Span{earlier.From, later.To}) &&
+// wasReset reports whether a reset has certainly replaced the offset of one tracked reader before another began.
+func (l *generation) wasReset(earlier, later *Reading) bool {
+	return !l.isDisturbed(Span{earlier.From, later.To}) &&
 		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.Ended <= n.From && n.To <= later.From })
 }
 
 // firstSentAfter returns the lowest offset of the messages sent after a time, or else the reader's first.
-func (l *life) firstSentAfter(r *Reading, t time.Duration) int {
+func (l *generation) firstSentAfter(r *Reading, t time.Duration) int {
 	first := r.Deliveries[0].Offset
 	for offset, m := range l.log {
 		if m.From > t {
@@ -86,10 +86,10 @@ func (l *life) firstSentAfter(r *Reading, t time.Duration) int {
 }
 
 // lastStoredBefore returns the highest offset of the messages confirmed before a time, or -1.
-func (l *life) lastStoredBefore(t time.Duration) int {
+func (l *generation) lastStoredBefore(t time.Duration) int {
 	last := -1
 	for offset, m := range l.log {
-		if m.stored() < t && m.From > l.From {
+		if m.storedBy() < t && m.From > l.From {
 			last = max(last, offset)
 		}
 	}
@@ -98,16 +98,16 @@ func (l *life) lastStoredBefore(t time.Duration) int {
 
 // isIdle reports whether all messages that could be in the stream at the end of a span were seen, and
 // were confirmed before it.
-func (l *life) isIdle(s Span) bool {
+func (l *generation) isIdle(s Span) bool {
 	return !slices.ContainsFunc(l.Messages, func(m *Message) bool {
 		_, seen := l.offsets[m]
-		return m.From <= s.To && !m.RolledBack && (!seen || m.stored() >= s.From || m.From <= l.From)
+		return m.From <= s.To && !m.RolledBack && (!seen || m.storedBy() >= s.From || m.From <= l.From)
 	})
 }
 
-// early reports whether a reader must not get an offset. The stream protocol delivers whole chunks, and
+// isTooEarly reports whether a reader must not get an offset. The stream protocol delivers whole chunks, and
 // a message that was confirmed before another was sent is in an earlier chunk.
-func (l *life) early(r *Reading, offset int) bool {
+func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	last := l.lastStoredBefore(r.From)
 	beforeChunkOf := func(start int) bool {
 		return l.log[start] != nil && offset <= l.lastStoredBefore(l.log[start].From)
@@ -123,18 +123,18 @@ func (l *life) early(r *Reading, offset int) bool {
 		start := min(r.Step.Offset, last+1)
 		return beforeChunkOf(start) || r.Step.Route != ops.Native && offset < start
 	case ops.Tracked:
-		return offset < l.certainlyTracked(r)
+		return offset < l.minTrackedOffset(r)
 	}
 	return false
 }
 
-// certainlyTracked returns the offset that the previous reader of a name has left, if nothing disturbed it.
+// minTrackedOffset returns the offset that the previous reader of a name has left, if nothing disturbed it.
 // Such readers follow each other.
-func (l *life) certainlyTracked(r *Reading) (offset int) {
+func (l *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range l.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
 			reset := slices.ContainsFunc(l.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
-			if offset = other.Acked; reset || !l.contains(other.Span) || l.disturbed(Span{0, r.To}) {
+			if offset = other.Acked; reset || !l.contains(other.Span) || l.isDisturbed(Span{0, r.To}) {
 				offset = 0
 			}
 		}

@@ -7,42 +7,42 @@ import (
 )
 
 // checkRestore compares a restored life with the life of its backup.
-func (l *life) checkRestore(lives []*life) {
-	if l.born == nil || l.born.Backup == nil {
+func (l *generation) checkRestore(generations []*generation) {
+	if l.createdBy == nil || l.createdBy.Backup == nil {
 		return
 	}
-	taken := *l.born.Backup
-	i := slices.IndexFunc(lives, func(source *life) bool { return source.contains(taken) })
+	taken := *l.createdBy.Backup
+	i := slices.IndexFunc(generations, func(source *generation) bool { return source.contains(taken) })
 	if i < 0 {
 		return
 	}
 	end := 0 // of the restored part
 	for offset, m := range l.log {
-		if m.From > l.born.From {
+		if m.From > l.createdBy.From {
 			continue
 		}
-		if original := lives[i].log[offset]; original != nil && original != m {
-			l.violate(Offsets, "offset %d has message %d after the restore, and had %d", offset, m.ID, original.ID)
+		if original := generations[i].log[offset]; original != nil && original != m {
+			l.addViolation(Offsets, "offset %d has message %d after the restore, and had %d", offset, m.ID, original.ID)
 		}
 		end = max(end, offset+1)
 	}
-	for offset, m := range lives[i].log {
-		if !l.Complete || l.mayTrim() || offset < end || m.From <= lives[i].From {
+	for offset, m := range generations[i].log {
+		if !l.Complete || l.mayTrim() || offset < end || m.From <= generations[i].From {
 			continue
 		}
-		if !l.born.Abandoned && m.stored() < taken.From {
-			l.violate(Conservation, "message %d was confirmed before the backup, and was not restored", m.ID)
+		if !l.createdBy.Abandoned && m.storedBy() < taken.From {
+			l.addViolation(Conservation, "message %d was confirmed before the backup, and was not restored", m.ID)
 			return
 		}
-		if l.claims(m) {
-			l.violate(Numbers, "message %d was not restored, and its publishing ID was", m.ID)
+		if l.sequenceCovers(m) {
+			l.addViolation(Numbers, "message %d was not restored, and its publishing ID was", m.ID)
 			return
 		}
 	}
 }
 
 // mayTrim reports whether retention may have removed messages before the life was read.
-func (l *life) mayTrim() bool {
+func (l *generation) mayTrim() bool {
 	read := Never
 	for _, r := range l.Readings {
 		if l.contains(r.Span) && r.Step.Start == ops.First && len(r.Deliveries) > 0 {
@@ -52,11 +52,11 @@ func (l *life) mayTrim() bool {
 	return len(l.retentions(read)) > 0
 }
 
-// claims reports whether a restored sequence has told a publisher that the stream has an older message.
-func (l *life) claims(m *Message) bool {
+// sequenceCovers reports whether a restored sequence has told a publisher that the stream has an older message.
+func (l *generation) sequenceCovers(m *Message) bool {
 	return m.Sequence != 0 && slices.ContainsFunc(l.Numbers, func(n *Number) bool {
 		return n.Op == QuerySequence && n.Name == m.Reference && l.contains(n.Span) && n.Value >= m.Sequence &&
-			slices.ContainsFunc(l.Messages, func(last *Message) bool { return last.Sequence == n.Value && last.From < l.born.From })
+			slices.ContainsFunc(l.Messages, func(last *Message) bool { return last.Sequence == n.Value && last.From < l.createdBy.From })
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 const overheadMax = 1000
 
 // retentions returns the limits that may have applied before a time, each with the latest such moment.
-func (l *life) retentions(before time.Duration) (all []Policy) {
+func (l *generation) retentions(before time.Duration) (all []Policy) {
 	all = append(all, Policy{Span{0, before}, l.Program.Retention})
 	for i, p := range l.Policies {
 		until := before
@@ -28,8 +28,8 @@ func (l *life) retentions(before time.Duration) (all []Policy) {
 	return slices.DeleteFunc(all, func(p Policy) bool { return p.Retention == ops.Retention{} })
 }
 
-// removable reports whether retention may have removed an offset before a time.
-func (l *life) removable(offset int, before time.Duration) bool {
+// mayBeRemoved reports whether retention may have removed an offset before a time.
+func (l *generation) mayBeRemoved(offset int, before time.Duration) bool {
 	var sent time.Duration // the offset is not older
 	for other, m := range l.log {
 		if other <= offset {
@@ -44,7 +44,7 @@ func (l *life) removable(offset int, before time.Duration) bool {
 
 // segmentStart returns an offset that is not above the first one of an offset's segment. A reader from
 // the start First shows where a segment begins.
-func (l *life) segmentStart(offset int) (start int) {
+func (l *generation) segmentStart(offset int) (start int) {
 	for _, r := range l.Readings {
 		if l.contains(r.Span) && r.Step.Start == ops.First && r.Step.Filter == "" && len(r.Deliveries) > 0 && r.Deliveries[0].Offset <= offset {
 			start = max(start, r.Deliveries[0].Offset)
@@ -54,7 +54,7 @@ func (l *life) segmentStart(offset int) (start int) {
 }
 
 // bytesFrom bounds the size that the stream had at a time, without the offsets below start.
-func (l *life) bytesFrom(start int, at time.Duration) (bytes int) {
+func (l *generation) bytesFrom(start int, at time.Duration) (bytes int) {
 	for _, m := range l.Messages {
 		if offset, seen := l.offsets[m]; m.From <= at && (!seen || offset >= start) {
 			bytes += m.Bytes + overheadMax

@@ -13,7 +13,7 @@ type extension struct {
 func (g generator) extend(w *Workload, program int) {
 	e := extension{g, w, program}
 	for range pick(g, 0, 1, 2) {
-		e.insert(e.anywhere(), e.stompReader())
+		e.insert(e.randomIndex(), e.stompReader())
 	}
 	if g.chance(0.4) {
 		e.addReset()
@@ -22,7 +22,7 @@ func (g generator) extend(w *Workload, program int) {
 		e.addSuperStream()
 	}
 	if e.has(Backup) || g.chance(0.3) {
-		e.addVisitors()
+		e.addRestoreClients()
 	}
 }
 
@@ -30,7 +30,7 @@ func (e extension) has(op Op) bool {
 	return slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Op == op && s.Program == e.program })
 }
 
-func (e extension) anywhere() int { return e.rnd.IntN(len(e.Steps) + 1) }
+func (e extension) randomIndex() int { return e.rnd.IntN(len(e.Steps) + 1) }
 
 func (e extension) insert(at int, steps ...Step) {
 	for i := range steps {
@@ -56,10 +56,10 @@ func (e extension) addReset() {
 	const name = "rewound"
 	tracked := Step{Op: Read, Route: Direct, Start: Tracked, Name: name, Credit: 10, LastsMs: 200}
 	if e.chance(0.6) {
-		e.insert(e.anywhere(), tracked, Step{Op: ResetOffset, Start: Tracked, Name: name}, tracked)
+		e.insert(e.randomIndex(), tracked, Step{Op: ResetOffset, Start: Tracked, Name: name}, tracked)
 		return
 	}
-	at := e.anywhere()
+	at := e.randomIndex()
 	e.insert(at, Step{Op: ResetOffset, Name: "offset-a"})
 	e.insert(e.rnd.IntN(at+1), Step{Op: StoreOffset, Name: "offset-a"})
 }
@@ -68,15 +68,15 @@ func (e extension) addReset() {
 func (e extension) addSuperStream() {
 	e.Programs[e.program].Partition = pick(e.generator, 1, 1, 2)
 	for range pick(e.generator, 2, 3, 4) {
-		e.insert(e.anywhere(), Step{
+		e.insert(e.randomIndex(), Step{
 			Op: Read, Route: Native, Start: Active, Name: "partitioned", Super: true,
 			Credit: pick(e.generator, 1, 10), LastsMs: pick(e.generator, 1000, 2000, 5000),
 		})
 	}
 }
 
-// addVisitors adds clients that stop before a backup, and return during its restore.
-func (e extension) addVisitors() {
+// addRestoreClients adds clients that stop before a backup, and return during its restore.
+func (e extension) addRestoreClients() {
 	consumer := Step{Op: Read, Route: Direct, Start: Tracked, Name: "returning", Credit: 10, Count: pick(e.generator, 1, 2, 10), LastsMs: 100}
 	publisher := Step{Op: Publish, Route: Native, Name: "returning-publisher", Count: 20, Batch: 1, GapMs: 1, Bytes: 20}
 	e.insert(e.rnd.IntN(len(e.Steps)/3+1), publisher, consumer)
