@@ -14,7 +14,8 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// publishAMQP sends batches at once, or with a gap after the confirms of each. It ends with its connection.
+// publishAMQP sends batches back to back, or with a gap after the confirms of each. It stops if its
+// connection fails.
 func (p *program) publishAMQP(step ops.Step) error {
 	var mode wire.Method = wire.ConfirmSelect{}
 	if step.Transaction {
@@ -133,14 +134,14 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		header, _ := properties.Headers.Get("x-stream-offset")
 		offset, ok := header.(int64)
 		if !ok || delivery.Redelivered {
-			received = nil // no message is like this
+			received = nil // recorded as corrupt
 		}
 		p.recordDelivery(r, int(offset), received)
 		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
 	}
 }
 
-// drainQueue marks the messages that are in the queue.
+// drainQueue empties the queue, and marks its messages as Queued.
 func (p *program) drainQueue() error {
 	s, err := remote.Connect(p.cluster, 0, p.vhost)
 	if err != nil {

@@ -85,7 +85,7 @@ func (p *program) restore() error {
 	return err
 }
 
-// sendPieces sends each piece twice, as by a restore that is repeated, and starts the visitors in between.
+// sendPieces sends each piece twice, as a repeated restore would, and starts the restore steps in between.
 func (p *program) sendPieces(restoreBreak *model.Break, ended chan<- error) error {
 	pieces := p.backup.pieces
 	for i := range 2 * len(pieces) {

@@ -61,14 +61,15 @@ func appendBodies(bodies [][]byte, entries []byte) [][]byte {
 		}
 		if codec, _ := e.Compression(); codec == codecGzip {
 			if r, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
-				data, _ = io.ReadAll(r) // the caller finds messages missing
+				data, _ = io.ReadAll(r) // the caller detects missing messages
 			}
 		}
 		bodies = appendBodies(bodies, data)
 	}
 }
 
-// bodyOf returns the body of a message that ends with its data section. No body has that section's descriptor.
+// bodyOf returns the body of a message that ends with its data section. Bodies never contain that section's
+// descriptor.
 func bodyOf(message []byte) []byte {
 	at := bytes.LastIndex(message, []byte(dataSection))
 	if at < 0 {

@@ -27,7 +27,7 @@ const (
 type nativeConn struct {
 	*wire.Client
 	conn    net.Conn
-	pending []wire.Command // that arrived during a call
+	pending []wire.Command // commands that arrived during a call
 }
 
 // connect opens a connection to the member at an index, and sends the requests.
@@ -77,7 +77,7 @@ func (n *nativeConn) next() (c wire.Command, err error) {
 	return c, err
 }
 
-// query asks for a number, and records the response. An unknown name has the number 0.
+// query requests an offset or a sequence, and records the response. An unknown name has the number 0.
 func (p *program) query(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
 	span := p.begin()
 	response, err := n.Call(request)
@@ -91,7 +91,7 @@ func (p *program) query(n *nativeConn, op model.NumberOp, name string, request w
 	return response.Number, nil
 }
 
-// storeAndQueryOffset queries a stored offset, after storing it if the step says so.
+// storeAndQueryOffset queries a stored offset. For a StoreOffset step, it stores a new value first.
 func (p *program) storeAndQueryOffset(s ops.Step) error {
 	n, err := p.connect(s.Node)
 	if err != nil {
@@ -123,7 +123,7 @@ type publisher struct {
 	step      ops.Step
 	entries   []sentEntry
 	messages  int
-	confirmed map[uint64]bool // on the present connection
+	confirmed map[uint64]bool // on the current connection
 }
 
 type sentEntry struct {
@@ -131,8 +131,8 @@ type sentEntry struct {
 	messages []*model.Message
 }
 
-// publishNative ends with its connection, unless the publisher has a name. Then it continues on the
-// next member, and first repeats the unconfirmed entries and one confirmed one.
+// publishNative publishes until it is done or its connection fails. A named publisher then continues on the
+// next member, and first resends the unconfirmed entries and one confirmed entry.
 func (p *program) publishNative(step ops.Step) error {
 	b := &publisher{program: p, step: step}
 	for attempt := 1; step.Name != "" && attempt < attemptsMax; attempt++ {
@@ -211,7 +211,8 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	return e.StreamEntry
 }
 
-// awaitConfirms waits until this connection has confirmed the entries from an index on, but for ahead of them.
+// awaitConfirms waits until at most ahead of the entries starting at index from are unconfirmed on this
+// connection.
 func (b *publisher) awaitConfirms(n *nativeConn, from, ahead int) error {
 	for len(b.confirmed) < len(b.entries)-from-ahead {
 		n.setTimeout(remote.ResponseWait)
@@ -291,7 +292,8 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	return err
 }
 
-// handleConsumerUpdate responds to a ConsumerUpdate. It returns the record of the new turn, or else subscribed.
+// handleConsumerUpdate responds to a ConsumerUpdate. It returns the record of the new active period, or
+// subscribed if the consumer is inactive.
 func (p *program) handleConsumerUpdate(n *nativeConn, update *wire.ConsumerUpdate, subscribed *model.Reading) (*model.Reading, error) {
 	response := wire.ResponseTo(update, wire.OK)
 	if !update.Active {

@@ -44,7 +44,7 @@ func (p *program) arguments(prefix string) mq.Table {
 	return all
 }
 
-// properties returns the arguments as the stream protocol has them.
+// properties returns the arguments in the format of the stream protocol.
 func (p *program) properties() (all wire.Properties) {
 	for _, f := range p.arguments("") {
 		all = append(all, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
@@ -63,7 +63,7 @@ func (p *program) createSuperStream() error {
 	return errors.Join(p.call(0, create, wire.StreamExists), p.declare(0, ops.Native))
 }
 
-// declare creates the stream by a protocol, and the other objects of the vhost.
+// declare creates the stream over the given protocol, and the other objects of the vhost.
 func (p *program) declare(node int, route ops.Route) error {
 	if route == ops.Native {
 		if err := p.call(node, &wire.Create{Stream: streamName, Arguments: p.properties()}, wire.StreamExists); err != nil {
@@ -85,7 +85,8 @@ func (p *program) declare(node int, route ops.Route) error {
 	)
 }
 
-// call sends a request on a new connection. The code harmless says that an earlier attempt has succeeded.
+// call sends a request on a new connection. The code alreadyDone means that an earlier attempt succeeded, and
+// is not an error.
 func (p *program) call(node int, request wire.Request, alreadyDone wire.Code) error {
 	n, err := p.connect(node, request)
 	if err == nil {

@@ -50,14 +50,14 @@ func (p *program) setUp() error {
 	return err
 }
 
-// verify runs after the healing. The whole stream has to be readable, and new messages have to reach every reader.
+// verify checks that the healed cluster serves the whole stream, and that new messages reach every reader.
 func (p *program) verify() error {
 	if err := errors.Join(await(p.repair), await(p.drainQueue)); err != nil {
 		return err
 	}
 	for _, name := range []string{"offset-a", "offset-b"} {
 		s := ops.Step{Op: ops.QueryOffset, Name: name}
-		_ = p.attempt(s, func() error { return p.perform(s) }) // the history has the error
+		_ = p.attempt(s, func() error { return p.perform(s) }) // the history records the error
 	}
 	return p.readAll()
 }
@@ -107,8 +107,8 @@ func (p *program) readAll() error {
 	})
 }
 
-// checkArrived requires that each reader without a filter has a message from marker on, and that three
-// readers have begun since a time.
+// checkArrived requires that each reader without a filter has received a message with an ID of at least
+// marker, and that three readers have started since the given time.
 func checkArrived(h *model.History, since time.Duration, marker int) error {
 	recent := 0
 	for i, r := range h.Readings {

@@ -29,19 +29,20 @@ type program struct {
 	*workload
 	ops.Program
 	vhost     string
-	failure   error // of the set-up or the end, when no fault lasts
+	failure   error // of a phase before or after the faults
 	sequencer runner.Sequencer
 	backup    *savedBackup
 	// restoreSteps are the steps that run during the restore.
 	restoreSteps []ops.Step
-	// readers have no end of their own. They read until reading ends.
+	// readers tracks the readers without a time limit. They run until the context reading ends.
 	readers sync.WaitGroup
 	reading context.Context
 	cancel  context.CancelFunc
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the remaining fields
 	history model.History
-	// mayVanishFrom is the time from which the stream may vanish, after a deletion with an unknown outcome or a recovery.
+	// mayVanishFrom is the time from which the stream may disappear, after a recovery or a deletion with an
+	// unknown outcome.
 	mayVanishFrom time.Duration
 }
 
@@ -54,7 +55,7 @@ func newProgram(w *workload, spec ops.Program, vhost string) *program {
 	return p
 }
 
-// record gives access to the history.
+// record calls use with the history locked.
 func (p *program) record(use func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -145,7 +146,7 @@ func (p *program) confirm(all ...*model.Message) {
 	})
 }
 
-// body repeats the ID of a message.
+// body returns the message's ID, repeated to fill its size.
 func body(m *model.Message) []byte {
 	unit := fmt.Appendf(nil, "%d;", m.ID)
 	return bytes.Repeat(unit, m.Bytes/len(unit)+1)[:m.Bytes]
@@ -200,7 +201,7 @@ func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
 
 // acknowledge calls send for the latest delivery, unless the reader has ended or withholds that one.
 func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()) {
-	p.record(func(*model.History) { // the lock keeps the acknowledgement before the close
+	p.record(func(*model.History) { // the lock orders the acknowledgement before the close
 		count := len(r.Deliveries)
 		if ctx.Err() != nil || count == r.Step.Count {
 			return
@@ -230,14 +231,15 @@ func (p *program) follow(route ops.Route, node int) {
 	})
 }
 
-// stopReaders ends the readers that have no end of their own.
+// stopReaders ends the readers without a time limit.
 func (p *program) stopReaders() {
 	p.cancel()
 	p.readers.Wait()
 	p.reading, p.cancel = context.WithCancel(context.Background())
 }
 
-// report adds the messages and the violations of the program to a result, and its history if it has any.
+// report adds the program's message count and violations to a result. If there are violations, it also adds
+// the history.
 func (p *program) report(result *search.Result) {
 	p.record(func(h *model.History) {
 		found := model.Check(h)

@@ -74,7 +74,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 		}
 		offset, err := strconv.Atoi(f.Headers["x-stream-offset"])
 		if err != nil {
-			f.Body = nil // no message is like this
+			f.Body = nil // recorded as corrupt
 		}
 		p.recordDelivery(r, offset, f.Body)
 		p.acknowledge(ctx, r, func() { send("ACK", "id:"+f.Headers["ack"]) })

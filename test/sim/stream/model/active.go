@@ -11,8 +11,8 @@ import (
 // rebalanceMax is how long a group may take to activate a consumer after one has joined or left.
 const rebalanceMax = 300 * time.Millisecond
 
-// checkActive requires that the turns of single active consumers overlap only during faults, and that a
-// consumer finds the offset which its deactivated predecessor has stored.
+// checkActive requires that the active periods of single active consumers overlap only during faults, and
+// that a consumer finds the offset that its deactivated predecessor stored.
 func (c *checker) checkActive() {
 	for i, a := range c.Readings {
 		for j, b := range c.Readings[:i] {
@@ -33,8 +33,8 @@ func (c *checker) checkActive() {
 	}
 }
 
-// checkChoice requires that the partition's index selects the active consumer of a settled group, whose
-// members count in the order of joining. Without a super stream, the first one is active.
+// checkChoice requires that the partition index selects the active consumer of a stable group, whose members
+// are numbered in joining order. Without a super stream, the first member is active.
 func (c *checker) checkChoice(group ops.Step, at time.Duration) {
 	var members []*Reading
 	settling := Span{at - rebalanceMax, at}

@@ -1,5 +1,5 @@
-// Package model judges what the clients and operators of one stream have observed. It imports no
-// broker code.
+// Package model checks the history of one stream, as its clients and operators observed it. It imports no
+// engine code.
 package model
 
 import (
@@ -26,7 +26,7 @@ type History struct {
 	Program  ops.Program
 	Messages []*Message // by ID
 	Readings []*Reading
-	// Members are the subscriptions of single active consumers. Their turns are in Readings.
+	// Members are the subscriptions of single active consumers. Their active periods are in Readings.
 	Members  []*Reading
 	Numbers  []*Number
 	Policies []*Policy
@@ -34,9 +34,9 @@ type History struct {
 	Failures []Failure
 	// Faults last until the cluster is healthy again.
 	Faults []Span
-	// ClocksJumped says that the times of chunks and the ages of segments are unreliable.
+	// ClocksJumped is set if chunk timestamps and segment ages are unreliable.
 	ClocksJumped bool
-	// Complete says that the last life was read to its end, after time for all dead letters.
+	// Complete is set if the last generation was read to its end, after all dead letters had time to arrive.
 	Complete bool
 }
 
@@ -51,10 +51,10 @@ type Message struct {
 	// Reference and Sequence are the name of its publisher, if there is one, and its publishing ID.
 	Reference string
 	Sequence  uint64
-	// Resent says that it was sent more than once.
+	// Resent is set if it was sent more than once.
 	Resent     bool
 	RolledBack bool
-	// Queued says that a message of the route Fanout was found in the queue.
+	// Queued is set if a message of the route Fanout was found in the queue.
 	Queued bool
 }
 
@@ -66,21 +66,21 @@ func (m *Message) storedBy() time.Duration {
 	return m.To
 }
 
-// Reading is one subscription, or one turn of a single active consumer. Its span ends when the broker
-// has accepted it, or with the first delivery of a turn.
+// Reading is one subscription, or one active period of a single active consumer. Its span ends when the
+// broker has accepted it, or with the first delivery of the active period.
 type Reading struct {
 	Span
 	Step ops.Step
-	// Since is the time that the start Time names.
+	// Since is the timestamp of a reader that starts at ops.Time.
 	Since      time.Duration
 	Deliveries []Delivery
 	// Acked is the offset below which a Tracked reader has acknowledged all of its deliveries.
 	Acked int
-	// Activated is when a single active consumer got its turn.
+	// Activated is when a single active consumer became active.
 	Activated time.Duration
-	// Deactivated says that the broker ended the turn.
+	// Deactivated is set if the broker ended the active period.
 	Deactivated bool
-	// Ended is when the client gave up the subscription or lost it, or Never.
+	// Ended is when the client closed or lost the subscription, or Never.
 	Ended time.Duration
 }
 
@@ -117,24 +117,26 @@ type Policy struct {
 	ops.Retention
 }
 
-// Break is a period in which the stream was replaced. It separates two lives, each with its own offsets.
+// Break is a period in which the stream was replaced. It separates two generations, each with its own
+// offsets.
 type Break struct {
 	Span
-	// Recovery says that the cluster lost data. The next life may continue any earlier one from any point.
+	// Recovery is set if the cluster lost data. The next generation may continue any earlier one from any
+	// point.
 	Recovery bool
-	// Backup is when the backup was taken that the next life is restored from.
+	// Backup is the span of the backup that the next generation is restored from.
 	Backup *Span
-	// Abandoned says that a publisher ended the restore before its last piece.
+	// Abandoned is set if a publisher ended the restore before its last piece.
 	Abandoned bool
 }
 
-// Failure is an operation that the broker refused, broke off or did not answer.
+// Failure is an operation that was refused, was aborted or timed out.
 type Failure struct {
 	Span
 	Text string
 }
 
-// Timeline lists the history in the order of time.
+// Timeline lists the history in chronological order.
 func (h *History) Timeline() string {
 	type line struct {
 		at   time.Duration

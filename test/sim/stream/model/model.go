@@ -23,7 +23,7 @@ const (
 	Progress     = "progress"
 )
 
-// Violation is an observation that no correct broker explains.
+// Violation is an observation that a correct broker cannot produce.
 type Violation struct{ Property, Text string }
 
 // recoveryTime is how long after a fault an operation may still fail because of it.
@@ -40,11 +40,11 @@ func (c *checker) addViolation(property, format string, args ...any) {
 	c.found = append(c.found, Violation{property, fmt.Sprintf(format, args...)})
 }
 
-// generation is the stream between two breaks. Operations that overlap a break belong to no life.
+// generation is the stream between two breaks. Operations that overlap a break belong to no generation.
 type generation struct {
 	*checker
 	Span
-	createdBy *Break // nil for the first life
+	createdBy *Break // nil for the first generation
 	// log has the messages that any reader has seen, by offset, and offsets is its inverse.
 	log     map[int]*Message
 	offsets map[*Message]int
@@ -52,7 +52,7 @@ type generation struct {
 
 func (l *generation) contains(s Span) bool { return l.From < s.From && s.To < l.To }
 
-// mayInherit reports whether the life may have begun with messages.
+// mayInherit reports whether the generation may have begun with messages.
 func (l *generation) mayInherit() bool {
 	return l.recovered <= l.From || l.createdBy != nil && l.createdBy.Backup != nil
 }
@@ -106,7 +106,7 @@ func (c *checker) isDisturbed(s Span) bool {
 		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.overlaps(s) })
 }
 
-// checkDeliveries checks the properties that hold for a reader in any life.
+// checkDeliveries checks the properties that hold for a reader in any generation.
 func (c *checker) checkDeliveries(index int, r *Reading) {
 	for i, d := range r.Deliveries {
 		switch {
@@ -120,7 +120,7 @@ func (c *checker) checkDeliveries(index int, r *Reading) {
 	}
 }
 
-// buildLog builds the log from all readers, which have to agree.
+// buildLog builds the log from all readers, and checks that they agree.
 func (l *generation) buildLog() {
 	l.log, l.offsets = map[int]*Message{}, map[*Message]int{}
 	for i, r := range l.Readings {
@@ -146,7 +146,7 @@ func (l *generation) addToLog(reader string, offset int, m *Message) {
 	l.log[offset], l.offsets[m] = m, offset
 }
 
-// precedes reports whether a must have a lower offset than b, if both are in the life.
+// precedes reports whether a must have a lower offset than b, if both are in the generation.
 func (l *generation) precedes(a, b *Message) bool {
 	if a.From <= l.From || b.From <= l.From {
 		return false
@@ -167,8 +167,8 @@ func (l *generation) checkOrder() {
 	}
 }
 
-// checkConservation requires a place for each confirmed message that no reader has seen: an offset
-// that no reader has seen either. checkReaders judges whether the readers could miss that offset.
+// checkConservation requires that each confirmed message that no reader has seen fits an offset that no
+// reader has seen either. checkReaders checks whether the readers were allowed to miss that offset.
 func (l *generation) checkConservation() {
 	for _, m := range l.Messages {
 		_, seen := l.offsets[m]

@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
 	secondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
-	// restored makes the reader's life the restore of a backup that has all five messages.
+	// restored makes the reader see a restore of a backup that has all five messages.
 	restored := func(abandoned bool) func(*History) {
 		return func(h *History) {
 			original, backup := validHistory().Readings[0], second(6)

@@ -7,7 +7,7 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// tick is the resolution of a chunk's time.
+// tick is the resolution of a chunk's timestamp.
 const tick = time.Millisecond
 
 func (l *generation) checkReaders() {
@@ -105,8 +105,8 @@ func (l *generation) isIdle(s Span) bool {
 	})
 }
 
-// isTooEarly reports whether a reader must not get an offset. The stream protocol delivers whole chunks, and
-// a message that was confirmed before another was sent is in an earlier chunk.
+// isTooEarly reports whether an offset is before the reader's start. The stream protocol delivers whole
+// chunks, and a message that was confirmed before another was sent is in an earlier chunk.
 func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	last := l.lastStoredBefore(r.From)
 	beforeChunkOf := func(start int) bool {
@@ -128,8 +128,8 @@ func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	return false
 }
 
-// minTrackedOffset returns the offset that the previous reader of a name has left, if nothing disturbed it.
-// Such readers follow each other.
+// minTrackedOffset returns the offset that the previous reader with the same name stored, or 0 after a
+// disturbance. Readers with the same name run sequentially.
 func (l *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range l.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {

@@ -6,7 +6,7 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// checkRestore compares a restored life with the life of its backup.
+// checkRestore compares a restored generation with the generation that was backed up.
 func (l *generation) checkRestore(generations []*generation) {
 	if l.createdBy == nil || l.createdBy.Backup == nil {
 		return
@@ -41,7 +41,7 @@ func (l *generation) checkRestore(generations []*generation) {
 	}
 }
 
-// mayTrim reports whether retention may have removed messages before the life was read.
+// mayTrim reports whether retention may have removed messages before the generation was read.
 func (l *generation) mayTrim() bool {
 	read := Never
 	for _, r := range l.Readings {
@@ -52,7 +52,7 @@ func (l *generation) mayTrim() bool {
 	return len(l.retentions(read)) > 0
 }
 
-// sequenceCovers reports whether a restored sequence has told a publisher that the stream has an older message.
+// sequenceCovers reports whether a sequence query after the restore implied that the stream has the message.
 func (l *generation) sequenceCovers(m *Message) bool {
 	return m.Sequence != 0 && slices.ContainsFunc(l.Numbers, func(n *Number) bool {
 		return n.Op == QuerySequence && n.Name == m.Reference && l.contains(n.Span) && n.Value >= m.Sequence &&

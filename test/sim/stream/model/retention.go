@@ -7,11 +7,12 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// overheadMax bounds the bytes that a message adds to its body in the files: its properties and death
-// history, and a chunk and a segment of its own.
+// overheadMax bounds the bytes that a stored message needs besides its body: its properties, its death
+// history, and the headers of one chunk and one segment.
 const overheadMax = 1000
 
-// retentions returns the limits that may have applied before a time, each with the latest such moment.
+// retentions returns the limits that may have applied before a time, each with the span in which it may have
+// applied.
 func (l *generation) retentions(before time.Duration) (all []Policy) {
 	all = append(all, Policy{Span{0, before}, l.Program.Retention})
 	for i, p := range l.Policies {
@@ -30,7 +31,7 @@ func (l *generation) retentions(before time.Duration) (all []Policy) {
 
 // mayBeRemoved reports whether retention may have removed an offset before a time.
 func (l *generation) mayBeRemoved(offset int, before time.Duration) bool {
-	var sent time.Duration // the offset is not older
+	var sent time.Duration // the message at the offset is at least this recent
 	for other, m := range l.log {
 		if other <= offset {
 			sent = max(sent, m.From)
@@ -42,8 +43,8 @@ func (l *generation) mayBeRemoved(offset int, before time.Duration) bool {
 	})
 }
 
-// segmentStart returns an offset that is not above the first one of an offset's segment. A reader from
-// the start First shows where a segment begins.
+// segmentStart returns a lower bound for the first offset of the segment that holds an offset. A reader that
+// starts at First reveals where a segment begins.
 func (l *generation) segmentStart(offset int) (start int) {
 	for _, r := range l.Readings {
 		if l.contains(r.Span) && r.Step.Start == ops.First && r.Step.Filter == "" && len(r.Deliveries) > 0 && r.Deliveries[0].Offset <= offset {

@@ -75,7 +75,7 @@ func (e extension) addSuperStream() {
 	}
 }
 
-// addRestoreClients adds clients that stop before a backup, and return during its restore.
+// addRestoreClients adds clients that stop before a backup, and reconnect during its restore.
 func (e extension) addRestoreClients() {
 	consumer := Step{Op: Read, Route: Direct, Start: Tracked, Name: "returning", Credit: 10, Count: pick(e.generator, 1, 2, 10), LastsMs: 100}
 	publisher := Step{Op: Publish, Route: Native, Name: "returning-publisher", Count: 20, Batch: 1, GapMs: 1, Bytes: 20}

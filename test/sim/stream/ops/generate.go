@@ -101,7 +101,7 @@ func (g generator) action(keeps bool) Step {
 func (g generator) publish(s *Step) {
 	s.Route, s.Filter = pick(g, Native, Native, Native, Native, Direct, Direct, Fanout, DeadLetter), pick(g, "", "", "red", "green")
 	s.Count, s.Batch, s.Bytes = pick(g, 1, 3, 8, 20, 40), pick(g, 1, 1, 3, 10), pick(g, 0, 20, 20, 20, 300, 300, 9000)
-	if g.chance(0.02) { // larger than a chunk, and with three of them a segment has a second mark
+	if g.chance(0.02) { // larger than a chunk; three of them give a segment a second mark
 		s.Count, s.Batch, s.Bytes = 3, 1, 600_000
 		return
 	}

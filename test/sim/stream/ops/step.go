@@ -1,7 +1,7 @@
 // Package ops defines the steps of the stream workload, and generates them.
 package ops
 
-// Program is one stream in a vhost of its own.
+// Program is one stream in its own vhost.
 type Program struct {
 	SegmentBytes int       `json:",omitempty"`
 	FilterBytes  int       `json:",omitempty"`
@@ -36,7 +36,7 @@ const (
 	Backup      Op = "backup"    // the end of the run restores the latest one
 )
 
-// Route is the way of a message into the stream.
+// Route is the path by which a message enters the stream.
 type Route string
 
 // The routes. All but Native and STOMP use AMQP 0-9-1.
@@ -54,15 +54,15 @@ const STOMPTagPrefix = "T_"
 // Start is where a reader begins.
 type Start string
 
-// The starts.
+// The start positions.
 const (
 	First  Start = "first"
 	Last   Start = "last"
 	Next   Start = "next"
 	Offset Start = "offset" // at Step.Offset
 	Time   Start = "time"   // Step.AgoMs before the step
-	// Tracked has the broker store the offset of the AMQP consumer Name, which acknowledges all
-	// deliveries except the one with the number Count.
+	// Tracked makes the broker store the offset of the AMQP consumer Name, which acknowledges all deliveries
+	// except the one with the number Count.
 	Tracked Start = "tracked"
 	// Active joins the single active consumers called Name, which resume at their stored offset.
 	Active Start = "active"
@@ -74,16 +74,16 @@ type Step struct {
 	Program int `json:",omitempty"`
 	// Node is an index into the members.
 	Node int `json:",omitempty"`
-	// PauseMs passes before the step. The next step waits for this one unless it is Async.
+	// PauseMs is the delay before the step. The next step waits for this one unless it is Async.
 	PauseMs int  `json:",omitempty"`
 	Async   bool `json:",omitempty"`
-	// RestoredPercent postpones the step until the final restore has sent that share of its pieces, rounded down.
-	// PauseMs then passes after the step has begun. A publisher ends the restore.
+	// RestoredPercent defers the step until the final restore has sent that share of its pieces, rounded
+	// down. PauseMs then applies after the step has begun. A publisher ends the restore.
 	RestoredPercent int `json:",omitempty"`
 
 	// Route is also the protocol of a reader: Native, Direct or STOMP.
 	Route Route `json:",omitempty"`
-	// Name is that of a publisher, which then resends after a failure, of a consumer or of an offset.
+	// Name names a publisher, a consumer or an offset. A named publisher resends after a failure.
 	Name  string `json:",omitempty"`
 	Count int    `json:",omitempty"`
 	Batch int    `json:",omitempty"`
