@@ -142,8 +142,8 @@ func (p *program) receive(s *remote.Session, d *model.Delivery) error {
 	return nil
 }
 
-// change calls methods on a new connection.
-func (p *program) change(side, node int, methods ...wire.Method) error {
+// callMethods calls methods on a new connection.
+func (p *program) callMethods(side, node int, methods ...wire.Method) error {
 	return remote.Change(p.Clusters[side], node, p.vhost, methods...)
 }
 

@@ -152,8 +152,8 @@ func (p *program) restartLink(host, node int) error {
 	return p.remove(host, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(all[0].ID)+"/"+url.PathEscape(all[0].Node)+"/restart")
 }
 
-// operate changes the link on each of its sides.
-func (p *program) operate(s ops.Step) (err error) {
+// changeLink changes the link on each of its sides.
+func (p *program) changeLink(s ops.Step) (err error) {
 	if p.Kind == ops.Migration {
 		return p.migrate(s)
 	}

@@ -15,12 +15,12 @@ import (
 
 const (
 	pollEvery = 250 * time.Millisecond
-	// patience is how long healthy clusters may take for any result. It starts again with each delivery.
-	patience = 45 * time.Second
+	// awaitTimeout is how long healthy clusters may take for any result. It starts again with each delivery.
+	awaitTimeout = 45 * time.Second
 	// drainMax ends the drain of a link that delivers without end.
 	drainMax = 5 * time.Minute
-	// quiet is how long consumers wait for late duplicates.
-	quiet = time.Second
+	// quietPeriod is how long consumers wait for late duplicates.
+	quietPeriod = time.Second
 	// startMax is how long a new link may take to connect to its source while the clusters are healthy.
 	startMax = 2 * time.Second
 )
@@ -35,7 +35,7 @@ func (p *program) await(try func() error) error {
 				since = max(since, h.Deliveries[n-1].At)
 			}
 		})
-		if err == nil || p.Now()-since > patience || p.Now()-began > drainMax {
+		if err == nil || p.Now()-since > awaitTimeout || p.Now()-began > drainMax {
 			return err
 		}
 	}
@@ -51,11 +51,11 @@ func (p *program) setUp() (err error) {
 	}
 	for _, q := range p.Queues() {
 		if !p.LateSource || q != p.Origin() {
-			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+			err = errors.Join(err, p.callMethods(q.Side, 0, p.declaration(q)...))
 		}
 	}
 	if p.FromExchange {
-		err = errors.Join(err, p.change(p.From, 0, wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}))
+		err = errors.Join(err, p.callMethods(p.From, 0, wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}))
 	}
 	if err != nil || p.Late {
 		return err
@@ -87,8 +87,8 @@ func (p *program) checkLinks(count int) error {
 	return nil
 }
 
-// finish runs after the healing. The link has to forward the backlog and new messages, and then to stop.
-func (p *program) finish() error {
+// verify runs after the healing. The link has to forward the backlog and new messages, and then to stop.
+func (p *program) verify() error {
 	if err := p.await(p.repair); err != nil {
 		return err
 	}
@@ -100,13 +100,13 @@ func (p *program) finish() error {
 	err := p.await(p.probe)
 	if err == nil && p.DeleteAfter == 0 {
 		p.awaitArrivals()
-		time.Sleep(quiet)
+		time.Sleep(quietPeriod)
 		err = p.await(func() error { return p.checkLinks(1) })
 	}
 	err = errors.Join(err, p.await(p.removeLink))
 	stopSources := p.drain(sources, true)
 	p.awaitArrivals()
-	time.Sleep(quiet)
+	time.Sleep(quietPeriod)
 	stop()
 	stopSources()
 	for side := range p.Clusters {
@@ -132,7 +132,7 @@ func (p *program) repair() (err error) {
 	})
 	for _, q := range p.Queues() {
 		if p.Kind == ops.ExchangeFederation || p.Predeclared || p.LateSource && q == p.Origin() {
-			err = errors.Join(err, p.change(q.Side, 0, p.declaration(q)...))
+			err = errors.Join(err, p.callMethods(q.Side, 0, p.declaration(q)...))
 		}
 	}
 	if needed {
@@ -146,7 +146,7 @@ func (p *program) probe() (err error) {
 	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
 		if p.DeleteAfter != 0 {
 			err = p.checkLinks(0)
-		} else if !p.holds(func(h *model.History) bool { return model.Flows(h, side) }) {
+		} else if !p.historySatisfies(func(h *model.History) bool { return model.Flows(h, side) }) {
 			err = fmt.Errorf("no new message of side %d has crossed the link: %v", side, p.checkLinks(1))
 		}
 		if err != nil {
@@ -159,7 +159,7 @@ func (p *program) probe() (err error) {
 
 func (p *program) awaitArrivals() {
 	_ = p.await(func() error { // the model names the missing messages
-		if !p.holds(model.Complete) {
+		if !p.historySatisfies(model.Complete) {
 			return errors.New("messages are missing")
 		}
 		return nil
@@ -171,7 +171,7 @@ func (p *program) removeLink() error {
 	if p.checkLinks(0) != nil {
 		return errors.Join(p.perform(ops.Step{Op: ops.DeleteLink}, false), errors.New("the deleted link still has a status"))
 	}
-	if p.holds(func(h *model.History) bool {
+	if p.historySatisfies(func(h *model.History) bool {
 		return slices.ContainsFunc(h.Connections, func(c *model.Connection) bool { return c.To == model.Never })
 	}) {
 		return errors.New("the deleted link is still connected")

@@ -44,7 +44,7 @@ func (p *program) record(use func(*model.History)) {
 	use(&p.history)
 }
 
-func (p *program) holds(test func(*model.History) bool) (result bool) {
+func (p *program) historySatisfies(test func(*model.History) bool) (result bool) {
 	p.record(func(h *model.History) { result = test(h) })
 	return result
 }
@@ -87,19 +87,19 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 	p.record(func(h *model.History) { h.Requests = append(h.Requests, r) })
 	switch s.Op {
 	case ops.Bind:
-		err = p.change(s.Side, s.Node, wire.QueueBind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
+		err = p.callMethods(s.Side, s.Node, wire.QueueBind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
 	case ops.Unbind:
-		err = p.change(s.Side, s.Node, wire.QueueUnbind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
+		err = p.callMethods(s.Side, s.Node, wire.QueueUnbind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
 	case ops.DeclareQueue:
-		err = p.change(s.Side, s.Node, p.declaration(ops.Place{Side: s.Side, Queue: s.Queue})...)
+		err = p.callMethods(s.Side, s.Node, p.declaration(ops.Place{Side: s.Side, Queue: s.Queue})...)
 	case ops.DeleteQueue:
-		err = p.change(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue, IfEmpty: s.IfEmpty})
+		err = p.callMethods(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue, IfEmpty: s.IfEmpty})
 	case ops.MoveQueue:
 		err = p.control(s.Side, s.Node, "move_queue", s.Queue)
 	case ops.OpenDestination:
 		p.opened.Store(true)
 	default:
-		err = p.operate(s)
+		err = p.changeLink(s)
 	}
 	p.record(func(h *model.History) {
 		switch {

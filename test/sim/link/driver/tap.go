@@ -41,17 +41,17 @@ func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil || !strings.HasSuffix(addr, amqpPort) {
 		return conn, err
 	}
-	return &tapped{Conn: conn, tap: t}, nil
+	return &tappedConn{Conn: conn, tap: t}, nil
 }
 
-type tapped struct {
+type tappedConn struct {
 	net.Conn
 	tap
 	record *model.Connection // nil until connection.open has named a vhost; workload.mu guards it
 }
 
 // Write implements net.Conn.
-func (c *tapped) Write(b []byte) (int, error) {
+func (c *tappedConn) Write(b []byte) (int, error) {
 	w := c.workload
 	w.mu.Lock()
 	for _, p := range w.programs {
@@ -65,21 +65,21 @@ func (c *tapped) Write(b []byte) (int, error) {
 }
 
 // Read implements net.Conn.
-func (c *tapped) Read(b []byte) (int, error) {
+func (c *tappedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
-		c.ended()
+		c.recordEnd()
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
-func (c *tapped) Close() error {
-	c.ended()
+func (c *tappedConn) Close() error {
+	c.recordEnd()
 	return c.Conn.Close()
 }
 
-func (c *tapped) ended() {
+func (c *tappedConn) recordEnd() {
 	c.workload.mu.Lock()
 	defer c.workload.mu.Unlock()
 	if c.record != nil {

@@ -102,7 +102,7 @@ func (w *workload) Verify() bool {
 	for _, p := range w.programs {
 		p.record(func(h *model.History) { h.Faults = faults })
 	}
-	return w.runPhase((*program).finish)
+	return w.runPhase((*program).verify)
 }
 
 // TearDown does nothing, because Verify stops all clients.

@@ -24,33 +24,33 @@ const (
 // Violation is a property that did not hold.
 type Violation struct{ Property, Text string }
 
-// judge is a history with an index.
-type judge struct {
+// checker is a history with an index.
+type checker struct {
 	*History
 	deliveries map[int][]*Delivery // by message, in the order of time
 	found      []Violation
 }
 
-func newJudge(h *History) *judge {
-	j := &judge{History: h, deliveries: map[int][]*Delivery{}}
+func newChecker(h *History) *checker {
+	j := &checker{History: h, deliveries: map[int][]*Delivery{}}
 	for _, d := range h.Deliveries {
 		j.deliveries[d.ID] = append(j.deliveries[d.ID], d)
 	}
 	return j
 }
 
-func (j *judge) violate(property, format string, args ...any) {
+func (j *checker) addViolation(property, format string, args ...any) {
 	j.found = append(j.found, Violation{property, fmt.Sprintf(format, args...)})
 }
 
-// on returns the deliveries of a message on a route.
-func (j *judge) on(m *Message, r route) []*Delivery {
+// deliveriesOn returns the deliveries of a message on a route.
+func (j *checker) deliveriesOn(m *Message, r route) []*Delivery {
 	return slices.DeleteFunc(slices.Clone(j.deliveries[m.ID]), func(d *Delivery) bool { return !slices.Contains(r.places, d.Place) })
 }
 
 // Check returns the violations of a history in which all queues have been emptied.
 func Check(h *History) []Violation {
-	j := newJudge(h)
+	j := newChecker(h)
 	for _, d := range h.Deliveries {
 		j.checkOrigin(d)
 		j.checkStart(d)
@@ -70,7 +70,7 @@ func Check(h *History) []Violation {
 
 // Complete reports whether all messages have arrived that must arrive.
 func Complete(h *History) bool {
-	j := newJudge(h)
+	j := newChecker(h)
 	for _, m := range h.Messages {
 		for _, r := range h.routes(m) {
 			j.checkArrival(m, r)
@@ -81,40 +81,40 @@ func Complete(h *History) bool {
 
 // Flows reports whether a message that was published on a side after the healing has reached the end of all its routes.
 func Flows(h *History, side int) bool {
-	j := newJudge(h)
+	j := newChecker(h)
 	return slices.ContainsFunc(h.Messages, func(m *Message) bool {
-		return m.From >= h.Healed && m.Side == side && !slices.ContainsFunc(h.routes(m), func(r route) bool { return len(j.on(m, r)) == 0 })
+		return m.From >= h.Healed && m.Side == side && !slices.ContainsFunc(h.routes(m), func(r route) bool { return len(j.deliveriesOn(m, r)) == 0 })
 	})
 }
 
-func (j *judge) checkOrigin(d *Delivery) {
+func (j *checker) checkOrigin(d *Delivery) {
 	if d.ID < 0 {
-		j.violate(Origin, "%v delivered a message that no client has published", d.Place)
+		j.addViolation(Origin, "%v delivered a message that no client has published", d.Place)
 		return
 	}
 	m := j.Messages[d.ID]
 	if !slices.ContainsFunc(j.routes(m), func(r route) bool { return slices.Contains(r.places, d.Place) }) {
-		j.violate(Origin, "m%d has no route to %v", m.ID, d.Place)
+		j.addViolation(Origin, "m%d has no route to %v", m.ID, d.Place)
 	}
 	if borders := max(d.Side-m.Side, m.Side-d.Side); j.Program.Kind == ops.ExchangeFederation && d.Hops != borders {
-		j.violate(Loop, "m%d was published on side %d, and reached %v after %d hops", m.ID, m.Side, d.Place, d.Hops)
+		j.addViolation(Loop, "m%d was published on side %d, and reached %v after %d hops", m.ID, m.Side, d.Place, d.Hops)
 	}
 }
 
-func (j *judge) checkArrival(m *Message, r route) {
-	acked := slices.DeleteFunc(j.on(m, r), func(d *Delivery) bool { return !d.Acked })
+func (j *checker) checkArrival(m *Message, r route) {
+	acked := slices.DeleteFunc(j.deliveriesOn(m, r), func(d *Delivery) bool { return !d.Acked })
 	switch {
-	case len(acked) == 0 && j.owed(m, r):
-		j.violate(Conservation, "m%d was confirmed, and never reached %v", m.ID, r.end)
-	case len(acked) > 0 && acked[0].Leftover && j.Program.DeleteAfter == 0 && j.owed(m, r):
-		j.violate(Progress, "the link left m%d in %v", m.ID, acked[0].Place)
+	case len(acked) == 0 && j.mustArrive(m, r):
+		j.addViolation(Conservation, "m%d was confirmed, and never reached %v", m.ID, r.end)
+	case len(acked) > 0 && acked[0].Leftover && j.Program.DeleteAfter == 0 && j.mustArrive(m, r):
+		j.addViolation(Progress, "the link left m%d in %v", m.ID, acked[0].Place)
 	}
 }
 
 // checkUniqueness looks for proof of a second copy. Redeliveries of one copy are permitted.
-func (j *judge) checkUniqueness(m *Message, r route) {
-	all := j.on(m, r)
-	if j.erased(m) || r.linked && j.lossy() || slices.ContainsFunc(all, j.contested) {
+func (j *checker) checkUniqueness(m *Message, r route) {
+	all := j.deliveriesOn(m, r)
+	if j.mayBeErased(m) || r.linked && j.mayLose() || slices.ContainsFunc(all, j.mayRaceWithLink) {
 		return
 	}
 	for i, later := range all {
@@ -122,29 +122,29 @@ func (j *judge) checkUniqueness(m *Message, r route) {
 			fresh := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
 			removed := earlier.Committed < later.Since || earlier.Committed != Never && later.Place != earlier.Place
 			if fresh || removed {
-				j.violate(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
+				j.addViolation(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
 				return
 			}
 		}
 	}
 }
 
-// contested reports whether a client may have taken a message from the link's source that the link had
+// mayRaceWithLink reports whether a client may have taken a message from the link's source that the link had
 // forwarded, and that a fault had kept it from acknowledging. After the healing, clients consume from
 // a source only if the link is two-way or has finished.
-func (j *judge) contested(d *Delivery) bool {
+func (j *checker) mayRaceWithLink(d *Delivery) bool {
 	p := &j.Program
 	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.Healed || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
 }
 
 // checkOrder compares a message with the preceding one of its connection, which has the same key and priority.
-func (j *judge) checkOrder(m *Message, r route) {
+func (j *checker) checkOrder(m *Message, r route) {
 	p := &j.Program
 	if r.linked && (p.ToLength > 0 || p.TwoWay && p.FromLength > 0) { // a refused message is retried later
 		return
 	}
 	first := func(m *Message) *Delivery { // nil unless only the end of the route has delivered the message
-		if all := j.on(m, r); len(all) > 0 && !slices.ContainsFunc(all, func(d *Delivery) bool { return d.Place != r.end }) {
+		if all := j.deliveriesOn(m, r); len(all) > 0 && !slices.ContainsFunc(all, func(d *Delivery) bool { return d.Place != r.end }) {
 			return all[0]
 		}
 		return nil
@@ -155,24 +155,24 @@ func (j *judge) checkOrder(m *Message, r route) {
 		}
 		a, b := first(earlier), first(m)
 		if a != nil && b != nil && slices.Index(j.Deliveries, b) < slices.Index(j.Deliveries, a) && !j.mayReorder(earlier, a) {
-			j.violate(Order, "m%d overtook m%d in %v", m.ID, earlier.ID, r.end)
+			j.addViolation(Order, "m%d overtook m%d in %v", m.ID, earlier.ID, r.end)
 		}
 		return
 	}
 }
 
 // mayReorder reports whether later messages may have overtaken one before its delivery.
-func (j *judge) mayReorder(m *Message, d *Delivery) bool {
+func (j *checker) mayReorder(m *Message, d *Delivery) bool {
 	p := &j.Program
 	// A client that competes with the link returns the messages that it holds, and a second link moves messages back.
 	competes := p.Reads(d.Place) || slices.ContainsFunc(j.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
-	return competes || j.erased(m) || j.faulted(Span{m.From, d.At})
+	return competes || j.mayBeErased(m) || j.faulted(Span{m.From, d.At})
 }
 
-func (j *judge) checkCount() {
+func (j *checker) checkCount() {
 	p := &j.Program
 	set := slices.IndexFunc(j.Requests, func(r *Request) bool { return r.Op == ops.SetLink })
-	if p.DeleteAfter == 0 || set < 0 || len(j.Faults) > 0 || j.lossy() {
+	if p.DeleteAfter == 0 || set < 0 || len(j.Faults) > 0 || j.mayLose() {
 		return
 	}
 	moved, backlog := 0, 0
@@ -186,9 +186,9 @@ func (j *judge) checkCount() {
 	}
 	switch {
 	case p.DeleteAfter == ops.QueueLength && moved < backlog:
-		j.violate(Count, "the shovel moved %d messages of a backlog of %d", moved, backlog)
+		j.addViolation(Count, "the shovel moved %d messages of a backlog of %d", moved, backlog)
 	case p.DeleteAfter > 0 && moved != p.DeleteAfter:
-		j.violate(Count, "the shovel moved %d messages instead of %d", moved, p.DeleteAfter)
+		j.addViolation(Count, "the shovel moved %d messages instead of %d", moved, p.DeleteAfter)
 	}
 }
 
@@ -196,7 +196,7 @@ func (j *judge) checkCount() {
 const handoverMax = 5 * time.Second
 
 // checkHosts permits a longer overlap only while the former host cannot learn of its successor.
-func (j *judge) checkHosts() {
+func (j *checker) checkHosts() {
 	for i, a := range j.Connections {
 		for _, b := range j.Connections[:i] {
 			both := Span{max(a.From, b.From), min(a.To, b.To)}
@@ -204,14 +204,14 @@ func (j *judge) checkHosts() {
 				continue
 			}
 			if !slices.ContainsFunc(j.Faults, func(f Fault) bool {
-				return f.Side == a.Side && lags(f) && both.To <= f.To+handoverMax && f.overlaps(both)
+				return f.Side == a.Side && isMetadataLag(f) && both.To <= f.To+handoverMax && f.overlaps(both)
 			}) {
-				j.violate(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, both.From, both.To)
+				j.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, both.From, both.To)
 			}
 		}
 	}
 }
 
-func lags(f Fault) bool {
+func isMetadataLag(f Fault) bool {
 	return f.Fault.Kind == fault.LagMetadata || f.Fault.Kind == fault.RestartLagging
 }

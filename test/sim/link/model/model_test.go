@@ -9,8 +9,8 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// carried returns the history of a shovel that has carried two messages of one connection.
-func carried() *History {
+// validHistory returns the history of a shovel that has carried two messages of one connection.
+func validHistory() *History {
 	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, Healed: time.Minute}
 	for id := range 2 {
 		h.Messages = append(h.Messages, &Message{Span: Span{time.Second, 2 * time.Second}, ID: id, Key: ops.FirstKey})
@@ -31,13 +31,15 @@ func lose(h *History) { h.Deliveries = h.Deliveries[:1] }
 
 func swap(h *History) { h.Deliveries[0].ID, h.Deliveries[1].ID = 1, 0 }
 
-func double(h *History) { deliver(h, 0, h.Program.Destination()) }
+func duplicate(h *History) { deliver(h, 0, h.Program.Destination()) }
 
 func redeliver(h *History) { deliver(h, 0, h.Program.Destination()).Redelivered = true }
 
-func later(h *History) { h.Deliveries[len(h.Deliveries)-1].Since = 4500 * time.Millisecond }
+func startConsumerLater(h *History) {
+	h.Deliveries[len(h.Deliveries)-1].Since = 4500 * time.Millisecond
+}
 
-func leave(h *History) {
+func leaveInSource(h *History) {
 	lose(h)
 	deliver(h, 1, h.Program.Origin()).Leftover = true
 }
@@ -50,7 +52,7 @@ func deleteAfter(count int) func(*History) {
 	}
 }
 
-func suffer(kind fault.Kind) func(*History) {
+func withFault(kind fault.Kind) func(*History) {
 	return func(h *History) {
 		h.Faults = []Fault{{Span: Span{0, 20 * time.Second}, Fault: fault.Fault{Kind: kind}, LosesData: kind == fault.Recover}}
 	}
@@ -106,25 +108,25 @@ func TestCheck(t *testing.T) {
 	}{
 		"a correct shovel":                       {},
 		"a correct federation":                   {changes{federate}, ""},
-		"a loss in a fault":                      {changes{lose, suffer(fault.Kill)}, Conservation},
-		"a loss in a recovery":                   {changes{lose, suffer(fault.Recover)}, ""},
+		"a loss in a fault":                      {changes{lose, withFault(fault.Kill)}, Conservation},
+		"a loss in a recovery":                   {changes{lose, withFault(fault.Recover)}, ""},
 		"a loss with no-ack":                     {changes{lose, noAck}, Conservation},
-		"a loss with no-ack in a fault":          {changes{lose, noAck, suffer(fault.Kill)}, ""},
+		"a loss with no-ack in a fault":          {changes{lose, noAck, withFault(fault.Kill)}, ""},
 		"a loss after the queue's deletion":      {changes{lose, request(ops.DeleteQueue, 0)}, Conservation},
 		"a loss before the queue's deletion":     {changes{lose, request(ops.DeleteQueue, 3*time.Second)}, ""},
 		"a loss before a conditional deletion":   {changes{lose, deleteIfEmpty}, Conservation},
-		"the same in a fault":                    {changes{lose, deleteIfEmpty, suffer(fault.Kill)}, ""},
+		"the same in a fault":                    {changes{lose, deleteIfEmpty, withFault(fault.Kill)}, ""},
 		"a loss in a federation that restarts":   {changes{lose, federate, request(ops.RestartLink, 0)}, Conservation},
 		"a loss in a federation after an unbind": {changes{lose, federate, request(ops.Unbind, 0)}, ""},
-		"a message that stays in the source":     {changes{leave}, Progress},
-		"a duplicate in a fault":                 {changes{double, suffer(fault.Kill)}, Uniqueness},
+		"a message that stays in the source":     {changes{leaveInSource}, Progress},
+		"a duplicate in a fault":                 {changes{duplicate, withFault(fault.Kill)}, Uniqueness},
 		"a redelivery":                           {changes{redeliver}, ""},
-		"a redelivery after the commit":          {changes{redeliver, later}, Uniqueness},
+		"a redelivery after the commit":          {changes{redeliver, startConsumerLater}, Uniqueness},
 		"a swap":                                 {changes{swap}, Order},
-		"a swap in a fault":                      {changes{swap, suffer(fault.Kill)}, ""},
+		"a swap in a fault":                      {changes{swap, withFault(fault.Kill)}, ""},
 		"a message that comes back":              {changes{federate, func(h *History) { h.Deliveries[2].Hops = 2 }}, Loop},
 		"a corrupt message":                      {changes{func(h *History) { deliver(h, -1, h.Program.Destination()) }}, Origin},
-		"delete-after that is met":               {changes{leave, deleteAfter(1)}, ""},
+		"delete-after that is met":               {changes{leaveInSource, deleteAfter(1)}, ""},
 		"delete-after that is exceeded":          {changes{deleteAfter(1)}, Count},
 		"a stream's first message is skipped":    {changes{fromStream(0), loseFirst}, Conservation},
 		"a late shovel starts late":              {changes{fromStream(time.Second), loseFirst}, ""},
@@ -132,11 +134,11 @@ func TestCheck(t *testing.T) {
 		"a late shovel starts early":             {changes{fromStream(3 * time.Second)}, Origin},
 		"a loss from a late source":              {changes{fromStream(0), lateSource(time.Second), loseFirst}, Conservation},
 		"a message before its source":            {changes{fromStream(0), lateSource(2 * time.Second), loseFirst}, ""},
-		"a swap from a stream in a fault":        {changes{fromStream(0), swap, suffer(fault.Kill)}, Order},
-		"two hosts in a partition":               {changes{twoHosts, suffer(fault.Isolate)}, Hosts},
-		"two hosts with old metadata":            {changes{twoHosts, suffer(fault.LagMetadata)}, ""},
+		"a swap from a stream in a fault":        {changes{fromStream(0), swap, withFault(fault.Kill)}, Order},
+		"two hosts in a partition":               {changes{twoHosts, withFault(fault.Isolate)}, Hosts},
+		"two hosts with old metadata":            {changes{twoHosts, withFault(fault.LagMetadata)}, ""},
 	} {
-		h := carried()
+		h := validHistory()
 		for _, change := range c.changes {
 			change(h)
 		}

@@ -7,9 +7,9 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// aftermath is how long a fault can affect a link after the clusters are healthy: a dead connection
+// recoveryTime is how long a fault can affect a link after the clusters are healthy: a dead connection
 // times out, and the link then waits before it connects again.
-const aftermath = 10 * time.Second
+const recoveryTime = 10 * time.Second
 
 // route is a set of queues that together receive one copy of a message.
 type route struct {
@@ -47,71 +47,73 @@ func (h *History) routes(m *Message) (all []route) {
 }
 
 func (h *History) everBound(q ops.Place, key string) bool {
-	return key == ops.FirstKey || h.requested(ops.Bind, func(r *Request) bool { return r.Side == q.Side && r.Key == key })
+	return key == ops.FirstKey || h.hasRequest(ops.Bind, func(r *Request) bool { return r.Side == q.Side && r.Key == key })
 }
 
-func (h *History) requested(op ops.Op, matches func(*Request) bool) bool {
+func (h *History) hasRequest(op ops.Op, matches func(*Request) bool) bool {
 	return slices.ContainsFunc(h.Requests, func(r *Request) bool { return r.Op == op && (matches == nil || matches(r)) })
 }
 
 // faulted reports whether a fault may have affected the link during a span.
 func (h *History) faulted(s Span) bool {
-	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.overlaps(Span{f.From, f.To + aftermath}) })
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.overlaps(Span{f.From, f.To + recoveryTime}) })
 }
 
 // interrupted reports whether a step has changed the link.
 func (h *History) interrupted() bool {
 	scheduled := func(r *Request) bool { return r.Scheduled }
 	return slices.ContainsFunc([]ops.Op{ops.SetLink, ops.RestartLink, ops.DeleteLink, ops.Switch, ops.Back},
-		func(op ops.Op) bool { return h.requested(op, scheduled) })
+		func(op ops.Op) bool { return h.hasRequest(op, scheduled) })
 }
 
-// erased reports whether a recovery, or the deletion of its destination, may have removed a message
+// mayBeErased reports whether a recovery, or the deletion of its destination, may have removed a message
 // or the record of its arrival.
-func (h *History) erased(m *Message) bool { return h.erasedBy(m, func(*Request) bool { return true }) }
-
-// erasedBy is like erased, for the deletions that counts selects.
-func (h *History) erasedBy(m *Message, counts func(deletion *Request) bool) bool {
-	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
-		h.requested(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })
+func (h *History) mayBeErased(m *Message) bool {
+	return h.mayBeErasedBy(m, func(*Request) bool { return true })
 }
 
-// discarded reports whether a message may have been removed. A conditional deletion removes only messages that
+// mayBeErasedBy is like erased, for the deletions that counts selects.
+func (h *History) mayBeErasedBy(m *Message, counts func(deletion *Request) bool) bool {
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
+		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })
+}
+
+// mayBeDiscarded reports whether a message may have been removed. A conditional deletion removes only messages that
 // clients hold, unless the queue's leader fails during it.
-func (j *judge) discarded(m *Message) bool {
-	return j.erasedBy(m, func(r *Request) bool {
+func (j *checker) mayBeDiscarded(m *Message) bool {
+	return j.mayBeErasedBy(m, func(r *Request) bool {
 		return !r.IfEmpty || len(j.deliveries[m.ID]) > 0 ||
 			slices.ContainsFunc(j.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
 	})
 }
 
-// lossy reports whether the link's mode lets it lose messages in this history.
-func (h *History) lossy() bool {
-	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.interrupted() || h.requested(ops.DeleteQueue, nil))
+// mayLose reports whether the link's mode lets it lose messages in this history.
+func (h *History) mayLose() bool {
+	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.interrupted() || h.hasRequest(ops.DeleteQueue, nil))
 }
 
-// lapsed reports whether the bindings on a route may have been missing after they had existed.
-func (h *History) lapsed(m *Message, r route) bool {
+// bindingsMayHaveLapsed reports whether the bindings on a route may have been missing after they had existed.
+func (h *History) bindingsMayHaveLapsed(m *Message, r route) bool {
 	return h.Program.Routed() && (h.recovered() ||
-		h.requested(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
-		r.linked && h.requested(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
+		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
+		r.linked && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
 }
 
-// owed reports whether a message must arrive on a route.
-func (j *judge) owed(m *Message, r route) bool {
+// mustArrive reports whether a message must arrive on a route.
+func (j *checker) mustArrive(m *Message, r route) bool {
 	p := &j.Program
-	unreliable := j.lapsed(m, r) || r.linked && j.lossy()
+	unreliable := j.bindingsMayHaveLapsed(m, r) || r.linked && j.mayLose()
 	switch {
-	case !m.confirmed() || j.discarded(m) || unreliable && m.From < j.Healed:
+	case !m.confirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.Healed:
 		return false
 	case p.ReadsStream():
-		return j.owedFromStream(m, r)
+		return j.mustArriveFromStream(m, r)
 	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.linked && p.Late)):
 		return true
 	}
 	// Bindings reach the other side with a delay, and a link notices a dead connection late. An
 	// earlier message of the same connection proves that the route was complete.
 	return slices.ContainsFunc(j.Messages[m.Stream:m.ID], func(earlier *Message) bool {
-		return earlier.Stream == m.Stream && slices.ContainsFunc(j.on(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
+		return earlier.Stream == m.Stream && slices.ContainsFunc(j.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
 	})
 }

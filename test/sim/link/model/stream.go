@@ -13,20 +13,20 @@ func (h *History) recovered() bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData })
 }
 
-// owedFromStream is owed for a confirmed message that was published to a source stream.
-func (j *judge) owedFromStream(m *Message, r route) bool {
+// mustArriveFromStream is owed for a confirmed message that was published to a source stream.
+func (j *checker) mustArriveFromStream(m *Message, r route) bool {
 	p := &j.Program
 	if p.LateSource && !j.declaredBefore(m) {
 		return false
 	}
 	// A new shovel starts at the end of an existing stream, unless an earlier shovel has left its offset there.
-	forgotten := p.LateSource && j.requested(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
-	if p.Start == ops.First || !p.Late && !forgotten && !j.recovered() {
+	offsetLost := p.LateSource && j.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
+	if p.Start == ops.First || !p.Late && !offsetLost && !j.recovered() {
 		return true
 	}
 	// The shovel has started at an unknown time. The arrival of an earlier message proves that it had.
 	return slices.ContainsFunc(j.Messages[:m.ID], func(earlier *Message) bool {
-		return precedes(earlier, m) && !j.erased(earlier) && len(j.on(earlier, r)) > 0
+		return precedes(earlier, m) && !j.mayBeErased(earlier) && len(j.deliveriesOn(earlier, r)) > 0
 	})
 }
 
@@ -44,27 +44,27 @@ func (h *History) declaredBefore(m *Message) bool {
 }
 
 // checkStart requires that a shovel which starts at the end of a stream omits the older messages.
-func (j *judge) checkStart(d *Delivery) {
+func (j *checker) checkStart(d *Delivery) {
 	p := &j.Program
 	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.recovered() {
 		return
 	}
-	if m := j.Messages[d.ID]; !j.requested(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
-		j.violate(Origin, "m%d is older than the shovel, and reached %v", m.ID, d.Place)
+	if m := j.Messages[d.ID]; !j.hasRequest(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
+		j.addViolation(Origin, "m%d is older than the shovel, and reached %v", m.ID, d.Place)
 	}
 }
 
 // checkStreamOrder requires the order of the source stream, also across connections and during faults.
 // It omits messages that a failed client of the destination may have held.
-func (j *judge) checkStreamOrder() {
+func (j *checker) checkStreamOrder() {
 	var arrivals []*Delivery
 	for _, d := range j.Deliveries {
-		if !j.Program.FromStream || d.ID < 0 || d.Redelivered || j.erased(j.Messages[d.ID]) {
+		if !j.Program.FromStream || d.ID < 0 || d.Redelivered || j.mayBeErased(j.Messages[d.ID]) {
 			continue
 		}
 		for _, before := range arrivals {
 			if before.Place == d.Place && precedes(j.Messages[d.ID], j.Messages[before.ID]) {
-				j.violate(Order, "m%d overtook m%d in %v", before.ID, d.ID, d.Place)
+				j.addViolation(Order, "m%d overtook m%d in %v", before.ID, d.ID, d.Place)
 				return
 			}
 		}
