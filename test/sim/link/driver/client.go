@@ -16,7 +16,7 @@ import (
 	"warren/test/sim/runner"
 )
 
-// body differs in each message, except that empty bodies are equal.
+// body returns bytes that differ per message, unless the message is empty.
 func body(m *model.Message) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
 }
@@ -38,7 +38,7 @@ func (p *program) send(s *remote.Session, m *model.Message) {
 	s.Publish(exchange, key, properties, body(m))
 }
 
-// publish sends messages at once, or with a gap after each confirm. It ends with its connection.
+// publish sends messages back to back, or with a gap after each confirm. It stops if its connection fails.
 func (p *program) publish(step ops.Step) {
 	s, err := p.connect(step.Side, step.Node, wire.ConfirmSelect{})
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// migrate runs the command of warren migrate that stands for a step.
+// migrate runs the `warren migrate` command that corresponds to a step.
 func (p *program) migrate(s ops.Step) error {
 	post := func(command string, body any) error {
 		return p.request(p.To, s.Node, http.MethodPost, api.MigrationPath+"/"+command, body, nil)
@@ -52,8 +52,8 @@ func (p *program) migrationStatuses(node int) ([]status, error) {
 	return all, nil
 }
 
-// repairMigration returns nil when the link has turned towards the side To. The consumers at the
-// end therefore do not compete with the link.
+// repairMigration returns nil once the link runs towards side To, so that the final consumers do not compete
+// with it.
 func (p *program) repairMigration() error {
 	all, err := p.migrationStatuses(0)
 	switch {

@@ -14,7 +14,7 @@ import (
 	"warren/test/sim/remote"
 )
 
-// The user that links log in as at the other side.
+// The credentials with which links log in to the other side.
 const user, password = "link", "password-of-the-link"
 
 type object = map[string]any
@@ -28,7 +28,7 @@ func (p *program) put(side, node int, path string, body object) error {
 	return p.request(side, node, http.MethodPut, path, body, nil)
 }
 
-// remove succeeds if the object is gone afterwards.
+// remove deletes an object. It also succeeds if the object does not exist.
 func (p *program) remove(side, node int, path string) error {
 	return remote.Remove(p.Clusters[side], node, path)
 }
@@ -37,7 +37,7 @@ func (p *program) control(side, node int, verb string, args ...string) error {
 	return p.request(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
 }
 
-// uris returns how a link on the side host reaches a side.
+// uris returns the URIs with which a link on side host reaches a side.
 func (p *program) uris(host, side int) []string {
 	if host == side {
 		return []string{"amqp:///" + p.vhost}
@@ -124,7 +124,7 @@ func (p *program) setLink(host, node, prefetch int) error {
 	return p.put(host, node, "/api/policies/"+p.vhost+"/link", object{"pattern": "^" + federated + "$", "definition": object{"federation-upstream": "link"}})
 }
 
-// status is a link as one of the routes shows it.
+// status is a link's status, as the shovel, federation or migration API reports it.
 type status struct{ ID, Node, State, Status, Side, Reason, Error string }
 
 func (s status) running() bool { return s.State == "running" || s.Status == "running" }

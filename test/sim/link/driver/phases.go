@@ -15,9 +15,9 @@ import (
 
 const (
 	pollEvery = 250 * time.Millisecond
-	// awaitTimeout is how long healthy clusters may take for any result. It starts again with each delivery.
+	// awaitTimeout is how long healthy clusters may take for any result. Each delivery restarts it.
 	awaitTimeout = 45 * time.Second
-	// drainMax ends the drain of a link that delivers without end.
+	// drainMax ends the drain if a link never stops delivering.
 	drainMax = 5 * time.Minute
 	// quietPeriod is how long consumers wait for late duplicates.
 	quietPeriod = time.Second
@@ -70,7 +70,8 @@ func (p *program) setUp() (err error) {
 	return p.await(func() error { return p.checkLinks(1) })
 }
 
-// checkLinks requires that all members of each host's side show the same running links, and so many.
+// checkLinks requires that all members of each host side report the same running links, and that there are
+// count of them.
 func (p *program) checkLinks(count int) error {
 	for _, host := range p.Hosts() {
 		var first []status
@@ -87,7 +88,8 @@ func (p *program) checkLinks(count int) error {
 	return nil
 }
 
-// verify runs after the healing. The link has to forward the backlog and new messages, and then to stop.
+// verify runs on the healed clusters. The link must forward the backlog and new messages, and stop when it is
+// deleted.
 func (p *program) verify() error {
 	if err := p.await(p.repair); err != nil {
 		return err
@@ -115,7 +117,7 @@ func (p *program) verify() error {
 	return err
 }
 
-// repair restores the link and the queues and bindings that it needs. It leaves a working link alone.
+// repair restores the link and the queues and bindings that it needs. It does not disturb a working link.
 func (p *program) repair() (err error) {
 	if p.Kind == ops.Migration {
 		return p.repairMigration()
@@ -158,7 +160,7 @@ func (p *program) probe() (err error) {
 }
 
 func (p *program) awaitArrivals() {
-	_ = p.await(func() error { // the model names the missing messages
+	_ = p.await(func() error { // the model reports the missing messages
 		if !p.historySatisfies(model.Complete) {
 			return errors.New("messages are missing")
 		}

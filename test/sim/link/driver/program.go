@@ -20,7 +20,7 @@ type program struct {
 	ops.Program
 	vhost     string
 	history   model.History
-	failure   error // of the set-up or the end, when no fault lasts
+	failure   error // of a phase before or after the faults
 	sequencer runner.Sequencer
 	// gate is the port at which the link reaches a LateDestination, once opened is set.
 	gate   int
@@ -37,7 +37,7 @@ func newProgram(w *workload, p ops.Program, number int) *program {
 	}
 }
 
-// record gives access to the history.
+// record calls use with the history locked.
 func (p *program) record(use func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,7 +105,7 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 		switch {
 		case err == nil:
 			r.To = p.Now()
-		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it has certainly had no effect
+		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it certainly had no effect
 			h.Requests = slices.DeleteFunc(h.Requests, func(other *model.Request) bool { return other == r })
 		default:
 			r.Error = err.Error()
@@ -114,7 +114,8 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 	return err
 }
 
-// report adds the messages and the violations of the program to a result, and its history if it has any.
+// report adds the program's message count and violations to a result. If there are violations, it also adds
+// the history.
 func (p *program) report(result *search.Result) {
 	p.record(func(h *model.History) {
 		var found []model.Violation

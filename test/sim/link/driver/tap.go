@@ -14,12 +14,12 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstGate is the gate of the first program. A tap forwards an open gate to the AMQP port.
+	// firstGate is the gate port of the first program. A tap forwards an open gate to the AMQP port.
 	firstGate = 6000
 )
 
-// tap is the network of one process. It records the AMQP connections that the process opens. They
-// show which nodes run a link, whatever its status says.
+// tap wraps the network of one process, and records the AMQP connections that the process opens. They show
+// which nodes run a link, regardless of its reported status.
 type tap struct {
 	port.Network
 	workload *workload

@@ -1,5 +1,5 @@
-// Package model judges what the clients and operators of one link have observed. It imports no
-// broker code.
+// Package model checks the history of one link, as its clients and operators observed it. It imports no
+// engine code.
 package model
 
 import (
@@ -56,10 +56,10 @@ type Delivery struct {
 	Hops int
 	// Since is when its consumer began.
 	Since time.Duration
-	// Acked says that an acknowledgement was sent. Committed is when tx.commit-ok confirmed it, or Never.
+	// Acked is set if an acknowledgement was sent. Committed is when tx.commit-ok confirmed it, or Never.
 	Acked     bool
 	Committed time.Duration
-	// Leftover says that the link had been removed for good, and had left the message in its source.
+	// Leftover is set if the message was still in the source after the final removal of the link.
 	Leftover bool
 }
 
@@ -89,7 +89,7 @@ type Fault struct {
 	LosesData bool
 }
 
-// Timeline returns the events in the order of time.
+// Timeline lists the events in chronological order.
 func (h *History) Timeline() string {
 	type event struct {
 		at   time.Duration

@@ -12,7 +12,7 @@ import (
 // The properties.
 const (
 	Conservation = "conservation" // a confirmed message was lost
-	Origin       = "origin"       // a message was corrupt, or arrived where no route leads
+	Origin       = "origin"       // a message was corrupt, or arrived in a queue that it has no route to
 	Uniqueness   = "uniqueness"   // a message arrived twice
 	Order        = "order"        // a message overtook an earlier one of its connection
 	Loop         = "loop"         // a message came back to its cluster
@@ -24,10 +24,10 @@ const (
 // Violation is a property that did not hold.
 type Violation struct{ Property, Text string }
 
-// checker is a history with an index.
+// checker is a history with an index of its deliveries.
 type checker struct {
 	*History
-	deliveries map[int][]*Delivery // by message, in the order of time
+	deliveries map[int][]*Delivery // by message, in chronological order
 	found      []Violation
 }
 
@@ -79,7 +79,8 @@ func Complete(h *History) bool {
 	return len(j.found) == 0
 }
 
-// Flows reports whether a message that was published on a side after the healing has reached the end of all its routes.
+// Flows reports whether a message that was published on a side after h.Healed has reached the end of all its
+// routes.
 func Flows(h *History, side int) bool {
 	j := newChecker(h)
 	return slices.ContainsFunc(h.Messages, func(m *Message) bool {
@@ -129,9 +130,9 @@ func (j *checker) checkUniqueness(m *Message, r route) {
 	}
 }
 
-// mayRaceWithLink reports whether a client may have taken a message from the link's source that the link had
-// forwarded, and that a fault had kept it from acknowledging. After the healing, clients consume from
-// a source only if the link is two-way or has finished.
+// mayRaceWithLink reports whether a client may have consumed a message from the link's source that the link
+// had forwarded but, because of a fault, not acknowledged. After the clusters have healed, clients consume
+// from a source only if the link is two-way or has finished.
 func (j *checker) mayRaceWithLink(d *Delivery) bool {
 	p := &j.Program
 	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.Healed || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
@@ -192,10 +193,11 @@ func (j *checker) checkCount() {
 	}
 }
 
-// handoverMax is how long a former host may keep its connections while it stops in order.
+// handoverMax is how long a former host may keep its connections during a graceful stop.
 const handoverMax = 5 * time.Second
 
-// checkHosts permits a longer overlap only while the former host cannot learn of its successor.
+// checkHosts requires that two nodes run a link for at most handoverMax, unless the former host's metadata
+// lags.
 func (j *checker) checkHosts() {
 	for i, a := range j.Connections {
 		for _, b := range j.Connections[:i] {

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// validHistory returns the history of a shovel that has carried two messages of one connection.
+// validHistory returns the history of a shovel that has moved two messages of one connection.
 func validHistory() *History {
 	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, Healed: time.Minute}
 	for id := range 2 {

@@ -13,14 +13,14 @@ const recoveryTime = 10 * time.Second
 
 // route is a set of queues that together receive one copy of a message.
 type route struct {
-	// end is where the message arrives while the link works. The other places come before it.
+	// end is where the message arrives while the link works. The other places precede it.
 	end    ops.Place
 	places []ops.Place
-	// linked says that the message can cross the link.
+	// linked is set if the message can cross the link.
 	linked bool
 }
 
-// routes returns the ways that a message can take.
+// routes returns the routes that a message can take.
 func (h *History) routes(m *Message) (all []route) {
 	p := &h.Program
 	for _, q := range p.Queues() {
@@ -72,7 +72,7 @@ func (h *History) mayBeErased(m *Message) bool {
 	return h.mayBeErasedBy(m, func(*Request) bool { return true })
 }
 
-// mayBeErasedBy is like erased, for the deletions that counts selects.
+// mayBeErasedBy is like mayBeErased, but considers only the deletions for which counts returns true.
 func (h *History) mayBeErasedBy(m *Message, counts func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
 		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })

@@ -13,18 +13,19 @@ func (h *History) recovered() bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData })
 }
 
-// mustArriveFromStream is owed for a confirmed message that was published to a source stream.
+// mustArriveFromStream implements mustArrive for a confirmed message that was published to a source stream.
 func (j *checker) mustArriveFromStream(m *Message, r route) bool {
 	p := &j.Program
 	if p.LateSource && !j.declaredBefore(m) {
 		return false
 	}
-	// A new shovel starts at the end of an existing stream, unless an earlier shovel has left its offset there.
+	// A new shovel starts at the end of an existing stream, unless an earlier shovel has stored its offset
+	// there.
 	offsetLost := p.LateSource && j.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
 	if p.Start == ops.First || !p.Late && !offsetLost && !j.recovered() {
 		return true
 	}
-	// The shovel has started at an unknown time. The arrival of an earlier message proves that it had.
+	// The shovel started at an unknown time. The arrival of an earlier message proves that it was running.
 	return slices.ContainsFunc(j.Messages[:m.ID], func(earlier *Message) bool {
 		return precedes(earlier, m) && !j.mayBeErased(earlier) && len(j.deliveriesOn(earlier, r)) > 0
 	})
@@ -33,7 +34,7 @@ func (j *checker) mustArriveFromStream(m *Message, r route) bool {
 // declaredBefore reports whether the source has certainly existed since a message was published.
 func (h *History) declaredBefore(m *Message) bool {
 	exists := false
-	for _, r := range h.Requests { // they follow each other
+	for _, r := range h.Requests { // requests are sequential
 		if r.Queue == ops.In && r.Op == ops.DeleteQueue {
 			exists = false
 		} else if r.Queue == ops.In && r.Op == ops.DeclareQueue && r.To <= m.From {

@@ -42,14 +42,14 @@ const (
 // QueueLength is the value of Program.DeleteAfter that stands for "queue-length".
 const QueueLength = -1
 
-// Program is one link with its queues and exchanges. It has a vhost of its own on both sides.
+// Program is one link with its queues and exchanges. It has its own vhost on both sides.
 type Program struct {
 	Kind Kind
 	// The link runs on the side Host, and moves messages from the side From to the side To.
 	Host, From, To int
 	// TwoWay adds a federation link in the opposite direction.
 	TwoWay bool `json:",omitempty"`
-	// Late leaves the creation of the link to a step. Otherwise it runs before the first step.
+	// Late defers the creation of the link to a step. Otherwise it runs before the first step.
 	Late bool `json:",omitempty"`
 
 	AckMode  string
@@ -63,13 +63,14 @@ type Program struct {
 	// Predeclared keeps a shovel from declaring its destination queue.
 	Predeclared bool `json:",omitempty"`
 
-	// FromStream makes a stream of In, or of the queue that collects the exchange. ToStream makes one of Out.
+	// FromStream makes In, or the queue that is bound to the source exchange, a stream. ToStream makes Out a
+	// stream.
 	FromStream bool `json:",omitempty"`
 	ToStream   bool `json:",omitempty"`
 	// Start is the shovel's x-stream-offset, if it has one. Tracked stores its offset under its consumer tag.
 	Start   string `json:",omitempty"`
 	Tracked bool   `json:",omitempty"`
-	// LateSource leaves the declaration of the stream In to a step.
+	// LateSource defers the declaration of the stream In to a step.
 	LateSource bool `json:",omitempty"`
 	// LateDestination makes the destination refuse the shovel's connections until a step opens it.
 	LateDestination bool `json:",omitempty"`

@@ -34,7 +34,7 @@ type Step struct {
 	// Side and Node select the node that a client or an operator uses. Node is an index into the members.
 	Side int `json:",omitempty"`
 	Node int `json:",omitempty"`
-	// PauseMs passes before the step. The next step waits for this one unless it is Async.
+	// PauseMs is the delay before the step. The next step waits for this one unless it is Async.
 	PauseMs int  `json:",omitempty"`
 	Async   bool `json:",omitempty"`
 

@@ -42,7 +42,7 @@ func (g generator) streamShovel() Program {
 	return p
 }
 
-// streamActions draws steps that follow each other. Clients read a stream only at the end of the run.
+// streamActions draws consecutive steps. Clients read a stream only at the end of the run.
 func (g generator) streamActions(p *Program) []Step {
 	if p.LateSource && g.chance(0.1) {
 		return []Step{{Op: DeleteQueue, Side: p.From, Queue: In}, {Op: DeclareQueue, Side: p.From, Queue: In}}
