@@ -8,24 +8,24 @@ import (
 	"warren/test/sim/network"
 )
 
-// secrecy is how a cluster protects its port. A secret changes with the restarts that faults cause, so
+// secretMode is how a cluster protects its port. A secret changes with the restarts that faults cause, so
 // the change meets every other fault.
-type secrecy string
+type secretMode string
 
 const (
-	noSecret     secrecy = "no secret"
-	takesUp      secrecy = "a secret from each node's first restart on"
-	rotates      secrecy = "a secret that rotates with restarts"
-	secrecyOneIn         = 12 // each of the two with a secret is rare, since TLS is slow
+	noSecret      secretMode = "no secret"
+	adoptsSecret  secretMode = "a secret from each node's first restart on"
+	rotatesSecret secretMode = "a secret that rotates with restarts"
+	secretOneIn              = 12 // each of the two with a secret is rare, since TLS is slow
 )
 
-// drawSecrecy has a random stream of its own, and leaves the other choices of a seed as they are.
-func drawSecrecy(seed uint64) secrecy {
-	switch rand.New(rand.NewPCG(seed, 4)).IntN(secrecyOneIn) {
+// drawSecretMode has a random stream of its own, and leaves the other choices of a seed as they are.
+func drawSecretMode(seed uint64) secretMode {
+	switch rand.New(rand.NewPCG(seed, 4)).IntN(secretOneIn) {
 	case 0:
-		return takesUp
+		return adoptsSecret
 	case 1:
-		return rotates
+		return rotatesSecret
 	}
 	return noSecret
 }
@@ -34,17 +34,17 @@ func drawSecrecy(seed uint64) secrecy {
 // choose them. The mutex is held.
 func (c *Cluster) nextAccess(m *machine) node.Access {
 	first, second := []byte("the first secret of the cluster"), []byte("the second secret of the cluster")
-	founding, joining := !c.founded, m.expect == 0
+	founding, joining := !c.bootstrapped, m.expect == 0
 	m.changedSecret = !founding
-	lacksIt := func(other *machine) bool { return !other.changedSecret && !other.retired }
+	hasOldSecret := func(other *machine) bool { return !other.changedSecret && !other.retired }
 	switch {
-	case c.secrecy == takesUp && !founding:
+	case c.secrecy == adoptsSecret && !founding:
 		return node.Access{Secret: second, PreviouslyNone: joining}
-	case c.secrecy != rotates:
+	case c.secrecy != rotatesSecret:
 		return node.Access{}
 	case founding:
 		return node.Access{Secret: first}
-	case slices.ContainsFunc(c.machines, lacksIt):
+	case slices.ContainsFunc(c.machines, hasOldSecret):
 		return node.Access{Secret: second, PreviousSecret: first}
 	}
 	return node.Access{Secret: second}

@@ -38,7 +38,7 @@ type Cluster struct {
 	base     int    // the numbers of its nodes follow this one
 	dir      string // real, with the directories of all machines
 	logStore string
-	secrecy  secrecy
+	secrecy  secretMode
 	window   int // of connections to AMQP and STOMP clients, in bytes
 	net      *network.Network
 	clients  *network.Host
@@ -52,18 +52,18 @@ type Cluster struct {
 	// Locks that are held while simulated time passes.
 	crashing, changingMembers, draining semaphore
 
-	mu           sync.Mutex // guards the rest, and the machines
-	rnd          *rand.Rand
-	machines     []*machine // all that ever existed, by number
-	members      []*machine
-	disturbances []*disturbance
-	armed        []fault.Fault        // these wait for an event
-	proposed     map[string]proposals // by group
-	founded      bool                 // Start has succeeded
-	watching     bool                 // watchRecovery runs
-	unsettled    bool                 // a change of members did not finish
-	groups       []uint32             // of queues and streams, at the last health check
-	violations   []string
+	mu                 sync.Mutex // guards the rest, and the machines
+	rnd                *rand.Rand
+	machines           []*machine // all that ever existed, by number
+	members            []*machine
+	disturbances       []*disturbance
+	armed              []fault.Fault        // these wait for an event
+	proposed           map[string]proposals // by group
+	bootstrapped       bool                 // Start has succeeded
+	watching           bool                 // watchRecovery runs
+	memberChangeFailed bool                 // a change of members did not finish
+	groups             []uint32             // of queues and streams, at the last health check
+	violations         []string
 }
 
 // Start starts a cluster and returns when it is healthy.
@@ -79,7 +79,7 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, base: base, dir: dir, logStore: "wal", net: on, journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
-		proposed: map[string]proposals{}, secrecy: drawSecrecy(cfg.Seed),
+		proposed: map[string]proposals{}, secrecy: drawSecretMode(cfg.Seed),
 		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -104,7 +104,7 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.founded = true
+	c.bootstrapped = true
 	return c, nil
 }
 
@@ -214,12 +214,12 @@ var errStopped = errors.New("the cluster was stopped")
 
 // sleep waits, and reports whether the cluster still runs.
 func (c *Cluster) sleep(d time.Duration) bool {
-	wait(c.ctx.Done(), d)
+	waitClosed(c.ctx.Done(), d)
 	return c.ctx.Err() == nil
 }
 
-// wait reports whether done is closed within d.
-func wait(done <-chan struct{}, d time.Duration) bool {
+// waitClosed reports whether done is closed within d.
+func waitClosed(done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -81,8 +81,8 @@ func publish(ch *amqp091.Channel) error {
 	return err
 }
 
-// takeAll deletes the queue and returns how many messages it had.
-func takeAll(t *testing.T, c *Cluster) (count int) {
+// deleteQueue deletes the queue and returns how many messages it had.
+func deleteQueue(t *testing.T, c *Cluster) (count int) {
 	if err := c.Heal(); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
 				}
 				c.Inject(f)
 				clients.Wait()
-				if takeAll(t, c) == 0 {
+				if deleteQueue(t, c) == 0 {
 					t.Error("the message is lost")
 				}
 				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].Ended, 1) != slices.Contains(ending, kind) {
@@ -132,7 +132,7 @@ func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
 	}
 }
 
-func TestEachEventTriggersAFault(t *testing.T) {
+func TestTriggers(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1} // a new node needs a snapshot
 	simulate(t, Config{Seed: 1, Nodes: 1, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
 		events := []fault.Event{fault.Elected, fault.Reconfiguring, fault.Installed, fault.Applying}
@@ -150,8 +150,8 @@ func TestEachEventTriggersAFault(t *testing.T) {
 	})
 }
 
-// TestWatchedLinesHaveTheirAttributes replays real lines in a state in which they are violations.
-func TestWatchedLinesHaveTheirAttributes(t *testing.T) {
+// TestWatchedLineAttributes replays real lines in a state in which they are violations.
+func TestWatchedLineAttributes(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1}
 	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
 		left, m := c.member(0), c.member(1)
@@ -197,13 +197,13 @@ func TestOverlappingFaults(t *testing.T) {
 					c.sleep(time.Duration(rnd.Int64N(int64(2 * time.Second))))
 				}
 				faults.Wait()
-				takeAll(t, c)
+				deleteQueue(t, c)
 			})
 		})
 	}
 }
 
-func TestInspectFindsMemoryThatIsStillHeld(t *testing.T) {
+func TestInspectReportsRetainedMemory(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 1}, func(t *testing.T, c *Cluster) {
 		if err := withChannel(c, 0, publish); err != nil {
 			t.Fatal(err)
@@ -211,14 +211,14 @@ func TestInspectFindsMemoryThatIsStillHeld(t *testing.T) {
 		if found := c.inspectMetrics(c.member(0)); len(found) != 1 {
 			t.Errorf("found %q, want the body memory", found)
 		}
-		takeAll(t, c)
+		deleteQueue(t, c)
 	})
 }
 
-// TestAnIdleClusterWithOneKill is also the measure of the simulator's fixed costs:
+// TestIdleClusterWithOneKill is also the measure of the simulator's fixed costs:
 //
 //	go test -cpu 1 -count 100 -run OneKill -cpuprofile cpu.out ./test/sim/cluster
-func TestAnIdleClusterWithOneKill(t *testing.T) {
+func TestIdleClusterWithOneKill(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 2}, func(t *testing.T, c *Cluster) {
 		c.sleep(15 * time.Second)
 		c.Inject(fault.Fault{Kind: fault.Kill, Lasts: time.Second})

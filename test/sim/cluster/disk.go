@@ -21,20 +21,20 @@ const (
 
 var errDisk = fmt.Errorf("the simulated disk has failed: %w", syscall.EIO)
 
-// loss says how a process crashes, and so what remains of its unsynced writes.
-type loss string
+// crashMode says how a process crashes, and so what remains of its unsynced writes.
+type crashMode string
 
 const (
-	killed  loss = "is killed"
-	torn    loss = "loses its power and a part of the unsynced writes"
-	emptied loss = "loses its power and all unsynced writes"
+	killed       crashMode = "is killed"
+	powerOffTorn crashMode = "loses its power and a part of the unsynced writes"
+	powerOff     crashMode = "loses its power and all unsynced writes"
 )
 
-func powerLoss(partial bool) loss {
+func powerLoss(partial bool) crashMode {
 	if partial {
-		return torn
+		return powerOffTorn
 	}
-	return emptied
+	return powerOff
 }
 
 // disk is the in-memory file system of a machine. It does not reserve blocks, which
@@ -47,17 +47,17 @@ type disk struct {
 	stalled    time.Time // syncs wait until then
 	failing    time.Time // the next sync before then fails
 	hasFaulted bool      // a sync has failed or hung, so the node may end itself
-	faultLoss  loss      // how the machine crashes then
+	faultCrash crashMode // how the machine crashes then
 }
 
 func newDisk(m *vfs.Mem, seed uint64) *disk {
-	d := &disk{Mem: m, rnd: rand.New(rand.NewPCG(seed, 2)), faultLoss: killed}
-	m.Inject(d.before)
+	d := &disk{Mem: m, rnd: rand.New(rand.NewPCG(seed, 2)), faultCrash: killed}
+	m.Inject(d.beforeOp)
 	return d
 }
 
-// formatted returns a file system in which dir exists durably.
-func formatted(dir string) *vfs.Mem {
+// newFileSystem returns a file system in which dir exists durably.
+func newFileSystem(dir string) *vfs.Mem {
 	m := vfs.NewMem()
 	if err := m.MkdirAll(dir); err != nil {
 		panic(err) // only an injector makes it fail
@@ -65,9 +65,9 @@ func formatted(dir string) *vfs.Mem {
 	return m.Crash(vfs.LoseNothing)
 }
 
-// before delays or fails the syncs of the WAL. Other syncs take no time: nodes hold a mutex
+// beforeOp delays or fails the syncs of the WAL. Other syncs take no time: nodes hold a mutex
 // during some of them, and the clock of a bubble stops while a goroutine waits for one.
-func (d *disk) before(op vfs.Op, name string) (err error) {
+func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 	if op != vfs.OpSync || filepath.Base(filepath.Dir(name)) != walDir {
 		return nil
 	}
@@ -85,21 +85,21 @@ func (d *disk) before(op vfs.Op, name string) (err error) {
 
 // stall makes syncs wait until lasts is over. It does nothing and reports false during
 // another stall, which it would prolong beyond what a node tolerates.
-func (d *disk) stall(lasts time.Duration, then loss) bool {
+func (d *disk) stall(lasts time.Duration, then crashMode) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if time.Now().Before(d.stalled.Add(time.Second)) {
 		return false
 	}
-	d.stalled, d.faultLoss = time.Now().Add(lasts), then
+	d.stalled, d.faultCrash = time.Now().Add(lasts), then
 	return true
 }
 
 // failSync makes the next sync fail, if there is one within the given time.
-func (d *disk) failSync(within time.Duration, then loss) {
+func (d *disk) failSync(within time.Duration, then crashMode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.failing, d.faultLoss = time.Now().Add(within), then
+	d.failing, d.faultCrash = time.Now().Add(within), then
 }
 
 func (d *disk) faulted() bool {
@@ -108,25 +108,25 @@ func (d *disk) faulted() bool {
 	return d.hasFaulted
 }
 
-// lossAfterFault returns how the machine crashes when its node ends itself.
-func (d *disk) lossAfterFault() loss {
+// crashAfterFault returns how the machine crashes when its node ends itself.
+func (d *disk) crashAfterFault() crashMode {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.faultLoss
+	return d.faultCrash
 }
 
 // afterCrash returns a healthy disk with the data that survives a crash, and with the
 // directory from renamed.
-func (d *disk) afterCrash(how loss, from, to string) (*disk, error) {
+func (d *disk) afterCrash(how crashMode, from, to string) (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var left *vfs.Mem
 	switch how {
 	case killed:
 		left = d.Crash(vfs.LoseNothing)
-	case torn:
+	case powerOffTorn:
 		left = d.CrashTorn(d.rnd)
-	case emptied:
+	case powerOff:
 		left = d.Crash(vfs.LoseAll)
 	}
 	err := errors.Join(left.Rename(from, to), left.SyncDir(filepath.Dir(to)))

@@ -98,7 +98,7 @@ func exportDisk(d *vfs.Mem, dir string) (reimport func() (*vfs.Mem, error), err 
 	buf := make([]byte, copyBytes)
 	exported, err := copyTree(d, vfs.OS{}, dir, nil, buf)
 	return func() (*vfs.Mem, error) {
-		m := formatted(dir)
+		m := newFileSystem(dir)
 		simulated := func(path string) bool {
 			return slices.Contains(exported, path) || filepath.Dir(path) == filepath.Join(dir, walDir)
 		}

@@ -50,7 +50,7 @@ func (c *Cluster) watchRecovery() {
 	for {
 		_ = c.awaitHealth(healMax) // Heal reports the error
 		c.mu.Lock()
-		open := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return !d.over.IsZero() && d.To.IsZero() })
+		open := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return !d.ended.IsZero() && d.To.IsZero() })
 		c.watching = open && c.ctx.Err() == nil
 		again := c.watching
 		c.mu.Unlock()
@@ -93,7 +93,7 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 		c.groups = append(c.groups, uint32(g.ID))
 	}
 	for _, d := range c.disturbances {
-		if d.To.IsZero() && !d.over.IsZero() && !d.over.After(began) {
+		if d.To.IsZero() && !d.ended.IsZero() && !d.ended.After(began) {
 			d.To = time.Now()
 			c.journal.note("healthy after %v", d.Fault)
 		}
@@ -104,7 +104,7 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 // statuses returns the status of each member, or the first sign that the cluster is not healthy.
 func (c *Cluster) statuses() (all []api.Status, err error) {
 	members := c.currentMembers()
-	processes, err := c.serving(members)
+	processes, err := c.servingProcesses(members)
 	if err != nil {
 		return nil, err
 	}
@@ -112,21 +112,21 @@ func (c *Cluster) statuses() (all []api.Status, err error) {
 		s, err := c.status(m, processes[i])
 		if err == nil {
 			all = append(all, s)
-			c.reviveForgotten(m, &s)
+			c.reviveIfStillDrained(m, &s)
 			err = checkStatus(&s, &all[0], members)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", m.name, err)
 		}
 	}
-	if now, err := c.serving(members); err != nil || !slices.Equal(now, processes) {
+	if now, err := c.servingProcesses(members); err != nil || !slices.Equal(now, processes) {
 		return nil, errors.New("a node has ended during the check")
 	}
 	return all, nil
 }
 
-// serving returns the processes of machines, if all of them accept clients.
-func (c *Cluster) serving(machines []*machine) (all []*process, err error) {
+// servingProcesses returns the processes of machines, if all of them accept clients.
+func (c *Cluster) servingProcesses(machines []*machine) (all []*process, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range machines {

@@ -11,7 +11,7 @@ import (
 // disturbance is a fault that has begun. Cluster.mu guards it.
 type disturbance struct {
 	fault.Disturbance
-	over time.Time // zero while the fault lasts
+	ended time.Time // zero while the fault lasts
 }
 
 // Inject carries out a fault and returns when it is over. Several may run at once. A fault
@@ -22,10 +22,10 @@ func (c *Cluster) Inject(f fault.Fault) {
 		c.arm(f)
 		return
 	}
-	c.carryOut(f)
+	c.injectNow(f)
 }
 
-func (c *Cluster) carryOut(f fault.Fault) {
+func (c *Cluster) injectNow(f fault.Fault) {
 	m := c.member(f.Node)
 	switch f.Kind {
 	case fault.Isolate, fault.Deaf, fault.Mute, fault.CutPair, fault.OneWay, fault.AllApart:
@@ -45,7 +45,7 @@ func (c *Cluster) carryOut(f fault.Fault) {
 	case fault.Kill, fault.PowerOff, fault.Restart:
 		c.restart(f, m)
 	case fault.KillAll, fault.PowerOffAll, fault.RestartAll:
-		c.restart(f, c.allFrom(f.Node)...)
+		c.restart(f, c.machinesFrom(f.Node)...)
 	case fault.StallDisk, fault.HangDisk, fault.FailSync:
 		c.impairDisk(f, m)
 	case fault.LagMetadata, fault.LagGroup:
@@ -65,8 +65,8 @@ func (c *Cluster) carryOut(f fault.Fault) {
 	}
 }
 
-// begin records the beginning of a fault.
-func (c *Cluster) begin(f fault.Fault) *disturbance {
+// beginFault records the beginning of a fault.
+func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 	d := &disturbance{Disturbance: fault.Disturbance{Fault: f, From: time.Now(), LosesData: f.Kind == fault.Recover}}
 	if f.Kind == fault.ClockJump {
 		d.ClockShift = f.Amount
@@ -78,19 +78,19 @@ func (c *Cluster) begin(f fault.Fault) *disturbance {
 	return d
 }
 
-// end records the end of a fault, and has its To set when the cluster is healthy.
-func (c *Cluster) end(d *disturbance) {
+// endFault records the end of a fault, and has its To set when the cluster is healthy.
+func (c *Cluster) endFault(d *disturbance) {
 	c.journal.note("end %v", d.Fault)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d.over = time.Now()
+	d.ended = time.Now()
 	if !c.watching && c.ctx.Err() == nil {
 		c.watching = true
 		c.work.Go(c.watchRecovery)
 	}
 }
 
-func (c *Cluster) skip(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
+func (c *Cluster) skipFault(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
 
 // noteEnded adds a node to the Ended of each open disturbance: overlapping faults share
 // their effects. The mutex is held.
@@ -102,8 +102,8 @@ func (c *Cluster) noteEnded(m *machine) {
 	}
 }
 
-// allFrom returns all machines that are not retired, beginning with the one at an index.
-func (c *Cluster) allFrom(index int) []*machine {
+// machinesFrom returns all machines that are not retired, beginning with the one at an index.
+func (c *Cluster) machinesFrom(index int) []*machine {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m.retired })
@@ -120,8 +120,8 @@ func (c *Cluster) peerOf(m *machine, index int) *machine {
 }
 
 func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
-	if len(c.allFrom(0)) == 1 {
-		c.skip(f, "a single node has no links")
+	if len(c.machinesFrom(0)) == 1 {
+		c.skipFault(f, "a single node has no links")
 		return
 	}
 	m := c.member(f.Node)
@@ -138,7 +138,7 @@ func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
 			links = append(links, fault.Link{From: l.To, To: l.From})
 		}
 	}
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	c.journal.note("node is %s, peer is %s", m.name, peer.name)
 	repair := c.net.Impair(links, i)
 	c.sleep(f.Lasts)
@@ -147,7 +147,7 @@ func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
 }
 
 func (c *Cluster) restart(f fault.Fault, machines ...*machine) {
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	switch f.Kind {
 	case fault.Kill, fault.KillAll:
 		c.crash(killed, machines...)
@@ -174,9 +174,9 @@ func (c *Cluster) shutDown(orderly bool, machines ...*machine) {
 }
 
 func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
-	p := c.running(m)
+	p := c.runningProcess(m)
 	if p == nil || c.logStore != "wal" {
-		c.skip(f, "the node is down, or has its log in real files")
+		c.skipFault(f, "the node is down, or has its log in real files")
 		return
 	}
 	lasts := min(f.Lasts, stallMax)
@@ -187,13 +187,13 @@ func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
 		lasts = max(f.Lasts, time.Second)
 		p.disk.failSync(lasts, powerLoss(f.Torn))
 	} else if !p.disk.stall(lasts, powerLoss(f.Torn)) {
-		c.skip(f, "the disk is stalled already")
+		c.skipFault(f, "the disk is stalled already")
 		return
 	}
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	c.journal.note("node is %s", m.name)
 	until := time.Now().Add(lasts + syncMax)
-	wait(p.gone, time.Until(until))
+	waitClosed(p.detached, time.Until(until))
 	c.mu.Lock()
 	kept := m.disk == p.disk // also by an orderly restart
 	c.mu.Unlock()
@@ -203,7 +203,7 @@ func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
 }
 
 func (c *Cluster) jumpClock(f fault.Fault, m *machine) {
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	c.journal.note("node is %s", m.name)
 	m.offset.Add(int64(f.Amount))
 	c.sleep(f.Lasts)

@@ -88,8 +88,8 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 // violationsMax bounds the violations of a run: the first ones explain the rest.
 const violationsMax = 10
 
-// violate records a violation. The mutex is held.
-func (c *Cluster) violate(format string, args ...any) {
+// reportLocked records a violation. The mutex is held.
+func (c *Cluster) reportLocked(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); c.ctx.Err() == nil && len(c.violations) < violationsMax && !slices.Contains(c.violations, text) {
 		c.violations = append(c.violations, text)
 		c.journal.note("violation: %s", text)
@@ -100,5 +100,5 @@ func (c *Cluster) violate(format string, args ...any) {
 func (c *Cluster) report(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.violate(format, args...)
+	c.reportLocked(format, args...)
 }

@@ -90,7 +90,7 @@ type logHandler struct {
 }
 
 // Enabled implements slog.Handler. A process that has crashed logs nothing.
-func (h *logHandler) Enabled(context.Context, slog.Level) bool { return !isClosed(h.process.gone) }
+func (h *logHandler) Enabled(context.Context, slog.Level) bool { return !isClosed(h.process.detached) }
 
 // Handle implements slog.Handler. Of the debug lines it keeps those that the cluster watches.
 func (h *logHandler) Handle(_ context.Context, r slog.Record) error {

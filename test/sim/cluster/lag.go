@@ -20,7 +20,7 @@ type lag struct {
 	group uint32
 	delay time.Duration
 	hit   chan struct{} // closed, under Cluster.mu, when it first delays an entry
-	over  chan struct{}
+	done  chan struct{}
 }
 
 // delayApply is the BeforeApply hook of a process.
@@ -39,12 +39,12 @@ func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	}
 	c.mu.Unlock()
 	if l != nil {
-		wait(l.over, l.delay)
+		waitClosed(l.done, l.delay)
 	}
 }
 
 func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration, hit chan struct{}) *lag {
-	l := &lag{group: group, delay: delay, hit: hit, over: make(chan struct{})}
+	l := &lag{group: group, delay: delay, hit: hit, done: make(chan struct{})}
 	c.journal.note("%s applies the log of group %d late", m.name, group)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,26 +56,26 @@ func (c *Cluster) removeLag(m *machine, l *lag) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m.lags = slices.DeleteFunc(m.lags, func(other *lag) bool { return other == l })
-	close(l.over)
+	close(l.done)
 }
 
-// affected returns the machines on which a fault delays a log.
-func (c *Cluster) affected(f fault.Fault, m *machine) []*machine {
+// laggingMachines returns the machines on which a fault delays a log.
+func (c *Cluster) laggingMachines(f fault.Fault, m *machine) []*machine {
 	if f.All {
-		return c.allFrom(f.Node)
+		return c.machinesFrom(f.Node)
 	}
 	return []*machine{m}
 }
 
 func (c *Cluster) lagLog(f fault.Fault, m *machine) {
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	var group uint32
 	if f.Kind == fault.LagGroup {
 		c.mu.Lock()
 		group = c.groups[modulo(f.Group, len(c.groups))]
 		c.mu.Unlock()
 	}
-	for _, m := range c.affected(f, m) {
+	for _, m := range c.laggingMachines(f, m) {
 		defer c.removeLag(m, c.addLag(m, group, f.Amount, make(chan struct{})))
 	}
 	c.sleep(f.Lasts)
@@ -83,8 +83,8 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 
 // restartLagging counts Lasts from the first replayed entry, which may have to wait for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
-	defer c.end(c.begin(f))
-	machines := c.affected(f, m)
+	defer c.endFault(c.beginFault(f))
+	machines := c.laggingMachines(f, m)
 	c.shutDown(f.Orderly, machines...)
 	c.sleep(restartPause)
 	replaying := make(chan struct{})
@@ -92,6 +92,6 @@ func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 		defer c.removeLag(m, c.addLag(m, 0, f.Amount, replaying))
 		c.release(m)
 	}
-	wait(replaying, replayWait)
+	waitClosed(replaying, replayWait)
 	c.sleep(f.Lasts)
 }

@@ -70,7 +70,7 @@ type process struct {
 	cancel   context.CancelFunc
 	stopping bool             // an orderly stop was requested; Cluster.mu guards it
 	served   chan struct{}    // closed when it accepts clients
-	gone     chan struct{}    // closed when it has left its machine
+	detached chan struct{}    // closed when it has left its machine
 	restored map[snapshot]int // how often; Cluster.mu guards it
 }
 
@@ -79,7 +79,7 @@ func (c *Cluster) addMachine(expect int) *machine {
 	m := &machine{number: c.base + len(c.machines) + 1, expect: expect}
 	m.name = fmt.Sprint("node", m.number-c.base)
 	m.dir = filepath.Join(c.dir, m.name)
-	m.disk = newDisk(formatted(m.dir), c.rnd.Uint64())
+	m.disk = newDisk(newFileSystem(m.dir), c.rnd.Uint64())
 	c.machines = append(c.machines, m)
 	return m
 }
@@ -124,7 +124,7 @@ func (c *Cluster) startProcess(m *machine) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{
 		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), web: &http.Client{Transport: c.transport(true)},
-		cancel: cancel, served: make(chan struct{}), gone: make(chan struct{}), restored: map[snapshot]int{},
+		cancel: cancel, served: make(chan struct{}), detached: make(chan struct{}), restored: map[snapshot]int{},
 	}
 	for _, port := range []uint16{amqpPort, stompPort} {
 		p.host.Refuse(port, true)
@@ -138,15 +138,15 @@ func (c *Cluster) startProcess(m *machine) {
 	cfg.Fatal = func(err error) {
 		p.host.Kill()
 		if !failed.Swap(true) {
-			c.work.Go(func() { c.endedItself(m, p, err) })
+			c.work.Go(func() { c.handleFailure(m, p, err) })
 		}
 	}
 	c.work.Go(func() {
 		err := node.Run(ctx, cfg, slog.New(&logHandler{cluster: c, machine: m, process: p}))
 		if !failed.Load() {
-			c.returned(m, p, err)
+			c.handleReturn(m, p, err)
 		}
-		<-p.gone
+		<-p.detached
 		c.mu.Lock()
 		copied := m.dir != p.dir
 		c.mu.Unlock()
@@ -156,33 +156,33 @@ func (c *Cluster) startProcess(m *machine) {
 	})
 }
 
-// returned handles the return of node.Run.
-func (c *Cluster) returned(m *machine, p *process, err error) {
+// handleReturn handles the return of node.Run.
+func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 	c.mu.Lock()
-	orderly := m.process == p && p.stopping && err == nil && !p.disk.faulted()
-	if orderly {
+	graceful := m.process == p && p.stopping && err == nil && !p.disk.faulted()
+	if graceful {
 		c.journal.note("%s has stopped", m.name)
 		m.detach(killed)
 		c.startProcess(m)
 	}
 	c.mu.Unlock()
-	if !orderly {
-		c.endedItself(m, p, err)
+	if !graceful {
+		c.handleFailure(m, p, err)
 	}
 }
 
-// endedItself restarts a process that has failed, as a supervisor does.
-func (c *Cluster) endedItself(m *machine, p *process, err error) {
+// handleFailure restarts a process that has failed, as a supervisor does.
+func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 	c.quiesce(func() {
 		if m.process != p {
 			return
 		}
 		c.journal.note("%s has ended itself: %v", m.name, err)
-		if expelled := m.leaving && isExpulsion(err); !expelled && !p.disk.faulted() {
-			c.violate("%s ended without an injected cause: %v", m.name, err)
+		if expelled := m.leaving && isRemovedError(err); !expelled && !p.disk.faulted() {
+			c.reportLocked("%s ended without an injected cause: %v", m.name, err)
 		}
 		c.noteEnded(m)
-		c.crashProcess(m, p.disk.lossAfterFault())
+		c.crashProcess(m, p.disk.crashAfterFault())
 		m.holds++
 		c.work.Go(func() {
 			c.sleep(restartDelay)
@@ -204,7 +204,7 @@ func (c *Cluster) quiesce(do func()) {
 }
 
 // crash ends the processes of machines at one instant, and keeps them down until release.
-func (c *Cluster) crash(how loss, machines ...*machine) {
+func (c *Cluster) crash(how crashMode, machines ...*machine) {
 	c.quiesce(func() {
 		for _, m := range machines {
 			if m.holds++; m.process != nil {
@@ -217,7 +217,7 @@ func (c *Cluster) crash(how loss, machines ...*machine) {
 }
 
 // crashProcess takes the machine away from its process. It is called through quiesce.
-func (c *Cluster) crashProcess(m *machine, how loss) {
+func (c *Cluster) crashProcess(m *machine, how crashMode) {
 	m.crashes++
 	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))
 	err := copyDir(m.dir, dir)
@@ -232,10 +232,10 @@ func (c *Cluster) crashProcess(m *machine, how loss) {
 }
 
 // detach disconnects the process and has it stop. The mutex is held.
-func (m *machine) detach(how loss) {
+func (m *machine) detach(how crashMode) {
 	p := m.process
 	m.process = nil
-	close(p.gone)
+	close(p.detached)
 	if how == killed {
 		p.host.Kill()
 	} else {
@@ -259,7 +259,7 @@ func (c *Cluster) stop(machines ...*machine) {
 	}
 	c.mu.Unlock()
 	for _, m := range machines {
-		if p := stopping[m]; p != nil && !wait(p.gone, stopMax) {
+		if p := stopping[m]; p != nil && !waitClosed(p.detached, stopMax) {
 			c.report("%s did not stop within %v", m.name, stopMax)
 			c.crash(killed, m)
 			c.release(m)
@@ -285,8 +285,8 @@ func (c *Cluster) retire(machines ...*machine) {
 	c.members = slices.DeleteFunc(c.members, func(m *machine) bool { return m.retired })
 }
 
-// running returns the process of a machine, or nil.
-func (c *Cluster) running(m *machine) *process {
+// runningProcess returns the process of a machine, or nil.
+func (c *Cluster) runningProcess(m *machine) *process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return m.process

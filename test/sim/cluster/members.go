@@ -20,18 +20,18 @@ const membersMax = 6
 // voters as it can, and the loss of one node of three or more leaves a majority.
 func (c *Cluster) changeMembers(f fault.Fault) {
 	if !c.changingMembers.tryLock() {
-		c.skip(f, "the members are changing already")
+		c.skipFault(f, "the members are changing already")
 		return
 	}
 	defer c.changingMembers.unlock()
 	c.mu.Lock()
-	n, unsettled := len(c.members), c.unsettled
+	n, unsettled := len(c.members), c.memberChangeFailed
 	c.mu.Unlock()
 	if unsettled || f.Kind == fault.Grow && n == membersMax || f.Kind != fault.Grow && n == 1 || f.Kind == fault.Forget && n < replication {
-		c.skip(f, "the members do not permit it")
+		c.skipFault(f, "the members do not permit it")
 		return
 	}
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	var done bool
 	switch m := c.member(f.Node); f.Kind {
 	case fault.Grow:
@@ -46,7 +46,7 @@ func (c *Cluster) changeMembers(f fault.Fault) {
 	if !done || c.awaitHealth(retryMax) != nil { // Heal reports the error
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.unsettled = true
+		c.memberChangeFailed = true
 	}
 }
 
@@ -63,7 +63,7 @@ func (c *Cluster) join(count int) bool {
 	for _, m := range fresh {
 		tries := 0
 		joined := c.retry("the join of "+m.name, func() error {
-			_, err := c.serving([]*machine{m})
+			_, err := c.servingProcesses([]*machine{m})
 			if tries++; err != nil {
 				c.allowJoin(m, c.member(tries))
 			}
@@ -79,8 +79,8 @@ func (c *Cluster) join(count int) bool {
 	return true
 }
 
-// remove repeats a command on via until it has removed m from the cluster.
-func (c *Cluster) remove(verb string, m, via *machine) bool {
+// removeMember repeats a command on via until it has removed m from the cluster.
+func (c *Cluster) removeMember(verb string, m, via *machine) bool {
 	return c.retry(verb+" "+m.name, func() error {
 		err := c.command(via, verb, m.name)
 		if err != nil && strings.Contains(err.Error(), "there is no node "+m.name) && c.hasRemoved(via, m) {
@@ -92,7 +92,7 @@ func (c *Cluster) remove(verb string, m, via *machine) bool {
 
 // hasRemoved reports whether via is ready and does not count m as a member.
 func (c *Cluster) hasRemoved(via, m *machine) bool {
-	p := c.running(via)
+	p := c.runningProcess(via)
 	if p == nil {
 		return false
 	}
@@ -100,7 +100,7 @@ func (c *Cluster) hasRemoved(via, m *machine) bool {
 	return err == nil && s.NotReady == "" && !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Name == m.name })
 }
 
-func isExpulsion(err error) bool {
+func isRemovedError(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "was removed from its cluster")
 }
 
@@ -109,7 +109,7 @@ func (c *Cluster) shrink(m, via *machine) bool {
 	m.leaving = true
 	c.noteEnded(m)
 	c.mu.Unlock()
-	if !c.remove("shrink", m, via) {
+	if !c.removeMember("shrink", m, via) {
 		return false
 	}
 	c.retire(m)
@@ -121,16 +121,16 @@ func (c *Cluster) forget(f fault.Fault, m, via *machine) bool {
 	c.retire(m)
 	c.crash(killed, m)
 	c.sleep(f.Lasts)
-	return c.remove("forget_cluster_node", m, via)
+	return c.removeMember("forget_cluster_node", m, via)
 }
 
 // recoverMinority loses a majority of the members, and recovers the others.
 func (c *Cluster) recoverMinority(f fault.Fault) bool {
-	all := c.allFrom(f.Node)
+	all := c.machinesFrom(f.Node)
 	split := len(all) - max(1, (len(all)-1)/2)
 	lost, survivors := all[:split], all[split:]
 	c.retire(lost...)
-	c.crash(emptied, lost...)
+	c.crash(powerOff, lost...)
 	c.sleep(f.Lasts)
 	c.shutDown(f.Orderly, survivors...)
 	c.mu.Lock()

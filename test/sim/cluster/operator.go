@@ -63,7 +63,7 @@ func (c *Cluster) commandOnce(d *disturbance, m *machine, verb string, args ...s
 	defer c.mu.Unlock()
 	overlaps := func(other *disturbance) bool { return other != d && (other.To.IsZero() || other.To.After(d.From)) }
 	if err != nil && !slices.ContainsFunc(c.disturbances, overlaps) {
-		c.violate("%s on %s failed without a cause: %v", verb, m.name, err)
+		c.reportLocked("%s on %s failed without a cause: %v", verb, m.name, err)
 	}
 }
 
@@ -85,19 +85,19 @@ func (c *Cluster) retry(action string, try func() error) bool {
 }
 
 func (c *Cluster) rebalance(f fault.Fault) {
-	d := c.begin(f)
-	defer c.end(d)
+	d := c.beginFault(f)
+	defer c.endFault(d)
 	c.commandOnce(d, c.member(f.Peer), "rebalance", "all")
 }
 
 func (c *Cluster) drain(f fault.Fault, m *machine) {
 	if !c.draining.tryLock() {
-		c.skip(f, "another node is being drained")
+		c.skipFault(f, "another node is being drained")
 		return
 	}
 	defer c.draining.unlock()
-	d := c.begin(f)
-	defer c.end(d)
+	d := c.beginFault(f)
+	defer c.endFault(d)
 	c.mu.Lock()
 	c.noteEnded(m)
 	c.mu.Unlock()
@@ -111,9 +111,9 @@ func (c *Cluster) drain(f fault.Fault, m *machine) {
 	})
 }
 
-// reviveForgotten ends a maintenance that outlives its fault. A drain whose outcome was
+// reviveIfStillDrained ends a maintenance that outlives its fault. A drain whose outcome was
 // unknown can commit after its revive, and a recovery can lose the revive.
-func (c *Cluster) reviveForgotten(m *machine, s *api.Status) {
+func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
 	resting := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
 	if !resting || c.isLeaving(m) {
 		return

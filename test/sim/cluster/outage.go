@@ -15,17 +15,17 @@ import (
 const (
 	// progressMax is how long a running majority may take to work, once no other fault interferes.
 	progressMax = 30 * time.Second
-	// openingMax is how long an outage waits for a process to serve its status. One that is
+	// statusWaitMax is how long an outage waits for a process to serve its status. One that is
 	// joining may not do so without the others.
-	openingMax = 2 * time.Second
+	statusWaitMax = 2 * time.Second
 )
 
 // outage carries out Outage and OutageInTurn. A cluster that recovers only when all of its nodes
 // are back passes every other fault.
 func (c *Cluster) outage(f fault.Fault, m *machine) {
-	defer c.end(c.begin(f))
+	defer c.endFault(c.beginFault(f))
 	down := []*machine{m}
-	if all := c.allFrom(f.Node); f.All {
+	if all := c.machinesFrom(f.Node); f.All {
 		down = all[:max(1, (len(all)-1)/2)]
 	}
 	c.shutDown(f.Orderly, down...)
@@ -43,17 +43,17 @@ func (c *Cluster) outage(f fault.Fault, m *machine) {
 
 func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
 	for end := time.Now().Add(f.Lasts); ; {
-		relied := c.processes()
-		if p := relied[m]; p != nil && c.approvesStop(m, p) {
-			defer c.end(c.begin(f))
+		reliedOn := c.processes()
+		if p := reliedOn[m]; p != nil && c.approvesStop(m, p) {
+			defer c.endFault(c.beginFault(f))
 			c.shutDown(f.Orderly, m)
-			delete(relied, m)
-			c.requireProgress(relied)
+			delete(reliedOn, m)
+			c.requireProgress(reliedOn)
 			c.release(m)
 			return
 		}
 		if time.Now().After(end) || !c.sleep(pollEvery) {
-			c.skip(f, "the stop is not approved")
+			c.skipFault(f, "the stop is not approved")
 			return
 		}
 	}
@@ -86,32 +86,32 @@ func (c *Cluster) processes() map[*machine]*process {
 	return all
 }
 
-// interfering reports whether a fault lasts that may keep running nodes from working together.
+// hasInterferingFault reports whether a fault lasts that may keep running nodes from working together.
 // Such faults end by themselves, whereas the others may wait for an outage. The mutex is held.
-func (c *Cluster) interfering() bool {
+func (c *Cluster) hasInterferingFault() bool {
 	harmless := []fault.Kind{
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
 		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance,
 	}
 	return slices.ContainsFunc(c.disturbances, func(d *disturbance) bool {
-		return d.over.IsZero() && !slices.Contains(harmless, d.Fault.Kind)
+		return d.ended.IsZero() && !slices.Contains(harmless, d.Fault.Kind)
 	})
 }
 
 // requireProgress returns when each group works that has a running majority. If an approval has
 // relied on processes, all groups must have one as long as these run.
-func (c *Cluster) requireProgress(relied map[*machine]*process) {
+func (c *Cluster) requireProgress(reliedOn map[*machine]*process) {
 	running, since, committed := c.processes(), time.Now(), map[uint64]uint64{}
 	for c.sleep(min(max(pollEvery, time.Since(since)/10), pollMax)) {
 		now := c.processes()
 		c.mu.Lock()
-		interfering := c.interfering()
+		interfering := c.hasInterferingFault()
 		c.mu.Unlock()
 		if interfering || !maps.Equal(now, running) {
 			running, since = now, time.Now()
 		}
-		approved := relied != nil
-		for m, p := range relied {
+		approved := reliedOn != nil
+		for m, p := range reliedOn {
 			approved = approved && running[m] == p
 		}
 		all := c.statusesOf(running)
@@ -119,7 +119,7 @@ func (c *Cluster) requireProgress(relied map[*machine]*process) {
 		err := checkProgress(all, c.proposed, committed, approved)
 		c.mu.Unlock()
 		switch waited := time.Since(since); {
-		case err == nil && (len(all) == len(running) || waited > openingMax):
+		case err == nil && (len(all) == len(running) || waited > statusWaitMax):
 			return
 		case err != nil && waited > progressMax && approved:
 			c.report("await_online_quorum_plus_one approved a stop, and %v later %v", progressMax, err)
@@ -162,7 +162,7 @@ func checkProgress(all map[string]api.Status, proposed map[string]proposals, com
 			return fmt.Errorf("group %d has no running majority of its voters: %v", id, r)
 		case !has && id == 0:
 			return nil
-		case has && err == nil && !r.works(newest, committed[id]):
+		case has && err == nil && !r.makesProgress(newest, committed[id]):
 			err = fmt.Errorf("group %d elects no leader or commits nothing: %v", id, r)
 		}
 		committed[id] = newest.CommitIndex
@@ -192,19 +192,19 @@ func (r replicas) majority(p proposals) (newest api.Group, has bool) {
 		}
 	}
 	return newest, has && !slices.ContainsFunc(possible, func(voters []string) bool {
-		return voters != nil && !r.most(voters, func(api.Group) bool { return true })
+		return voters != nil && !r.majorityMeets(voters, func(api.Group) bool { return true })
 	})
 }
 
-// works reports whether a majority follows a running leader and has learned of a commit index.
-func (r replicas) works(newest api.Group, committed uint64) bool {
+// makesProgress reports whether a majority follows a running leader and has learned of a commit index.
+func (r replicas) makesProgress(newest api.Group, committed uint64) bool {
 	leader := newest.Leader
 	return committed > 0 && r[leader].Leader == leader && leader != "" &&
-		r.most(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
+		r.majorityMeets(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
 }
 
-// most reports whether a majority of voters runs and meets a condition.
-func (r replicas) most(voters []string, meets func(api.Group) bool) bool {
+// majorityMeets reports whether a majority of voters runs and meets a condition.
+func (r replicas) majorityMeets(voters []string, meets func(api.Group) bool) bool {
 	count := 0
 	for _, id := range voters {
 		if g, runs := r[id]; runs && meets(g) {

@@ -94,11 +94,11 @@ func (c *Cluster) Kill(node int) (restart func()) {
 	c.mu.Lock()
 	m := c.machines[node-c.base-1]
 	c.mu.Unlock()
-	d := c.begin(fault.Fault{Kind: fault.Kill})
+	d := c.beginFault(fault.Fault{Kind: fault.Kill})
 	c.crash(killed, m)
 	return func() {
 		c.release(m)
-		c.end(d)
+		c.endFault(d)
 	}
 }
 
@@ -107,7 +107,7 @@ func (c *Cluster) Kill(node int) (restart func()) {
 func Copy(c *Cluster) (restore func()) {
 	members := c.currentMembers()
 	whileDown := func(do func(i int, m *machine)) {
-		defer c.end(c.begin(fault.Fault{Kind: fault.KillAll}))
+		defer c.endFault(c.beginFault(fault.Fault{Kind: fault.KillAll}))
 		c.crash(killed, members...)
 		for i, m := range members {
 			c.mu.Lock()

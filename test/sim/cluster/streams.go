@@ -19,8 +19,8 @@ func StreamFiles(c *Cluster) map[string]map[[2]string]string {
 			all[m.name] = map[[2]string]string{}
 			for _, id := range c.groups {
 				dir := raftgroup.Folder(filepath.Join(m.dir, identity.GroupsDir)).Dir(uint64(id))
-				for _, path := range below(m.disk, below(m.disk, filepath.Join(dir, groups.StreamsDir))...) {
-					all[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = contents(m.disk, path)
+				for _, path := range listDirs(m.disk, listDirs(m.disk, filepath.Join(dir, groups.StreamsDir))...) {
+					all[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = readFile(m.disk, path)
 				}
 			}
 		}
@@ -28,8 +28,8 @@ func StreamFiles(c *Cluster) map[string]map[[2]string]string {
 	return all
 }
 
-// below returns the paths of the entries of directories, which need not exist.
-func below(files vfs.FS, dirs ...string) (paths []string) {
+// listDirs returns the paths of the entries of directories, which need not exist.
+func listDirs(files vfs.FS, dirs ...string) (paths []string) {
 	for _, dir := range dirs {
 		names, _ := files.List(dir)
 		for _, name := range names {
@@ -39,8 +39,8 @@ func below(files vfs.FS, dirs ...string) (paths []string) {
 	return paths
 }
 
-// contents returns the bytes of a file, or the text of the error.
-func contents(files vfs.FS, path string) string {
+// readFile returns the bytes of a file, or the text of the error.
+func readFile(files vfs.FS, path string) string {
 	f, err := files.Open(path)
 	if err != nil {
 		return err.Error()

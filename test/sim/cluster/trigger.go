@@ -47,7 +47,7 @@ func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool)
 			c.work.Go(func() {
 				defer c.fired.Done()
 				if c.sleep(f.When.Delay) {
-					c.carryOut(f)
+					c.injectNow(f)
 				}
 			})
 		}

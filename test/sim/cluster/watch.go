@@ -8,7 +8,7 @@ import (
 )
 
 // Lines of Raft's log. They show each step at the instant when it is taken, which polling cannot.
-// TestEachEventTriggersAFault and TestWatchedLinesHaveTheirAttributes fail if their text changes.
+// TestTriggers and TestWatchedLineAttributes fail if their text changes.
 const (
 	lineElected       = "raft: election won"
 	lineReconfiguring = "raft: updating configuration"
@@ -60,7 +60,7 @@ func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 	staying := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.leaving })
 	dropped := slices.IndexFunc(staying, func(m *machine) bool { return m.id == l.value("server-id") })
 	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replication, len(staying)) {
-		c.violate("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, staying[dropped].name, l.value("group"), voters)
+		c.reportLocked("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, staying[dropped].name, l.value("group"), voters)
 	}
 }
 
@@ -73,11 +73,11 @@ const restoresMax = 4
 
 // checkRestore holds that installing a snapshot gets a replica further. The mutex is held.
 func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
-	if c.interfering() {
+	if c.hasInterferingFault() {
 		return
 	}
 	s := snapshot{l.value("group"), l.value("last-index")}
 	if p.restored[s]++; p.restored[s] > restoresMax {
-		c.violate("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
+		c.reportLocked("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
 	}
 }
