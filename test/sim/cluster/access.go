@@ -8,18 +8,18 @@ import (
 	"warren/test/sim/network"
 )
 
-// secretMode is how a cluster protects its port. A secret changes with the restarts that faults cause, so
-// the change meets every other fault.
+// secretMode is how a cluster protects its cluster port. The secret changes during the restarts that faults
+// cause, so the change is combined with every other fault.
 type secretMode string
 
 const (
 	noSecret      secretMode = "no secret"
 	adoptsSecret  secretMode = "a secret from each node's first restart on"
 	rotatesSecret secretMode = "a secret that rotates with restarts"
-	secretOneIn              = 12 // each of the two with a secret is rare, since TLS is slow
+	secretOneIn              = 12 // both modes with a secret are rare, because TLS is slow
 )
 
-// drawSecretMode has a random stream of its own, and leaves the other choices of a seed as they are.
+// drawSecretMode uses its own random source, so it does not affect the seed's other choices.
 func drawSecretMode(seed uint64) secretMode {
 	switch rand.New(rand.NewPCG(seed, 4)).IntN(secretOneIn) {
 	case 0:
@@ -30,8 +30,8 @@ func drawSecretMode(seed uint64) secretMode {
 	return noSecret
 }
 
-// nextAccess returns the settings of a machine's next process, as docs/security/cluster-secret.md has an operator
-// choose them. The mutex is held.
+// nextAccess returns the access settings of a machine's next process, following
+// docs/security/cluster-secret.md. The caller holds c.mu.
 func (c *Cluster) nextAccess(m *machine) node.Access {
 	first, second := []byte("the first secret of the cluster"), []byte("the second secret of the cluster")
 	founding, joining := !c.bootstrapped, m.expect == 0
@@ -50,7 +50,8 @@ func (c *Cluster) nextAccess(m *machine) node.Access {
 	return node.Access{Secret: second}
 }
 
-// allowJoin asks a member to admit a new node. A member with a secret refuses, and needs no permission.
+// allowJoin asks a member to admit a new node. A member with a secret rejects the command, and does not need
+// it.
 func (c *Cluster) allowJoin(m, via *machine) {
 	_ = c.command(via, "allow_join", network.Address(m.number).String()) // join repeats it until the node serves
 }

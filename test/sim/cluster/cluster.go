@@ -1,5 +1,3 @@
-// Package cluster runs real nodes on a simulated network and simulated disks, and injects
-// faults into them. It is used inside a bubble of testing/synctest.
 package cluster
 
 import (
@@ -25,7 +23,7 @@ import (
 type Config struct {
 	Seed   uint64
 	Nodes  int
-	Groups int // of queues; with 0 there are two for each node
+	Groups int // queue groups; 0 means two per node
 	Limits tuning.Limits
 	// Configure, if set, changes the configuration of each process before it starts.
 	Configure func(*node.Config)
@@ -35,8 +33,8 @@ type Config struct {
 // Nodes are numbered from 1, except in the later clusters of StartAll. A number is never reused.
 type Cluster struct {
 	cfg      Config
-	base     int    // the numbers of its nodes follow this one
-	dir      string // real, with the directories of all machines
+	base     int    // its node numbers start at base+1
+	dir      string // real directory that holds the directories of all machines
 	logStore string
 	secrecy  secretMode
 	window   int // of connections to AMQP and STOMP clients, in bytes
@@ -44,7 +42,7 @@ type Cluster struct {
 	clients  *network.Host
 	web      *http.Client
 	journal  *journal
-	ctx      context.Context // ends with Stop
+	ctx      context.Context // cancelled by Stop
 	cancel   context.CancelFunc
 	work     sync.WaitGroup
 	fired    sync.WaitGroup // the faults that a trigger has begun
@@ -52,16 +50,16 @@ type Cluster struct {
 	// Locks that are held while simulated time passes.
 	crashing, changingMembers, draining semaphore
 
-	mu                 sync.Mutex // guards the rest, and the machines
+	mu                 sync.Mutex // guards the remaining fields and the machines
 	rnd                *rand.Rand
 	machines           []*machine // all that ever existed, by number
 	members            []*machine
 	disturbances       []*disturbance
-	armed              []fault.Fault        // these wait for an event
+	armed              []fault.Fault        // faults that wait for an event
 	proposed           map[string]proposals // by group
 	bootstrapped       bool                 // Start has succeeded
-	watching           bool                 // watchRecovery runs
-	memberChangeFailed bool                 // a change of members did not finish
+	watching           bool                 // watchRecovery is running
+	memberChangeFailed bool                 // a membership change did not finish
 	groups             []uint32             // of queues and streams, at the last health check
 	violations         []string
 }
@@ -108,11 +106,11 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 	return c, nil
 }
 
-// boltOneIn is how rarely a cluster keeps the logs of its queues in bolt files.
+// One in boltOneIn clusters stores its queue logs in bolt files.
 const boltOneIn = 8
 
-// tempDir makes a directory for the nodes' real files, in memory where that is possible:
-// syncs to a disk take real time.
+// tempDir creates a directory for the nodes' real files. It prefers memory, because syncs to a disk take real
+// time.
 func tempDir() (string, error) {
 	const memory = "/dev/shm"
 	if !strings.HasPrefix(os.TempDir(), memory) {
@@ -212,7 +210,7 @@ func (c *Cluster) Stop() {
 
 var errStopped = errors.New("the cluster was stopped")
 
-// sleep waits, and reports whether the cluster still runs.
+// sleep waits, and reports whether the cluster is still running.
 func (c *Cluster) sleep(d time.Duration) bool {
 	waitClosed(c.ctx.Done(), d)
 	return c.ctx.Err() == nil

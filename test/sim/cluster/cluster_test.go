@@ -81,7 +81,7 @@ func publish(ch *amqp091.Channel) error {
 	return err
 }
 
-// deleteQueue deletes the queue and returns how many messages it had.
+// deleteQueue heals the cluster, deletes the queue, and returns its message count.
 func deleteQueue(t *testing.T, c *Cluster) (count int) {
 	if err := c.Heal(); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestTriggers(t *testing.T) {
 	})
 }
 
-// TestWatchedLineAttributes replays real lines in a state in which they are violations.
+// TestWatchedLineAttributes replays real log lines in a state in which they are violations.
 func TestWatchedLineAttributes(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1}
 	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
@@ -215,7 +215,7 @@ func TestInspectReportsRetainedMemory(t *testing.T) {
 	})
 }
 
-// TestIdleClusterWithOneKill is also the measure of the simulator's fixed costs:
+// TestIdleClusterWithOneKill also measures the simulator's fixed costs:
 //
 //	go test -cpu 1 -count 100 -run OneKill -cpuprofile cpu.out ./test/sim/cluster
 func TestIdleClusterWithOneKill(t *testing.T) {

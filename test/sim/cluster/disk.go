@@ -14,14 +14,14 @@ import (
 
 const (
 	syncMax   = 2 * time.Millisecond // on a healthy disk
-	stallMax  = 4 * time.Second      // a node tolerates this
-	hangLasts = 7 * time.Second      // and not this
+	stallMax  = 4 * time.Second      // the longest stall that a node tolerates
+	hangLasts = 7 * time.Second      // longer than a node tolerates
 	walDir    = "wal"
 )
 
 var errDisk = fmt.Errorf("the simulated disk has failed: %w", syscall.EIO)
 
-// crashMode says how a process crashes, and so what remains of its unsynced writes.
+// crashMode is how a process crashes. It determines which unsynced writes survive.
 type crashMode string
 
 const (
@@ -46,8 +46,8 @@ type disk struct {
 	rnd        *rand.Rand
 	stalled    time.Time // syncs wait until then
 	failing    time.Time // the next sync before then fails
-	hasFaulted bool      // a sync has failed or hung, so the node may end itself
-	faultCrash crashMode // how the machine crashes then
+	hasFaulted bool      // a sync has failed or hung, so the node may exit
+	faultCrash crashMode // how the machine crashes after such an exit
 }
 
 func newDisk(m *vfs.Mem, seed uint64) *disk {
@@ -83,8 +83,8 @@ func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 	return err
 }
 
-// stall makes syncs wait until lasts is over. It does nothing and reports false during
-// another stall, which it would prolong beyond what a node tolerates.
+// stall blocks syncs for the given time. It does nothing and returns false during or just after another
+// stall, which it would prolong beyond what a node tolerates.
 func (d *disk) stall(lasts time.Duration, then crashMode) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -108,15 +108,15 @@ func (d *disk) faulted() bool {
 	return d.hasFaulted
 }
 
-// crashAfterFault returns how the machine crashes when its node ends itself.
+// crashAfterFault returns how the machine crashes when its node exits after a disk fault.
 func (d *disk) crashAfterFault() crashMode {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.faultCrash
 }
 
-// afterCrash returns a healthy disk with the data that survives a crash, and with the
-// directory from renamed.
+// afterCrash returns a healthy disk with the data that survives a crash, in which the directory from is
+// renamed to to.
 func (d *disk) afterCrash(how crashMode, from, to string) (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,8 +11,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// copyDir copies a real directory with all that is in it. A process that has only just
-// started may not have made it yet.
+// copyDir recursively copies a real directory. A process that has just started may not have created it yet.
 func copyDir(from, to string) error {
 	if err := os.MkdirAll(from, 0o700); err != nil {
 		return err
@@ -62,8 +61,8 @@ func copyData(from vfs.FS, path string, to io.WriterAt, buf []byte) (size int64,
 	}
 }
 
-// copyTree copies path and all below it to another file system. It returns the paths that
-// it has copied, parents first. With keep, it copies only the paths that keep accepts.
+// copyTree recursively copies path to another file system, and returns the copied paths, parents first. If
+// keep is not nil, it copies only the paths that keep accepts.
 func copyTree(from, to vfs.FS, path string, keep func(string) bool, buf []byte) (copied []string, err error) {
 	if keep != nil && !keep(path) {
 		return nil, nil
@@ -91,9 +90,9 @@ func copyTree(from, to vfs.FS, path string, keep func(string) bool, buf []byte) 
 	return copied, nil
 }
 
-// exportDisk copies the simulated files of a stopped machine into its real directory, for
-// tools that know no other file system. The returned function moves them back, as the
-// tool has left them, into a new file system.
+// exportDisk copies the simulated files of a stopped machine into its real directory, for tools that only use
+// the real file system. The returned function moves them, with the tool's changes, into a new simulated file
+// system.
 func exportDisk(d *vfs.Mem, dir string) (reimport func() (*vfs.Mem, error), err error) {
 	buf := make([]byte, copyBytes)
 	exported, err := copyTree(d, vfs.OS{}, dir, nil, buf)
@@ -104,7 +103,7 @@ func exportDisk(d *vfs.Mem, dir string) (reimport func() (*vfs.Mem, error), err 
 		}
 		imported, err := copyTree(vfs.OS{}, m, dir, simulated, buf)
 		for _, path := range slices.Backward(imported) {
-			os.Remove(path) // fails for the directories that have real files, too
+			os.Remove(path) // fails for directories that also have real files
 		}
 		return m.Crash(vfs.LoseNothing), err
 	}, err

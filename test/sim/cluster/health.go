@@ -16,7 +16,7 @@ const (
 	pollEvery     = 100 * time.Millisecond
 	pollMax       = time.Second // the interval grows to this while the cluster stays unhealthy
 	statusTimeout = 2 * time.Second
-	// replication is how many nodes vote in a group, at least, if the cluster has that many.
+	// replication is the minimum number of voters of a group, if the cluster has that many nodes.
 	replication = 3
 )
 
@@ -45,7 +45,7 @@ func (c *Cluster) awaitHealth(limit time.Duration) error {
 	}
 }
 
-// watchRecovery runs while a fault that is over has no To.
+// watchRecovery polls the cluster's health while an ended fault has no To.
 func (c *Cluster) watchRecovery() {
 	for {
 		_ = c.awaitHealth(healMax) // Heal reports the error
@@ -60,9 +60,9 @@ func (c *Cluster) watchRecovery() {
 	}
 }
 
-// checkHealth asks each member for its status once. If all is well, it closes the
-// disturbances that were over before. Under load a follower is always a little behind, so
-// replicas must reach the commit indexes of the previous call, which committed holds.
+// checkHealth requests each member's status once. If the cluster is healthy, it closes the disturbances that
+// ended before the check. Under load a follower is always slightly behind, so replicas must only reach the
+// commit indexes of the previous call, which committed holds.
 func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	began := time.Now()
 	all, err := c.statuses()
@@ -101,7 +101,7 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	return nil
 }
 
-// statuses returns the status of each member, or the first sign that the cluster is not healthy.
+// statuses returns the status of each member, or an error for the first sign that the cluster is not healthy.
 func (c *Cluster) statuses() (all []api.Status, err error) {
 	members := c.currentMembers()
 	processes, err := c.servingProcesses(members)

@@ -14,9 +14,8 @@ type disturbance struct {
 	ended time.Time // zero while the fault lasts
 }
 
-// Inject carries out a fault and returns when it is over. Several may run at once. A fault
-// that cannot apply to the cluster in its present state is skipped. A fault with a trigger is
-// only armed, and Heal waits for it.
+// Inject injects a fault and returns when it is over. Several may run at once. A fault that does not apply to
+// the cluster's current state is skipped. A fault with a trigger is only armed, and Heal waits for it.
 func (c *Cluster) Inject(f fault.Fault) {
 	if f.When.Event != "" {
 		c.arm(f)
@@ -78,7 +77,7 @@ func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 	return d
 }
 
-// endFault records the end of a fault, and has its To set when the cluster is healthy.
+// endFault records the end of a fault. Its To is set once the cluster is healthy.
 func (c *Cluster) endFault(d *disturbance) {
 	c.journal.note("end %v", d.Fault)
 	c.mu.Lock()
@@ -92,8 +91,8 @@ func (c *Cluster) endFault(d *disturbance) {
 
 func (c *Cluster) skipFault(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
 
-// noteEnded adds a node to the Ended of each open disturbance: overlapping faults share
-// their effects. The mutex is held.
+// noteEnded adds a node to Ended in each open disturbance, because overlapping faults share their effects.
+// The caller holds c.mu.
 func (c *Cluster) noteEnded(m *machine) {
 	for _, d := range c.disturbances {
 		if d.To.IsZero() && !slices.Contains(d.Ended, m.number) {
@@ -127,7 +126,7 @@ func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
 	m := c.member(f.Node)
 	peer := c.peerOf(m, f.Peer)
 	c.mu.Lock()
-	hosts := make([]int, len(c.machines)+membersMax) // with those that may join meanwhile
+	hosts := make([]int, len(c.machines)+membersMax) // including nodes that may join meanwhile
 	c.mu.Unlock()
 	for n := range hosts {
 		hosts[n] = c.base + n + 1
@@ -195,7 +194,7 @@ func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
 	until := time.Now().Add(lasts + syncMax)
 	waitClosed(p.detached, time.Until(until))
 	c.mu.Lock()
-	kept := m.disk == p.disk // also by an orderly restart
+	kept := m.disk == p.disk // a graceful restart keeps the disk
 	c.mu.Unlock()
 	if kept {
 		c.sleep(time.Until(until))

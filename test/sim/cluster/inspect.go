@@ -13,8 +13,8 @@ import (
 const (
 	// releaseMax is how long nodes may take to release the memory of messages that are gone.
 	releaseMax = 10 * time.Second
-	// sweepEvery is added after a fault. If that has interrupted the deletion or the move of a
-	// queue, the nodes' periodic sweep removes the remains.
+	// sweepEvery extends the deadline after a fault. If the fault interrupted the deletion or the move of a
+	// queue, the nodes' periodic sweep removes the leftovers.
 	sweepEvery = time.Minute
 )
 
@@ -71,8 +71,8 @@ func (c *Cluster) inspectMetrics(m *machine) (found []string) {
 	return found
 }
 
-// inspectLine examines a warning or an error of a node. Unlike its metrics, the log covers
-// the processes that have ended.
+// inspectLine checks a warning or an error that a node logs. Unlike the metrics, the log also covers
+// processes that have ended.
 func (c *Cluster) inspectLine(m *machine, l *logLine) {
 	has := func(words string) bool { return strings.Contains(l.message, words) }
 	switch {
@@ -88,7 +88,7 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 // violationsMax bounds the violations of a run: the first ones explain the rest.
 const violationsMax = 10
 
-// reportLocked records a violation. The mutex is held.
+// reportLocked records a violation. The caller holds c.mu.
 func (c *Cluster) reportLocked(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); c.ctx.Err() == nil && len(c.violations) < violationsMax && !slices.Contains(c.violations, text) {
 		c.violations = append(c.violations, text)
@@ -96,7 +96,7 @@ func (c *Cluster) reportLocked(format string, args ...any) {
 	}
 }
 
-// report is violate for callers that do not hold the mutex.
+// report records a violation.
 func (c *Cluster) report(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

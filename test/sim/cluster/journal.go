@@ -32,7 +32,7 @@ type logLine struct {
 	attrs   []slog.Attr
 }
 
-// note adds an event to the timeline, and among the nodes' lines.
+// note adds an event to both the timeline and the log lines.
 func (j *journal) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	j.add(logLine{at: time.Now(), source: "=====", message: text})
@@ -49,7 +49,7 @@ func (j *journal) add(l logLine) {
 	}
 }
 
-// String gives times in seconds since the start.
+// String formats the timeline and the latest log lines, with times in seconds since the start.
 func (j *journal) String() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -92,7 +92,7 @@ type logHandler struct {
 // Enabled implements slog.Handler. A process that has crashed logs nothing.
 func (h *logHandler) Enabled(context.Context, slog.Level) bool { return !isClosed(h.process.detached) }
 
-// Handle implements slog.Handler. Of the debug lines it keeps those that the cluster watches.
+// Handle implements slog.Handler. It drops debug lines, except those that the cluster watches.
 func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	watched := isWatched(r.Message)
 	if r.Level < slog.LevelInfo && !watched {

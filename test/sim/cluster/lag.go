@@ -81,7 +81,8 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 	c.sleep(f.Lasts)
 }
 
-// restartLagging counts Lasts from the first replayed entry, which may have to wait for an election.
+// restartLagging injects RestartLagging. Lasts counts from the first replayed entry, which may have to wait
+// for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
 	machines := c.laggingMachines(f, m)

@@ -25,8 +25,8 @@ const (
 )
 
 const (
-	stopMax      = time.Minute // for an orderly stop
-	restartDelay = time.Second // after a process has ended itself
+	stopMax      = time.Minute // for a graceful stop
+	restartDelay = time.Second // after a process has exited on its own
 )
 
 func address(node int, port uint16) string {
@@ -38,15 +38,15 @@ func httpAddress(node int) string {
 	return netip.AddrPortFrom(network.Loopback(node), httpPort).String()
 }
 
-// machine runs the processes of one node, one after another. Its disk is in memory, except
-// for bolt files and small files, which are in a real directory. Cluster.mu guards it.
+// machine runs the processes of one node, one after another. Its disk is in memory, except for bolt files and
+// small files, which are in a real directory. Cluster.mu guards it.
 //
-// A goroutine cannot be killed. So a crash gives the machine copies of the disk and of the
-// directory, and disconnects the old process, which then stops without any effect.
+// A goroutine cannot be killed. A crash therefore gives the machine copies of the disk and the directory, and
+// disconnects the old process, which then stops without any effect.
 type machine struct {
 	number  int
 	name    string
-	id      string // of the node, once a status has shown it
+	id      string // node ID, once a status has reported it
 	expect  int    // node.Config.BootstrapExpect
 	dir     string
 	crashes int
@@ -58,7 +58,7 @@ type machine struct {
 	lags    []*lag
 	offset  atomic.Int64 // of the wall clock
 
-	changedSecret bool // its latest process began after the cluster was founded
+	changedSecret bool // its latest process started after the cluster was bootstrapped
 }
 
 // process is one run of a node.
@@ -68,13 +68,13 @@ type process struct {
 	host     *network.Host
 	web      *http.Client // for health checks
 	cancel   context.CancelFunc
-	stopping bool             // an orderly stop was requested; Cluster.mu guards it
+	stopping bool             // a graceful stop was requested; Cluster.mu guards it
 	served   chan struct{}    // closed when it accepts clients
-	detached chan struct{}    // closed when it has left its machine
-	restored map[snapshot]int // how often; Cluster.mu guards it
+	detached chan struct{}    // closed when it is detached from its machine
+	restored map[snapshot]int // number of restores; Cluster.mu guards it
 }
 
-// addMachine adds a machine with an empty disk. The mutex is held.
+// addMachine adds a machine with an empty disk. The caller holds c.mu.
 func (c *Cluster) addMachine(expect int) *machine {
 	m := &machine{number: c.base + len(c.machines) + 1, expect: expect}
 	m.name = fmt.Sprint("node", m.number-c.base)
@@ -84,7 +84,7 @@ func (c *Cluster) addMachine(expect int) *machine {
 	return m
 }
 
-// nodeConfig returns the configuration of a process. The mutex is held.
+// nodeConfig returns the configuration of a process. The caller holds c.mu.
 func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg := node.Default()
 	cfg.DataDir, cfg.Name, cfg.Groups, cfg.LogStore = p.dir, m.name, c.cfg.Groups, c.logStore
@@ -97,7 +97,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 		}
 	}
 	cfg.Access, cfg.LoopbackUsers = c.nextAccess(m), nil
-	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these concern the real disk
+	cfg.DiskFreeLimitBytes, cfg.BallastBytes = 1, 1 // these apply to the real disk
 	cfg.MemoryHighWatermark = 1                     // all nodes share one process
 	cfg.Network, cfg.Files = p.host, p.disk
 	cfg.Tuning = tuning.Tuning{
@@ -116,7 +116,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	return cfg
 }
 
-// startProcess starts a process unless one runs or the machine must stay down. The mutex is held.
+// startProcess starts a process unless one is running or the machine must stay down. The caller holds c.mu.
 func (c *Cluster) startProcess(m *machine) {
 	if m.process != nil || m.holds > 0 || m.retired || c.ctx.Err() != nil {
 		return
@@ -171,13 +171,13 @@ func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 	}
 }
 
-// handleFailure restarts a process that has failed, as a supervisor does.
+// handleFailure restarts a process that has failed, as a supervisor would.
 func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 	c.quiesce(func() {
 		if m.process != p {
 			return
 		}
-		c.journal.note("%s has ended itself: %v", m.name, err)
+		c.journal.note("%s has exited: %v", m.name, err)
 		if expelled := m.leaving && isRemovedError(err); !expelled && !p.disk.faulted() {
 			c.reportLocked("%s ended without an injected cause: %v", m.name, err)
 		}
@@ -191,9 +191,8 @@ func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 	})
 }
 
-// quiesce calls do with the mutex held, at an instant when no node runs: the clock of a
-// bubble advances only when all goroutines are blocked, and no other timer is due after
-// this odd delay.
+// quiesce calls do with c.mu held, at an instant when no node is running: the clock of a bubble advances only
+// when all goroutines are blocked, and no other timer is due after this odd delay.
 func (c *Cluster) quiesce(do func()) {
 	c.crashing.lock()
 	defer c.crashing.unlock()
@@ -216,7 +215,8 @@ func (c *Cluster) crash(how crashMode, machines ...*machine) {
 	})
 }
 
-// crashProcess takes the machine away from its process. It is called through quiesce.
+// crashProcess moves the machine's files away from its process and detaches it. It must be called through
+// quiesce.
 func (c *Cluster) crashProcess(m *machine, how crashMode) {
 	m.crashes++
 	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))
@@ -231,7 +231,7 @@ func (c *Cluster) crashProcess(m *machine, how crashMode) {
 	m.detach(how)
 }
 
-// detach disconnects the process and has it stop. The mutex is held.
+// detach disconnects the process and makes it stop. The caller holds Cluster.mu.
 func (m *machine) detach(how crashMode) {
 	p := m.process
 	m.process = nil
@@ -245,13 +245,13 @@ func (m *machine) detach(how crashMode) {
 	p.cancel()
 }
 
-// stop ends the processes of machines in order, and keeps them down until release.
+// stop gracefully stops the processes of machines, and keeps them down until release.
 func (c *Cluster) stop(machines ...*machine) {
 	stopping := map[*machine]*process{}
 	c.mu.Lock()
 	for _, m := range machines {
 		if m.holds++; m.process != nil {
-			c.journal.note("%s is told to stop", m.name)
+			c.journal.note("%s is stopping", m.name)
 			c.noteEnded(m)
 			stopping[m], m.process.stopping = m.process, true
 			m.process.cancel()

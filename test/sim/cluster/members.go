@@ -15,9 +15,9 @@ import (
 
 const membersMax = 6
 
-// changeMembers carries out Grow, Shrink, Forget and Recover, one at a time. Each ends only
-// when the cluster is healthy. So at the beginning of the next one every group has as many
-// voters as it can, and the loss of one node of three or more leaves a majority.
+// changeMembers injects Grow, Shrink, Forget and Recover, one at a time. Each ends only when the cluster is
+// healthy. When the next one begins, every group therefore has as many voters as it can, and the loss of one
+// node of three or more leaves a majority.
 func (c *Cluster) changeMembers(f fault.Fault) {
 	if !c.changingMembers.tryLock() {
 		c.skipFault(f, "the members are changing already")
@@ -124,7 +124,7 @@ func (c *Cluster) forget(f fault.Fault, m, via *machine) bool {
 	return c.removeMember("forget_cluster_node", m, via)
 }
 
-// recoverMinority loses a majority of the members, and recovers the others.
+// recoverMinority destroys a majority of the members, and recovers the others.
 func (c *Cluster) recoverMinority(f fault.Fault) bool {
 	all := c.machinesFrom(f.Node)
 	split := len(all) - max(1, (len(all)-1)/2)
@@ -147,7 +147,7 @@ func (c *Cluster) recoverMinority(f fault.Fault) bool {
 	return err == nil
 }
 
-// runRecover does what `warren recover` does on each of the stopped survivors.
+// runRecover performs `warren recover` on each of the stopped survivors.
 func (c *Cluster) runRecover(survivors []*machine) (err error) {
 	fatal := func(err error) { c.report("warren recover ended its process: %v", err) }
 	log := slog.New(slog.DiscardHandler)

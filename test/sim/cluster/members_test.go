@@ -29,7 +29,7 @@ func TestLastNodeRestartsAfterShrink(t *testing.T) {
 	}
 }
 
-// Of four voters, two are no majority. Of the three that stay, they are.
+// Two of four voters are not a majority, but two of the remaining three are.
 func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 	}
 }
 
-// The sixth node has no vote on the metadata, and cannot take one over while it is down.
+// The sixth node is a nonvoter in the metadata group, and cannot be promoted while it is down.
 func TestRemovalWithNonvoterDown(t *testing.T) {
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {

@@ -111,8 +111,8 @@ func (c *Cluster) drain(f fault.Fault, m *machine) {
 	})
 }
 
-// reviveIfStillDrained ends a maintenance that outlives its fault. A drain whose outcome was
-// unknown can commit after its revive, and a recovery can lose the revive.
+// reviveIfStillDrained ends a maintenance that has outlasted its fault. A drain whose outcome was unknown can
+// commit after its revive, and a recovery can lose the revive.
 func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
 	resting := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
 	if !resting || c.isLeaving(m) {

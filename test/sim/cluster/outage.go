@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// progressMax is how long a running majority may take to work, once no other fault interferes.
+	// progressMax is how long a running majority may take to make progress, once no other fault interferes.
 	progressMax = 30 * time.Second
-	// statusWaitMax is how long an outage waits for a process to serve its status. One that is
-	// joining may not do so without the others.
+	// statusWaitMax is how long an outage waits for a process to serve its status. A joining process may be
+	// unable to while the others are down.
 	statusWaitMax = 2 * time.Second
 )
 
-// outage carries out Outage and OutageInTurn. A cluster that recovers only when all of its nodes
-// are back passes every other fault.
+// outage injects Outage and OutageInTurn. Only outages detect a cluster that recovers only when all of its
+// nodes are back.
 func (c *Cluster) outage(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
 	down := []*machine{m}
@@ -59,8 +59,8 @@ func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
 	}
 }
 
-// approvesStop makes the request that await_online_quorum_plus_one repeats. The approval of a
-// node that sees no other one promises nothing.
+// approvesStop sends the request that await_online_quorum_plus_one repeats. It ignores the approval of a node
+// that sees no other node.
 func (c *Cluster) approvesStop(m *machine, p *process) bool {
 	s, err := c.status(m, p)
 	if err != nil || !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Alive && other.ID != s.NodeID }) {
@@ -73,7 +73,7 @@ func (c *Cluster) approvesStop(m *machine, p *process) bool {
 	return err == nil && json.Unmarshal(body, &reply) == nil && len(reply.Rows) == 1 && len(reply.Rows[0].Groups) == 0
 }
 
-// processes returns the processes that run and were not told to stop.
+// processes returns the processes that are running and not stopping.
 func (c *Cluster) processes() map[*machine]*process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +86,8 @@ func (c *Cluster) processes() map[*machine]*process {
 	return all
 }
 
-// hasInterferingFault reports whether a fault lasts that may keep running nodes from working together.
-// Such faults end by themselves, whereas the others may wait for an outage. The mutex is held.
+// hasInterferingFault reports whether an active fault may keep running nodes from cooperating. Such faults
+// end on their own, whereas the others may wait for an outage. The caller holds c.mu.
 func (c *Cluster) hasInterferingFault() bool {
 	harmless := []fault.Kind{
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
@@ -98,8 +98,8 @@ func (c *Cluster) hasInterferingFault() bool {
 	})
 }
 
-// requireProgress returns when each group works that has a running majority. If an approval has
-// relied on processes, all groups must have one as long as these run.
+// requireProgress waits until each group with a running majority makes progress. If a stop was approved, all
+// groups must have a majority as long as the processes in reliedOn keep running.
 func (c *Cluster) requireProgress(reliedOn map[*machine]*process) {
 	running, since, committed := c.processes(), time.Now(), map[uint64]uint64{}
 	for c.sleep(min(max(pollEvery, time.Since(since)/10), pollMax)) {
@@ -142,8 +142,8 @@ func (c *Cluster) statusesOf(running map[*machine]*process) map[string]api.Statu
 	return all
 }
 
-// checkProgress returns the first group that should work and does not. Without a majority of the
-// metadata none has to. Committed holds the commit indexes of the previous call.
+// checkProgress returns an error for the first group that should make progress and does not. No group has to
+// if the metadata group lacks a majority. committed holds the commit indexes of the previous call.
 func checkProgress(all map[string]api.Status, proposed map[string]proposals, committed map[uint64]uint64, approved bool) (err error) {
 	groups := map[uint64]replicas{}
 	for node, s := range all {
@@ -203,7 +203,7 @@ func (r replicas) makesProgress(newest api.Group, committed uint64) bool {
 		r.majorityMeets(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
 }
 
-// majorityMeets reports whether a majority of voters runs and meets a condition.
+// majorityMeets reports whether a majority of voters is running and meets a condition.
 func (r replicas) majorityMeets(voters []string, meets func(api.Group) bool) bool {
 	count := 0
 	for _, id := range voters {

@@ -72,8 +72,8 @@ func linksBetween(c, other *Cluster) (links []fault.Link) {
 	return links
 }
 
-// Impair adds a defect to the direction from c to another cluster of StartAll, until repair is called.
-// Clients are not affected.
+// Impair impairs the direction from c to another cluster of StartAll, until repair is called. Clients are not
+// affected.
 func (c *Cluster) Impair(to *Cluster, i network.Impairment) (repair func()) {
 	c.journal.note("the way to the nodes from number %d is impaired: %+v", to.base+1, i)
 	undo := c.net.Impair(linksBetween(c, to), i)

@@ -19,8 +19,8 @@ func (c *Cluster) arm(f fault.Fault) {
 	c.armed = append(c.armed, f)
 }
 
-// fire begins the armed faults that wait for an event of a group on m, and reports whether there
-// were any. The mutex is held.
+// fire starts the armed faults that wait for an event of a group on m, and reports whether there were any.
+// The caller holds c.mu.
 func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool) {
 	at := slices.Index(c.members, m)
 	if at < 0 { // it is joining, or retired
@@ -56,7 +56,8 @@ func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool)
 	return fired
 }
 
-// finishTriggered gives the armed faults a last chance, drops them, and waits for those that have begun.
+// finishTriggered waits briefly for the events of armed faults, discards the faults that are still armed, and
+// waits for those that have started.
 func (c *Cluster) finishTriggered() {
 	armed := func() bool {
 		c.mu.Lock()

@@ -7,8 +7,8 @@ import (
 	"warren/test/harness/fault"
 )
 
-// Lines of Raft's log. They show each step at the instant when it is taken, which polling cannot.
-// TestTriggers and TestWatchedLineAttributes fail if their text changes.
+// Messages that Raft logs. Unlike polling, they show each event at the instant when it occurs. TestTriggers
+// and TestWatchedLineAttributes fail if their text changes.
 const (
 	lineElected       = "raft: election won"
 	lineReconfiguring = "raft: updating configuration"
@@ -51,8 +51,8 @@ func votersOf(l *logLine) (ids []string) {
 	return ids
 }
 
-// checkVoters holds that a group replaces a voter before it drops one, unless an operator
-// removes that node from the cluster. The mutex is held.
+// checkVoters checks that a group adds a replacement before it drops a voter, unless an operator is removing
+// that node from the cluster. The caller holds c.mu.
 func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 	if command := l.value("command"); command != "RemoveServer" && command != "DemoteVoter" {
 		return
@@ -67,11 +67,11 @@ func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 // snapshot identifies a snapshot of a group.
 type snapshot struct{ group, index string }
 
-// restoresMax is how often a process may restore one snapshot while no fault lasts. A leader
-// sends it again if the response was lost, and a restart of Raft restores it, too.
+// restoresMax is how often a process may restore one snapshot while no fault is active. A leader resends it
+// if the response was lost, and a restart of Raft also restores it.
 const restoresMax = 4
 
-// checkRestore holds that installing a snapshot gets a replica further. The mutex is held.
+// checkRestore checks that a replica does not install the same snapshot repeatedly. The caller holds c.mu.
 func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
 	if c.hasInterferingFault() {
 		return
