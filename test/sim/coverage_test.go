@@ -23,8 +23,8 @@ import (
 // coverageSeeds is how many schedules must contain every feature between them.
 const coverageSeeds = 1000
 
-// excuses names the features that the generator does not produce, and gives the reason.
-func excuses() map[string][]string {
+// exemptions names the features that the generator does not produce, and gives the reason.
+func exemptions() map[string][]string {
 	return map[string][]string{
 		"the broker refuses it as not implemented": {
 			"x-member-placement-tag", "x-consumer-disconnected-timeout",
@@ -82,18 +82,18 @@ func excuses() map[string][]string {
 	}
 }
 
-// TestTheGeneratorProducesEveryFeature keeps new features from skipping the model checker.
-func TestTheGeneratorProducesEveryFeature(t *testing.T) {
-	existing, produced, excused := existingFeatures(t), producedFeatures(), map[string]bool{}
-	for _, names := range excuses() {
+// TestGeneratorCoversAllFeatures keeps new features from skipping the model checker.
+func TestGeneratorCoversAllFeatures(t *testing.T) {
+	existing, produced, exempt := existingFeatures(t), producedFeatures(), map[string]bool{}
+	for _, names := range exemptions() {
 		for _, name := range names {
-			if excused[name] = true; !slices.Contains(existing, name) || produced[name] {
+			if exempt[name] = true; !slices.Contains(existing, name) || produced[name] {
 				t.Errorf("%s is excused, but it does not exist or is generated: remove the excuse", name)
 			}
 		}
 	}
 	for _, name := range existing {
-		if !produced[name] && !excused[name] {
+		if !produced[name] && !exempt[name] {
 			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/queue/ops and test/sim/queue/model, or excuse it by name", name)
 		}
 	}

@@ -24,8 +24,8 @@ const (
 	violationsShown = 3
 )
 
-// tally counts the schedules of a search. Its mutex also orders the output.
-type tally struct {
+// searchStats counts the schedules of a search. Its mutex also orders the output.
+type searchStats struct {
 	sync.Mutex
 	started, schedules, messages, failures int
 }
@@ -60,7 +60,7 @@ func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedu
 	if limit == math.MaxInt64 && count == math.MaxInt {
 		count = 20
 	}
-	var total tally
+	var total searchStats
 	began := time.Now()
 	next := func() (seed int, ok bool) {
 		total.Lock()
@@ -86,7 +86,7 @@ func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedu
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
 }
 
-func (t *tally) add(r search.Result) {
+func (t *searchStats) add(r search.Result) {
 	t.Lock()
 	defer t.Unlock()
 	t.schedules, t.messages, t.failures = t.schedules+1, t.messages+r.Messages, t.failures+min(1, len(r.Violations))

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// patience is how much simulated time Await allows.
-	patience  = 2 * time.Minute
-	pollEvery = 100 * time.Millisecond
+	// awaitTimeout is how much simulated time Await allows.
+	awaitTimeout = 2 * time.Minute
+	pollEvery    = 100 * time.Millisecond
 )
 
 // Main is the body of TestMain. It runs the tests on one thread, because the race detector of Go 1.26
@@ -91,7 +91,7 @@ func (c *Cluster) awaitLevel() {
 // Await polls until ok returns true, for up to two simulated minutes.
 func (c *Cluster) Await(what string, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(patience); !ok(); <-time.After(pollEvery) {
+	for end := time.Now().Add(awaitTimeout); !ok(); <-time.After(pollEvery) {
 		if time.Now().After(end) {
 			c.t.Fatalf("timed out waiting for %s", what)
 		}

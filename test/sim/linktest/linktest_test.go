@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { Main(m) }
 
-func TestANodeReachesAnotherClusterUnlessTheyAreCut(t *testing.T) {
+func TestCutAndRepairBetweenClusters(t *testing.T) {
 	var dial func(ctx context.Context, addr string) (net.Conn, error)
 	keepDialer := func(cluster int, cfg *node.Config) {
 		if cluster == 0 {

@@ -82,7 +82,7 @@ func (c *conn) inboundBlocked() bool {
 
 // enqueue has a segment arrive at c, after all earlier ones.
 func (c *conn) enqueue(s segment) {
-	delay, lost := c.host.net.transit(c.inbound())
+	delay, lost := c.host.net.drawTransit(c.inbound())
 	if lost {
 		delay += Retransmit
 	}
@@ -143,14 +143,14 @@ func (c *conn) Read(b []byte) (int, error) {
 		case s != nil && s.end != nil:
 			return 0, c.opError("read", s.end)
 		case s != nil:
-			return c.take(b, now), nil
+			return c.readArrived(b, now), nil
 		}
 		c.reader.park(mu, c.nextEvent())
 	}
 }
 
-// take fills b with the data that has arrived.
-func (c *conn) take(b []byte, now time.Time) (total int) {
+// readArrived fills b with the data that has arrived.
+func (c *conn) readArrived(b []byte, now time.Time) (total int) {
 	for s := c.arrived(now); s != nil && s.end == nil && total < len(b); s = c.arrived(now) {
 		n := copy(b[total:], s.data)
 		total += n
@@ -177,12 +177,12 @@ func (c *conn) Write(b []byte) (written int, err error) {
 			return written, c.opError("write", os.ErrDeadlineExceeded)
 		case c.err != nil:
 			return written, c.opError("write", c.err)
-		case c.writeClosed, c.peer.closed && !c.stream.cut():
+		case c.writeClosed, c.peer.closed && !c.stream.isCut():
 			return written, c.opError("write", syscall.EPIPE)
 		case c.peer.closed:
 			c.stream.unacknowledged = true
 			return len(b), nil
-		case c.host.net.resets(c.peer.inbound()):
+		case c.host.net.drawReset(c.peer.inbound()):
 			c.stream.fail(syscall.ECONNRESET)
 			return len(b), nil
 		case c.window > 0:

@@ -24,10 +24,10 @@ type Host struct {
 	machine int
 
 	// net.mu guards these.
-	refused map[uint16]bool // ports
-	exposed map[uint16]bool // ports
-	windows map[uint16]int  // by port
-	gone    bool
+	refused    map[uint16]bool // ports
+	exposed    map[uint16]bool // ports
+	windows    map[uint16]int  // by port
+	terminated bool
 }
 
 var _ port.Network = (*Host)(nil)
@@ -71,16 +71,16 @@ func (h *Host) SetWindow(port uint16, bytes int) {
 }
 
 // Kill ends the process. Its peers read the end of their streams.
-func (h *Host) Kill() { h.end(false) }
+func (h *Host) Kill() { h.terminate(false) }
 
 // PowerOff ends the process without notice to its peers.
-func (h *Host) PowerOff() { h.end(true) }
+func (h *Host) PowerOff() { h.terminate(true) }
 
-func (h *Host) end(silently bool) {
+func (h *Host) terminate(silently bool) {
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h.gone = true
+	h.terminated = true
 	maps.DeleteFunc(n.listeners, func(_ netip.AddrPort, l *listener) bool { return l.host == h })
 	maps.DeleteFunc(n.packets, func(_ netip.AddrPort, p *packetConn) bool { return p.host == h })
 	for _, s := range slices.Clone(n.streams) {
@@ -106,7 +106,7 @@ func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
 	defer h.net.mu.Unlock()
 	l := &listener{host: h, at: at, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
 	switch {
-	case h.gone: // the address belongs to the next process
+	case h.terminated: // the address belongs to the next process
 	case h.net.listeners[at] != nil:
 		return nil, opError("listen", syscall.EADDRINUSE)
 	default:
@@ -124,9 +124,9 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	peer := machineOf(to.Addr())
 	for backoff := Retransmit; ; backoff *= 2 {
 		h.net.mu.Lock()
-		out, synLost := h.net.transit(fault.Link{From: h.machine, To: peer})
-		back, ackLost := h.net.transit(fault.Link{From: peer, To: h.machine})
-		lost := synLost || ackLost || h.gone
+		out, synLost := h.net.drawTransit(fault.Link{From: h.machine, To: peer})
+		back, ackLost := h.net.drawTransit(fault.Link{From: peer, To: h.machine})
+		lost := synLost || ackLost || h.terminated
 		h.net.mu.Unlock()
 		wait := out + back
 		if lost {
@@ -153,7 +153,7 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 	if local := n.listeners[netip.AddrPortFrom(Loopback(machineOf(to.Addr())), to.Port())]; l == nil && local != nil && local.host.exposed[to.Port()] {
 		l = local
 	}
-	if h.gone || l == nil || l.host.refused[to.Port()] || len(l.pending) == backlog {
+	if h.terminated || l == nil || l.host.refused[to.Port()] || len(l.pending) == backlog {
 		return nil, opError("connect", port.ErrRefused)
 	}
 	n.lastPort = max(n.lastPort+1, firstPort)

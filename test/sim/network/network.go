@@ -110,14 +110,14 @@ func (n *Network) impairment(l fault.Link) Impairment {
 	return sum
 }
 
-// resets draws whether a write to a link resets its connection. The mutex is held.
-func (n *Network) resets(l fault.Link) bool {
+// drawReset draws whether a write to a link resets its connection. The mutex is held.
+func (n *Network) drawReset(l fault.Link) bool {
 	share := n.impairment(l).Reset
 	return share > 0 && n.rnd.Float64() < share
 }
 
-// transit draws how long a packet takes on a link, and whether it is lost. The mutex is held.
-func (n *Network) transit(l fault.Link) (delay time.Duration, lost bool) {
+// drawTransit draws how long a packet takes on a link, and whether it is lost. The mutex is held.
+func (n *Network) drawTransit(l fault.Link) (delay time.Duration, lost bool) {
 	i := n.impairment(l)
 	delay = i.Latency/2 + time.Duration(n.rnd.Int64N(int64(i.Latency)+1))
 	return delay, i.blocks() || i.Loss > 0 && n.rnd.Float64() < i.Loss

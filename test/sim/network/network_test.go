@@ -33,7 +33,7 @@ func connected(t *testing.T, n *Network) (client, server net.Conn, host *Host) {
 	return client, server, host
 }
 
-func TestBytesArriveInOrderAfterTheLastRepair(t *testing.T) {
+func TestOrderedDeliveryAfterRepair(t *testing.T) {
 	for _, c := range []struct {
 		Impairment
 		lasts time.Duration
@@ -60,7 +60,7 @@ func TestBytesArriveInOrderAfterTheLastRepair(t *testing.T) {
 }
 
 // Nodes take the end of a stream as proof of a crash.
-func TestOnlyTheEndOfAProcessEndsItsStreams(t *testing.T) {
+func TestEOFOnlyAfterProcessExit(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(n *Network, server *Host)
@@ -81,7 +81,7 @@ func TestOnlyTheEndOfAProcessEndsItsStreams(t *testing.T) {
 	}
 }
 
-func TestAWriteWaitsForTheWindow(t *testing.T) {
+func TestWriteBlocksOnFullWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server, _ := connected(t, New(1))
 		if err := server.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
@@ -95,7 +95,7 @@ func TestAWriteWaitsForTheWindow(t *testing.T) {
 	})
 }
 
-func TestAWriteThatResetsItsConnectionIsLost(t *testing.T) {
+func TestResetLosesWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)
 		client, server, _ := connected(t, n)

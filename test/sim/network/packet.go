@@ -37,7 +37,7 @@ func (h *Host) ListenPacket(_ context.Context, addr string) (net.PacketConn, err
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
 	p := &packetConn{host: h, at: at, in: make(chan packet, packetsMax), closed: make(chan struct{})}
-	if !h.gone {
+	if !h.terminated {
 		h.net.packets[at] = p
 	}
 	return p, nil
@@ -48,8 +48,8 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	to := a.(*net.UDPAddr).AddrPort()
 	n := p.host.net
 	n.mu.Lock()
-	delay, lost := n.transit(fault.Link{From: p.host.machine, To: machineOf(to.Addr().Unmap())})
-	lost = lost || p.host.gone
+	delay, lost := n.drawTransit(fault.Link{From: p.host.machine, To: machineOf(to.Addr().Unmap())})
+	lost = lost || p.host.terminated
 	n.mu.Unlock()
 	if lost {
 		return len(b), nil

@@ -27,8 +27,8 @@ func (s *stream) linkCut() bool {
 	return s.net.impairment(s.ends[0].inbound()).Cut || s.net.impairment(s.ends[1].inbound()).Cut
 }
 
-// cut reports whether segments go without acknowledgement.
-func (s *stream) cut() bool { return s.dead || s.linkCut() }
+// isCut reports whether segments go without acknowledgement.
+func (s *stream) isCut() bool { return s.dead || s.linkCut() }
 
 // linksChanged blocks or releases the segments in flight, and starts or stops the timeout.
 func (s *stream) linksChanged() {
@@ -40,7 +40,7 @@ func (s *stream) linksChanged() {
 			if blocked && seg.arrives.After(now) {
 				seg.blocked = true
 			} else if !blocked && seg.blocked {
-				delay, _ := s.net.transit(c.inbound())
+				delay, _ := s.net.drawTransit(c.inbound())
 				seg.arrives, seg.blocked = now.Add(Retransmit+delay), false
 			}
 			if i > 0 && seg.arrives.Before(c.in[i-1].arrives) {
@@ -49,7 +49,7 @@ func (s *stream) linksChanged() {
 		}
 		c.reader.arm(c.nextEvent())
 	}
-	switch cut := s.cut(); {
+	switch cut := s.isCut(); {
 	case cut && s.timeout == nil:
 		s.timeout = time.AfterFunc(userTimeout, func() {
 			s.net.mu.Lock()

@@ -15,8 +15,8 @@ const roundTrip = 20 * time.Millisecond
 
 func TestMain(m *testing.M) { linktest.Main(m) }
 
-// limit fails if the median time of an operation exceeds a number of round trips through any node.
-func limit(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
+// checkRoundTrips fails if the median time of an operation exceeds a number of round trips through any node.
+func checkRoundTrips(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
 	linktest.Run(t, []int{3}, func(t *testing.T, all []*linktest.Cluster) {
 		c := all[0]
 		c.DeclareQueue("q", nil)
@@ -42,8 +42,8 @@ func check(t *testing.T, err error) {
 }
 
 // One round trip goes to the leader, and one to its followers.
-func TestAConfirmTakesTwoRoundTripsAtMost(t *testing.T) {
-	limit(t, 2.5, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
+func TestConfirmRoundTrips(t *testing.T) {
+	checkRoundTrips(t, 2.5, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		check(t, ch.Confirm(false))
 		for range 51 {
 			began := time.Now()
@@ -59,7 +59,7 @@ func TestAConfirmTakesTwoRoundTripsAtMost(t *testing.T) {
 // Each of the three changes goes to the leader, is committed, and is then applied on all nodes.
 // Without the lease on the View, each would take two more round trips.
 func TestAShortLivedSubscriberReadsTheMetadataLocally(t *testing.T) {
-	limit(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
+	checkRoundTrips(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		for range 15 {
 			began := time.Now()
 			q, err := ch.QueueDeclare("", false, false, true, false, nil)

@@ -75,7 +75,7 @@ func TestAFailedJobDoesNotEndTheSearch(t *testing.T) {
 	}
 }
 
-func TestTheWatchdogMeasuresCPUTime(t *testing.T) {
+func TestWatchdogUsesCPUTime(t *testing.T) {
 	const tick, ticksMax = time.Second, 10 * jobTicks
 	cases := []struct {
 		name           string
@@ -90,7 +90,7 @@ func TestTheWatchdogMeasuresCPUTime(t *testing.T) {
 	}
 	for _, c := range cases {
 		w, n := watchdog{tick: tick, cpuMax: jobTicks * tick}, 1
-		for n < ticksMax && w.judge(usage{cpu: time.Duration(n) * c.cpuPerTick, allocated: uint64(n / c.allocatesEvery)}) == "" {
+		for n < ticksMax && w.observe(usage{cpu: time.Duration(n) * c.cpuPerTick, allocated: uint64(n / c.allocatesEvery)}) == "" {
 			n++
 		}
 		if n != c.hungAt {
@@ -115,7 +115,7 @@ func TestAWorkerIsReusedAndThenReplaced(t *testing.T) {
 	}
 }
 
-func TestShrinkKeepsOnlyTheStepsThatMatter(t *testing.T) {
+func TestShrink(t *testing.T) {
 	steps := make([]int, 100)
 	for i := range steps {
 		steps[i] = i

@@ -92,7 +92,7 @@ func Serve(run func(job []byte) Result) {
 		done := make(chan struct{})
 		go func() {
 			if reason := watch(tick, done); reason != "" {
-				_ = responses.Encode(response{hung(reason), true}) // on an error the pool reports a crash
+				_ = responses.Encode(response{hangResult(reason), true}) // on an error the pool reports a crash
 				os.Exit(1)
 			}
 		}()
@@ -118,7 +118,7 @@ func watch(tick time.Duration, done <-chan struct{}) (reason string) {
 		case <-ticker.C:
 		}
 		metrics.Read(samples)
-		reason = w.judge(usage{cpu: cpuTime() - began, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
+		reason = w.observe(usage{cpu: cpuTime() - began, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
 	}
 	return reason
 }
@@ -136,8 +136,8 @@ type watchdog struct {
 	stalled      int   // ticks since then
 }
 
-// judge takes the usage at a tick, and returns why the job counts as hung, or "".
-func (w *watchdog) judge(now usage) string {
+// observe takes the usage at a tick, and returns why the job counts as hung, or "".
+func (w *watchdog) observe(now usage) string {
 	if w.stalled++; now.allocated != w.progress.allocated {
 		w.progress, w.stalled = now, 0
 	}
@@ -168,9 +168,9 @@ func readMetric(name string) uint64 {
 	return samples[0].Value.Uint64()
 }
 
-// hung returns a Result with all goroutines in its log. Its text has the goroutines that
+// hangResult returns a Result with all goroutines in its log. Its text has the goroutines that
 // keep the clock of a bubble from advancing.
-func hung(reason string) Result {
+func hangResult(reason string) Result {
 	dump := make([]byte, outputMax)
 	all := string(dump[:runtime.Stack(dump, true)])
 	for stack := range strings.SplitSeq(all, "\n\n") {

@@ -14,8 +14,8 @@ import (
 // soon is less than the interval of the nodes' reports, so a change within it did not wait for one.
 const soon = 300 * time.Millisecond
 
-// create makes the super stream s, and returns the node that leads its partition s-1, and the other two.
-func (w *world) create() (leader, second, third int) {
+// createSuperStream makes the super stream s, and returns the node that leads its partition s-1, and the other two.
+func (w *fixture) createSuperStream() (leader, second, third int) {
 	if _, ok := w.ctl("add_super_stream", "s"); !ok {
 		w.t.Fatal("add_super_stream failed")
 	}
@@ -24,8 +24,8 @@ func (w *world) create() (leader, second, third int) {
 	return leader, leader%3 + 1, (leader+1)%3 + 1
 }
 
-func TestConsumersTakeTurnsInOrder(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestActivationOrder(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
 		w.publish(1, "s")
 		a, b := w.consume("a", 2, "s", "", 0), w.consume("b", 1, "s", "", 0)
@@ -43,9 +43,9 @@ func TestConsumersTakeTurnsInOrder(t *testing.T) {
 	})
 }
 
-func TestPartitionGoesToItsIndexAfterTheResponse(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		leader, second, third := w.create()
+func TestPartitionIndexSelectsConsumer(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
+		leader, second, third := w.createSuperStream()
 		w.publish(leader, "s-1")
 		w.consume("a", second, "s-1", "s", 10*time.Second)
 		w.expect(soon, "a+ a0")
@@ -62,8 +62,8 @@ func TestPartitionGoesToItsIndexAfterTheResponse(t *testing.T) {
 	})
 }
 
-func TestSilentConsumerIsReplacedAfterTheTimeout(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+func TestUnresponsiveConsumerReplaced(t *testing.T) {
+	simulate(t, 1, func(w *fixture) {
 		w.ctl("add_super_stream", "s")
 		w.consume("a", 1, "s-1", "s", never)
 		w.expect(soon, "a+")
@@ -74,9 +74,9 @@ func TestSilentConsumerIsReplacedAfterTheTimeout(t *testing.T) {
 }
 
 // The predecessor's node is slow to commit, but the successor must still find the offset.
-func TestSuccessorSeesTheStoredOffset(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		leader, second, third := w.create()
+func TestSuccessorReadsStoredOffset(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
+		leader, second, third := w.createSuperStream()
 		w.publish(leader, "s-1")
 		w.consume("a", second, "s-1", "s", 0)
 		w.expect(soon, "a+ a0")
@@ -92,11 +92,11 @@ func TestSuccessorSeesTheStoredOffset(t *testing.T) {
 	})
 }
 
-func TestActiveConsumerOutlastsTheLeader(t *testing.T) {
+func TestActiveConsumerSurvivesLeaderChange(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Kill, fault.Isolate, fault.Drain} {
 		t.Run(string(kind), func(t *testing.T) {
-			simulate(t, 3, func(w *world) {
-				leader, second, third := w.create()
+			simulate(t, 3, func(w *fixture) {
+				leader, second, third := w.createSuperStream()
 				w.consume("a", third, "s-1", "s", 0)
 				w.expect(soon, "a+")
 				w.consume("b", second, "s-1", "s", 0)
@@ -110,7 +110,7 @@ func TestActiveConsumerOutlastsTheLeader(t *testing.T) {
 	}
 }
 
-func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
+func TestConsumerOnLostNodeReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind  fault.Kind
 		leads bool
@@ -122,8 +122,8 @@ func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
 		"isolated leader":   {fault.Isolate, true, 12 * time.Second, "a- b+"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, 3, func(w *world) {
-				leader, lost, other := w.create()
+			simulate(t, 3, func(w *fixture) {
+				leader, lost, other := w.createSuperStream()
 				if c.leads {
 					lost = leader
 				}
@@ -141,10 +141,10 @@ func TestConsumerOfALostNodeIsReplaced(t *testing.T) {
 }
 
 // The new leader's metadata lack the node of the active consumer, and that node cannot report.
-func TestNewLeaderWaitsForANodeThatHasJustJoined(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		const joined, lasts = 4, 15 * time.Second
-		leader, lagging, other := w.create()
+		leader, lagging, other := w.createSuperStream()
 		w.consume("b", other, "s-1", "s", 0)
 		w.expect(soon, "b+")
 		go w.Inject(fault.Fault{Kind: fault.LagMetadata, Node: lagging - 1, Amount: lasts, Lasts: lasts})
@@ -169,10 +169,10 @@ func TestNewLeaderWaitsForANodeThatHasJustJoined(t *testing.T) {
 }
 
 // The new leader has seen the active consumer's node crash, but has missed its restart.
-func TestNewLeaderWaitsForANodeThatHasRestartedUnseen(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestNewLeaderWaitsForRestartedNode(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		const apart, lasts = 16 * time.Second, 15 * time.Second // apart outlasts an election and the wait after it
-		leader, successor, restarted := w.create()
+		leader, successor, restarted := w.createSuperStream()
 		go w.Inject(fault.Fault{Kind: fault.Kill, Node: restarted - 1, Lasts: 2 * time.Second})
 		<-time.After(time.Second)
 		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: successor - 1, Lasts: apart})
@@ -189,9 +189,9 @@ func TestNewLeaderWaitsForANodeThatHasRestartedUnseen(t *testing.T) {
 }
 
 // The operator removes the leader, which is only cut off, while its consumer still has a lease.
-func TestNewLeaderWaitsForANodeThatHasJustBeenRemoved(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		lost, second, third := w.create()
+func TestNewLeaderWaitsForRemovedNode(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
+		lost, second, third := w.createSuperStream()
 		w.consume("a", lost, "s-1", "", 0)
 		w.expect(soon, "a+")
 		healed := make(chan struct{})

@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// world is a cluster, and the history of its consumers.
-type world struct {
+// fixture is a cluster, and the history of its consumers.
+type fixture struct {
 	*cluster.Cluster
 	t       *testing.T
 	sockets []net.Conn
@@ -41,9 +41,9 @@ type world struct {
 	events []string // "a+" for an activation, "a-" for a deactivation, "a7" for a message
 }
 
-func simulate(t *testing.T, nodes int, test func(*world)) {
+func simulate(t *testing.T, nodes int, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+		w := &fixture{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
 			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
 		}}))}
@@ -66,14 +66,14 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (w *world) equal(what string, got, want any) {
+func (w *fixture) equal(what string, got, want any) {
 	w.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		w.t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (w *world) request(node int, method, path, body string) (status int, response []byte) {
+func (w *fixture) request(node int, method, path, body string) (status int, response []byte) {
 	web, base := w.HTTP(node)
 	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
 	req.SetBasicAuth("guest", "guest")
@@ -83,7 +83,7 @@ func (w *world) request(node int, method, path, body string) (status int, respon
 }
 
 // ctl runs a command on node 1. The words that have an equals sign are options.
-func (w *world) ctl(verb string, words ...string) (r api.Reply, ok bool) {
+func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	req := api.Request{Verb: verb, VHost: "/", Options: map[string]string{}}
 	for _, word := range words {
 		if option, value, found := strings.Cut(word, "="); found {
@@ -97,7 +97,7 @@ func (w *world) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 }
 
 // rows returns some columns of a list.
-func (w *world) rows(columns, verb string, words ...string) string {
+func (w *fixture) rows(columns, verb string, words ...string) string {
 	r, _ := w.ctl(verb, words...)
 	var rows []string
 	for _, row := range r.Rows {
@@ -111,7 +111,7 @@ func (w *world) rows(columns, verb string, words ...string) string {
 }
 
 // leader returns the node that leads a stream.
-func (w *world) leader(stream string) (node int) {
+func (w *fixture) leader(stream string) (node int) {
 	var q struct{ Leader string }
 	_, response := w.request(1, "GET", "/api/queues/%2F/"+stream, "")
 	if json.Unmarshal(response, &q) != nil {
@@ -121,13 +121,13 @@ func (w *world) leader(stream string) (node int) {
 	return node
 }
 
-func (w *world) login(node int, user string) (*wire.Client, net.Conn) {
+func (w *fixture) login(node int, user string) (*wire.Client, net.Conn) {
 	socket := must(w.Dial(w.t.Context(), node, streamPort))
 	w.sockets = append(w.sockets, socket)
 	return must(wire.Connect(socket, user, user, "/")), socket
 }
 
-func (w *world) connect(node int) *wire.Client {
+func (w *fixture) connect(node int) *wire.Client {
 	c, _ := w.login(node, "guest")
 	return c
 }
@@ -141,27 +141,27 @@ func code(c *wire.Client, r wire.Request) wire.Code {
 }
 
 // publish appends one message, and waits until the followers have heard of its commit.
-func (w *world) publish(node int, stream string) {
+func (w *fixture) publish(node int, stream string) {
 	w.confirm(node, stream)
 	<-time.After(2 * time.Second)
 }
 
 // confirm publishes a message, and returns with its confirm.
-func (w *world) confirm(node int, stream string) {
+func (w *fixture) confirm(node int, stream string) {
 	c := w.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
 	w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
 }
 
-func (w *world) record(event string) {
+func (w *fixture) record(event string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, event)
 }
 
 // expect checks the events since the last call, after some time.
-func (w *world) expect(after time.Duration, want string) {
+func (w *fixture) expect(after time.Duration, want string) {
 	w.t.Helper()
 	<-time.After(after)
 	w.mu.Lock()
@@ -187,7 +187,7 @@ func subscription(stream, superStream string) *wire.Subscribe {
 	return &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100, Properties: properties}
 }
 
-func (w *world) consume(name string, node int, stream, superStream string, stopsAfter time.Duration) *consumer {
+func (w *fixture) consume(name string, node int, stream, superStream string, stopsAfter time.Duration) *consumer {
 	c := &consumer{name: name, stream: stream, stopsAfter: stopsAfter}
 	c.Client, c.socket = w.login(node, "guest")
 	must(c.Call(subscription(stream, superStream)))
@@ -196,7 +196,7 @@ func (w *world) consume(name string, node int, stream, superStream string, stops
 }
 
 // run ends when the socket fails. It ignores the errors of writes, because the next read fails too.
-func (c *consumer) run(w *world) {
+func (c *consumer) run(w *fixture) {
 	var activation *wire.Response
 	var store []wire.Command
 	for {

@@ -10,8 +10,8 @@ import (
 )
 
 // An isolated node still lists a stream whose name now belongs to a queue.
-func TestDeleteLeavesAQueueThatHasReplacedTheStream(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestDeleteKeepsQueueWithSameName(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
 		c := w.connect(3)
 		<-time.After(5 * time.Second)

@@ -9,9 +9,9 @@ import (
 )
 
 // Raft alone tells a follower of the last commit only after 500 ms or more.
-func TestAReaderOnAnyNodeGetsTheLastMessageAtOnce(t *testing.T) {
+func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 	for node := 1; node <= 3; node++ {
-		simulate(t, 3, func(w *world) {
+		simulate(t, 3, func(w *fixture) {
 			must(w.connect(1).Call(&wire.Create{Stream: "s"}))
 			<-time.After(10 * time.Second) // until the new groups have spread their leaders, and earlier leases are over
 			w.publish(1, "s")

@@ -11,10 +11,10 @@ import (
 
 // A consumer stores its offset and leaves, and its successor starts on another node. The first node's
 // isolation delays the store.
-func TestAnOffsetIsVisibleEverywhereAfterItsConsumerHasLeft(t *testing.T) {
+func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 	for _, leave := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
-		simulate(t, 3, func(w *world) {
-			_, second, third := w.create()
+		simulate(t, 3, func(w *fixture) {
+			_, second, third := w.createSuperStream()
 			c, successor := w.connect(second), w.connect(third)
 			must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetNext}}))
 			go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 200 * time.Millisecond})

@@ -15,9 +15,9 @@ import (
 
 // A publisher that continues after the queried sequence must lose no message to entries that its
 // predecessor has left on an isolated node.
-func TestLateEntriesDoNotDisplaceNewOnes(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		_, second, third := w.create()
+func TestLateEntriesAreFenced(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
+		_, second, third := w.createSuperStream()
 		send := func(c *wire.Client, id uint64, text string) {
 			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte(text))}}}))
 		}
@@ -70,10 +70,10 @@ func TestLateEntriesDoNotDisplaceNewOnes(t *testing.T) {
 	})
 }
 
-// strand leaves the IDs 2 to 4 of the reference "p" on a node that is isolated for another 30 seconds.
+// isolateWithPendingEntries leaves the IDs 2 to 4 of the reference "p" on a node that is isolated for another 30 seconds.
 // It returns a client of another node.
-func (w *world) strand() *wire.Client {
-	_, second, third := w.create()
+func (w *fixture) isolateWithPendingEntries() *wire.Client {
+	_, second, third := w.createSuperStream()
 	old, socket := w.login(second, "guest")
 	must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 	send := func(id uint64) {
@@ -96,9 +96,9 @@ func sequence(c *wire.Client) uint64 {
 }
 
 // The Go client queries the sequence first, and continues after it once the declaration has succeeded.
-func TestDeclarationFailsAfterAnOutdatedSequence(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		c, declare := w.strand(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
+func TestDeclareFailsAfterStaleSequence(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
+		c, declare := w.isolateWithPendingEntries(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
 		<-time.After(29 * time.Second)
 		w.equal("the sequence during the isolation", sequence(c), 1)
 		for other := w.connect(w.leader("s-1")); sequence(other) < 4; {
@@ -111,8 +111,8 @@ func TestDeclarationFailsAfterAnOutdatedSequence(t *testing.T) {
 }
 
 // A proxy or a retransmission can deliver the frames of a dead connection after its successor has begun.
-func TestLateFramesOnTheSameNodeDoNotDisplaceNewOnes(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
+	simulate(t, 1, func(w *fixture) {
 		publish := func(id uint64) *wire.Publish {
 			return &wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("m"))}}}
 		}
@@ -132,8 +132,8 @@ func TestLateFramesOnTheSameNodeDoNotDisplaceNewOnes(t *testing.T) {
 }
 
 func TestFenceOutlastsOtherReferences(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		c := w.strand()
+	simulate(t, 3, func(w *fixture) {
+		c := w.isolateWithPendingEntries()
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		for i := range 1100 {
 			must(c.Call(&wire.DeclarePublisher{Publisher: 1, Stream: "s-1", Reference: strconv.Itoa(i)}))
@@ -147,8 +147,8 @@ func TestFenceOutlastsOtherReferences(t *testing.T) {
 // Simultaneous declarations get the same epoch from the leader. If both stayed valid, the messages of
 // one publisher would be confirmed and dropped as duplicates of the other's.
 func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
-	simulate(t, 3, func(w *world) {
-		_, second, _ := w.create()
+	simulate(t, 3, func(w *fixture) {
+		_, second, _ := w.createSuperStream()
 		clients := []*wire.Client{w.connect(second), w.connect(second)}
 		var declarations sync.WaitGroup
 		for _, c := range clients {

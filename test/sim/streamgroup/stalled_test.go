@@ -21,7 +21,7 @@ func liveBytes() int64 {
 
 func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 	const subscriptions, chunks = 64, 4
-	simulate(t, 1, func(w *world) {
+	simulate(t, 1, func(w *fixture) {
 		c := w.connect(1)
 		must(c.Call(&wire.Create{Stream: "s"}))
 		must(c.Call(&wire.DeclarePublisher{Stream: "s"}))

@@ -17,10 +17,10 @@ func superStream(name, partitions, keys string) *wire.CreateSuperStream {
 	return &wire.CreateSuperStream{Name: name, Partitions: strings.Fields(partitions), BindingKeys: strings.Fields(keys)}
 }
 
-func (w *world) queues() string { return w.rows("name", "list_queues", "name") }
+func (w *fixture) queues() string { return w.rows("name", "list_queues", "name") }
 
 func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+	simulate(t, 1, func(w *fixture) {
 		c := w.connect(1)
 		must(c.Call(superStream("s", "z y x", "1 2 2")))
 		w.equal("partitions", must(c.Call(&wire.Partitions{SuperStream: "s"})).Names, "[z y x]")
@@ -39,7 +39,7 @@ func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
 }
 
 func TestFailedCreationChangesNothing(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+	simulate(t, 1, func(w *fixture) {
 		c := w.connect(1)
 		must(c.Call(superStream("old", "old-0", "0")))
 		w.ctl("set_vhost_limits", `{"max-queues":3}`)
@@ -63,8 +63,8 @@ func TestFailedCreationChangesNothing(t *testing.T) {
 	})
 }
 
-func TestLoserOfARaceLeavesTheWinnersStreams(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestConcurrentCreateKeepsWinnerStreams(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		must(w.connect(1).Call(&wire.Create{Stream: "first"}))
 		var all sync.WaitGroup
 		codes := make([]wire.Code, 3)
@@ -88,8 +88,8 @@ func TestLoserOfARaceLeavesTheWinnersStreams(t *testing.T) {
 }
 
 // Clients would publish to a partition of the loser, and lose confirmed messages when it is removed again.
-func TestLoserOfARaceAddsNoPartition(t *testing.T) {
-	simulate(t, 3, func(w *world) {
+func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
+	simulate(t, 3, func(w *fixture) {
 		const lag = 300 * time.Millisecond
 		winner, loser, c := w.connect(2), w.connect(1), w.connect(2)
 		must(c.Call(&wire.Create{Stream: "first"}))
@@ -115,7 +115,7 @@ func TestLoserOfARaceAddsNoPartition(t *testing.T) {
 
 // The results are those of RabbitMQ 4.3.
 func TestSuperStreamPermissions(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+	simulate(t, 1, func(w *fixture) {
 		w.ctl("add_user", "u", "u")
 		must(w.connect(1).Call(superStream("x", "x-0", "0")))
 		for permissions, want := range map[string]string{
@@ -150,7 +150,7 @@ func TestSuperStreamPermissions(t *testing.T) {
 }
 
 func TestOperatorsCreateSuperStreams(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+	simulate(t, 1, func(w *fixture) {
 		put := func(body string) int {
 			status, _ := w.request(1, "PUT", "/api/stream/super-streams/%2F/h", body)
 			return status
@@ -175,8 +175,8 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 }
 
 // One read from the socket can have thousands of small requests, whose responses are large.
-func TestLargeResponsesWaitForTheClient(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+func TestLargeResponseBackpressure(t *testing.T) {
+	simulate(t, 1, func(w *fixture) {
 		const requests = 2000
 		c, s := w.connect(1), &wire.CreateSuperStream{Name: "s"}
 		for i := range 16 {
@@ -196,8 +196,8 @@ func TestLargeResponsesWaitForTheClient(t *testing.T) {
 }
 
 // The entry repeats the arguments for each partition, so a small request could take gigabytes of memory.
-func TestArgumentsOfAllPartitionsAreBounded(t *testing.T) {
-	simulate(t, 1, func(w *world) {
+func TestPartitionArgumentsSizeLimit(t *testing.T) {
+	simulate(t, 1, func(w *fixture) {
 		for partitions, want := range map[int]int{2: http.StatusNoContent, 20: http.StatusBadRequest} {
 			body := fmt.Sprintf(`{"partitions":%d,"arguments":{"max-age":"%0*dD"}}`, partitions, 64<<10, 1)
 			status, _ := w.request(1, "PUT", fmt.Sprintf("/api/stream/super-streams/%%2F/s%d", partitions), body)
