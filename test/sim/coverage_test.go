@@ -20,10 +20,10 @@ import (
 	"warren/test/sim/schedule"
 )
 
-// coverageSeeds is how many schedules must contain every feature between them.
+// coverageSeeds is the number of schedules that together must contain every feature.
 const coverageSeeds = 1000
 
-// exemptions names the features that the generator does not produce, and gives the reason.
+// exemptions lists the features that the queue generator does not produce, by reason.
 func exemptions() map[string][]string {
 	return map[string][]string{
 		"the broker refuses it as not implemented": {
@@ -82,19 +82,19 @@ func exemptions() map[string][]string {
 	}
 }
 
-// TestGeneratorCoversAllFeatures keeps new features from skipping the model checker.
+// TestGeneratorCoversAllFeatures fails if a feature of the broker is neither generated nor exempted.
 func TestGeneratorCoversAllFeatures(t *testing.T) {
 	existing, produced, exempt := existingFeatures(t), producedFeatures(), map[string]bool{}
 	for _, names := range exemptions() {
 		for _, name := range names {
 			if exempt[name] = true; !slices.Contains(existing, name) || produced[name] {
-				t.Errorf("%s is excused, but it does not exist or is generated: remove the excuse", name)
+				t.Errorf("%s is exempt, but it does not exist or is generated: remove the exemption", name)
 			}
 		}
 	}
 	for _, name := range existing {
 		if !produced[name] && !exempt[name] {
-			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/queue/ops and test/sim/queue/model, or excuse it by name", name)
+			t.Errorf("%s is never generated: give its row in mq/queuearg Samples, add it to test/sim/queue/ops and test/sim/queue/model, or exempt it by name", name)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func existingFeatures(t *testing.T) (all []string) {
 		})
 	}
 	if len(cases) > 0 {
-		t.Fatalf("these functions are gone, and this test needs their successors: %v", cases)
+		t.Fatalf("functions not found, update this test: %v", cases)
 	}
 	for row := range queuearg.All() {
 		if row.Policy != queuearg.NoPolicy {
@@ -156,7 +156,7 @@ func caseLabels(f *ast.FuncDecl, prefix string) (labels []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if clause, ok := n.(*ast.CaseClause); ok {
 			for _, label := range clause.List {
-				text, _ := stringOf(label) // a label that is no literal shows as a feature without a name
+				text, _ := stringOf(label) // a label that is not a literal appears as a feature without a name
 				labels = append(labels, prefix+text)
 			}
 		}

@@ -24,9 +24,9 @@ import (
 	"warren/test/sim/schedule"
 )
 
-// TestTheModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a fault of
-// the model or a difference between the brokers. RABBITMQ lists its nodes as amqp-address/http-address,
-// with commas between. It needs the plugins for management and for the exchanges that choose a queue.
+// TestModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a bug in the
+// model or a difference between the brokers. RABBITMQ is a comma-separated list of nodes, each as
+// amqp-address/http-address. It needs the plugins for management and for the exchanges that choose a queue.
 func TestTheModelAgainstRabbitMQ(t *testing.T) {
 	nodes := os.Getenv("RABBITMQ")
 	if nodes == "" {

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// replays is how often a failing schedule is run again, to tell how reliably it fails.
+	// replays is how often a failing schedule is rerun, to measure how reliably it fails.
 	replays = 5
 	// violationsShown bounds the violations of one schedule in the output. Its report has all.
 	violationsShown = 3
 )
 
-// searchStats counts the schedules of a search. Its mutex also orders the output.
+// searchStats counts the schedules of a search.
 type searchStats struct {
 	sync.Mutex
 	started, schedules, messages, failures int
@@ -51,8 +51,8 @@ func TestStreamSchedules(t *testing.T) {
 	searchSeeds(t, "simulate-streams", func(seed uint64) *schedule.Schedule { return schedule.Generate(seed, schedule.Stream) })
 }
 
-// searchSeeds runs the schedules of consecutive seeds, from SEED on. It ends after SCHEDULES of them,
-// after TIME, or when FAILURES of them have failed. The make target runs the calling test.
+// searchSeeds runs the schedules of consecutive seeds, starting at SEED. It ends after SCHEDULES of them,
+// after TIME, or when FAILURES of them have failed. target is the make target that runs the calling test.
 func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedule.Schedule) {
 	pool := newPool(t)
 	first, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)

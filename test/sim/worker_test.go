@@ -27,7 +27,7 @@ func TestWorker(t *testing.T) {
 	})
 }
 
-// workers is the number of worker processes: WORKERS, or one for each CPU.
+// workers returns the number of worker processes: WORKERS, or one for each CPU.
 func workers(t *testing.T) int { return envNumber(t, "WORKERS", runtime.GOMAXPROCS(0)) }
 
 func newPool(t *testing.T) *search.Pool {

@@ -8,7 +8,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// Connect opens a connection, which ends with the test at the latest.
+// Connect opens a connection, which is closed when the test ends.
 func (c *Cluster) Connect() *amqp091.Connection {
 	c.t.Helper()
 	conn, err := amqp091.DialConfig("amqp://guest:guest@simulated/", amqp091.Config{

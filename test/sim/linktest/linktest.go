@@ -40,8 +40,8 @@ type Cluster struct {
 	t *testing.T
 }
 
-// Run starts one cluster for each of sizes in a bubble, and calls test. If the test fails, it shows
-// the nodes' logs.
+// Run starts one cluster for each of sizes in a bubble, and calls test. If the test fails, it prints the
+// nodes' logs.
 func Run(t *testing.T, sizes []int, test func(t *testing.T, c []*Cluster)) {
 	RunWith(t, sizes, func(int, *node.Config) {}, test)
 }
@@ -76,7 +76,8 @@ func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Co
 	})
 }
 
-// awaitLevel waits until each member admits links. A follower can be ready before the level has risen.
+// awaitLevel waits until each member's feature level permits links. A follower can be ready before the level
+// has been raised.
 func (c *Cluster) awaitLevel() {
 	for c.Via = range c.Size() {
 		c.Await("the newest feature level", func() bool {

@@ -22,12 +22,12 @@ type conn struct {
 	local, remote netip.AddrPort
 	window        int // limit of peer.unread; 0 for none
 
-	in                          []segment // in flight to this end, or arrived and unread
-	unread                      int       // bytes in these
+	in                          []segment // in flight to this end, or arrived but unread
+	unread                      int       // total bytes of in
 	reader, writer              waiter
 	readDeadline, writeDeadline time.Time
 	writeClosed, closed         bool
-	err                         error // that the stream has failed with
+	err                         error // set when the stream has failed
 }
 
 // segment is the data of one write, or the end of the stream.
@@ -38,7 +38,7 @@ type segment struct {
 	blocked bool // until the link is repaired
 }
 
-// waiter parks one goroutine until a time that others can change.
+// waiter parks one goroutine until a time that other goroutines can change.
 type waiter struct {
 	timer  *time.Timer
 	parked bool
@@ -80,7 +80,7 @@ func (c *conn) inboundBlocked() bool {
 	return c.stream.dead || c.host.net.impairment(c.inbound()).blocks()
 }
 
-// enqueue has a segment arrive at c, after all earlier ones.
+// enqueue schedules a segment to arrive at c, after all earlier ones.
 func (c *conn) enqueue(s segment) {
 	delay, lost := c.host.net.drawTransit(c.inbound())
 	if lost {

@@ -17,19 +17,19 @@ const (
 	// userTimeout is how long a connection survives without acknowledgements. Nodes set
 	// TCP_USER_TIMEOUT to this value.
 	userTimeout = 5 * time.Second
-	// Retransmit is the least time that TCP waits before it sends a segment again.
+	// Retransmit is the minimum time that TCP waits before it resends a segment.
 	Retransmit     = 200 * time.Millisecond
 	defaultLatency = 200 * time.Microsecond
-	firstPort      = 1 << 15 // of the ephemeral ones
+	firstPort      = 1 << 15 // first ephemeral port
 )
 
 // Clients is the number of the machine that all clients run on.
 const Clients = 0
 
-// Impairment is a defect of a link.
+// Impairment describes how a link is degraded.
 type Impairment struct {
 	Cut     bool          // nothing arrives, and connections time out
-	Held    bool          // nothing arrives, and connections stay
+	Held    bool          // nothing arrives, but connections stay open
 	Latency time.Duration // mean, one way
 	Loss    float64       // share of the packets
 	Reset   float64       // share of the writes to streams that are lost and reset their connection
@@ -45,12 +45,12 @@ type rule struct {
 
 // Network connects machines. It is safe for concurrent use.
 type Network struct {
-	mu        sync.Mutex // guards all hosts and connections, too
+	mu        sync.Mutex // also guards all hosts and connections
 	rnd       *rand.Rand
 	rules     []*rule
 	listeners map[netip.AddrPort]*listener
 	packets   map[netip.AddrPort]*packetConn
-	streams   []*stream // in the order of their creation, so that a seed draws the same delays
+	streams   []*stream // in creation order, so that a seed draws the same delays
 	lastPort  uint16
 }
 
@@ -70,7 +70,7 @@ func Loopback(machine int) netip.Addr { return netip.AddrFrom4([4]byte{127, 0, 0
 
 func machineOf(a netip.Addr) int { return int(a.As4()[3]) }
 
-// Impair adds a defect to links until repair is called. Defects of one link add up.
+// Impair impairs links until repair is called. Impairments of the same link are combined.
 func (n *Network) Impair(links []fault.Link, i Impairment) (repair func()) {
 	r := &rule{links, i}
 	n.changeRules(func() { n.rules = append(n.rules, r) })
@@ -99,7 +99,7 @@ func (n *Network) changeRules(change func()) {
 	}
 }
 
-// impairment returns the sum of the defects of a link. The mutex is held.
+// impairment returns the combined impairments of a link. The caller holds n.mu.
 func (n *Network) impairment(l fault.Link) Impairment {
 	sum := Impairment{Latency: defaultLatency}
 	for _, r := range n.rules {
@@ -110,13 +110,13 @@ func (n *Network) impairment(l fault.Link) Impairment {
 	return sum
 }
 
-// drawReset draws whether a write to a link resets its connection. The mutex is held.
+// drawReset draws whether a write to a link resets its connection. The caller holds n.mu.
 func (n *Network) drawReset(l fault.Link) bool {
 	share := n.impairment(l).Reset
 	return share > 0 && n.rnd.Float64() < share
 }
 
-// drawTransit draws how long a packet takes on a link, and whether it is lost. The mutex is held.
+// drawTransit draws the delay of a packet on a link, and whether it is lost. The caller holds n.mu.
 func (n *Network) drawTransit(l fault.Link) (delay time.Duration, lost bool) {
 	i := n.impairment(l)
 	delay = i.Latency/2 + time.Duration(n.rnd.Int64N(int64(i.Latency)+1))

@@ -59,7 +59,7 @@ func TestOrderedDeliveryAfterRepair(t *testing.T) {
 	}
 }
 
-// Nodes take the end of a stream as proof of a crash.
+// Nodes treat the end of a stream as proof of a crash.
 func TestEOFOnlyAfterProcessExit(t *testing.T) {
 	for _, c := range []struct {
 		name string

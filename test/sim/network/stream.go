@@ -10,9 +10,9 @@ import (
 // stream is a TCP connection with both of its ends. The network's mutex guards it.
 type stream struct {
 	net            *Network
-	ends           [2]*conn    // the first one has dialled
-	dead           bool        // the machine of one end has lost its power
-	unacknowledged bool        // the other end has written since
+	ends           [2]*conn    // ends[0] is the dialer
+	dead           bool        // the machine of one end has lost power
+	unacknowledged bool        // the other end has written since then
 	timeout        *time.Timer // runs while the stream is cut
 }
 
@@ -27,7 +27,7 @@ func (s *stream) linkCut() bool {
 	return s.net.impairment(s.ends[0].inbound()).Cut || s.net.impairment(s.ends[1].inbound()).Cut
 }
 
-// isCut reports whether segments go without acknowledgement.
+// isCut reports whether segments go unacknowledged.
 func (s *stream) isCut() bool { return s.dead || s.linkCut() }
 
 // linksChanged blocks or releases the segments in flight, and starts or stops the timeout.
@@ -54,7 +54,7 @@ func (s *stream) linksChanged() {
 		s.timeout = time.AfterFunc(userTimeout, func() {
 			s.net.mu.Lock()
 			defer s.net.mu.Unlock()
-			if s.timeout != nil { // else it was repaired at this instant
+			if s.timeout != nil { // otherwise it was repaired at this instant
 				s.fail(syscall.ETIMEDOUT)
 			}
 		})

@@ -1,4 +1,5 @@
-// Package remote has the small AMQP, STOMP and HTTP clients with which schedules reach a simulated cluster.
+// Package remote provides the minimal AMQP, STOMP and HTTP clients that drivers use to reach a simulated
+// cluster.
 package remote
 
 import (
@@ -21,7 +22,7 @@ const (
 	ResponseWait = 10 * time.Second
 )
 
-// Session is a connection with one channel. One goroutine reads.
+// Session is a connection with one channel. Only one goroutine may read from it.
 type Session struct {
 	net.Conn
 	frames *wire.Reader
@@ -47,10 +48,10 @@ func Connect(c *cluster.Cluster, node int, vhost string, methods ...wire.Method)
 	return s, nil
 }
 
-// Allow sets the time that all further reads may take.
+// Allow sets the read deadline to d from now.
 func (s *Session) Allow(d time.Duration) { _ = s.SetDeadline(time.Now().Add(d)) }
 
-// Put writes frames. It never blocks, and a failure shows in the next read.
+// Put writes frames. It never blocks, and the next read reports a failure.
 func (s *Session) Put(frames []byte) { _, _ = s.Write(frames) }
 
 // Send writes a method.

@@ -54,7 +54,7 @@ func Exchange(c *cluster.Cluster, node int, method, path string, body []byte) ([
 	return text, err
 }
 
-// Remove succeeds if the object is gone afterwards.
+// Remove deletes an object. It also succeeds if the object does not exist.
 func Remove(c *cluster.Cluster, node int, path string) error {
 	if err := Request(c, node, http.MethodDelete, path, nil, nil); !errors.Is(err, ErrNotFound) {
 		return err

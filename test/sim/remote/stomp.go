@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// STOMPFrame is a received frame. Its headers keep their escape sequences: the client only compares
-// plain values, and returns the others as they are.
+// STOMPFrame is a received frame. Its headers are not unescaped, because the client only compares plain
+// values and sends the others back unchanged.
 type STOMPFrame struct {
 	Command string
 	Headers map[string]string

@@ -18,18 +18,19 @@ import (
 // outputMax bounds the log of a crash or a hang.
 const outputMax = 4 << 20
 
-// starvationMax is how many times its limit of CPU time a job may last before the pool kills its worker.
+// starvationMax is the multiple of a job's CPU time limit after which, in real time, the pool kills its
+// worker.
 const starvationMax = 10
 
 // Pool runs jobs in copies of the test binary, each with one CPU.
 type Pool struct {
 	args  []string
 	tick  time.Duration // of the workers' watchdogs
-	slots chan *worker  // nil stands for a worker that is not started yet
+	slots chan *worker  // nil for a worker that has not been started
 }
 
-// NewPool returns a pool of so many workers, which start on demand. The arguments select
-// a test that calls Serve. Workers add their coverage counters to those of this process.
+// NewPool returns a pool with the given number of workers, which start on demand. The arguments select a test
+// that calls Serve. Workers add their coverage counters to those of this process.
 func NewPool(workers int, args ...string) *Pool {
 	p := &Pool{args: slices.Clone(args), tick: watchdogTick, slots: make(chan *worker, max(1, workers))}
 	if f := flag.Lookup("test.gocoverdir"); f != nil && f.Value.String() != "" {
@@ -41,7 +42,7 @@ func NewPool(workers int, args ...string) *Pool {
 	return p
 }
 
-// Run waits for a free worker and has it run a job. It is safe for concurrent use.
+// Run waits for a free worker and runs a job on it. It is safe for concurrent use.
 func (p *Pool) Run(job []byte) Result {
 	w := <-p.slots
 	defer func() { p.slots <- w }()
@@ -51,7 +52,7 @@ func (p *Pool) Run(job []byte) Result {
 			return Result{Violations: []Violation{{Crash, "cannot start a worker: " + err.Error()}}}
 		}
 	}
-	// The worker's own watchdog comes first, unless its runtime is stuck, too.
+	// The worker's own watchdog fires first, unless its runtime is also stuck.
 	r := w.run(job, starvationMax*p.tick*time.Duration(jobTicks*slowdown()))
 	if r.Last {
 		w.close()

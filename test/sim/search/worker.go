@@ -1,5 +1,5 @@
-// Package search runs the jobs of a random search in worker processes, so that a panic or a
-// hang fails one job and the search goes on. It also shrinks failing inputs.
+// Package search runs the jobs of a random search in worker processes, so that a panic or a hang fails only
+// one job. It also shrinks failing inputs.
 package search
 
 import (
@@ -45,16 +45,16 @@ const (
 )
 
 const (
-	// A worker is replaced after so many jobs, because a crash loses its coverage counters,
-	// or when so much of its memory is still in use after a job.
+	// A worker is replaced after jobsMax jobs, because a crash loses its coverage counters, or when more than
+	// retainedMax bytes are still in use after a job.
 	jobsMax     = 500
 	retainedMax = 256 << 20
 	// gcPercent trades memory for CPU time. Nearly all that a job allocates is garbage at its end.
 	gcPercent = 400
 )
 
-// The limits of the watchdog, in ticks. It measures CPU time, so that a process that is stopped or
-// starved of CPU is not taken for hung. Only a deadlock uses none, and is found by counting ticks.
+// The limits of the watchdog, in ticks. It measures CPU time, so that a stopped or starved process is not
+// reported as hung. A deadlock uses no CPU time, and is detected by counting ticks.
 const (
 	watchdogTick = 500 * time.Millisecond
 	stalledTicks = 16  // of CPU time without an allocation
@@ -64,7 +64,7 @@ const (
 	memoryMax    = 2 << 30
 )
 
-// response is a Result on its way to the pool.
+// response is a worker's reply to the pool.
 type response struct {
 	Result Result
 	Last   bool // the worker takes no more jobs
@@ -73,8 +73,8 @@ type response struct {
 // IsWorker reports whether a Pool has started this process.
 func IsWorker() bool { return os.Getenv(workerEnv) != "" }
 
-// Serve calls run for each job of the pool, on the caller's goroutine. The worker's test
-// must end when Serve returns: that writes the coverage counters.
+// Serve calls run for each job of the pool, on the caller's goroutine. The worker's test must end when Serve
+// returns, so that the coverage counters are written.
 func Serve(run func(job []byte) Result) {
 	tick, err := time.ParseDuration(os.Getenv(workerEnv))
 	if err != nil {
@@ -129,7 +129,7 @@ type usage struct {
 	allocated, live uint64
 }
 
-// watchdog judges one job.
+// watchdog detects whether one job hangs.
 type watchdog struct {
 	tick, cpuMax time.Duration
 	progress     usage // at the last tick that saw an allocation
@@ -154,7 +154,7 @@ func (w *watchdog) observe(now usage) string {
 	return ""
 }
 
-// slowdown is how much longer jobs may take in this build.
+// slowdown returns the factor by which jobs may take longer in this build.
 func slowdown() int {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		return raceSlowdown

@@ -14,7 +14,8 @@ import (
 // soon is less than the interval of the nodes' reports, so a change within it did not wait for one.
 const soon = 300 * time.Millisecond
 
-// createSuperStream makes the super stream s, and returns the node that leads its partition s-1, and the other two.
+// createSuperStream creates the super stream s, and returns the node that leads its partition s-1, and the
+// other two.
 func (w *fixture) createSuperStream() (leader, second, third int) {
 	if _, ok := w.ctl("add_super_stream", "s"); !ok {
 		w.t.Fatal("add_super_stream failed")

@@ -140,13 +140,13 @@ func code(c *wire.Client, r wire.Request) wire.Code {
 	return response.Code
 }
 
-// publish appends one message, and waits until the followers have heard of its commit.
+// publish appends one message, and waits until the followers have learned of its commit.
 func (w *fixture) publish(node int, stream string) {
 	w.confirm(node, stream)
 	<-time.After(2 * time.Second)
 }
 
-// confirm publishes a message, and returns with its confirm.
+// confirm publishes a message, and waits for its confirm.
 func (w *fixture) confirm(node int, stream string) {
 	c := w.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
@@ -160,7 +160,7 @@ func (w *fixture) record(event string) {
 	w.events = append(w.events, event)
 }
 
-// expect checks the events since the last call, after some time.
+// expect waits, and then checks the events since the last call.
 func (w *fixture) expect(after time.Duration, want string) {
 	w.t.Helper()
 	<-time.After(after)
@@ -170,8 +170,8 @@ func (w *fixture) expect(after time.Duration, want string) {
 	w.events = nil
 }
 
-// consumer acts as client libraries do: it resumes after the stored offset, and stores its own before
-// it responds to a deactivation.
+// consumer behaves like the client libraries: it resumes after the stored offset, and stores its own offset
+// before it responds to a deactivation.
 type consumer struct {
 	*wire.Client
 	socket       net.Conn

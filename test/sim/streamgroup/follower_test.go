@@ -8,7 +8,7 @@ import (
 	"warren/frontend/stream/wire"
 )
 
-// Raft alone tells a follower of the last commit only after 500 ms or more.
+// Raft alone notifies a follower of the last commit only after 500 ms or more.
 func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 	for node := 1; node <= 3; node++ {
 		simulate(t, 3, func(w *fixture) {
