@@ -56,15 +56,15 @@ CLIENTS=test/compat/clients
 PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|rabbitmq|scale|torture|up|upgrade)|harness/nemesis'
 SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
-INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestTheModelAgainstRabbitMQ)$'
+INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestModelAgainstRabbitMQ)$'
 # Tests that another section runs:
 SECTION_TESTS='^(TestTorture.*|Test(Stored|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
 EXHAUSTIVE_TESTS='^(TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored|TestRefusalsBeforeADelayedRedeliveryDoubleNothing)$'
-RACE_TESTS='^TestAFailedJobDoesNotEndTheSearch$/^race$'
+RACE_TESTS='^TestPoolSurvivesFailedJob$/^race$'
 # The slowest unit tests, which the race section runs and the quick run omits:
 SLOW_TESTS='^(TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt'
 SLOW_TESTS+='|TestANodeRestartsFromASnapshotWithoutReadingBodies|TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot'
-SLOW_TESTS+='|TestANodeThatWasDownPullsBodiesAndLeadsWithThem|TestEachFaultHasItsEffectAndHeals)$'
+SLOW_TESTS+='|TestANodeThatWasDownPullsBodiesAndLeadsWithThem|TestInjectAndHeal)$'
 
 export WARREN_BINARY="$PWD/bin/warren"
 export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout

@@ -27,7 +27,7 @@ import (
 // TestModelAgainstRabbitMQ runs schedules without faults on a real RabbitMQ. A violation is a bug in the
 // model or a difference between the brokers. RABBITMQ is a comma-separated list of nodes, each as
 // amqp-address/http-address. It needs the plugins for management and for the exchanges that choose a queue.
-func TestTheModelAgainstRabbitMQ(t *testing.T) {
+func TestModelAgainstRabbitMQ(t *testing.T) {
 	nodes := os.Getenv("RABBITMQ")
 	if nodes == "" {
 		t.Skip("RABBITMQ is not set")

@@ -38,9 +38,9 @@ func (c *Cluster) nextAccess(m *machine) node.Access {
 	m.changedSecret = !founding
 	hasOldSecret := func(other *machine) bool { return !other.changedSecret && !other.retired }
 	switch {
-	case c.secrecy == adoptsSecret && !founding:
+	case c.secretMode == adoptsSecret && !founding:
 		return node.Access{Secret: second, PreviouslyNone: joining}
-	case c.secrecy != rotatesSecret:
+	case c.secretMode != rotatesSecret:
 		return node.Access{}
 	case founding:
 		return node.Access{Secret: first}

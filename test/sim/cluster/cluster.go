@@ -32,20 +32,20 @@ type Config struct {
 // Cluster is a set of machines and their network. It is safe for concurrent use.
 // Nodes are numbered from 1, except in the later clusters of StartAll. A number is never reused.
 type Cluster struct {
-	cfg      Config
-	base     int    // its node numbers start at base+1
-	dir      string // real directory that holds the directories of all machines
-	logStore string
-	secrecy  secretMode
-	window   int // of connections to AMQP and STOMP clients, in bytes
-	net      *network.Network
-	clients  *network.Host
-	web      *http.Client
-	journal  *journal
-	ctx      context.Context // cancelled by Stop
-	cancel   context.CancelFunc
-	work     sync.WaitGroup
-	fired    sync.WaitGroup // the faults that a trigger has begun
+	cfg        Config
+	base       int    // its node numbers start at base+1
+	dir        string // real directory that holds the directories of all machines
+	logStore   string
+	secretMode secretMode
+	window     int // of connections to AMQP and STOMP clients, in bytes
+	net        *network.Network
+	clients    *network.Host
+	web        *http.Client
+	journal    *journal
+	ctx        context.Context // cancelled by Stop
+	cancel     context.CancelFunc
+	work       sync.WaitGroup
+	fired      sync.WaitGroup // the faults that a trigger has begun
 
 	// Locks that are held while simulated time passes.
 	crashing, changingMembers, draining semaphore
@@ -77,7 +77,7 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, base: base, dir: dir, logStore: "wal", net: on, journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
-		proposed: map[string]proposals{}, secrecy: drawSecretMode(cfg.Seed),
+		proposed: map[string]proposals{}, secretMode: drawSecretMode(cfg.Seed),
 		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -87,7 +87,7 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 	}
 	c.clients = c.net.Host(network.Clients)
 	c.web = &http.Client{Transport: c.transport(false)}
-	c.journal.note("start %d nodes with the log store %s, a client window of %d bytes and %s", cfg.Nodes, c.logStore, c.window, c.secrecy)
+	c.journal.note("start %d nodes with the log store %s, a client window of %d bytes and %s", cfg.Nodes, c.logStore, c.window, c.secretMode)
 	c.mu.Lock()
 	for range cfg.Nodes {
 		c.members = append(c.members, c.addMachine(cfg.Nodes))

@@ -95,7 +95,7 @@ func deleteQueue(t *testing.T, c *Cluster) (count int) {
 	return count
 }
 
-func TestEachFaultHasItsEffectAndHeals(t *testing.T) {
+func TestInjectAndHeal(t *testing.T) {
 	ending := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,

@@ -100,8 +100,8 @@ func TestForgetRejectedWithoutMajority(t *testing.T) {
 // Without a secret, a node admits the members that it has recorded. It forgets allow_join when it restarts.
 func TestJoinSurvivesSoleMemberCrash(t *testing.T) {
 	simulate(t, Config{Seed: 2, Nodes: 1, Groups: 1}, func(t *testing.T, c *Cluster) {
-		if c.secrecy != noSecret {
-			t.Fatalf("the seed gives the cluster %s", c.secrecy)
+		if c.secretMode != noSecret {
+			t.Fatalf("the seed gives the cluster %s", c.secretMode)
 		}
 		first := c.member(0)
 		c.mu.Lock()

@@ -58,7 +58,7 @@ func TestConfirmRoundTrips(t *testing.T) {
 
 // Each of the three changes goes to the leader, is committed, and is then applied on all nodes.
 // Without the lease on the View, each would take two more round trips.
-func TestAShortLivedSubscriberReadsTheMetadataLocally(t *testing.T) {
+func TestSubscriberLifecycleRoundTrips(t *testing.T) {
 	checkRoundTrips(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		for range 15 {
 			began := time.Now()

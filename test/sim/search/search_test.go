@@ -45,7 +45,7 @@ func misbehave(how string) {
 	}
 }
 
-func TestAFailedJobDoesNotEndTheSearch(t *testing.T) {
+func TestPoolSurvivesFailedJob(t *testing.T) {
 	cases := []struct {
 		job, property, text string
 		tick                time.Duration
@@ -99,7 +99,7 @@ func TestWatchdogUsesCPUTime(t *testing.T) {
 	}
 }
 
-func TestAWorkerIsReusedAndThenReplaced(t *testing.T) {
+func TestPoolReusesAndReplacesWorker(t *testing.T) {
 	p := NewPool(1, "-test.run=^TestWorker$")
 	defer p.Close()
 	var pids []int
