@@ -87,7 +87,8 @@ func TestGeneratorCoversAllFeatures(t *testing.T) {
 	existing, produced, exempt := existingFeatures(t), producedFeatures(), map[string]bool{}
 	for _, names := range exemptions() {
 		for _, name := range names {
-			if exempt[name] = true; !slices.Contains(existing, name) || produced[name] {
+			exempt[name] = true
+			if !slices.Contains(existing, name) || produced[name] {
 				t.Errorf("%s is exempt, but it does not exist or is generated: remove the exemption", name)
 			}
 		}

@@ -32,7 +32,8 @@ func simulate(t *testing.T, cfg Config, do func(*testing.T, *Cluster)) {
 			t.Fatal(err)
 		}
 		defer func() {
-			if c.Stop(); t.Failed() {
+			c.Stop()
+			if t.Failed() {
 				t.Log(c.Log())
 			}
 		}()

@@ -76,7 +76,8 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 			current[g.ID] = max(current[g.ID], g.CommitIndex)
 		}
 	}
-	if *committed = current; previous == nil {
+	*committed = current
+	if previous == nil {
 		previous = current
 	}
 	for _, s := range all {

@@ -44,7 +44,8 @@ func (j *journal) note(format string, args ...any) {
 func (j *journal) add(l logLine) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.lines = append(j.lines, l); len(j.lines) > 2*tailLines {
+	j.lines = append(j.lines, l)
+	if len(j.lines) > 2*tailLines {
 		j.lines = slices.Delete(j.lines, 0, tailLines)
 	}
 }

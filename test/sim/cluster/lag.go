@@ -33,7 +33,8 @@ func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 		c.mu.Lock()
 	}
 	if i := slices.IndexFunc(m.lags, func(l *lag) bool { return l.group == group }); i >= 0 && m.process == p {
-		if l = m.lags[i]; !isClosed(l.hit) {
+		l = m.lags[i]
+		if !isClosed(l.hit) {
 			close(l.hit)
 		}
 	}

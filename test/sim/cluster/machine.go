@@ -91,7 +91,8 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.AMQPListen, cfg.HTTPListen, cfg.MetricsListen = address(m.number, amqpPort), httpAddress(m.number), ""
 	cfg.STOMP.Listen = address(m.number, stompPort)
 	cfg.ClusterListen, cfg.ClusterAdvertise = address(m.number, clusterPort), address(m.number, clusterPort)
-	if cfg.BootstrapExpect = m.expect; m.expect != 1 {
+	cfg.BootstrapExpect = m.expect
+	if m.expect != 1 {
 		for _, other := range c.members {
 			cfg.Join = append(cfg.Join, address(other.number, clusterPort))
 		}
@@ -206,7 +207,8 @@ func (c *Cluster) quiesce(do func()) {
 func (c *Cluster) crash(how crashMode, machines ...*machine) {
 	c.quiesce(func() {
 		for _, m := range machines {
-			if m.holds++; m.process != nil {
+			m.holds++
+			if m.process != nil {
 				c.journal.note("%s %s", m.name, how)
 				c.noteEnded(m)
 				c.crashProcess(m, how)
@@ -250,7 +252,8 @@ func (c *Cluster) stop(machines ...*machine) {
 	stopping := map[*machine]*process{}
 	c.mu.Lock()
 	for _, m := range machines {
-		if m.holds++; m.process != nil {
+		m.holds++
+		if m.process != nil {
 			c.journal.note("%s is stopping", m.name)
 			c.noteEnded(m)
 			stopping[m], m.process.stopping = m.process, true

@@ -64,7 +64,8 @@ func (c *Cluster) join(count int) bool {
 		tries := 0
 		joined := c.retry("the join of "+m.name, func() error {
 			_, err := c.servingProcesses([]*machine{m})
-			if tries++; err != nil {
+			tries++
+			if err != nil {
 				c.allowJoin(m, c.member(tries))
 			}
 			return err

@@ -77,7 +77,8 @@ func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
 		return
 	}
 	s := snapshot{l.value("group"), l.value("last-index")}
-	if p.restored[s]++; p.restored[s] > restoresMax {
+	p.restored[s]++
+	if p.restored[s] > restoresMax {
 		c.reportLocked("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
 	}
 }

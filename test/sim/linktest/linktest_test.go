@@ -39,7 +39,8 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		if reaches() {
 			t.Error("a request crossed the cut")
 		}
-		if repair(); !reaches() {
+		repair()
+		if !reaches() {
 			t.Error("a request failed after the repair")
 		}
 

@@ -154,7 +154,8 @@ func (c *conn) readArrived(b []byte, now time.Time) (total int) {
 	for s := c.arrived(now); s != nil && s.end == nil && total < len(b); s = c.arrived(now) {
 		n := copy(b[total:], s.data)
 		total += n
-		if s.data = s.data[n:]; len(s.data) == 0 {
+		s.data = s.data[n:]
+		if len(s.data) == 0 {
 			c.in = slices.Delete(c.in, 0, 1)
 		}
 	}
@@ -191,7 +192,8 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		if n > 0 {
 			c.peer.enqueue(segment{data: slices.Clone(b[written : written+n])})
 		}
-		if written += n; written == len(b) {
+		written += n
+		if written == len(b) {
 			return written, nil
 		}
 		c.writer.park(mu, c.writeDeadline)

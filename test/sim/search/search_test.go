@@ -110,7 +110,8 @@ func TestPoolReusesAndReplacesWorker(t *testing.T) {
 		}
 		pids = append(pids, r.Messages)
 	}
-	if pids = slices.Compact(pids); len(pids) != 2 {
+	pids = slices.Compact(pids)
+	if len(pids) != 2 {
 		t.Errorf("the jobs ran in the processes %v, want two", pids)
 	}
 }

@@ -138,7 +138,8 @@ type watchdog struct {
 
 // observe takes the usage at a tick, and returns why the job counts as hung, or "".
 func (w *watchdog) observe(now usage) string {
-	if w.stalled++; now.allocated != w.progress.allocated {
+	w.stalled++
+	if now.allocated != w.progress.allocated {
 		w.progress, w.stalled = now, 0
 	}
 	switch spun := now.cpu - w.progress.cpu; {

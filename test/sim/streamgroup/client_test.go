@@ -51,7 +51,8 @@ func simulate(t *testing.T, nodes int, test func(*fixture)) {
 			for _, s := range w.sockets {
 				s.Close()
 			}
-			if w.Stop(); strings.Contains(w.Log(), "panic") {
+			w.Stop()
+			if strings.Contains(w.Log(), "panic") {
 				t.Error(w.Log())
 			}
 		}()

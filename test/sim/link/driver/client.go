@@ -55,7 +55,8 @@ func (p *program) publish(step ops.Step) {
 			m.ID, h.Messages = len(h.Messages), append(h.Messages, m)
 			m.Stream = sent[0].ID
 		})
-		if p.send(s, m); step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
+		p.send(s, m)
+		if step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
 			return
 		}
 		time.Sleep(runner.Milliseconds(step.GapMs))
@@ -96,7 +97,8 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 			return
 		case *wire.BasicDeliver:
 			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, Since: since, Committed: model.Never, Leftover: leftover}
-			if held, lastTag = append(held, d), m.DeliveryTag; p.receive(s, d) != nil {
+			held, lastTag = append(held, d), m.DeliveryTag
+			if p.receive(s, d) != nil {
 				return
 			}
 		case *wire.TxCommitOk:

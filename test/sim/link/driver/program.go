@@ -128,7 +128,8 @@ func (p *program) report(result *search.Result) {
 		for _, v := range found {
 			result.Add(v.Property, fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text))
 		}
-		if result.Messages += len(h.Messages); len(found) > 0 {
+		result.Messages += len(h.Messages)
+		if len(found) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
 		}
 	})

@@ -27,7 +27,8 @@ func (h *History) routes(m *Message) (all []route) {
 		r := route{end: q, places: []ops.Place{q}, linked: true}
 		switch {
 		case p.Kind == ops.ExchangeFederation:
-			if r.linked = q.Side != m.Side; r.linked && q.Side != p.To && !p.TwoWay || !h.everBound(q, m.Key) {
+			r.linked = q.Side != m.Side
+			if r.linked && q.Side != p.To && !p.TwoWay || !h.everBound(q, m.Key) {
 				continue
 			}
 		case p.FromExchange:

@@ -77,7 +77,8 @@ func (g generator) migration() Program {
 func (g generator) prefetch() int { return pick(g, 1, 2, 3, 10, 1000) }
 
 func (g generator) shovel(p *Program) {
-	if p.Host = g.rnd.IntN(2); g.chance(0.15) {
+	p.Host = g.rnd.IntN(2)
+	if g.chance(0.15) {
 		p.To = p.From // both ends are local, or both are remote
 	}
 	p.FromExchange, p.ToExchange = g.chance(0.25), g.chance(0.25)
@@ -135,7 +136,8 @@ func (g generator) action(p *Program) Step {
 
 func (g generator) publish(p *Program, s Step) Step {
 	s.Side, s.Count, s.Bytes = p.From, pick(g, 1, 3, 8, 20, 40), pick(g, 0, 20, 20, 20, 300, 9000)
-	if s.GapMs = pick(g, 0, 0, 1, 5, 30, 100); s.GapMs > 5 {
+	s.GapMs = pick(g, 0, 0, 1, 5, 30, 100)
+	if s.GapMs > 5 {
 		s.Async = true
 	}
 	if p.Kind != Shovel && g.chance(0.3) {

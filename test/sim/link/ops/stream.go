@@ -29,7 +29,8 @@ func (g generator) addStreamShovel(w *Workload) {
 
 func (g generator) streamShovel() Program {
 	p := Program{Kind: Shovel, AckMode: OnConfirm, From: g.rnd.IntN(2), Host: g.rnd.IntN(2), Prefetch: g.prefetch(), Late: g.chance(0.2)}
-	if p.To = 1 - p.From; g.chance(0.15) {
+	p.To = 1 - p.From
+	if g.chance(0.15) {
 		p.To = p.From
 	}
 	p.FromStream = g.chance(0.8)

@@ -42,7 +42,8 @@ func (c *connection) newChannel(transactional bool) *channel {
 		End: history.Span{From: history.Never, To: history.Never},
 	}}
 	d.history.Channels = append(d.history.Channels, ch.record)
-	if c.channel = ch; !c.isOpen() {
+	c.channel = ch
+	if !c.isOpen() {
 		ch.end(history.Lost, c.record.End.From)
 	}
 	return ch

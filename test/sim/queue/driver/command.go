@@ -117,7 +117,8 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 	case ops.AddUser, ops.ChangePassword:
 		r.Args = []string{d.name, s.Password}
 	case ops.SetUserTags:
-		if r.Args = []string{d.name}; s.Tag != "" {
+		r.Args = []string{d.name}
+		if s.Tag != "" {
 			r.Args = append(r.Args, s.Tag)
 		}
 	case ops.SetPermissions:
@@ -217,7 +218,8 @@ func (d *Driver) httpLogin(node int, s ops.Step) {
 	_, err := d.doHTTP(node, http.MethodGet, "/api/whoami", nil, d.name, s.Password)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r.To, r.Outcome = d.now(), history.Done; err != nil {
+	r.To, r.Outcome = d.now(), history.Done
+	if err != nil {
 		r.Outcome = history.Refused
 	}
 }

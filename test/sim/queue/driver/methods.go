@@ -17,7 +17,8 @@ func (ch *channel) perform(s ops.Step) {
 	case ops.Publish:
 		ch.publish(s)
 	case ops.Consume:
-		if ch.consume(s); s.Queue == ops.ReplyQueue {
+		ch.consume(s)
+		if s.Queue == ops.ReplyQueue {
 			ch.requestReplyAddress(s.Queue)
 		}
 	case ops.Get:

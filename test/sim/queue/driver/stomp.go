@@ -127,7 +127,8 @@ func (c *stomp) appendSettlements(frames []byte, all []heldDelivery) []byte {
 			continue
 		}
 		covered, headers := slices.Clone(all[first:i+1]), []string{c.ackIDs[h.tag]}
-		if first = i + 1; c.channel.record.Transactional {
+		first = i + 1
+		if c.channel.record.Transactional {
 			headers = append(headers, transactionHeader)
 		} else if h.record.Message%2 == 0 {
 			headers = append(headers, c.requestReceipt(receipt{onArrival: func() {
@@ -201,7 +202,8 @@ func (c *stomp) handleError(f remote.STOMPFrame) error {
 	// The broker may have stopped reading at any frame that has no receipt yet.
 	from := c.driver.now() - noticeDelay
 	for _, r := range c.awaited {
-		if from = min(from, r.sent); r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
+		from = min(from, r.sent)
+		if r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
 			ch.pending.request.Code, ch.pending.request.Error = int(code), c.record.Error
 			ch.completeCall(history.Refused)
 		}

@@ -21,7 +21,8 @@ func optional(present bool, name string, value any) string {
 
 // destination returns the header for an exchange and a key. It declares no queue in a SEND.
 func destination(exchange, key string) string {
-	if key = strings.ReplaceAll(key, "/", "%2F"); exchange == "" {
+	key = strings.ReplaceAll(key, "/", "%2F")
+	if exchange == "" {
 		return "destination:/amq/queue/" + key
 	}
 	return "destination:/exchange/" + exchange + "/" + key

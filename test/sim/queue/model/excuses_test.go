@@ -20,7 +20,8 @@ func either[T any](wrong bool, right, otherwise T) T {
 func TestExemptionsAreNarrow(t *testing.T) {
 	checkPairs(t, []historyPair{
 		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *historyBuilder, wrong bool) {
-			if s.declare("q", nil); !wrong {
+			s.declare("q", nil)
+			if !wrong {
 				s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
 			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
@@ -78,7 +79,8 @@ func TestExemptionsAreNarrow(t *testing.T) {
 		}},
 		{"a purge explains no earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			if s.publish("q"); wrong {
+			s.publish("q")
+			if wrong {
 				s.getEmpty("q")
 			}
 			s.do(ops.Step{Op: ops.Purge, Queue: "q"})
@@ -101,7 +103,8 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
 			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "full"})
 			m := s.publish("")
-			if m.Exchange, m.DedupKey = "filter", "k"; !wrong {
+			m.Exchange, m.DedupKey = "filter", "k"
+			if !wrong {
 				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: maxLength, Count: 1})
 			}
 		}},
@@ -136,10 +139,12 @@ func TestExemptionsAreNarrow(t *testing.T) {
 		{"a length limit counts the messages of one moment", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 2})
 			s.publish("q")
-			if s.publish("q"); wrong {
+			s.publish("q")
+			if wrong {
 				s.get("q", 1, ops.Ack)
 			}
-			if s.publish("q"); !wrong {
+			s.publish("q")
+			if !wrong {
 				s.get("q", 1, ops.Ack)
 			}
 			s.get("q", 2, ops.Ack)
@@ -174,7 +179,8 @@ func TestResendToRedeclaredQueue(t *testing.T) {
 		s.declare("dead", nil)
 		s.get("q", s.publish("q").ID, ops.Reject)
 		s.get("dead", 0, ops.Ack, rejectedIn("q"))
-		if s.next(); failover {
+		s.next()
+		if failover {
 			s.addFault(fault.Kill)
 		}
 		if deletion {
@@ -204,7 +210,8 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 			s.declare("q", nil)
 			s.publish("q")
 			purge := func() { s.do(ops.Step{Op: ops.Purge, Queue: "q"}) }
-			if during(s, false, purge); wrong {
+			during(s, false, purge)
+			if wrong {
 				purge()
 			}
 			s.get("q", 0, ops.Ack)
@@ -245,7 +252,8 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			consumer := &history.Consumer{Start: s.do(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.next()}
 			s.Consumers = append(s.Consumers, consumer)
-			if s.get("q", s.publish("q").ID, ops.Ack); !wrong {
+			s.get("q", s.publish("q").ID, ops.Ack)
+			if !wrong {
 				consumer.End = s.next()
 			}
 			s.get("q", 0, ops.Ack).Redelivered = true
@@ -254,7 +262,8 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.declare("q", nil)
 			s.declare("dead", nil)
 			rejection := s.get("q", s.publish("q").ID, ops.Reject)
-			if rejection.CommittedAt = rejection.SettledAt + 1; !wrong {
+			rejection.CommittedAt = rejection.SettledAt + 1
+			if !wrong {
 				s.addFault(fault.LagMetadata)
 			}
 			s.now -= 9 * time.Second

@@ -168,7 +168,8 @@ func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 	reordered := x.hasPriorities() || m.mayHave(s.name, always(), hasArgument("x-delayed-retry-min"))
 	for _, other := range m.inQueue[s.name] {
 		if (reordered || other.enter.To >= s.enter.From) && other.enter.From <= x.To && other.goneBy >= x.From {
-			if messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes; x.exceededBy(messages, bytes) {
+			messages, bytes = messages+1, bytes+other.message.Bytes+m.broker.HeaderBytes
+			if x.exceededBy(messages, bytes) {
 				return true
 			}
 		}

@@ -153,7 +153,8 @@ func (m *model) mayStayFull(queue string) bool {
 			if s.parent == nil || s.parent.name != queue {
 				continue
 			}
-			if routed[s.parent.location] = true; refuses(name) {
+			routed[s.parent.location] = true
+			if refuses(name) {
 				blocked++
 			}
 		}

@@ -55,14 +55,16 @@ func TestConservation(t *testing.T) {
 		}},
 		{"a length limit drops only the excess", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1})
-			if s.publish("q"); !wrong {
+			s.publish("q")
+			if !wrong {
 				s.get("q", s.publish("q").ID, ops.Ack)
 			}
 		}},
 		{"a dead letter outlives its queue", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
-			if s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"}); !wrong {
+			s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+			if !wrong {
 				s.get("dead", 0, ops.Ack, rejectedIn("q"))
 			}
 		}},

@@ -25,7 +25,8 @@ func (m *model) checkOrder() {
 			var previous *delivery
 			for _, next := range m.deliveries[s.location] {
 				w := readyPeriod{s, previous, next}
-				if previous = next; m.mayBeHeldByPrefetch(w) {
+				previous = next
+				if m.mayBeHeldByPrefetch(w) {
 					continue
 				}
 				if s.parent == nil || w.previous != nil {

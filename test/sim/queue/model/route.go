@@ -81,7 +81,8 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 	kind := x.Type
 	switch kind {
 	case delayedExchange:
-		if kind, _ = x.Args.Text("x-delayed-type"); w.content.delayed {
+		kind, _ = x.Args.Text("x-delayed-type")
+		if w.content.delayed {
 			w.addTarget(x.Exchange, delayedExchange, via, true)
 			return
 		}
@@ -104,7 +105,8 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 		if chooses && len(w.keys) == 1 {
 			next.chosenBy = x.Exchange
 		}
-		if choices = append(choices, b.queue); b.exchange != "" {
+		choices = append(choices, b.queue)
+		if b.exchange != "" {
 			w.visitExchange(b.exchange, next)
 		} else {
 			w.visitQueue(b.queue, next)

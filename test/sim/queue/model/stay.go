@@ -214,7 +214,8 @@ func (m *model) registerOf(s *stay) register {
 func (m *model) settingsOf(s *stay, during span) (all []setting) {
 	declarations := m.registerOf(s).possibleValues(s.enter)
 	for _, x := range m.settings[s.name] {
-		if x.span = x.Intersect(during); !x.Empty() && slices.Contains(declarations, x.declaration) {
+		x.span = x.Intersect(during)
+		if !x.Empty() && slices.Contains(declarations, x.declaration) {
 			all = append(all, x)
 		}
 	}

@@ -110,7 +110,8 @@ func (g *generator) retryRefused() []Step {
 	refused.Message.DedupKey = fmt.Sprint("r", g.rnd.IntN(1000))
 	drain := Step{Op: Get, Queue: queue, Count: 2, Settlements: []Settlement{Ack}}
 	for _, s := range []Step{filler, refused, drain, refused} {
-		if steps = append(steps, s); g.enabled[transactions] {
+		steps = append(steps, s)
+		if g.enabled[transactions] {
 			steps = append(steps, Step{Op: Commit})
 		}
 	}

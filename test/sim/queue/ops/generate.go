@@ -159,12 +159,14 @@ func (g *generator) interleave(programs [][][]Step) (steps []Step) {
 		at := g.rnd.IntN(len(programs))
 		run := min(len(programs[at]), 1+g.rnd.IntN(6))
 		for _, action := range programs[at][:run] {
-			if action[0].PauseMs = DrawPause(g.rnd); action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
+			action[0].PauseMs = DrawPause(g.rnd)
+			if action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
 				action[0].PauseMs = 0 // the other programs' pauses count for this one, too
 			}
 			steps = append(steps, action...)
 		}
-		if programs[at] = programs[at][run:]; len(programs[at]) == 0 {
+		programs[at] = programs[at][run:]
+		if len(programs[at]) == 0 {
 			programs = slices.Delete(programs, at, at+1)
 		}
 	}

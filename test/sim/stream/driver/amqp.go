@@ -30,10 +30,12 @@ func (p *program) publishAMQP(step ops.Step) error {
 	unconfirmed := map[uint64]*model.Message{}
 	for sent := 1; sent <= step.Count && err == nil; sent++ {
 		m := p.newMessage(step, first)
-		if unconfirmed[uint64(sent)] = m; first == nil {
+		unconfirmed[uint64(sent)] = m
+		if first == nil {
 			first = m
 		}
-		if send(s, m); sent%step.Batch != 0 && sent < step.Count {
+		send(s, m)
+		if sent%step.Batch != 0 && sent < step.Count {
 			continue
 		}
 		if step.Transaction {
@@ -74,7 +76,8 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 
 func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.Message, rollBack bool) error {
 	defer clear(messages)
-	if s.Allow(remote.ResponseWait); rollBack {
+	s.Allow(remote.ResponseWait)
+	if rollBack {
 		for _, m := range messages {
 			p.record(func(*model.History) { m.RolledBack = true })
 		}
@@ -97,7 +100,8 @@ func (p *program) consumeArguments(r *model.Reading) mq.Table {
 	case ops.Time:
 		args[0].Value = p.Epoch.Add(r.Since)
 	case ops.Tracked:
-		if args[0].Value = "first"; r.Step.OrNext {
+		args[0].Value = "first"
+		if r.Step.OrNext {
 			args[0].Value = "next"
 		}
 		args = append(args, mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true})

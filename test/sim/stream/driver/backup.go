@@ -42,7 +42,8 @@ func (p *program) takeBackup(node int) error {
 	for q := new(backup.Queue); ; {
 		switch record, err := in.Next(); {
 		case errors.Is(err, io.EOF):
-			if b.To = p.Now(); len(b.pieces) > 0 {
+			b.To = p.Now()
+			if len(b.pieces) > 0 {
 				p.backup = b
 			}
 			return nil
@@ -123,7 +124,8 @@ func (p *program) startDuringRestore(s ops.Step, ended chan<- error) {
 		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.Tracks(s.Name, p.backup.Span)
 	})
 	p.readers.Go(func() { ended <- p.perform(s) })
-	if time.Sleep(runner.Milliseconds(s.PauseMs)); !s.Async {
+	time.Sleep(runner.Milliseconds(s.PauseMs))
+	if !s.Async {
 		time.Sleep(pollEvery)
 	}
 }

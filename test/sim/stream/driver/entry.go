@@ -51,7 +51,8 @@ func decodeChunk(d *wire.Deliver) [][]byte {
 func appendBodies(bodies [][]byte, entries []byte) [][]byte {
 	for {
 		e, rest, ok := chunk.SplitEntry(entries)
-		if entries = rest; !ok {
+		entries = rest
+		if !ok {
 			return bodies
 		}
 		data := e.Data()

@@ -164,7 +164,8 @@ func (b *publisher) run() error {
 		for len(frame.Entries) < s.Batch && b.messages < s.Count {
 			frame.Entries = append(frame.Entries, b.newEntry())
 		}
-		if _ = n.Send(frame); s.GapMs > 0 { // a failure shows in the next read
+		_ = n.Send(frame) // a failure shows in the next read
+		if s.GapMs > 0 {
 			if err := b.awaitConfirms(n, from, s.Ahead); err != nil {
 				return err
 			}
@@ -198,7 +199,8 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	}
 	for ; len(e.messages) < max(1, b.step.SubBatch) && b.messages < b.step.Count; b.messages++ {
 		m := b.newMessage(b.step, first)
-		if e.messages = append(e.messages, m); first == nil {
+		e.messages = append(e.messages, m)
+		if first == nil {
 			first = m
 		}
 	}

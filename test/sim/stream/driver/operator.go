@@ -121,7 +121,8 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 		return create(s.Node)
 	}))
 	p.record(func(*model.History) {
-		if b.To = p.Now(); err != nil {
+		b.To = p.Now()
+		if err != nil {
 			p.mayVanishFrom = min(p.mayVanishFrom, b.From)
 		}
 	})

@@ -131,7 +131,8 @@ func (p *program) newMessage(s ops.Step, first *model.Message) *model.Message {
 	m := &model.Message{Span: p.begin(), Route: s.Route, Filter: s.Filter, Reference: s.Name}
 	p.record(func(h *model.History) {
 		m.ID, m.Publisher, h.Messages = len(h.Messages), len(h.Messages), append(h.Messages, m)
-		if m.Bytes = max(s.Bytes, len(strconv.Itoa(m.ID))+1); first != nil {
+		m.Bytes = max(s.Bytes, len(strconv.Itoa(m.ID))+1)
+		if first != nil {
 			m.Publisher = first.ID
 		}
 	})
@@ -175,7 +176,8 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 	}
 	r.Since = since.Sub(p.Epoch)
 	err := subscribe(ctx, r)
-	if p.recordEnded(r); ctx.Err() != nil {
+	p.recordEnded(r)
+	if ctx.Err() != nil {
 		return nil
 	}
 	return err
@@ -206,7 +208,8 @@ func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()
 		if ctx.Err() != nil || count == r.Step.Count {
 			return
 		}
-		if send(); r.Step.Count == 0 || count < r.Step.Count {
+		send()
+		if r.Step.Count == 0 || count < r.Step.Count {
 			r.Acked = r.Deliveries[count-1].Offset + 1
 		}
 	})
@@ -249,7 +252,8 @@ func (p *program) report(result *search.Result) {
 		for _, v := range found {
 			result.Add(v.Property, p.vhost+": "+v.Text)
 		}
-		if result.Messages += len(h.Messages); len(found) > 0 {
+		result.Messages += len(h.Messages)
+		if len(found) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
 		}
 	})

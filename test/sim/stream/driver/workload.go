@@ -140,7 +140,8 @@ func (w *workload) checkReplicas() error {
 					copies++
 				}
 			}
-			if files++; copies < min(3, len(all)) {
+			files++
+			if copies < min(3, len(all)) {
 				return fmt.Errorf("only %d of %d members have the file %v of %s", copies, len(all), name, node)
 			}
 		}

@@ -182,14 +182,16 @@ func (l *generation) checkConservation() {
 func (l *generation) fitsUnseenOffset(m *Message) bool {
 	from, below, end := 0, -1, 0
 	for offset, other := range l.log {
-		if end = max(end, offset+1); l.precedes(other, m) {
+		end = max(end, offset+1)
+		if l.precedes(other, m) {
 			from = max(from, offset+1)
 		} else if l.precedes(m, other) && (below < 0 || offset < below) {
 			below = offset
 		}
 	}
 	if below < 0 {
-		if below = end; !l.Complete || l.To != Never {
+		below = end
+		if !l.Complete || l.To != Never {
 			return true
 		}
 	}

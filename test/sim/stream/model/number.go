@@ -22,7 +22,8 @@ func (l *generation) checkSequence(query *Number) {
 		if m.Reference != query.Name || m.From > query.To {
 			continue
 		}
-		if most = max(most, m.Sequence); m.From > l.From && m.To < query.From {
+		most = max(most, m.Sequence)
+		if m.From > l.From && m.To < query.From {
 			least = max(least, m.Sequence)
 		}
 	}

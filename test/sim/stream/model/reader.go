@@ -134,7 +134,8 @@ func (l *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range l.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
 			reset := slices.ContainsFunc(l.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
-			if offset = other.Acked; reset || !l.contains(other.Span) || l.isDisturbed(Span{0, r.To}) {
+			offset = other.Acked
+			if reset || !l.contains(other.Span) || l.isDisturbed(Span{0, r.To}) {
 				offset = 0
 			}
 		}

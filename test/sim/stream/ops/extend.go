@@ -45,7 +45,8 @@ func (e extension) stompReader() Step {
 		s = Step{Op: Read}
 		e.read(&s)
 	}
-	if s.Route = STOMP; s.Start == Tracked {
+	s.Route = STOMP
+	if s.Start == Tracked {
 		s.Name = STOMPTagPrefix + s.Name
 	}
 	return s

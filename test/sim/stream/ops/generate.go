@@ -105,14 +105,16 @@ func (g generator) publish(s *Step) {
 		s.Count, s.Batch, s.Bytes = 3, 1, 600_000
 		return
 	}
-	if s.GapMs = pick(g, 0, 0, 1, 5, 30, 100); s.GapMs > 5 {
+	s.GapMs = pick(g, 0, 0, 1, 5, 30, 100)
+	if s.GapMs > 5 {
 		s.Async = true
 	}
 	if s.Route != Native {
 		s.Transaction = g.chance(0.2)
 		return
 	}
-	if s.Name = pick(g, "", "publisher-a", "publisher-a", "publisher-b"); g.chance(0.3) {
+	s.Name = pick(g, "", "publisher-a", "publisher-a", "publisher-b")
+	if g.chance(0.3) {
 		s.SubBatch, s.Gzip, s.Filter = pick(g, 1, 2, 5), g.chance(0.3), ""
 	}
 }
