@@ -50,7 +50,7 @@ windows-test: ## run RabbitMQ's tutorials against warren.exe; needs wine, wine64
 chaos: build ## kill, freeze and restart real nodes for ROUNDS=20 rounds; SEED=n repeats the timing of a run
 	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) go test -count=1 -v -parallel 4 -timeout 2h ./test/faults/chaos
 
-simulate: ## run the model checker from SEED=1, for TIME=2m or for SCHEDULES=n schedules
+simulate: ## run the model checker on queues and mixed workloads, from SEED=1, for TIME=2m or for SCHEDULES=n schedules
 simulate-links: ## like simulate, for shovels, federation and migrations between two clusters
 simulate-streams: ## like simulate, for streams
 simulate simulate-links simulate-streams: TIME = $(if $(SCHEDULES),,2m)
