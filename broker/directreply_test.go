@@ -6,10 +6,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/budget"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -289,3 +291,76 @@ type discardingSink struct{}
 
 func (discardingSink) Deliver(mq.Delivery) {}
 func (discardingSink) Cancelled(error)     {}
+
+// withStalledLender runs a test in which home has the smallest budget, and cannot fetch from lender.
+func withStalledLender(t *testing.T, test func(t *testing.T, home, lender *testNode, unblock func())) {
+	runSimulated(t, func(t *testing.T) {
+		h := buildCluster(t, 2, 1, 0, func(_ int, o *Options) { o.Budget = budget.New(0) }).withNewestLevel(t)
+		h.awaitLeaders(t)
+		test(t, h.nodes[0], h.nodes[1], h.nodes[0].holdFetches(t, h.nodes[1]))
+	})
+}
+
+// awaitingFetch starts a requester whose first reply, "lent", has to be fetched from lender.
+func (s *client) awaitingFetch(t *testing.T, lender *testNode, to mq.Sink) (mq.ConsumerID, string) {
+	t.Helper()
+	id, name := s.mustReplies(t, to)
+	lender.open(t).reply(t, name, lentBody("lent"), false)
+	synctest.Wait()
+	return id, name
+}
+
+func TestReplyBacklogsBoundedPerNode(t *testing.T) {
+	withStalledLender(t, func(t *testing.T, home, lender *testNode, _ func()) {
+		s, body, before := home.open(t), strings.Repeat("x", 64<<10), liveHeap()
+		for range 8 {
+			_, name := s.awaitingFetch(t, lender, discardingSink{})
+			for range 100 {
+				s.reply(t, name, body, false)
+			}
+		}
+		// The bodies that are being fetched take about one more share, on both nodes together.
+		if grown, limit := int64(liveHeap()-before), 3*home.peers.Flow.Account.Limit(); grown > limit {
+			t.Errorf("heap grew by %d KiB, want at most %d", grown>>10, limit>>10)
+		}
+	})
+}
+
+func TestFullReplyBacklogDoesNotAffectOtherRequesters(t *testing.T) {
+	for _, size := range []int{64 << 10, 8 << 20} {
+		withStalledLender(t, func(t *testing.T, home, lender *testNode, unblock func()) {
+			s, in := home.open(t), newInbox()
+			_, stalled := s.awaitingFetch(t, lender, discardingSink{})
+			for range 16 << 20 / size {
+				s.reply(t, stalled, strings.Repeat("x", size), false)
+			}
+			_, healthy := s.awaitingFetch(t, lender, in)
+			s.reply(t, healthy, "1", false)
+			s.reply(t, healthy, mibBody("2"), false)
+			unblock()
+			wantNames(t, in, "lent", "1", "2")
+		})
+	}
+}
+
+func TestReplyBacklogSpaceReleased(t *testing.T) {
+	withStalledLender(t, func(t *testing.T, home, lender *testNode, unblock func()) {
+		s, body := home.open(t), strings.Repeat("x", 8<<20)
+		for round := range 6 {
+			id, name := s.awaitingFetch(t, lender, discardingSink{})
+			dropped := home.Stats().RepliesDropped
+			s.reply(t, name, body, false)
+			if home.Stats().RepliesDropped != dropped {
+				t.Fatalf("reply dropped in round %d", round)
+			}
+			if round%2 == 0 {
+				if err := s.Cancel(t.Context(), id); err != nil {
+					t.Fatal(err)
+				}
+			}
+			unblock()
+			synctest.Wait()
+			unblock = home.holdFetches(t, lender)
+		}
+	})
+}

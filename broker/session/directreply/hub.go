@@ -29,7 +29,8 @@ type Hub struct {
 	lendAbove int
 	*flow
 
-	dropped atomic.Uint64 // replies
+	backlogBytes atomic.Int64  // the sum of backlog.charged
+	dropped      atomic.Uint64 // replies
 
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*requester
@@ -47,6 +48,7 @@ func New(peers *peer.Peers, view func() *meta.View, log *slog.Logger, l tuning.L
 func (h *Hub) Add(id mq.ConsumerID, vhost, user string, to mq.Sink) string {
 	number, _ := h.peers.Incarnation()
 	r := &requester{hub: h, addr: address{node: number, consumer: id}, vhost: vhost, user: user, sink: to}
+	r.backlog = backlog{account: h.peers.Flow.Account, total: &h.backlogBytes}
 	_, _ = rand.Read(r.addr.key[:]) // crypto/rand never fails
 	h.mu.Lock()
 	defer h.mu.Unlock()

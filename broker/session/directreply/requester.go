@@ -32,11 +32,11 @@ type requester struct {
 
 	messages, bytes atomic.Int64 // in the backlog and the sink
 
-	mu       sync.Mutex        // held around Deliver: replies come from several nodes at once
-	backlog  peer.InboundQueue // behind a body that is being fetched
-	fetching bool              // the first body of the backlog is being fetched
-	stall    *time.Timer       // set while the requester is beyond its credit
-	stalled  bool              // the socket has taken nothing for stallTimeout
+	mu       sync.Mutex // held around Deliver: replies come from several nodes at once
+	backlog  backlog
+	fetching bool        // the first body of the backlog is being fetched
+	stall    *time.Timer // set while the requester is beyond its credit
+	stalled  bool        // the socket has taken nothing for stallTimeout
 	ended    bool
 }
 
@@ -49,7 +49,7 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	within := r.messages.Load() < creditMessages && r.bytes.Load() < creditBytes
-	if r.ended || r.stalled || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
+	if r.ended || r.stalled || r.backlog.isFull() || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
 		r.hub.drop(body)
 		return
 	}
@@ -57,11 +57,11 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 		r.startStallTimerLocked()
 	}
 	r.countLocked(1, bytes)
-	if body == nil && r.backlog.Len() == 0 {
+	if body == nil && r.backlog.isEmpty() {
 		r.sink.Deliver(d)
 		return
 	}
-	r.backlog.Add(peer.NewInboundDelivery(d, body, r.hub.peers))
+	r.backlog.add(peer.NewInboundDelivery(d, body, r.hub.peers))
 	r.advanceLocked()
 }
 
@@ -73,18 +73,18 @@ func (r *requester) countLocked(messages, bytes int) {
 
 // advanceLocked passes replies on until a body has to be fetched.
 func (r *requester) advanceLocked() {
-	for r.backlog.Len() > 0 && !r.fetching {
-		if d := r.backlog.First(); d.Body != nil {
+	for !r.backlog.isEmpty() && !r.fetching {
+		if d := r.backlog.first(); d.Body != nil {
 			r.fetching = true
 			go r.fetch(d) // ends with the requester, or after peer.PieceTimeout without progress
 		} else {
-			r.sink.Deliver(r.backlog.Shift().Delivery)
+			r.sink.Deliver(r.backlog.shift().Delivery)
 		}
 	}
 }
 
 func (r *requester) dropFirstLocked() {
-	d := r.backlog.Shift()
+	d := r.backlog.shift()
 	d.Discard()
 	r.countLocked(-1, -d.Bytes())
 	r.hub.dropped.Add(1)
@@ -96,7 +96,7 @@ func (r *requester) fetch(d *peer.InboundDelivery) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if !r.ended {
-			r.sink.Deliver(r.backlog.Shift().Delivery)
+			r.sink.Deliver(r.backlog.shift().Delivery)
 		}
 	})
 	r.mu.Lock()
@@ -149,7 +149,7 @@ func (r *requester) end() {
 	defer r.mu.Unlock()
 	r.ended = true
 	r.stopStallTimerLocked()
-	for r.backlog.Len() > 0 {
+	for !r.backlog.isEmpty() {
 		r.dropFirstLocked()
 	}
 }

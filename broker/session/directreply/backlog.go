@@ -1,0 +1,59 @@
+package directreply
+
+import (
+	"sync/atomic"
+
+	"warren/broker/peer"
+	"warren/internal/budget"
+)
+
+// backlog holds a requester's replies in memory while the body of the first is being fetched. The requester's
+// lock guards it.
+//
+// A node's backlogs share a limit equal to that of the account for deliveries. They do not reserve from the
+// account, because the fetch that frees them waits for it.
+type backlog struct {
+	account *budget.Account
+	total   *atomic.Int64 // the sum of charged over the node's backlogs
+
+	replies peer.InboundQueue
+	bytes   int64 // in memory
+	charged int64
+}
+
+func (b *backlog) isEmpty() bool                { return b.replies.Len() == 0 }
+func (b *backlog) first() *peer.InboundDelivery { return b.replies.First() }
+
+// isFull reports whether the backlog is as large as the unused part of the limit. A stalled requester
+// therefore leaves space for others.
+func (b *backlog) isFull() bool {
+	return !b.isEmpty() && b.bytes >= b.account.Limit()-b.total.Load()
+}
+
+func (b *backlog) add(d *peer.InboundDelivery) {
+	b.replies.Add(d)
+	b.charge(residentBytes(d))
+}
+
+func (b *backlog) shift() *peer.InboundDelivery {
+	d := b.replies.Shift()
+	b.charge(-residentBytes(d))
+	return d
+}
+
+// charge changes the backlog's size. It counts at most three quarters of the limit, so that one large reply
+// does not fill all backlogs. Two such replies do, which bounds the excess.
+func (b *backlog) charge(bytes int) {
+	b.bytes += int64(bytes)
+	charged := min(b.bytes, b.account.Limit()/4*3)
+	b.total.Add(charged - b.charged)
+	b.charged = charged
+}
+
+// residentBytes returns the memory of a reply, excluding a lent body, which its fetch reserves.
+func residentBytes(d *peer.InboundDelivery) int {
+	if d.Body != nil {
+		return len(d.Body.Head) + overheadBytes
+	}
+	return len(d.Content) + overheadBytes
+}
