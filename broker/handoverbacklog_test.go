@@ -175,3 +175,33 @@ func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestPartlyDeliveredTransfersDoNotThrottleGroup(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		t.Run(fmt.Sprint("failover ", failover), func(t *testing.T) {
+			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+				const delayed, unrelated = 2*shard.WithdrawnMax + 100, 2000
+				s := h.nodes[0].open(t)
+				s.mustChange(t, mq.ExchangeDeclare{Name: "later", Type: "x-delayed-message", Durable: true, Args: args("x-delayed-type", "fanout")},
+					mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)}, mq.QueueBind{Queue: "full", Exchange: "later"},
+					mq.QueueDeclare{Name: "free", Durable: true}, mq.QueueBind{Queue: "free", Exchange: "later"},
+					mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
+				s.publishNumbers(t, "q", unrelated)
+				for range delayed {
+					s.publishWith(t, "later", "", "m", args("x-delay", int32(1000)))
+				}
+				advanceTime(5 * time.Second)
+				if failover {
+					h.setLeader(1, h.nodes[1])
+					advanceTime(5 * time.Second)
+				}
+				s.wantReady(t, "free", delayed)
+
+				h.setCommitDelay(1, 10*time.Millisecond)
+				h.administer(policyOf("^q$", "max-length", int64(0)))
+				advanceTime(time.Second)
+				s.wantReady(t, "dead", unrelated)
+			})
+		})
+	}
+}

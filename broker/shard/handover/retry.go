@@ -83,8 +83,12 @@ func (c *Sender) park(x *Transfer, l *retryQueue) {
 }
 
 func (c *Sender) countParked(x *Transfer, sign int) {
-	if !x.droppable() {
-		c.parked += sign
+	if x.droppable() {
+		return
+	}
+	c.parked += sign
+	if x.partial {
+		c.parkedPartial += sign
 	}
 }
 

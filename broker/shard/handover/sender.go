@@ -35,7 +35,7 @@ const (
 	// transfersMax is how many Transfers a group has before it bundles new ones, and how many it parks before
 	// it adds new ones to a backlog.
 	transfersMax = 4096
-	// inFlightCongested replaces the in-flight limit once twice transfersMax are parked. Each full queue adds
+	// inFlightCongested replaces the in-flight limit while too many transfers are parked. Each full queue adds
 	// its in-flight transfers to the parked ones before its first refusal is known.
 	inFlightCongested = 16
 )
@@ -116,19 +116,20 @@ type Sender struct {
 	kick    chan struct{}      // cap 1: there is work
 	stop    context.CancelFunc // nil until the goroutine is needed
 
-	stopped     bool
-	added       uint64 // number of transfers added so far
-	sources     map[mq.QueueID]*source
-	pending     pending
-	tickets     *ticketIndex
-	transfers   int // number in sources, excluding bundles
-	paused      []*pendingQueue
-	retryQueues map[string]*retryQueue
-	refusing    map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
-	parked      int                        // transfers in retry queues that must not be dropped, excluding bundles
-	ready       []*Transfer                // routed, and not sent yet
-	ended       int                        // transfers whose outcome is not committed
-	lossy       int                        // transfers that count towards RefusedOfGroupMax
+	stopped       bool
+	added         uint64 // number of transfers added so far
+	sources       map[mq.QueueID]*source
+	pending       pending
+	tickets       *ticketIndex
+	transfers     int // number in sources, excluding bundles
+	paused        []*pendingQueue
+	retryQueues   map[string]*retryQueue
+	refusing      map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
+	parked        int                        // transfers in retry queues that must not be dropped, excluding bundles
+	parkedPartial int                        // those of parked that have reached some of their destinations
+	ready         []*Transfer                // routed, and not sent yet
+	ended         int                        // transfers whose outcome is not committed
+	lossy         int                        // transfers that count towards RefusedOfGroupMax
 
 	inFlight map[uint64]*Transfer // by tag
 	bytes    int                  // total size of inFlight
@@ -244,7 +245,7 @@ func (c *Sender) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 // while half that many are sent after it.
 func (c *Sender) hasCapacity() bool {
 	limit := c.limits.inFlight
-	if c.parked >= 2*c.limits.transfers {
+	if c.isCongested() {
 		limit = min(limit, inFlightCongested)
 	}
 	if len(c.inFlight)+c.ended >= limit || c.bytes >= inFlightBytesMax {
@@ -260,6 +261,12 @@ func (c *Sender) hasCapacity() bool {
 		}
 	}
 	return c.lastTag-c.oldest < uint64(c.limits.remembered/2)
+}
+
+// isCongested reports whether the backlogs have failed to limit the parked transfers. Partial transfers bypass
+// the backlogs until parkedMax, so they count only towards that limit.
+func (c *Sender) isCongested() bool {
+	return c.parked-c.parkedPartial >= 2*c.limits.transfers || c.parked >= parkedMax+transfersMax
 }
 
 // markInFlight attaches a transfer's message and puts it in flight. The caller has reserved the memory.
