@@ -98,3 +98,35 @@ func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
 		wantStreamed(t, second, 0)
 	})
 }
+
+func TestReaderEvictionByAckDelay(t *testing.T) {
+	const messages, messageBytes = 50, 4 << 10 // one chunk, with a grace of about 4 ms
+	for _, c := range []struct {
+		name    string
+		delay   time.Duration // before each ack
+		acks    int
+		evicted bool
+	}{
+		{"responsive", 2 * time.Millisecond, 15, false},
+		{"slow", 2 * time.Millisecond, 25, true},
+		{"stalled", 5 * time.Millisecond, 1, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
+				h.add(0, messages, messageBytes)
+				s, _, first := h.consume(0, 1, offsetFirst)
+				synctest.Wait()
+				account.Add(account.Limit() - 1) // the second reader needs the buffer of the first
+				_, _, second := h.consume(0, 1, offsetFirst)
+				for i := 0; i < c.acks && len(second.all()) == 0; i++ {
+					<-time.After(c.delay)
+					s.settle(t, mq.Ack, first.all()[i])
+					synctest.Wait()
+				}
+				if evicted := len(second.all()) > 0; evicted != c.evicted {
+					t.Errorf("evicted = %v after %d messages, want %v", evicted, len(first.all()), c.evicted)
+				}
+			})
+		})
+	}
+}

@@ -18,9 +18,11 @@ import (
 const (
 	// idleTimeout is how long a reader that waits for its client keeps its buffer.
 	idleTimeout = 5 * time.Second
-	// While cursors wait for the account, a reader may be idle for gracePerMiB of its buffer in total, and at
-	// least for graceMin. Without that, readers with a prefetch of 1 would read a chunk again for each message.
+	// While cursors wait for the account, one wait of a reader may last gracePerMiB of its buffer, and at least
+	// graceMin. Without that, readers with a prefetch of 1 would read a chunk again for each message.
 	gracePerMiB, graceMin = 20 * time.Millisecond, time.Millisecond
+	// gracesPerBuffer limits the sum of a reader's waits, so that a slow reader does not keep its buffer.
+	gracesPerBuffer = 10
 	// readBytesMin is the size of one read when a node has many cursors.
 	readBytesMin = 16 << 10
 )
@@ -88,7 +90,8 @@ func (c *cursor) WhileIdle(evict func()) (stop func()) {
 		return func() {}
 	}
 	start := time.Now()
-	cancel := c.client.idle.add(max(gracePerMiB*time.Duration(c.reserved)>>20-c.idleFor, graceMin), evict)
+	grace := gracePerMiB * time.Duration(c.reserved) >> 20
+	cancel := c.client.idle.add(max(min(grace, gracesPerBuffer*grace-c.idleFor), graceMin), evict)
 	return func() {
 		cancel()
 		c.idleFor += time.Since(start)
