@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// deliverBytes is how large a frame of deliveries grows before it is sent.
-	deliverBytes = 16 << 10
+	// frameFlushBytes is how large a frame of deliveries grows before it is sent.
+	frameFlushBytes = 16 << 10
 	// deliveryHeadBytes is the largest overhead of a message in a frame.
 	deliveryHeadBytes = 48
-	// leaseRetry is how soon a leader without a lease repeats a dispatch.
-	leaseRetry = 50 * time.Millisecond
+	// leaseRetryDelay is how soon a leader without a lease repeats a dispatch.
+	leaseRetryDelay = 50 * time.Millisecond
 	// reserveStep is how many deliveries pass before the high-water mark is raised.
 	reserveStep = 512
 )
@@ -75,7 +75,7 @@ func (l *leader) dispatch() {
 		l.dispatchLater()
 		return
 	}
-	var asked []*ledQueue               // with waiters
+	var withWaiters []*ledQueue         // with waiters
 	for i := 0; i < len(l.dirty); i++ { // a queue is touched again when its rules turn out to be old
 		q := l.dirty[i]
 		q.dirty = false
@@ -86,14 +86,14 @@ func (l *leader) dispatch() {
 		l.deliveries.dispatchQueue(q)
 		l.demands.notify(q)
 		if len(q.waiters) > 0 {
-			asked = append(asked, q)
+			withWaiters = append(withWaiters, q)
 		}
 	}
 	clear(l.dirty)
 	l.dirty = l.dirty[:0]
 	l.deliveries.flushAll()
 	l.expiries.arm()
-	for _, q := range asked {
+	for _, q := range withWaiters {
 		l.waiters.proceed(q) // last: a request may dispatch again
 	}
 }
@@ -103,7 +103,7 @@ func (l *leader) dispatchLater() {
 		return
 	}
 	l.retrying = true
-	l.after(leaseRetry, func() {
+	l.after(leaseRetryDelay, func() {
 		l.retrying = false
 		l.dispatch()
 	})
@@ -152,7 +152,7 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 	if q.retries != nil {
 		dv.l.retries.releaseDue(q, st)
 	}
-	dv.reserve(q, st)
+	dv.advanceHighWater(q, st)
 	dv.l.exits.commit(q)
 	paused := dv.l.policies.awaitsRules(q)
 	if !paused {
@@ -167,7 +167,7 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 	}
 	q.d.Trim(st)
 	q.d.Dispatched(now, st.Count())
-	dv.reserve(q, st)
+	dv.advanceHighWater(q, st)
 	dv.l.exits.commit(q)
 	if q.timeout.shortest > 0 {
 		dv.l.timeouts.watch(q)
@@ -257,7 +257,7 @@ func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.
 func (dv *deliveries) appendDelivery(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
 	f := out.frame
 	if f == nil {
-		f = dv.buffers.Get(max(min(dv.frameBytes, 3*deliverBytes/2), 2*deliveryHeadBytes+len(content)))
+		f = dv.buffers.Get(max(min(dv.frameBytes, 3*frameFlushBytes/2), 2*deliveryHeadBytes+len(content)))
 		f = fields.AppendUint(append(f, peer.FrameDeliver), uint64(dv.group))
 		f = fields.AppendUint(f, dv.l.term)
 	}
@@ -268,7 +268,7 @@ func (dv *deliveries) appendDelivery(out *output, q *ledQueue, k dispatch.Key, s
 	f = fields.AppendBool(f, redelivered)
 	out.frame = fields.AppendBytes(f, content)
 	out.messages++
-	if len(out.frame) >= deliverBytes {
+	if len(out.frame) >= frameFlushBytes {
 		dv.flush(out)
 	}
 	return len(content)
@@ -345,9 +345,9 @@ func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, rede
 	}
 }
 
-// reserve commits the delivered high-water mark ahead of dispatch, so that after a failover every message
+// advanceHighWater commits the delivered high-water mark ahead of dispatch, so that after a failover every message
 // that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
-func (dv *deliveries) reserve(q *ledQueue, st *queue.Queue) {
+func (dv *deliveries) advanceHighWater(q *ledQueue, st *queue.Queue) {
 	if q.d.Consumers() == 0 && len(dv.l.requests.of(q.id, getRequest)) == 0 {
 		return
 	}
@@ -381,14 +381,14 @@ func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))
 	}
-	usual := q.rules.Priorities.Rank(0, 0)
+	defaultRank := q.rules.Priorities.Rank(0, 0)
 	return dispatch.NewRanked(arguments.SingleActive(q.rec), dispatch.Ranks{
-		N: int(q.rules.Priorities.Max) + 1, Default: usual,
+		N: int(q.rules.Priorities.Max) + 1, Default: defaultRank,
 		Of: func(seq mq.Seq) uint8 {
 			if flags, priority, ok := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
 				return q.rules.Priorities.Rank(flags, priority)
 			}
-			return usual // gone, so it is never looked for
+			return defaultRank // gone, so it is never looked for
 		},
 	})
 }
