@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// frameFlushBytes is how large a frame of deliveries grows before it is sent.
+	// frameFlushBytes is the size at which a frame of deliveries is sent.
 	frameFlushBytes = 16 << 10
 	// deliveryHeadBytes is the largest overhead of a message in a frame.
 	deliveryHeadBytes = 48
-	// leaseRetryDelay is how soon a leader without a lease repeats a dispatch.
+	// leaseRetryDelay is how long a leader without a lease waits before it retries a dispatch.
 	leaseRetryDelay = 50 * time.Millisecond
-	// reserveStep is how many deliveries pass before the high-water mark is raised.
+	// reserveStep is the number of deliveries between two raises of the high-water mark.
 	reserveStep = 512
 )
 
@@ -35,7 +35,7 @@ type deliveries struct {
 	frameBytes int // the expected size of a frame
 }
 
-// output holds the deliveries that one dispatch has gathered for a node.
+// output holds the deliveries that one dispatch has buffered for a node.
 type output struct {
 	*peer.Destination
 	node     mq.NodeID
@@ -43,10 +43,10 @@ type output struct {
 	messages int
 }
 
-// queueMark is a queue's delivered high-water mark, as far as it is proposed.
+// queueMark is the latest proposal for a queue's delivered high-water mark.
 type queueMark struct {
 	proposed mq.Seq
-	idle     bool // the proposal may still wait to share an entry
+	idle     bool // the proposal may still be waiting to share a log entry
 }
 
 func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.outputs, id) }
@@ -60,7 +60,7 @@ func (dv *deliveries) outputTo(node mq.NodeID) *output {
 	return out
 }
 
-// dispatch makes the possible deliveries of every touched queue.
+// dispatch makes all possible deliveries from the dirty queues.
 func (l *leader) dispatch() {
 	if l.waitEnded {
 		l.waitEnded = false
@@ -70,19 +70,19 @@ func (l *leader) dispatch() {
 		return
 	}
 	if !l.log.Lease() {
-		// Another node may lead by now. Delivering would break the order that
-		// single active consumers rely on.
+		// Another node may be the leader. Delivering would break the order that single active consumers rely
+		// on.
 		l.dispatchLater()
 		return
 	}
-	var withWaiters []*ledQueue         // with waiters
-	for i := 0; i < len(l.dirty); i++ { // a queue is touched again when its rules turn out to be old
+	var withWaiters []*ledQueue
+	for i := 0; i < len(l.dirty); i++ { // the list grows if a queue's rules are found to be stale
 		q := l.dirty[i]
 		q.dirty = false
 		if l.queues[q.id] != q {
-			continue // deleted meanwhile
+			continue // deleted since it was marked
 		}
-		l.statistics.markChanged(q) // also if it waited here for a lease
+		l.statistics.markChanged(q) // again, in case the dispatch was delayed for a lease
 		l.deliveries.dispatchQueue(q)
 		l.demands.notify(q)
 		if len(q.waiters) > 0 {
@@ -94,7 +94,7 @@ func (l *leader) dispatch() {
 	l.deliveries.flushAll()
 	l.expiries.arm()
 	for _, q := range withWaiters {
-		l.waiters.proceed(q) // last: a request may dispatch again
+		l.waiters.proceed(q) // last, because a request may call dispatch
 	}
 }
 
@@ -109,7 +109,7 @@ func (l *leader) dispatchLater() {
 	})
 }
 
-// flushAll sends the gathered deliveries.
+// flushAll sends the buffered deliveries.
 func (dv *deliveries) flushAll() {
 	for _, out := range dv.outputs {
 		dv.flush(out)
@@ -139,9 +139,9 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 	}
 	if dv.l.regroups.isInTransit(q.id) || dv.l.isPurging(q) {
 		if !dv.l.regroups.isAway(q.id) {
-			dv.l.exits.commit(q) // the queue cannot leave before them
+			dv.l.exits.commit(q) // relocation waits for the withdrawn messages
 		}
-		return // touched when it is here again, or purged
+		return // dispatched again when the relocation or purge ends
 	}
 	if q.timeout.shortest > 0 {
 		q.d.SetTime(dv.l.timeouts.clock())
@@ -177,21 +177,21 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 // deliverReady sends ready messages to consumers, as far as their credit and their nodes' windows allow.
 func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
-	for !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // or rejections pile up faster than they are sent
+	for !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // throttling keeps rejected messages from accumulating
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}
 		if paged && q.d.CanDeliver() && !dv.isHeadInMemory(q, st) {
-			break // touched when it is
+			break // dispatched again when the message is loaded
 		}
 		seq, k, noAck, redelivered, ok := q.d.Next(st, st.HighWater())
 		if !ok {
 			q.turns.endTurns()
 			break
 		}
-		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // nothing is dropped before deliver has copied it
+		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // the body stays in memory until deliver has copied it
 		if expired(rec.ExpiryMs, now, redelivered) {
-			q.d.AddLinkCredit(k, 1, 0) // picked for it, but not sent
+			q.d.AddLinkCredit(k, 1, 0) // return the credit of the unsent message
 			if !dv.l.expiries.expire(q, k, seq) {
 				break
 			}
@@ -212,7 +212,8 @@ func (c *core) loadRecord(q *ledQueue, seq mq.Seq) segment.Record {
 	return mustExist(c.bodies.Get(uint64(q.id), uint64(seq)))
 }
 
-// mustExist returns the body of a live message. A missing body means that this replica is broken.
+// mustExist returns the record of a live message. It panics if there is none, because the replica is then
+// corrupt.
 func mustExist(rec segment.Record, ok bool) segment.Record {
 	if !ok {
 		panic("live message without a body")
@@ -236,7 +237,7 @@ func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redeliver
 	}
 }
 
-// sendLent sends a large message without its body, behind the deliveries gathered for that node.
+// sendLent sends a reference to a large message's body, after the deliveries buffered for that node.
 func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
 	dv.flush(out)
 	head, bodyBytes := dv.prepareContent(q, seq, redelivered, c.Head()), len(c.Body())
@@ -282,10 +283,10 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 		var redelivered, ok bool
 		if st != nil {
 			if dv.flow.AnyClosed() && !dv.admitHead(q, st, g.From) {
-				break // touched at its turn
+				break // dispatched again when the window admits the queue
 			}
 			if q.awaitsReturn(st) || dv.bodies.Paged(uint64(q.id)) && !dv.isHeadInMemory(q, st) {
-				break // touched when it is
+				break // dispatched again when the return is committed or the message is loaded
 			}
 			seq, redelivered, ok = q.d.Take(st, st.HighWater(), g.consumer, g.noAck)
 		}
@@ -363,7 +364,7 @@ func (dv *deliveries) advanceHighWater(q *ledQueue, st *queue.Queue) {
 	}
 }
 
-// lendAbove is the longest message that is sent in one frame.
+// lendAbove returns the size of the largest message that is sent in one frame.
 func (c *core) lendAbove() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
 // isLent reports whether a node gets a reference to a message's body instead of the body.
@@ -376,7 +377,7 @@ func (c *core) canLend(to mq.NodeID) bool {
 	return to == c.lane.Self() || c.host.View().Level() >= meta.LevelParts
 }
 
-// newDispatcher makes the dispatcher of a queue.
+// newDispatcher returns a dispatcher for a queue.
 func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))
@@ -388,12 +389,12 @@ func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
 			if flags, priority, ok := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq)); ok {
 				return q.rules.Priorities.Rank(flags, priority)
 			}
-			return defaultRank // gone, so it is never looked for
+			return defaultRank // the message was removed, so its rank is unused
 		},
 	})
 }
 
-// rankAll gives a new dispatcher the rank of every message. It skips the scan if no message has had a
+// rankAll reports the rank of every message to a new dispatcher. It skips the scan if no message has had a
 // priority.
 func (dv *deliveries) rankAll(q *ledQueue, st *queue.Queue) {
 	if q.rules.Priorities.Max == 0 {
@@ -405,10 +406,10 @@ func (dv *deliveries) rankAll(q *ledQueue, st *queue.Queue) {
 			q.d.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
 		}
 	}
-	q.d.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // all up to here, if none was named
+	q.d.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
-// prepareContent is a message as a consumer gets it: with its counts, if it has any, and without blind keys.
+// prepareContent returns a message as it is delivered: with its attempt counts, if any, and without BCC keys.
 func (dv *deliveries) prepareContent(q *ledQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
 	n := dv.visibleCounts(q, seq, redelivered)
 	switch {
@@ -421,7 +422,7 @@ func (dv *deliveries) prepareContent(q *ledQueue, seq mq.Seq, redelivered bool, 
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
-// visibleCounts returns the counts of attempts that a consumer sees.
+// visibleCounts returns the attempt counts that are shown to a consumer.
 func (dv *deliveries) visibleCounts(q *ledQueue, seq mq.Seq, redelivered bool) queue.Note {
 	if !redelivered || !q.rules.Counts() {
 		return queue.Note{}
