@@ -207,9 +207,9 @@ func (in *intake) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) bool {
 // leave the group.
 func (in *intake) hitsBlockedQueue(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
-		hit = hit || op.Kind == queue.Settle && in.l.regroups.fenced[op.Queue]
+		hit = hit || op.Kind == queue.Settle && in.l.relocations.fenced[op.Queue]
 		for _, id := range op.Queues {
-			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.regroups.fenced[id] {
+			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.relocations.fenced[id] {
 				hit = true
 			}
 		}
@@ -236,7 +236,7 @@ func (in *intake) unblock(q *ledQueue) {
 
 // anyBlocked reports whether any queue may be blocked.
 func (in *intake) anyBlocked() bool {
-	return in.blocked+len(in.l.regroups.fenced)+len(in.l.arrivals.waits) > 0
+	return in.blocked+len(in.l.relocations.fenced)+len(in.l.arrivals.waits) > 0
 }
 
 // admitWaiting admits the deferred batches that are not blocked any more.

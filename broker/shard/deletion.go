@@ -120,7 +120,7 @@ func (ds *deletions) deleteQueue(q *ledQueue, timeout time.Duration, stillValid 
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
 		rec := ds.residentQueue(c.View(), q.id)
-		return rec != nil && ds.l.serves(q) && ds.log.Lease() && !ds.l.regroups.isAway(q.id) &&
+		return rec != nil && ds.l.serves(q) && ds.log.Lease() && !ds.l.relocations.isAway(q.id) &&
 			!ds.l.exits.isThrottled(q) && !q.exits.unread && stillValid(c.View(), rec)
 	}
 	ds.l.waiters.beforeDeletion(q, func() { ds.host.Delete(q.id, timeout, confirm, done) }, func() { go done(false, nil) })
@@ -231,7 +231,7 @@ func (ds *deletions) queueDeleted(rec *meta.Queue) {
 	ds.l.exits.logRemoval(rec, mq.QueueDeleted, ds.l.stat(id).Ready)
 	ds.l.forgetQueue(id)
 	ds.removeQueue(id)
-	ds.l.regroups.reopen(id)
+	ds.l.relocations.reopen(id)
 	if q != nil {
 		ds.l.intake.unblock(q)
 		ds.l.dispatch()
@@ -242,7 +242,7 @@ func (ds *deletions) queueDeleted(rec *meta.Queue) {
 // was throttled.
 func (ds *deletions) withdrawLast(q *ledQueue, rec *meta.Queue) {
 	ds.l.policies.adopt(q, rec)
-	if st := ds.state.Queue(q.id); st != nil && q.rules.DeadLetter && ds.l.opened && !ds.l.regroups.isInTransit(q.id) {
+	if st := ds.state.Queue(q.id); st != nil && q.rules.DeadLetter && ds.l.opened && !ds.l.relocations.isInTransit(q.id) {
 		q.exits.final = true
 		ds.l.expiries.removeHeads(q, st, ds.nowMs())
 	}
@@ -324,7 +324,7 @@ func (s *Replica) Sweep() {
 }
 
 func (ds *deletions) sweep(view *meta.View) {
-	ds.l.regroups.resolveAllAway()
+	ds.l.relocations.resolveAllAway()
 	for _, id := range ds.state.Queues() {
 		if ds.isStray(view, id) {
 			ds.removeStray(id)

@@ -137,8 +137,8 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 		dv.l.internal.dispatchQueue(q, st)
 		return
 	}
-	if dv.l.regroups.isInTransit(q.id) || dv.l.isPurging(q) {
-		if !dv.l.regroups.isAway(q.id) {
+	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) {
+		if !dv.l.relocations.isAway(q.id) {
 			dv.l.exits.commit(q) // relocation waits for the withdrawn messages
 		}
 		return // dispatched again when the relocation or purge ends

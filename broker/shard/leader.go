@@ -33,29 +33,29 @@ type leader struct {
 	proposer  *proposer.Proposer
 	sender    *handover.Sender
 
-	features   []feature // all of the following
-	intake     *intake
-	resumes    *resumes
-	lag        *metadataLag
-	consumers  *consumers
-	deliveries *deliveries
-	timeouts   *timeouts
-	returns    *returns
-	retries    *retries
-	exits      *exits
-	expiries   *expiries
-	lengths    *lengthLimits
-	policies   *policies
-	handovers  *handovers
-	moves      *moves
-	internal   *internalQueues
-	deletions  *deletions
-	queueTTL   *queueTTL
-	regroups   *regroups
-	arrivals   *arrivals
-	waiters    *waiters
-	demands    *demands
-	statistics *statistics
+	features    []feature // all of the following
+	intake      *intake
+	resumes     *resumes
+	lag         *metadataLag
+	consumers   *consumers
+	deliveries  *deliveries
+	timeouts    *timeouts
+	returns     *returns
+	retries     *retries
+	exits       *exits
+	expiries    *expiries
+	lengths     *lengthLimits
+	policies    *policies
+	handovers   *handovers
+	moves       *moves
+	internal    *internalQueues
+	deletions   *deletions
+	queueTTL    *queueTTL
+	relocations *relocations
+	arrivals    *arrivals
+	waiters     *waiters
+	demands     *demands
+	statistics  *statistics
 }
 
 // feature is one part of a leader, which owns its state and its clean-up. It embeds featureBase.
@@ -102,7 +102,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.internal = addFeature(l, &internalQueues{})
 	l.deletions = addFeature(l, &deletions{})
 	l.queueTTL = addFeature(l, &queueTTL{})
-	l.regroups = addFeature(l, &regroups{leaving: map[mq.QueueID]chan []byte{}, fenced: map[mq.QueueID]bool{}})
+	l.relocations = addFeature(l, &relocations{leaving: map[mq.QueueID]chan []byte{}, fenced: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
@@ -151,7 +151,7 @@ func (s *Replica) Lead(term uint64) {
 	s.stepDownLocked()
 	l := newLeader(&s.core, term)
 	s.lead, s.led = l, term
-	l.regroups.start()
+	l.relocations.start()
 	l.statistics.start()
 	go l.proposer.Run() // ends at Stop; the log bounds a Propose that is in progress
 	l.handovers.start()
@@ -326,7 +326,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 		l.moves.applyMoving(&fx.Moving[i])
 	}
 	for i := range fx.Relocations {
-		l.regroups.applyStep(&fx.Relocations[i])
+		l.relocations.applyStep(&fx.Relocations[i])
 	}
 	for i := range fx.Reserved {
 		l.touchID(fx.Reserved[i].Queue)

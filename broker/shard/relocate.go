@@ -36,8 +36,8 @@ var (
 	errTooLong   = errors.New("the queue has a message that is too large to move to another group")
 )
 
-// regroups relocates queues out of this group and into it.
-type regroups struct {
+// relocations moves queues out of this group and into it.
+type relocations struct {
 	featureBase
 	leaving map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
 	// fenced are the queues that are away, or about to be, and may stay. Batches for them wait, because the
@@ -46,8 +46,8 @@ type regroups struct {
 }
 
 // stop fails the pending calls of Leave.
-func (rg *regroups) stop() {
-	for _, done := range rg.leaving {
+func (rl *relocations) stop() {
+	for _, done := range rl.leaving {
 		close(done)
 	}
 }
@@ -77,14 +77,14 @@ func (c *core) hasArrivedUnseen(v *meta.View, id mq.QueueID) bool {
 }
 
 // isInTransit reports whether a queue is arriving or leaving. Requests for it are retried.
-func (rg *regroups) isInTransit(id mq.QueueID) bool {
-	return rg.l.arrivals.isAwaited(id) || rg.leaving[id] != nil || rg.isAway(id)
+func (rl *relocations) isInTransit(id mq.QueueID) bool {
+	return rl.l.arrivals.isAwaited(id) || rl.leaving[id] != nil || rl.isAway(id)
 }
 
 // isAway reports whether the log ignores new proposals for a queue.
-func (rg *regroups) isAway(id mq.QueueID) bool {
-	st := rg.state.Queue(id)
-	return rg.fenced[id] || st != nil && st.Away()
+func (rl *relocations) isAway(id mq.QueueID) bool {
+	st := rl.state.Queue(id)
+	return rl.fenced[id] || st != nil && st.Away()
 }
 
 // Copy reads a queue's messages from seq on, encoded for a queue.Place, and returns the next position. An
@@ -134,30 +134,30 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 // Pause stops the deliveries of a queue until Unpause.
 func (s *Replica) Pause(id mq.QueueID) error {
 	err := ErrNotLeader
-	s.withLeader(func(l *leader) { err = l.regroups.pause(id) })
+	s.withLeader(func(l *leader) { err = l.relocations.pause(id) })
 	return err
 }
 
-func (rg *regroups) pause(id mq.QueueID) error {
-	if !rg.l.opened || rg.leaving[id] != nil {
+func (rl *relocations) pause(id mq.QueueID) error {
+	if !rl.l.opened || rl.leaving[id] != nil {
 		return ErrNotLeader
 	}
-	rg.leaving[id] = make(chan []byte, 1)
-	rg.l.requests.retryGets(id, nil)
+	rl.leaving[id] = make(chan []byte, 1)
+	rl.l.requests.retryGets(id, nil)
 	return nil
 }
 
 // Unpause ends Pause. A queue that is away stays away until the metadata show its group.
-func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.regroups.unpause(id) }) }
+func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.relocations.unpause(id) }) }
 
-func (rg *regroups) unpause(id mq.QueueID) {
-	if rg.leaving[id] == nil {
+func (rl *relocations) unpause(id mq.QueueID) {
+	if rl.leaving[id] == nil {
 		return
 	}
-	delete(rg.leaving, id)
-	if q := rg.l.queues[id]; q != nil {
-		rg.l.touch(q)
-		rg.l.dispatch()
+	delete(rl.leaving, id)
+	if q := rl.l.queues[id]; q != nil {
+		rl.l.touch(q)
+		rl.l.dispatch()
 	}
 }
 
@@ -166,7 +166,7 @@ func (rg *regroups) unpause(id mq.QueueID) {
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
 		done, err := (<-chan []byte)(nil), ErrNotLeader
-		s.withLeader(func(l *leader) { done, err = l.regroups.tryLeave(id, attempt) })
+		s.withLeader(func(l *leader) { done, err = l.relocations.tryLeave(id, attempt) })
 		if err != nil {
 			return nil, err
 		}
@@ -195,35 +195,35 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 }
 
 // tryLeave proposes the departure of a queue, unless it has messages in transit.
-func (rg *regroups) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
+func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
 	switch {
-	case rg.leaving[id] == nil:
+	case rl.leaving[id] == nil:
 		return nil, ErrNotLeader
-	case !rg.canLeave(id):
+	case !rl.canLeave(id):
 		return nil, nil
-	case rg.state.Queue(id) != nil && len(rg.state.AppendQueue(nil, id, 0)) > placedBytesMax:
+	case rl.state.Queue(id) != nil && len(rl.state.AppendQueue(nil, id, 0)) > placedBytesMax:
 		return nil, errTooLong
 	}
-	if q := rg.l.queues[id]; q != nil {
-		rg.l.exits.commit(q)
+	if q := rl.l.queues[id]; q != nil {
+		rl.l.exits.commit(q)
 	}
-	rg.fenced[id] = true
-	rg.l.proposer.Propose(queue.AppendStep(nil, queue.Away, id, attempt, nil))
-	return rg.leaving[id], nil
+	rl.fenced[id] = true
+	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Away, id, attempt, nil))
+	return rl.leaving[id], nil
 }
 
 // canLeave reports whether a queue has no message, and no copy of one, in transit.
-func (rg *regroups) canLeave(id mq.QueueID) bool {
-	if len(rg.l.requests.of(id, moveRequest)) > 0 {
+func (rl *relocations) canLeave(id mq.QueueID) bool {
+	if len(rl.l.requests.of(id, moveRequest)) > 0 {
 		return false
 	}
-	q := rg.l.queues[id]
-	st := rg.state.Queue(id)
-	return !rg.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
+	q := rl.l.queues[id]
+	st := rl.state.Queue(id)
+	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
-func (rg *regroups) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
+func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 	step := p.Rest()
 	r, err := queue.CheckStep(step)
 	if err != nil || r.Queue != id || r.Step > queue.Arrive {
@@ -231,110 +231,110 @@ func (rg *regroups) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 		return
 	}
 	r.Done = true
-	rg.l.requests.add(id, stepRequest, request{Request: a, detail: r})
+	rl.l.requests.add(id, stepRequest, request{Request: a, detail: r})
 	// Expect is last: it deletes the remains of an earlier stay.
-	rg.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.Expect})
+	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.Expect})
 }
 
 // encodeDeparture encodes the queue of an Away step for a queue.Arrive; nil if the queue is not away. The
 // state is that after the whole entry, whose later parts may have deleted the queue.
-func (rg *regroups) encodeDeparture(r *queue.RelocationResult) []byte {
-	st := rg.state.Queue(r.Queue)
+func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
+	st := rl.state.Queue(r.Queue)
 	if !r.Done || st == nil || !st.Away() {
 		return nil
 	}
 	handedOut := st.HighWater() // the last message that a client may have had
-	if q := rg.l.queues[r.Queue]; q != nil {
+	if q := rl.l.queues[r.Queue]; q != nil {
 		handedOut = q.d.HandedOut(handedOut)
 	}
-	return rg.state.AppendQueue(nil, r.Queue, handedOut)
+	return rl.state.AppendQueue(nil, r.Queue, handedOut)
 }
 
 // applyStep handles a committed step of a queue's move.
-func (rg *regroups) applyStep(r *queue.RelocationResult) {
+func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
 	case queue.Away:
-		defer rg.resolveAway(r.Queue) // the metadata may already show that it stays
+		defer rl.resolveAway(r.Queue) // the metadata may already show that it stays
 		if !r.Done {
-			rg.reopen(r.Queue)
-		} else if st := rg.state.Queue(r.Queue); st != nil && st.Away() {
-			rg.fenced[r.Queue] = true // the Back of an earlier attempt may have opened it
+			rl.reopen(r.Queue)
+		} else if st := rl.state.Queue(r.Queue); st != nil && st.Away() {
+			rl.fenced[r.Queue] = true // the Back of an earlier attempt may have opened it
 		}
-		if done := rg.leaving[r.Queue]; done != nil {
+		if done := rl.leaving[r.Queue]; done != nil {
 			select {
-			case done <- rg.encodeDeparture(r):
+			case done <- rl.encodeDeparture(r):
 			default: // the step was applied twice
 			}
 		}
 	case queue.Back:
 		if r.Done {
-			rg.reopen(r.Queue)
+			rl.reopen(r.Queue)
 		}
-		rg.l.touchID(r.Queue)
+		rl.l.touchID(r.Queue)
 	case queue.Left:
 	default:
 		if r.Step == queue.Expect && r.Done {
-			rg.reopen(r.Queue) // it was away, and comes back
+			rl.reopen(r.Queue) // it was away, and comes back
 		}
-		if rec := rg.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rg.state.Queue(r.Queue).Arriving() {
-			rg.l.touch(rg.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
+		if rec := rl.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rl.state.Queue(r.Queue).Arriving() {
+			rl.l.touch(rl.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
-		rg.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
+		rl.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
 	}
 }
 
 // QueueRelocated is called when the metadata show the end of a queue's move from or to this group.
 func (s *Replica) QueueRelocated(c *meta.QueueRelocated) {
-	s.withLeader(func(l *leader) { l.regroups.queueRelocated(c) })
+	s.withLeader(func(l *leader) { l.relocations.queueRelocated(c) })
 }
 
-func (rg *regroups) queueRelocated(c *meta.QueueRelocated) {
-	if rec := rg.residentQueue(rg.host.View(), c.Queue.ID); rec != nil && c.From != rg.group {
-		rg.l.touch(rg.l.ensureQueue(rec))
+func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
+	if rec := rl.residentQueue(rl.host.View(), c.Queue.ID); rec != nil && c.From != rl.group {
+		rl.l.touch(rl.l.ensureQueue(rec))
 	} else {
-		rg.resolveAway(c.Queue.ID)
+		rl.resolveAway(c.Queue.ID)
 	}
-	if c.Queue.Group != rg.group && rg.host.View().IsDeleted(c.Queue.ID) { // QueueDeleted goes to its new group
-		rg.l.forgetQueue(c.Queue.ID)
-		rg.l.deletions.removeLeftovers(c.Queue.ID)
+	if c.Queue.Group != rl.group && rl.host.View().IsDeleted(c.Queue.ID) { // QueueDeleted goes to its new group
+		rl.l.forgetQueue(c.Queue.ID)
+		rl.l.deletions.removeLeftovers(c.Queue.ID)
 	}
-	if q := rg.l.queues[c.Queue.ID]; q != nil {
-		rg.l.arrivals.recheckAwaited(q)
+	if q := rl.l.queues[c.Queue.ID]; q != nil {
+		rl.l.arrivals.recheckAwaited(q)
 	}
-	rg.l.dispatch()
+	rl.l.dispatch()
 }
 
 // reopen admits the batches that wait for a fenced queue.
-func (rg *regroups) reopen(id mq.QueueID) {
-	if rg.fenced[id] {
-		delete(rg.fenced, id)
-		rg.l.intake.admitWaiting()
+func (rl *relocations) reopen(id mq.QueueID) {
+	if rl.fenced[id] {
+		delete(rl.fenced, id)
+		rl.l.intake.admitWaiting()
 	}
 }
 
 // resolveAway restores or removes a queue that is away, if the View has the end of its attempt.
-func (rg *regroups) resolveAway(id mq.QueueID) {
-	rg.endLostArrival(id)
-	v, st := rg.host.View(), rg.state.Queue(id)
+func (rl *relocations) resolveAway(id mq.QueueID) {
+	rl.endLostArrival(id)
+	v, st := rl.host.View(), rl.state.Queue(id)
 	rec := v.QueueByID(id)
 	if rec == nil && v.Index() >= meta.DeclaredAt(id) {
-		rg.reopen(id) // it is deleted; Sweep removes it
+		rl.reopen(id) // it is deleted; Sweep removes it
 	}
 	if rec == nil || st == nil || !st.Away() || v.Index() < meta.AttemptedAt(st.Attempt()) {
 		return
 	}
 	switch {
 	case rec.Leaving != nil && rec.Leaving.Attempt == st.Attempt():
-	case rec.Group == rg.group: // batches wait for the commit: the log may refuse this entry, and take a later one
-		rg.l.proposer.Propose(queue.AppendStep(nil, queue.Back, id, st.Attempt(), nil))
+	case rec.Group == rl.group: // batches wait for the commit: the log may refuse this entry, and take a later one
+		rl.l.proposer.Propose(queue.AppendStep(nil, queue.Back, id, st.Attempt(), nil))
 	default:
-		rg.l.requests.retryGets(id, nil)
-		rg.l.forgetQueue(id)
+		rl.l.requests.retryGets(id, nil)
+		rl.l.forgetQueue(id)
 		if !st.IsBare() {
-			rg.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, st.Attempt(), nil))
+			rl.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, st.Attempt(), nil))
 		}
-		rg.reopen(id)
+		rl.reopen(id)
 	}
 }
 
@@ -355,13 +355,13 @@ func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 // This is safe on any leader, however old its state. When the attempt began the queue was in another
 // group, and the metadata assign it to this one only after an Arrive of that attempt or a later one is
 // committed here. Unless a recovery has lost that entry, it precedes this one, which then changes nothing.
-func (rg *regroups) endLostArrival(id mq.QueueID) {
-	rec, st := rg.assignedQueue(id), rg.state.Queue(id)
+func (rl *relocations) endLostArrival(id mq.QueueID) {
+	rec, st := rl.assignedQueue(id), rl.state.Queue(id)
 	if rec == nil || !st.Arriving() {
 		return
 	}
-	rg.slog.Warn("disaster recovery lost the last step of a queue's move between groups; messages may be missing", "vhost", rec.VHost, "queue", rec.Name)
-	rg.l.proposer.Propose(queue.AppendStep(nil, queue.Arrive, id, st.Attempt(), rg.state.AppendPartial(nil, id)))
+	rl.slog.Warn("disaster recovery lost the last step of a queue's move between groups; messages may be missing", "vhost", rec.VHost, "queue", rec.Name)
+	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Arrive, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
 }
 
 // livesElsewhere reports whether it is certain that a queue of the state lives in another group: the View
@@ -380,20 +380,20 @@ func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
 }
 
 // start fences the queues that are away, until the leader knows whether they stay.
-func (rg *regroups) start() {
-	rg.state.EachRelocated(func(q *queue.Queue) {
+func (rl *relocations) start() {
+	rl.state.EachRelocated(func(q *queue.Queue) {
 		if q.Away() {
-			rg.fenced[q.ID()] = true
+			rl.fenced[q.ID()] = true
 		}
 	})
 }
 
 // resolveAllAway calls resolveAway for all queues, and looks for queues whose departure was lost. It is
 // called by a new leader and by Sweep.
-func (rg *regroups) resolveAllAway() {
-	rg.state.EachRelocated(func(q *queue.Queue) { rg.resolveAway(q.ID()) })
-	if len(rg.findLostDepartures(rg.host.View())) > 0 {
-		go rg.endLostDepartures() // ends after peer.ChangeWait at the latest
+func (rl *relocations) resolveAllAway() {
+	rl.state.EachRelocated(func(q *queue.Queue) { rl.resolveAway(q.ID()) })
+	if len(rl.findLostDepartures(rl.host.View())) > 0 {
+		go rl.endLostDepartures() // ends after peer.ChangeWait at the latest
 	}
 }
 
@@ -414,18 +414,18 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
 // makes the live queue look like such a copy. A later move to this group has a higher attempt than the one
 // used here, so these steps either precede its Expect or change nothing.
-func (rg *regroups) endLostDepartures() {
+func (rl *relocations) endLostDepartures() {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()
-	now, err := rg.host.Leased(ctx)
+	now, err := rl.host.Leased(ctx)
 	if err != nil {
 		return // the next Sweep tries again
 	}
-	rg.l.ifLeading(func() {
-		for _, id := range rg.findLostDepartures(now.View()) {
-			rg.l.requests.retryGets(id, nil)
-			rg.l.forgetQueue(id)
-			rg.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.Expect, id, now.PastAttempt(), nil), Own: true, Last: true})
+	rl.l.ifLeading(func() {
+		for _, id := range rl.findLostDepartures(now.View()) {
+			rl.l.requests.retryGets(id, nil)
+			rl.l.forgetQueue(id)
+			rl.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.Expect, id, now.PastAttempt(), nil), Own: true, Last: true})
 		}
 	})
 }

@@ -169,7 +169,7 @@ type movedReturn struct {
 	kind byte
 }
 
-// parseReturns reads the end of a FrameRegrouped, which an older build does not send.
+// parseReturns reads the end of a FrameRelocated, which an older build does not send.
 func parseReturns(p *fields.Reader) (all []movedReturn) {
 	if !p.More() {
 		return nil

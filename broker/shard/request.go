@@ -49,7 +49,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		l.requests.retryGets(id, func(get request) bool { return get.From == a.From && get.ID == call })
 		a.OK(nil)
 	case kind == peer.CallStep:
-		l.regroups.serveStep(a, id, p)
+		l.relocations.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
 		a.TryAgain() // declared, but not yet applied here
 	case rec == nil:
@@ -94,7 +94,7 @@ func (l *leader) isServable(v *meta.View, id mq.QueueID) bool {
 	if rec != nil && rec.Arrived != 0 {
 		l.ensureQueue(rec)
 	}
-	return rec != nil && !l.regroups.isInTransit(id)
+	return rec != nil && !l.relocations.isInTransit(id)
 }
 
 // isUpToDate reports whether this leader knows the messages and consumers that its queues have now: the
@@ -164,7 +164,7 @@ const (
 	purgeRequest                     // the commit of the purge; key is its token
 	deleteRequest                    // the commit of the barrier; key is its token, and detail the *conditionalDelete
 	detachRequest                    // the outcome of the auto-deletion that it has caused
-	stepRequest                      // the commit of the queue.Regrouped in detail
+	stepRequest                      // the commit of the queue.RelocationResult in detail
 )
 
 // request is a request that has no response yet.

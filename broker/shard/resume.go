@@ -375,7 +375,7 @@ func (rs *resumes) openIfResumed() {
 	rs.l.opened = true
 	rs.slog.Debug("dispatching", "term", rs.l.term, "queues", len(rs.l.queues))
 	rs.l.findActiveQueues()
-	rs.l.regroups.resolveAllAway()
+	rs.l.relocations.resolveAllAway()
 	for _, q := range rs.l.queues {
 		rs.l.touch(q)
 		rs.l.deletions.checkUnused(q)

@@ -91,7 +91,7 @@ func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
 
 // requeue makes those of seqs that k holds ready again, and counts the attempts if the queue does.
 func (rt *returns) requeue(q *ledQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
-	if !q.rules.Counts() || rt.l.regroups.isAway(q.id) {
+	if !q.rules.Counts() || rt.l.relocations.isAway(q.id) {
 		q.d.Return(k, seqs)
 		return
 	}
@@ -118,7 +118,7 @@ func (rt *returns) countIncarnation(q *ledQueue, incarnation mq.IncarnationID) {
 // proposeCounts withdraws messages and proposes their counts.
 func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each func(mq.Seq))) {
 	st := rt.state.Queue(q.id)
-	if st == nil || rt.l.regroups.isAway(q.id) { // the log takes no counts, so the messages are requeued without
+	if st == nil || rt.l.relocations.isAway(q.id) { // the log takes no counts, so the messages are requeued without
 		return
 	}
 	var returned []queue.Returned
@@ -225,7 +225,7 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 			continue
 		}
 		k := dispatch.Key{Incarnation: incarnation, Consumer: h.Consumer}
-		if rt.l.regroups.isAway(h.Queue) { // nothing can be counted here; their node returns them again to the queue's next group
+		if rt.l.relocations.isAway(h.Queue) { // nothing can be counted here; their node returns them again to the queue's next group
 			q.d.Return(k, h.Seqs)
 			rt.l.touch(q)
 			continue

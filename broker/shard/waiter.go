@@ -97,7 +97,7 @@ func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
 			return true
 		}
 		w.dispatch = false
-		if st := ws.state.Queue(q.id); st != nil && !ws.l.regroups.isInTransit(q.id) {
+		if st := ws.state.Queue(q.id); st != nil && !ws.l.relocations.isInTransit(q.id) {
 			w.reserved = min(q.mark.proposed, st.Last())
 		}
 	}
