@@ -156,7 +156,7 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 	testwait.For(t, "both messages", func() bool { return s.ready(t, "q") == 2 })
 }
 
-func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
+func TestListAndCancelDelayedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[1].open(t)
@@ -183,7 +183,7 @@ func TestDelayedMessagesAreListedAndCancelled(t *testing.T) {
 	}
 }
 
-func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
+func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[1].open(t)
@@ -217,7 +217,7 @@ func TestDelayedMessagesAreListedByTimeAndSentBeforeIt(t *testing.T) {
 	})
 }
 
-func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
+func TestExchangeDeletionRemovesDelayedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDelays(t, h)
 	s := h.nodes[2].open(t)
@@ -278,7 +278,7 @@ func TestDelayedExchangeArgumentValidation(t *testing.T) {
 	}
 }
 
-func TestDelayedMessagesWaitForRoomHoweverManyThereAre(t *testing.T) {
+func TestRefusedDelayedMessagesNotDropped(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		const n = handover.RefusedMax + 100
 		h := newCluster(t, 1, 1)

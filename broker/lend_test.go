@@ -127,7 +127,7 @@ func (n *testNode) awaitWaiting(t *testing.T, id mq.ConsumerID, want int) {
 	})
 }
 
-func TestALargeMessageReachesEveryNodeWhole(t *testing.T) {
+func TestLargeMessageDeliveredOnEveryNode(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		durable bool
@@ -220,7 +220,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 }
 
 // A body lent to the local node is not copied, unless its headers change.
-func TestALargeMessageIsNotCopiedForAConsumerOfItsLeadersNode(t *testing.T) {
+func TestLargeMessageNotCopiedForLocalConsumer(t *testing.T) {
 	h := newLendingCluster(t, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durable)
@@ -242,7 +242,7 @@ func TestALargeMessageIsNotCopiedForAConsumerOfItsLeadersNode(t *testing.T) {
 	h.wantNoLoans(t)
 }
 
-func TestALargeMessageShowsItsCountsOnOtherNodes(t *testing.T) {
+func TestLargeMessageCountsOnRemoteNode(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	s, in := h.nodes[1].open(t), newInbox()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "counted", Durable: true, Args: args("x-delivery-limit", int32(5))})
@@ -344,7 +344,7 @@ func TestFetchFailsWhileDisconnected(t *testing.T) {
 
 // A live leader has lost the loan. The consumer must not wait forever, and the messages' link credit must be
 // returned.
-func TestALargeMessageIsHandedOutAgainIfItsLoanIsGone(t *testing.T) {
+func TestLargeMessageRedeliveredAfterLostLoan(t *testing.T) {
 	_, lead, home := newLendingPair(t, 2)
 	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	p, acks := lead.open(t), newConfirms()

@@ -86,7 +86,7 @@ func (s *client) takeAll(t *testing.T, queue string, count int) []mq.Delivery {
 	return in.all()
 }
 
-func TestADeepQueueDeliversInOrderFromDisk(t *testing.T) {
+func TestPagedQueueDeliversInOrder(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})

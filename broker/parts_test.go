@@ -47,7 +47,7 @@ func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan str
 
 const largeBody = 5*outbox.PartBytes + 1000
 
-func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
+func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
@@ -78,7 +78,7 @@ func TestALargeMessageIsWholeThoughTheLeaderChangesInItsMiddle(t *testing.T) {
 	}
 }
 
-func TestALargeMessageKeepsItsPlaceOnItsChannel(t *testing.T) {
+func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 	for _, durable := range []bool{true, false} {
 		h := newPartsCluster(t, 3, 1)
 		s, other := h.nodes[1].open(t), h.nodes[2].open(t)
@@ -120,7 +120,7 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 	}
 }
 
-func TestALargeMessageDiesInParts(t *testing.T) {
+func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 	h := newPartsCluster(t, 2, 2)
 	withDeadLetters(t, h)
 	s := h.nodes[1].open(t)
@@ -198,7 +198,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 }
 
 // A node that was unreachable for long gets a new incarnation, and its clients keep publishing.
-func TestALargeMessageIsWholeThoughItsNodeHasANewRunInItsMiddle(t *testing.T) {
+func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) { // in real time, the view lease can end during the pause
 		h := newPartsCluster(t, 3, 1)
 		home := h.nodes[2]

@@ -77,7 +77,7 @@ func TestAuditCoversObjectsNamedLikeSettings(t *testing.T) {
 	}
 }
 
-func TestMaintenanceIsSetByAnUnambiguousNodeName(t *testing.T) {
+func TestMaintenanceRequiresUnambiguousNodeName(t *testing.T) {
 	f := newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), meta.NodePut{ID: "a", Name: "one"}, meta.NodePut{ID: "b", Name: "twin"}, meta.NodePut{ID: "c", Name: "twin"}); err != nil {
 		t.Fatal(err)
