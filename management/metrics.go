@@ -83,7 +83,7 @@ var nodeMetrics = append(messageRows(), []metric{
 	{"warren_messages_deduplicated_total", counter, "", "Duplicate messages dropped by deduplication, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Deduplicated) }},
 	{"warren_deliveries_recalled_total", counter, "", "Deliveries requeued because the consumer did not acknowledge them in time", nil, func(s *api.Stats) float64 { return float64(s.Recalled) }},
 	{"warren_dead_letters_dropped_total", counter, "", "Dead-lettered or delayed messages that were lost because no queue accepted them", nil, func(s *api.Stats) float64 { return float64(s.LettersDropped) }},
-	{"warren_direct_replies_dropped_total", counter, "", "Direct reply-to messages dropped because the requester had disconnected or was not reading", nil, func(s *api.Stats) float64 { return float64(s.RepliesDropped) }},
+	{"warren_direct_replies_dropped_total", counter, "", "Direct reply-to messages dropped because the requester had disconnected or was not reading, or too many replies waited for a large one", nil, func(s *api.Stats) float64 { return float64(s.RepliesDropped) }},
 	{"warren_body_memory_bytes", gauge, "bytes", "Memory used by messages in durable queues", nil, func(s *api.Stats) float64 { return float64(s.BodyMemory) }},
 	{"warren_body_memory_limit_bytes", gauge, "bytes", "Message memory above which messages are paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.BodyMemoryLimit) }},
 	{"warren_bodies_paged_out_bytes_total", counter, "bytes", "Message data paged out to disk", nil, func(s *api.Stats) float64 { return float64(s.PagedOutBytes) }},
