@@ -7,6 +7,7 @@ import (
 
 	"warren/frontend/spool"
 	"warren/internal/budget"
+	"warren/internal/socket"
 )
 
 // output is the state of a connection's writes. After InterruptWithTimeout, only the time inside Write counts
@@ -50,8 +51,14 @@ func (c *Conn) flushSpool() error {
 	return c.out.spooled.Flush()
 }
 
-// outputProgress returns a count of bytes that grows while the client reads.
-func (c *Conn) outputProgress() uint64 { return c.sent.Load() + c.out.spooled.Flushed() }
+// outputProgress returns a count of bytes that grows while the client reads. Completed writes are only the
+// fallback, because Linux resumes a blocked write when a third of the send buffer is free, which can be megabytes.
+func (c *Conn) outputProgress() uint64 {
+	if bytes := socket.Acknowledged(rawSocket(c.nc)); bytes > 0 {
+		return bytes
+	}
+	return c.sent.Load() + c.out.spooled.Flushed()
+}
 
 func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
 

@@ -18,3 +18,5 @@ func (c conn) WriteAll(bufs net.Buffers) error {
 // WriteNow implements VectorWriter. It writes nothing, because there is no non-blocking write on this
 // platform.
 func (conn) WriteNow(bufs net.Buffers) net.Buffers { return bufs }
+
+func acknowledged(*net.TCPConn) uint64 { return 0 }

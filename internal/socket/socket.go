@@ -20,6 +20,15 @@ func Wrap(c net.Conn) net.Conn {
 	return c
 }
 
+// Acknowledged returns how many bytes the peer of a TCP connection has acknowledged, or 0 if the system does
+// not report it. It does not wait for a Write in progress.
+func Acknowledged(c net.Conn) uint64 {
+	if t, ok := c.(*net.TCPConn); ok {
+		return acknowledged(t)
+	}
+	return 0
+}
+
 // VectorWriter is a connection that writes many buffers with one system call. Both methods consume bufs.
 type VectorWriter interface {
 	// WriteAll writes all of bufs, blocking like Write.
