@@ -18,7 +18,7 @@ type Channel struct {
 	consumers map[mq.ConsumerID]listedConsumer // guarded by conn.mu, like closed
 	closed    bool
 
-	transactions map[*Transaction]struct{} // that have messages
+	transactions map[*Transaction]struct{} // that have messages or metadata
 
 	sampled                                 atomic.Bool // by EachTraffic
 	published, confirmed, returned, dropped atomic.Uint64

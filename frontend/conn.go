@@ -46,6 +46,7 @@ type Conn struct {
 
 	publishes    *budget.Account
 	reservations reservations
+	txMemory     txMemory
 
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo

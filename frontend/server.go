@@ -26,18 +26,19 @@ type Protocol interface {
 
 // Server accepts and tracks the client connections of a node, on any number of listeners.
 type Server struct {
-	broker  Broker
-	config  atomic.Pointer[Config]
-	log     *slog.Logger
-	count   counters
-	nextID  atomic.Uint64
-	alarm   atomic.Pointer[string]   // why publishers are blocked, or nil
-	drain   atomic.Pointer[mq.Error] // why clients are refused, or nil
-	accepts acceptLimiter
-	dropLog dropLog
-	wheel   timerWheel      // runs heartbeats
-	spare   *budget.Account // see spareBytes
-	txLoads *budget.Account // see txLoadBytes
+	broker     Broker
+	config     atomic.Pointer[Config]
+	log        *slog.Logger
+	count      counters
+	nextID     atomic.Uint64
+	alarm      atomic.Pointer[string]   // why publishers are blocked, or nil
+	drain      atomic.Pointer[mq.Error] // why clients are refused, or nil
+	accepts    acceptLimiter
+	dropLog    dropLog
+	wheel      timerWheel      // runs heartbeats
+	spare      *budget.Account // see spareBytes
+	txLoads    *budget.Account // see txLoadBytes
+	txMetadata atomic.Int64    // bytes; see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 

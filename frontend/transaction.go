@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -14,7 +15,8 @@ import (
 const (
 	// TxBytesMax is how large the uncommitted messages of a channel may be.
 	TxBytesMax = 64 << 20
-	// txGuaranteedBytes is how much of a transaction stays in memory even while the node's account is full.
+	// txGuaranteedBytes is how much of messages, and how much of metadata, the transactions of a connection
+	// may keep in memory whatever other connections hold.
 	txGuaranteedBytes = 16 << 10
 	// txLoadBytes limits the messages that all commits together have read back from disk.
 	txLoadBytes = 2 << 20
@@ -24,6 +26,11 @@ const (
 	publishBytes = int64(unsafe.Sizeof(mq.Publish{}))
 )
 
+var errTxMetadata = mq.Errorf(mq.PreconditionFailed, "this node has no memory for more open transactions or their receipts and acknowledgements; commit earlier")
+
+// txMemory counts the bytes that the open transactions of a connection keep in memory.
+type txMemory struct{ messages, metadata atomic.Int64 }
+
 // Transaction keeps the messages of an open transaction in order: in memory while the node's account has
 // space, and the rest in the spool. To wait for memory instead could deadlock, because only a commit frees it.
 // Only the goroutine that runs its channel may use it. The end of the channel discards it.
@@ -31,6 +38,7 @@ type Transaction struct {
 	channel  *Channel
 	resident []mq.Publish
 	reserved int64 // for resident
+	metadata int64 // see ReserveMetadata
 
 	spooled      *spool.Buffer // has the later messages; nil if there are none
 	spooledCount int
@@ -73,11 +81,33 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 }
 
 func (t *Transaction) reserve(bytes int64) bool {
-	if t.reserved+bytes <= txGuaranteedBytes || t.channel.conn.Config.Spool == nil {
+	c := t.channel.conn
+	if c.txMemory.messages.Load()+bytes <= txGuaranteedBytes || c.Config.Spool == nil {
 		t.account().Add(bytes)
-		return true
+	} else if !t.account().TryReserve(bytes) {
+		return false
 	}
-	return t.account().TryReserve(bytes)
+	c.txMemory.messages.Add(bytes)
+	return true
+}
+
+// ReserveMetadata counts memory that the protocol keeps for the transaction until Commit or Discard. It cannot
+// be spooled, so it is admitted while messages fill the account, until the node's metadata alone would fill it.
+func (t *Transaction) ReserveMetadata(bytes int) error {
+	c, n := t.channel.conn, int64(bytes)
+	if c.txMemory.metadata.Load()+n > txGuaranteedBytes && c.server.txMetadata.Load()+n > t.account().Limit() {
+		return errTxMetadata
+	}
+	t.channel.trackTransaction(t)
+	t.countMetadata(n)
+	t.account().Add(n)
+	return nil
+}
+
+func (t *Transaction) countMetadata(bytes int64) {
+	t.metadata += bytes
+	t.channel.conn.txMemory.metadata.Add(bytes)
+	t.channel.conn.server.txMetadata.Add(bytes)
 }
 
 // Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
@@ -97,9 +127,13 @@ func (t *Transaction) Commit(ctx context.Context, publish func(*mq.Publish) erro
 	return nil
 }
 
-// Discard drops all messages.
+// Discard drops all messages, and releases the metadata.
 func (t *Transaction) Discard() {
 	t.releaseResident()
+	if t.metadata > 0 {
+		t.account().Release(t.metadata)
+		t.countMetadata(-t.metadata)
+	}
 	if t.spooled != nil {
 		t.spooled.Clear()
 	}
@@ -109,6 +143,7 @@ func (t *Transaction) Discard() {
 
 func (t *Transaction) releaseResident() {
 	t.account().Release(t.reserved)
+	t.channel.conn.txMemory.messages.Add(-t.reserved)
 	t.resident, t.reserved = nil, 0
 }
 

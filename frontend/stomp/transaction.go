@@ -11,6 +11,9 @@ import (
 	"warren/mq"
 )
 
+// The memory of an open transaction without its name and frames, and of one stagedSettlement in a growing slice.
+const transactionBytes, settlementBytes = 512, 32
+
 // transaction holds the frames that take effect at COMMIT. Like an AMQP transaction, it is not
 // atomic across queues.
 type transaction struct {
@@ -71,24 +74,28 @@ func (c *connection) beginTransaction(name string) error {
 	}
 	tx := &transaction{publishes: c.channel.NewTransaction()}
 	t.open[strings.Clone(name)] = tx
-	return c.growTransaction(tx, len(name))
+	return c.growTransaction(tx, len(name), transactionBytes+len(name))
 }
 
-// growTransaction counts one more item. Its errors close the connection.
-func (c *connection) growTransaction(tx *transaction, bytes int) error {
+// growTransaction counts one more item of a size, and reserves the metadata that it adds. Its errors close the
+// connection.
+func (c *connection) growTransaction(tx *transaction, bytes, metadata int) error {
 	t := &c.transactions
 	if bytes += frontend.ItemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
 		return mq.Errorf(mq.PreconditionFailed, "open transactions are larger than %d bytes", frontend.TxBytesMax)
 	}
 	tx.bytes += bytes
 	t.bytes.Add(int64(bytes))
-	return nil
+	if metadata == 0 {
+		return nil
+	}
+	return tx.publishes.ReserveMetadata(metadata)
 }
 
 func (c *connection) stageSettlement(tx *transaction, s stagedSettlement) error {
 	tx.settlements = append(tx.settlements, s)
 	c.transactions.settlements.Add(1)
-	return c.growTransaction(tx, 0)
+	return c.growTransaction(tx, 0, settlementBytes)
 }
 
 func (c *connection) endTransaction(name string) {
@@ -112,20 +119,23 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	if limit := c.conn.Config.TxMessageMax; limit > 0 && tx.publishes.Len() >= limit {
 		return mq.Errorf(mq.PreconditionFailed, "transaction has reached the maximum of %d uncommitted publishes", limit)
 	}
-	staged, bytes := stagedSends{count: 1, receipt: r}, frontend.ItemBytes+len(p.Content)+len(r.id)
+	staged, metadata := stagedSends{count: 1, receipt: r}, frontend.ItemBytes+len(r.id)
 	if d.kind == kindQueue {
 		staged.destination, staged.declaration = destination{kind: d.kind, key: strings.Clone(d.key)}, declaringHeaders(f)
+		metadata += len(d.key)
 		for _, h := range staged.declaration.Headers {
-			bytes += frontend.ItemBytes + len(h.Name) + len(h.Value)
+			metadata += frontend.ItemBytes + len(h.Name) + len(h.Value)
 		}
 	}
+	bytes := len(p.Content) + metadata
 	if last := len(tx.sends) - 1; last >= 0 && tx.sends[last].canInclude(&staged) {
 		tx.sends[last].count++
+		metadata = 0
 	} else {
 		tx.sends = append(tx.sends, staged)
 	}
 	c.transactions.publishes.Add(1)
-	if err := c.growTransaction(tx, bytes); err != nil {
+	if err := c.growTransaction(tx, bytes, metadata); err != nil {
 		return err
 	}
 	return tx.publishes.Add(c.conn.Context(), p, c.session.Flush)
