@@ -107,11 +107,12 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 		return nil
 	}
 	w := newOutcomeWaiter()
-	err := publishes.Commit(ctx, func(p *mq.Publish) error {
+	err := publishes.Commit(ctx, func(ctx context.Context, p *mq.Publish) error {
 		p.Confirm = w
 		w.pending.Add(1)
 		outcome, err := s.ch.PublishStaged(ctx, p)
 		if err != nil {
+			w.pending.Add(-1) // Commit may retry
 			return err
 		}
 		if outcome == mq.Unroutable && p.Mandatory {

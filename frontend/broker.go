@@ -71,6 +71,7 @@ type BrokerSession interface {
 	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct
 	// reply. It blocks while an outbox is full, while an alarm is raised, and while this node
 	// refreshes its metadata; in the last case p.Prompt makes it return mq.Postponed instead.
+	// If p.Waits cancels ctx, Publish returns that error, and no queue has received the message.
 	// If the metadata leader is out of reach, it keeps a p.Unconfirmed message and returns mq.Pending.
 	// It does not retain p. It retains p.Content unless it sets p.Copied.
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)

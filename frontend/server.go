@@ -38,6 +38,7 @@ type Server struct {
 	wheel      timerWheel      // runs heartbeats
 	spare      *budget.Account // see spareBytes
 	txLoads    *budget.Account // see txLoadBytes
+	txBlocked  *budget.Account // see txBlockedBytes
 	txMetadata atomic.Int64    // bytes; see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
@@ -50,7 +51,8 @@ type Server struct {
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
 	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
-	s.spare, s.txLoads = budget.NewAccount(spareBytes), budget.NewAccount(txLoadBytes)
+	s.spare = budget.NewAccount(spareBytes)
+	s.txLoads, s.txBlocked = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.Configure(c)
 	return s
 }

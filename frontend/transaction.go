@@ -2,7 +2,6 @@ package frontend
 
 import (
 	"context"
-	"encoding/binary"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -18,8 +17,6 @@ const (
 	// txGuaranteedBytes is how much of messages, and how much of metadata, the transactions of a connection
 	// may keep in memory whatever other connections hold.
 	txGuaranteedBytes = 16 << 10
-	// txLoadBytes limits the messages that all commits together have read back from disk.
-	txLoadBytes = 2 << 20
 	// txAlarmPoll is how often a transaction checks whether an alarm has ended.
 	txAlarmPoll = 100 * time.Millisecond
 
@@ -110,11 +107,15 @@ func (t *Transaction) countMetadata(bytes int64) {
 	t.channel.conn.server.txMetadata.Add(bytes)
 }
 
+// PublishFunc passes a message and the context to Channel.PublishStaged, and must not replace p.Waits. If it
+// returns the context's error, it may be called again for the same message.
+type PublishFunc func(ctx context.Context, p *mq.Publish) error
+
 // Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
-func (t *Transaction) Commit(ctx context.Context, publish func(*mq.Publish) error) error {
+func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 	defer t.Discard()
 	for i := range t.resident {
-		if err := publish(&t.resident[i]); err != nil {
+		if err := publish(ctx, &t.resident[i]); err != nil {
 			return err
 		}
 	}
@@ -152,62 +153,4 @@ func (ch *Channel) trackTransaction(t *Transaction) {
 		ch.transactions = map[*Transaction]struct{}{}
 	}
 	ch.transactions[t] = struct{}{}
-}
-
-// spooledHead precedes the content of a message in the spool.
-type spooledHead struct {
-	ContentBytes          uint32
-	ExpirationMs          int64
-	Priority              uint8
-	Mandatory, Persistent bool
-}
-
-func (t *Transaction) store(p *mq.Publish) error {
-	if t.spooled == nil {
-		t.spooled, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
-	}
-	head, err := binary.Append(nil, binary.BigEndian, &spooledHead{uint32(len(p.Content)), p.ExpirationMs, p.Priority, p.Mandatory, p.Persistent})
-	if err == nil {
-		err = t.spooled.Append(head)
-	}
-	if err == nil {
-		err = t.spooled.Append(p.Content)
-	}
-	if p.Mark != nil {
-		t.marks[t.spooledCount] = p.Mark
-	}
-	t.spooledCount++
-	return err
-}
-
-// publishSpooled reads the next message back. Its memory is not from the account of transactions, which
-// other clients can keep full, nor from that of publishes, which this connection's reader may hold.
-func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish func(*mq.Publish) error) error {
-	var head spooledHead
-	encoded := make([]byte, binary.Size(&head))
-	if err := t.spooled.Take(encoded); err != nil {
-		return err
-	}
-	if _, err := binary.Decode(encoded, binary.BigEndian, &head); err != nil {
-		return err
-	}
-	if loads, bytes := t.channel.conn.server.txLoads, int64(head.ContentBytes); bytes > ReserveAbove {
-		if !loads.TryReserve(bytes) {
-			t.channel.conn.session.Flush() // the earlier messages must not wait
-			if err := loads.Reserve(ctx, bytes); err != nil {
-				return err
-			}
-		}
-		defer loads.Release(bytes)
-		t.account().Add(bytes)
-		defer t.account().Release(bytes)
-	}
-	p := mq.Publish{
-		Content:      make(mq.Content, head.ContentBytes),
-		ExpirationMs: head.ExpirationMs, Priority: head.Priority, Mandatory: head.Mandatory, Persistent: head.Persistent, Mark: mark,
-	}
-	if err := t.spooled.Take(p.Content); err != nil {
-		return err
-	}
-	return publish(&p)
 }

@@ -77,7 +77,9 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	}
 	b := s.broker
 	if b.Alarm != nil {
-		b.Alarm(p.Waits)
+		if b.Alarm(p.Waits); ctx.Err() != nil {
+			return 0, ctx.Err()
+		}
 	}
 	b.mu.Lock()
 	to, err := b.route(string(p.Content.Exchange()), string(p.Content.RoutingKey()))

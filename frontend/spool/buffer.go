@@ -24,18 +24,26 @@ func (b *Buffer) Append(p []byte) error {
 	return nil
 }
 
-// Take fills p with the oldest bytes, and removes them. The Buffer must have that many.
-func (b *Buffer) Take(p []byte) error {
-	for len(p) > 0 {
-		piece, err := b.backlog.peek(&b.spool.file, p)
+// Peek fills p with the oldest bytes. The Buffer must have that many.
+func (b *Buffer) Peek(p []byte) error {
+	for rest := b.backlog; len(p) > 0; rest.blocks, rest.start = rest.blocks[1:], 0 {
+		piece, err := rest.peek(&b.spool.file, p)
 		if err != nil {
 			return err
 		}
-		b.backlog.discard(&b.spool.file, len(piece))
-		b.count(-int64(len(piece)))
 		p = p[len(piece):]
 	}
 	return nil
+}
+
+// Discard removes the oldest n bytes. The Buffer must have that many.
+func (b *Buffer) Discard(n int) {
+	b.count(-int64(n))
+	for n > 0 {
+		piece := min(n, b.backlog.firstBytes())
+		b.backlog.discard(&b.spool.file, piece)
+		n -= piece
+	}
 }
 
 // Clear removes all bytes.

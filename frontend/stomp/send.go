@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"context"
 	"errors"
 
 	"warren/frontend"
@@ -46,7 +47,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	p.Unconfirmed = !r.requested
 	outcome, err := c.channel.Publish(c.conn.Context(), p)
 	if err == nil && outcome == mq.Unroutable && remembered {
-		outcome, err = c.republish(p, f, d)
+		outcome, err = c.republish(c.conn.Context(), p, f, d)
 	}
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 
 // republish declares a /queue destination that was deleted after this connection had declared it, and
 // publishes again. Otherwise the client would get receipts for messages that no queue stores.
-func (c *connection) republish(p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
+func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
 	delete(c.declared, d.key)
 	if err := c.declareOnce(f, d); err != nil {
 		if rejected, ok := errors.AsType[*fault](err); ok { // later responses would wait for this message
@@ -70,7 +71,7 @@ func (c *connection) republish(p *mq.Publish, f *wire.Frame, d destination) (mq.
 		}
 		return 0, err
 	}
-	return c.channel.PublishStaged(c.conn.Context(), p)
+	return c.channel.PublishStaged(ctx, p)
 }
 
 // compose converts a SEND into a message, in pooled memory if the caller does not keep it.

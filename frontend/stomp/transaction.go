@@ -179,18 +179,22 @@ func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 // commit settles only after the confirms, so that a refused message leaves the deliveries unacknowledged.
 func (c *connection) commit(tx *transaction, r receipt) error {
 	sends, done := tx.sends, 0
-	err := tx.publishes.Commit(c.conn.Context(), func(p *mq.Publish) error {
+	tag, retry := uint64(0), false
+	err := tx.publishes.Commit(c.conn.Context(), func(ctx context.Context, p *mq.Publish) error {
 		staged := &sends[0]
+		if !retry {
+			tag = c.out.expect(publishWithReceipt)
+		}
+		p.Confirm, p.Tag = c.out, tag
+		outcome, err := c.channel.PublishStaged(ctx, p)
+		if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
+			outcome, err = c.republish(ctx, p, staged.declaration, staged.destination)
+		}
+		if retry = err != nil; retry {
+			return err
+		}
 		if done++; done == staged.count {
 			sends, done = sends[1:], 0
-		}
-		p.Confirm, p.Tag, p.Waits = c.out, c.out.expect(publishWithReceipt), c.onAlarm
-		outcome, err := c.channel.PublishStaged(c.conn.Context(), p)
-		if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
-			outcome, err = c.republish(p, staged.declaration, staged.destination)
-		}
-		if err != nil {
-			return err
 		}
 		if outcome != mq.Pending {
 			c.out.Confirm(p.Tag, outcome)

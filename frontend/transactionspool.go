@@ -1,0 +1,165 @@
+package frontend
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"warren/internal/budget"
+	"warren/mq"
+)
+
+// A commit reads spooled messages back one at a time. Their memory is not from the account of transactions,
+// which other clients can keep full, nor from that of publishes, which this connection's reader may hold.
+//
+// All commits share txLoadBytes, so one that waits for its destination moves its message to txBlockedBytes.
+// If those are in use too, a commit that an alarm blocks drops the message from memory and retries. One that
+// waits for an outbox cannot, because other queues may have the message already. That wait ends when the leader
+// makes progress or the message is rejected.
+
+const (
+	// txLoadBytes limits the messages that running commits have read back.
+	txLoadBytes = 2 << 20
+	// txBlockedBytes limits the messages that blocked commits have read back.
+	txBlockedBytes = 8 << 20
+	// txBlockedAfter is how long a publish may take before it counts as blocked.
+	txBlockedAfter = time.Second
+	// txRetryInterval is how long a commit waits before it reads a dropped message again.
+	txRetryInterval = 5 * time.Second
+)
+
+// spooledHead precedes the content of a message in the spool.
+type spooledHead struct {
+	ContentBytes          uint32
+	ExpirationMs          int64
+	Priority              uint8
+	Mandatory, Persistent bool
+}
+
+func (t *Transaction) store(p *mq.Publish) error {
+	if t.spooled == nil {
+		t.spooled, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
+	}
+	head, err := binary.Append(nil, binary.BigEndian, &spooledHead{uint32(len(p.Content)), p.ExpirationMs, p.Priority, p.Mandatory, p.Persistent})
+	if err == nil {
+		err = t.spooled.Append(head)
+	}
+	if err == nil {
+		err = t.spooled.Append(p.Content)
+	}
+	if p.Mark != nil {
+		t.marks[t.spooledCount] = p.Mark
+	}
+	t.spooledCount++
+	return err
+}
+
+// publishSpooled publishes the next spooled message, and removes it.
+func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish PublishFunc) error {
+	var head spooledHead
+	encoded := make([]byte, binary.Size(&head))
+	if err := t.spooled.Peek(encoded); err != nil {
+		return err
+	}
+	t.spooled.Discard(len(encoded))
+	if _, err := binary.Decode(encoded, binary.BigEndian, &head); err != nil {
+		return err
+	}
+	defer t.spooled.Discard(int(head.ContentBytes))
+	load := func(ctx context.Context, waits func(reason string)) error {
+		p := mq.Publish{
+			Content: make(mq.Content, head.ContentBytes), Mark: mark, Waits: waits,
+			ExpirationMs: head.ExpirationMs, Priority: head.Priority, Mandatory: head.Mandatory, Persistent: head.Persistent,
+		}
+		if err := t.spooled.Peek(p.Content); err != nil {
+			return err
+		}
+		return publish(ctx, &p)
+	}
+	if head.ContentBytes <= ReserveAbove {
+		return load(ctx, nil)
+	}
+	return t.publishLarge(ctx, int64(head.ContentBytes), load)
+}
+
+// loadFunc reads a spooled message and publishes it, with waits as mq.Publish.Waits.
+type loadFunc func(ctx context.Context, waits func(reason string)) error
+
+// publishLarge repeats tryPublishLarge until the message is published or fails.
+func (t *Transaction) publishLarge(ctx context.Context, bytes int64, load loadFunc) error {
+	c, held := t.channel.conn, false
+	onAlarm := func(reason string) {
+		if !held { // the connection stays blocked between attempts
+			held = true
+			c.BeginHold(reason)
+		}
+	}
+	defer func() {
+		if held {
+			c.EndHold()
+		}
+	}()
+	for {
+		if dropped, err := t.tryPublishLarge(ctx, bytes, load, onAlarm); !dropped {
+			return err
+		}
+		select {
+		case <-time.After(txRetryInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// tryPublishLarge calls load under a reservation. It reports whether it dropped the message because of an alarm.
+func (t *Transaction) tryPublishLarge(ctx context.Context, bytes int64, load loadFunc, onAlarm func(reason string)) (dropped bool, err error) {
+	c := t.channel.conn
+	if !c.server.txLoads.TryReserve(bytes) {
+		c.session.Flush() // the earlier messages must not wait
+		if err := c.server.txLoads.Reserve(ctx, bytes); err != nil {
+			return false, err
+		}
+	}
+	r := &loadReservation{account: c.server.txLoads, bytes: bytes}
+	defer r.release()
+	t.account().Add(bytes)
+	defer t.account().Release(bytes)
+	defer time.AfterFunc(txBlockedAfter, func() { r.moveTo(c.server.txBlocked) }).Stop()
+
+	attempt, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err = load(attempt, func(reason string) {
+		if onAlarm(reason); !r.moveTo(c.server.txBlocked) {
+			dropped = true
+			cancel()
+		}
+	})
+	return dropped && errors.Is(err, context.Canceled), err
+}
+
+// loadReservation is the memory of a message that a commit has read back. It is safe for concurrent use.
+type loadReservation struct {
+	mu      sync.Mutex
+	account *budget.Account // nil after release
+	bytes   int64
+}
+
+// moveTo moves the reservation to an account that has space, and reports whether it is there.
+func (r *loadReservation) moveTo(to *budget.Account) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.account != nil && r.account != to && to.TryReserve(r.bytes) {
+		r.account.Release(r.bytes)
+		r.account = to
+	}
+	return r.account == to
+}
+
+func (r *loadReservation) release() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.account.Release(r.bytes)
+	r.account = nil
+}
