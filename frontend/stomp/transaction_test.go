@@ -1,68 +1,86 @@
 package stomp_test
 
 import (
-	"runtime"
+	"log/slog"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
-	"warren/node"
+	"warren/frontend"
+	"warren/frontend/frontendtest"
+	"warren/frontend/spool"
+	"warren/frontend/stomp"
+	"warren/internal/budget"
 )
 
-// shareBytes is the share of transactions under withSmallBudget.
-const shareBytes = 9 << 20
+// shareBytes is the limit of the account that connectWithShare returns.
+const shareBytes = 1 << 20
 
-func withSmallBudget(c *node.Config) { c.MemoryHighWatermarkBytes = 150 << 20 }
-
-func liveHeapBytes() int64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
+// connectWithShare connects to a fake broker, and returns the account of its transactions.
+func connectWithShare(t *testing.T) (*client, *budget.Account) {
+	b := budget.New(0)
+	b.Override(budget.Transactions, shareBytes)
+	s := spool.New(filepath.Join(t.TempDir(), "spool"), b.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
+	nc := frontendtest.Pipe(t, frontendtest.New(), frontend.Config{Budget: b, Spool: s}, stomp.New(stomp.Config{}))
+	return broker{t: t}.wrap(nc).login(), b.Account(budget.Transactions)
 }
 
 func TestManySmallTransactionsStayNearTheirShare(t *testing.T) {
-	onNode(t, withSmallBudget, func(t *testing.T, b broker) {
-		c, body := b.connect(), strings.Repeat("x", 14_000)
-		before := liveHeapBytes()
-		for i := range 4000 {
+	synctest.Test(t, func(t *testing.T) {
+		c, account := connectWithShare(t)
+		for i := range 400 {
 			name := "transaction:" + strconv.Itoa(i)
-			c.send("BEGIN", "", name)
-			c.send("SEND", body, "destination:/topic/news", name)
+			c.do("BEGIN", "", name)
+			c.send("SEND", strings.Repeat("x", 14_000), "destination:/queue/q", name)
 		}
-		c.do("BEGIN", "", "transaction:last")
-		if grown := liveHeapBytes() - before; grown > 2*shareBytes {
-			t.Errorf("one connection keeps %d MiB in memory", grown>>20)
+		if synctest.Wait(); account.Used() > 2*shareBytes {
+			t.Errorf("one connection keeps %d bytes in memory", account.Used())
 		}
+		c.Close()
+		synctest.Wait()
+		equal(t, "bytes after the disconnect", account.Used(), 0)
 	})
 }
 
-func TestTransactionMetadataIsLimitedAndReleased(t *testing.T) {
+func TestTransactionMetadataIsLimited(t *testing.T) {
 	const textBytes = 32 << 10
-	text := strings.Repeat("x", textBytes)
-	for name, stage := range map[string]func(c *client, unique string){
-		"names": func(c *client, unique string) { c.send("BEGIN", "", "transaction:"+unique) },
-		"receipts": func(c *client, unique string) {
-			c.send("SEND", "", "destination:/topic/news", "transaction:t", "receipt:"+unique)
+	for name, encode := range map[string]func(text string) string{
+		"names": func(text string) string { return frame("BEGIN", "", "transaction:"+text) },
+		"receipts": func(text string) string {
+			return frame("SEND", "", "destination:/queue/q", "transaction:t", "receipt:"+text)
 		},
-		"declarations": func(c *client, unique string) {
-			c.send("SEND", "", "destination:/queue/q", "transaction:t", "x-note:"+unique)
+		"declarations": func(text string) string {
+			return frame("SEND", "", "destination:/queue/q", "transaction:t", "x-note:"+text)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onNode(t, withSmallBudget, func(t *testing.T, b broker) {
-				begin := func(frames int) *client {
-					c := b.connect()
-					c.fill("/queue/q", "declares the queue")
-					c.do("BEGIN", "", "transaction:t")
-					for i := range frames {
-						stage(c, strconv.Itoa(i)+text)
-					}
-					return c
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := connectWithShare(t)
+				c.do("BEGIN", "", "transaction:t")
+				var frames []byte
+				for i := range shareBytes / textBytes {
+					frames = append(frames, encode(strconv.Itoa(i)+strings.Repeat("x", textBytes))...)
 				}
-				begin(shareBytes/textBytes).expectFatal("precondition_failed", "no memory for more open transactions")
-				begin(shareBytes/textBytes/2).do("ABORT", "", "transaction:t")
+				go func() { _, _ = c.Write(frames) }() // the server may stop reading
+				c.expectError("precondition_failed", "no memory for more open transactions")
 			})
 		})
 	}
+}
+
+func TestEndedTransactionsReleaseTheirMetadata(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, account := connectWithShare(t)
+		name := "transaction:" + strings.Repeat("x", shareBytes/32)
+		for range 64 {
+			for _, end := range []string{"COMMIT", "ABORT"} {
+				c.do("BEGIN", "", name)
+				c.do(end, "", name)
+			}
+		}
+		synctest.Wait()
+		equal(t, "reserved bytes", account.Used(), 0)
+	})
 }
