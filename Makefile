@@ -104,21 +104,21 @@ bitrot: ## flip one bit in every file of a stopped node, TRIALS=200 times; SEED=
 	TRIALS=$(TRIALS) go test -count=1 -v -timeout 12h -run TestFlippedBitsInEveryFile ./node
 
 bench-backlog: build ## measure memory, rates, restart time and disk use with MESSAGES=20000000 of BYTES=100 in one queue
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestADeepQueue ./test/bench/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),20000000) $(SCALE) -run TestDeepQueue ./test/bench/scale
 
 bench-queues: build ## measure declare rate, memory, idle CPU and restart time with QUEUES=50000 durable queues
 	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),50000) $(SCALE) -run TestManyQueues ./test/bench/scale
 
 bench-drain: ROUNDS = 3
 bench-drain: build ## compare draining MESSAGES=2000000 of BYTES=100 from disk and from memory
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAColdBacklog ./test/bench/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),2000000) ROUNDS=$(ROUNDS) $(SCALE) -run TestColdBacklog ./test/bench/scale
 
 bench-import: build ## measure import time, restart time and memory with QUEUES=100000 durable queues and as many bindings
 	WARREN_BINARY=$(CURDIR)/bin/warren QUEUES=$(or $(QUEUES),100000) $(SCALE) -run TestImportOfManyQueues ./test/bench/scale
 
 bench-churn: TIME = 6s
 bench-churn: build ## measure short-lived subscribers, and how SUBSCRIBERS=10000 that reconnect slow a publisher
-	WARREN_BINARY=$(CURDIR)/bin/warren SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(TIME) $(SCALE) -run 'TestShortLived|TestAStorm' ./test/bench/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren SUBSCRIBERS=$(or $(SUBSCRIBERS),10000) TIME=$(TIME) $(SCALE) -run 'TestShortLived|TestSubscriberStorm' ./test/bench/scale
 
 bench-connections: build ## measure CPU and memory with CONNECTIONS=10000 idle connections to one node
 	WARREN_BINARY=$(CURDIR)/bin/warren CONNECTIONS=$(or $(CONNECTIONS),10000) $(SCALE) -run TestIdleConnections ./test/bench/scale
@@ -130,11 +130,11 @@ bench-delays: build ## measure restart time, lateness and memory with MESSAGES=1
 	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),1000000) $(SCALE) -run TestDelayedMessages ./test/bench/scale
 
 bench-large: build ## measure how MESSAGES=8 messages of BYTES=134217728 delay other queues in their Raft group
-	WARREN_BINARY=$(CURDIR)/bin/warren BYTES=$(or $(BYTES),134217728) MESSAGES=$(or $(MESSAGES),8) $(SCALE) -run TestALargeMessage ./test/bench/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren BYTES=$(or $(BYTES),134217728) MESSAGES=$(or $(MESSAGES),8) $(SCALE) -run TestLargeMessage ./test/bench/scale
 
 bench-shovel: ROUNDS = 3
 bench-shovel: build ## shovel MESSAGES=200000 between two clusters; also from RABBITMQ_URL= and RABBITMQ_HTTP= to RABBITMQ_DESTINATION=
-	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(ROUNDS) $(SCALE) -run TestAShovel ./test/bench/scale
+	WARREN_BINARY=$(CURDIR)/bin/warren MESSAGES=$(or $(MESSAGES),200000) ROUNDS=$(ROUNDS) $(SCALE) -run TestShovel ./test/bench/scale
 
 bench-streams: TIME = 10s
 bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PARTS=rates,readers,length; other brokers: BROKER=host:5552,… BROKER_PIDS=

@@ -208,7 +208,7 @@ func TestRestoreServerNamedDurableQueue(t *testing.T) {
 	}
 }
 
-func TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored(t *testing.T) {
+func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restores 70 MB of definitions")
 	}

@@ -14,7 +14,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// fatalChildEnv holds the disk's failure mode in the child process that TestADiskThatFailsEndsTheProcess
+// fatalChildEnv holds the disk's failure mode in the child process that TestDiskFailureEndsProcess
 // starts.
 const fatalChildEnv = "WARREN_TEST_DISK"
 
@@ -22,7 +22,7 @@ const fatalChildEnv = "WARREN_TEST_DISK"
 func TestFatalChild(t *testing.T) {
 	disk := os.Getenv(fatalChildEnv)
 	if disk == "" {
-		t.Skip("only for TestADiskThatFailsEndsTheProcess")
+		t.Skip("only for TestDiskFailureEndsProcess")
 	}
 	n := &Node{slog: slog.New(slog.NewTextHandler(os.Stderr, nil))}
 	fs := vfs.NewMem()
@@ -49,7 +49,7 @@ func TestFatalChild(t *testing.T) {
 }
 
 // The exit code lets a supervisor distinguish a hung disk from other failures.
-func TestADiskThatFailsEndsTheProcess(t *testing.T) {
+func TestDiskFailureEndsProcess(t *testing.T) {
 	for disk, want := range map[string]struct {
 		code int
 		logs []string

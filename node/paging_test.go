@@ -54,7 +54,7 @@ func (r *testNode) segments() []string {
 	return names
 }
 
-func TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt(t *testing.T) {
+func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

@@ -61,7 +61,7 @@ func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
 	}
 }
 
-func TestANodeThatWasDownPullsBodiesAndLeadsWithThem(t *testing.T) {
+func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
 	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

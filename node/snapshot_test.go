@@ -24,7 +24,7 @@ func (r *testNode) snapshot(id mq.GroupID) {
 	}
 }
 
-func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
+func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
@@ -62,7 +62,7 @@ func TestANodeRestartsFromASnapshotWithoutReadingBodies(t *testing.T) {
 	}
 }
 
-func TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot(t *testing.T) {
+func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
 	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20

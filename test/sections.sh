@@ -54,17 +54,17 @@ CLIENTS=test/compat/clients
 # The unit sections omit the following tests, so that any skip that they report is a real gap.
 # Packages whose tests start real nodes, except for the tests in SHORT_TESTS and the unit tests of envelope:
 PROCESS_PACKAGES='(bench|compat|faults|install)/(amplification|chaos|conform|contract|envelope|failover|growth|image|links|migration|partition|rabbitmq|scale|torture|up|upgrade)|harness/nemesis'
-SHORT_TESTS='^(TestAWallClockCanBeSet|TestTheManifestIsMadeOfTheChartAsItIs)$'
+SHORT_TESTS='^(TestShiftWallClock|TestManifestMatchesChart)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestModelAgainstRabbitMQ)$'
 # Tests that another section runs:
 SECTION_TESTS='^(TestTorture.*|Test(Stored|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
-EXHAUSTIVE_TESTS='^(TestABackupWithMoreDefinitionsThanARequestHoldsIsRestored|TestRefusalsBeforeADelayedRedeliveryDoubleNothing)$'
+EXHAUSTIVE_TESTS='^(TestRestoreDefinitionsLargerThanRequest|TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates)$'
 RACE_TESTS='^TestPoolSurvivesFailedJob$/^race$'
 # The slowest unit tests, which the race section runs and the quick run omits:
-SLOW_TESTS='^(TestADamagedReplicaHandsItsLeadershipOverAndIsRebuilt'
-SLOW_TESTS+='|TestANodeRestartsFromASnapshotWithoutReadingBodies|TestAFollowerThatLagsBehindTheLogGetsTheBodiesOfASnapshot'
-SLOW_TESTS+='|TestANodeThatWasDownPullsBodiesAndLeadsWithThem|TestInjectAndHeal)$'
+SLOW_TESTS='^(TestDamagedLeaderStepsDownAndIsRebuilt'
+SLOW_TESTS+='|TestRestartFromSnapshotReadsNoBodies|TestLaggingFollowerGetsSnapshotBodies'
+SLOW_TESTS+='|TestRestartedNodePullsBodiesAndLeads|TestInjectAndHeal)$'
 
 export WARREN_BINARY="$PWD/bin/warren"
 export PIP_NO_CACHE_DIR=1 # pip must not write outside the checkout

@@ -203,7 +203,7 @@ func TestStartRejectsDiscardingPolicy(t *testing.T) {
 }
 
 // A queue remembers 65536 keys of closed channels, so a link must not close its channel at each refusal.
-func TestRefusalsBeforeADelayedRedeliveryDoubleNothing(t *testing.T) {
+func TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates(t *testing.T) {
 	run(t, func(p pair) {
 		const count, delay = 80_000, 10 * time.Minute
 		p.old.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": delay.Milliseconds()})

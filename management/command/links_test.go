@@ -11,7 +11,7 @@ import (
 	"warren/management/managementtest"
 )
 
-func TestAShovelIsSetListedAndDeleted(t *testing.T) {
+func TestShovelSetListDelete(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
 	if _, err := n.Execute(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {

@@ -25,7 +25,7 @@ const (
 // backlogBytes returns the size of the messages.
 func backlogBytes() int { return envInt("BYTES", 100) }
 
-func TestADeepQueueTakesBoundedMemoryAndComesOutInOrder(t *testing.T) {
+func TestDeepQueueMemoryAndOrder(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
 	m.watch()
@@ -49,7 +49,7 @@ func TestADeepQueueTakesBoundedMemoryAndComesOutInOrder(t *testing.T) {
 	}
 }
 
-func TestAColdBacklogDrainsLikeAHotOne(t *testing.T) {
+func TestColdBacklogDrainRate(t *testing.T) {
 	if os.Getenv(roundsEnv) == "" {
 		t.Skip("run make bench-drain")
 	}

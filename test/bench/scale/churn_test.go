@@ -96,7 +96,7 @@ func received(c *harness.Cluster) float64 {
 	return count
 }
 
-func TestAStormOfSubscribers(t *testing.T) {
+func TestSubscriberStorm(t *testing.T) {
 	if os.Getenv(subscribersEnv) == "" {
 		t.Skip("run make bench-churn")
 	}

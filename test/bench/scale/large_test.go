@@ -30,7 +30,7 @@ const (
 	maxPlacementAttempts = 100 // to place a queue in the same group as the large queue
 )
 
-func TestALargeMessageHoldsNobodyUp(t *testing.T) {
+func TestLargeMessageLatency(t *testing.T) {
 	size, count := envInt(bytesEnv, defaultLargeBytes), envInt(largeEnv, defaultLargeCount)
 	t.Setenv("WARREN_MAX_MESSAGE_SIZE", strconv.Itoa(size))
 	c := startCluster(t)

@@ -24,7 +24,7 @@ const shovelGoal = 3
 type shovelEnds struct{ source, sourceHTTP, destination string }
 
 // The shovel runs in the source cluster with its default settings, and moves a backlog.
-func TestAShovelBetweenTwoClusters(t *testing.T) {
+func TestShovelBetweenTwoClusters(t *testing.T) {
 	messages, rounds := envInt("MESSAGES", 0), envInt(roundsEnv, 1)
 	if messages == 0 {
 		t.Skip("run it with make bench-shovel")

@@ -31,7 +31,7 @@ func (c *fixture) wantBody(what string, got amqp.Delivery, want []byte) {
 	}
 }
 
-func TestALargeMessageComesWholeToEveryNode(t *testing.T) {
+func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.6")
 	q, body := c.queue("q", nil), largeBody(c)
 	from := c.channel()

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestAWallClockCanBeSet briefly shifts the wall clock of the test process.
-func TestAWallClockCanBeSet(t *testing.T) {
+// TestShiftWallClock briefly shifts the wall clock of the test process.
+func TestShiftWallClock(t *testing.T) {
 	const ahead = 5 * time.Hour
 	before := time.Now()
 	err := shiftClock(os.Getpid(), ahead)

@@ -207,7 +207,7 @@ func (p *pod) preStop(ctx context.Context, extraArgs ...string) error {
 	return nil
 }
 
-func TestTheManifestIsMadeOfTheChartAsItIs(t *testing.T) {
+func TestManifestMatchesChart(t *testing.T) {
 	var files []string
 	err := filepath.WalkDir(chart, func(path string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
