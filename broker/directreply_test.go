@@ -313,15 +313,29 @@ func (s *client) awaitingFetch(t *testing.T, lender *testNode, to mq.Sink) (mq.C
 func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 	withStalledLender(t, func(t *testing.T, home, lender *testNode, _ func()) {
 		s, body, before := home.open(t), strings.Repeat("x", 64<<10), liveHeap()
-		for range 8 {
+		const requesters = 3
+		for range requesters {
 			_, name := s.awaitingFetch(t, lender, discardingSink{})
-			for range 100 {
+			for range 500 {
 				s.reply(t, name, body, false)
 			}
 		}
 		// The bodies that are being fetched take about one more share, on both nodes together.
-		if grown, limit := int64(liveHeap()-before), 3*home.peers.Flow.Account.Limit(); grown > limit {
+		if grown, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); grown > limit {
 			t.Errorf("heap grew by %d KiB, want at most %d", grown>>10, limit>>10)
+		}
+	})
+}
+
+func TestRepliesWithinCreditSurviveFullBacklog(t *testing.T) {
+	withStalledLender(t, func(t *testing.T, home, lender *testNode, _ func()) {
+		s := home.open(t)
+		_, name := s.awaitingFetch(t, lender, discardingSink{})
+		for range 20 {
+			s.reply(t, name, strings.Repeat("x", 200<<10), false)
+		}
+		if dropped := home.Stats().RepliesDropped; dropped != 0 {
+			t.Errorf("%d replies dropped, want none", dropped)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 // Replies are passed immediately to the requester's connection, which spools unread output. A requester may
 // always have as much unread as a consumer's link credit. Beyond that, replies are dropped if it has stopped
-// reading, or has unreadBytesMax unread.
+// reading, has unreadBytesMax unread, or has a full backlog.
 const (
 	creditMessages = dispatch.LinkMessages
 	creditBytes    = dispatch.LinkBytes
@@ -49,7 +49,7 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	within := r.messages.Load() < creditMessages && r.bytes.Load() < creditBytes
-	if r.ended || r.stalled || r.backlog.isFull() || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
+	if r.ended || r.stalled || !within && r.backlog.isFull() || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
 		r.hub.drop(body)
 		return
 	}
