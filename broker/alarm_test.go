@@ -118,9 +118,11 @@ func TestBlockedPublishCancelled(t *testing.T) {
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
+	if in, _ := h.nodes[0].ExchangeStats("/", ""); in != 0 {
+		t.Errorf("the exchange counts %d messages, want none: a caller may publish the message again", in)
+	}
 }
 
-// A node's lane to itself is closed if too much is queued on it, which is likely under memory pressure.
 func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	n := newCluster(t, 1, 1).nodes[0]
 	n.SetAlarm("low on memory")

@@ -117,6 +117,12 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 		return 0, err
 	}
 	targets := routed.Targets
+	// The wait precedes all effects, because a caller may cancel it and publish the message again.
+	if blockable && s.home.Alarms.Raised() && len(targets) > 0 {
+		if err := s.awaitAlarms(ctx, targets, p.Waits); err != nil {
+			return 0, err
+		}
+	}
 	s.exchanges.Count(s.home.Exchanges, s.vhost, exchangeOf(p), targets)
 	whole := p.Content
 	p.Content = more.Strip(whole)
@@ -137,11 +143,6 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bo
 	if len(targets) == 0 {
 		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
 		return mq.Unroutable, nil
-	}
-	if blockable && s.home.Alarms.Raised() {
-		if err := s.awaitAlarms(ctx, targets, p.Waits); err != nil {
-			return 0, err
-		}
 	}
 	m := route.Message{Flags: priorityFlag(p.Content) | linkFlag(p, targets), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
 	if p.Persistent {
