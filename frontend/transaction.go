@@ -89,10 +89,12 @@ func (t *Transaction) reserve(bytes int64) bool {
 }
 
 // ReserveMetadata counts memory that the protocol keeps for the transaction until Commit or Discard. It cannot
-// be spooled, so it is admitted while messages fill the account, until the node's metadata alone would fill it.
+// be spooled, so it is admitted while messages fill the account, as long as the connection has less
+// metadata than the node's metadata leaves unused. One connection therefore leaves half of the account to others.
 func (t *Transaction) ReserveMetadata(bytes int) error {
 	c, n := t.channel.conn, int64(bytes)
-	if c.txMemory.metadata.Load()+n > txGuaranteedBytes && c.server.txMetadata.Load()+n > t.account().Limit() {
+	unused := t.account().Limit() - c.server.txMetadata.Load()
+	if c.txMemory.metadata.Load()+n > max(txGuaranteedBytes, unused) {
 		return errTxMetadata
 	}
 	t.channel.trackTransaction(t)

@@ -60,7 +60,7 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 				c, _ := connectWithShare(t)
 				c.do("BEGIN", "", "transaction:t")
 				var frames []byte
-				for i := range shareBytes / textBytes {
+				for i := range shareBytes / textBytes * 3 / 4 { // one connection gets half of the share
 					frames = append(frames, encode(strconv.Itoa(i)+strings.Repeat("x", textBytes))...)
 				}
 				go func() { _, _ = c.Write(frames) }() // the server may stop reading
