@@ -64,8 +64,8 @@ func mixedMessages() []amqp091.Publishing {
 	}
 }
 
-// setUpMixed declares queues and a delayed exchange, and publishes to them.
-func setUpMixed(t *testing.T, ch *amqp091.Channel) {
+// createMixedObjects declares queues and a delayed exchange, and publishes to them.
+func createMixedObjects(t *testing.T, ch *amqp091.Channel) {
 	t.Helper()
 	declare(t, ch, "busy")
 	if _, err := ch.QueueDeclare("mixed", true, false, false, false, amqp091.Table{"x-max-priority": int32(5)}); err != nil {
@@ -84,8 +84,8 @@ func setUpMixed(t *testing.T, ch *amqp091.Channel) {
 	}
 }
 
-// wantMixed checks that the objects and messages that setUpMixed created at the given time exist.
-func (r *testNode) wantMixed(ch *amqp091.Channel, createdAt time.Time) {
+// checkMixedObjects checks that the objects and messages that createMixedObjects created at the given time exist.
+func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 	r.t.Helper()
 	for _, i := range []int{1, 0, 2} {
 		d, ok, err := ch.Get("mixed", true)
@@ -109,7 +109,7 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
 	ch, setUpAt := one.channel(), time.Now()
-	setUpMixed(t, ch)
+	createMixedObjects(t, ch)
 	publishing, stop := context.WithCancel(t.Context())
 	defer stop()
 	confirmed := make(chan int)
@@ -135,7 +135,7 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 		t.Errorf("the second time: %q, %v", out, err)
 	}
 	targetCh := target.channel()
-	target.wantMixed(targetCh, setUpAt)
+	target.checkMixedObjects(targetCh, setUpAt)
 	for i := 0; ; i++ {
 		d, ok, err := targetCh.Get("busy", true)
 		if err != nil {

@@ -43,7 +43,7 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 	b.request("POST", resend, edit, 401)
 	b.grant("^$", ".*")
 	b.request("POST", resend, edit, 401)
-	b.request("POST", movesOfFrom, retry, 401)
+	b.request("POST", sourceMovesPath, retry, 401)
 	b.grant(".*", ".*")
 	if body := b.request("POST", resend, `{"exchange":"","routing_key":"to"}`, 400); !strings.Contains(string(body), "user_id") {
 		t.Errorf("another user's user_id: %s", body)

@@ -20,9 +20,9 @@ import (
 	"warren/management/objects"
 )
 
-// unexercised matches the values that are measured, but that the workload on one healthy node does not
+// unaffectedByWorkload matches the values that are measured, but that the workload on one healthy node does not
 // change.
-var unexercised = regexp.MustCompile(`^(` + strings.Join([]string{
+var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
 	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|(fd|sockets)_total|(mem|disk_free)_limit)`,
 	`\S+ (.*\.)?(arguments.*|tags|effective_policy_definition|object_totals\.exchanges)`,
@@ -110,7 +110,7 @@ func (o observations) scrape(n *testNode) {
 func (o observations) unchanged(documented []string) (names []string) {
 	for name, values := range o {
 		only := slices.Collect(maps.Keys(values))
-		if len(only) == 1 && (strings.HasPrefix(only[0], "float64") || only[0] == "node.emptiness true") && !unexercised.MatchString(name) &&
+		if len(only) == 1 && (strings.HasPrefix(only[0], "float64") || only[0] == "node.emptiness true") && !unaffectedByWorkload.MatchString(name) &&
 			!slices.ContainsFunc(documented, func(pattern string) bool { return matchesGlob(pattern, name) }) {
 			names = append(names, name)
 		}

@@ -93,12 +93,12 @@ func (b *moveFixture) request(method, path, body string, want int) []byte {
 	return client.API{URL: b.http, User: "ann", Password: b.password}.Want(b.t, want, method, path, body)
 }
 
-const movesOfFrom = "/api/warren/queues/%2F/from/moves"
+const sourceMovesPath = "/api/warren/queues/%2F/from/moves"
 
 func (b *moveFixture) startMove(order string) (id string) {
 	b.t.Helper()
 	var m api.Move
-	b.must(json.Unmarshal(b.request("POST", movesOfFrom, order, 200), &m))
+	b.must(json.Unmarshal(b.request("POST", sourceMovesPath, order, 200), &m))
 	return m.ID
 }
 
@@ -120,9 +120,9 @@ func (b *moveFixture) wantMove(order string, moved, stayed uint64) api.Move {
 	return m
 }
 
-// wantStop fills the queue, starts a slow move and revokes its permission. The move must fail without losing
+// checkMoveStopsOnRevoke fills the queue, starts a slow move and revokes its permission. The move must fail without losing
 // a message.
-func (b *moveFixture) wantStop(begin func() (id string), revoke func()) {
+func (b *moveFixture) checkMoveStopsOnRevoke(begin func() (id string), revoke func()) {
 	b.t.Helper()
 	const count = 300
 	for range count {
@@ -147,7 +147,7 @@ func TestMoveChecksTopicPermissionForEveryKey(t *testing.T) {
 	b.must(b.guest.QueueBind("to", "#", "amq.topic", false, nil))
 	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
 	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
-	b.request("POST", movesOfFrom, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
+	b.request("POST", sourceMovesPath, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
 	for i, key := range []string{``, `,"routing_key":"open"`} {
 		b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
 		if m := b.wantMove(`{"to":{"exchange":"amq.topic"`+key+`}}`, 1, 2); strings.Contains(m.Reason, "secret") {
@@ -223,10 +223,10 @@ func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
 func TestRefusedMoveDoesNotRevealDestination(t *testing.T) {
 	b := startMoveFixture(t)
 	b.must(b.guest.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
-	b.request("POST", movesOfFrom, `{"to":{"exchange":"inner"}}`, 401)
+	b.request("POST", sourceMovesPath, `{"to":{"exchange":"inner"}}`, 401)
 	b.grant("", ".*")
 	for _, to := range []string{`"queue":"to"`, `"queue":"absent"`, `"exchange":"amq.direct"`, `"exchange":"absent"`, `"origin":true`} {
-		b.request("POST", movesOfFrom, `{"to":{`+to+`}}`, 401)
+		b.request("POST", sourceMovesPath, `{"to":{`+to+`}}`, 401)
 	}
 }
 
@@ -260,7 +260,7 @@ func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := startMoveFixture(t)
-			b.wantStop(b.startSlowMove, func() { revoke(b) })
+			b.checkMoveStopsOnRevoke(b.startSlowMove, func() { revoke(b) })
 			if all := b.source.API.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
 				t.Errorf("the refusals are %+v", all)
 			}
@@ -271,7 +271,7 @@ func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
 func TestCommandMoveStopsWhenAdministratorTagRemoved(t *testing.T) {
 	b := startMoveFixture(t)
 	b.addAnn("administrator")
-	b.wantStop(func() string {
+	b.checkMoveStopsOnRevoke(func() string {
 		b.request("POST", api.ControlPath, `{"verb":"move_messages","vhost":"/","args":["from"],"options":{"to-queue":"to","rate":"20","no-wait":"true"}}`, 200)
 		return b.moveID(1)
 	}, func() { b.administer(meta.UserTags{Name: "ann", Tags: []string{"management"}}) })
@@ -280,7 +280,7 @@ func TestCommandMoveStopsWhenAdministratorTagRemoved(t *testing.T) {
 func TestMoveStopsWhenTokenExpires(t *testing.T) {
 	n, provider := startWithTokens(t)
 	b := newMoveFixture(t, n)
-	b.wantStop(func() string {
+	b.checkMoveStopsOnRevoke(func() string {
 		b.password = provider.Token(map[string]any{
 			"sub": "ann", "exp": time.Now().Add(4 * time.Second).Unix(), "scope": "rabbitmq.tag:management rabbitmq.read:*/* rabbitmq.write:*/*",
 		})
@@ -310,7 +310,7 @@ func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
 			cfg.HTTPLogins.User, cfg.HTTPLogins.VHost = backend.URL+"/user", backend.URL+"/vhost"
 			cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
 			b := newMoveFixture(t, start(t, cfg).awaitReady())
-			b.wantStop(b.startSlowMove, func() { revoked.Store(true) })
+			b.checkMoveStopsOnRevoke(b.startSlowMove, func() { revoked.Store(true) })
 		})
 	}
 }

@@ -44,16 +44,16 @@ const FeatureLevel = meta.LevelNewest
 
 // Intervals and timeouts.
 const (
-	openInterval      = 100 * time.Millisecond // how often the metadata is checked for groups to open
-	reconcileInterval = time.Second            // how often members, leaders and incarnations are reconciled
-	sweepInterval     = time.Minute
-	handOverWait      = 3 * time.Second // for leadership transfers at shutdown
-	leaveWait         = time.Second     // for ending the incarnation; other nodes also detect the shutdown
-	clientsWait       = 5 * time.Second // for connections to end
-	publishesWait     = 3 * time.Second // for the results of publishes without confirms
-	loansWait         = 3 * time.Second // for other nodes to fetch the large messages of their clients
-	closeWait         = 10 * time.Second
-	pollInterval      = 50 * time.Millisecond // for conditions during startup
+	openInterval           = 100 * time.Millisecond // how often the metadata is checked for groups to open
+	reconcileInterval      = time.Second            // how often members, leaders and incarnations are reconciled
+	sweepInterval          = time.Minute
+	leaderTransferTimeout  = 3 * time.Second // for leadership transfers at shutdown
+	endIncarnationTimeout  = time.Second     // for ending the incarnation; other nodes also detect the shutdown
+	closeClientsTimeout    = 5 * time.Second // for connections to end
+	finishPublishesTimeout = 3 * time.Second // for the results of publishes without confirms
+	bodyFetchTimeout       = 3 * time.Second // for other nodes to fetch the large messages of their clients
+	closeTimeout           = 10 * time.Second
+	pollInterval           = 50 * time.Millisecond // for conditions during startup
 )
 
 // Node assembles, starts and stops the parts of one Warren node.
@@ -334,19 +334,19 @@ func (n *Node) phase() error {
 // then connections, then the incarnation.
 func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
 	n.groups.Stop()
-	n.leaders.StepDownAll(shutdownContext(handOverWait))
+	n.leaders.StepDownAll(shutdownContext(leaderTransferTimeout))
 	stopClients()
 	select {
 	case <-ended:
-	case <-time.After(clientsWait):
+	case <-time.After(closeClientsTimeout):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
-	n.broker.FinishPublishes(shutdownContext(publishesWait))
-	n.broker.AwaitLoans(shutdownContext(loansWait))
+	n.broker.FinishPublishes(shutdownContext(finishPublishesTimeout))
+	n.broker.AwaitLoans(shutdownContext(bodyFetchTimeout))
 	n.broker.Close()
-	n.raftMembers.EndIncarnation(shutdownContext(leaveWait))
+	n.raftMembers.EndIncarnation(shutdownContext(endIncarnationTimeout))
 	n.pager.CancelWaits()
-	n.groups.Close(shutdownContext(closeWait))
+	n.groups.Close(shutdownContext(closeTimeout))
 }
 
 // shutdownContext returns a context with timeout d for a shutdown step. It is independent of the node's own
@@ -359,6 +359,6 @@ func shutdownContext(d time.Duration) context.Context {
 
 func (n *Node) closeCluster() {
 	n.pager.CancelWaits()
-	n.logStopError("cluster", n.cluster.Close(shutdownContext(closeWait)))
+	n.logStopError("cluster", n.cluster.Close(shutdownContext(closeTimeout)))
 	n.pager.Close()
 }

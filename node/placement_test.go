@@ -38,8 +38,8 @@ func TestGroupsAddedAsClusterGrows(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady()}
 	await(t, "two groups for each node, with replicas on both", func() bool {
-		each, all := countVotes(t, nodes)
-		return all == 4 && slices.Min(each) == 4
+		votesPerNode, groupCount := countVotes(t, nodes)
+		return groupCount == 4 && slices.Min(votesPerNode) == 4
 	})
 	for _, n := range nodes {
 		n.awaitReady()
@@ -113,12 +113,12 @@ func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
 	nodes = append(nodes, start(t, configure(joinConfig(t, "four", one))).awaitReady())
 	slices.SortStableFunc(nodes[:3], func(a, b *testNode) int { return countLedGroups(b) - countLedGroups(a) })
-	var to []mq.NodeID
+	var replicas []mq.NodeID
 	for _, n := range nodes[1:] {
-		to = append(to, mq.NodeID(n.cluster.ID()))
+		replicas = append(replicas, mq.NodeID(n.cluster.ID()))
 	}
 	nodes[1].stop()
-	if err := nodes[0].groups.Propose(t.Context(), meta.GroupSet{ID: 1, Replicas: to}); err != nil {
+	if err := nodes[0].groups.Propose(t.Context(), meta.GroupSet{ID: 1, Replicas: replicas}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the leader to be removed from the group", func() bool {
@@ -139,8 +139,8 @@ func startFourWithFourGroups(t *testing.T) []*testNode {
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
 	await(t, "each node to lack one group", func() bool {
-		each, all := countVotes(t, nodes)
-		return all == 4 && slices.Min(each) == 3 && slices.Max(each) == 3
+		votesPerNode, groupCount := countVotes(t, nodes)
+		return groupCount == 4 && slices.Min(votesPerNode) == 3 && slices.Max(votesPerNode) == 3
 	})
 	return nodes
 }
@@ -156,34 +156,34 @@ func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
-	queues := mq.GroupID(1)
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, queues)) == 3 })
+	queueGroup := mq.GroupID(1)
+	await(t, "three to vote", func() bool { return len(voters(t, nodes, queueGroup)) == 3 })
 	cfg = joinConfig(t, "four", one)
 	cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 	nodes = append(nodes, start(t, cfg).awaitReady())
 	three := nodes[2]
 	three.stop()
-	left := []*testNode{one, nodes[1], nodes[3]}
+	running := []*testNode{one, nodes[1], nodes[3]}
 	await(t, "the fourth to vote instead of the third", func() bool {
-		ids := voters(t, left, queues)
+		ids := voters(t, running, queueGroup)
 		return len(ids) == 3 && slices.Contains(ids, nodes[3].cluster.ID()) && !slices.Contains(ids, three.cluster.ID())
 	})
 	three = start(t, three.cfg)
 	await(t, "the third to delete its replica", func() bool {
-		return three.groups.Get(queues) == nil && !three.cluster.HasGroup(uint64(queues))
+		return three.groups.Get(queueGroup) == nil && !three.cluster.HasGroup(uint64(queueGroup))
 	})
 	three.awaitReady()
 }
 
 // startThreeVoters starts three nodes that vote in every group. configure applies the same settings to
 // further nodes. A lost node's replicas move immediately.
-func startThreeVoters(t *testing.T, count int) (nodes []*testNode, configure func(Config) Config) {
+func startThreeVoters(t *testing.T, groupCount int) (nodes []*testNode, configure func(Config) Config) {
 	t.Helper()
-	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = count, 0; return c }
+	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = groupCount, 0; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes = []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three to vote", func() bool {
-		for id := groups.Metadata; id <= mq.GroupID(count); id++ {
+		for id := groups.Metadata; id <= mq.GroupID(groupCount); id++ {
 			if len(voters(t, nodes, id)) != 3 {
 				return false
 			}
@@ -198,18 +198,18 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes, configure := startThreeVoters(t, 2)
 	nodes[2].stop()
-	left := nodes[:2:2]
-	await(t, "the others to lead", func() bool { return len(voters(t, left, 1)) == 3 && len(voters(t, left, 2)) == 3 })
-	follower := left[1]
+	running := nodes[:2:2]
+	await(t, "the others to lead", func() bool { return len(voters(t, running, 1)) == 3 && len(voters(t, running, 2)) == 3 })
+	follower := running[1]
 	if _, leads := follower.groups.Get(1).Leading(); leads {
-		follower = left[0]
+		follower = running[0]
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("a message that cannot be read"))
-	four := start(t, configure(joinConfig(t, "four", left[0])))
-	left = append(left, four)
+	four := start(t, configure(joinConfig(t, "four", running[0])))
+	running = append(running, four)
 	await(t, "the fourth to vote instead of the third", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
-			ids := voters(t, left, id)
+			ids := voters(t, running, id)
 			if len(ids) != 3 || !slices.Contains(ids, four.cluster.ID()) || slices.Contains(ids, nodes[2].cluster.ID()) {
 				return false
 			}
@@ -220,7 +220,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 		g := follower.groups.Get(1)
 		return g != nil && follower.groups.CheckUsable(g) == nil
 	})
-	if err := left[0].members.ForgetNode(t.Context(), "three"); err != nil {
+	if err := running[0].members.ForgetNode(t.Context(), "three"); err != nil {
 		t.Errorf("the lost node cannot be forgotten: %v", err)
 	}
 }
@@ -256,8 +256,8 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	to := []mq.NodeID{mq.NodeID(one.cluster.ID()), mq.NodeID(nodes[1].cluster.ID()), mq.NodeID(four.cluster.ID())}
-	if err := one.groups.Propose(t.Context(), meta.GroupSet{ID: 1, Replicas: to}); err != nil {
+	replicas := []mq.NodeID{mq.NodeID(one.cluster.ID()), mq.NodeID(nodes[1].cluster.ID()), mq.NodeID(four.cluster.ID())}
+	if err := one.groups.Propose(t.Context(), meta.GroupSet{ID: 1, Replicas: replicas}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the replica to be closed", func() bool { return three.groups.Get(1) == nil })

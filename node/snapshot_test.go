@@ -109,14 +109,14 @@ func (r *testNode) mustLead(id mq.GroupID, others ...*testNode) {
 		}
 		for _, n := range others {
 			if g := n.groups.Get(id); g != nil {
-				handOverTo(r, g)
+				transferLeadership(r, g)
 			}
 		}
 		return false
 	})
 }
 
-func handOverTo(r *testNode, g *raftgroup.Group) {
+func transferLeadership(r *testNode, g *raftgroup.Group) {
 	if _, leads := g.Leading(); leads {
 		_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // the next round retries
 	}

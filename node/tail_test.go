@@ -11,7 +11,7 @@ import (
 	"warren/management/api"
 )
 
-const tailOfFrom, tailOfTopic = "/api/warren/queues/%2F/from/tail?", "/api/warren/exchanges/%2F/amq.topic/tail?"
+const queueTailPath, topicTailPath = "/api/warren/queues/%2F/from/tail?", "/api/warren/exchanges/%2F/amq.topic/tail?"
 
 // pollTail polls as ann.
 func (b *moveFixture) pollTail(path, cursor string) (got api.Tailed) {
@@ -23,18 +23,18 @@ func (b *moveFixture) pollTail(path, cursor string) (got api.Tailed) {
 func TestTailChecksPermissionsOnEachPoll(t *testing.T) {
 	b := startMoveFixture(t)
 	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Read: "^open"})
-	cursor := b.pollTail(tailOfTopic+"search=acme", "").Cursor
+	cursor := b.pollTail(topicTailPath+"search=acme", "").Cursor
 	for _, m := range [][2]string{{"open.1", "acme"}, {"closed.1", "acme"}, {"open.2", "other"}} {
 		b.send("amq.topic", m[0], amqp091.Publishing{Body: []byte(m[1])})
 	}
-	got := b.pollTail(tailOfTopic+"search=acme", cursor)
+	got := b.pollTail(topicTailPath+"search=acme", cursor)
 	if len(got.Items) != 1 || got.Items[0].RoutingKey != "open.1" || len(got.Gaps) > 0 {
 		t.Errorf("with a topic permission: %+v", got)
 	}
 	for range 300 { // more than a tap keeps
 		b.send("amq.topic", "closed.1", amqp091.Publishing{Body: []byte("other")})
 	}
-	if got := b.pollTail(tailOfTopic+"search=acme", got.Cursor); got.Skipped == 0 {
+	if got := b.pollTail(topicTailPath+"search=acme", got.Cursor); got.Skipped == 0 {
 		t.Error("the count of skipped messages reveals that hidden messages do not match the search")
 	}
 
@@ -42,18 +42,18 @@ func TestTailChecksPermissionsOnEachPoll(t *testing.T) {
 	b.must(err)
 	b.request("GET", "/api/warren/queues/%2F/private/tail", "", 400)
 	b.request("GET", "/api/warren/exchanges/%2F/amq.default/tail", "", 400)
-	b.request("GET", tailOfFrom+"cursor="+cursor, "", 400)
+	b.request("GET", queueTailPath+"cursor="+cursor, "", 400)
 
-	first := b.pollTail(tailOfFrom, "").Cursor
+	first := b.pollTail(queueTailPath, "").Cursor
 	_, err = b.guest.QueueDelete("from", false, false, false)
 	b.must(err)
 	declare(t, b.guest, "from")
-	b.request("GET", tailOfFrom+"cursor="+first, "", 404)
+	b.request("GET", queueTailPath+"cursor="+first, "", 404)
 
-	second := b.pollTail(tailOfFrom, "").Cursor
+	second := b.pollTail(queueTailPath, "").Cursor
 	b.grant(".*", "^$")
-	b.request("GET", tailOfFrom+"cursor="+second, "", 401)
-	b.request("GET", tailOfTopic+"cursor="+cursor, "", 401)
+	b.request("GET", queueTailPath+"cursor="+second, "", 401)
+	b.request("GET", topicTailPath+"cursor="+cursor, "", 401)
 }
 
 func TestTailHidesMessagesAfterTopicExchangeReplaced(t *testing.T) {
@@ -77,10 +77,10 @@ func TestTailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
 	b.addAnn("management")
 	other := newMoveFixture(t, two)
 
-	cursor := b.pollTail(tailOfTopic, "").Cursor
+	cursor := b.pollTail(topicTailPath, "").Cursor
 	b.send("amq.topic", "a", amqp091.Publishing{})
 	other.send("amq.topic", "b", amqp091.Publishing{})
-	got := other.pollTail(tailOfTopic, cursor)
+	got := other.pollTail(topicTailPath, cursor)
 	var seen []string
 	for _, m := range got.Items {
 		seen = append(seen, m.RoutingKey+" "+m.Node+" "+m.State)
@@ -90,11 +90,11 @@ func TestTailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
 		t.Errorf("shown %q, with the gaps %v", seen, got.Gaps)
 	}
 
-	b.pollTail(tailOfTopic+"close=true", got.Cursor)
+	b.pollTail(topicTailPath+"close=true", got.Cursor)
 	if one.broker.Tails.Active() || two.broker.Tails.Active() {
 		t.Error("a tap is open after the last poll")
 	}
-	if gaps := b.pollTail(tailOfTopic, got.Cursor).Gaps; len(gaps) != 2 || gaps[0].Reason != api.GapInterrupted {
+	if gaps := b.pollTail(topicTailPath, got.Cursor).Gaps; len(gaps) != 2 || gaps[0].Reason != api.GapInterrupted {
 		t.Errorf("after an interruption, the gaps are %v", gaps)
 	}
 }

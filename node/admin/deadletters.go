@@ -15,17 +15,17 @@ import (
 
 // DeadLetters counts the dead letters in the given queues that the caller may read. Unless named is set,
 // queues that no dead-letter exchange routes to are only probed.
-func (s Messages) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error) {
+func (s Messages) DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, scanAll bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
 	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // messages cannot be removed from a stream
-	readable, refused, err := s.filterReadable(ctx, by, queues)
+	readable, refused, err := s.filterReadable(ctx, caller, queues)
 	if err != nil {
 		return out, err
 	}
 	out.Unreadable = refused
 	isTarget := address.DeadLetterTargets(s.Broker.View(), slices.Values(readable))
 	for _, q := range readable {
-		isTarget[q.ID] = isTarget[q.ID] || named
+		isTarget[q.ID] = isTarget[q.ID] || scanAll
 	}
 	for _, r := range s.Broker.Inbox().Scan(ctx, readable, isTarget) {
 		if hasCode(r.Err, mq.NotFound) && s.Broker.View().QueueByID(r.Queue.ID) == nil {

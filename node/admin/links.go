@@ -14,7 +14,7 @@ import (
 // there is none.
 //
 // A stale View is safe, because the check only reports an error early: local ends log in as the User.
-func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
+func (m Metadata) CheckLink(p meta.Parameter) (localEndKey string, err error) {
 	uses, err := m.Links.Check(p.Component, p.VHost, []byte(p.Value))
 	if err != nil {
 		text := err.Error()
@@ -24,7 +24,7 @@ func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
 		return "", mq.Errorf(mq.PreconditionFailed, "Validation failed\n\n%s\n", text)
 	}
 	for _, use := range uses {
-		local = use.Key
+		localEndKey = use.Key
 		if p.User == "" {
 			break
 		}
@@ -32,7 +32,7 @@ func (m Metadata) CheckLink(p meta.Parameter) (local string, err error) {
 			return "", err
 		}
 	}
-	return local, nil
+	return localEndKey, nil
 }
 
 func (m Metadata) checkUse(user string, use api.LinkUse) error {

@@ -20,12 +20,12 @@ import (
 //   - A snapshot truncates the log. It writes the bodies that are only in memory: at most the bytes logged
 //     since the last snapshot, and at most the memory for bodies. Groups take snapshots one at a time. Bodies
 //     that a failed snapshot has written are not written again.
-//   - ballastRest is for data that is rewritten on change: pages of the metadata log, terms and votes, and
+//   - ballastOverhead is for data that is rewritten on change: pages of the metadata log, terms and votes, and
 //     the state in a snapshot.
 const (
-	ballastFile = "ballast"
-	ballastLog  = raftlog.WALFileBytes
-	ballastRest = 32 << 20
+	ballastFile     = "ballast"
+	ballastLog      = raftlog.WALFileBytes
+	ballastOverhead = 32 << 20
 	// ballastMaxFraction is the largest fraction of the disk that the ballast may use.
 	ballastMaxFraction = 0.02
 	// ballastMin is the smallest useful ballast. The log allocates more than that at a time.
@@ -48,7 +48,7 @@ type ballast struct {
 func newBallast(dir string, bodyMemory int64, limit uint64) ballast {
 	b := ballast{
 		path:    filepath.Join(dir, ballastFile),
-		maxSize: ballastLog + ballastRest + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging can exceed bodyMemory by half
+		maxSize: ballastLog + ballastOverhead + uint64(min(bodyMemory+bodyMemory/2, raftgroup.SnapshotBytes)), // paging can exceed bodyMemory by half
 	}
 	if limit > 0 {
 		b.maxSize = min(b.maxSize, limit)

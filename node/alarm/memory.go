@@ -11,11 +11,11 @@ const (
 	growthCheckInterval = 5 * time.Millisecond
 	// growthMin is the smallest growth of the memory queues that triggers a measurement.
 	growthMin = 1 << 20
-	// collectPause is the minimum pause after a garbage collection, as a multiple of its duration.
-	collectPause = 3
-	// collectAfter is how many bytes the budget's accounts must release before another collection runs during
+	// gcPauseFactor is the minimum pause after a garbage collection, as a multiple of its duration.
+	gcPauseFactor = 3
+	// gcAfterReleasedBytes is how many bytes the budget's accounts must release before another collection runs during
 	// an alarm.
-	collectAfter = 1 << 20
+	gcAfterReleasedBytes = 1 << 20
 )
 
 // watchQueues sets the limit of the memory queues' account so that it signals pressure before the queues grow
@@ -62,8 +62,8 @@ func (a *Monitor) collectGarbage() {
 		budgetUsed += u.Used
 	}
 	c.peakUsed = max(c.peakUsed, budgetUsed)
-	if start := time.Now(); (c.needed || !raised || c.peakUsed-budgetUsed >= collectAfter) && !start.Before(c.next) {
+	if start := time.Now(); (c.needed || !raised || c.peakUsed-budgetUsed >= gcAfterReleasedBytes) && !start.Before(c.next) {
 		c.free()
-		c.next, c.needed, c.peakUsed = time.Now().Add(collectPause*time.Since(start)), false, budgetUsed
+		c.next, c.needed, c.peakUsed = time.Now().Add(gcPauseFactor*time.Since(start)), false, budgetUsed
 	}
 }

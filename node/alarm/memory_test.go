@@ -12,18 +12,18 @@ import (
 	"warren/node/settings"
 )
 
-// process is a running Monitor with a limit of 100 MiB. Its memory use is the sum of its memory queues and
+// fakeProcess is a running Monitor with a limit of 100 MiB. Its memory use is the sum of its memory queues and
 // garbage.
-type process struct {
+type fakeProcess struct {
 	*Monitor
 	queues                                 *budget.Account
 	garbage, readings, collections, alarms atomic.Int64
 }
 
-func withProcess(t *testing.T, f func(t *testing.T, p *process)) {
+func withFakeProcess(t *testing.T, f func(t *testing.T, p *fakeProcess)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		p := &process{}
+		p := &fakeProcess{}
 		free := func() { p.collections.Add(1); p.garbage.Store(0) }
 		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, slog.New(slog.DiscardHandler))
 		p.queues = p.Budget.Account(budget.MemoryQueues)
@@ -42,7 +42,7 @@ func withProcess(t *testing.T, f func(t *testing.T, p *process)) {
 }
 
 func TestMemoryQueueGrowthRaisesAlarmBetweenTicks(t *testing.T) {
-	withProcess(t, func(t *testing.T, p *process) {
+	withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 		for p.alarms.Load() == 0 {
 			p.queues.Add(1 << 20)
 			time.Sleep(time.Millisecond)
@@ -55,7 +55,7 @@ func TestMemoryQueueGrowthRaisesAlarmBetweenTicks(t *testing.T) {
 
 func TestIdleMonitorMeasuresOnlyOnTicks(t *testing.T) {
 	for _, mib := range []int64{0, 99, 200} {
-		withProcess(t, func(t *testing.T, p *process) {
+		withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 			p.queues.Add(mib << 20)
 			time.Sleep(time.Minute)
 			if readings, collections := p.readings.Load(), p.collections.Load(); readings > 130 || collections > 1 {
@@ -66,7 +66,7 @@ func TestIdleMonitorMeasuresOnlyOnTicks(t *testing.T) {
 }
 
 func TestGarbageRaisesNoAlarm(t *testing.T) {
-	withProcess(t, func(t *testing.T, p *process) {
+	withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 		for range 5 {
 			p.garbage.Store(200 << 20)
 			time.Sleep(checkInterval * 3 / 2)
@@ -78,7 +78,7 @@ func TestGarbageRaisesNoAlarm(t *testing.T) {
 }
 
 func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
-	withProcess(t, func(t *testing.T, p *process) {
+	withFakeProcess(t, func(t *testing.T, p *fakeProcess) {
 		p.queues.Add(200 << 20)
 		time.Sleep(checkInterval * 5 / 2)
 		p.garbage.Store(200 << 20)

@@ -68,7 +68,7 @@ type Monitor struct {
 
 // alarmState records which alarms are raised. unmeasured is true while an alarm stays raised because its
 // measurement fails.
-type alarmState struct{ memory, disk, unmeasured bool }
+type alarmState struct{ memory, disk, measurementFailed bool }
 
 // New returns a Monitor with the limits of a configuration.
 func New(c *settings.Config, log *slog.Logger) *Monitor {
@@ -120,7 +120,7 @@ func (a *Monitor) poll() (reason string, changed bool) {
 // checkLocked measures the resources and returns the alarm's reason, or "".
 func (a *Monitor) checkLocked() string {
 	var reasons []string
-	a.unmeasured = false
+	a.measurementFailed = false
 	used, measured := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
 	if measured && limited && a.Budget != nil {
@@ -164,7 +164,7 @@ func (a *Monitor) updateLocked(on *bool, measured, limited bool, used, limit flo
 	case !limited:
 		*on = false
 	case !measured:
-		a.unmeasured = a.unmeasured || *on
+		a.measurementFailed = a.measurementFailed || *on
 	case *on:
 		*on = used > clearFraction*limit
 	default:

@@ -19,10 +19,10 @@ import (
 const (
 	// eventBytesMax keeps an event within one frame of 8 KiB, the smallest frame_max of RabbitMQ's
 	// clients. A client with large properties could otherwise break the consumers of events.
-	eventBytesMax = 8000
-	persistent    = 2 // delivery mode
-	masked        = "********"
-	actorHeader   = "user_who_performed_action"
+	eventBytesMax          = 8000
+	deliveryModePersistent = 2 // delivery mode
+	masked                 = "********"
+	actorHeader            = "user_who_performed_action"
 )
 
 // headers are the headers of one event. Integers are int64, as in RabbitMQ.
@@ -38,7 +38,7 @@ func encode(key string, h headers, now time.Time) mq.Content {
 	}
 	for truncated := false; ; truncated = true {
 		event := format.Encode(meta.EventExchange, key, format.Properties{
-			Present: format.HasHeaders | format.HasDeliveryMode | format.HasTimestamp, Headers: table, DeliveryMode: persistent, Timestamp: now,
+			Present: format.HasHeaders | format.HasDeliveryMode | format.HasTimestamp, Headers: table, DeliveryMode: deliveryModePersistent, Timestamp: now,
 		}, nil)
 		if len(event) <= eventBytesMax {
 			return event

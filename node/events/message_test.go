@@ -52,11 +52,11 @@ func TestOversizedEventDropsLargestHeaders(t *testing.T) {
 
 func TestWaitingEventsAreBounded(t *testing.T) {
 	const events = 3000
-	p := &Publisher{Config: func() *settings.Config { return &settings.Config{} }, running: true} // as if routing were stalled
+	p := &Publisher{Config: func() *settings.Config { return &settings.Config{} }, draining: true} // as if routing were stalled
 	for range events {
 		p.publish("k", headers{"name": strings.Repeat("x", 4000)})
 	}
-	if p.bytes > waitingBytesMax || p.Dropped() == 0 || len(p.waiting)+int(p.Dropped()) != events {
-		t.Errorf("%d events of %d bytes wait, and %d were dropped", len(p.waiting), p.bytes, p.Dropped())
+	if p.pendingBytes > waitingBytesMax || p.Dropped() == 0 || len(p.pending)+int(p.Dropped()) != events {
+		t.Errorf("%d events of %d bytes wait, and %d were dropped", len(p.pending), p.pendingBytes, p.Dropped())
 	}
 }

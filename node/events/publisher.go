@@ -38,11 +38,11 @@ type Publisher struct {
 	dropped  atomic.Uint64
 	throttle logging.Throttle
 
-	mu      sync.Mutex
-	waiting []mq.Content
-	bytes   int
-	running bool            // a goroutine is in drain
-	alarms  map[string]bool // by source
+	mu           sync.Mutex
+	pending      []mq.Content
+	pendingBytes int
+	draining     bool            // a goroutine is in drain
+	alarms       map[string]bool // by source
 }
 
 // Enabled reports whether the configuration turns events on.
@@ -85,13 +85,13 @@ func (p *Publisher) publish(key string, h headers) {
 	event := encode(key, h, time.UnixMilli(p.Config().Tuning.NowMs()))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.bytes+len(event) > waitingBytesMax {
+	if p.pendingBytes+len(event) > waitingBytesMax {
 		p.dropped.Add(1)
 		return
 	}
-	p.waiting, p.bytes = append(p.waiting, event), p.bytes+len(event)
-	if !p.running {
-		p.running = true
+	p.pending, p.pendingBytes = append(p.pending, event), p.pendingBytes+len(event)
+	if !p.draining {
+		p.draining = true
 		go p.drain()
 	}
 }
@@ -117,8 +117,8 @@ func (p *Publisher) drain() {
 func (p *Publisher) takeWaiting() (batch []mq.Content) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	batch, p.waiting, p.bytes = p.waiting, nil, 0
-	p.running = len(batch) > 0
+	batch, p.pending, p.pendingBytes = p.pending, nil, 0
+	p.draining = len(batch) > 0
 	return batch
 }
 

@@ -68,12 +68,12 @@ func (l *Leaders) canLead(ctx context.Context, group *raftgroup.Group, id string
 func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	done = true
 	inMaintenance := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
-	turn := 0
+	rotation := 0
 	for _, group := range l.replicas.All() {
 		if _, leading := group.Leading(); leading && (inMaintenance || l.replicas.Damage(mq.GroupID(group.ID())) != nil) {
 			ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-			c := l.probeCandidates(ctx, group, turn)
-			turn++
+			c := l.probeCandidates(ctx, group, rotation)
+			rotation++
 			targets := l.notInMaintenance(c.ready)
 			if len(targets) == 0 {
 				targets = l.notInMaintenance(c.healthy)
@@ -91,11 +91,11 @@ func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 // StepDownAll offers every leadership to another node, round-robin, before this node stops.
 func (l *Leaders) StepDownAll(ctx context.Context) {
 	var work sync.WaitGroup
-	turn := 0
+	rotation := 0
 	for _, group := range l.replicas.All() {
 		if _, leading := group.Leading(); leading {
-			offset := turn
-			turn++
+			offset := rotation
+			rotation++
 			work.Go(func() {
 				c := l.probeCandidates(ctx, group, offset)
 				l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(c.ready), c.ready, l.notInMaintenance(c.healthy), c.healthy, c.others))
@@ -114,12 +114,12 @@ type transferCandidates struct {
 
 // probeCandidates queries the other voters concurrently, for at most candidateProbeTimeout. The order is
 // rotated by turn, so that no single node gets all leaderships.
-func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, turn int) (c transferCandidates) {
+func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, rotation int) (c transferCandidates) {
 	ctx, cancel := context.WithTimeout(ctx, candidateProbeTimeout)
 	defer cancel()
 	all := slices.Sorted(slices.Values(l.otherReachableVoters(group)))
 	if len(all) > 0 {
-		first := turn % len(all)
+		first := rotation % len(all)
 		all = slices.Concat(all[first:], all[:first])
 	}
 	var wg sync.WaitGroup

@@ -155,21 +155,21 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Placem
 
 // membership holds a group's actual and desired members.
 type membership struct {
-	servers        []raftgroup.Server
-	want           []string
-	self           string
-	votersMax      int
-	removeOnlyGone bool     // only the nodes in gone are removed
-	gone           []string // permanently removed from the cluster
-	up             []string // reachable peers
-	leaving        []string // being removed from the cluster by an operator
-	lost           []string // unreachable for a long time; must not vote
+	servers             []raftgroup.Server
+	want                []string
+	self                string
+	votersMax           int
+	removeOnlyForgotten bool     // only the nodes in gone are removed
+	forgotten           []string // permanently removed from the cluster
+	up                  []string // reachable peers
+	leaving             []string // being removed from the cluster by an operator
+	lost                []string // unreachable for a long time; must not vote
 }
 
 func (ms *Members) newMembership(v *meta.View, cfg PlacementConfig, id uint64, servers []raftgroup.Server) membership {
-	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), gone: IDs(slices.Collect(v.Forgotten()))}
+	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), forgotten: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
-		m.votersMax, m.removeOnlyGone = mq.VotersMax, true // a joining node is a member before it is in the metadata
+		m.votersMax, m.removeOnlyForgotten = mq.VotersMax, true // a joining node is a member before it is in the metadata
 		for _, n := range v.Nodes() {
 			m.want = append(m.want, string(n.ID))
 		}
@@ -235,7 +235,7 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 		case voter || voters >= m.votersMax:
 		case caughtUp(id):
 			return change{changePromote, id}
-		case !m.removeOnlyGone || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
+		case !m.removeOnlyForgotten || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
 			waiting = true
 		}
 	}
@@ -243,7 +243,7 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 		return change{}
 	}
 	for _, s := range m.servers {
-		if slices.Contains(m.want, s.ID) || m.removeOnlyGone && !slices.Contains(m.gone, s.ID) {
+		if slices.Contains(m.want, s.ID) || m.removeOnlyForgotten && !slices.Contains(m.forgotten, s.ID) {
 			continue
 		}
 		if s.ID != m.self {
@@ -262,14 +262,14 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 // awaitsReplacement reports whether a working voter must stay because the group has too few desired members.
 // That happens when its replacement is removed from the cluster during the move.
 func (m *membership) awaitsReplacement(id string) bool {
-	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.gone, id)
+	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.forgotten, id)
 }
 
 // canLoseVoter reports whether a voter can be removed or demoted, which requires that a majority of the
 // remaining voters has caught up. Otherwise nothing could be committed until they have, and a single node
 // would hold the committed entries meanwhile. A voter that is permanently removed and down can always go.
 func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
-	if slices.Contains(m.gone, id) && !slices.Contains(m.up, id) {
+	if slices.Contains(m.forgotten, id) && !slices.Contains(m.up, id) {
 		return true
 	}
 	var remaining []string

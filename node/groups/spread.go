@@ -24,14 +24,14 @@ const (
 type Spreader struct {
 	host
 
-	mu          sync.Mutex
-	view        *meta.View // the last View in which there was nothing to do
-	busy        bool       // a queue is being moved
-	active      bool       // an imbalance was found and is not resolved yet
-	lastOrder   string     // the latest known operator request to spread queues
-	checkedOnce bool
-	wait        time.Duration // backoff after the last failed move
-	next        time.Time     // earliest time of the next move
+	mu           sync.Mutex
+	balancedView *meta.View // the last View in which there was nothing to do
+	moving       bool       // a queue is being moved
+	rebalancing  bool       // an imbalance was found and is not resolved yet
+	lastRequest  string     // the latest known operator request to spread queues
+	checkedOnce  bool
+	wait         time.Duration // backoff after the last failed move
+	next         time.Time     // earliest time of the next move
 }
 
 // NewSpreader returns a Spreader for the node that owns r.
@@ -52,26 +52,26 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.busy || s.view == v || time.Now().Before(s.next) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
+	if s.moving || s.balancedView == v || time.Now().Before(s.next) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
-	if order := v.SpreadOrder(); order != s.lastOrder { // older builds do not mark their request as pending
-		s.active = s.active || s.checkedOnce // otherwise the request was for the previous metadata leader
-		s.lastOrder = order
+	if order := v.SpreadOrder(); order != s.lastRequest { // older builds do not mark their request as pending
+		s.rebalancing = s.rebalancing || s.checkedOnce // otherwise the request was for the previous metadata leader
+		s.lastRequest = order
 	}
 	s.checkedOnce = true
 	count := countQueues(v)
-	from, to, far := placement.Imbalance(count)
-	s.active = (s.active || far || v.SpreadPending()) && count[from]-count[to] > 1
-	if !s.active && v.SpreadPending() {
+	from, to, largeImbalance := placement.Imbalance(count)
+	s.rebalancing = (s.rebalancing || largeImbalance || v.SpreadPending()) && count[from]-count[to] > 1
+	if !s.rebalancing && v.SpreadPending() {
 		return []meta.Op{meta.SpreadDone()}
 	}
-	if !s.active {
-		s.view = v
+	if !s.rebalancing {
+		s.balancedView = v
 		return nil
 	}
 	if q := randomQueue(v, mq.GroupID(from), count[from]); q != nil {
-		s.busy = true
+		s.moving = true
 		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends within relocateTimeout
 	}
 	return nil
@@ -130,7 +130,7 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 	err := s.broker.RelocateQueue(ctx, q, to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.busy = false
+	s.moving = false
 	if err == nil {
 		s.wait = 0
 		return

@@ -28,7 +28,7 @@ func (m *Manager) offer() mq.IncarnationID {
 // which time the owner is dead or its lease has expired.
 type assigner struct {
 	*Manager
-	lastComplete *linkSet // the last set that had no free link
+	lastFullyAssigned *linkSet // the last set that had no free link
 }
 
 func (a *assigner) step(ctx context.Context, set *linkSet) error {
@@ -38,8 +38,8 @@ func (a *assigner) step(ctx context.Context, set *linkSet) error {
 	if err := a.cfg.EndDead(ctx); err != nil { // the node's reconcile loop does this too, but only once a second
 		return err
 	}
-	if set == a.lastComplete || len(set.freeLinks()) == 0 {
-		a.lastComplete = set
+	if set == a.lastFullyAssigned || len(set.freeLinks()) == 0 {
+		a.lastFullyAssigned = set
 		return nil
 	}
 	offers := a.collectOffers(ctx)
@@ -83,7 +83,7 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 			epoch = record.Epoch
 		}
 		var node mq.NodeID
-		switch link, former := set.links[id], set.formerOf(id); {
+		switch link, former := set.links[id], set.deletedLink(id); {
 		case link != nil:
 			node = chooseNode(load, a.leaderOf(set.view, id.VHost, link.Queue))
 		case former != nil && former.Remove != nil:

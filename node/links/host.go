@@ -14,16 +14,16 @@ import (
 // host implements bridge.Host for one call of Run or Remove.
 type host struct {
 	*runner
-	valid context.Context // canceled when the call has returned or has been abandoned
+	lifetime context.Context // canceled when the call has returned or has been abandoned
 }
 
 // bindContext returns a context that is also canceled when the host becomes invalid.
 func (h *host) bindContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	if h.valid.Err() != nil {
+	if h.lifetime.Err() != nil {
 		cancel()
 	}
-	stop := context.AfterFunc(h.valid, cancel)
+	stop := context.AfterFunc(h.lifetime, cancel)
 	return ctx, func() {
 		stop()
 		cancel()
@@ -88,15 +88,15 @@ func (h *host) Save(ctx context.Context, state []byte) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	h.status.saving.Store(true)
+	h.status.savePending.Store(true)
 	err := h.commit(ctx, meta.LinkSave{ID: h.id, Epoch: h.epoch, State: string(state)})
-	h.status.saving.Store(err != nil)
+	h.status.savePending.Store(err != nil)
 	return err
 }
 
 // Report implements bridge.Host.
 func (h *host) Report(update func(*bridge.Progress)) {
-	if h.valid.Err() == nil && h.status.report(update) && h.status.logs.Due("running", logInterval) {
+	if h.lifetime.Err() == nil && h.status.report(update) && h.status.logs.Due("running", logInterval) {
 		h.log.Info("link is running")
 	}
 }

@@ -21,11 +21,11 @@ type linkSet struct {
 	view *meta.View
 	// links are the links that the View defines.
 	links map[meta.LinkID]*bridge.Link
-	// former are deleted links that still have a record. They are the last definitions that this node has
-	// seen, which may be out of date. See formerOf.
-	former      map[meta.LinkID]*bridge.Link
-	topological bool          // the links depend on queues, exchanges and bindings
-	pause       time.Duration // delay before the next topology change is processed
+	// deleted are deleted links that still have a record. They are the last definitions that this node has
+	// seen, which may be out of date. See deletedLink.
+	deleted           map[meta.LinkID]*bridge.Link
+	dependsOnTopology bool          // the links depend on queues, exchanges and bindings
+	pause             time.Duration // delay before the next topology change is processed
 }
 
 // linkSetCache caches the newest linkSet.
@@ -52,51 +52,51 @@ func (w *linkSetCache) at(v *meta.View) *linkSet {
 		old = &linkSet{}
 	}
 	if old.links == nil || old.isOutdated(v) {
-		w.last.fill(w.derive)
+		w.last.deriveLinks(w.derive)
 	} else {
-		w.last.links, w.last.topological = old.links, old.topological
-		old = &linkSet{former: old.former} // no link was deleted
+		w.last.links, w.last.dependsOnTopology = old.links, old.dependsOnTopology
+		old = &linkSet{deleted: old.deleted} // no link was deleted
 	}
-	w.last.addFormer(old.former)
-	w.last.addFormer(old.links)
+	w.last.addDeleted(old.deleted)
+	w.last.addDeleted(old.links)
 	return w.last
 }
 
 func (s *linkSet) isOutdated(v *meta.View) bool {
 	rules, topology := meta.LinkChanges(s.view, v)
-	return rules || topology && s.topological
+	return rules || topology && s.dependsOnTopology
 }
 
-func (s *linkSet) fill(derive func(*meta.View) []bridge.Link) {
+func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {
 	start := time.Now()
 	all := derive(s.view)
 	s.links = make(map[meta.LinkID]*bridge.Link, len(all))
 	for i, l := range all {
 		s.links[meta.LinkID{Kind: string(l.ID.Kind), VHost: l.ID.VHost, Name: l.ID.Name, Upstream: l.ID.Upstream}] = &all[i]
 	}
-	s.topological = catalog.DependsOnTopology(s.view)
+	s.dependsOnTopology = catalog.DependsOnTopology(s.view)
 	s.pause = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
 }
 
-// formerOf returns the link that cleans up after a deleted one, or nil if it is unknown. It prefers the
+// deletedLink returns the link that cleans up after a deleted one, or nil if it is unknown. It prefers the
 // link's record to the definition cached on this node.
-func (s *linkSet) formerOf(id meta.LinkID) *bridge.Link {
+func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	if record := s.view.Link(id); record != nil && s.links[id] == nil {
 		if link := catalog.Former(record); link != nil {
 			return link
 		}
 	}
-	return s.former[id]
+	return s.deleted[id]
 }
 
-// addFormer adds to s.former the earlier links that were deleted but still have a record.
-func (s *linkSet) addFormer(earlier map[meta.LinkID]*bridge.Link) {
+// addDeleted adds to s.former the earlier links that were deleted but still have a record.
+func (s *linkSet) addDeleted(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {
-			if s.former == nil {
-				s.former = map[meta.LinkID]*bridge.Link{}
+			if s.deleted == nil {
+				s.deleted = map[meta.LinkID]*bridge.Link{}
 			}
-			s.former[id] = l
+			s.deleted[id] = l
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridg
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- f(ctx, &host{runner: r, valid: valid}) }()
+	go func() { result <- f(ctx, &host{runner: r, lifetime: valid}) }()
 	select {
 	case err := <-result:
 		return err
@@ -119,11 +119,11 @@ func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridg
 // awaitPendingSave waits for the outcome of a Save that got no response, which could otherwise change the
 // state after the next attempt has read it. It commits an empty proposal, which is applied after that Save.
 func (r *runner) awaitPendingSave(ctx context.Context) error {
-	if !r.status.saving.Load() {
+	if !r.status.savePending.Load() {
 		return nil
 	}
 	err := r.commit(ctx)
-	r.status.saving.Store(err != nil)
+	r.status.savePending.Store(err != nil)
 	return err
 }
 

@@ -25,9 +25,9 @@ const (
 
 // status is this node's status of a link during one epoch, across reconnects and definition changes.
 type status struct {
-	epoch  uint64
-	logs   logging.Throttle
-	saving atomic.Bool // the outcome of the last Save is unknown
+	epoch       uint64
+	logs        logging.Throttle
+	savePending atomic.Bool // the outcome of the last Save is unknown
 
 	mu       sync.Mutex
 	base     api.LinkStatus // without the fields that come from progress

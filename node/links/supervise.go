@@ -127,7 +127,7 @@ func (s *supervisor) startTasks(c meta.Current) {
 		r := &runner{Manager: s.Manager, id: id, assignment: t.assignment, log: s.linkLogger(id)}
 		work := r.remove
 		if t.removed {
-			r.link, r.status = set.formerOf(id), &status{}
+			r.link, r.status = set.deletedLink(id), &status{}
 		} else {
 			r.link, work = set.links[id], r.run
 			r.status = s.statusOf(id, t.epoch, r.link)

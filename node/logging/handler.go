@@ -11,20 +11,20 @@ import (
 
 // Handler writes records to a console and a file. It is safe for concurrent use.
 type Handler struct {
-	shared   *shared
+	shared   *sharedState
 	category string
 	// derive adds the attributes and groups of this logger to a formatter. Formatting them for each
 	// record keeps an idle connection's logger small, and lets a reload change the format.
 	derive func(slog.Handler) slog.Handler
 }
 
-type shared struct {
+type sharedState struct {
 	level   *slog.LevelVar
-	routing atomic.Pointer[routing]
+	routing atomic.Pointer[outputConfig]
 }
 
-// routing is one configuration of a Handler.
-type routing struct {
+// outputConfig is one configuration of a Handler.
+type outputConfig struct {
 	level      slog.Level // of the console, as configured
 	categories map[string]slog.Level
 	outputs    []output
@@ -38,14 +38,14 @@ type output struct {
 // NewHandler returns a Handler that writes nothing until Configure is called. If level differs from the
 // configured console level, an operator has overridden it, and it applies to all outputs and categories.
 func NewHandler(level *slog.LevelVar) *Handler {
-	h := &Handler{shared: &shared{level: level}, derive: func(f slog.Handler) slog.Handler { return f }}
-	h.shared.routing.Store(&routing{})
+	h := &Handler{shared: &sharedState{level: level}, derive: func(f slog.Handler) slog.Handler { return f }}
+	h.shared.routing.Store(&outputConfig{})
 	return h
 }
 
 // Configure changes the outputs of h and of the handlers derived from it. A nil writer disables that output.
 func (h *Handler) Configure(level slog.Level, o Options, console, file io.Writer) {
-	r := &routing{level: level, categories: o.Categories}
+	r := &outputConfig{level: level, categories: o.Categories}
 	if console != nil {
 		r.outputs = append(r.outputs, output{level, newFormatter(console, o.ConsoleJSON)})
 	}

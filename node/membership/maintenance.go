@@ -30,14 +30,14 @@ type Maintenance struct {
 	log       *slog.Logger
 
 	appStopped atomic.Bool   // set by stop_app
-	applying   chan struct{} // cap 1: full while Apply runs
+	applySem   chan struct{} // cap 1: full while Apply runs
 }
 
 // NewMaintenance returns a Maintenance for the node that owns m.
 func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, linksIdle func() bool) *Maintenance {
 	return &Maintenance{
 		id: mq.NodeID(m.Cluster.ID()), view: m.Broker.View, replicas: m.Replicas, leaders: l, clients: clients, log: m.Log,
-		linksIdle: linksIdle, applying: make(chan struct{}, 1),
+		linksIdle: linksIdle, applySem: make(chan struct{}, 1),
 	}
 }
 
@@ -82,8 +82,8 @@ func (m *Maintenance) Revive(ctx context.Context) error {
 // connections to shut down cleanly.
 func (m *Maintenance) Apply(ctx context.Context) {
 	select {
-	case m.applying <- struct{}{}:
-		defer func() { <-m.applying }()
+	case m.applySem <- struct{}{}:
+		defer func() { <-m.applySem }()
 	case <-ctx.Done():
 		return
 	}

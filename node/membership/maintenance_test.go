@@ -10,8 +10,8 @@ import (
 // Leadership transfers take seconds when another node is down.
 func TestApplyStopsWaitingWhenContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &Maintenance{applying: make(chan struct{}, 1)}
-		m.applying <- struct{}{}
+		m := &Maintenance{applySem: make(chan struct{}, 1)}
+		m.applySem <- struct{}{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		m.Apply(ctx)

@@ -83,7 +83,7 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 				return blockedErr
 			}
 			return api.Refused(api.ExitUnavailable, "node %s still has replicas of %d groups, which continue to move in the background%s: "+
-				"run this command again to wait, or run revive on that node to cancel", node, replicas, m.explainNeed(id))
+				"run this command again to wait, or run revive on that node to cancel", node, replicas, m.whyStillNeeded(id))
 		}
 	}
 }
@@ -123,8 +123,8 @@ func (m *Manager) countReplicas(ctx context.Context, id mq.NodeID) (count int) {
 	return count
 }
 
-// explainNeed returns the reason why a queue group still needs a node, or "".
-func (m *Manager) explainNeed(id mq.NodeID) string {
+// whyStillNeeded returns the reason why a queue group still needs a node, or "".
+func (m *Manager) whyStillNeeded(id mq.NodeID) string {
 	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout) // the command's own context has ended
 	defer cancel()
 	for _, g := range m.Broker.View().Groups() {

@@ -25,7 +25,7 @@ type AssumedCluster struct {
 
 // Check imports the files into scratch metadata, and returns the first error.
 func (all Files) Check(a AssumedCluster) error {
-	s := &scratch{state: meta.New(), passwords: a.Passwords}
+	s := &dryRunCluster{state: meta.New(), passwords: a.Passwords}
 	if a.Level >= meta.LevelPasswords {
 		s.passwords.Algorithm = meta.HashSHA256 // avoid computing slow hashes that are discarded
 	}
@@ -48,8 +48,8 @@ func (all Files) Check(a AssumedCluster) error {
 	return nil
 }
 
-// scratch is an in-memory definitions.Cluster that applies the same checks as a real one.
-type scratch struct {
+// dryRunCluster is an in-memory definitions.Cluster that applies the same checks as a real one.
+type dryRunCluster struct {
 	topology.Operator
 	state     *meta.State
 	index     uint64
@@ -64,10 +64,10 @@ type catalog struct {
 
 func (c catalog) View() *meta.View { return c.state.View() }
 
-func (s *scratch) View() *meta.View                  { return s.state.View() }
-func (s *scratch) Passwords() *definitions.Passwords { return &s.passwords }
+func (s *dryRunCluster) View() *meta.View                  { return s.state.View() }
+func (s *dryRunCluster) Passwords() *definitions.Passwords { return &s.passwords }
 
-func (s *scratch) AdministerAll(_ context.Context, all []meta.Op) (applied int, err error) {
+func (s *dryRunCluster) AdministerAll(_ context.Context, all []meta.Op) (applied int, err error) {
 	const term = 1
 	for i, op := range all {
 		s.index++
@@ -83,11 +83,11 @@ func (s *scratch) AdministerAll(_ context.Context, all []meta.Op) (applied int, 
 }
 
 // CheckLink accepts every link, because the import at startup skips an invalid one with a warning.
-func (*scratch) CheckLink(meta.Parameter) (string, error) { return "", nil }
+func (*dryRunCluster) CheckLink(meta.Parameter) (string, error) { return "", nil }
 
 // Declare does nothing: the import plan has checked the queues and exchanges, and a later file is not
 // rejected because one is missing.
-func (*scratch) Declare(context.Context, string, string, mq.Op) error { return nil }
+func (*dryRunCluster) Declare(context.Context, string, string, mq.Op) error { return nil }
 
 // CheckConfigured checks the files in LoadDefinitions as far as is possible without a cluster. It returns
 // advice for the operator and the first error.

@@ -15,8 +15,8 @@ import (
 
 const (
 	deferredPrefix = "recovery_deferred/"
-	// partOps leaves the other half of the first entry to the settings.
-	partOps = meta.OpsMax / 2
+	// opsPerBatch leaves the other half of the first entry to the settings.
+	opsPerBatch = meta.OpsMax / 2
 )
 
 // commitAll commits any number of operations, in order.
@@ -24,9 +24,9 @@ func commitAll(ctx context.Context, ops []meta.Op, view func() *meta.View, propo
 	if len(ops) <= meta.OpsMax {
 		return propose(ctx, ops...)
 	}
-	first := slices.Clone(ops[:partOps])
-	for part := range slices.Chunk(ops[partOps:], partOps) {
-		first = append(first, meta.SettingPut{Name: fmt.Sprintf("%s%04d", deferredPrefix, len(first)), Value: string(meta.AppendOps(nil, part...))})
+	first := slices.Clone(ops[:opsPerBatch])
+	for batch := range slices.Chunk(ops[opsPerBatch:], opsPerBatch) {
+		first = append(first, meta.SettingPut{Name: fmt.Sprintf("%s%04d", deferredPrefix, len(first)), Value: string(meta.AppendOps(nil, batch...))})
 	}
 	if err := propose(ctx, first...); err != nil {
 		return err

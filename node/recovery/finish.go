@@ -45,7 +45,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 			return err
 		}
 		for _, q := range slices.Collect(view().QueuesOf(id)) {
-			if declaredBy(q.ID, p.Metadata) {
+			if isDeclaredUpTo(q.ID, p.Metadata) {
 				if err := commitAll(ctx, redeclareQueueOps(view(), q), view, propose); err != nil {
 					return err
 				}

@@ -33,7 +33,7 @@ type Finisher struct {
 	Replicas *groups.Replicas
 	Log      *slog.Logger
 
-	recorded bool // the plan is finished, and its file is renamed; owned by Advance
+	planArchived bool // the plan is finished, and its file is renamed; owned by Advance
 }
 
 // HandlePeers registers the handler for other nodes' requests.
@@ -56,7 +56,7 @@ func (f *Finisher) Recovered() bool { return f.Plan == nil || f.Plan.Done(f.Brok
 // Advance commits the remaining steps if this node is responsible for them, and records completion. It is not
 // safe for concurrent use.
 func (f *Finisher) Advance(ctx context.Context) error {
-	if f.Plan == nil || f.recorded {
+	if f.Plan == nil || f.planArchived {
 		return nil
 	}
 	if propose := f.Proposer(ctx); propose != nil {
@@ -72,7 +72,7 @@ func (f *Finisher) Advance(ctx context.Context) error {
 	}
 	path, err := ArchivePlan(f.DataDir, time.Now())
 	if err == nil {
-		f.recorded = true
+		f.planArchived = true
 		f.Log.Warn("disaster recovery finished; the lost nodes were removed from the cluster", "record", path)
 	}
 	return err

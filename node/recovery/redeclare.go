@@ -22,9 +22,9 @@ func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 	return append(ops, rebindOps(v, bound)...)
 }
 
-// declaredBy reports whether a queue was declared at or before index in the metadata log. A queue's ID
+// isDeclaredUpTo reports whether a queue was declared at or before index in the metadata log. A queue's ID
 // contains the index of its declaration.
-func declaredBy(q mq.QueueID, index uint64) bool { return uint64(q)>>12 <= index }
+func isDeclaredUpTo(q mq.QueueID, index uint64) bool { return uint64(q)>>12 <= index }
 
 func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
 	x := v.Exchange(q.VHost, q.Name)

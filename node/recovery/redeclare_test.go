@@ -101,7 +101,7 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 			t.Fatal("Finish makes no progress")
 		}
 	}
-	if got := len(slices.Collect(s.View().BindingsToQueue("/", "q"))); got != bindings || declaredBy(s.View().Queue("/", "q").ID, p.Metadata) {
+	if got := len(slices.Collect(s.View().BindingsToQueue("/", "q"))); got != bindings || isDeclaredUpTo(s.View().Queue("/", "q").ID, p.Metadata) {
 		t.Errorf("the queue is %+v, with %d of %d bindings", s.View().Queue("/", "q"), got, bindings)
 	}
 }

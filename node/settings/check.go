@@ -11,28 +11,28 @@ import (
 	"warren/node/certificate"
 )
 
-// tlsUse holds the version and cipher lists of one TLS listener or client.
-type tlsUse struct {
+// tlsLists holds the version and cipher lists of one TLS listener or client.
+type tlsLists struct {
 	prefix   string
 	enabled  bool
 	versions *[]uint16
 	ciphers  []uint16
 }
 
-func (c *Config) tlsUses() (all []tlsUse) {
+func (c *Config) allTLSLists() (all []tlsLists) {
 	for _, l := range c.tlsListeners() {
 		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen+c.Stream.TLSListen != ""
-		all = append(all, tlsUse{l.prefix, enabled, &l.Versions, l.Ciphers})
+		all = append(all, tlsLists{l.prefix, enabled, &l.Versions, l.Ciphers})
 	}
 	h, l := &c.HTTPLogins, &c.LDAPLogins
-	return append(all, tlsUse{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
-		tlsUse{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
+	return append(all, tlsLists{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
+		tlsLists{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
 }
 
 // SetTLSVersions applies the versions of Erlang's ssl application to each TLS listener or client that lists
 // none.
 func (r *Reader) SetTLSVersions(versions []string) error {
-	for _, use := range r.config.tlsUses() {
+	for _, use := range r.config.allTLSLists() {
 		if r.List(use.prefix+"versions") != nil {
 			continue
 		}
@@ -50,32 +50,36 @@ func (r *Reader) SetTLSVersions(versions []string) error {
 func (r *Reader) Check() error {
 	c := r.config
 	var errs []error
-	for _, use := range c.tlsUses() {
+	for _, use := range c.allTLSLists() {
 		if use.enabled {
 			errs = append(errs, r.checkTLSLists(use))
 		}
 	}
-	if r.isEmptied("auth_mechanisms", len(c.Mechanisms)) {
+	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) {
 		errs = append(errs, errors.New("auth_mechanisms: no listed mechanism is supported: add PLAIN, AMQPLAIN or EXTERNAL"))
 	}
-	emptied := func(p oauth.Provider) bool { return r.isEmptied(oauthPrefix+p.Name+".algorithms", len(p.Algorithms)) }
+	emptied := func(p oauth.Provider) bool {
+		return r.allEntriesDropped(oauthPrefix+p.Name+".algorithms", len(p.Algorithms))
+	}
 	if c.UsesBackend(AuthOAuth) && slices.ContainsFunc(c.OAuth.Providers, emptied) {
 		errs = append(errs, errors.New(oauthPrefix+"algorithms: no listed algorithm is supported: configure the provider to sign with a private key, and list that algorithm, such as RS256"))
 	}
 	return errors.Join(append(errs, c.checkBackends(), c.checkEncrypted())...)
 }
 
-// isEmptied reports whether a list has entries, and none of them was kept.
-func (r *Reader) isEmptied(list string, kept int) bool { return r.List(list) != nil && kept == 0 }
+// allEntriesDropped reports whether a list has entries, and none of them was kept.
+func (r *Reader) allEntriesDropped(list string, kept int) bool {
+	return r.List(list) != nil && kept == 0
+}
 
 // checkTLSLists checks one pair of version and cipher lists. crypto/tls cannot disable individual TLS 1.3
 // ciphers, so a list with some but not all of them disables TLS 1.3. A list with none of them applies only to
 // TLS 1.2.
-func (r *Reader) checkTLSLists(use tlsUse) error {
-	if r.isEmptied(use.prefix+"versions", len(*use.versions)) {
+func (r *Reader) checkTLSLists(use tlsLists) error {
+	if r.allEntriesDropped(use.prefix+"versions", len(*use.versions)) {
 		return fmt.Errorf("%sversions: no listed version is supported: add tlsv1.2 or tlsv1.3", use.prefix)
 	}
-	if r.isEmptied(use.prefix+"ciphers", len(use.ciphers)) {
+	if r.allEntriesDropped(use.prefix+"ciphers", len(use.ciphers)) {
 		return fmt.Errorf("%sciphers: no listed cipher is supported: add one such as ECDHE-RSA-AES256-GCM-SHA384, or remove the list", use.prefix)
 	}
 	allows := func(version uint16) bool { return len(*use.versions) == 0 || slices.Contains(*use.versions, version) }

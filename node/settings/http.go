@@ -74,7 +74,7 @@ func (r *Reader) servingRows(o *listener.HTTPOptions) []Row {
 			Text: "How long a browser may cache the response to a preflight request, in seconds."},
 		{Key: "management.http.max_body_size", Value: count(&o.BodyBytesMax).ifSet(), Unset: "10 MB", Example: "20000000",
 			Text: "The largest request body of the HTTP API, in bytes."},
-		{Key: "management.listener.server.OPTION", Value: namedSetter(nil, keepForLoader).withNameFilter(IsPortOption),
+		{Key: "management.listener.server.OPTION", Value: namedSetter(nil, acceptLegacyKey).withNameFilter(IsPortOption),
 			Text: "The legacy form of the limits and timeouts under `management.tcp`."},
 	}
 }
@@ -102,8 +102,8 @@ func IsPortOption(name string) bool {
 	return slices.ContainsFunc(portRows(&api.HTTPPort{}), func(row Row) bool { return row.Key == name })
 }
 
-// keepForLoader accepts a key under LegacyPrefix.
-func keepForLoader(_, _ string) error { return nil }
+// acceptLegacyKey accepts a key under LegacyPrefix.
+func acceptLegacyKey(_, _ string) error { return nil }
 
 // headerText returns a value for an HTTP header, which collapses line breaks and other white space.
 func headerText(p *string) value {
@@ -115,7 +115,7 @@ func sessionTimeout(p *time.Duration) value {
 	return parsed(p, func(v string) (time.Duration, error) {
 		minutes, err := parseNatural(v)
 		if err == nil && minutes == 0 {
-			err = warning("= 0 is ignored: sessions expire as they do by default")
+			err = adjustedError("= 0 is ignored: sessions expire as they do by default")
 		}
 		return time.Duration(min(minutes, int64(durationMax.Minutes()))) * time.Minute, err
 	}).printAs(strconv.Itoa(int(p.Minutes())))

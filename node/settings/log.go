@@ -38,7 +38,7 @@ func eventRows(c *Config) []Row {
 func logOptionRows(o *logging.Options) []Row {
 	rotates := o.Rotation.Bytes > 0 || o.Rotation.Schedule != ""
 	all := []Row{
-		{Key: "log.dir", Value: checked(parseText), Effect: OnReload, Example: "/var/log/warren",
+		{Key: "log.dir", Value: validateOnly(parseText), Effect: OnReload, Example: "/var/log/warren",
 			Text: "The directory for a relative `log.file`. Setting it also enables the log file `NODE.log`, unless `log.console = true` is the only configured output."},
 		{Key: "log.console.formatter", Value: choice(&o.ConsoleJSON, "plaintext json", false, true).ifSet(), Effect: OnReload, Default: "plaintext", Example: "json",
 			Text: "The console's format: `plaintext` or `json`. JSON has one object per record, with the fields `time`, `level` and `msg`."},

@@ -100,7 +100,7 @@ func (r *Reader) serverRows(s *oauth.Server) []Row {
 			Text: "The scopes of the alias with the same number."},
 		{Key: "scope_aliases.NAME", Value: byName(&s.Aliases, scopes).unprinted(), Example: "rabbitmq.tag:monitoring rabbitmq.read:*/*",
 			Text: "The scopes that a token gets if it has the scope or role `NAME`."},
-		{Key: "OPTION", Value: ignored(IgnoredOAuthOptions)},
+		{Key: "OPTION", Value: ignoreOptions(IgnoredOAuthOptions)},
 	}
 }
 
@@ -134,7 +134,7 @@ func (r *Reader) providerRows(p *oauth.Provider) []Row {
 		{Key: "https.verify", Aliases: "https.peer_verification", Value: verify.unprinted(), Default: "verify_peer", Example: "verify_none",
 			Text: "`verify_none` accepts any certificate from the provider."},
 		{Key: "https.peer_verification", Value: verify.ifSet()}, // the printed name
-		{Key: "OPTION", Value: ignored(IgnoredOAuthOptions)},
+		{Key: "OPTION", Value: ignoreOptions(IgnoredOAuthOptions)},
 	}
 }
 

@@ -39,7 +39,7 @@ func clamp[N int64 | float64](parse func(string) (N, error), lo, hi N) func(stri
 		n, err := parse(v)
 		within := min(max(n, lo), hi)
 		if err == nil && within != n {
-			err = warning(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", within, n, lo, hi))
+			err = adjustedError(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", within, n, lo, hi))
 		}
 		return within, err
 	}

@@ -12,10 +12,10 @@ type Reader struct {
 	// Rows is the table, bound to that Config.
 	Rows []Row
 
-	config *Config
-	lists  map[string]*entries
-	steps  map[string]AuthStep // of auth_backends, by name
-	tagged bool                // a key has replaced the default of DefaultUserTags
+	config              *Config
+	lists               map[string]*entries
+	steps               map[string]AuthStep // of auth_backends, by name
+	defaultTagsReplaced bool                // a key has replaced the default of DefaultUserTags
 }
 
 // entries are the values of the keys LIST.NAME, in the order in which their names first appeared.
@@ -35,10 +35,10 @@ var (
 	errIgnored = errors.New("ignored")
 )
 
-// warning reports a value that was adjusted. Its text continues a sentence that begins with the key.
-type warning string
+// adjustedError reports a value that was adjusted. Its text continues a sentence that begins with the key.
+type adjustedError string
 
-func (w warning) Error() string { return string(w) }
+func (w adjustedError) Error() string { return string(w) }
 
 // Set applies a key of a configuration file. The error does not repeat the key.
 func (r *Reader) Set(key, text string) error {
@@ -53,8 +53,8 @@ func (r *Reader) Set(key, text string) error {
 		if !ok {
 			continue
 		}
-		if row.before != nil {
-			row.before()
+		if row.beforeSet != nil {
+			row.beforeSet()
 		}
 		return r.handleResult(row, key, row.Value.set(names, text))
 	}
@@ -69,7 +69,7 @@ func (r *Reader) SetRow(row *Row, text string) error {
 // handleResult records warnings and ignored keys, and returns only errors that must stop the node from
 // starting.
 func (r *Reader) handleResult(row *Row, key string, err error) error {
-	var adjusted warning
+	var adjusted adjustedError
 	switch {
 	case errors.Is(err, errIgnored):
 		r.config.Ignore(key)

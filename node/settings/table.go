@@ -32,7 +32,7 @@ type Row struct {
 	// Text is the description in docs/reference/configuration.md, under the heading Topic.
 	Text, Topic string
 
-	before func() // runs when a file sets the key
+	beforeSet func() // runs when a file sets the key
 }
 
 // Effect specifies when a change to a key takes effect.

@@ -20,8 +20,8 @@ type Secure struct {
 // tlsListener is a Secure with the prefix of its keys and its default port.
 type tlsListener struct {
 	*Secure
-	prefix, port string
-	implicit     bool // any of its keys enables it, not only the address keys
+	prefix, port    string
+	enabledByAnyKey bool // any of its keys enables it, not only the address keys
 }
 
 func (c *Config) managementTLS() tlsListener {
@@ -44,8 +44,8 @@ func (c *Config) tlsListeners() []tlsListener {
 // enabledBy makes each of the rows enable an implicit listener on its default port.
 func (l tlsListener) enabledBy(rows []Row) []Row {
 	for i := range rows {
-		rows[i].before = func() {
-			if l.Listen == "" && l.implicit {
+		rows[i].beforeSet = func() {
+			if l.Listen == "" && l.enabledByAnyKey {
 				l.Listen = ":" + l.port
 			}
 		}
@@ -59,7 +59,7 @@ var IgnoredTLSOptions = strings.Fields(`honor_cipher_order honor_ecc_order clien
 	request_timeout shutdown_timeout max_keepalive compress max_connections`)
 
 func (r *Reader) tlsRows(c *Config) []Row {
-	wrongKey := refused("set the address and port for AMQP over TLS with listeners.ssl.default")
+	wrongKey := alwaysReject("set the address and port for AMQP over TLS with listeners.ssl.default")
 	naming := &c.Certificates
 	all := []Row{
 		{Key: "listeners.ssl", Value: none(&c.AMQPTLS.Listen, "; set an address with listeners.ssl.default"), Example: "none",
@@ -79,9 +79,9 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "The address for metrics over TLS. The metrics port without TLS is then closed, unless it is configured explicitly."},
 		{Key: "prometheus.ssl.port", Value: portOf(&c.MetricsTLS.Listen), Unset: "15691, if any `prometheus.ssl` key is set", Example: "9443",
 			Text: "Sets only the port of `prometheus.ssl.listen`."},
-		{Key: "management.listener.ssl", Value: checked(ParseBool), Default: "false", Example: "true",
+		{Key: "management.listener.ssl", Value: validateOnly(ParseBool), Default: "false", Example: "true",
 			Text: "Reads the legacy `management.listener` keys as `management.ssl` keys, with 15672 as the default port."},
-		{Key: "management.listener.ssl_opts.OPTION", Value: namedSetter(nil, keepForLoader),
+		{Key: "management.listener.ssl_opts.OPTION", Value: namedSetter(nil, acceptLegacyKey),
 			Text: "The legacy form of the TLS options under `management.ssl`. It needs `management.listener.ssl = true`."},
 		{Key: "ssl_cert_login_from", Value: parsed(&naming.From, parseLoginFrom).printAs(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
 			Text: "The part of a client certificate that is used as the user name: `distinguished_name` (in RFC 2253 form, such as `CN=app,O=Example`), `common_name` or `subject_alternative_name`. With `distinguished_name`, a certificate without a subject is refused."},
@@ -128,7 +128,7 @@ func (l tlsListener) optionRows() (all []Row) {
 			Text: "With `verify_peer`, also refuses clients that present no certificate."},
 		{Key: "depth", Value: integer(&l.Depth, 8), Default: "10", Example: "2",
 			Text: "The maximum number of intermediate certificates between a client's certificate and its CA."},
-		{Key: "OPTION", Value: ignored(IgnoredTLSOptions)},
+		{Key: "OPTION", Value: ignoreOptions(IgnoredTLSOptions)},
 	}...)
 }
 
@@ -174,7 +174,7 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 			Text: "An allowed TLS version, as for [listeners](#tls)."},
 		{Key: "ciphers.N", Value: r.tlsList(prefix+"ciphers", &c.Ciphers, certificate.ParseCipher), Unset: "as for listeners", Example: "ECDHE-RSA-AES256-GCM-SHA384",
 			Text: "An allowed TLS 1.2 cipher suite, as for [listeners](#tls)."},
-		{Key: "OPTION", Value: ignored(IgnoredTLSOptions)},
+		{Key: "OPTION", Value: ignoreOptions(IgnoredTLSOptions)},
 	})
 }
 

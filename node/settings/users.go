@@ -49,8 +49,8 @@ func (r *Reader) userRows(c *Config) []Row {
 // userTags returns the value for the default user's tags. Setting the first tag discards the default ones.
 func (r *Reader) userTags(p *[]string) value {
 	v := namedSetter(p, func(tag, text string) error {
-		if !r.tagged {
-			r.tagged, *p = true, nil
+		if !r.defaultTagsReplaced {
+			r.defaultTagsReplaced, *p = true, nil
 		}
 		return setMember(p, tag, text)
 	})

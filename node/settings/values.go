@@ -88,7 +88,7 @@ func (v value) afterSet(after func()) value {
 	return v
 }
 
-func isAccepted(err error) bool { return err == nil || errors.As(err, new(warning)) }
+func isAccepted(err error) bool { return err == nil || errors.As(err, new(adjustedError)) }
 
 func anyName(string) bool { return true }
 
@@ -115,21 +115,21 @@ func parsed[T any](p *T, parse func(string) (T, error)) value {
 	}).printAs(fmt.Sprint(*p))
 }
 
-// checked returns a value that only validates its text. The loader reads the key once it has all sources.
-func checked[T any](parse func(string) (T, error)) value {
+// validateOnly returns a value that only validates its text. The loader reads the key once it has all sources.
+func validateOnly[T any](parse func(string) (T, error)) value {
 	return setter(nil, func(text string) error {
 		_, err := parse(text)
 		return err
 	})
 }
 
-// refused returns a value that rejects any text with the given advice.
-func refused(advice string) value {
+// alwaysReject returns a value that rejects any text with the given advice.
+func alwaysReject(advice string) value {
 	return setter(nil, func(string) error { return errors.New(advice) })
 }
 
-// ignored returns a value that accepts the listed options, and any key below them, without effect.
-func ignored(options []string) value {
+// ignoreOptions returns a value that accepts the listed options, and any key below them, without effect.
+func ignoreOptions(options []string) value {
 	return namedSetter(nil, func(_, _ string) error { return errIgnored }).withNameFilter(func(name string) bool {
 		first, _, _ := strings.Cut(name, ".")
 		return slices.Contains(options, first) || slices.Contains(options, name)

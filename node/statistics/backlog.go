@@ -70,11 +70,11 @@ func trendOf(all []depthSample) (trend string, rate float64) {
 			high = i
 		}
 	}
-	if run := all[low:]; len(run) > growingTicks && isSustainedChange(run, 1) {
-		return api.Growing, slope(run[len(run)/3:]) // skips an initial step, such as after a move
+	if window := all[low:]; len(window) > growingTicks && isSustainedChange(window, 1) {
+		return api.Growing, slope(window[len(window)/3:]) // skips an initial step, such as after a move
 	}
-	if run := all[high:]; len(run) > drainingTicks && isSustainedChange(run, -1) {
-		return api.Draining, slope(run[len(run)/3:])
+	if window := all[high:]; len(window) > drainingTicks && isSustainedChange(window, -1) {
+		return api.Draining, slope(window[len(window)/3:])
 	}
 	if len(all) > growingTicks && math.Abs(float64(all[len(all)-1].depth-all[0].depth)) <= noise(all) {
 		return api.Steady, 0
@@ -84,26 +84,26 @@ func trendOf(all []depthSample) (trend string, rate float64) {
 
 // isSustainedChange reports whether the depth rises (sign 1) or falls (sign -1) in each third of run, and by
 // more than noise. It compares the least advanced sample of each third, which ignores spikes.
-func isSustainedChange(run []depthSample, sign int64) bool {
+func isSustainedChange(window []depthSample, sign int64) bool {
 	var floors [3]int64
 	for i := range floors {
 		floors[i] = math.MaxInt64
-		for _, x := range run[i*len(run)/3 : (i+1)*len(run)/3] {
+		for _, x := range window[i*len(window)/3 : (i+1)*len(window)/3] {
 			floors[i] = min(floors[i], sign*x.depth)
 		}
 	}
-	return floors[0] < floors[1] && floors[1] < floors[2] && float64(floors[2]-floors[0]) > noise(run) &&
-		float64(sign)*slope(run[len(run)/3:]) > 0
+	return floors[0] < floors[1] && floors[1] < floors[2] && float64(floors[2]-floors[0]) > noise(window) &&
+		float64(sign)*slope(window[len(window)/3:]) > 0
 }
 
 // noise is how far the depth may drift by chance while consumers keep up: two standard deviations of
 // the number of messages that have passed through, and at least noiseMin.
-func noise(run []depthSample) float64 {
-	first, last := run[0], run[len(run)-1]
+func noise(window []depthSample) float64 {
+	first, last := window[0], window[len(window)-1]
 	passed := last.published - first.published - max(0, last.depth-first.depth)
 	return max(noiseMin, 2*math.Sqrt(float64(max(0, passed))))
 }
 
-func slope(run []depthSample) float64 {
-	return float64(run[len(run)-1].depth-run[0].depth) / float64((len(run)-1)*tickSeconds)
+func slope(window []depthSample) float64 {
+	return float64(window[len(window)-1].depth-window[0].depth) / float64((len(window)-1)*tickSeconds)
 }

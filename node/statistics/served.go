@@ -14,8 +14,8 @@ const (
 	servedBytes = 2 << 20
 	// servedObjectsMax is the size of the largest request whose samples are cached: one page of a list.
 	servedObjectsMax = 128
-	// unserved marks a sample that has not been complete in any response.
-	unserved = math.MinInt64
+	// noSample marks a sample that has not been complete in any response.
+	noSample = math.MinInt64
 )
 
 // servedCache holds the complete samples that this node has returned, so that they survive the loss of a node
@@ -57,7 +57,7 @@ func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges
 		x := s.advance(servedKey{ref, name, step}, until, n)
 		newer := int((x.until - until) / step) // a concurrent request may be ahead
 		for i := range min(len(t.Past), len(x.values)-newer) {
-			if v := &x.values[newer+i]; *v != unserved {
+			if v := &x.values[newer+i]; *v != noSample {
 				t.Past[i], t.Doubt.Past[i] = *v, 0
 			} else if t.Doubt.Past[i] == 0 {
 				*v = t.Past[i]
@@ -80,7 +80,7 @@ func (s *servedCache) advance(k servedKey, until int64, n int) *servedSamples {
 		s.entries[k], s.bytes = x, s.bytes+x.bytes()
 	}
 	if until > x.until || n > len(x.values) {
-		values := slices.Repeat([]int64{unserved}, max(n, len(x.values)))
+		values := slices.Repeat([]int64{noSample}, max(n, len(x.values)))
 		shift := min(max(until-x.until, 0)/k.step, int64(len(values)))
 		copy(values[shift:], x.values)
 		s.bytes -= x.bytes()
