@@ -23,7 +23,7 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 		}
 		select {
 		case <-ticker.C:
-		case <-n.broker.GroupsChanged(): // the declaration of the first stream waits for its group
+		case <-n.broker.GroupsChanged(): // declaring the first stream blocks until its new group is open
 		case <-ctx.Done():
 			return
 		}

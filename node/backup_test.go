@@ -84,7 +84,8 @@ func createMixedObjects(t *testing.T, ch *amqp091.Channel) {
 	}
 }
 
-// checkMixedObjects checks that the objects and messages that createMixedObjects created at the given time exist.
+// checkMixedObjects checks that the objects and messages that createMixedObjects created at the given time
+// exist.
 func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 	r.t.Helper()
 	for _, i := range []int{1, 0, 2} {

@@ -58,7 +58,7 @@ type preparedNode struct {
 }
 
 // prepare implements Check and the first step of Run. It does all validation of the configuration's values
-// and files, so that the two agree.
+// and files, so that Check and Run reject the same configurations.
 func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -214,8 +214,9 @@ func (n *Node) newLinks(network peers.Network, migrator *migration.Service) *lin
 	})
 }
 
-// admit lets a node join once this node has recovered. A new node has no recovery plan, so it would accept
-// clients too early (see serve), and would not finish the recovery if it became the metadata leader.
+// admit lets a node join, but only after any disaster recovery has finished. A new node has no recovery plan,
+// so it would accept clients too early (see serve), and would not finish the recovery if it became the
+// metadata leader.
 func (n *Node) admit(ctx context.Context, joiner member.Joiner) error {
 	if !n.recovery.Recovered() {
 		return recovery.ErrUnfinished

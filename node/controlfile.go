@@ -62,8 +62,8 @@ func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
 	}
 }
 
-// replaceFile writes b to path. It removes the old file first, because that belongs to an earlier incarnation
-// and a full disk needs its block.
+// replaceFile writes b to path. It removes the old file first: that file is from an earlier incarnation, and
+// on a full disk its space is needed for the new file.
 func replaceFile(path string, b []byte) error {
 	next := path + ".new"
 	for _, old := range []string{path, next} {

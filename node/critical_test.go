@@ -57,7 +57,8 @@ func (r *testNode) criticalGroups() []uint64 {
 	return ids
 }
 
-// The follower responds to heartbeats and lags by a single entry.
+// A follower that cannot append to its log still responds to heartbeats and lags by only one entry. It must
+// not count toward the majority.
 func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)

@@ -97,7 +97,7 @@ func wantExpelledOnRestart(t *testing.T, cfg Config) {
 	}
 }
 
-// One node is down while another joins and is then lost.
+// Node three is down while another node joins and is then lost, so the two nodes never have contact.
 func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -154,8 +154,8 @@ func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 	})
 }
 
-// The operations that remove a node list all remaining replicas of its groups, as of the View that they were
-// built from.
+// The operation that removes a node lists the remaining replicas of each group, based on one View. If two
+// removals use the same View, each one lists the other node as remaining.
 func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()

@@ -21,8 +21,8 @@ import (
 // smallDiskEnv holds, in a test's child process, the directory at which it mounts a private disk.
 const smallDiskEnv = "NODE_OWN_DISK"
 
-// smallDiskBytes is enough for two WAL files. On a smaller tmpfs the attempt to allocate one takes all space
-// until it fails, and a first start that creates another file at that moment fails too.
+// smallDiskBytes is enough for two WAL files. On a smaller tmpfs, allocating a WAL file briefly takes all
+// free space before it fails, which can make the node's first start fail to create another file.
 const smallDiskBytes = 192 << 20
 
 // mountSmallDisk mounts a small disk in the test's child process and returns its path. In the parent process

@@ -31,9 +31,9 @@ func (l lane) SendOwned(to mq.NodeID, frame []byte) bool { return l.c.SendOwned(
 // Buffers returns the pool for frame buffers.
 func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
-// Dead reports whether a node has stopped or is presumed dead. Its machine may have lost power, or it stopped
-// before this node could detect that. The metadata leader, which has a majority, presumes a node dead after
-// it has been unreachable for deadAfter.
+// Dead reports whether a node has stopped or is presumed dead. A stop can go undetected, for example if the
+// node's machine loses power. The metadata leader, which is connected to a majority, therefore presumes a
+// node dead after it has been unreachable for deadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
 	return l.c.Dead(string(id)) || min(l.c.UnreachableFor(string(id)), l.ledFor()) >= deadAfter
 }

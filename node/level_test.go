@@ -23,7 +23,7 @@ func TestJoinRejectedBelowFeatureLevel(t *testing.T) {
 	}
 }
 
-// Otherwise the first clients would be refused features that all nodes support.
+// If the level were raised later, the first clients would be denied features that all nodes support.
 func TestFeatureLevelRaisedBeforeFirstClient(t *testing.T) {
 	served := make(chan int, 1)
 	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { served <- n.broker.View().Level() } })

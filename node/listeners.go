@@ -47,7 +47,8 @@ func amqpProtocol(n *Node) frontend.Protocol {
 	})
 }
 
-// lineage returns amqp.Config.Lineage. It is empty until all nodes can apply the claims of links.
+// lineage returns the value for amqp.Config.Lineage, which identifies this cluster to links. It is empty
+// until all nodes have the feature level that is needed to apply claims.
 func (n *Node) lineage() string {
 	if n.broker.View().Level() < meta.LevelLinks {
 		return ""

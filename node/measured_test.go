@@ -150,8 +150,9 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	seen, documented := observations{}, documentedConstants(t)
 	seen.scrape(n)
-	// A rate covers only the latest sample, and on a busy machine a round spans several samples. So the test
-	// also scrapes just after the sample that follows each round, and limits rounds instead of time.
+	// A rate covers only the latest sample, and on a busy machine one round of the workload spans several
+	// samples. The test therefore also scrapes just after the first sample that follows each round, and
+	// limits the number of rounds instead of the time.
 	for round := 0; round < 2 || round < 12 && len(seen.unchanged(documented)) > 0; round++ {
 		runWorkload(t, n, round, func() { seen.scrape(n) })
 		const interval = api.TickSeconds * time.Second

@@ -247,8 +247,8 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
-	// Clients must not connect before a recovery has finished. It deletes and redeclares the queues of lost
-	// groups, and a message for a deleted queue is confirmed.
+	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
+	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
@@ -283,7 +283,7 @@ func (n *Node) serve(ctx context.Context) error {
 	n.stopping.Store(true)
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
-	stopTasks() // otherwise they would take back the transferred leaderships and start a new incarnation
+	stopTasks() // the tasks would otherwise reclaim leaderships and start a new incarnation
 	tasks.Wait()
 	n.shutdown(stopClients, ended)
 	serving.Wait()
@@ -295,7 +295,8 @@ func (n *Node) serve(ctx context.Context) error {
 
 // admitClients completes the steps that must precede the first client, and opens the client ports.
 func (n *Node) admitClients(ctx context.Context) error {
-	// Otherwise a new cluster would refuse its first clients features that all of its nodes support.
+	// Raise the level now. Otherwise a new cluster would deny its first clients features that all of its
+	// nodes support.
 	n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 	n.warnFailed("declaring the event exchange", n.events.Prepare(ctx)) // first, because definitions may bind to it
 	if err := n.loader.Import(ctx); err != nil {

@@ -70,7 +70,7 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 	}
 	close(four.ended)
 	for _, g := range one.broker.View().Groups() {
-		var ids []string // only a leader reports them, and leaderships are being balanced
+		var ids []string // only a leader reports the voters, and leaderships may be moving
 		await(t, "a leader of each group", func() bool { ids = voters(t, nodes[:3], g.ID); return ids != nil })
 		for _, n := range nodes[:3] {
 			if !slices.Contains(ids, n.cluster.ID()) {
@@ -95,16 +95,17 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	if err := four.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the others to know", func() bool { return one.broker.View().InMaintenance(mq.NodeID(four.cluster.ID())) })
+	await(t, "node one to see that node four is in maintenance mode", func() bool { return one.broker.View().InMaintenance(mq.NodeID(four.cluster.ID())) })
 	if err := one.members.Shrink(t.Context(), "two"); err == nil || !strings.Contains(err.Error(), "four is in maintenance") {
-		t.Errorf("while the fourth node is in maintenance: %v", err)
+		t.Errorf("Shrink() = %v, want an error that node four is in maintenance mode", err)
 	}
 	if two := mq.NodeID(nodes[1].cluster.ID()); one.broker.View().IsLeaving(two) {
 		t.Error("the node is marked as leaving, although the command was refused")
 	}
 }
 
-// The first of the group's desired replicas is down.
+// The leader is not among the group's desired replicas, and the first desired replica is down. The leader
+// must transfer its leadership to one of the others.
 func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
@@ -127,7 +128,8 @@ func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	})
 }
 
-// startFourWithFourGroups starts four nodes, each of which has three of the four groups.
+// startFourWithFourGroups starts four nodes with four queue groups, and waits until each node votes in three
+// groups.
 func startFourWithFourGroups(t *testing.T) []*testNode {
 	t.Helper()
 	cfg := singleNodeConfig(t, "one")
@@ -138,7 +140,7 @@ func startFourWithFourGroups(t *testing.T) []*testNode {
 		cfg.Groups = 4
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
-	await(t, "each node to lack one group", func() bool {
+	await(t, "each node to vote in three of the four groups", func() bool {
 		votesPerNode, groupCount := countVotes(t, nodes)
 		return groupCount == 4 && slices.Min(votesPerNode) == 3 && slices.Max(votesPerNode) == 3
 	})
@@ -175,8 +177,8 @@ func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
 	three.awaitReady()
 }
 
-// startThreeVoters starts three nodes that vote in every group. configure applies the same settings to
-// further nodes. A lost node's replicas move immediately.
+// startThreeVoters starts three nodes that vote in every group. They are configured to move a lost node's
+// replicas immediately. The returned function applies the same settings to further nodes.
 func startThreeVoters(t *testing.T, groupCount int) (nodes []*testNode, configure func(Config) Config) {
 	t.Helper()
 	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = groupCount, 0; return c }
@@ -199,7 +201,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	nodes, configure := startThreeVoters(t, 2)
 	nodes[2].stop()
 	running := nodes[:2:2]
-	await(t, "the others to lead", func() bool { return len(voters(t, running, 1)) == 3 && len(voters(t, running, 2)) == 3 })
+	await(t, "the two remaining nodes to lead both groups", func() bool { return len(voters(t, running, 1)) == 3 && len(voters(t, running, 2)) == 3 })
 	follower := running[1]
 	if _, leads := follower.groups.Get(1).Leading(); leads {
 		follower = running[0]
@@ -225,7 +227,8 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	}
 }
 
-// The first lost node is not forgotten after its replica has moved.
+// The replica of a second lost node must move too, although the first lost node is still a member of the
+// cluster.
 func TestSecondLostNodeIsReplaced(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes, configure := startThreeVoters(t, 1)
@@ -270,7 +273,7 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	await(t, "the replica to be removed", func() bool { return !three.cluster.HasGroup(1) })
 }
 
-// The node that leaves leads the metadata, and the command runs there.
+// The node to be removed is the metadata leader, and also runs the shrink command.
 func TestShrinkTwoNodesToOne(t *testing.T) {
 	t.Parallel() // mostly waiting
 	cfg := singleNodeConfig(t, "one")
@@ -280,7 +283,7 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 	cfg.Groups = 1
 	two := start(t, cfg).awaitReady()
 	nodes := []*testNode{one, two}
-	await(t, "both to vote on everything", func() bool {
+	await(t, "both nodes to vote in both groups", func() bool {
 		return len(voters(t, nodes, groups.Metadata)) == 2 && len(voters(t, nodes, 1)) == 2
 	})
 	ch := two.channel()
@@ -299,7 +302,7 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 		return len(voters(t, nodes[1:], groups.Metadata)) == 1 && len(voters(t, nodes[1:], 1)) == 1
 	})
 	if got := get(t, ch, "kept"); got != "before" {
-		t.Errorf("got %q", got)
+		t.Errorf("message after the shrink = %q, want before", got)
 	}
 	declare(t, ch, "new")
 	publish(t, ch, "new", "after")
@@ -308,7 +311,7 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 	t.Parallel() // mostly waiting
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "groups to be added", func() bool { return one.broker.View().Level() >= meta.LevelPlacement })
+	await(t, "the feature level that allows adding groups", func() bool { return one.broker.View().Level() >= meta.LevelPlacement })
 	id := mq.GroupID(9)
 	ops := append(meta.AddGroup(id, []mq.NodeID{"gone"}), meta.GroupSet{ID: id, Replicas: []mq.NodeID{mq.NodeID(one.cluster.ID())}})
 	if err := one.groups.Propose(t.Context(), ops...); err != nil {

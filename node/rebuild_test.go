@@ -118,7 +118,8 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	})
 }
 
-// Only the metadata records which nodes were removed, and the metadata is what the node has lost.
+// A node that rebuilds its metadata replica cannot know which nodes were removed, because only the metadata
+// records that. It must not wait for them.
 func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	t.Parallel() // mostly waiting
 	configure := func(c Config) Config { c.Groups = 1; return c }

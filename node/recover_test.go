@@ -184,7 +184,8 @@ func TestGroupRecoveredTwice(t *testing.T) {
 	}
 }
 
-// A new node has no plan that would keep it from accepting clients.
+// A node that joins during a recovery has no recovery plan, so the cluster must keep it from accepting
+// clients too early.
 func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -244,8 +245,8 @@ func TestRecoveryRedeclaresQueueWithManyBindings(t *testing.T) {
 	}
 }
 
-// A leader that was paused or isolated continues with its View from before another leader finished the
-// recovery.
+// A paused or isolated leader continues the recovery with a stale View, after another leader has finished it.
+// Its late steps must not delete messages.
 func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
@@ -321,8 +322,8 @@ func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	}
 }
 
-// The other two nodes would be a majority of the initial members, and confirm messages that the first node
-// then overwrites.
+// The two other initial members are a majority. If they bootstrapped the group, they could confirm messages
+// that the recovered first node would then overwrite.
 func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	t.Parallel() // mostly waiting
 	const added = 100

@@ -193,7 +193,8 @@ func TestRemovalsConsistentAfterFailover(t *testing.T) {
 	wantRemovals(t, slices.Delete(nodes, at, at+1), queues)
 }
 
-// Acknowledgements leave `messages` when they arrive, and enter `removed` when they are committed.
+// An acknowledged message leaves the count of present messages when the ack arrives, but enters the count of
+// removed messages only when the ack is committed. The reported sum must stay constant in between.
 func TestEnqueuedStableWithAcksInFlight(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	ch := n.channel()

@@ -20,9 +20,9 @@ import (
 // allNodes selects every node in startThreeWithLaggingNode.
 const allNodes = "*"
 
-// startThreeWithLaggingNode starts three nodes that vote in every group. The first leads the queue group. The
-// node whose ID is stored in behind reports an applied index of 0. The metadata log is still too short for
-// that to matter.
+// startThreeWithLaggingNode starts three nodes that vote in every group. The first node leads the queue
+// group. The node whose ID is stored in behind reports an applied index of 0, and so appears to lag in the
+// queue group. It does not appear to lag in the metadata group, whose log is still short.
 func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.Value) {
 	t.Helper()
 	behind = new(atomic.Value)

@@ -9,7 +9,8 @@ import (
 	"warren/node/recovery"
 )
 
-// The two nodes that lack the messages elect a leader before the node that has them returns.
+// Two nodes lack some committed messages, and elect a leader before the third node, the witness, returns with
+// those messages. The witness must save the entries that the new leader overwrites.
 func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	t.Parallel() // mostly waiting
 	var nodes []*testNode

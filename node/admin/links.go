@@ -9,11 +9,12 @@ import (
 	"warren/mq"
 )
 
-// CheckLink validates the parameter of a link. If the parameter has a User, that user needs the permissions
-// for the link's local ends. It returns the key of a local end that has no credentials of its own, or "" if
-// there is none.
+// CheckLink validates the parameter that defines a link. If p.User is set, that user must have the
+// permissions for the link's local ends, which are its connections to this cluster. CheckLink returns the
+// parameter key of a local end that has no credentials of its own, or "" if there is no such end.
 //
-// A stale View is safe, because the check only reports an error early: local ends log in as the User.
+// A stale View is safe here, because this check only reports errors early. The permissions are enforced when
+// a local end logs in as p.User.
 func (m Metadata) CheckLink(p meta.Parameter) (localEndKey string, err error) {
 	uses, err := m.Links.Check(p.Component, p.VHost, []byte(p.Value))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // Messages reads and publishes messages with a caller's permissions.
 type Messages struct{ Broker *broker.Broker }
 
-// newPermit returns the permit of a caller in a vhost.
+// newPermit returns the object that checks a caller's permissions in a vhost.
 func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.HasManagementAccess}
 	if by.Command {
@@ -25,8 +25,8 @@ func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
 	return permit.New(b.Operator(), h)
 }
 
-// authorize runs the permission checks of a single request. An administrator's command needs none, so it can
-// read without a majority.
+// authorize runs the permission checks of a single request. A command from an administrator skips the checks,
+// which need current metadata, so that the command also works while the cluster has no majority.
 func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
 	if by.Command && by.User.Has("administrator") {
 		return nil
@@ -93,9 +93,9 @@ func (s Messages) ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchan
 	return all, err
 }
 
-// EndDelay cancels a message that is waiting in a delayed exchange, or sends it immediately. It reports
-// whether the message was still there. Any consumer that binds to the exchange has read permission, so
-// cancelling also requires write permission.
+// EndDelay cancels a message that is waiting in a delayed exchange or, if send is set, routes it immediately.
+// It reports whether the message was still waiting. Cancelling requires write permission in addition to read
+// permission, because every consumer that binds a queue to the exchange has read permission.
 func (s Messages) EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
 	write, take := (*permit.Grant).Write, s.Broker.CancelDelayed
 	if send {

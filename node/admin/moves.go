@@ -114,7 +114,7 @@ func (mv *Mover) Moves(ctx context.Context) []api.Move {
 func (mv *Mover) localMoves() (all []api.Move) {
 	for _, p := range mv.Broker.Mover().All() {
 		if q := p.Order.Queue; mv.Broker.View().VHostIsNewer(q.VHost, q.ID) {
-			continue // the users of the new vhost must not see the queues of the deleted one
+			continue // the vhost was recreated, and its users must not see the old vhost's queues
 		}
 		m := api.Move{
 			ID: mv.moveID(p.Number), VHost: p.Order.Queue.VHost, Queue: p.Order.Queue.Name, User: p.Order.By, Node: mv.Name, To: describeDestination(p.Order), State: string(p.State),
@@ -131,7 +131,8 @@ func (mv *Mover) localMoves() (all []api.Move) {
 	return all
 }
 
-// Move returns the move with the given ID. If its node has stopped, the result reports only that.
+// Move returns the move with the given ID. If the node that ran the move has stopped or does not respond,
+// Move returns a failed move with only the ID and that reason.
 func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	incarnation, number, ok := parseMoveID(id)
 	if !ok || number == 0 || incarnation == 0 || uint64(incarnation) > mv.Broker.View().Index() {
@@ -153,8 +154,8 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 	if err != nil {
 		m.Reason = "the node that is moving these messages does not respond: the remaining messages are still in the source queue"
 	}
-	// If the node responded, it has discarded the move or never started it. That is reported like a move that
-	// the caller may not see.
+	// If the node responded without the move, it has discarded the move or never started it. The move is then
+	// reported as unknown, like a move that the caller may not see.
 	return m, !running || err != nil
 }
 

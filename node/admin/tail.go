@@ -23,14 +23,15 @@ import (
 
 const readTap = peers.Call[tail.Request, tapResponse](peers.Tail)
 
-// tapTimeout is how long a poll waits for a node. It is well below tail.Lease, so that one unresponsive node
-// does not make the taps of the others expire.
+// tapTimeout is how long a poll waits for a node. A tap is the buffer in which a node collects messages for a
+// tail, and it expires unless it is read within tail.Lease. tapTimeout is much shorter, so that waiting for
+// one node does not make the taps on other nodes expire.
 const tapTimeout = 2 * time.Second
 
 // tapResponse is a node's part of a poll.
 type tapResponse struct {
 	tail.Batch
-	Gap string `json:"gap,omitempty"` // why the node is not observed
+	Gap string `json:"gap,omitempty"` // why the node's messages are missing
 }
 
 // Tails serves the polls of live tails. It is stateless: all state is in the taps and the cursor, so any node
@@ -104,8 +105,8 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.T
 	r.Owner = tail.Owner{User: by.User.Name, ID: cur.ID}
 	show := func(mq.Content) (bool, error) { return true, nil }
 	if topics != nil {
-		// A tap cannot check permissions. If it filtered, its count of skipped messages would reveal
-		// the contents of messages that the user may not read.
+		// A tap cannot check permissions, so the filter is applied here instead. If the tap applied it, the
+		// tap's count of skipped messages would reveal the contents of messages that the user may not read.
 		r.Filter = tail.Filter{}
 		show = func(c mq.Content) (bool, error) {
 			return matcher.Match(c) && topics.ReadsTopic(req.Exchange, string(c.RoutingKey())), ctx.Err()
@@ -132,8 +133,8 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.T
 	return out, nil
 }
 
-// authorize checks that the caller may read the subject of a poll. topics is set if topic permissions may
-// hide some of its messages.
+// authorize checks that the caller may read the queue or exchange of a poll. topics is non-nil if topic
+// permissions may hide some of the messages.
 func (s Tails) authorize(ctx context.Context, by api.Caller, req *api.Tail) (subject tail.Subject, topics *permit.Grant, err error) {
 	messages := Messages{Broker: s.Broker}
 	if q := req.Queue; q != nil {
@@ -152,7 +153,8 @@ func (s Tails) authorize(ctx context.Context, by api.Caller, req *api.Tail) (sub
 	return tail.Subject{VHost: x.VHost, Exchange: x.Name, Type: x.Type}, topics, err
 }
 
-// readAll reads the tap of each node. This node is first, so that a tail beyond its limits opens no tap.
+// readAll reads the tap on each node. It reads the local tap first, so that a tail that exceeds this node's
+// limits opens no tap on other nodes.
 func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, cur *cursor) ([]tapResponse, error) {
 	responses := make([]tapResponse, len(nodes))
 	self := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.ID == s.ID })

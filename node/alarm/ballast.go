@@ -13,15 +13,16 @@ import (
 )
 
 // The ballast file reserves the disk space that a node needs to recover from a full disk. Publishers are
-// blocked by then, and each log file has its own reserve for its truncation.
+// already blocked when the disk is full, and each log file reserves its own space for truncation. The ballast
+// covers three remaining needs:
 //
-//   - Consumers continue, and their settlements are logged. ballastLog, one log file, holds millions of them.
-//     They drain the queues, whose segments are then deleted.
-//   - A snapshot truncates the log. It writes the bodies that are only in memory: at most the bytes logged
-//     since the last snapshot, and at most the memory for bodies. Groups take snapshots one at a time. Bodies
-//     that a failed snapshot has written are not written again.
-//   - ballastOverhead is for data that is rewritten on change: pages of the metadata log, terms and votes, and
-//     the state in a snapshot.
+//   - Consumers keep draining the queues, so that segments can be deleted, and their settlements must be
+//     logged. ballastLog is the size of one log file, which holds millions of settlements.
+//   - Truncating the log requires a snapshot, which writes the message bodies that are only in memory. Their
+//     size is limited both by the bytes logged since the last snapshot and by the memory for bodies. Groups
+//     take snapshots one at a time, and a retry does not rewrite the bodies of a failed snapshot.
+//   - Some data is rewritten when it changes: pages of the metadata log, Raft terms and votes, and the state
+//     in a snapshot. ballastOverhead covers this data.
 const (
 	ballastFile     = "ballast"
 	ballastLog      = raftlog.WALFileBytes

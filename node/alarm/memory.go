@@ -13,19 +13,19 @@ const (
 	growthMin = 1 << 20
 	// gcPauseFactor is the minimum pause after a garbage collection, as a multiple of its duration.
 	gcPauseFactor = 3
-	// gcAfterReleasedBytes is how many bytes the budget's accounts must release before another collection runs during
-	// an alarm.
+	// gcAfterReleasedBytes is how far the usage of the memory budget must fall during an alarm before another
+	// garbage collection is forced.
 	gcAfterReleasedBytes = 1 << 20
 )
 
-// watchQueues sets the limit of the memory queues' account so that it signals pressure before the queues grow
-// by half of the remaining memory. Nothing blocks on that account, so only a timely alarm stops their
-// publishers.
+// watchQueues adjusts the limit of the budget account for in-memory queues. The account then signals
+// pressure, which triggers a new measurement, before the queues have used half of the remaining memory.
+// Publishers never block on this account, so only a timely alarm can stop them.
 func (a *Monitor) watchQueues(used, limit uint64) {
 	queues := a.Budget.Account(budget.MemoryQueues)
 	left := int64(min(limit-min(used, limit), 1<<60))
 	if used > limit {
-		left = 1 << 60 // the alarm is raised, and ticks suffice to clear it
+		left = 1 << 60 // the alarm is already raised; the periodic check will clear it
 	}
 	queues.SetLimit((queues.Used() + max(left/2, growthMin)) / 3 * 4) // pressure begins at three quarters
 }

@@ -12,8 +12,8 @@ import (
 	"warren/node/settings"
 )
 
-// fakeProcess is a running Monitor with a limit of 100 MiB. Its memory use is the sum of its memory queues and
-// garbage.
+// fakeProcess simulates a process with a running Monitor and a memory limit of 100 MiB. Its memory use is the
+// sum of its in-memory queues and its garbage.
 type fakeProcess struct {
 	*Monitor
 	queues                                 *budget.Account

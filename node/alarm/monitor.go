@@ -31,8 +31,8 @@ const (
 	// softLimitFraction is the garbage collector's soft limit as a fraction of the memory limit. A collector
 	// that waits for the heap to double uses twice the live memory, so garbage alone would raise the alarm.
 	softLimitFraction = 0.85
-	// softLimitMin is the smallest soft limit. A memory limit that low is set only to block publishers, so
-	// the soft limit is then derived from the total memory.
+	// softLimitMin is the smallest soft limit. Operators set a lower memory limit only to block publishers,
+	// so in that case the soft limit is derived from the total memory instead.
 	softLimitMin = 64 << 20
 )
 
@@ -66,8 +66,8 @@ type Monitor struct {
 	Unwritten func() int64
 }
 
-// alarmState records which alarms are raised. unmeasured is true while an alarm stays raised because its
-// measurement fails.
+// alarmState records which alarms are raised. measurementFailed is true while an alarm stays raised only
+// because its resource cannot be measured.
 type alarmState struct{ memory, disk, measurementFailed bool }
 
 // New returns a Monitor with the limits of a configuration.

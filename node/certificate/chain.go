@@ -18,8 +18,8 @@ func parseAuthorities(name string, text []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// completeChain appends the issuers of a certificate that is alone in its file, up to the root, as RabbitMQ
-// does. A file with several certificates is a chain that the operator chose.
+// completeChain appends to cert its issuers from authorities, up to the root, as RabbitMQ does. If cert
+// already has several certificates, the operator has chosen the chain, and it is left unchanged.
 func completeChain(cert *tls.Certificate, authorities []*x509.Certificate) {
 	if len(cert.Certificate) > 1 {
 		return
@@ -51,7 +51,8 @@ func findIssuer(c *x509.Certificate, candidates []*x509.Certificate) (found *x50
 	return found
 }
 
-// isIssuer reports whether parent signed c. The peer verifies whether it was entitled to.
+// isIssuer reports whether parent signed c. It does not check that parent may issue certificates, because the
+// TLS peer verifies that.
 func isIssuer(parent, c *x509.Certificate) bool {
 	return bytes.Equal(c.RawIssuer, parent.RawSubject) && parent.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
 }

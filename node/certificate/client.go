@@ -17,7 +17,7 @@ type Client struct {
 	// CAFile holds the servers' authorities and the issuers of Pair. If it is empty, the system roots are
 	// used.
 	CAFile string
-	// Anybody disables the verification of the server's certificate.
+	// Anybody makes the client accept any server certificate, like tls.Config.InsecureSkipVerify.
 	Anybody bool
 	// ServerName is the name expected in the server's certificate. The default is the host that is dialed.
 	ServerName string
@@ -67,7 +67,8 @@ func (c *Client) readAuthorities() ([]*x509.Certificate, error) {
 	return parseAuthorities(c.CAFile, text)
 }
 
-// readChain reads the client certificate and its issuers. A new certificate may have new issuers.
+// readChain reads the client certificate and its issuers. It rereads CAFile too, because a renewed
+// certificate may have different issuers.
 func (c *Client) readChain() (*tls.Certificate, error) {
 	cert, err := c.Pair.read()
 	if err != nil || c.CAFile == "" || len(cert.Certificate) > 1 {

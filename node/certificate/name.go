@@ -12,7 +12,8 @@ import (
 // Naming selects the field of a client certificate that is the user name. The zero value uses the subject.
 type Naming struct {
 	From Part
-	// Index is the zero-based position among the names of type Alternative.
+	// If From is SubjectAlternativeName, Alternative selects the type of name, and Index selects one name of
+	// that type, starting at 0.
 	Alternative Alternative
 	Index       int
 }

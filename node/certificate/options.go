@@ -88,7 +88,8 @@ func defaultCipherSuites() []uint16 {
 }
 
 // ParseCipher parses a cipher suite's OpenSSL name, such as ECDHE-RSA-AES256-GCM-SHA384, or its IANA name,
-// such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384. The lists in common manuals include many unsupported suites.
+// such as TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384. For any other suite it returns ErrUnsupported, which callers
+// should expect: commonly recommended cipher lists include many unsupported suites.
 func ParseCipher(name string) (uint16, error) {
 	wanted := cipherKey(name)
 	for _, c := range tls.CipherSuites() {

@@ -20,7 +20,7 @@ const (
 	// eventBytesMax keeps an event within one frame of 8 KiB, the smallest frame_max of RabbitMQ's
 	// clients. A client with large properties could otherwise break the consumers of events.
 	eventBytesMax          = 8000
-	deliveryModePersistent = 2 // delivery mode
+	deliveryModePersistent = 2
 	masked                 = "********"
 	actorHeader            = "user_who_performed_action"
 )

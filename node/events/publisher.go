@@ -41,8 +41,8 @@ type Publisher struct {
 	mu           sync.Mutex
 	pending      []mq.Content
 	pendingBytes int
-	draining     bool            // a goroutine is in drain
-	alarms       map[string]bool // by source
+	draining     bool            // a goroutine is running drain
+	alarms       map[string]bool // whether each alarm is raised, by source
 }
 
 // Enabled reports whether the configuration turns events on.
@@ -80,7 +80,8 @@ func (p *Publisher) SetAlarms(memory, disk bool) {
 	}
 }
 
-// publish queues an event. Its callers hold locks that routing takes, so another goroutine routes it.
+// publish queues an event, which a separate goroutine routes. Routing it here could deadlock, because the
+// callers hold locks that routing needs.
 func (p *Publisher) publish(key string, h headers) {
 	event := encode(key, h, time.UnixMilli(p.Config().Tuning.NowMs()))
 	p.mu.Lock()

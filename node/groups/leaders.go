@@ -63,8 +63,9 @@ func (l *Leaders) canLead(ctx context.Context, group *raftgroup.Group, id string
 }
 
 // TransferLeaderships transfers the leaderships of damaged replicas, or all leaderships of a node in
-// maintenance mode, to healthy replicas on other nodes. A damaged replica leads until then, because most of
-// its data is intact. It reports whether no further transfer is possible.
+// maintenance mode, to healthy replicas on other nodes. A damaged replica remains the leader until a transfer
+// succeeds, because most of its data is intact. The result is true if no leadership is left that could be
+// transferred.
 func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	done = true
 	inMaintenance := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
@@ -112,8 +113,8 @@ type transferCandidates struct {
 	others  []string // report damage, or do not respond
 }
 
-// probeCandidates queries the other voters concurrently, for at most candidateProbeTimeout. The order is
-// rotated by turn, so that no single node gets all leaderships.
+// probeCandidates queries the other voters concurrently, for at most candidateProbeTimeout. It rotates the
+// list of candidates by rotation positions, so that no single node gets all leaderships.
 func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, rotation int) (c transferCandidates) {
 	ctx, cancel := context.WithTimeout(ctx, candidateProbeTimeout)
 	defer cancel()

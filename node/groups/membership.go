@@ -16,7 +16,8 @@ import (
 
 const (
 	// votersMin is the number of other voters that the metadata group needs before a lost node is demoted.
-	// The lost node's vote then only raises the quorum. With fewer voters it is needed when the node returns.
+	// With that many, the lost node's vote only raises the quorum. With fewer, the group may need that vote
+	// when the node returns.
 	votersMin = 3
 	// CatchUpEntries is the maximum lag, in entries, at which a new member is promoted to voter.
 	CatchUpEntries = 64
@@ -118,9 +119,9 @@ func (ms *Members) Reconcile(ctx context.Context, cfg PlacementConfig) error {
 		if m := ms.newMembership(ms.broker.View(), cfg, group.ID(), servers); m.nextChange(func(string) bool { return true }).kind == changeNone {
 			continue
 		}
-		// The metadata is confirmed after the members were read, and the change is rejected if they have
-		// changed since. It therefore never undoes a change that an earlier leader made based on newer
-		// metadata.
+		// The order matters: the members are read first, then the metadata is confirmed as current, and Raft
+		// rejects the change if the members have changed in between. The change therefore never undoes one
+		// that an earlier leader made based on newer metadata.
 		c, err := ms.current(ctx)
 		if err != nil {
 			return errors.Join(append(errs, err)...)
@@ -139,7 +140,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Placem
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
-		if err := ms.cluster.ConnectMember(step.id); err != nil { // a restart right after the change must find the voter
+		if err := ms.cluster.ConnectMember(step.id); err != nil { // save the voter's address, in case this node restarts right after the change
 			return err
 		}
 		return group.AddVoter(ctx, step.id, index)
@@ -159,7 +160,7 @@ type membership struct {
 	want                []string
 	self                string
 	votersMax           int
-	removeOnlyForgotten bool     // only the nodes in gone are removed
+	removeOnlyForgotten bool     // remove only the members that are in forgotten
 	forgotten           []string // permanently removed from the cluster
 	up                  []string // reachable peers
 	leaving             []string // being removed from the cluster by an operator
@@ -209,8 +210,9 @@ const (
 )
 
 // nextChange returns the next step. Lost nodes are demoted first. No node is removed before all desired
-// members are voters, and an unwanted leader transfers its leadership first. A voter that the others still
-// need is kept. If want is empty, nothing changes.
+// members are voters. A leader that is not a desired member transfers its leadership instead of removing
+// itself. A voter is kept while the remaining voters need it for a majority. If want is empty, nothing
+// changes.
 func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	voters := 0
 	isVoter := map[string]bool{}
@@ -266,8 +268,8 @@ func (m *membership) awaitsReplacement(id string) bool {
 }
 
 // canLoseVoter reports whether a voter can be removed or demoted, which requires that a majority of the
-// remaining voters has caught up. Otherwise nothing could be committed until they have, and a single node
-// would hold the committed entries meanwhile. A voter that is permanently removed and down can always go.
+// remaining voters has caught up. Otherwise the group could commit nothing until they catch up, and a single
+// node would hold the committed entries meanwhile. A voter that is forgotten and down can always be removed.
 func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
 	if slices.Contains(m.forgotten, id) && !slices.Contains(m.up, id) {
 		return true

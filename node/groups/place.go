@@ -56,8 +56,9 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 	})
 }
 
-// mayMove reports whether a replica may move: all earlier changes have taken effect, and the group can do
-// without the replica. So one group moves at a time, and none moves while another lacks a replica.
+// mayMove reports whether a replica may move: all earlier changes must have taken effect, and the group must
+// stay available without the replica. As a result, only one group moves at a time, and no group moves while
+// another group is missing a replica.
 func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
 	if v.Level() < meta.LevelPlacement {
 		return false, nil // older builds do not delete the replicas that they lose
@@ -79,10 +80,11 @@ func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (b
 	return true, nil
 }
 
-// checkCanMove returns nil if a group stays available while one of its replicas moves. A replica on a node
-// that is down already contributes nothing, and remains a member until its replacement is a voter and has all
-// of the leader's entries. In that case a healthy leader is enough, and a damaged replica can be rebuilt once
-// there is a second healthy one.
+// checkCanMove returns nil if a group stays available while one of its replicas moves.
+//
+// If the replica's node is down, a healthy leader is sufficient. That replica already contributes nothing,
+// and it remains a member until its replacement is a voter and has all of the leader's entries. The move also
+// gives the group a second healthy replica, which is required to rebuild a damaged one.
 func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	if m.From == p.cluster.ID() || slices.Contains(p.cluster.Peers(), m.From) {
 		return p.cluster.CanRemove(ctx, m.Group, m.From)
@@ -93,8 +95,9 @@ func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
 	return nil
 }
 
-// votersMatch reports whether voters are exactly the desired replicas. The departing node is an exception: it
-// may have been lost while joining the group, and then the node that it was to replace still votes.
+// votersMatch reports whether voters are exactly the desired replicas. There is one exception: the departing
+// node may have been lost before it became a voter. In that case it is missing from voters, and the node that
+// it should have replaced may still be in voters.
 func votersMatch(voters, replicas []string, departing string) bool {
 	missing, extra := 0, 0
 	for _, id := range replicas {
@@ -114,7 +117,7 @@ func votersMatch(voters, replicas []string, departing string) bool {
 }
 
 // A cluster has at least groupsPerNode groups per node, up to autoGroupsMax in total. Each node then leads
-// several groups, and can transfer one without transferring all.
+// several groups, so part of its load can move to another node.
 const (
 	groupsPerNode = 2
 	autoGroupsMax = 64

@@ -38,7 +38,8 @@ func (r *Replicas) CaughtUp(ctx context.Context, id mq.GroupID, node string) boo
 }
 
 // caughtUp reports whether a member has applied all but CatchUpEntries of the entries committed before the
-// request. Later entries do not count, or the result for a busy group would depend on the member's latency.
+// request. Entries committed during the request are ignored; otherwise the result for a busy group would
+// depend on the member's network latency.
 func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout/2)
 	defer cancel()
@@ -49,8 +50,8 @@ func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id stri
 
 // IsRemoved reports whether a node's removal is complete: the metadata marks it as forgotten, and it is not a
 // voter in the committed configuration of the metadata group. Between those two steps the node must keep
-// running and stay connected, because neither of two voters can be elected alone. A stale View is safe,
-// because a removal is never undone.
+// running and stay connected, because in a group of two voters the remaining node needs its vote. A stale
+// View is safe, because a removal is never undone.
 func (r *Replicas) IsRemoved(id mq.NodeID) bool {
 	group := r.Get(Metadata)
 	if group == nil || !r.broker.View().IsForgotten(id) {

@@ -292,12 +292,13 @@ func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, 
 	return r.broker.AddShard(id, folder), segment.CheckFile, nil
 }
 
-// bootstrapMembers returns the configuration that this node bootstraps a group with, or nil. That is the
-// group's initial members, if this node is one of them and has not bootstrapped the group before. They derive
-// from the cluster's initial members or, for a group added later, are listed in the metadata. A member that
-// joined later gets nil, because the leader sends it the configuration. The current members do not matter,
-// since they are in the log. Until the local metadata contains the group, these cases cannot be
-// distinguished; see needsCreate.
+// bootstrapMembers returns the initial members of a group if this node is one of them and has not
+// bootstrapped the group before. Otherwise it returns nil, and the node receives the configuration from the
+// group's leader or from its own log.
+//
+// The initial members of a cluster's original groups are computed from the cluster's initial members. Those
+// of a group that was added later are listed in the metadata. Until the local metadata contains the group,
+// the two kinds cannot be distinguished, so the result is nil; see needsCreate.
 func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil

@@ -124,7 +124,8 @@ func (r *Replicas) isConfirmedNonMember(ctx context.Context, id mq.GroupID) bool
 }
 
 // OnNonMemberQuery responds whether the caller is definitely not a member of a group that this node leads. It
-// uses the latest committed configuration; a leader has applied those of all earlier leaders.
+// uses the latest committed configuration, which is up to date because a leader has applied the
+// configurations of all earlier leaders.
 func (r *Replicas) OnNonMemberQuery(_ context.Context, from string, req []byte) ([]byte, error) {
 	if len(req) != 8 {
 		return nil, peers.ErrMalformed

@@ -56,7 +56,7 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 		return nil
 	}
 	if order := v.SpreadOrder(); order != s.lastRequest { // older builds do not mark their request as pending
-		s.rebalancing = s.rebalancing || s.checkedOnce // otherwise the request was for the previous metadata leader
+		s.rebalancing = s.rebalancing || s.checkedOnce // a request seen in the first check was meant for the previous leader
 		s.lastRequest = order
 	}
 	s.checkedOnce = true
@@ -135,7 +135,7 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 		s.wait = 0
 		return
 	}
-	s.wait = min(max(2*s.wait, spreadWaitMin), spreadWaitMax) // a failed move blocks the queue's clients in vain
+	s.wait = min(max(2*s.wait, spreadWaitMin), spreadWaitMax) // even a failed move blocks the queue's clients
 	s.next = time.Now().Add(s.wait)
 	if ctx.Err() == nil {
 		s.slog.Info("failed to move a queue to another Raft group; retrying later", "vhost", q.VHost, "queue", q.Name, "to", uint64(to), "retry", s.wait, "err", err)

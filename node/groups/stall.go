@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// stallAfter is how long one group may block the moves of all others before that is reported.
+// stallAfter is how long one group's pending voter change may block the replica moves of all other groups
+// before observe reports an error.
 const stallAfter = time.Minute
 
 // stall tracks the pending voter change that blocks other moves.

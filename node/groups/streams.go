@@ -31,8 +31,9 @@ func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
 	return nil
 }
 
-// nodesWithUnregistered returns the members, including initial members that have not registered yet. Without
-// those, a stream declared during the cluster's first start would get fewer replicas than a queue.
+// nodesWithUnregistered returns the cluster's members, including initial members that are not in the
+// metadata's node list yet. If they were omitted, a stream declared during the cluster's first start would
+// get fewer replicas than a queue.
 func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 	nodes := p.nodes(v)
 	for _, g := range v.Groups() {

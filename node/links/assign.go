@@ -15,7 +15,8 @@ import (
 // offerCall requests the incarnation of a node that can run links. The response is 0 if it cannot.
 const offerCall = peers.Call[struct{}, mq.IncarnationID](peers.LinkOffer)
 
-// offer returns this node's incarnation if it can run links, and otherwise 0.
+// offer returns this node's incarnation if the node can run links, and otherwise 0. The metadata leader
+// assigns links only to nodes that make such an offer.
 func (m *Manager) offer() mq.IncarnationID {
 	if !m.cfg.Serving() || m.cfg.Metadata.View().InMaintenance(m.cfg.ID) {
 		return 0
@@ -23,9 +24,10 @@ func (m *Manager) offer() mq.IncarnationID {
 	return m.cfg.Incarnation()
 }
 
-// assigner assigns free links to nodes while this node leads the metadata. It never takes a link from its
-// owner. A link becomes free when the owner has stopped it, or when the owner's incarnation has ended, by
-// which time the owner is dead or its lease has expired.
+// assigner assigns free links, which are links without an owner, to nodes while this node leads the metadata.
+// It never takes a link from its owner. A link becomes free when the owner has stopped it, or when the
+// owner's incarnation has ended. In the second case the owner is dead or its lease has expired, so the link
+// is not running.
 type assigner struct {
 	*Manager
 	lastFullyAssigned *linkSet // the last set that had no free link
@@ -46,7 +48,7 @@ func (a *assigner) step(ctx context.Context, set *linkSet) error {
 	return a.cfg.Metadata.Decide(ctx, func(c meta.Current) ([]meta.Op, error) { return a.plan(c, offers), nil })
 }
 
-// freeLinks returns the links that need an owner, and the ownerless records of former links.
+// freeLinks returns the links that need an owner, and the deleted links whose record has no owner.
 func (s *linkSet) freeLinks() (ids []meta.LinkID) {
 	for id := range s.links {
 		if s.view.Link(id) == nil {
@@ -87,7 +89,7 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 		case link != nil:
 			node = chooseNode(load, a.leaderOf(set.view, id.VHost, link.Queue))
 		case former != nil && former.Remove != nil:
-			node = a.cfg.ID // this node is known to have the definition
+			node = a.cfg.ID // this node has the definition that the cleanup needs
 		case former == nil:
 			a.linkLogger(id).Warn("a link was deleted while its node was down; queues that it has declared at its peer may remain")
 			fallthrough

@@ -17,7 +17,7 @@ type host struct {
 	lifetime context.Context // canceled when the call has returned or has been abandoned
 }
 
-// bindContext returns a context that is also canceled when the host becomes invalid.
+// bindContext returns a context that is also canceled when h.lifetime is canceled.
 func (h *host) bindContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	if h.lifetime.Err() != nil {

@@ -9,7 +9,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// After deriving the links, a loop pauses for pauseFactor times as long as that took.
+// After the links have been derived from a View, the next derivation is delayed by pauseFactor times the
+// duration of this one, within pauseMin and pauseMax. That limits the CPU time spent on it.
 const (
 	pauseFactor = 20
 	pauseMin    = 20 * time.Millisecond
@@ -21,8 +22,8 @@ type linkSet struct {
 	view *meta.View
 	// links are the links that the View defines.
 	links map[meta.LinkID]*bridge.Link
-	// deleted are deleted links that still have a record. They are the last definitions that this node has
-	// seen, which may be out of date. See deletedLink.
+	// deleted holds the deleted links that still have a record in the metadata. Each is the last definition
+	// that this node has seen, which may be out of date. See deletedLink.
 	deleted           map[meta.LinkID]*bridge.Link
 	dependsOnTopology bool          // the links depend on queues, exchanges and bindings
 	pause             time.Duration // delay before the next topology change is processed
@@ -78,8 +79,8 @@ func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {
 	s.pause = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
 }
 
-// deletedLink returns the link that cleans up after a deleted one, or nil if it is unknown. It prefers the
-// link's record to the definition cached on this node.
+// deletedLink returns the definition needed to clean up after a deleted link, or nil if it is unknown. It
+// prefers the link's record in the metadata to the definition cached on this node.
 func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	if record := s.view.Link(id); record != nil && s.links[id] == nil {
 		if link := catalog.Former(record); link != nil {
@@ -89,7 +90,7 @@ func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	return s.deleted[id]
 }
 
-// addDeleted adds to s.former the earlier links that were deleted but still have a record.
+// addDeleted adds to s.deleted those links of earlier that were deleted but still have a record.
 func (s *linkSet) addDeleted(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {

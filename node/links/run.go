@@ -15,8 +15,9 @@ const (
 	// stopGrace is how long a link may take to stop cleanly. Its connections are then closed.
 	stopGrace = 4500 * time.Millisecond
 
-	// Most failures are a failover at one end, so the first retries do not wait for the link's reconnect
-	// delay. Their delay doubles from quickDelay, and resets after the link has run for stableAfter.
+	// Most failures are caused by a brief failover at one end of the link, so the first quickRetries retries
+	// do not wait for the link's reconnect delay. Their delay starts at quickDelay and doubles. The count is
+	// reset once the link has run for stableAfter.
 	quickRetries = 4
 	quickDelay   = 100 * time.Millisecond
 	stableAfter  = 5 * time.Second
@@ -34,7 +35,7 @@ type runner struct {
 	*Manager
 	assignment
 	id     meta.LinkID
-	link   *bridge.Link // nil for a former link that this node has never seen
+	link   *bridge.Link // nil for a deleted link that this node has never seen
 	status *status
 	log    *slog.Logger
 }
@@ -166,8 +167,8 @@ func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	return set.view, nil
 }
 
-// remove deletes a former link's resources at its peer, and then its record. While the record exists, a
-// recreated link belongs to this node and starts only after remove has returned.
+// remove deletes a deleted link's resources at its peer, and then its record. If the link is recreated while
+// the record exists, it still belongs to this node, and so starts only after remove has returned.
 func (r *runner) remove(ctx context.Context) {
 	if r.link != nil && r.link.Remove != nil {
 		r.removeResources(ctx)

@@ -10,8 +10,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// supervisor keeps one task for each record that this node owns. It stops tasks based on any View, because
-// stopping is always safe, but starts them only based on current metadata.
+// supervisor runs one task for each link that the metadata assigns to this node. It stops tasks based on any
+// View, because stopping is always safe, but starts them only based on current metadata.
 type supervisor struct {
 	*Manager
 	running map[meta.LinkID]*task

@@ -51,8 +51,8 @@ func (p *Endpoint) listenError(err error) error {
 	return fmt.Errorf("cannot listen for %s on %s: %w", p.Use, p.Address, err)
 }
 
-// resolveBindAddr returns the address that a listener would have, if this process may bind to it. Only the
-// operating system knows that, so it probes with a UDP socket, which accepts no client and sends nothing.
+// resolveBindAddr returns the address that a listener would have, or an error if this process may not bind to
+// it. To ask the operating system, it binds a UDP socket, which accepts no client and sends nothing.
 func resolveBindAddr(ctx context.Context, address string) (netip.AddrPort, error) {
 	host, text, err := net.SplitHostPort(address)
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 
 // HTTPOptions configures a node's HTTP listeners. The zero value of each field selects its default.
 type HTTPOptions struct {
-	// PathPrefix, Origins, PreflightSeconds and BodyBytesMax are for all management ports, and
-	// MetricsPath for all metrics ports; see api.HTTPPort.
+	// PathPrefix, Origins, PreflightSeconds and BodyBytesMax apply to all management ports, and MetricsPath
+	// applies to all metrics ports; see api.HTTPPort.
 	PathPrefix, MetricsPath string
 	Origins                 []string
 	PreflightSeconds        *int

@@ -46,7 +46,7 @@ type Endpoint struct {
 	TLS     *certificate.Options // nil for plaintext
 	Proxied bool                 // connections start with a PROXY header, before TLS
 	HTTP    api.HTTPPort         // options of an HTTP port
-	Network Network              // nil selects the operating system's; any other must itself refuse clients until Admit
+	Network Network              // nil selects the OS network; a custom one must refuse clients until Admit
 }
 
 // Network opens ports.
@@ -87,10 +87,11 @@ type Set struct {
 	admissions []func() error // one for each listener that is refusing clients
 }
 
-// Open opens the endpoints. If a port is in use it fails immediately and leaves nothing open, except for a
-// metrics port, because the management port serves metrics too. Client ports refuse connections until Admit:
-// a node may wait a long time for its cluster, and a client that tries several nodes must not hang on this
-// one.
+// Open opens the endpoints. If a port is in use, Open closes all ports and fails. A metrics port that is in
+// use is only skipped, because the management port serves metrics too.
+//
+// Client ports refuse connections until Admit is called. A node may wait a long time for its cluster, and a
+// client that tries several nodes must not hang on this one.
 func Open(endpoints []Endpoint, log *slog.Logger) (*Set, error) {
 	s := &Set{}
 	for _, p := range endpoints {

@@ -109,7 +109,7 @@ func (f *File) Write(lines []byte) (int, error) {
 	return n, errors.Join(rotateErr, err)
 }
 
-// Close closes the file, and waits for the compression of the last one.
+// Close waits until the last rotated file is compressed, and closes the current file.
 func (f *File) Close() error {
 	f.compressing.Wait()
 	return f.file.Close()

@@ -13,8 +13,8 @@ import (
 type Handler struct {
 	shared   *sharedState
 	category string
-	// derive adds the attributes and groups of this logger to a formatter. Formatting them for each
-	// record keeps an idle connection's logger small, and lets a reload change the format.
+	// derive adds the attributes and groups of this logger to a formatter. It is called for each record
+	// instead of once, which keeps an idle connection's logger small and lets a reload change the format.
 	derive func(slog.Handler) slog.Handler
 }
 
@@ -23,7 +23,7 @@ type sharedState struct {
 	routing atomic.Pointer[outputConfig]
 }
 
-// outputConfig is one configuration of a Handler.
+// outputConfig is one immutable configuration of a Handler's outputs and levels.
 type outputConfig struct {
 	level      slog.Level // of the console, as configured
 	categories map[string]slog.Level

@@ -21,13 +21,15 @@ type Operators struct {
 	Starting func() bool // true until the node serves clients or stops
 }
 
-// Login verifies a user name and password. A message move outlives its request, so the returned user can
-// repeat the login, unless the metadata alone shows whether the user still exists. Other protocols do not
-// retain the password.
+// Login verifies a user name and password.
+//
+// A message move outlives its HTTP request, and must check that its user is still authorized. If the metadata
+// cannot answer that, as for an external user, Login sets Relogin on the returned user, which repeats the
+// login. Other protocols do not retain the password.
 func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
-	// During the import a user may exist without its topic permissions, or an exchange without its bindings.
-	// Without a metadata leader the import cannot proceed, and operators must be able to log in to find out
-	// why.
+	// Refuse logins while the definitions are being imported, because a user may exist without its topic
+	// permissions, or an exchange without its bindings. The exception is a node without a metadata leader:
+	// the import cannot proceed then, and operators must be able to log in to find out why.
 	if g := o.Replicas.Get(groups.Metadata); g != nil && o.Importing() {
 		if _, _, hasLeader := g.Leader(); hasLeader {
 			return mq.User{}, mq.Errorf(mq.InternalError, preload.NotLoaded)

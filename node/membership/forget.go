@@ -25,13 +25,13 @@ func (m *Manager) ForgetNode(ctx context.Context, node string) error {
 	if err != nil && len(up)+len(down) > 0 {
 		return err
 	}
-	// An unknown name may belong to a node that an interrupted command has forgotten. The metadata keeps only
-	// its ID.
+	// If the name is unknown, an interrupted command may have already forgotten the node. The metadata keeps
+	// only the IDs of forgotten nodes, so wait for the removal of all of them.
 	return cmp.Or(m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...), err)
 }
 
 // awaitRemoval waits until the forgotten nodes are no longer voters of the metadata group. A leader does not
-// notify a node that its removal is committed, so this node queries its peers about itself.
+// notify a node that its removal is committed, so if this node is one of them, it asks its peers instead.
 func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeID) error {
 	isVoter := func(id mq.NodeID) bool {
 		if string(id) == m.Cluster.ID() {
@@ -78,8 +78,9 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 	return m.forget(ctx, id, node)
 }
 
-// removalAdvice returns advice for a group that cannot lose a member. It suggests warren recover only for a
-// group without a majority: in any other case recover refuses and suggests forget_cluster_node.
+// removalAdvice returns advice for a group that cannot lose a member. It suggests "warren recover" only for a
+// group without a majority, because otherwise that command refuses to run and refers back to
+// forget_cluster_node.
 func removalAdvice(err error, replicas []string) string {
 	nodes := strings.Join(replicas, ", ")
 	if errors.Is(err, cluster.ErrNoMajority) {
@@ -140,5 +141,5 @@ func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
 }
 
 // replaceAfter is how long a node must be down before another node with its name replaces it. A node that is
-// only restarting is back by then, or never has two processes.
+// only restarting is not replaced: either it is back by then, or no other node is running under its name.
 const replaceAfter = 30 * time.Second

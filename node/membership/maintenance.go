@@ -44,7 +44,7 @@ func NewMaintenance(m *Manager, l *groups.Leaders, clients *frontend.Server, lin
 // Drain enters maintenance mode. It returns when all transferable leaderships have moved to other nodes and
 // the clients have been disconnected.
 func (m *Maintenance) Drain(ctx context.Context) error {
-	if m.AppStopped() { // clients are disconnected while the node still leads, which the loop below would mistake for completion
+	if m.AppStopped() { // stop_app disconnects clients while the node still leads, so the loop below would end early
 		return api.Refused(api.ExitUsage, "%s", api.AppStopped)
 	}
 	if err := m.replicas.Propose(ctx, meta.BeginMaintenance(m.id)); err != nil {

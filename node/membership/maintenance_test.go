@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Leadership transfers take seconds when another node is down.
+// A concurrent Apply can take seconds to transfer leaderships when another node is down. A caller that waits
+// for it must return when its context ends.
 func TestApplyStopsWaitingWhenContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &Maintenance{applySem: make(chan struct{}, 1)}

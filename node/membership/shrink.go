@@ -54,8 +54,8 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 	return m.awaitRemoval(ctx, node, id)
 }
 
-// forgetWhenUnneeded forgets a leaving node once it has no replica of a queue group and the metadata group
-// can do without it.
+// forgetWhenUnneeded marks a leaving node as forgotten in the metadata, once the node has no replica of a
+// queue group and the metadata group stays available without it.
 func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node string) error {
 	tick := time.NewTicker(shrinkPoll)
 	defer tick.Stop()
@@ -110,8 +110,8 @@ func (m *Manager) checkBlockingNodes(id mq.NodeID, node string) (transient bool,
 }
 
 // countReplicas returns the number of queue groups that have the node as a member. A leader may report an
-// uncommitted configuration, so a replica also counts until the node has deleted it, which happens after that
-// commit. A node that is down cannot report this.
+// uncommitted configuration, so a replica also counts until the node has deleted it, which the node does only
+// after its removal is committed. That last check is skipped if the node is down.
 func (m *Manager) countReplicas(ctx context.Context, id mq.NodeID) (count int) {
 	for _, g := range m.Broker.View().Groups() {
 		leader, _, _ := m.Broker.Leader(g.ID)

@@ -18,14 +18,14 @@ import (
 const (
 	Applied         = rpc.KindNode + iota // the applied index of a group
 	Connections                           // a page of client connections
-	CloseConnection                       // close one of them
+	CloseConnection                       // close one client connection
 	Channels                              // a page of channels
 	Consumers                             // a page of consumers
 	NodeInfo                              // the node's api.NodeInfo
 	Trends                                // the sampled statistics of some objects
 	Ranking                               // one statistic of all queues that the node leads
 	Moves                                 // a page of message moves
-	CancelMove                            // cancel one of them
+	CancelMove                            // cancel one message move
 	Refusals                              // a page of refusals from the audit trail
 	Expelled                              // whether the caller was removed from the cluster
 	Outside                               // whether the caller was removed from a group

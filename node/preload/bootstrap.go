@@ -78,8 +78,9 @@ func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterIni
 		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: perms.Configure, Write: perms.Write, Read: perms.Read})
 }
 
-// WarnOfGuest warns about a guest user left over from an earlier configuration, or from that of another
-// initial member.
+// WarnOfGuest logs a warning if the user guest can log in from any host with the default password, although
+// this node's configuration does not create that user. An earlier configuration, or another initial member,
+// may have created it.
 func (l *Loader) WarnOfGuest() {
 	defaults, c := settings.Default(), l.Config()
 	if c.CreatesDefaultUser() && c.DefaultUser == defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass || slices.Contains(c.LoopbackUsers, defaults.DefaultUser) {

@@ -23,7 +23,7 @@ type AssumedCluster struct {
 	Passwords     definitions.Passwords
 }
 
-// Check imports the files into scratch metadata, and returns the first error.
+// Check imports the files into temporary in-memory metadata, and returns the first error.
 func (all Files) Check(a AssumedCluster) error {
 	s := &dryRunCluster{state: meta.New(), passwords: a.Passwords}
 	if a.Level >= meta.LevelPasswords {
@@ -85,8 +85,8 @@ func (s *dryRunCluster) AdministerAll(_ context.Context, all []meta.Op) (applied
 // CheckLink accepts every link, because the import at startup skips an invalid one with a warning.
 func (*dryRunCluster) CheckLink(meta.Parameter) (string, error) { return "", nil }
 
-// Declare does nothing: the import plan has checked the queues and exchanges, and a later file is not
-// rejected because one is missing.
+// Declare does nothing. The import has already validated the queues and exchanges, and they need not be
+// stored, because a later file may refer to missing ones.
 func (*dryRunCluster) Declare(context.Context, string, string, mq.Op) error { return nil }
 
 // CheckConfigured checks the files in LoadDefinitions as far as is possible without a cluster. It returns

@@ -69,14 +69,16 @@ func (l *Loader) Import(ctx context.Context) error {
 	}
 	l.loading.Store(new(NotLoaded))
 	l.awaitGroups(ctx)
-	// A new cluster soon reaches the level that links and streams need. A cluster that is being upgraded
-	// needs this node to become ready first, so the import then proceeds without them.
+	// Links and streams need a feature level. A new cluster reaches it soon, so wait briefly. A cluster that
+	// is being upgraded cannot reach it until this node is ready, so after the wait the import proceeds and
+	// skips them.
 	if level := files.requiredLevel(); l.Broker.View().Level() < level {
 		l.awaitLevelAbove(ctx, level-1)
 	}
 	for refusals, start := 0, time.Now(); ; {
 		level := l.Broker.View().Level()
-		// Without its streams and their bindings, a new cluster (at level 1) would drop the messages of its first clients.
+		// A new cluster is at level 1, and must not skip its streams and their bindings at first: it would
+		// drop the messages that its first clients publish to them.
 		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
 		if err == nil {
 			l.loading.Store(nil)
@@ -165,8 +167,8 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 	if last == digest || !recorded && !l.Config().SkipUnchangedDefinitions {
 		return nil
 	}
-	// The digest is written last, so that a node which finds it also finds all of the definitions.
-	// Builds of every level store settings.
+	// The digest is written last, so that a node which finds it also finds all of the definitions. It is
+	// stored as a setting, which every feature level supports.
 	return l.Replicas.Propose(ctx, meta.SettingPut{Name: definitionsDigest, Value: digest})
 }
 

@@ -9,13 +9,19 @@ import (
 	"warren/fsm/meta"
 )
 
-// A queue can have more bindings than fit into one metadata entry, and deleting the queue removes them from
-// the metadata. So the entry that deletes it stores the remaining operations in settings, and each setting is
-// deleted by the entry that applies its operations. A crash or failover therefore cannot lose a binding.
+// A recovery deletes and redeclares a queue, and then restores its bindings. These operations may not fit
+// into one metadata entry. Deleting the queue also deletes its bindings from the metadata, so a crash between
+// two entries would lose them.
+//
+// To prevent that, the first entry also stores the operations that do not fit, in batches, as metadata
+// settings. Each later entry applies one batch and deletes the setting that held it. After a crash or a
+// failover, any node can apply the remaining batches.
 
 const (
+	// deferredPrefix starts the name of each setting that stores a batch.
 	deferredPrefix = "recovery_deferred/"
-	// opsPerBatch leaves the other half of the first entry to the settings.
+	// opsPerBatch is the number of operations in a batch. It is half of the limit for an entry, because the
+	// first entry holds both the first batch and one SettingPut for each later batch.
 	opsPerBatch = meta.OpsMax / 2
 )
 
@@ -34,7 +40,8 @@ func commitAll(ctx context.Context, ops []meta.Op, view func() *meta.View, propo
 	return commitDeferred(ctx, view(), propose)
 }
 
-// commitDeferred commits the operations that commitAll has stored, on this node or another.
+// commitDeferred commits the batches that commitAll has stored in the metadata settings. That call of
+// commitAll may have run on another node.
 func commitDeferred(ctx context.Context, v *meta.View, propose Propose) error {
 	for s := range v.Settings() {
 		if !strings.HasPrefix(s.Name, deferredPrefix) {

@@ -15,9 +15,10 @@ const membersMax = 3
 // Propose commits operations in one entry, and returns once this node has applied them.
 type Propose func(context.Context, ...meta.Op) error
 
-// Finish updates the metadata once the survivors are running: it removes the lost nodes, and redeclares,
-// empty, the queues that have no replica left. One survivor calls it. It can be repeated after a partial run,
-// because a redeclared queue has an ID newer than the plan. Once the plan is Done it changes nothing.
+// Finish updates the metadata once the survivors are running. It redeclares the queues that have no replica
+// left as empty queues, and removes the lost nodes. Only one survivor calls Finish. An interrupted call can
+// be repeated: a queue that was already redeclared has an ID newer than the plan, and is skipped. Once the
+// plan is Done, Finish changes nothing.
 func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propose) error {
 	if p.Done(view()) {
 		return nil
@@ -31,8 +32,8 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 	}
 	for _, o := range p.Groups {
 		id := mq.GroupID(o.Group)
-		// Initial members that have no replica yet must wait for the node that continues alone. If they
-		// bootstrapped the group, they could elect a second leader.
+		// Mark the group as bootstrapped, so that initial members without a replica wait for o.Alone, the
+		// group's only voter. If they bootstrapped the group themselves, they could elect a second leader.
 		if pending, _ := view().InitialMembers(id); o.Alone != "" && len(pending) > 0 {
 			if err := propose(ctx, meta.GroupStarted(id)); err != nil {
 				return err

@@ -92,9 +92,9 @@ func (f *Finisher) Proposer(ctx context.Context) Propose {
 
 var errTakenOver = errors.New("another node has taken over the recovery")
 
-// proposeAsLeader commits a step of the plan, but only while this node leads and the plan is not done. A
-// later leader may have finished it and accepted clients, and a late step would delete an exchange with their
-// messages.
+// proposeAsLeader commits a step of the plan, but only while this node leads the metadata and the plan is not
+// done. A later leader may have finished the plan and accepted clients. A late step could then delete an
+// exchange that holds those clients' delayed messages.
 func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
 	refusal := errTakenOver
 	err := f.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
@@ -107,8 +107,9 @@ func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
 	return cmp.Or(err, refusal)
 }
 
-// proposeAsFollower commits a step from a follower. The step can still be late, but a leader without a plan
-// has accepted clients from the start.
+// proposeAsFollower commits a step of the plan from a follower. Unlike proposeAsLeader it cannot rule out a
+// late step. That is acceptable, because it is used only if the leader has no plan, and such a leader accepts
+// clients during the whole recovery anyway.
 func (f *Finisher) proposeAsFollower(ctx context.Context, ops ...meta.Op) error {
 	c, err := f.Broker.Current(ctx)
 	if err != nil {

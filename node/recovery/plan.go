@@ -15,10 +15,11 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// Format is the version of a Report.
+// Format is the version of the JSON format of a Report.
 const Format = 1
 
-// Report describes the state of one survivor. The reports of all survivors yield the same Plan on every node.
+// Report describes the data directory of one surviving node. Given the reports of all survivors, every node
+// computes the same Plan.
 type Report struct {
 	Format      int                      `json:"format"`
 	Node        string                   `json:"node"`
@@ -26,45 +27,56 @@ type Report struct {
 	Cluster     string                   `json:"cluster"`
 	Incarnation uint32                   `json:"incarnation"`
 	Names       map[string]string        `json:"names"`  // member names by ID
-	Groups      []Group                  `json:"groups"` // according to the node's metadata
+	Groups      []Group                  `json:"groups"` // the queue groups in the node's metadata
 	Replicas    []raftgroup.ReplicaState `json:"replicas"`
 }
 
-// Group describes a queue group.
+// Group describes a queue group: its ID, the IDs of the nodes that should have a replica, and its number of
+// queues.
 type Group struct {
 	ID       uint64   `json:"id"`
 	Replicas []string `json:"replicas"`
 	Queues   int      `json:"queues"`
 }
 
-// Plan describes how the survivors continue the cluster.
+// Plan describes how the surviving nodes restore the cluster.
 type Plan struct {
-	Survivors   []string          `json:"survivors"`
-	Lost        []string          `json:"lost"`
-	Names       map[string]string `json:"names"`
-	Incarnation uint32            `json:"incarnation"`
-	Term        uint64            `json:"term"`
-	Groups      []Outcome         `json:"groups"`
-	// Metadata is the index of the last metadata entry. Queues declared later are not lost.
+	// Survivors and Lost are the IDs of the surviving members and of the lost members.
+	Survivors []string `json:"survivors"`
+	Lost      []string `json:"lost"`
+	// Names maps the ID of each member to its name.
+	Names map[string]string `json:"names"`
+	// Incarnation identifies the recovered cluster, so that the lost nodes cannot rejoin it. It is unrelated
+	// to the incarnation of a node's process.
+	Incarnation uint32 `json:"incarnation"`
+	// Term is the Raft term in which the recovered groups resume.
+	Term uint64 `json:"term"`
+	// Groups holds the outcome for each group, starting with the metadata group.
+	Groups []Outcome `json:"groups"`
+	// Metadata is the index of the last entry in the newest surviving metadata log. Finish redeclares only
+	// the queues that were declared up to this index.
 	Metadata uint64 `json:"metadata"`
-	// Ready is true once this node can be started.
+	// Ready is true once ApplyPlan has completed on this node, so that the node can be started.
 	Ready bool `json:"ready"`
 }
 
-// Outcome is the plan for one group. Alone is the node that continues the group as its only voter, and that
-// the others then follow. It is empty if a majority survived and needs no help, or if every replica is Gone.
-// Old is true if only retired replicas are left: the replicas had moved, and none of their latest hosts
-// survived.
+// Outcome is the recovery decision for one Raft group.
 type Outcome struct {
-	Group  uint64 `json:"group"`
-	Alone  string `json:"alone,omitempty"`
-	Gone   bool   `json:"gone,omitempty"`
-	Old    bool   `json:"old,omitempty"`
-	Queues int    `json:"queues"`
+	Group uint64 `json:"group"`
+	// Alone is the ID of the node that restarts the group as its only voter. The other replicas then copy
+	// that node's log. Alone is empty if a majority of the voters survived, or if Gone is true.
+	Alone string `json:"alone,omitempty"`
+	// Gone is true if no usable replica survived. The group is then recreated, and its queues are empty.
+	Gone bool `json:"gone,omitempty"`
+	// Old is true if only outdated replicas survived: the group had moved to other nodes, and none of those
+	// nodes has a usable replica.
+	Old bool `json:"old,omitempty"`
+	// Queues is the number of queues in the group.
+	Queues int `json:"queues"`
 }
 
-// termGap is the distance between the recovery's term and the highest term that a survivor knows. A lost node
-// may have reached a term unknown to the survivors, but not one that far ahead.
+// termGap is added to the highest Raft term that any survivor knows, to get Plan.Term. A lost node may have
+// reached a higher term than the survivors, but not higher by this much.
 const termGap = 1 << 20
 
 // Decide computes the plan for the nodes that provided the reports.
@@ -86,7 +98,8 @@ func Decide(reports []Report) (*Plan, error) {
 			fmt.Fprintln(sum, r.Node, s.Group, s.LastTerm, s.LastIndex)
 		}
 	}
-	// Different sets of reports yield different clusters, which must not communicate.
+	// The incarnation is a checksum of the reports. Nodes that recover from different sets of reports
+	// therefore form different clusters, which cannot communicate.
 	p.Incarnation = sum.Sum32()
 	if p.Incarnation == reports[0].Incarnation {
 		p.Incarnation++
@@ -149,8 +162,9 @@ func checkMembers(reports []Report, newest Report) error {
 	return nil
 }
 
-// decideOutcome finds the replica with the newest entry, which continues alone unless a majority survived.
-// Raft would elect the same replica: no other survivor has a committed entry that it lacks.
+// decideOutcome returns the outcome for a group, and the node whose usable replica has the newest log entry.
+// Unless a majority of the voters survived, that node becomes the only voter. Raft would elect the same node,
+// because its log has every committed entry that any survivor has.
 func decideOutcome(g Group, states map[string]raftgroup.ReplicaState) (o Outcome, newest string) {
 	o = Outcome{Group: g.ID, Queues: g.Queues}
 	var best raftgroup.ReplicaState

@@ -49,7 +49,8 @@ func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 	}
 }
 
-// A survivor that considers the plan done deletes it, and would not finish it as a later metadata leader.
+// A plan must not be done before Finish has run. Otherwise a survivor would delete the plan, and could not
+// finish it if it later became the metadata leader.
 func TestPlanWithoutLostNodesNotDoneBeforeFinish(t *testing.T) {
 	s, index := meta.New(), uint64(0)
 	propose := func(_ context.Context, ops ...meta.Op) error {

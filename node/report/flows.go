@@ -102,7 +102,7 @@ func describeFlows(c *frontend.ActiveConnection, queues map[api.ObjectRef][]stri
 			out.Queues = append(out.Queues, s)
 		}
 	}
-	if !c.PublishedOnClosed { // the samples miss a channel that is opened for each message
+	if !c.PublishedOnClosed { // the samples miss short-lived channels, so their rate is unknown
 		out.Rate = &published
 	}
 	return out

@@ -153,9 +153,9 @@ const (
 	criticalConfirmTimeout = 2 * time.Second
 )
 
-// Critical returns the groups that would lose their majority if this node stopped. Another node counts only
-// if it is known to be replicating and is not leaving (see groups.Replicas.ReliableVoters), so none counts
-// without current metadata.
+// Critical returns the groups that would lose their majority if this node stopped. Another node counts toward
+// a majority only if it is known to be replicating and is not leaving (see groups.Replicas.ReliableVoters).
+// If the metadata cannot be confirmed as current, no other node counts.
 func (r *Reporter) Critical(ctx context.Context) ([]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, criticalTimeout)
 	defer cancel()

@@ -45,8 +45,9 @@ func (r *Reader) SetTLSVersions(versions []string) error {
 	return nil
 }
 
-// Check runs after all sources have been read. It rejects settings that would allow more than they state:
-// unsupported entries are dropped from a list, but an empty list selects the default.
+// Check runs after all configuration sources have been read. It rejects settings that would be less
+// restrictive than the operator wrote them. For example, unsupported entries are dropped from a list, and a
+// list that becomes empty would select the default.
 func (r *Reader) Check() error {
 	c := r.config
 	var errs []error
@@ -67,7 +68,7 @@ func (r *Reader) Check() error {
 	return errors.Join(append(errs, c.checkBackends(), c.checkEncrypted())...)
 }
 
-// allEntriesDropped reports whether a list has entries, and none of them was kept.
+// allEntriesDropped reports whether a list was configured with entries, and none of them was kept.
 func (r *Reader) allEntriesDropped(list string, kept int) bool {
 	return r.List(list) != nil && kept == 0
 }

@@ -65,13 +65,15 @@ func clientRows(c *Config) []Row {
 	}
 }
 
-// parseFirstFrame raises a small size without a warning, because RabbitMQ's default was smaller.
+// parseFirstFrame parses initial_frame_max. It raises a value below frameBytesMin without a warning, because
+// RabbitMQ's default used to be below that minimum.
 func parseFirstFrame(v string) (int64, error) {
 	n, err := parseBytes(v)
 	return max(n, frameBytesMin), err
 }
 
-// stampMode enables a stamp. The Boolean value selects whether it overwrites the publisher's value.
+// stampMode returns the value for a key that adds a header or property to published messages. Setting the key
+// enables the stamp, and its Boolean value selects whether the stamp overwrites the publisher's value.
 func stampMode(p *stamp.Mode) value {
 	return parsed(p, func(v string) (stamp.Mode, error) {
 		overwrite, err := ParseBool(v)

@@ -82,9 +82,11 @@ type Config struct {
 	cluster.Access
 	// Groups is the number of Raft groups for durable queues; see GroupCount.
 	Groups int
-	// LogStore is the storage of their logs: cluster.LogStoreWAL or cluster.LogStoreBolt.
+	// LogStore selects the storage for the Raft logs of these groups: cluster.LogStoreWAL or
+	// cluster.LogStoreBolt.
 	LogStore string
-	// LogThread writes the log from a dedicated thread. It needs real time, so only the loader enables it by default.
+	// LogThread writes the Raft log from a dedicated thread. That does not work with the simulated clock of
+	// tests, so it is enabled by the configuration loader and not by Default.
 	LogThread bool
 
 	// FrameMax is the largest AMQP frame in bytes, including its header and end, and FirstFrameMax
@@ -96,8 +98,8 @@ type Config struct {
 	HeartbeatSeconds uint16
 	// Labels are product.name, product.version, cluster_tags.* and node_tags.*, for the HTTP API.
 	Labels []api.Setting
-	// ConnectionMax and NodeChannelMax limit this node's connections and channels. For these
-	// and the following limits, 0 means none.
+	// ConnectionMax and NodeChannelMax limit this node's connections and channels. For these and the
+	// following limits, 0 means no limit.
 	ConnectionMax, NodeChannelMax int
 	// Quota limits the cluster's queues and exchanges.
 	Quota struct{ Queues, Exchanges int }
@@ -163,7 +165,7 @@ type Config struct {
 	LogLevel slog.Level
 	// Log has the formats, the further levels and the rotation.
 	Log logging.Options
-	// AuditFile receives the audit log, and so does the console with AuditConsole.
+	// AuditFile is the path of the audit log. AuditConsole also writes the audit log to the console.
 	AuditFile    string
 	AuditConsole bool
 
@@ -192,7 +194,8 @@ type Config struct {
 	// Fatal replaces os.Exit after an error such as a failed fsync. If it returns, the node must
 	// have no further effect on any other process.
 	Fatal func(error)
-	// Begun is called once, when the node starts looking for its cluster. Calls to reload must not overlap.
+	// Begun is called once, when the node starts looking for its cluster. It receives the function that
+	// reloads the configuration, which must not be called concurrently.
 	Begun func(reload func(Config))
 	// Served is called once, when the node starts accepting clients.
 	Served func()

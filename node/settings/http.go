@@ -57,8 +57,9 @@ func restrictionRows(to *api.Restrictions) []Row {
 	}
 }
 
-// servingRows and portRows are lenient, because files that earlier releases accepted may have any
-// value for them. An invalid origin allows no origin.
+// servingRows returns the options that the HTTP ports share. An invalid value in these rows or in portRows
+// causes only a warning, because earlier releases accepted any value for these keys. An invalid origin
+// matches no request.
 func (r *Reader) servingRows(o *listener.HTTPOptions) []Row {
 	const origins = "management.cors.allow_origins"
 	return []Row{
@@ -79,7 +80,7 @@ func (r *Reader) servingRows(o *listener.HTTPOptions) []Row {
 	}
 }
 
-// portRows are the options of one HTTP listener.
+// portRows returns the options of one HTTP listener.
 func portRows(p *api.HTTPPort) []Row {
 	return []Row{
 		{Key: "max_connections", Value: count(&p.ConnectionsMax).ifSet(), Unset: "1024 connections", Example: "4096",
@@ -102,7 +103,8 @@ func IsPortOption(name string) bool {
 	return slices.ContainsFunc(portRows(&api.HTTPPort{}), func(row Row) bool { return row.Key == name })
 }
 
-// acceptLegacyKey accepts a key under LegacyPrefix.
+// acceptLegacyKey accepts a key under LegacyPrefix without applying it. The configuration loader translates
+// such keys later.
 func acceptLegacyKey(_, _ string) error { return nil }
 
 // headerText returns a value for an HTTP header, which collapses line breaks and other white space.

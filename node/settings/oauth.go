@@ -55,7 +55,8 @@ func elementAt[T any](p *[]T, at int, fresh T) *T {
 	return &(*p)[at]
 }
 
-// firstServerRows and namedServerRows also accept each other's first two keys.
+// firstServerRows returns the rows of the top-level resource server. It also accepts the keys "id" and
+// "oauth_provider_id" of namedServerRows, which in turn accepts the top-level names of these two keys.
 func (r *Reader) firstServerRows(s *oauth.Server) []Row {
 	return append([]Row{
 		{Key: "resource_server_id", Value: text(&s.ID).ifSet(), Example: "rabbitmq",

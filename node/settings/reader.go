@@ -35,7 +35,8 @@ var (
 	errIgnored = errors.New("ignored")
 )
 
-// adjustedError reports a value that was adjusted. Its text continues a sentence that begins with the key.
+// adjustedError reports a value that was accepted after an adjustment. Its text continues a sentence that
+// begins with the key.
 type adjustedError string
 
 func (w adjustedError) Error() string { return string(w) }

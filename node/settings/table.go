@@ -25,9 +25,9 @@ type Row struct {
 	// Lenient turns an invalid value into a warning.
 	Lenient bool
 	Effect  Effect
-	// Default is the default value. Unset describes one that is computed, in Markdown.
+	// Default is the default value. If the default is computed instead, Unset describes it in Markdown.
 	Default, Unset string
-	// Example is a valid value other than the default. The tests set it.
+	// Example is a valid value other than the default. The tests apply it to check the row.
 	Example string
 	// Text is the description in docs/reference/configuration.md, under the heading Topic.
 	Text, Topic string

@@ -21,7 +21,7 @@ type Secure struct {
 type tlsListener struct {
 	*Secure
 	prefix, port    string
-	enabledByAnyKey bool // any of its keys enables it, not only the address keys
+	enabledByAnyKey bool // false if only its address keys enable it
 }
 
 func (c *Config) managementTLS() tlsListener {
@@ -41,7 +41,8 @@ func (c *Config) tlsListeners() []tlsListener {
 	}
 }
 
-// enabledBy makes each of the rows enable an implicit listener on its default port.
+// enabledBy changes rows so that setting any of their keys enables the listener on its default port, if
+// l.enabledByAnyKey is set.
 func (l tlsListener) enabledBy(rows []Row) []Row {
 	for i := range rows {
 		rows[i].beforeSet = func() {
@@ -53,7 +54,8 @@ func (l tlsListener) enabledBy(rows []Row) []Row {
 	return rows
 }
 
-// IgnoredTLSOptions are RabbitMQ's TLS options that have no effect. The HTTP ports honour most of the last ones.
+// IgnoredTLSOptions are RabbitMQ's TLS options that Warren accepts and ignores. Most of the timeouts and
+// limits at the end of the list do apply to the HTTP ports; see portRows.
 var IgnoredTLSOptions = strings.Fields(`honor_cipher_order honor_ecc_order client_renegotiation secure_renegotiate reuse_sessions
 	dh dhfile cert key cacerts psk_identity log_alert log_level bypass_pem_cache crl_sources backlog idle_timeout inactivity_timeout
 	request_timeout shutdown_timeout max_keepalive compress max_connections`)

@@ -28,7 +28,8 @@ type value struct {
 	lines []line
 }
 
-// line is a printed setting. In a value, its key continues the row's key from the first placeholder.
+// line is a printed setting. In value.lines, its Key holds only the suffix of the full key, starting at the
+// first placeholder of the row's key.
 type line struct {
 	api.Setting
 	hidden, secret bool
@@ -75,7 +76,7 @@ func (v value) withNameFilter(accepts func(name string) bool) value {
 	return v
 }
 
-// afterSet calls after each time the field has been set.
+// afterSet makes the value call the function after whenever the field has been set.
 func (v value) afterSet(after func()) value {
 	set := v.set
 	v.set = func(names []string, text string) error {
@@ -115,7 +116,8 @@ func parsed[T any](p *T, parse func(string) (T, error)) value {
 	}).printAs(fmt.Sprint(*p))
 }
 
-// validateOnly returns a value that only validates its text. The loader reads the key once it has all sources.
+// validateOnly returns a value that validates its text and stores nothing. The configuration loader reads
+// such a key itself, after it has read all sources.
 func validateOnly[T any](parse func(string) (T, error)) value {
 	return setter(nil, func(text string) error {
 		_, err := parse(text)

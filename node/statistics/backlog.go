@@ -82,8 +82,9 @@ func trendOf(all []depthSample) (trend string, rate float64) {
 	return "", 0
 }
 
-// isSustainedChange reports whether the depth rises (sign 1) or falls (sign -1) in each third of run, and by
-// more than noise. It compares the least advanced sample of each third, which ignores spikes.
+// isSustainedChange reports whether the depth rises (sign 1) or falls (sign -1) from each third of window to
+// the next, and in total by more than noise. To ignore spikes, it compares the minimum of each third for a
+// rise, and the maximum for a fall.
 func isSustainedChange(window []depthSample, sign int64) bool {
 	var floors [3]int64
 	for i := range floors {

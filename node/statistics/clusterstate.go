@@ -10,7 +10,8 @@ import (
 	"warren/mq"
 )
 
-// statesMax is the number of cluster state changes that a node keeps. Earlier samples become unknown.
+// statesMax is the number of cluster states that a node keeps. Samples that are older than the oldest state
+// are reported as gaps.
 const statesMax = 512
 
 // clusterState is the cluster as one node saw it, from a tick until the next state.
@@ -77,8 +78,8 @@ func (s *Sampler) ledTerms() map[mq.GroupID]uint64 {
 	return terms
 }
 
-// dropEndedTerms removes the groups whose term has ended since the state was captured. Values read in between
-// may lack their queues.
+// dropEndedTerms removes from r.Led the groups whose term has ended since the state was captured, because
+// values read since then may not include the queues of those groups.
 func (r *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
 	r.Led = slices.DeleteFunc(r.Led, func(g mq.GroupID) bool { return terms[g] != r.terms[g] })
 }

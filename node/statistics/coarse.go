@@ -6,8 +6,8 @@ import (
 	"warren/management/api"
 )
 
-// coarseBytes bounds the stores for the ranges of an hour, 8 hours and a day. Level i has the
-// interval and the retention of totalSpans[i+1].
+// coarseBytes holds the memory limits of the low-resolution stores, which serve the charts for an hour, 8
+// hours and a day. The store at level i has the interval and the retention of totalSpans[i+1].
 var coarseBytes = [...]int{2 << 20, 512 << 10, 512 << 10}
 
 // coarseLevels returns the number of coarse stores that keep a kind of object.
@@ -56,8 +56,8 @@ func (s *Sampler) recordCoarse(previous int64) {
 }
 
 // storeFor returns the store for an object's samples that start at tick from and are step ticks apart. It
-// also returns the row to use if that store has none for the object. idleRow is that row for the finest
-// store.
+// also returns the row to use if the object has not changed in that store, and so has no series there. The
+// argument idleRow is the corresponding row for the full-resolution store.
 func (s *Sampler) storeFor(k key, from, step int64, idleRow []int64) (*store, []int64) {
 	st := s.objects
 	if from >= s.tick-objectTicks {

@@ -22,14 +22,14 @@ type coverageCheck struct {
 
 // tickCoverage summarizes the cluster states of one tick.
 type tickCoverage struct {
-	gap           api.Gap // the gap of a sum over all nodes
+	gap           api.Gap // why a sum over all nodes is incomplete, or 0
 	present       []bool  // whether each node has a sample for the tick
 	leaders       map[mq.GroupID]int
 	leaderMissing bool // some group had no leader, or two, among the responding nodes
 }
 
-// noNode is the index of a node that did not respond, and of the leader of a group that does not have exactly
-// one.
+// noNode is used in place of an index into samples, for a node that did not respond, and for the leader of a
+// group that has no leader or several.
 const noNode = -1
 
 func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *coverageCheck {
@@ -137,7 +137,8 @@ func (m *tickCoverage) leaderGap() api.Gap {
 	return api.NoLeader
 }
 
-// gapSince returns the gap of a counter's increase over all nodes, from an earlier tick to m.
+// gapSince returns the reason why the cluster-wide increase of a counter between the tick earlier and the
+// tick m is unknown, or 0 if it is known.
 func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(m.gap, earlier.gap)
 	if gap == 0 && !slices.Equal(m.present, earlier.present) {

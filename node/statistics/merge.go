@@ -58,7 +58,8 @@ func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, e
 func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
 	t.Doubt.Now = c.now.gap
 	if isLength(name) {
-		// Lengths depend only on the leaders, but a minority may not know all queues.
+		// A total of queue lengths needs responses only from the queues' leaders. It is still unknown without
+		// a majority, because the metadata may lack some queues.
 		t.Doubt.Queues = c.unknown[ref.VHost]
 		if c.now.gap != api.NoMajority {
 			t.Doubt.Now = 0
@@ -80,7 +81,8 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 			gap = api.NoLeader
 		}
 		for j, part := range parts {
-			// For a long list, a node omits the samples of periods in which its value did not change.
+			// Unless ranges.Idle is set, a node omits the samples of periods in which its value did not
+			// change. Such missing samples are not gaps.
 			idle := !c.ranges.Idle && (!gauge || part[name].Now == 0)
 			if end.present[j] && i >= len(part[name].Past) && !idle {
 				gap = max(gap, api.NotSampled)

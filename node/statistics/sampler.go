@@ -15,8 +15,8 @@ import (
 	"warren/mq"
 )
 
-// Counters are kept where the events occur. At every tick the node records those that have changed, for rates
-// and charts, so idle objects cost nothing.
+// Other packages maintain the counters. At every tick the Sampler records only those that have changed, so
+// idle objects cost nothing. A row is the list of one object's metric values at one tick.
 const (
 	tickSeconds = api.TickSeconds
 	// objectTicks is how long an object's samples are kept at full resolution, as long as they fit into
@@ -218,7 +218,8 @@ func (s *Sampler) recordQueues(now *clusterState) {
 	if len(s.states) == 0 || maps.Equal(s.states[len(s.states)-1].terms, now.terms) {
 		return
 	}
-	// The rows of an earlier term end with a length of 0, which an idle queue would never correct.
+	// When this node lost a leadership, it recorded a length of 0 for the group's queues. If it leads them
+	// again, an idle queue would keep that length, so record a new row for each.
 	var stale []mq.QueueID
 	for _, st := range []*store{s.objects, s.coarse[0]} {
 		st.each(byte(api.ObjectQueue), func(k key, _ *series) {

@@ -92,7 +92,8 @@ func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Tre
 	return all
 }
 
-// arrivalTick returns the tick from which a queue has been in its current group, or 0 if no sample is older.
+// arrivalTick returns the tick at which a queue moved to its current group, or 0 if the queue has not moved
+// since the oldest sample.
 func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 	q := s.src.Broker.View().QueueByID(id)
 	if q == nil || q.Arrived == 0 {

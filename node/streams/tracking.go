@@ -15,7 +15,8 @@ import (
 
 // Tracking implements api.Streams.
 func (r *Reporter) Tracking(ctx context.Context, q *meta.Queue) ([]api.StreamTracking, error) {
-	// Stats waits for this node's earlier stores, and fails unless the stream has a leader.
+	// Stats waits until the offsets that this node has submitted are stored, and fails if the stream has no
+	// leader.
 	s := r.Broker.Streams.Open(q)
 	defer s.Close()
 	if _, err := s.Stats(ctx); err != nil {
