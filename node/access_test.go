@@ -51,7 +51,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 	two.stop()
 	one = restartWithSecret(t, one)
-	await(t, "the replica of the metadata", func() bool { return one.groups.Get(0) != nil })
+	await(t, "the metadata replica to open", func() bool { return one.groups.Get(0) != nil })
 	_ = one.members.EnforceSecret(t.Context()) // fails, or finds the other member
 	if !one.cluster.AdoptsSecret() {
 		t.Error("the secret is required, and the other member is locked out")

@@ -72,13 +72,13 @@ func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	must(ch.Close())
 	one.awaitAge("the age of a requeued message", 2, false)
 
-	await(t, "the move", func() bool {
+	await(t, "the move to finish", func() bool {
 		_, err := one.runCtl("move_queue", nil, "q")
 		return err == nil
 	})
 	offset.Add(int64(time.Hour + time.Second))
 	one.awaitAge("a lower bound after a move", 1, true)
-	await(t, "the same from list_queues", func() bool {
+	await(t, "list_queues to report the same age", func() bool {
 		var rows []json.RawMessage // the empty queue has strings in these columns
 		var q queueAge
 		out, err := one.runCtl("list_queues", map[string]string{"formatter": "json"}, "name", "oldest_message_age", "oldest_message_age_lower_bound")

@@ -83,7 +83,7 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	if strings.Contains(trail.text.String(), "secret") {
-		t.Error("the trail has a password")
+		t.Error("the audit trail contains a password")
 	}
 	for _, secret := range []string{noUser, pattern} {
 		if strings.Contains(clientOutput, secret) {
@@ -94,9 +94,9 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	two := start(t, joinConfig(t, "two", n)).awaitReady()
 	code, response := requestAs(t, "ann", "GET", two.http+"/api/warren/refusals?user=bob", "")
 	if last, first := strings.Index(response, pattern), strings.Index(response, "vhost v not found"); code != 200 || last < 0 || first < last || strings.Contains(response, noUser) {
-		t.Errorf("ann got %d %s", code, response)
+		t.Errorf("refusals listed for the administrator ann: %d %s", code, response)
 	}
 	if code, response := requestAs(t, "bob", "GET", two.http+"/api/warren/refusals", ""); code != 401 || strings.Contains(response, pattern) {
-		t.Errorf("bob got %d %s", code, response)
+		t.Errorf("refusals listed for the non-administrator bob: %d %s", code, response)
 	}
 }

@@ -93,7 +93,7 @@ func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 		want := mixedMessages()[i]
 		if err != nil || !ok || !bytes.Equal(d.Body, want.Body) || d.Priority != want.Priority || d.Headers["region"] != want.Headers["region"] ||
 			d.Expiration != want.Expiration || d.MessageId != want.MessageId || d.ContentType != want.ContentType || d.DeliveryMode != want.DeliveryMode || d.Redelivered {
-			r.t.Errorf("%d of mixed is %+v, %v", i, d, err)
+			r.t.Errorf("message %d of the queue mixed = %+v, %v", i, d, err)
 		}
 	}
 	x := r.broker.View().Exchange("/", "later")
@@ -131,9 +131,9 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 	stop()
 
 	target := start(t, singleNodeConfig(t, "elsewhere")).awaitReady()
-	await(t, "the restore", func() bool { _, err := target.runCtl("restore", nil, file); return err == nil })
+	await(t, "the restore to succeed", func() bool { _, err := target.runCtl("restore", nil, file); return err == nil })
 	if out, err := target.runCtl("restore", nil, file); err != nil || !strings.Contains("\n"+out, "\n0 messages restored") {
-		t.Errorf("the second time: %q, %v", out, err)
+		t.Errorf("second restore = %q, %v; want 0 messages restored", out, err)
 	}
 	targetCh := target.channel()
 	target.checkMixedObjects(targetCh, setUpAt)
@@ -175,12 +175,12 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 		}
 	}
 	if limit, limited := to.broker.View().VHostQueues("/"); !limited || limit != 0 {
-		t.Errorf("the vhost may have %d queues, limited: %v", limit, limited)
+		t.Errorf("queue limit of the vhost = %d, limited = %v", limit, limited)
 	}
 	targetCh := to.channel()
 	for _, q := range []string{"a", "b", "c"} {
 		if d, ok, err := targetCh.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
-			t.Errorf("%s has %q, %v", q, d.Body, err)
+			t.Errorf("message in queue %s = %q, %v", q, d.Body, err)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func TestRestoreServerNamedDurableQueue(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || string(d.Body) != "m" {
-		t.Errorf("the queue has %q, %v", d.Body, err)
+		t.Errorf("message in the restored queue = %q, %v", d.Body, err)
 	}
 }
 

@@ -119,7 +119,7 @@ func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 		}
 	}
 	if q := other.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
-		t.Errorf("the empty stream is %+v, and a queue's messages made %d parts", q, len(got["now a stream"]))
+		t.Errorf("restored empty stream = %+v; the stream that conflicts with a queue has %d parts, want 0", q, len(got["now a stream"]))
 	}
 }
 
@@ -202,5 +202,5 @@ func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	s := other.declareStream("s", amqp091.Table{})
-	await(t, "the restored message and the shovel's", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
+	await(t, "the stream to have the restored message and the shovel's message", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
 }

@@ -27,7 +27,7 @@ func TestChannelsAndConsumersListedClusterWide(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range []*testNode{one, two} {
-		await(t, "the consumers of both at "+n.cfg.Name, func() bool {
+		await(t, "the consumers of both nodes to be listed by "+n.cfg.Name, func() bool {
 			tags := map[any]bool{}
 			for _, r := range listRows(t, n, "list_consumers") {
 				tags[r["consumer_tag"]] = true

@@ -77,7 +77,7 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 	})
 	four := start(t, joinConfig(t, "four", nodes[1], nodes[2])).awaitReady()
 	nodes = append(nodes, four)
-	await(t, "the fourth to vote on the metadata", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
+	await(t, "node four to vote in the metadata group", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
 	for _, n := range nodes {
 		if s := n.status(); len(s.Members) != 4 || s.ClusterID != one.status().ClusterID || slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive }) {
 			t.Errorf("%s: %+v", n.cfg.Name, s)
@@ -129,14 +129,14 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 		return names
 	}
 	for _, n := range []*testNode{one, two} {
-		await(t, "both to be listed by "+n.cfg.Name, func() bool { return slices.Equal(list(n), []string{"here on one", "there on two"}) })
+		await(t, "both connections to be listed by "+n.cfg.Name, func() bool { return slices.Equal(list(n), []string{"here on one", "there on two"}) })
 	}
 	name := there.LocalAddr().String() + " -> " + two.amqp
 	if code, body := httpCall(t, "GET", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
 		t.Errorf("the other node's connection: %d %s", code, body)
 	}
 	if code, body := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 204 {
-		t.Fatalf("closing it: %d %s", code, body)
+		t.Fatalf("closing the connection: %d %s", code, body)
 	}
 	select {
 	case e := <-closed:
@@ -151,11 +151,11 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 	}
 	await(t, "the connection to be unlisted", func() bool { return slices.Equal(list(two), []string{"here on one"}) })
 	if code, _ := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
-		t.Errorf("closing it again: %d, want 404", code)
+		t.Errorf("closing the connection again: status %d, want 404", code)
 	}
 	two.stop()
 	if got := list(one); !slices.Equal(got, []string{"here on one"}) {
-		t.Errorf("with the other node gone: %q", got)
+		t.Errorf("connections after the other node stopped = %q", got)
 	}
 }
 
@@ -176,6 +176,6 @@ func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
 	_, err = n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: "guest"})
 	var refused *mq.Error
 	if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
-		t.Errorf("guest from elsewhere: %v, want 403", err)
+		t.Errorf("login of guest from a remote host: %v, want 403", err)
 	}
 }

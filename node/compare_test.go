@@ -62,7 +62,7 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 	s := follower.broker.Shard(1)
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 1<<41, 1)}})
 	padLog(t, nodes, 1, 1000)
-	await(t, "the difference to be found", func() bool { return follower.broker.Mismatches() > 0 })
+	await(t, "the follower to detect the mismatch", func() bool { return follower.broker.Mismatches() > 0 })
 	const metric = "\nwarren_state_hash_mismatches_total "
 	if code, body := httpCall(t, "GET", follower.http+"/metrics", "guest"); code != 200 || !bytes.Contains(body, []byte(metric)) || bytes.Contains(body, []byte(metric+"0\n")) {
 		t.Errorf("mismatch metric is missing or zero (status %d)", code)

@@ -104,7 +104,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 			next := consumeWithPrefetch(t, n.channel(), queue, 0)
 			end(c, ch)
 			if got := nextBodies(t, next, 6); got != "123456" {
-				t.Errorf("%s: the successor got %s, want 123456", queue, got)
+				t.Errorf("%s: the next active consumer got %s, want 123456", queue, got)
 			}
 		}
 	}

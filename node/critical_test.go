@@ -100,19 +100,19 @@ func TestForgetNodeSuggestsRecoveryOnlyWithoutMajority(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)
 	one, two := nodes[0], nodes[1]
-	await(t, "the others to replicate", func() bool { return len(nodes[2].criticalGroups()) == 0 })
+	await(t, "the other two nodes to catch up", func() bool { return len(nodes[2].criticalGroups()) == 0 })
 	nodes[2].stop()
-	await(t, "a leader among the others", func() bool { return len(one.cluster.Peers()) == 1 && len(voters(t, nodes[:2], 1)) == 3 })
+	await(t, "one of the two remaining nodes to become leader", func() bool { return len(one.cluster.Peers()) == 1 && len(voters(t, nodes[:2], 1)) == 3 })
 	follower := one
 	if _, leads := one.groups.Get(1).Leading(); leads {
 		follower = two
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("for the test"))
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || strings.Contains(err.Error(), "warren recover") {
-		t.Errorf("two of three replicas run: %v", err)
+		t.Errorf("ForgetNode() = %v, want an error that does not suggest warren recover while a majority is running", err)
 	}
 	two.stop()
-	await(t, "the advice to recover", func() bool {
+	await(t, "ForgetNode to suggest warren recover", func() bool {
 		err := one.members.ForgetNode(t.Context(), "three")
 		return err != nil && strings.Contains(err.Error(), "warren recover")
 	})

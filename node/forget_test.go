@@ -34,7 +34,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 		}
 	}
 	all := []*testNode{one, two, three}
-	await(t, "three replicas of everything", hasThreeVoters(all, three.cluster.ID()))
+	await(t, "three voters in every group", hasThreeVoters(all, three.cluster.ID()))
 	lost := three.cluster.ID()
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || !strings.Contains(err.Error(), "is running: stop it first") {
 		t.Errorf("running node: got %v", err)
@@ -67,7 +67,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 			t.Errorf("group %d has the voters %v, but the node is not reported as critical", g.ID, v)
 		}
 	}
-	await(t, "the new node to have replicas of everything", hasThreeVoters(append(left, four), four.cluster.ID()))
+	await(t, "the new node to vote in every group", hasThreeVoters(append(left, four), four.cluster.ID()))
 
 	wantExpelledOnRestart(t, threeConfig)
 	for _, m := range one.broker.View().Nodes() {
@@ -103,7 +103,7 @@ func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	three := start(t, joinConfig(t, "three", one)).awaitReady()
-	await(t, "three to vote on the metadata", func() bool { return len(voters(t, []*testNode{one, two, three}, groups.Metadata)) == 3 })
+	await(t, "three voters in the metadata group", func() bool { return len(voters(t, []*testNode{one, two, three}, groups.Metadata)) == 3 })
 	three.stop()
 	four := start(t, joinConfig(t, "four", one)).awaitReady()
 	lost := four.cluster.ID()
@@ -169,7 +169,7 @@ func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 	before := n.broker.View()
 	propose(before.ForgetNode("a")...)
 	propose(before.ForgetNode("b")...)
-	await(t, "the group to be without both", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
+	await(t, "both forgotten nodes to leave the group", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }
 
 // addForgottenMember leaves a removed node in the member list. A leader of an older build does that if the
@@ -198,7 +198,7 @@ func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3", "n4"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))).awaitReady())
 	}
-	await(t, "all votes", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 && len(voters(t, nodes, 1)) == 3 })
+	await(t, "five voters in the metadata group and three in the queue group", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 && len(voters(t, nodes, 1)) == 3 })
 	var with, without []*testNode
 	for _, n := range nodes {
 		if n.groups.Get(1) != nil {
@@ -215,7 +215,7 @@ func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	}
 	at := without[1]
 	await(t, "the replica to be reassigned", func() bool { return at.groups.Propose(t.Context(), moved) == nil })
-	await(t, "both to be down", func() bool { return len(at.cluster.Peers()) == 2 })
+	await(t, "both stopped nodes to be detected as down", func() bool { return len(at.cluster.Peers()) == 2 })
 	if err := at.members.ForgetNode(t.Context(), with[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
 		t.Errorf("got %v", err)
 	}

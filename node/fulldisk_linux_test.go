@@ -71,7 +71,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		if err := os.Remove(other); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "the file for local commands", func() bool {
+		await(t, "the control file to be written", func() bool {
 			_, err := os.Stat(filepath.Join(cfg.DataDir, api.ControlFileName))
 			return err == nil
 		})

@@ -24,7 +24,7 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 		return in
 	}
 	var g api.DeadLetterGroup
-	await(t, "a group with samples", func() bool {
+	await(t, "a dead-letter group with samples", func() bool {
 		if in := inbox(); len(in.Groups) == 1 {
 			g = in.Groups[0]
 		}
@@ -38,7 +38,7 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 
 	b.grant(".*", "^to$")
 	if in := inbox(); len(in.Groups)+len(in.Queues) > 0 || in.Unreadable != 2 {
-		t.Errorf("without the read permission: %+v", in)
+		t.Errorf("inbox without the read permission = %+v", in)
 	}
 	b.request("POST", resend, edit, 401)
 	b.grant("^$", ".*")
@@ -54,6 +54,6 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 	b.request("POST", resend, edit, 200)
 	b.wantReady(1, 1)
 	if m := b.awaitMoveEnd(b.startMove(retry)); m.Moved != 1 || m.To != "queue origin" || b.ready("origin") != 1 {
-		t.Errorf("the retry: %+v", m)
+		t.Errorf("move back to the origin = %+v", m)
 	}
 }

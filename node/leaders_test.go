@@ -31,9 +31,9 @@ func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 	one := start(t, cfg).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	three := start(t, joinConfig(t, "three", one)).awaitReady()
-	await(t, "each to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 && countLedGroups(three) == 1 })
+	await(t, "each node to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 && countLedGroups(three) == 1 })
 	three.stop()
-	await(t, "the others to have led all groups for long enough", func() bool {
+	await(t, "the other nodes to have led all groups for the hold-down time", func() bool {
 		count := 0
 		for _, n := range []*testNode{one, two} {
 			for id := mq.GroupID(1); id <= 3; id++ {
@@ -45,7 +45,7 @@ func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 		return count == 3
 	})
 	three = start(t, three.cfg).awaitReady()
-	await(t, "the third to lead again", func() bool { return countLedGroups(three) == 1 })
+	await(t, "node three to lead a group again", func() bool { return countLedGroups(three) == 1 })
 	if connectedFor := max(one.cluster.ConnectedFor(three.cluster.ID()), two.cluster.ConnectedFor(three.cluster.ID())); connectedFor < groups.LeaderHoldDown {
 		t.Errorf("node received a leadership %v after reconnecting, before the hold-down ended", connectedFor)
 	}
@@ -70,7 +70,7 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 			return n.groups.OnApplied(ctx, from, req)
 		})
 	})
-	await(t, "two to vote in both groups, which one has led for long enough", func() bool {
+	await(t, "node two to vote in both groups, and node one to have led them for the hold-down time", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
 			if len(voters(t, []*testNode{one, two}, id)) != 2 || one.groups.Get(id).LedFor() < groups.LeaderHoldDown {
 				return false
@@ -83,5 +83,5 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 		t.Fatal("a lagging node received a leadership")
 	}
 	behind.Store(false)
-	await(t, "each to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 })
+	await(t, "each node to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 })
 }

@@ -10,7 +10,7 @@ import (
 
 func TestJoinRejectedBelowFeatureLevel(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "a"))
-	await(t, "the level", func() bool { return n.broker.View().Level() == meta.LevelNewest })
+	await(t, "the feature level to be raised", func() bool { return n.broker.View().Level() == meta.LevelNewest })
 	for _, c := range []struct {
 		level    int
 		admitted bool

@@ -48,7 +48,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 	var started struct {
 		ID string `json:"id"`
 	}
-	await(t, "the level of the cluster", func() bool { return two.broker.View().Level() >= 5 })
+	await(t, "the feature level to be raised", func() bool { return two.broker.View().Level() >= 5 })
 	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &started)
 	var m api.Move
 	await(t, "the end of the move", func() bool {
@@ -67,7 +67,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		publish(t, ch, "work", "x")
 	}
 	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &started)
-	await(t, "the first to move", func() bool {
+	await(t, "the move on the first node to start", func() bool {
 		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
 		return m.Moved > 0
 	})

@@ -28,7 +28,7 @@ type moveFixture struct {
 }
 
 func newMoveFixture(t *testing.T, n *testNode) *moveFixture {
-	await(t, "the level of the cluster", func() bool { return n.broker.View().Level() >= meta.LevelBCC })
+	await(t, "the feature level to be raised", func() bool { return n.broker.View().Level() >= meta.LevelBCC })
 	b := &moveFixture{testNode: n, t: t, guest: n.channel(), password: "ann"}
 	declare(t, b.guest, "from")
 	declare(t, b.guest, "to")
@@ -83,7 +83,7 @@ func (b *moveFixture) ready(queue string) int {
 func (b *moveFixture) wantReady(from, to int) {
 	b.t.Helper()
 	if f, t := b.ready("from"), b.ready("to"); f != from || t != to {
-		b.t.Errorf("from has %d messages and to has %d, want %d and %d", f, t, from, to)
+		b.t.Errorf("the source queue has %d messages and the destination has %d, want %d and %d", f, t, from, to)
 	}
 }
 
@@ -128,9 +128,9 @@ func (b *moveFixture) checkMoveStopsOnRevoke(begin func() (id string), revoke fu
 	for range count {
 		b.must(b.guest.Publish("", "from", false, false, amqp091.Publishing{}))
 	}
-	await(b.t, "the messages", func() bool { return b.ready("from") == count })
+	await(b.t, "the source queue to have all messages", func() bool { return b.ready("from") == count })
 	id := begin()
-	await(b.t, "the first step", func() bool { return b.ready("to") > 0 })
+	await(b.t, "the first message to be moved", func() bool { return b.ready("to") > 0 })
 	revoke()
 	m := b.awaitMoveEnd(id)
 	if m.State != "failed" || !strings.Contains(m.Reason, "refused") {
@@ -245,7 +245,7 @@ func TestMovesOfDeletedVHostNotListed(t *testing.T) {
 	b.administer(meta.VHostDelete{Name: "/"})
 	b.administer(meta.VHostPut{Name: "/"})
 	if all := b.source.API.Moves.Moves(t.Context()); len(all) > 0 {
-		t.Errorf("the new vhost has %+v", all)
+		t.Errorf("moves of the recreated vhost = %+v, want none", all)
 	}
 }
 

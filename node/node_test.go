@@ -65,7 +65,7 @@ func TestNoGoroutineLeakAfterStop(t *testing.T) {
 	for _, addr := range []string{n.amqp, strings.TrimPrefix(n.http, "http://")} {
 		if c, err := net.Dial("tcp", addr); err == nil {
 			c.Close()
-			t.Errorf("%s still accepts", addr)
+			t.Errorf("%s still accepts connections", addr)
 		}
 	}
 	client.Close()
@@ -146,7 +146,7 @@ func TestClientsAreRefusedUntilTheNodeServes(t *testing.T) {
 		t.Errorf("dialling a node that waits for its cluster: %v, want refused", err)
 	}
 	if _, err := net.Listen("tcp", n.amqp); !errors.Is(err, syscall.EADDRINUSE) {
-		t.Errorf("taking its port: %v, want in use", err)
+		t.Errorf("listening on the node's port: %v, want address in use", err)
 	}
 	await(t, "the HTTP server", func() bool { return httpStatus(n.http+"/healthz") == 200 })
 	if code := httpStatus(n.http + "/readyz"); code != 503 {
@@ -183,7 +183,7 @@ func TestStatusOfSingleNode(t *testing.T) {
 	await(t, "all committed entries to be applied", func() bool {
 		return !slices.ContainsFunc(n.status().Groups, func(g api.Group) bool { return g.AppliedIndex != g.CommitIndex })
 	})
-	await(t, "the level of this build", func() bool { return n.status().Level == meta.LevelNewest })
+	await(t, "the newest feature level", func() bool { return n.status().Level == meta.LevelNewest })
 	s := n.status()
 	if s.Node != "one" || s.NodeID != id || s.NotReady != "" || s.ClusterID == "" || s.QueuesTotal != 1 {
 		t.Errorf("got %+v", s)
@@ -192,7 +192,7 @@ func TestStatusOfSingleNode(t *testing.T) {
 		t.Errorf("members %+v", s.Members)
 	}
 	if len(s.Groups) != 4 {
-		t.Fatalf("groups %+v, want the metadata's and three", s.Groups)
+		t.Fatalf("groups = %+v, want the metadata group and three queue groups", s.Groups)
 	}
 	for _, g := range s.Groups {
 		if g.Leader != id || fmt.Sprint(g.Replicas) != "["+id+"]" || g.Term == 0 || g.AppliedIndex == 0 {

@@ -31,7 +31,7 @@ func TestBootstrapWithPBKDF2(t *testing.T) {
 
 func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the level of old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
+	await(t, "the feature level that supports old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
 	next := n.metadata.Passwords().Hash("next")
 	end := time.Now().Add(5 * time.Second)
 	if _, err := n.metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: next.Hash, UntilMs: end.UnixMilli()}); err != nil {

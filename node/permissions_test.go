@@ -187,19 +187,19 @@ func TestMethodPermissionsMatchDocs(t *testing.T) {
 			delete(known, key)
 			if do == nil {
 				if row.on != [3]string{} {
-					t.Errorf("%s is not tried", key)
+					t.Errorf("the test has no case for %s", key)
 				}
 				continue
 			}
 			fresh := strings.HasPrefix(row.variant, "with ")
 			for _, on := range sufficient {
 				if code := b.try(do, fresh, on); code != 0 {
-					t.Errorf("%s with %q: %d", key, on, code)
+					t.Errorf("%s with the permissions %q: error code %d, want success", key, on, code)
 				}
 			}
 			for _, on := range insufficient {
 				if code := b.try(do, fresh, on); code != amqp091.AccessRefused {
-					t.Errorf("%s with %q alone: %d", key, on, code)
+					t.Errorf("%s with only the permissions %q: code %d, want a refusal", key, on, code)
 				}
 			}
 		}

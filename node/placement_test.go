@@ -90,7 +90,7 @@ func TestShrinkRejectedWhileOnlyTargetInMaintenance(t *testing.T) {
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 })
+	await(t, "three nodes to become voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	four := start(t, configure(joinConfig(t, "four", one))).awaitReady()
 	if err := four.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func TestUnassignedLeaderTransfersToAvailableReplica(t *testing.T) {
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
+	await(t, "three nodes to become voters", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
 	nodes = append(nodes, start(t, configure(joinConfig(t, "four", one))).awaitReady())
 	slices.SortStableFunc(nodes[:3], func(a, b *testNode) int { return countLedGroups(b) - countLedGroups(a) })
 	var replicas []mq.NodeID
@@ -159,19 +159,19 @@ func TestLostNodeReplicasMoveAndAreDeletedOnReturn(t *testing.T) {
 		nodes = append(nodes, start(t, cfg).awaitReady())
 	}
 	queueGroup := mq.GroupID(1)
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, queueGroup)) == 3 })
+	await(t, "three nodes to become voters", func() bool { return len(voters(t, nodes, queueGroup)) == 3 })
 	cfg = joinConfig(t, "four", one)
 	cfg.Groups, cfg.MoveReplicasAfter = 1, 0
 	nodes = append(nodes, start(t, cfg).awaitReady())
 	three := nodes[2]
 	three.stop()
 	running := []*testNode{one, nodes[1], nodes[3]}
-	await(t, "the fourth to vote instead of the third", func() bool {
+	await(t, "node four to replace node three as a voter", func() bool {
 		ids := voters(t, running, queueGroup)
 		return len(ids) == 3 && slices.Contains(ids, nodes[3].cluster.ID()) && !slices.Contains(ids, three.cluster.ID())
 	})
 	three = start(t, three.cfg)
-	await(t, "the third to delete its replica", func() bool {
+	await(t, "node three to delete its replica", func() bool {
 		return three.groups.Get(queueGroup) == nil && !three.cluster.HasGroup(uint64(queueGroup))
 	})
 	three.awaitReady()
@@ -184,7 +184,7 @@ func startThreeVoters(t *testing.T, groupCount int) (nodes []*testNode, configur
 	configure = func(c Config) Config { c.Groups, c.MoveReplicasAfter = groupCount, 0; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes = []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
-	await(t, "three to vote", func() bool {
+	await(t, "three nodes to become voters", func() bool {
 		for id := groups.Metadata; id <= mq.GroupID(groupCount); id++ {
 			if len(voters(t, nodes, id)) != 3 {
 				return false
@@ -209,7 +209,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	follower.groups.Get(1).MarkDamaged(errors.New("a message that cannot be read"))
 	four := start(t, configure(joinConfig(t, "four", running[0])))
 	running = append(running, four)
-	await(t, "the fourth to vote instead of the third", func() bool {
+	await(t, "node four to replace node three as a voter", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
 			ids := voters(t, running, id)
 			if len(ids) != 3 || !slices.Contains(ids, four.cluster.ID()) || slices.Contains(ids, nodes[2].cluster.ID()) {
@@ -235,7 +235,7 @@ func TestSecondLostNodeIsReplaced(t *testing.T) {
 	for _, name := range []string{"four", "five"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))))
 	}
-	await(t, "five to vote on the metadata", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
+	await(t, "five voters in the metadata group", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
 	for _, lost := range []*testNode{nodes[2], nodes[1]} {
 		lost.stop()
 		nodes = slices.DeleteFunc(nodes, func(n *testNode) bool { return n == lost })
@@ -251,7 +251,7 @@ func TestFailedReplicaDeletionIsRetried(t *testing.T) {
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, time.Hour; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 })
+	await(t, "three nodes to become voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	four := start(t, configure(joinConfig(t, "four", one))).awaitReady()
 	three := nodes[2]
 	// Like a full disk, this prevents the node from recording that it leaves the group.

@@ -83,12 +83,12 @@ func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
 		declare(t, ch, "q")
 		next = truncateLogPast(t, up, ch, "q", next, down)
 		last = start(t, three).awaitReady()
-		await(t, "a snapshot from the others", func() bool { return last.groups.Get(1).AppliedIndex() > down })
+		await(t, "the restarted node to receive a snapshot", func() bool { return last.groups.Get(1).AppliedIndex() > down })
 		pulled = append(pulled, last.cluster.FetchStats())
 	}
 	if first, second := pulled[0], pulled[1]; first.FetchedBytes < deepCount<<10 || second.FetchedBytes < deepCount<<10 ||
 		second.SkippedBytes < deepCount<<10 || second.FetchedBytes > first.FetchedBytes+second.SkippedBytes/2 {
-		t.Errorf("pulled first %+v, then %+v", first, second)
+		t.Errorf("fetch statistics = %+v after the first restart and %+v after the second", first, second)
 	}
 	last.leadFirstGroup(up)
 	wantDelivered(t, last, "q", next)

@@ -99,21 +99,21 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 	configure := func(c Config) Config { c.Groups, c.MoveReplicasAfter = 1, 0; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
-	await(t, "three to vote", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
+	await(t, "three nodes to become voters", func() bool { return len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, groups.Metadata)) == 3 })
 	ch := one.channel()
 	declare(t, ch, "kept")
 	publish(t, ch, "kept", "the message")
 	nodes = append(nodes, start(t, configure(joinConfig(t, "four", one))).awaitReady())
 	three := nodes[2]
-	await(t, "the third to have the message", func() bool { return three.groups.Get(1).AppliedIndex() >= one.groups.Get(1).AppliedIndex() })
+	await(t, "node three to apply the message", func() bool { return three.groups.Get(1).AppliedIndex() >= one.groups.Get(1).AppliedIndex() })
 	three.stop()
-	await(t, "the fourth to vote instead of the third", func() bool {
+	await(t, "node four to replace node three as a voter", func() bool {
 		ids := voters(t, []*testNode{one, nodes[1], nodes[3]}, 1)
 		return len(ids) == 3 && !slices.Contains(ids, three.cluster.ID())
 	})
 	flipText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
 	three = start(t, three.cfg)
-	await(t, "its replica to be deleted", func() bool {
+	await(t, "node three to delete its replica", func() bool {
 		return three.serving.Load() && len(three.groups.DamagedUnopened()) == 0 && !three.cluster.HasGroup(1)
 	})
 }
@@ -128,11 +128,11 @@ func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	for _, name := range []string{"two", "three", "four", "five"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, one))).awaitReady())
 	}
-	await(t, "five to vote on the metadata", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
+	await(t, "five voters in the metadata group", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 })
 	damaged, removed := nodes[3], nodes[4]
 	damaged.stop()
 	removed.stop()
-	await(t, "the fifth to be removed", func() bool { return one.members.ForgetNode(t.Context(), "five") == nil })
+	await(t, "node five to be removed", func() bool { return one.members.ForgetNode(t.Context(), "five") == nil })
 	log := filepath.Join(damaged.cluster.GroupDir(uint64(groups.Metadata)), raftgroup.LogFile)
 	if err := os.WriteFile(log, bytes.Repeat([]byte{0xff}, 64<<10), 0o600); err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 	four := nodes[3]
 	plan := recoverFrom(t, four.cfg.DataDir)
 	four = start(t, four.cfg).awaitReady()
-	await(t, "the recovery to be over", func() bool {
+	await(t, "the recovery to finish", func() bool {
 		kept, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))
 		return len(kept) == 1 && four.reporter.Ready() == nil
 	})
@@ -62,7 +62,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		case !ok:
 			gone++
 		case string(got.Body) != queue:
-			t.Errorf("%s has %q", queue, got.Body)
+			t.Errorf("queue %s has the unexpected message %q", queue, got.Body)
 		}
 		if err := ch.PublishWithContext(t.Context(), "amq.topic", "to."+queue, false, false, amqp091.Publishing{Body: []byte("new")}); err != nil {
 			t.Fatal(err)
@@ -140,7 +140,7 @@ func (r *testNode) loseGroup(id mq.GroupID) {
 
 func (r *testNode) awaitRecovered() *testNode {
 	r.t.Helper()
-	await(r.t, "the recovery to be over", func() bool {
+	await(r.t, "the recovery to finish", func() bool {
 		p, err := recovery.LoadPlan(r.cfg.DataDir)
 		return p == nil && err == nil
 	})
@@ -169,7 +169,7 @@ func TestLostGroupBootstrapsWithoutFormerInitialMembers(t *testing.T) {
 	if err := n.groups.Propose(t.Context(), meta.AddGroup(added, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
+	await(t, "the replica to open", func() bool { return n.groups.Get(added) != nil })
 	n.loseGroup(added)
 	start(t, n.cfg).awaitRecovered()
 }
@@ -344,7 +344,7 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	if err := one.groups.Propose(t.Context(), meta.AddGroup(added, first)...); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the first replica", func() bool { return one.groups.Get(added) != nil })
+	await(t, "the replica on the first node to open", func() bool { return one.groups.Get(added) != nil })
 	for _, n := range late {
 		n.stop()
 		if err := os.Remove(n.cluster.GroupDir(added)); err != nil {
@@ -356,11 +356,11 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 
 	late = []*testNode{start(t, late[0].cfg), start(t, late[1].cfg)}
 	for _, n := range late {
-		await(t, "the replica", func() bool { return n.groups.Get(added) != nil })
+		await(t, "the replica to open", func() bool { return n.groups.Get(added) != nil })
 		if servers, _, err := n.groups.Get(added).Servers(); err != nil || len(servers) > 0 {
 			t.Fatalf("%s bootstrapped the group a second time, with %v (%v)", n.cfg.Name, servers, err)
 		}
 	}
 	nodes = append(late, start(t, one.cfg))
-	await(t, "all to vote", func() bool { return len(voters(t, nodes, added)) == 3 })
+	await(t, "all three nodes to become voters", func() bool { return len(voters(t, nodes, added)) == 3 })
 }

@@ -42,7 +42,7 @@ func TestReloadAppliesOnlyReloadableSettings(t *testing.T) {
 	next.BodyMemoryBytes = 1 << 30
 	n.reload(next)
 	if err := publish(); err == nil || !strings.Contains(err.Error(), "larger than configured max size 10") {
-		t.Errorf("a message that is too large now: %v", err)
+		t.Errorf("publishing a message above the reloaded size limit: %v, want a refusal", err)
 	}
 	if cfg.LogLevelVar.Level() != slog.LevelWarn {
 		t.Errorf("the log's level is %v", cfg.LogLevelVar.Level())

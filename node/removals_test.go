@@ -79,7 +79,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 		{mq.Moved, nil, func(q string) {
 			publish(t, ch, q, "m")
 			post(t, n.http+"/api/warren/queues/%2F/"+q+"/moves", `{"to":{"queue":"sink"}}`, 200, new(any))
-			await(t, "the move", func() bool { return n.removalsOf(q).Present == 0 })
+			await(t, "the move to finish", func() bool { return n.removalsOf(q).Present == 0 })
 		}},
 		{mq.DeadLettered, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "sink"}, reject},
 		{mq.Undelivered, amqp091.Table{"x-dead-letter-exchange": "amq.fanout"}, reject},
@@ -132,7 +132,7 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 		for _, q := range queues {
 			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).matches(q, 2) })
 		}
-		await(t, "the same in the list of queues at "+n.cfg.Name, func() bool {
+		await(t, "the queue list to report the same removals on "+n.cfg.Name, func() bool {
 			type listed struct {
 				Name     string
 				Messages uint64
@@ -145,7 +145,7 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 			})
 		})
 		for _, q := range queues {
-			await(t, "the same from list_removals "+q+" at "+n.cfg.Name, func() bool {
+			await(t, "list_removals to report the same removals for "+q+" at "+n.cfg.Name, func() bool {
 				var rows []removals
 				out, err := n.runCtl("list_removals", map[string]string{"formatter": "json"}, q)
 				if err != nil || json.Unmarshal([]byte(out), &rows) != nil || len(rows) != 1 {
@@ -157,7 +157,7 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 	}
 	for _, q := range queues {
 		labels := `{vhost="/",queue="` + q + `"`
-		await(t, "2 removed of 3 in the metrics of "+q, func() bool {
+		await(t, "the metrics to show 2 of 3 messages removed from "+q, func() bool {
 			return sumMetric(t, nodes, "/metrics/per-object", "warren_queue_messages_removed_total"+labels+`,reason="`+q+`"}`) == 2 &&
 				sumMetric(t, nodes, "/metrics/detailed?family=queue_removal_metrics", "warren_detailed_queue_messages_enqueued_total"+labels+"}") == 3
 		})
@@ -167,7 +167,7 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	one := start(t, cfg).awaitReady()
-	await(t, "the level", func() bool { return one.broker.View().Level() >= meta.LevelHandovers })
+	await(t, "the feature level to be raised", func() bool { return one.broker.View().Level() >= meta.LevelHandovers })
 	queues := removeForEveryReason(t, one)
 	nodes := []*testNode{one}
 	wantRemovals(t, nodes, queues)
@@ -183,7 +183,7 @@ func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 
 func TestRemovalsConsistentAfterFailover(t *testing.T) {
 	nodes, _ := startThreeVoters(t, 3)
-	await(t, "the level", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
+	await(t, "the feature level to be raised", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
 	queues := removeForEveryReason(t, nodes[0])
 	wantRemovals(t, nodes, queues)
 

@@ -34,7 +34,7 @@ func startTwoVoters(t *testing.T, first Config) (one, two *testNode) {
 	t.Helper()
 	one = start(t, first).awaitReady()
 	two = start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "both to vote", func() bool { return len(voters(t, []*testNode{one, two}, groups.Metadata)) == 2 })
+	await(t, "both nodes to become voters", func() bool { return len(voters(t, []*testNode{one, two}, groups.Metadata)) == 2 })
 	return one, two
 }
 
@@ -58,7 +58,7 @@ func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 	one.stop()
 
 	one = start(t, first)
-	await(t, "the snapshot's View", func() bool { return one.broker.View().User("gone") != nil })
+	await(t, "the metadata snapshot to be restored", func() bool { return one.broker.View().User("gone") != nil })
 	requests := []struct {
 		name, method, path, body string
 		prepare                  func(*http.Request)

@@ -413,5 +413,5 @@ func TestLinkAuthorNeedsPermissionsForLocalEnds(t *testing.T) {
 	state := func() string { return b.must("GET", "/api/shovels/vhost/homevh/new?columns=state,forwarded", "") }
 	await(t, "the shovel to forward", func() bool { return strings.Contains(state(), `"forwarded":1`) })
 	b.must("DELETE", "/api/users/maker", "")
-	await(t, "the shovel to end with its user", func() bool { return strings.Contains(state(), api.LinkTerminated) })
+	await(t, "the shovel to terminate after its user is deleted", func() bool { return strings.Contains(state(), api.LinkTerminated) })
 }

@@ -39,7 +39,7 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.
 	}
 	one := startNode(singleNodeConfig(t, "one"))
 	nodes = []*testNode{one, startNode(joinConfig(t, "two", one)), startNode(joinConfig(t, "three", one))}
-	await(t, "three to vote", func() bool {
+	await(t, "three nodes to become voters", func() bool {
 		return len(voters(t, nodes, groups.Metadata)) == 3 && len(voters(t, nodes, 1)) == 3
 	})
 	slices.SortStableFunc(nodes, func(a, b *testNode) int { return countLedGroups(b) - countLedGroups(a) })
@@ -59,7 +59,7 @@ func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if err := leader.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
-		t.Errorf("while one of them catches up: %v", err)
+		t.Errorf("Shrink() while a remaining node lags = %v, want an error that it has not caught up", err)
 	}
 	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leaving.cluster.ID())) {
 		t.Error("the node's replica was not reassigned")
@@ -98,7 +98,7 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	if err := remaining.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
-		t.Errorf("a repeated shrink: %v", err)
+		t.Errorf("second Shrink() = %v, want the advice to keep the node running", err)
 	}
 	behind.Store("")
 	if err := <-leaving.ended; !errors.Is(err, membership.ErrExpelled) {
@@ -129,7 +129,7 @@ func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
 	go func() { ended <- leader.members.Shrink(t.Context(), leaving.cfg.Name) }()
 	await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leaving.cluster.ID())) })
 	leaving.stop()
-	await(t, "it to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leaving.cfg.Name) == nil })
+	await(t, "the leaving node to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leaving.cfg.Name) == nil })
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}

@@ -42,7 +42,7 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	n.stop()
 
 	n = start(t, cfg).awaitReady()
-	await(t, "the queue to be there", func() bool { return n.broker.Shard(1).Applied() > 0 })
+	await(t, "the queue group to be restored", func() bool { return n.broker.Shard(1).Applied() > 0 })
 	st := n.pager.Stats()
 	if st.HotBytes > 1<<20 || st.BytesOut > 0 {
 		t.Errorf("after the start %d bytes are in memory, %d were written", st.HotBytes, st.BytesOut)

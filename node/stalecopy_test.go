@@ -32,7 +32,7 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	for i := range 20 {
 		publish(t, ch, "q", fmt.Sprint(i))
 	}
-	await(t, "the witness to know of the commit", func() bool {
+	await(t, "the witness to learn the commit index", func() bool {
 		return witness.groups.Get(1).AppliedIndex() >= restored.groups.Get(1).LastIndex()
 	})
 	restored.stop()
@@ -41,14 +41,14 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	absent.awaitReady()
 	restored.awaitReady()
 	witness = start(t, witness.cfg).awaitReady()
-	await(t, "the witness to follow", func() bool { return witness.groups.Get(1).AppliedIndex() == absent.groups.Get(1).AppliedIndex() })
+	await(t, "the witness to catch up with the new leader", func() bool { return witness.groups.Get(1).AppliedIndex() == absent.groups.Get(1).AppliedIndex() })
 	for _, n := range []*testNode{witness, absent, restored} {
 		n.stop()
 	}
 
 	saved, _ := filepath.Glob(filepath.Join(witness.cfg.DataDir, "overwritten", "*"))
 	if len(saved) != 1 {
-		t.Fatalf("the witness has saved %q", saved)
+		t.Fatalf("files saved by the witness = %q", saved)
 	}
 	log, fatal := newLog(t), func(err error) { t.Error(err) }
 	report, err := recovery.Inspect(t.Context(), saved[0], fatal, log)

@@ -27,7 +27,7 @@ func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []C
 	for _, name := range []string{"two", "three", "four"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, one))).awaitReady())
 	}
-	await(t, "each node to have three groups, and all to vote on the metadata", func() bool {
+	await(t, "each node to vote in three queue groups and in the metadata group", func() bool {
 		each, _ := countVotes(t, nodes)
 		return slices.Min(each) == 3 && slices.Max(each) == 3 && len(voters(t, nodes, groups.Metadata)) == 4 &&
 			!slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.groups.All()) != 1+3 })

@@ -47,7 +47,7 @@ func TestSkippedStreamsImportedAtNextStart(t *testing.T) {
 	n := start(t, cfg)
 	await(t, "startup to finish", n.serving.Load)
 	n.propose(meta.NodeRemove{ID: "silent"})
-	await(t, "the level of streams", func() bool { return n.broker.View().Level() >= meta.LevelStreams })
+	await(t, "the feature level that supports streams", func() bool { return n.broker.View().Level() >= meta.LevelStreams })
 	n.stop()
 	if q := start(t, cfg).awaitReady().broker.View().Queue("/", "s"); q == nil || !q.IsStream() {
 		t.Errorf("got %+v, want a stream", q)

@@ -87,7 +87,7 @@ func TestTailContinuesOnAnyNodeAndReportsGaps(t *testing.T) {
 	}
 	slices.Sort(seen)
 	if !slices.Equal(seen, []string{"a one unroutable", "b two unroutable"}) || len(got.Gaps) > 0 {
-		t.Errorf("shown %q, with the gaps %v", seen, got.Gaps)
+		t.Errorf("tailed messages = %q, gaps = %v", seen, got.Gaps)
 	}
 
 	b.pollTail(topicTailPath+"close=true", got.Cursor)

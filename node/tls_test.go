@@ -151,7 +151,7 @@ func TestHTTPCertificateLogin(t *testing.T) {
 		t.Errorf("with a certificate: %d %s", code, body)
 	}
 	if code, body := whoami(s.client()); code != http.StatusUnauthorized {
-		t.Errorf("without one: %d %s", code, body)
+		t.Errorf("without a certificate: %d %s", code, body)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestTuningLimitsTriggerSnapshots(t *testing.T) {
 		publish(t, ch, queue, queue)
 	}
 	for g := range mq.GroupID(2) {
-		await(t, "a short log", func() bool {
+		await(t, "the log to be truncated", func() bool {
 			s := n.groups.Get(g).Stats()
 			return s.Snapshots > 0 && s.LastIndex-s.FirstIndex < 3
 		})
@@ -68,7 +68,7 @@ func TestBeforeApplyHookBlocksReplay(t *testing.T) {
 		}
 	}
 	n = start(t, cfg)
-	await(t, "the replay to be held", func() bool { return held.Load() && n.broker.View().Queue("/", "q") != nil })
+	await(t, "the hook to block the replay", func() bool { return held.Load() && n.broker.View().Queue("/", "q") != nil })
 	if bytes := n.broker.Shard(1).BodyBytes(); bytes != 0 {
 		t.Errorf("%d bytes of messages are applied", bytes)
 	}

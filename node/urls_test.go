@@ -20,7 +20,7 @@ func TestURLPasswordsAreMasked(t *testing.T) {
 			Issuer: address, KeysURI: address, TokenEndpoint: address, DiscoveryQuery: url.Values{"client_secret": {"hidden"}},
 		}}
 		if shown := fmt.Sprint(cfg.Environment(), cfg.Validate()); strings.Contains(shown, "hidden") || !strings.Contains(shown, "xxxxx") {
-			t.Errorf("%s is shown as %s", address, shown)
+			t.Errorf("%s is printed as %s, want the password masked", address, shown)
 		}
 	}
 }

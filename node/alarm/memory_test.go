@@ -85,7 +85,7 @@ func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
 		p.queues.Release(200 << 20)
 		time.Sleep(checkInterval)
 		if raised, _ := p.Raised(); raised || p.alarms.Load() != 1 {
-			t.Errorf("raised: %v, after %d alarms", raised, p.alarms.Load())
+			t.Errorf("alarm raised = %v, number of alarms = %d", raised, p.alarms.Load())
 		}
 	})
 }

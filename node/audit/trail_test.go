@@ -38,7 +38,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	b.Reset()
 	record(mq.Event{Object: strings.Repeat("é\n", 100_000)}, 1)
 	if len(b.String()) > 2*textBytesMax {
-		t.Errorf("a line has %d bytes", len(b.String()))
+		t.Errorf("a line has %d bytes, want it truncated", len(b.String()))
 	}
 }
 

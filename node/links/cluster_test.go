@@ -77,11 +77,11 @@ func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 			}
 			next := ownerOf(home)
 			if counts := stop(); slices.Max(counts) != 1 || next == owner && !mayStay[kind] {
-				t.Errorf("%s: the link went from node %d to node %d, and had %v runners", kind, owner, next, counts)
+				t.Errorf("%s: the link moved from node %d to node %d, and the number of running copies was %v", kind, owner, next, counts)
 			}
 			peer.Publish("", "in", string(kind))
 			if got := linktest.Bodies(peer.Drain("out", 1)); !slices.Equal(got, []string{string(kind)}) {
-				t.Errorf("%s: %q arrived", kind, got)
+				t.Errorf("%s: the destination received %q", kind, got)
 			}
 		}
 	})

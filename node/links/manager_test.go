@@ -323,7 +323,7 @@ func TestQueueChurnLimitsLinkDerivation(t *testing.T) {
 			return readLocked(w, &w.derived) - before
 		}
 		if none, shovel := churn(meta.VHostPut{Name: "other"}), churn(setShovel("s", "1")); none+shovel > 0 {
-			t.Errorf("derived %d times without a link, and %d times with a shovel", none, shovel)
+			t.Errorf("links were derived %d times without any link, and %d times with a shovel", none, shovel)
 		}
 		upstream := meta.ParameterSet{Parameter: meta.Parameter{VHost: "/", Component: "federation-upstream", Name: "u", Value: "1"}}
 		if derived, limit := churn(upstream), 2*len(w.nodes)*int(time.Second/pauseMin+2); derived == 0 || derived > limit {

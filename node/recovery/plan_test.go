@@ -67,7 +67,7 @@ func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 		r.Groups = r.Groups[:1]
 	}
 	if _, err := Decide([]Report{a, b, c}); err == nil || !strings.Contains(err.Error(), "a majority of the cluster and of each group") {
-		t.Errorf("without that group: %v", err)
+		t.Errorf("Decide() without the group that lost its majority = %v, want an error that no recovery is needed", err)
 	}
 }
 

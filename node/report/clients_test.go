@@ -35,7 +35,7 @@ func TestConnectionsArePagedByID(t *testing.T) {
 			size += len(raw)
 		}
 		if size > peers.PageBytesMax {
-			t.Errorf("a page of %d bytes", size)
+			t.Errorf("a page has %d bytes, which exceeds the limit", size)
 		}
 		req.After = p.Next
 		if req.After == 0 {

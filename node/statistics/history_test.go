@@ -54,7 +54,7 @@ func TestStoreRespectsMemoryLimit(t *testing.T) {
 		for id := range uint64(objects) {
 			s.add(key{ID: id}, tick, []int64{0, 0, 0}, []int64{tick * 1000, int64(id), tick})
 			if s.bytes > bytesMax {
-				t.Fatalf("%d bytes at tick %d", s.bytes, tick)
+				t.Fatalf("the store uses %d bytes at tick %d, which exceeds its limit", s.bytes, tick)
 			}
 		}
 	}
@@ -75,7 +75,7 @@ func TestStoreDropsExcessObjects(t *testing.T) {
 		for id := range uint64(20_000) {
 			s.add(key{ID: id}, tick, nil, []int64{tick})
 			if s.bytes > bytesMax {
-				t.Fatalf("%d bytes at tick %d", s.bytes, tick)
+				t.Fatalf("the store uses %d bytes at tick %d, which exceeds its limit", s.bytes, tick)
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func TestStoreRemovesIdleObjects(t *testing.T) {
 	}
 	s.prune(12)
 	if s.get(key{ID: 1}) != nil || s.bytes != 0 {
-		t.Fatalf("%d bytes left", s.bytes)
+		t.Fatalf("the store still uses %d bytes, want 0", s.bytes)
 	}
 }
 

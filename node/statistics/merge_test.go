@@ -183,7 +183,7 @@ func TestServedSamplesAreBounded(t *testing.T) {
 	for id := range uint64(20_000) {
 		s.reconcile(api.ObjectRef{ID: id}, api.Trends{"publish": {Past: []int64{1}, Doubt: api.Doubt{Past: []api.Gap{0}}}}, fiveSamples())
 		if s.bytes > servedBytes {
-			t.Fatalf("%d bytes", s.bytes)
+			t.Fatalf("memory use of %d bytes exceeds the limit", s.bytes)
 		}
 	}
 }
