@@ -64,7 +64,7 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 }
 
 // rejectAll rejects and requeues every delivery, and calls meanwhile after rejection number at.
-func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue string, at int, meanwhile func()) {
+func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue string, hookAfter int, hook func()) {
 	if err := ch.Qos(20, 0, false); err != nil {
 		t.Error(err)
 		return
@@ -81,8 +81,8 @@ func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue str
 		if err := d.Reject(true); err != nil {
 			return // the test has ended
 		}
-		if at--; at == 0 {
-			meanwhile()
+		if hookAfter--; hookAfter == 0 {
+			hook()
 		}
 	}
 }

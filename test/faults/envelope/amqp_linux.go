@@ -169,7 +169,7 @@ func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 			requests = append(requests, c.run.load.declarations(queue)...)
 		}
 		err = conn.call(uint16(i+1), append(requests, &wire.BasicQos{PrefetchCount: uint16(c.prefetch)})...)
-		c.run.advance()
+		c.run.recordProgress()
 	}
 	return &amqpReceiver{conn, c.run.messages, c}, err
 }
@@ -191,9 +191,9 @@ func (r *amqpReceiver) nextDelivery() (delivery, error) {
 		m, err := r.parse(f)
 		switch m := m.(type) {
 		case *wire.BasicConsumeOk:
-			r.subscribed()
+			r.onSubscribed()
 		case *wire.BasicCancel:
-			err = r.cancelled(int(f.Channel) - 1)
+			err = r.onCancelled(int(f.Channel) - 1)
 		case *wire.BasicDeliver:
 			d := delivery{subscription: int(f.Channel) - 1, tag: m.DeliveryTag}
 			if r.subscriptions[d.subscription].queue == deadQueue {

@@ -101,15 +101,15 @@ func (c *consumer) consume(ctx context.Context) error {
 	r := c.run
 	if r.deleting.isOpen() {
 		r.deleted.wait(ctx)
-		c.subscriptions = slices.DeleteFunc(c.subscriptions, func(s subscription) bool { return r.load.deletes(s.queue) })
+		c.subscriptions = slices.DeleteFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) })
 	}
 	wasDraining := r.draining.isOpen()
 	err := c.subscribe(ctx)
-	order := newOrder(r.load)
+	order := newOrderChecker(r.load)
 	for taken := 1; err == nil; taken++ {
 		var d delivery
 		if d, err = c.receiver.nextDelivery(); err == nil {
-			if s := c.subscriptions[d.subscription]; s.queue != deadQueue && !order.follows(d.subscription, d.number) {
+			if s := c.subscriptions[d.subscription]; s.queue != deadQueue && !order.recordInOrder(d.subscription, d.number) {
 				r.fail("order", "%s delivered message %d after a later one of the same publisher", s.name(), d.number)
 			}
 			c.record(d)
@@ -119,7 +119,7 @@ func (c *consumer) consume(ctx context.Context) error {
 	c.mu.Lock()
 	c.pending, c.held = nil, nil
 	c.mu.Unlock()
-	if r.deleting.isOpen() && !errors.As(err, new(corruption)) && slices.ContainsFunc(c.subscriptions, func(s subscription) bool { return r.load.deletes(s.queue) }) {
+	if r.deleting.isOpen() && !errors.As(err, new(corruptionError)) && slices.ContainsFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) }) {
 		return errReconnect // each protocol has its own way to report a deleted queue
 	}
 	return err
@@ -150,19 +150,19 @@ func (c *consumer) subscribe(ctx context.Context) error {
 	return err
 }
 
-// subscribed is called for the response to each subscription.
-func (c *consumer) subscribed() {
+// onSubscribed is called for the response to each subscription.
+func (c *consumer) onSubscribed() {
 	if !c.run.disrupted.Load() { // otherwise endless reconnects would count as progress
-		c.run.advance()
+		c.run.recordProgress()
 	}
 	if c.unconfirmed--; c.unconfirmed == 0 {
 		c.ready()
 	}
 }
 
-// cancelled is called when the node ends a subscription.
-func (c *consumer) cancelled(index int) error {
-	if s := c.subscriptions[index]; !c.run.deleting.isOpen() || !c.run.load.deletes(s.queue) {
+// onCancelled is called when the node ends a subscription.
+func (c *consumer) onCancelled(index int) error {
+	if s := c.subscriptions[index]; !c.run.deleting.isOpen() || !c.run.load.deletesQueue(s.queue) {
 		return fmt.Errorf("the node cancelled the consumer of %s", s.name())
 	}
 	return nil
@@ -175,7 +175,7 @@ func (c *consumer) record(d delivery) {
 	}
 	awaitsDeadLetter := c.acks == rejecting && r.load.Dead != none
 	if !awaitsDeadLetter && r.tracker.recordArrival(s.sink, d.number) || r.repeats.Add(1) <= repeatsMax*int64(r.load.Messages*r.load.sinks()) {
-		r.advance()
+		r.recordProgress()
 	}
 	if c.acks == automatic {
 		return

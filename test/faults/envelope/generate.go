@@ -22,10 +22,10 @@ const (
 
 // dimension is a numeric field of a Load that the generator can make large.
 type dimension struct {
-	name               string
-	of                 func(*Load) *int
-	small, large, most int // a small value is at most small, and a large one is from large to most
-	weight             int
+	name                         string
+	field                        func(*Load) *int
+	smallMax, largeMin, largeMax int // a small value is at most small, and a large one is from large to most
+	weight                       int
 }
 
 var dimensions = []dimension{
@@ -37,25 +37,25 @@ var dimensions = []dimension{
 	{"publishers", func(l *Load) *int { return &l.Publishers }, 2, 10, 200, 1},
 }
 
-type chooser struct{ *rand.Rand }
+type generator struct{ *rand.Rand }
 
 // between returns a random number on a logarithmic scale. The bounds are favored, because limits lie there.
-func (c chooser) between(least, most int) int {
+func (c generator) between(lo, hi int) int {
 	share := min(max(c.Float64()*1.2-0.1, 0), 1)
-	return int(math.Round(float64(least) * math.Pow(float64(most)/float64(least), share)))
+	return int(math.Round(float64(lo) * math.Pow(float64(hi)/float64(lo), share)))
 }
 
-func (c chooser) oneIn(n int) bool { return c.IntN(n) == 0 }
+func (c generator) oneIn(n int) bool { return c.IntN(n) == 0 }
 
 // pick returns one of the values. Repeat a value to make it more likely.
-func (c chooser) pick(values ...string) string { return values[c.IntN(len(values))] }
+func (c generator) pick(values ...string) string { return values[c.IntN(len(values))] }
 
 // Generate returns the load of a seed.
 func Generate(seed uint64) Load {
-	c := chooser{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
+	c := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
 	l := c.options()
 	for _, d := range dimensions {
-		*d.of(&l) = c.between(1, d.small)
+		*d.field(&l) = c.between(1, d.smallMax)
 	}
 	l.Messages = max(l.Messages, c.between(1, 300)) // a single message tests little
 	if c.oneIn(10) {
@@ -70,21 +70,21 @@ func Generate(seed uint64) Load {
 		if c.oneIn(2) {
 			d = dimensions[slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "messages" })]
 		}
-		d.large = int(math.Sqrt(float64(d.large) * float64(d.most)))
+		d.largeMin = int(math.Sqrt(float64(d.largeMin) * float64(d.largeMax)))
 		large, l.Prefetch = []dimension{d}, 0
 	}
 	for _, d := range large {
-		*d.of(&l) = c.between(d.large, d.most)
+		*d.field(&l) = c.between(d.largeMin, d.largeMax)
 	}
 	for l.feasible().cost() > costMax {
 		// Shrink the large dimensions while they stay large, the first one last. Then shrink the messages.
-		large = slices.DeleteFunc(large, func(d dimension) bool { return *d.of(&l) <= d.large })
+		large = slices.DeleteFunc(large, func(d dimension) bool { return *d.field(&l) <= d.largeMin })
 		n := &l.Messages
 		switch {
 		case len(large) > 1:
-			n = large[1+c.IntN(len(large)-1)].of(&l)
+			n = large[1+c.IntN(len(large)-1)].field(&l)
 		case len(large) == 1:
-			n = large[0].of(&l)
+			n = large[0].field(&l)
 		case l.Messages == 1:
 			n = &l.Size
 		}
@@ -93,7 +93,7 @@ func Generate(seed uint64) Load {
 	return l.feasible()
 }
 
-func (c chooser) largeDimensions() (large []dimension) {
+func (c generator) largeDimensions() (large []dimension) {
 	var weighted []dimension
 	for _, d := range dimensions {
 		weighted = append(weighted, slices.Repeat([]dimension{d}, d.weight)...)
@@ -107,8 +107,8 @@ func (c chooser) largeDimensions() (large []dimension) {
 }
 
 // options draws everything but the dimensions.
-func (c chooser) options() Load {
-	l := smallest()
+func (c generator) options() Load {
+	l := defaultLoad()
 	if c.oneIn(3) {
 		l.Nodes = 3
 	}
@@ -190,7 +190,7 @@ func (l *Load) fitQueues() {
 	if l.Limit == 0 {
 		l.Overflow = dropHead
 	}
-	if l.Overflow == rejectPublish && !l.refuses() {
+	if l.Overflow == rejectPublish && !l.canRefusePublish() {
 		// Links and delayed exchanges retry after a pause, and may move only one queue length each time.
 		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
 	}
@@ -200,7 +200,7 @@ func (l *Load) fitQueues() {
 }
 
 func (l *Load) fitPublishers() {
-	if l.refuses() { // only a confirm can report the refusal of one message
+	if l.canRefusePublish() { // only a confirm can report the refusal of one message
 		l.Via, l.Publishing = amqp, confirms
 	}
 	switch l.Via {

@@ -45,8 +45,8 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 		}
 	}
 	for _, d := range dimensions {
-		if highest[d.name] < d.most/2 {
-			t.Errorf("%s reaches only %d of %d", d.name, highest[d.name], d.most)
+		if highest[d.name] < d.largeMax/2 {
+			t.Errorf("%s reaches only %d of %d", d.name, highest[d.name], d.largeMax)
 		}
 	}
 }

@@ -90,8 +90,8 @@ func (l *Load) fields() []field {
 	}
 }
 
-// smallest returns the load in which every field has its default.
-func smallest() (l Load) {
+// defaultLoad returns the load in which every field has its default.
+func defaultLoad() (l Load) {
 	for _, f := range l.fields() {
 		if f.number != nil {
 			*f.number = f.least
@@ -117,7 +117,7 @@ func (l Load) String() string {
 
 // Parse reads the result of String. It refuses a load that a correct broker cannot complete.
 func Parse(line string) (Load, error) {
-	l := smallest()
+	l := defaultLoad()
 	fields := l.fields()
 	for word := range strings.FieldsSeq(line) {
 		name, value, _ := strings.Cut(word, "=")
@@ -175,11 +175,13 @@ func (l Load) failsNode() bool {
 // disconnects reports whether consumers close their connections with deliveries in transit.
 func (l Load) disconnects() bool { return l.Reading == reconnecting || l.Reading == leaving }
 
-// refuses reports whether a full queue can refuse a publisher's message.
-func (l Load) refuses() bool { return l.Overflow == rejectPublish && l.Delay == 0 && l.Link == none }
+// canRefusePublish reports whether a full queue can refuse a publisher's message.
+func (l Load) canRefusePublish() bool {
+	return l.Overflow == rejectPublish && l.Delay == 0 && l.Link == none
+}
 
-// deletes reports whether the event deletes a queue. The other queues must not be affected.
-func (l Load) deletes(queue int) bool { return l.Event == deletion && queue%2 == 0 }
+// deletesQueue reports whether the event deletes a queue. The other queues must not be affected.
+func (l Load) deletesQueue(queue int) bool { return l.Event == deletion && queue%2 == 0 }
 
 // ordered reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) ordered() bool {
@@ -200,8 +202,8 @@ func (l Load) firstMessage(publisher int) int {
 // publisherOf returns the publisher of a message.
 func (l Load) publisherOf(number int) int { return number * l.Publishers / l.Messages }
 
-// reasons returns the removal reasons that explain why a message did not arrive.
-func (l Load) reasons() (reasons []string) {
+// allowedRemovalReasons returns the removal reasons that explain why a message did not arrive.
+func (l Load) allowedRemovalReasons() (reasons []string) {
 	add := func(reason string, applies bool) {
 		if applies {
 			reasons = append(reasons, reason)

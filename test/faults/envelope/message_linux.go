@@ -76,7 +76,7 @@ func (m messages) number(encoded []byte) (int, error) {
 	n, _ := hex.Decode(raw[:], id[:min(len(id), digits)])
 	number := int(binary.BigEndian.Uint32(raw[:]))
 	if n < numberBytes || number >= m.load.Messages {
-		return 0, corruption(fmt.Sprintf("a delivery has no ID of a published message: %.200q", encoded))
+		return 0, corruptionError(fmt.Sprintf("a delivery has no ID of a published message: %.200q", encoded))
 	}
 	return number, nil
 }
@@ -89,19 +89,19 @@ func (m messages) checkBody(number, offset int, part []byte) error {
 		offset, part = digits, part[digits:]
 	}
 	if !intact || !bytes.HasPrefix(m.body[offset:], part) {
-		return corruption(fmt.Sprintf("the body of message %d differs from the published one", number))
+		return corruptionError(fmt.Sprintf("the body of message %d differs from the published one", number))
 	}
 	return nil
 }
 
 func (m messages) checkSize(number, size int) error {
 	if size != len(m.body) {
-		return corruption(fmt.Sprintf("message %d has %d bytes instead of %d", number, size, len(m.body)))
+		return corruptionError(fmt.Sprintf("message %d has %d bytes instead of %d", number, size, len(m.body)))
 	}
 	return nil
 }
 
-// corruption is an error that is a violation even after a node failure.
-type corruption string
+// corruptionError is an error that is a violation even after a node failure.
+type corruptionError string
 
-func (c corruption) Error() string { return string(c) }
+func (c corruptionError) Error() string { return string(c) }

@@ -82,7 +82,7 @@ func (r *run) awaitReady() {
 			code, _, _ := n.Site().Readiness()
 			return code == http.StatusOK
 		})
-		r.advance()
+		r.recordProgress()
 	}
 	for _, n := range r.nodes {
 		n.down.Store(false)

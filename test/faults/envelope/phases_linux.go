@@ -81,11 +81,13 @@ func (r *run) publish() {
 		if n := r.sent.Load(); n != sent {
 			sent, sentAt = n, r.now()
 		}
-		return r.publishersLeft.Load() == 0 || l.keepsUp() && sent > int64(l.Messages/2) || l.inMemory() && r.now()-sentAt > blockedAfter
+		return r.publishersLeft.Load() == 0 || l.injectsEventWhilePublishing() && sent > int64(l.Messages/2) || l.inMemory() && r.now()-sentAt > blockedAfter
 	})
 }
 
-func (l Load) keepsUp() bool { return l.Start == early && l.Reading == fast && l.Event != none }
+func (l Load) injectsEventWhilePublishing() bool {
+	return l.Start == early && l.Reading == fast && l.Event != none
+}
 
 // openIdleConnections connects until the load has all its connections, or a node refuses one.
 // The function that it returns closes them, and waits until the nodes accept connections again.
@@ -94,7 +96,7 @@ func (r *run) openIdleConnections() (closeAll func()) {
 	var err error
 	for i := r.load.consumerConnections(); i < r.load.Connections && err == nil; i++ {
 		_, err = r.dialAMQP(ctx, i%r.load.Nodes, "/")
-		r.advance()
+		r.recordProgress()
 	}
 	return func() {
 		cancel()
@@ -114,7 +116,7 @@ func (r *run) fill() {
 	if l.Link == shovel && l.Start == late {
 		r.startShovels()
 	}
-	if l.keepsUp() {
+	if l.injectsEventWhilePublishing() {
 		return
 	}
 	sleep(r.ctx, time.Duration(max(l.Delay, l.TTL))*time.Millisecond)
@@ -139,7 +141,7 @@ func (r *run) awaitQuiet() {
 			break
 		}
 	}
-	r.advance()
+	r.recordProgress()
 }
 
 func (r *run) runEvent() {
@@ -170,7 +172,7 @@ func (r *run) runEvent() {
 		r.disrupt(victims)
 		victims[0].Pause()
 		for end := time.Now().Add(pauseTime); time.Now().Before(end) && sleep(r.ctx, time.Second); {
-			r.advance()
+			r.recordProgress()
 		}
 		victims[0].Resume()
 		r.awaitReady()
@@ -202,14 +204,14 @@ func (r *run) drain() {
 		}
 		if n := state.removed.total(); n > removedMax {
 			removedMax = n
-			r.advance()
+			r.recordProgress()
 		}
-		deficit := r.tracker.deficit(state.removed)
+		deficit := r.tracker.describeMissing(state.removed)
 		switch {
 		case deficit == "" && state.messages == 0:
 			return true
 		case deficit == "":
-			r.release()
+			r.releaseHeldDeliveries()
 			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("all messages arrived, but the queues still hold %d", state.messages)})
 		case state.messages == 0 && r.load.Kind != stream:
 			r.stallReason.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + deficit})
@@ -227,13 +229,13 @@ func (r *run) awaitPublishers() {
 	mayBlock := r.load.inMemory() && r.load.Acks == holding
 	r.await(func() bool {
 		if mayBlock && !r.releasing.isOpen() && sleep(r.ctx, blockedAfter) && r.alarm() != "" {
-			r.release()
+			r.releaseHeldDeliveries()
 		}
 		return r.publishersLeft.Load() == 0
 	})
 }
 
-func (r *run) release() {
+func (r *run) releaseHeldDeliveries() {
 	r.releasing.open()
 	for _, c := range r.consumers {
 		c.release()
@@ -251,7 +253,7 @@ func (r *run) cleanUp() {
 			memory, disk := harness.Memory(int(n.pid.Load()), "RssAnon"), harness.DiskUsage(n.Dir())
 			if mib := (memory + disk) >> 20; mib < lowest {
 				lowest = mib
-				r.advance()
+				r.recordProgress()
 			}
 			r.stallReason.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
 			return memory <= idleMemoryMax && disk <= idleDiskMax

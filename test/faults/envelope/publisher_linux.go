@@ -62,7 +62,7 @@ func (p *publisher) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.advance()
+	r.recordProgress()
 	p.connected()
 	if !r.publishing.wait(ctx) {
 		return ctx.Err()
@@ -98,7 +98,7 @@ func (p *publisher) write(ctx context.Context, socket io.Writer, s sender, windo
 				return err
 			}
 			out = out[:0]
-			p.run.advance()
+			p.run.recordProgress()
 		}
 		for waits && int(window.settled.Load()) < sequence {
 			select {
@@ -130,8 +130,8 @@ func (w *receipts) read(s sender) error {
 		case err != nil:
 			return err
 		case got.sequence < 1 || got.sequence > w.count:
-			return corruption(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, w.count))
-		case got.refused && !r.load.refuses() && !r.disrupted.Load():
+			return corruptionError(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, w.count))
+		case got.refused && !r.load.canRefusePublish() && !r.disrupted.Load():
 			return fmt.Errorf("the node refused message %d, although no queue is full", w.first+got.sequence-1)
 		}
 		from := got.sequence
@@ -147,7 +147,7 @@ func (w *receipts) read(s sender) error {
 			}
 		}
 		w.settled.Add(added)
-		r.advance()
+		r.recordProgress()
 		select {
 		case w.changed <- struct{}{}:
 		default:

@@ -132,7 +132,7 @@ func (r *run) execute(binary string) {
 		}
 		r.phase.Store(&p.name)
 		r.stallReason.Store(nil)
-		r.advance()
+		r.recordProgress()
 		p.run()
 	}
 }
@@ -173,8 +173,8 @@ func (r *run) fail(kind, format string, args ...any) {
 	r.stop()
 }
 
-// advance notes that the run has made progress.
-func (r *run) advance() { r.progress.Add(1) }
+// recordProgress notes that the run has made progress.
+func (r *run) recordProgress() { r.progress.Add(1) }
 
 // await polls a condition. It returns false if the run ends first, as it does without progress.
 func (r *run) await(condition func() bool) bool {
@@ -194,7 +194,7 @@ func (r *run) retry(name string, connection func(context.Context) error) {
 		case err == nil || r.clientCtx.Err() != nil:
 			return
 		case errors.Is(err, errReconnect):
-		case errors.As(err, new(corruption)):
+		case errors.As(err, new(corruptionError)):
 			r.fail("origin", "%s: %v", name, err)
 			return
 		case !r.disrupted.Load():

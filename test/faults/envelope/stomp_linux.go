@@ -120,7 +120,7 @@ func (r *stompReceiver) appendSubscribe(dst []byte, index int) []byte {
 func (r *stompReceiver) nextDelivery() (d delivery, err error) {
 	f, err := r.nextFrame()
 	for ; err == nil && f.Command == "RECEIPT"; f, err = r.nextFrame() {
-		r.subscribed()
+		r.onSubscribed()
 	}
 	if err != nil {
 		return d, err

@@ -94,7 +94,7 @@ func (r *streamReceiver) nextDelivery() (d delivery, err error) {
 	}
 	entry, rest, ok := chunk.SplitEntry(r.entries)
 	if !ok || len(entry.Data()) < len(r.body) {
-		return d, corruption("a chunk has a truncated entry")
+		return d, corruptionError("a chunk has a truncated entry")
 	}
 	r.entries, d.subscription = rest, r.current
 	if len(rest) == 0 {
@@ -117,7 +117,7 @@ func (r *streamReceiver) readFrame() error {
 		return nil
 	case *wire.Response:
 		if cmd.Code == wire.OK {
-			r.subscribed()
+			r.onSubscribed()
 			return nil
 		}
 	}

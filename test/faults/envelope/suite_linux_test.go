@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // TestLoads is run by make envelope.
 func TestLoads(t *testing.T) {
 	s := newSuite(t, "envelope")
-	s.each(func(l Load, reportDir string) (string, *Violation) {
+	s.forEachLoad(func(l Load, reportDir string) (string, *Violation) {
 		result := Run(t, s.binary, l, reportDir)
 		return fmt.Sprintf("%.1f s of CPU (estimate %.1f), %d MiB", result.CPU.Seconds(), l.cost().Seconds(), result.PeakMemory>>20), result.Violation
 	})
@@ -34,18 +34,18 @@ func TestLoads(t *testing.T) {
 // is reduced to a tenth.
 func TestGrowth(t *testing.T) {
 	s := newSuite(t, "envelope-growth")
-	s.each(func(l Load, reportDir string) (summary string, _ *Violation) {
+	s.forEachLoad(func(l Load, reportDir string) (summary string, _ *Violation) {
 		if l.failsNode() { // the cost of a failure depends on its timing
 			l.Event = none
 		}
 		whole := Run(t, s.binary, l, reportDir)
 		summary = fmt.Sprintf("%.1f s of CPU", whole.CPU.Seconds())
 		for _, d := range dimensions {
-			if *d.of(&l) < d.large || whole.Violation != nil {
+			if *d.field(&l) < d.largeMin || whole.Violation != nil {
 				continue
 			}
 			smaller := l
-			*d.of(&smaller) /= 10
+			*d.field(&smaller) /= 10
 			var tenth Result
 			for round := 1; ; round++ {
 				if tenth = Run(t, s.binary, smaller.feasible(), reportDir); tenth.Violation != nil {
@@ -82,7 +82,7 @@ type suite struct {
 }
 
 func newSuite(t *testing.T, target string) *suite {
-	s := &suite{t: t, target: target, binary: harness.Binary(t), next: number(t, "SEED", 1)}
+	s := &suite{t: t, target: target, binary: harness.Binary(t), next: envUint(t, "SEED", 1)}
 	if revision := os.Getenv("OLD"); revision != "" {
 		s.binary, s.options = harness.Revision(t, revision), " OLD="+revision
 	} else if filepath.Base(s.binary) != "warren" {
@@ -103,11 +103,11 @@ func newSuite(t *testing.T, target string) *suite {
 		}
 		s.deadline, count = time.Now().Add(limit), 1<<32
 	}
-	s.end = s.next + number(t, "LOADS", count)
+	s.end = s.next + envUint(t, "LOADS", count)
 	return s
 }
 
-func number(t *testing.T, variable string, fallback uint64) uint64 {
+func envUint(t *testing.T, variable string, fallback uint64) uint64 {
 	n, err := strconv.ParseUint(cmp.Or(os.Getenv(variable), fmt.Sprint(fallback)), 10, 63)
 	if err != nil {
 		t.Fatalf("%s: %v", variable, err)
@@ -122,11 +122,11 @@ func (s *suite) takeSeed() (seed uint64, ok bool) {
 	return s.next - 1, s.next <= s.end && (s.deadline.IsZero() || time.Now().Before(s.deadline))
 }
 
-// each checks the loads, and fails the test if any has a violation.
-func (s *suite) each(check func(l Load, reportDir string) (summary string, _ *Violation)) {
+// forEachLoad checks the loads, and fails the test if any has a violation.
+func (s *suite) forEachLoad(check func(l Load, reportDir string) (summary string, _ *Violation)) {
 	reports := cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-envelope"))
 	var jobs sync.WaitGroup
-	for range max(1, number(s.t, "JOBS", 3)) {
+	for range max(1, envUint(s.t, "JOBS", 3)) {
 		jobs.Go(func() {
 			for seed, ok := s.takeSeed(); ok; seed, ok = s.takeSeed() {
 				l, name, repeat := Generate(seed), fmt.Sprint("seed ", seed), fmt.Sprintf("SEED=%d LOADS=1", seed)

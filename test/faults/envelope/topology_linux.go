@@ -108,7 +108,7 @@ func (r *run) startFederation() {
 		}
 		if running > most {
 			most = running
-			r.advance()
+			r.recordProgress()
 		}
 		return running == r.load.Queues
 	})
@@ -143,7 +143,7 @@ func (r *run) callForQueues(vhost string, queues int, requests func(queue int) [
 			c, err := r.dialAMQP(ctx, worker%r.load.Nodes, vhost)
 			for queue := worker; err == nil && queue < queues; queue += declarers {
 				err = c.call(1, requests(queue)...)
-				r.advance()
+				r.recordProgress()
 			}
 			if err != nil {
 				r.fail("service", "%v", err)
@@ -159,7 +159,7 @@ func (r *run) request(method, path string, body, response any) {
 		r.fail("service", "%s /api/%s: %v", method, path, err)
 	}
 	if method != http.MethodGet {
-		r.advance()
+		r.recordProgress()
 	}
 }
 

@@ -17,8 +17,8 @@ func (s bitset) add(number int) bool {
 	return s[number/64].Or(bit)&bit == 0
 }
 
-// without returns how many numbers of s are not in other, and the lowest of them.
-func (s bitset) without(other bitset) (count, first int) {
+// countMissingFrom returns how many numbers of s are not in other, and the lowest of them.
+func (s bitset) countMissingFrom(other bitset) (count, first int) {
 	for i := range s {
 		rest := s[i].Load() &^ other[i].Load()
 		if count == 0 {
@@ -67,18 +67,18 @@ func (r removals) total() (sum int) {
 	return sum
 }
 
-// deficit describes the accepted messages that were neither delivered nor removed for a valid reason. It
+// describeMissing describes the accepted messages that were neither delivered nor removed for a valid reason. It
 // returns "" if there are none.
-func (g *messageTracker) deficit(removed removals) string {
+func (g *messageTracker) describeMissing(removed removals) string {
 	var total, sinks int
 	var example string
 	for sink, arrived := range g.arrived {
 		queue := sink % g.load.Queues
-		missing, first := g.accepted.without(arrived)
-		for _, reason := range g.load.reasons() {
+		missing, first := g.accepted.countMissingFrom(arrived)
+		for _, reason := range g.load.allowedRemovalReasons() {
 			missing -= removed[queueName(queue)][reason]
 		}
-		if missing <= 0 || g.load.deletes(queue) {
+		if missing <= 0 || g.load.deletesQueue(queue) {
 			continue
 		}
 		if total, sinks = total+missing, sinks+1; example == "" {
@@ -91,21 +91,21 @@ func (g *messageTracker) deficit(removed removals) string {
 	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrived), g.arrivals.Load(), example)
 }
 
-// order checks the deliveries of one connection.
-type order struct {
+// orderChecker checks the deliveries of one connection.
+type orderChecker struct {
 	load Load
 	next map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order
 }
 
-func newOrder(l Load) *order {
+func newOrderChecker(l Load) *orderChecker {
 	if !l.ordered() {
-		return &order{}
+		return &orderChecker{}
 	}
-	return &order{l, map[int][]int32{}}
+	return &orderChecker{l, map[int][]int32{}}
 }
 
-// follows records a delivery, and reports whether it is in order.
-func (o *order) follows(subscription, number int) bool {
+// recordInOrder records a delivery, and reports whether it is in order.
+func (o *orderChecker) recordInOrder(subscription, number int) bool {
 	if o.next == nil {
 		return true
 	}

@@ -39,7 +39,7 @@ func TestDeficitRequiresRemovalReason(t *testing.T) {
 				}
 			}
 		}
-		if deficit := g.deficit(c.removed); (deficit == "") != c.explained || !c.explained && !strings.Contains(deficit, "from message 70") {
+		if deficit := g.describeMissing(c.removed); (deficit == "") != c.explained || !c.explained && !strings.Contains(deficit, "from message 70") {
 			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, deficit)
 		}
 	}
@@ -52,7 +52,7 @@ func TestDeficitIgnoresOnlyDeletedQueues(t *testing.T) {
 	}
 	g := newMessageTracker(l)
 	g.accepted.add(0)
-	if deficit := g.deficit(nil); !strings.Contains(deficit, "q1 lacks 1") {
+	if deficit := g.describeMissing(nil); !strings.Contains(deficit, "q1 lacks 1") {
 		t.Errorf("deficit = %q, want one message missing in q1", deficit)
 	}
 }
@@ -69,12 +69,12 @@ func TestOrderIsPerSubscriptionAndPublisher(t *testing.T) {
 			}
 		}
 	}
-	o := newOrder(l)
+	o := newOrderChecker(l)
 	for _, d := range []struct {
 		subscription, number int
 		want                 bool
 	}{{0, 9, true}, {0, 0, true}, {0, 2, true}, {1, 1, true}, {0, 1, false}, {1, 1, false}} {
-		if o.follows(d.subscription, d.number) != d.want {
+		if o.recordInOrder(d.subscription, d.number) != d.want {
 			t.Errorf("follows returned the wrong result for %+v", d)
 		}
 	}

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// tick is the interval at which each publisher sends to a subset of the queues. Each queue receives one
+	// publishInterval is the interval at which each publisher sends to a subset of the queues. Each queue receives one
 	// message per publisher every tick*shares.
-	tick      = 5 * time.Millisecond
-	shares    = 10
-	bodyBytes = 200
+	publishInterval = 5 * time.Millisecond
+	queueSubsets    = 10
+	bodyBytes       = 200
 )
 
 // traffic runs clients at all nodes but one and records their confirm times.
@@ -94,10 +94,10 @@ func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string)
 }
 
 func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []string) {
-	every := time.NewTicker(tick)
+	every := time.NewTicker(publishInterval)
 	defer every.Stop()
 	for turn := 0; ; turn++ {
-		for i := turn % shares; i < len(queues); i += shares {
+		for i := turn % queueSubsets; i < len(queues); i += queueSubsets {
 			m := &message{sent: time.Now()}
 			confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queues[i], false, false,
 				amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: make([]byte, bodyBytes)})

@@ -38,7 +38,7 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	arrived := consume(t, destination.Node(1).URL())
 	must(client.Channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
-	awaitLinks(t, source)
+	awaitLinkSupport(t, source)
 	setShovel(source.Node(1), destination.Node(1).URL())
 
 	sent := 0
@@ -73,7 +73,7 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 	arrived.check(t, sent)
 }
 
-func awaitLinks(t *testing.T, c *harness.Cluster) {
+func awaitLinkSupport(t *testing.T, c *harness.Cluster) {
 	harness.Await(t, "the cluster admits links", func() bool {
 		status, err := c.Status(1)
 		return err == nil && status.Level >= levelLinks

@@ -56,7 +56,7 @@ auth_mechanisms.2 = EXTERNAL
 links.files_dir = %[1]s
 `, dir, port), 0o600))
 	cluster := harness.Start(t, 1, "--join", "", "--config", in("warren.conf"))
-	awaitLinks(t, cluster)
+	awaitLinkSupport(t, cluster)
 	must(client.Channel(t, cluster.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
 	return cluster.Node(1), fmt.Sprintf("amqps://127.0.0.1:%d?auth_mechanism=external&certfile=guest.pem&keyfile=guest.key", port)
 }

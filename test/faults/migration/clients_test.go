@@ -24,9 +24,9 @@ type queue struct {
 	t    *testing.T
 	name string
 	pace time.Duration // between two messages of a client
-	// overlaps is set if the consumer moves before the queue's side is switched, so that it competes with the
+	// competesWithLink is set if the consumer moves before the queue's side is switched, so that it competes with the
 	// link.
-	overlaps                    bool
+	competesWithLink            bool
 	unthrottled                 atomic.Bool
 	stopPublisher, stopConsumer func()
 
@@ -37,7 +37,7 @@ type queue struct {
 
 func newQueue(t *testing.T, name string, queues int, overlaps bool) *queue {
 	return &queue{
-		t: t, name: name, pace: time.Duration(max(queues, 20)) * time.Second / rate, overlaps: overlaps, stopPublisher: func() {}, stopConsumer: func() {},
+		t: t, name: name, pace: time.Duration(max(queues, 20)) * time.Second / rate, competesWithLink: overlaps, stopPublisher: func() {}, stopConsumer: func() {},
 		published: map[string]int{}, confirmed: map[string]int{}, received: map[string]int{},
 	}
 }

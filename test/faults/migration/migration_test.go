@@ -17,7 +17,7 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 	count, messages := envInt("QUEUES", 8), envInt("MESSAGES", 2400)
 	b.cutter.spacing = int64(messages / count * bodyBytes * 4)
 	source := b.connect(b.sourceAMQP[0].Host)
-	queues := fill(t, source, count, messages/count)
+	queues := declareQueuesWithBacklog(t, source, count, messages/count)
 	for _, q := range queues {
 		q.movePublisher(source)
 		q.moveConsumer(source)
@@ -43,10 +43,10 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 	var confirmed, lost, duplicated int
 	for _, q := range queues {
 		c, l, d := q.tally()
-		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.overlaps || d > inDoubt[q.name] {
+		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.competesWithLink || d > inDoubt[q.name] {
 			t.Errorf("%s: %d lost, %d duplicated, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
 		} else if inDoubt[q.name] > 0 {
-			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.overlaps)
+			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.competesWithLink)
 		}
 	}
 	if b.cutter.cuts.Load() == 0 {
@@ -59,8 +59,8 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 	}
 }
 
-// fill declares classic and quorum queues, each with a backlog.
-func fill(t *testing.T, conn *amqp.Connection, count, backlog int) (queues []*queue) {
+// declareQueuesWithBacklog declares classic and quorum queues, each with a backlog.
+func declareQueuesWithBacklog(t *testing.T, conn *amqp.Connection, count, backlog int) (queues []*queue) {
 	ch := channel(t, conn)
 	defer ch.Close()
 	check(t, ch.ExchangeDeclare(exchange, "direct", true, false, false, false, nil))
@@ -80,15 +80,15 @@ func fill(t *testing.T, conn *amqp.Connection, count, backlog int) (queues []*qu
 // consumer, and some after it.
 func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connection) {
 	began, args := time.Now(), []string{command, "--vhost", vhost}
-	each(queues, func(q *queue) { q.stopConsumer() })
+	forEachParallel(queues, func(q *queue) { q.stopConsumer() })
 	for i, q := range queues {
 		if i%4 < 2 {
 			q.movePublisher(to)
 		}
-		if q.overlaps {
+		if q.competesWithLink {
 			q.moveConsumer(to)
 		}
-		if !q.overlaps || side == api.SideRabbitMQ { // towards Warren, the consumer alone changes the side
+		if !q.competesWithLink || side == api.SideRabbitMQ { // towards Warren, the consumer alone changes the side
 			args = append(args, q.name)
 		}
 	}
@@ -104,7 +104,7 @@ func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connectio
 	b.kill()
 	b.awaitQueues("the links have switched direction", func(q api.MigrationQueue) bool { return q.Side == side })
 	for _, q := range queues {
-		if !q.overlaps {
+		if !q.competesWithLink {
 			q.moveConsumer(to)
 		}
 		q.movePublisher(to)
@@ -117,7 +117,7 @@ func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connectio
 // drain stops the clients once all confirmed messages have arrived, and then collects any duplicates.
 // It returns the number of possible duplicates that the status reports for each queue.
 func (b *testbed) drain(queues []*queue, brokers ...*amqp.Connection) map[string]int {
-	each(queues, func(q *queue) {
+	forEachParallel(queues, func(q *queue) {
 		q.stopPublisher()
 		q.unthrottled.Store(true)
 	})
@@ -134,7 +134,7 @@ func (b *testbed) drain(queues []*queue, brokers ...*amqp.Connection) map[string
 		return now == 0 || time.Since(progressed) > time.Minute
 	})
 	b.awaitQueues("the links are idle", func(q api.MigrationQueue) bool { return q.Backlog == 0 })
-	each(queues, func(q *queue) { q.stopConsumer() })
+	forEachParallel(queues, func(q *queue) { q.stopConsumer() })
 	for _, conn := range brokers {
 		ch := channel(b.t, conn)
 		for _, q := range queues {
@@ -148,7 +148,7 @@ func (b *testbed) drain(queues []*queue, brokers ...*amqp.Connection) map[string
 	return inDoubt
 }
 
-func each(queues []*queue, do func(*queue)) {
+func forEachParallel(queues []*queue, do func(*queue)) {
 	var all sync.WaitGroup
 	for _, q := range queues {
 		all.Go(func() { do(q) })

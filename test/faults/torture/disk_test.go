@@ -12,17 +12,17 @@ import (
 // sectorBytes is the unit of atomic disk writes.
 const sectorBytes = 512
 
-// loss selects which unsynced changes a crash discards.
-type loss int
+// lossMode selects which unsynced changes a crash discards.
+type lossMode int
 
 const (
-	loseNothing loss = iota // the process was killed, but the OS kept its cache
+	loseNothing lossMode = iota // the process was killed, but the OS kept its cache
 	loseAll
 	loseSome // random sectors and directory changes
 	numLossModes
 )
 
-func (l loss) String() string { return [...]string{"killed", "all lost", "torn"}[l] }
+func (l lossMode) String() string { return [...]string{"killed", "all lost", "torn"}[l] }
 
 // inode is a file or directory, with its current and durable state.
 type inode struct {
@@ -46,8 +46,8 @@ type disk struct {
 	root    *inode
 	open    map[handle]*inode
 	offsets map[handle]int64 // file offsets for write(2)
-	// syncing holds, by thread, the state that a sync in progress will make durable.
-	syncing map[int]syncing
+	// pendingSync holds, by thread, the state that a sync in progress will make durable.
+	syncing map[int]pendingSync
 }
 
 // handle is a file descriptor of one process.
@@ -56,14 +56,14 @@ type handle struct {
 	fd      int
 }
 
-type syncing struct {
+type pendingSync struct {
 	node     *inode
 	changes  int
 	children map[string]*inode
 }
 
 func newDisk() *disk {
-	return &disk{root: newDirInode(), open: map[handle]*inode{}, offsets: map[handle]int64{}, syncing: map[int]syncing{}}
+	return &disk{root: newDirInode(), open: map[handle]*inode{}, offsets: map[handle]int64{}, syncing: map[int]pendingSync{}}
 }
 
 // find returns the parent directory and base name of a path. For the root it returns the root and "".
@@ -88,7 +88,7 @@ func (d *disk) get(name string) *inode {
 
 // beginSync captures the state that a sync covers, and endSync makes it durable.
 func (d *disk) beginSync(thread int, node *inode) {
-	d.syncing[thread] = syncing{node, len(node.changes), maps.Clone(node.children)}
+	d.syncing[thread] = pendingSync{node, len(node.changes), maps.Clone(node.children)}
 }
 
 func (d *disk) endSync(thread int) {
@@ -99,26 +99,26 @@ func (d *disk) endSync(thread int) {
 	s.node.synced = max(s.node.synced, s.changes)
 }
 
-// crash writes the files that survive a simulated crash.
-type crash struct {
-	loss  loss
+// crashImageWriter writes the files that survive a simulated crash.
+type crashImageWriter struct {
+	loss  lossMode
 	r     *rand.Rand
 	paths map[*inode]string // output path of each surviving inode
 }
 
 // writeCrashImage writes to dir the files that survive a crash.
-func (d *disk) writeCrashImage(dir string, l loss, r *rand.Rand) error {
-	c := crash{l, r, map[*inode]string{}}
+func (d *disk) writeCrashImage(dir string, l lossMode, r *rand.Rand) error {
+	c := crashImageWriter{l, r, map[*inode]string{}}
 	return c.writeDir(d.root, dir)
 }
 
 // survives decides whether an unsynced change is kept.
-func (c *crash) survives() bool {
+func (c *crashImageWriter) survives() bool {
 	return c.loss == loseNothing || c.loss == loseSome && c.r.IntN(2) == 0
 }
 
 // writeDir writes a directory. An entry renamed within it keeps at least one of its names.
-func (c *crash) writeDir(n *inode, path string) error {
+func (c *crashImageWriter) writeDir(n *inode, path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (c *crash) writeDir(n *inode, path string) error {
 	return nil
 }
 
-func (c *crash) writeInode(n *inode, path string) error {
+func (c *crashImageWriter) writeInode(n *inode, path string) error {
 	old, twice := c.paths[n]
 	switch c.paths[n] = path; {
 	case twice && n.children != nil:
@@ -172,7 +172,7 @@ func (c *crash) writeInode(n *inode, path string) error {
 	return nil
 }
 
-func (c *crash) apply(f *os.File, w change, durable bool) error {
+func (c *crashImageWriter) apply(f *os.File, w change, durable bool) error {
 	if w.data == nil {
 		info, err := f.Stat()
 		if err != nil || w.grows && info.Size() >= w.size || !durable && !c.survives() {

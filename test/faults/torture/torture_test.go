@@ -70,7 +70,7 @@ func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 		return
 	}
 	moments := p.crashTimes()
-	tried, l, end := 0, loss(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
+	tried, l, end := 0, lossMode(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
 	for time.Now().Before(end) && !t.Failed() {
 		t.Run("crashes", func(t *testing.T) {
 			for range parallelCrashes {
@@ -90,7 +90,7 @@ func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 // crashPoint is the time of a crash and its loss mode.
 type crashPoint struct {
 	at   time.Time
-	loss loss
+	loss lossMode
 	seed uint64
 }
 

@@ -10,19 +10,19 @@ import (
 	"warren/test/harness"
 )
 
-// advice matches the error of a node that is too old for its cluster, in the wording of any version.
-const advice = `(start a newer one here|run a newer version of Warren)`
+// tooOldPattern matches the error of a node that is too old for its cluster, in the wording of any version.
+const tooOldPattern = `(start a newer one here|run a newer version of Warren)`
 
-// tooOld is a released revision with a lower feature level than this build. It is used if the last release
+// lowLevelRevision is a released revision with a lower feature level than this build. It is used if the last release
 // has the same level.
-const tooOld = "a41cd84"
+const lowLevelRevision = "a41cd84"
 
 // testOldNodeRejected starts an older build after the feature level has been raised.
 func testOldNodeRejected(t *testing.T, older string) {
 	newer := harness.Binary(t)
 	oldLevel, newLevel := newestLevel(t, harness.BaseRevision(t)), newestLevel(t, "")
 	if oldLevel == newLevel {
-		older, oldLevel = harness.Revision(t, tooOld), newestLevel(t, tooOld)
+		older, oldLevel = harness.Revision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
 	}
 	c := harness.New(t, 2)
 	n, joiner := c.Node(1), c.Node(2)
@@ -43,7 +43,7 @@ func testOldNodeRejected(t *testing.T, older string) {
 	joiner.Use(older)
 	joiner.Start()
 	joiner.AllowExit()
-	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, advice))
+	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, tooOldPattern))
 	harness.Await(t, "the older node logs that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
 	if code := joiner.AwaitExit(); code == 0 {
 		t.Error("older node exited with code 0, want an error")
@@ -58,7 +58,7 @@ func testOldNodeRejected(t *testing.T, older string) {
 	n.Use(older)
 	n.Start()
 	n.AllowExit()
-	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(advice).MatchString(n.Log()) {
+	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(tooOldPattern).MatchString(n.Log()) {
 		t.Errorf("the older build ended with code %d", code)
 	}
 	n.Use(newer)

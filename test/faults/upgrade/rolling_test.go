@@ -15,8 +15,8 @@ import (
 
 const (
 	steadyTime = 1500 * time.Millisecond // load before the first restart and after the last
-	// ackFlight is the interval before a node stops in which a client's ack may be lost.
-	ackFlight = time.Second
+	// ackLossWindow is the interval before a node stops in which a client's ack may be lost.
+	ackLossWindow = time.Second
 )
 
 // flood brings the total load to about 5000 messages per second.
@@ -131,7 +131,7 @@ func (r *rollingRun) finish() {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	r.Check(r.flows, func(_ *load.Message, acked, _ *load.Delivery) bool {
-		return acked.Committed || r.history.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackFlight))
+		return acked.Committed || r.history.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackLossWindow))
 	})
 	for _, m := range r.Messages {
 		if !m.Rejected.IsZero() && !m.Limited {
