@@ -14,8 +14,8 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// paddedQueues queues with padBytes of arguments each exceed the part of the metadata log that is cached in
-// memory.
+// The test declares paddedQueues queues, each with padBytes of arguments. Together they exceed the part of
+// the metadata log that is cached in memory.
 const (
 	paddedQueues = 60
 	padBytes     = 100 << 10
@@ -51,8 +51,8 @@ func awaitNotReady(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 	}, func() string { return last })
 }
 
-// Metadata cannot be replaced while clients use it, so a node that finds its metadata log corrupt exits, and
-// is rebuilt at its next start.
+// A node cannot replace its metadata while clients use it. A node that finds its metadata log corrupt
+// therefore exits, and rebuilds the metadata at its next start.
 func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	t.Parallel()
 	const queue = "chaos.damage.metadata"

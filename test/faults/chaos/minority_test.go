@@ -47,7 +47,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	expectDeclareRefused(t, conn)
 	late := publish() // the lease has expired
 	load.Pause(t.Context(), noConfirmWait)
-	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the cut": early, "long after it": late} {
+	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the majority was lost": early, "after the lease had expired": late} {
 		select {
 		case <-d.Done():
 			if d.Acked() {

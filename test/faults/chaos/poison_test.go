@@ -63,7 +63,7 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	}
 }
 
-// rejectAll rejects and requeues every delivery, and calls meanwhile after rejection number at.
+// rejectAll rejects and requeues every delivery. It calls hook once, after hookAfter rejections.
 func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue string, hookAfter int, hook func()) {
 	if err := ch.Qos(20, 0, false); err != nil {
 		t.Error(err)

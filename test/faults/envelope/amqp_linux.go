@@ -13,7 +13,8 @@ import (
 
 const classBasic = 60
 
-// amqpConn is an AMQP connection without goroutines or buffers of its own, so its user decides when the socket is read.
+// amqpConn is an AMQP connection without goroutines or buffers of its own, so the caller decides when the
+// socket is read.
 type amqpConn struct {
 	io.Writer
 	frames  *wire.Reader
@@ -69,7 +70,8 @@ func (c *amqpConn) nextMethod() (wire.Method, error) {
 	}
 }
 
-// parse returns nil for a frame that needs no further handling, and an error if the server closes anything.
+// parse decodes a method frame. It returns nil for a frame that needs no further handling, and an error if
+// the node closes the channel or the connection.
 func (c *amqpConn) parse(f wire.Frame) (wire.Method, error) {
 	if f.Type != wire.FrameMethod {
 		return nil, nil
@@ -208,7 +210,8 @@ func (r *amqpReceiver) nextDelivery() (delivery, error) {
 	}
 }
 
-// readContent checks the content of a delivery, and returns its number. Warren does not interleave it with other frames.
+// readContent checks the content frames of a delivery, and returns the message number. It relies on Warren
+// not interleaving these frames with others.
 func (r *amqpReceiver) readContent() (number int, err error) {
 	f, err := r.frames.Next()
 	if err != nil {

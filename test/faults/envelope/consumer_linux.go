@@ -20,7 +20,7 @@ const (
 	repeatsMax   = 4 // redeliveries per message that still count as progress
 )
 
-// receiver is a consumer's protocol.
+// receiver implements the consuming side of one protocol.
 type receiver interface {
 	appendSubscribe(dst []byte, index int) []byte
 	nextDelivery() (delivery, error)
@@ -196,7 +196,8 @@ func (c *consumer) record(d delivery) {
 	c.pending = append(c.pending, d)
 }
 
-// heldMax returns how many deliveries a holding subscription keeps: its first, and the latest ones, which it is working on.
+// heldMax returns how many deliveries a subscription leaves unacknowledged in the ack mode holding. These are
+// its first delivery and its most recent ones.
 func (c *consumer) heldMax() int {
 	if c.prefetch == 0 {
 		return heldMax

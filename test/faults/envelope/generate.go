@@ -17,14 +17,14 @@ const (
 	transactionBytes = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
 	overheadBytes    = 256       // of a message
 	prefetchMax      = 1<<15 - 1 // fits the credit of the stream protocol
-	waitingLimitMin  = 100       // see feasible
+	waitingLimitMin  = 100       // see fitQueues
 )
 
 // dimension is a numeric field of a Load that the generator can make large.
 type dimension struct {
 	name                         string
 	field                        func(*Load) *int
-	smallMax, largeMin, largeMax int // a small value is at most small, and a large one is from large to most
+	smallMax, largeMin, largeMax int // a small value is at most smallMax; a large one is from largeMin to largeMax
 	weight                       int
 }
 
@@ -39,7 +39,8 @@ var dimensions = []dimension{
 
 type generator struct{ *rand.Rand }
 
-// between returns a random number on a logarithmic scale. The bounds are favored, because limits lie there.
+// between returns a random number from lo to hi, on a logarithmic scale. It favors the two bounds, because
+// that is where the broker's limits are reached.
 func (c generator) between(lo, hi int) int {
 	share := min(max(c.Float64()*1.2-0.1, 0), 1)
 	return int(math.Round(float64(lo) * math.Pow(float64(hi)/float64(lo), share)))
@@ -50,7 +51,7 @@ func (c generator) oneIn(n int) bool { return c.IntN(n) == 0 }
 // pick returns one of the values. Repeat a value to make it more likely.
 func (c generator) pick(values ...string) string { return values[c.IntN(len(values))] }
 
-// Generate returns the load of a seed.
+// Generate returns the load for a seed. The same seed always yields the same load.
 func Generate(seed uint64) Load {
 	c := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
 	l := c.options()
@@ -63,9 +64,9 @@ func Generate(seed uint64) Load {
 	}
 	large := c.largeDimensions()
 	if c.oneIn(4) {
-		// Use an unlimited prefetch as the second large dimension. The first is then drawn from the upper
-		// half of its range, and is often the message count, which cannot get that high together with another
-		// large dimension.
+		// Use an unlimited prefetch in place of a second large dimension. The single large dimension is then
+		// drawn from the upper half of its range. It is often the message count, because the cost limit keeps
+		// that count lower whenever another dimension is large too.
 		d := large[0]
 		if c.oneIn(2) {
 			d = dimensions[slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "messages" })]
@@ -77,7 +78,8 @@ func Generate(seed uint64) Load {
 		*d.field(&l) = c.between(d.largeMin, d.largeMax)
 	}
 	for l.feasible().cost() > costMax {
-		// Shrink the large dimensions while they stay large, the first one last. Then shrink the messages.
+		// Reduce the cost. Shrink the large dimensions down to largeMin, leaving the first of them for last.
+		// After that, shrink the message count and finally the message size.
 		large = slices.DeleteFunc(large, func(d dimension) bool { return *d.field(&l) <= d.largeMin })
 		n := &l.Messages
 		switch {
@@ -106,7 +108,7 @@ func (c generator) largeDimensions() (large []dimension) {
 	return large
 }
 
-// options draws everything but the dimensions.
+// options returns a load with random values for all fields other than the dimensions.
 func (c generator) options() Load {
 	l := defaultLoad()
 	if c.oneIn(3) {
@@ -147,7 +149,8 @@ func (c generator) options() Load {
 	return l
 }
 
-// feasible returns the nearest load that the protocols can express and a correct broker can complete.
+// feasible returns the load that is closest to l among those that the protocols can express and a correct
+// broker can complete.
 func (l Load) feasible() Load {
 	l.fitQueues()
 	l.fitPublishers()
@@ -191,7 +194,8 @@ func (l *Load) fitQueues() {
 		l.Overflow = dropHead
 	}
 	if l.Overflow == rejectPublish && !l.canRefusePublish() {
-		// Links and delayed exchanges retry after a pause, and may move only one queue length each time.
+		// Links and delayed exchanges retry a refused message after a pause, and each retry may move only
+		// Limit messages. A low limit would make the load too slow.
 		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
 	}
 	if l.TTL == 0 && l.Acks != rejecting && (l.Limit == 0 || l.Overflow != dropHead) {

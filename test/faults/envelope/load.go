@@ -8,7 +8,10 @@ import (
 	"time"
 )
 
-// Load describes one run. Publishers send Messages to an exchange that copies each to all Queues.
+// Load describes one run. Publishers send Messages to an exchange that copies each message to all Queues.
+//
+// The peak of a run is the moment when the backlog and the nodes' buffers are largest. Event is injected
+// then, and afterwards the consumers drain the queues.
 type Load struct {
 	Nodes       int
 	Size        int // of a body, in bytes
@@ -27,14 +30,14 @@ type Load struct {
 	Kind       string
 	Overflow   string
 	Dead       string // the kind of the dead-letter queue
-	Link       string // feeds each queue from another vhost
+	Link       string // the kind of link that feeds each queue from another vhost
 	Publishing string
 	Via        string // the publishers' protocol
 	Protocol   string // the consumers' protocol
-	Start      string // of the consumers and shovels
-	Reading    string // until the peak; afterwards, all consumers are fast
+	Start      string // when the consumers and shovels start
+	Reading    string // how consumers read until the peak; afterwards, all are fast
 	Acks       string
-	Event      string // at the peak
+	Event      string // the fault or operation at the peak
 }
 
 // The values of a Load's options.
@@ -54,7 +57,7 @@ const (
 
 	single, multiple, automatic = "single", "multiple", "automatic"
 	reversed, rejecting         = "reversed", "rejecting"
-	holding                     = "holding" // single, but the first delivery is acknowledged last
+	holding                     = "holding" // ack each delivery separately, but the first one last
 
 	purge, deletion, backup    = "purge", "delete", "backup"
 	restart, restartAll, pause = "restart", "restart-all", "pause"
@@ -154,7 +157,8 @@ func (l Load) consumerConnections() int {
 	return n
 }
 
-// sinks returns how many times each message must arrive: once in a queue, and once at each reader of a stream.
+// sinks returns the number of destinations at which each message must arrive. A sink is a queue, or one
+// reader of a stream.
 func (l Load) sinks() int {
 	if l.Kind == stream {
 		return l.consumers()

@@ -101,7 +101,8 @@ func (m messages) checkSize(number, size int) error {
 	return nil
 }
 
-// corruptionError is an error that is a violation even after a node failure.
+// corruptionError reports invalid data from a node. Unlike a connection error, it is a violation even after a
+// node failure.
 type corruptionError string
 
 func (c corruptionError) Error() string { return string(c) }

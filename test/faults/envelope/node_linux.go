@@ -31,7 +31,8 @@ type node struct {
 	pid       atomic.Int64 // 0 while it has no process
 	down      atomic.Bool  // the event has stopped it, and it is not ready again
 
-	// The run clock times at which the bystander and ctl last succeeded or were exempt.
+	// The times, on the run's clock, at which the bystander (a client unrelated to the load) and ctl last
+	// succeeded or were not expected to.
 	served, answered atomic.Int64
 	blocked          atomic.Bool            // the bystander has received connection.blocked
 	lastError        atomic.Pointer[string] // of the bystander or ctl
@@ -67,7 +68,7 @@ func (r *run) createNodes(binary string) {
 	}
 }
 
-// startNodes starts some nodes, and waits until all are ready.
+// startNodes starts the given nodes, and waits until all nodes are ready.
 func (r *run) startNodes(nodes ...*node) {
 	for _, n := range nodes {
 		n.Start()
@@ -167,7 +168,8 @@ func (s *queueState) add(sample string, l Load) {
 	}
 }
 
-// saveState writes a node's profiles and metrics to a directory, as far as the node responds.
+// saveState writes a node's profiles and metrics to a directory. It skips those that the node does not
+// return.
 func (n *node) saveState(dir string) {
 	client := http.Client{Timeout: dumpTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	profiles := "http://" + n.profiles + "/debug/pprof/"

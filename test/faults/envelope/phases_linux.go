@@ -18,8 +18,9 @@ const (
 	// Publishers count as blocked by queues in memory after this time without a write.
 	blockedAfter = time.Second
 
-	// What a node may keep after the load. The bystander keeps the WAL busy, so it can have three files of 64 MiB in use
-	// and four to recycle.
+	// idleMemoryMax and idleDiskMax limit the resources that a node may still use after the load. The
+	// bystander client keeps writing to the WAL, so the WAL can have three files of 64 MiB in use and four
+	// kept for recycling.
 	idleMemoryMax, idleDiskMax = memoryLimit / 2, (7*64 + 16) << 20
 )
 
@@ -69,8 +70,10 @@ func (r *run) connect() {
 	r.startPublishers()
 }
 
-// publish returns halfway if consumers keep up, so that the event hits a moving load. Otherwise it waits for the whole backlog,
-// which must not depend on consumers unless it is in memory.
+// publish starts the publishers. If the consumers keep up and the load has an event, it returns after half of
+// the messages, so that the event occurs under traffic. Otherwise it waits until all messages are published,
+// which must be possible without consumers. The exception is in-memory queues: they may block the publishers,
+// and publish then returns.
 func (r *run) publish() {
 	l := r.load
 	closeIdle := r.openIdleConnections()
@@ -223,8 +226,9 @@ func (r *run) drain() {
 	})
 }
 
-// awaitPublishers waits until all messages are published. Unacknowledged messages of memory queues count towards the
-// memory alarm, so holding consumers release theirs when that alarm blocks the publishers that they are waiting for.
+// awaitPublishers waits until all messages are published. Unacknowledged messages of in-memory queues count
+// toward the memory alarm. If that alarm blocks the publishers, consumers that hold deliveries must
+// acknowledge them, or the run would deadlock.
 func (r *run) awaitPublishers() {
 	mayBlock := r.load.inMemory() && r.load.Acks == holding
 	r.await(func() bool {

@@ -11,11 +11,12 @@ import (
 
 const writeBytes = 64 << 10 // buffered bytes that trigger a write
 
-// sender is a publisher's protocol. One goroutine appends while another calls nextReceipt.
-// Sequence numbers count the messages of a connection, from 1.
+// sender implements the publishing side of one protocol. One goroutine appends while another calls
+// nextReceipt. Sequence numbers count the messages of a connection, starting at 1.
 type sender interface {
 	appendMessage(dst []byte, number, sequence int) []byte
-	// appendCommit ends a transaction, or a run of messages without confirms. It causes a cumulative receipt.
+	// appendCommit ends a transaction, or a sequence of messages without confirms. The node responds with a
+	// receipt that covers all earlier messages.
 	appendCommit(dst []byte, sequence int) []byte
 	nextReceipt() (receipt, error)
 }

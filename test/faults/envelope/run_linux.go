@@ -22,7 +22,8 @@ const (
 	pollPeriod  = 50 * time.Millisecond
 	retryPeriod = 250 * time.Millisecond
 
-	// A load is run again if it lost a port, or had a timeout while its clock ran starvedFactor times slower than real time.
+	// A load is attempted up to attemptsMax times. It is repeated if another process took one of its ports,
+	// or if it timed out while the run's clock ran starvedFactor times slower than real time.
 	attemptsMax, starvedFactor = 3, 2
 	stalledDiskExit            = "exit status 75"
 )
@@ -30,7 +31,8 @@ const (
 // Violation is the first thing that went wrong in a run.
 type Violation struct{ Kind, Detail string }
 
-// isTimeout reports whether a node may have run into one of its own deadlines, which ignore a lack of CPU time.
+// isTimeout reports whether the violation may result from one of a node's own deadlines. Unlike the run's
+// clock, those deadlines are not extended when the machine is short of CPU time.
 func (v *Violation) isTimeout() bool {
 	return v.Kind == "service" || v.Kind == "crash" && strings.HasSuffix(v.Detail, stalledDiskExit)
 }
@@ -173,10 +175,10 @@ func (r *run) fail(kind, format string, args ...any) {
 	r.stop()
 }
 
-// recordProgress notes that the run has made progress.
 func (r *run) recordProgress() { r.progress.Add(1) }
 
-// await polls a condition. It returns false if the run ends first, as it does without progress.
+// await polls a condition. It returns false if the run ends first, which happens when the run stops making
+// progress.
 func (r *run) await(condition func() bool) bool {
 	for r.ctx.Err() == nil && !condition() {
 		sleep(r.ctx, pollPeriod)

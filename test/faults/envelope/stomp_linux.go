@@ -28,7 +28,7 @@ func openSTOMP(socket io.ReadWriter, vhost string) (stompConn, error) {
 	return c, err
 }
 
-// nextFrame returns an ERROR frame together with an error.
+// nextFrame returns the next frame. For an ERROR frame it returns both the frame and an error.
 func (c stompConn) nextFrame() (*wire.Frame, error) {
 	f, err := c.frames.Next()
 	if err == nil && f.Command == "ERROR" {

@@ -68,13 +68,13 @@ func unexpected(cmd wire.Command) error {
 	return fmt.Errorf("the node sent %s: %.200s", cmd.Key(), fmt.Sprintf("%+v", cmd))
 }
 
-// streamReceiver counts its prefetch in chunks.
+// streamReceiver is the receiver for the stream protocol. Its prefetch counts chunks, not messages.
 type streamReceiver struct {
 	client *wire.Client
 	messages
 	*consumer
-	current int    // the subscription of entries
-	entries []byte // the rest of a chunk
+	current int    // the subscription that entries belongs to
+	entries []byte // the unread entries of the current chunk
 }
 
 func newStreamReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// Ten times a dimension may cost growthMax times the CPU time, but less than growthFloor cannot be measured.
+	// Multiplying a dimension by ten may multiply the CPU time by at most growthMax. CPU times below
+	// growthFloor are too small to measure reliably.
 	growthMax, growthFloor = 15, 150 * time.Millisecond
-	growthRounds           = 2 // that must all exceed the bound
+	growthRounds           = 2 // a violation requires this many measurements above the bound
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -67,7 +68,8 @@ func TestGrowth(t *testing.T) {
 	})
 }
 
-// suite hands out seeds to jobs, as the environment specifies, and reports their results.
+// suite distributes seeds to concurrent jobs, as the environment variables specify, and reports their
+// results.
 type suite struct {
 	t       *testing.T
 	target  string // make target

@@ -34,7 +34,7 @@ func (s bitset) countMissingFrom(other bitset) (count, first int) {
 type messageTracker struct {
 	load     Load
 	accepted bitset
-	arrived  []bitset // for each sink, including its dead letters
+	arrived  []bitset // for each sink (a queue or a stream reader), including its dead letters
 	arrivals atomic.Int64
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 func TestDeficitRequiresRemovalReason(t *testing.T) {
-	const messages, missing = 100, 70 // the first sink lacks this one and the next
+	const messages, missing = 100, 70 // the first sink does not receive messages 70 and 71
 	for _, c := range []struct {
 		load      string
 		removed   removals
@@ -75,7 +75,7 @@ func TestOrderIsPerSubscriptionAndPublisher(t *testing.T) {
 		want                 bool
 	}{{0, 9, true}, {0, 0, true}, {0, 2, true}, {1, 1, true}, {0, 1, false}, {1, 1, false}} {
 		if o.recordInOrder(d.subscription, d.number) != d.want {
-			t.Errorf("follows returned the wrong result for %+v", d)
+			t.Errorf("recordInOrder returned the wrong result for %+v", d)
 		}
 	}
 }

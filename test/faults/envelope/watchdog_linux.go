@@ -18,12 +18,13 @@ const (
 	ctlPeriod       = 3 * time.Second
 	bystanderQueue  = "bystander"
 
-	// These two are measured on the run's clock.
+	// progressTimeout and serviceTimeout are measured on the run's clock; see run.now.
 	progressTimeout = 20 * time.Second
 	serviceTimeout  = 15 * time.Second
-	slowdownMax     = 8 // of that clock, which also ends the waits for a peak
+	slowdownMax     = 8 // the run's clock is at most this many times slower than real time
 
-	// The nodes may use cpuFactor times the estimated CPU time, and cpuSlack. Idle nodes and the checks use idleShare of a CPU.
+	// The nodes may use cpuFactor times the estimated CPU time, plus cpuSlack. idleShare is the fraction of a
+	// CPU that is allowed for idle nodes and the suite's checks.
 	cpuFactor, cpuSlack, idleShare = 6, 4 * time.Second, 0.1
 )
 
@@ -31,9 +32,10 @@ const (
 // A busy machine therefore extends all deadlines.
 func (r *run) now() time.Duration { return time.Duration(r.clock.Load()) }
 
-// countedTime returns the part of an interval that counts on the run's clock, given a node's CPU time and waiting time in it.
+// countedTime returns the part of an interval that counts on the run's clock. During the interval a node ran
+// on a CPU for the time used, and waited for a CPU for the time waited.
 func countedTime(interval, used, waited time.Duration) time.Duration {
-	interval = min(interval, 2*clockPeriod) // the rest was a delay of the suite itself
+	interval = min(interval, 2*clockPeriod) // any excess means that the suite itself was delayed
 	if waited <= 0 {
 		return interval
 	}
@@ -128,7 +130,8 @@ func (r *run) runCtl(n *node) {
 	}
 }
 
-// runBystander sends small messages through a durable queue that has nothing to do with the load.
+// runBystander runs the bystander, a client that sends small messages through a durable queue unrelated to
+// the load.
 func (r *run) runBystander(index int, ready func()) {
 	defer ready()
 	for n := r.nodes[index]; r.ctx.Err() == nil; sleep(r.ctx, bystanderPeriod) {

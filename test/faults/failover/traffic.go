@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// publishInterval is the interval at which each publisher sends to a subset of the queues. Each queue receives one
-	// message per publisher every tick*shares.
+	// publishInterval is the interval at which each publisher sends to one of queueSubsets subsets of the
+	// queues. Each queue therefore receives one message per publisher every publishInterval*queueSubsets.
 	publishInterval = 5 * time.Millisecond
 	queueSubsets    = 10
 	bodyBytes       = 200
@@ -134,8 +134,8 @@ func (tr *traffic) recordConfirm(m *message, ack bool) {
 	m.confirmed = now
 }
 
-// awaitRecovery waits until each queue confirms a message sent after done, and returns each queue's publisher
-// wait.
+// awaitRecovery waits until each queue confirms a message that was sent after the time done. It returns, for
+// each queue, how long publishers had to wait.
 func (tr *traffic) awaitRecovery(queues []string, fault, done time.Time, graceful bool) (waits []time.Duration) {
 	tr.t.Helper()
 	for _, q := range queues {

@@ -30,7 +30,8 @@ type Fault struct {
 	// Do injects the fault and returns the time from which to measure.
 	Do   func(node int) time.Time
 	Undo func(node int)
-	// Target waits for the median queue and for the slowest.
+	// Half and All are the targets for the publishers' wait: Half for the median queue, and All for the
+	// slowest queue.
 	Half, All time.Duration
 }
 

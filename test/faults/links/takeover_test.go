@@ -17,11 +17,12 @@ import (
 	"warren/test/harness/client"
 )
 
-// gapMax is generous for a busy machine. It still fails a takeover that waits for the 10 s after
-// which a silent node counts as down. The target is 3 s, which node/links tests on a simulated clock.
+// gapMax is the longest allowed pause in deliveries. It is generous, for busy machines, but shorter than the
+// 10 s after which an unresponsive node counts as down, so a takeover that waits for that timeout fails. The
+// target is 3 s, which node/links tests on a simulated clock.
 const gapMax = 8 * time.Second
 
-// levelLinks is the first feature level that admits links.
+// levelLinks is the first feature level that supports links.
 const levelLinks = 11
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -33,7 +34,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// The shovel's node also leads its source queue at first, and leads everything in the second round.
+// The test kills the shovel's node twice. In the first round that node also leads the source queue. In the
+// second round it leads all groups, including the metadata group.
 func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
 	arrived := consume(t, destination.Node(1).URL())
@@ -117,7 +119,8 @@ func roleOf(c *harness.Cluster, node int) string {
 	return "a metadata follower"
 }
 
-// publish publishes numbers from first on, in confirmed batches. stop returns the next number.
+// publish publishes consecutive numbers, starting at first, in confirmed batches. stop ends publishing and
+// returns the next unpublished number.
 func publish(t *testing.T, url string, first int) (stop func() int) {
 	ch, next := client.Channel(t, url), first
 	must(0, ch.Confirm(false))
@@ -150,7 +153,7 @@ type arrivals struct {
 	mu     sync.Mutex
 	copies map[string]int // by body
 	last   time.Time
-	gap    time.Duration // the longest between two messages
+	gap    time.Duration // the longest interval between two messages
 }
 
 func consume(t *testing.T, url string) *arrivals {

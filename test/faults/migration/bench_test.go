@@ -87,7 +87,8 @@ func (b *testbed) connect(address string) *amqp.Connection {
 	return conn
 }
 
-// source returns the arguments of plan and start. The links connect through the cutter.
+// source returns the arguments that identify the source broker to "migrate plan" and "migrate start". The
+// links connect through b.cutter, the proxy that cuts connections.
 func (b *testbed) source() (args []string) {
 	for _, u := range b.sourceAMQP {
 		args = append(args, "--amqp", "amqp://"+b.cutter.listen(b.t, u.Host))
@@ -133,7 +134,8 @@ func (b *testbed) status() (status api.MigrationStatus) {
 	return status
 }
 
-// await polls until ok holds. It kills a node every ten seconds while the cutter is armed.
+// await polls until ok returns true. While b.cutter is cutting connections, it also kills a node every ten
+// seconds.
 func (b *testbed) await(what string, ok func() bool) {
 	b.t.Helper()
 	for began, killed := time.Now(), time.Now(); !ok(); <-time.After(200 * time.Millisecond) {
@@ -147,10 +149,10 @@ func (b *testbed) await(what string, ok func() bool) {
 	}
 }
 
-// awaitQueues waits until the links of all queues run, and satisfy ok.
+// awaitQueues waits until each queue has been seen with a running link and a status that satisfies ok.
 func (b *testbed) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 	b.t.Helper()
-	passed := map[string]bool{} // cuts keep the links from all running at once
+	passed := map[string]bool{} // because of the cuts, the links may never all run at the same time
 	b.await(what, func() bool {
 		queues := b.status().Queues
 		for _, q := range queues {
@@ -162,7 +164,7 @@ func (b *testbed) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 	})
 }
 
-// kill kills node 2 or node 3, in turn, and starts it again.
+// kill kills node 2 or node 3, alternately, and restarts it.
 func (b *testbed) kill() {
 	b.cluster.WaitReady()
 	node := b.cluster.Node(2 + b.kills%2)

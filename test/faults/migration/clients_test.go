@@ -14,8 +14,8 @@ import (
 const (
 	exchange  = "shop"
 	bodyBytes = 200
-	// rate bounds the messages per second of all publishers, and of all consumers until the final drain.
-	// The backlog therefore stays.
+	// rate limits the messages per second of all publishers together. It also limits the consumers until the
+	// final drain, so the backlog does not shrink before then.
 	rate = 200
 )
 
@@ -24,8 +24,8 @@ type queue struct {
 	t    *testing.T
 	name string
 	pace time.Duration // between two messages of a client
-	// competesWithLink is set if the consumer moves before the queue's side is switched, so that it competes with the
-	// link.
+	// competesWithLink is set if the consumer moves to the other broker before the migration switches the
+	// queue, so that it competes with the link for messages.
 	competesWithLink            bool
 	unthrottled                 atomic.Bool
 	stopPublisher, stopConsumer func()
@@ -48,7 +48,7 @@ func (q *queue) count(counts map[string]int, body string) {
 	counts[strings.TrimSpace(body)]++
 }
 
-// publish sends messages and awaits their confirms. Every third has the same content.
+// publish sends n messages and waits for their confirms. Every third message has the same content.
 func (q *queue) publish(ch *amqp.Channel, n int) error {
 	confirms := map[*amqp.DeferredConfirmation]string{}
 	for range n {

@@ -76,8 +76,8 @@ func declareQueuesWithBacklog(t *testing.T, conn *amqp.Connection, count, backlo
 	return queues
 }
 
-// move takes the clients and the backlog of all queues to one side. Some publishers move before their
-// consumer, and some after it.
+// move moves the clients and the backlog of all queues to one broker, which side names. Some publishers move
+// before their queue's consumer, and some after it.
 func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connection) {
 	began, args := time.Now(), []string{command, "--vhost", vhost}
 	forEachParallel(queues, func(q *queue) { q.stopConsumer() })
@@ -88,7 +88,7 @@ func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connectio
 		if q.competesWithLink {
 			q.moveConsumer(to)
 		}
-		if !q.competesWithLink || side == api.SideRabbitMQ { // towards Warren, the consumer alone changes the side
+		if !q.competesWithLink || side == api.SideRabbitMQ { // a consumer on Warren switches its queue without the command
 			args = append(args, q.name)
 		}
 	}

@@ -15,7 +15,8 @@ func TestLinkRespectsStreamPolicyLimit(t *testing.T) {
 	fillUnderPolicy(t, "q", "^q", map[string]int{"max-length-bytes": 4000, "stream-filter-size-bytes": 32})
 }
 
-// RabbitMQ matches the bytes of a name, and Warren its characters.
+// RabbitMQ matches a policy's pattern against the bytes of a queue name, whereas Warren matches it against
+// the characters.
 func TestLinkRespectsByteMatchedPolicyLimit(t *testing.T) {
 	fillUnderPolicy(t, "größe", "^.{6,}$", map[string]int{"max-length-bytes": 4000})
 }

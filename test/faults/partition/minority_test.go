@@ -33,7 +33,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	}
 	ready.awaitConfirms()
 	// A minority cannot authorize a consumer, so subscribe before the partition. With a prefetch of 1, all
-	// messages but the first are delivered after it.
+	// messages but the first are delivered during the partition.
 	if err := minorityCh.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}

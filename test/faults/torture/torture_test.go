@@ -170,7 +170,8 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 // lastBody is published after a crash, to mark the end of the messages.
 const lastBody = "the last one"
 
-// check reads a queue or a stream. It must have each message that was confirmed before the crash, once.
+// check reads a queue or a stream, and verifies that it has exactly one copy of each message that was
+// confirmed before the crash.
 func (p recording) check(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
 	if err := ch.Qos(len(p.confirmed)+1, 0, false); err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 // tooOldPattern matches the error of a node that is too old for its cluster, in the wording of any version.
 const tooOldPattern = `(start a newer one here|run a newer version of Warren)`
 
-// lowLevelRevision is a released revision with a lower feature level than this build. It is used if the last release
-// has the same level.
+// lowLevelRevision is a released revision with a lower feature level than this build. It is used instead of
+// the last release if that release has the same level as this build.
 const lowLevelRevision = "a41cd84"
 
 // testOldNodeRejected starts an older build after the feature level has been raised.

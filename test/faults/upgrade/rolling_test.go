@@ -75,7 +75,8 @@ func (r *rollingRun) restart(node int, exe string) {
 		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
 }
 
-// recordUnavailable records that node stops serving clients, or with 0 that all nodes serve.
+// recordUnavailable records that the given node stops serving clients. Node 0 means that all nodes are
+// serving.
 func (r *rollingRun) recordUnavailable(node int, event string) {
 	nodes := []past.Condition{0, past.Healthy, past.Healthy, past.Healthy}
 	if node > 0 {

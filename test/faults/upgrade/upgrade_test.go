@@ -57,7 +57,8 @@ func testRollingUpgrade(t *testing.T, older string) {
 	r.finish()
 }
 
-// upgradeOnce replaces nodes one by one, with an environment that does not change.
+// upgradeOnce upgrades the nodes one by one, without a downgrade. Both builds run with the environment
+// variables in env.
 func upgradeOnce(t *testing.T, older string, env ...string) *rollingRun {
 	r := startRollingRun(t, older, env...)
 	for i := 1; i <= 3; i++ {
