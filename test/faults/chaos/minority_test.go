@@ -82,7 +82,7 @@ func TestThreeOfFiveNodesStayReady(t *testing.T) {
 	c := harness.Start(t, 5) // some groups have two of three replicas on the killed nodes
 	c.Node(4).Kill()
 	c.Node(5).Kill()
-	harness.Await(t, "a group has no leader any more", func() bool {
+	harness.Await(t, "a group has lost its leader", func() bool {
 		st, err := c.Status(1)
 		return err == nil && slices.ContainsFunc(st.Groups, func(g api.Group) bool { return g.Leader == "" })
 	}, nil)

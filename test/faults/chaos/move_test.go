@@ -56,7 +56,7 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	var started struct {
 		ID string `json:"id"`
 	}
-	harness.Await(t, "a move to begin", func() bool {
+	harness.Await(t, "the move has started", func() bool {
 		return requestJSON(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &started)
 	}, func() string { return "" })
 	var m api.Move

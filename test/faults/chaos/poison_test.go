@@ -50,7 +50,7 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	for len(arrived) < messages && !t.Failed() {
 		d, ok, err := out.Get(dead, false) // with automatic acknowledgement, a leader change may repeat messages
 		if err != nil || !ok {
-			t.Fatalf("%d of %d arrived; %v", len(arrived), messages, err)
+			t.Fatalf("only %d of %d dead letters arrived: %v", len(arrived), messages, err)
 		}
 		if why := d.Headers["x-last-death-reason"]; why != "delivery_limit" {
 			t.Errorf("death reason = %v, want delivery_limit", why)

@@ -46,7 +46,7 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 	}
 	for _, d := range dimensions {
 		if highest[d.name] < d.largeMax/2 {
-			t.Errorf("%s reaches only %d of %d", d.name, highest[d.name], d.largeMax)
+			t.Errorf("the largest generated value of %s is %d, too far below the maximum %d", d.name, highest[d.name], d.largeMax)
 		}
 	}
 }
@@ -55,7 +55,7 @@ func TestParseRefusesInvalidLoads(t *testing.T) {
 	for _, line := range []string{"colour=red", "queues=0", "size=large", "kind=lazy", "kind=transient event=restart", "acks=holding prefetch=1"} {
 		t.Run(line, func(t *testing.T) {
 			if l, err := Parse(line); err == nil {
-				t.Errorf("accepted as %q", l)
+				t.Errorf("Parse() = %q, want an error", l)
 			}
 		})
 	}

@@ -76,7 +76,7 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 }
 
 func awaitLinkSupport(t *testing.T, c *harness.Cluster) {
-	harness.Await(t, "the cluster admits links", func() bool {
+	harness.Await(t, "the cluster's feature level supports links", func() bool {
 		status, err := c.Status(1)
 		return err == nil && status.Level >= levelLinks
 	}, nil)

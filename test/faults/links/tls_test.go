@@ -27,7 +27,7 @@ func TestShovelRejectsUntrustedCA(t *testing.T) {
 	node, peer := startWithTLS(t)
 	setShovel(node, peer+"&cacertfile=other.pem")
 	var status string
-	harness.Await(t, "the status names the certificate", func() bool {
+	harness.Await(t, "the shovel's status reports the untrusted certificate", func() bool {
 		status, _ = node.Ctl("shovel_status", "--formatter", "json")
 		return strings.Contains(status, "certificate signed by unknown authority")
 	}, func() string { return status })

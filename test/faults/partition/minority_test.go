@@ -93,6 +93,6 @@ func (b *testbed) queueOn(ch *amqp091.Channel, nodes []int) string {
 			return name
 		}
 	}
-	b.t.Fatalf("of 50 queues none has a majority of its replicas on %v", nodes)
+	b.t.Fatalf("none of 50 queues has a majority of its replicas on %v", nodes)
 	return ""
 }

@@ -73,7 +73,7 @@ func (r *recorder) read(node int) (steps []step) {
 		r.t.Fatalf("no trace of %s: %v", n.Name(), err)
 	}
 	for _, path := range traces {
-		harness.Await(r.t, "the end of "+path, func() bool { return traceComplete(path) }, nil)
+		harness.Await(r.t, "strace has finished writing "+path, func() bool { return traceComplete(path) }, nil)
 		processSteps, err := readTrace(path, n.Dir())
 		if err != nil {
 			r.t.Fatal(err)

@@ -29,7 +29,7 @@ func testOldNodeRejected(t *testing.T, older string) {
 	n.Flags("--join", "", "--bootstrap-expect", "1")
 	n.Start()
 	c.WaitReady()
-	harness.Await(t, "the node uses its own level", func() bool { st, err := c.Status(1); return err == nil && st.Level == newLevel }, nil)
+	harness.Await(t, "the node has raised the feature level", func() bool { st, err := c.Status(1); return err == nil && st.Level == newLevel }, nil)
 	ch := connect(t, n.URL())
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
