@@ -67,7 +67,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		publish(t, ch, "work", "x")
 	}
 	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &started)
-	await(t, "the move on the first node to start", func() bool {
+	await(t, "the first message to be moved", func() bool {
 		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
 		return m.Moved > 0
 	})

@@ -25,10 +25,10 @@ type Report struct {
 	Node        string                   `json:"node"`
 	Dir         string                   `json:"dir,omitempty"` // data directory; omitted by older builds
 	Cluster     string                   `json:"cluster"`
-	Incarnation uint32                   `json:"incarnation"`
-	Names       map[string]string        `json:"names"`  // member names by ID
-	Groups      []Group                  `json:"groups"` // the queue groups in the node's metadata
-	Replicas    []raftgroup.ReplicaState `json:"replicas"`
+	Incarnation uint32                   `json:"incarnation"` // see Plan.Incarnation
+	Names       map[string]string        `json:"names"`       // member names by ID
+	Groups      []Group                  `json:"groups"`      // the queue groups in the node's metadata
+	Replicas    []raftgroup.ReplicaState `json:"replicas"`    // the node's replicas, metadata group first
 }
 
 // Group describes a queue group: its ID, the IDs of the nodes that should have a replica, and its number of
