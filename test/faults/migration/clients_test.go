@@ -35,9 +35,9 @@ type queue struct {
 	number                         int
 }
 
-func newQueue(t *testing.T, name string, queues int, overlaps bool) *queue {
+func newQueue(t *testing.T, name string, queues int, competesWithLink bool) *queue {
 	return &queue{
-		t: t, name: name, pace: time.Duration(max(queues, 20)) * time.Second / rate, competesWithLink: overlaps, stopPublisher: func() {}, stopConsumer: func() {},
+		t: t, name: name, pace: time.Duration(max(queues, 20)) * time.Second / rate, competesWithLink: competesWithLink, stopPublisher: func() {}, stopConsumer: func() {},
 		published: map[string]int{}, confirmed: map[string]int{}, received: map[string]int{},
 	}
 }
