@@ -12,8 +12,9 @@ import (
 	"warren/management/api"
 )
 
-// A link renews a quorum queue's expiry timer by consuming from it briefly. The consumer holds one message
-// meanwhile, so a full queue appears to have room for another. No message may be dropped as a result.
+// A migration renews the expiry timer of a quorum queue on RabbitMQ by consuming from it briefly. The
+// consumer holds one message meanwhile, so a full queue appears to have room for another. No message may be
+// dropped as a result.
 func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	if os.Getenv("RABBITMQ_URL") == "" {
 		t.Skip("only RabbitMQ's quorum queues are renewed by a consumer")
