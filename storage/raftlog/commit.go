@@ -235,7 +235,7 @@ func (w *WAL) write(buf []byte) error {
 		// Part of this write may be on disk, and recovery must not reach it. The next write starts a new
 		// file, which records where this one ends.
 		w.abandoned = true
-		if err := w.dropUnused(); err != nil {
+		if err := w.removeActiveFileIfEmpty(); err != nil {
 			return w.fail(err)
 		}
 		return w.reportDiskFull(err)

@@ -35,7 +35,7 @@ func (w *WAL) applyDrop(g *GroupLog) {
 	g.corruption.Store(nil)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.damaged, g.gid)
+	delete(w.groupCorruption, g.gid)
 	w.rebuilt[g.gid] = true
 }
 
@@ -44,10 +44,10 @@ func (w *WAL) applyDrop(g *GroupLog) {
 func (w *WAL) hasUnrepairedCorruption() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.damaged) > 0 {
+	if len(w.groupCorruption) > 0 {
 		return true
 	}
-	if w.damage == nil {
+	if w.walCorruption == nil {
 		return false
 	}
 	for _, gid := range w.opts.Known {

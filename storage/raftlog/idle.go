@@ -15,8 +15,8 @@ const (
 	idleFiles = 2
 )
 
-// checkIdle reports whether no file has been started since the previous call.
-func (k *recycler) checkIdle() bool {
+// idleSinceLastCheck reports whether no file has been started since the previous call.
+func (k *recycler) idleSinceLastCheck() bool {
 	started := k.started.Load()
 	same := started == k.startedAtIdleCheck
 	k.startedAtIdleCheck = started

@@ -219,8 +219,8 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 // markAllCorrupt marks every group as corrupt, until a later record drops it.
 func (w *WAL) markAllCorrupt(err error) {
 	clear(w.rebuilt)
-	if w.damage == nil {
-		w.damage = err
+	if w.walCorruption == nil {
+		w.walCorruption = err
 	}
 }
 
@@ -334,8 +334,8 @@ func (r *reader) readRecord(off int64, seed uint32) (rec record, headerOK, paylo
 }
 
 func (w *WAL) markGroupCorrupt(gid uint64, err error) {
-	if w.damaged[gid] == nil {
-		w.damaged[gid] = err
+	if w.groupCorruption[gid] == nil {
+		w.groupCorruption[gid] = err
 	}
 }
 
@@ -373,7 +373,7 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 		g.dropFrom(rec.index)
 	case kindDrop:
 		g.dropFrom(0)
-		delete(w.damaged, rec.gid)
+		delete(w.groupCorruption, rec.gid)
 		w.rebuilt[rec.gid] = true
 	}
 }
@@ -392,8 +392,8 @@ func (g *GroupLog) extendWithHoles(end uint64) {
 
 // finishRecovery checks each group's log for holes, and initializes its write state.
 func (w *WAL) finishRecovery() {
-	if w.damage != nil {
-		w.opts.Log.Error("the Raft log is damaged; only replicas rebuilt after the damage are intact", "err", w.damage)
+	if w.walCorruption != nil {
+		w.opts.Log.Error("the Raft log is damaged; only replicas rebuilt after the damage are intact", "err", w.walCorruption)
 	}
 	for gid, g := range w.groups {
 		for i := range g.refs {
@@ -406,7 +406,7 @@ func (w *WAL) finishRecovery() {
 			g.begin, g.next = g.first, g.first+uint64(len(g.refs))
 		}
 	}
-	for gid, err := range w.damaged {
+	for gid, err := range w.groupCorruption {
 		w.opts.Log.Error("the Raft log of a group is damaged", "group", gid, "err", err)
 	}
 }

@@ -189,7 +189,7 @@ func (k *recycler) cleanLoop() {
 		case <-k.wakeCh:
 			k.cleanAll()
 		case <-ticker.C:
-			if k.checkIdle() {
+			if k.idleSinceLastCheck() {
 				k.compactIdle()
 			}
 		case <-k.stop:

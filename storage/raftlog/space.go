@@ -143,9 +143,9 @@ func (w *WAL) rollBackBatch() {
 	}
 }
 
-// dropUnused removes the active file if its first write was rejected. Otherwise no file would record where
+// removeActiveFileIfEmpty removes the active file if its first write was rejected. Otherwise no file would record where
 // the previous one ends.
-func (w *WAL) dropUnused() error {
+func (w *WAL) removeActiveFileIfEmpty() error {
 	if w.off > headerBytes {
 		return nil
 	}

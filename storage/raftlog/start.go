@@ -56,7 +56,7 @@ func (w *WAL) createFirstFile() (*walFile, error) {
 // durable, later bytes are ignored, the file is never written again, and it reads the same at either size. A
 // corrupt log is left unchanged, because its end is uncertain.
 func (w *WAL) shrinkLast() error {
-	if len(w.files) == 0 || w.damage != nil {
+	if len(w.files) == 0 || w.walCorruption != nil {
 		return nil
 	}
 	last, end := w.files[len(w.files)-1], (w.prevEnd+vfs.PageBytes-1)&^(vfs.PageBytes-1)

@@ -48,16 +48,16 @@ type WAL struct {
 	fresh bool
 
 	mu sync.Mutex
-	// damage is corruption that affects every group except those in rebuilt, which were dropped after it.
+	// walCorruption is corruption that affects every group except those in rebuilt, which were dropped after it.
 	// damaged holds the corruption of single groups. Recovery sets them, and Drop repairs a group.
-	damage  error
-	damaged map[uint64]error
-	rebuilt map[uint64]bool
-	queue   []*request
-	writing bool // a writer is active, and will wake the first request in queue
-	closed  bool
-	groups  map[uint64]*GroupLog
-	files   []*walFile // in order; the last is the active file
+	walCorruption   error
+	groupCorruption map[uint64]error
+	rebuilt         map[uint64]bool
+	queue           []*request
+	writing         bool // a writer is active, and will wake the first request in queue
+	closed          bool
+	groups          map[uint64]*GroupLog
+	files           []*walFile // in order; the last is the active file
 
 	// Owned by the writer.
 	file          *walFile
@@ -130,7 +130,7 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 	if o.HungAfter == 0 {
 		o.HungAfter = 5 * time.Second
 	}
-	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, damaged: map[uint64]error{}, rebuilt: map[uint64]bool{}}
+	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, groupCorruption: map[uint64]error{}, rebuilt: map[uint64]bool{}}
 	w.syncer.OwnThread, w.cached.Account = o.OwnThread, o.Memory
 	if err := w.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open log %s: %w", dir, err), w.closeFiles())
@@ -175,10 +175,10 @@ func (w *WAL) Fresh() bool { return w.fresh }
 func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.damage != nil && !w.rebuilt[gid] {
-		return nil, w.damage
+	if w.walCorruption != nil && !w.rebuilt[gid] {
+		return nil, w.walCorruption
 	}
-	if err := w.damaged[gid]; err != nil {
+	if err := w.groupCorruption[gid]; err != nil {
 		return nil, err
 	}
 	return w.group(gid), nil

@@ -10,9 +10,9 @@ const (
 	// A chunk's blocks grow from blockBytesMin to blockBytesMax.
 	blockBytesMax = 256 << 10
 	blockBytesMin = 512
-	// blockBytesShort is the size limit of blocks in a queue that holds less than that. A full chunk has
+	// shortQueueBlockBytes is the size limit of blocks in a queue that holds less than that. A full chunk has
 	// fewer than blocksMax such blocks.
-	blockBytesShort = 32 << 10
+	shortQueueBlockBytes = 32 << 10
 	// blocksMax keeps block numbers within the bits of resident.owned and resident.escaped.
 	blocksMax = 64
 	// freeBlocksMax and freeBytesMax limit the blocks that a group keeps for reuse.

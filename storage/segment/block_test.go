@@ -28,7 +28,7 @@ func TestShortNonEmptyQueueUsesLittleMemory(t *testing.T) {
 		if seq%500 == 0 { // a snapshot
 			s.View().Release()
 		}
-		if n := blockMemory(s, 1); n > 3*blockBytesShort {
+		if n := blockMemory(s, 1); n > 3*shortQueueBlockBytes {
 			t.Fatalf("16 messages hold %d bytes after %d", n, seq)
 		}
 	}

@@ -11,15 +11,15 @@ import "time"
 // meanwhile. The time doubles whenever a queue misses its reservation.
 
 const (
-	// Loaded chunks may use 1/readShare of the budget even if the rest is full.
-	readShare = 4
-	// An eviction frees 1/evictShare of the budget, to avoid scanning the stores for every chunk.
-	evictShare = 16
+	// Loaded chunks may use 1/readBudgetDivisor of the budget even if the rest is full.
+	readBudgetDivisor = 4
+	// An eviction frees 1/evictBudgetDivisor of the budget, to avoid scanning the stores for every chunk.
+	evictBudgetDivisor = 16
 	// evictRetry is the retry interval while the evictable chunks are being written or are reserved.
 	evictRetry = 10 * time.Millisecond
-	// reserveFor is the initial duration of a reservation. It doubles up to missedMax times.
-	reserveFor = 25 * time.Millisecond
-	missedMax  = 6
+	// reserveFor is the initial duration of a reservation. It doubles up to missedReservationsMax times.
+	reserveFor            = 25 * time.Millisecond
+	missedReservationsMax = 6
 )
 
 // freeMemoryForRead evicts chunks if necessary, and reports whether the next read fits in memory. It runs on
@@ -38,7 +38,7 @@ func (p *Pager) freeMemoryForRead() bool {
 	if p.canLoad(bytes) {
 		return true
 	}
-	p.evict(max(bytes, p.budget()/evictShare), true)
+	p.evict(max(bytes, p.budget()/evictBudgetDivisor), true)
 	if !p.canLoad(bytes) {
 		p.evict(bytes, false)
 	}
@@ -48,7 +48,7 @@ func (p *Pager) freeMemoryForRead() bool {
 // canLoad reports whether a chunk of the given size may be loaded.
 func (p *Pager) canLoad(bytes int64) bool {
 	loaded := p.loaded.Load()
-	return loaded == 0 || p.residentBytes.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readShare
+	return loaded == 0 || p.residentBytes.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readBudgetDivisor
 }
 
 func (p *Pager) sleepBeforeRetry() {
@@ -104,7 +104,7 @@ func (req *readRequest) stillNeeded() bool {
 	if s.closed || c.released || c.mem != nil {
 		return false
 	}
-	if !req.ahead {
+	if !req.prefetch {
 		return true
 	}
 	if c.loadState != loadAhead {

@@ -236,13 +236,13 @@ func (f *Folder) returnSnapshotWriter(w *writer) {
 		w.retire()
 	}
 	f.pager.mu.Lock()
-	spare := w
+	surplus := w
 	if f.snapshotWriter == nil && !f.closed {
-		f.snapshotWriter, spare = w, nil
+		f.snapshotWriter, surplus = w, nil
 	}
 	f.pager.mu.Unlock()
-	if spare != nil {
-		spare.retire()
+	if surplus != nil {
+		surplus.retire()
 	}
 }
 

@@ -3,22 +3,22 @@ package segment
 import "maps"
 
 const (
-	// Up to aheadChunks chunks after a reader's position are prefetched, if each is at most aheadBytes.
-	aheadChunks = 2
-	aheadBytes  = 2 * chunkBytes
+	// Up to prefetchChunks chunks after a reader's position are prefetched, if each is at most prefetchBytesMax.
+	prefetchChunks   = 2
+	prefetchBytesMax = 2 * chunkBytes
 )
 
 // readRequest is a job for the reader goroutine: a whole chunk, its index if scan is set, or one message if
 // onRead is set.
 type readRequest struct {
-	store  *Store
-	queue  *queue
-	chunk  *chunk
-	view   chunkView // holds a reference to the file
-	scan   *scan
-	ahead  bool
-	seq    uint64
-	onRead func(Record)
+	store    *Store
+	queue    *queue
+	chunk    *chunk
+	view     chunkView // holds a reference to the file
+	scan     *scan
+	prefetch bool
+	seq      uint64
+	onRead   func(Record)
 }
 
 // Paged reports whether any message of queue q is only on disk.
@@ -50,8 +50,8 @@ func (s *Store) ResidentOrPrefetch(q, seq uint64) bool {
 	if s.folder.pager.residentBytes.Load() > s.folder.pager.budget() {
 		return inMemory // no memory for prefetching
 	}
-	for _, c := range qu.chunks[at+1 : min(at+1+aheadChunks, len(qu.chunks))] {
-		if c.size <= aheadBytes {
+	for _, c := range qu.chunks[at+1 : min(at+1+prefetchChunks, len(qu.chunks))] {
+		if c.size <= prefetchBytesMax {
 			s.requestChunk(qu, c, loadAhead)
 		}
 	}
@@ -104,7 +104,7 @@ func (s *Store) requestChunk(qu *queue, c *chunk, state loadState) {
 	}
 	queued := c.loadState == loadRequested
 	if c.loadState = state; !queued {
-		s.folder.pager.enqueueRead(readRequest{store: s, queue: qu, chunk: c, view: c.capture(), ahead: state == loadAhead})
+		s.folder.pager.enqueueRead(readRequest{store: s, queue: qu, chunk: c, view: c.capture(), prefetch: state == loadAhead})
 	}
 }
 
@@ -112,7 +112,7 @@ func (p *Pager) enqueueRead(req readRequest) {
 	p.mu.Lock()
 	stopped := p.stopped
 	if !stopped {
-		if req.ahead {
+		if req.prefetch {
 			p.prefetches = append(p.prefetches, req)
 		} else {
 			p.reads = append(p.reads, req)
@@ -215,7 +215,7 @@ func (p *Pager) readChunk(req *readRequest) {
 func (s *Store) install(qu *queue, c *chunk, l loadedExtent) {
 	h := &resident{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
 	if p := s.folder.pager; c.loadState == loadAwaited {
-		h.reservedUntil = p.now() + p.reserveFor<<qu.missed
+		h.reservedUntil = p.now() + p.reserveFor<<qu.missedReservations
 	}
 	c.loadState = loadNone
 	for slot := range c.expiries {

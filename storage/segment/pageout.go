@@ -75,7 +75,7 @@ func (s *Store) evictChunk(qu *queue, c *chunk) {
 		c.headMs = c.mem.recs[c.prefix].expiryMs
 	}
 	if c.mem.reservedUntil != 0 {
-		qu.missed = min(qu.missed+1, missedMax)
+		qu.missedReservations = min(qu.missedReservations+1, missedReservationsMax)
 	}
 	s.detachResident(c)
 	qu.paged++
@@ -95,7 +95,7 @@ func (s *Store) finishPageOut(v *victim) {
 			c.file.unref()
 		}
 		c.file, c.extentAt, c.size, c.stored = v.view.file, v.view.extentAt, v.view.size, v.view.stored
-		s.clearUnwritten(c)
+		s.clearExtraDiskBytes(c)
 		// If a reader has reached it meanwhile, keep it. It can be evicted later without a write.
 		if c.mem != nil && !v.move && !v.queue.isReading(c) {
 			s.evictChunk(v.queue, c)
@@ -103,10 +103,10 @@ func (s *Store) finishPageOut(v *victim) {
 	}
 }
 
-// clearUnwritten removes a chunk that has an extent from Pager.unwritten.
-func (s *Store) clearUnwritten(c *chunk) {
+// clearExtraDiskBytes removes a chunk that has an extent from Pager.unwritten.
+func (s *Store) clearExtraDiskBytes(c *chunk) {
 	if c.mem != nil {
-		s.addUnwritten(c.mem, -c.mem.unwritten)
+		s.addExtraDiskBytes(c.mem, -c.mem.extraDiskBytes)
 	}
 }
 

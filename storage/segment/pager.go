@@ -27,7 +27,7 @@ const (
 // which hold neither its lock nor an owner's during I/O. It is safe for concurrent use.
 type Pager struct {
 	fs         vfs.FS
-	cache      int64           // see Limits
+	cacheBytes int64           // see Limits
 	memory     *budget.Account // may be nil
 	maxBytes   int64           // see Limits
 	fileBytes  int64           // size at which a file is full
@@ -39,8 +39,8 @@ type Pager struct {
 
 	residentBytes atomic.Int64 // memory of all stores
 	loaded        atomic.Int64 // the part of residentBytes that was read from disk
-	// unwritten is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
-	unwritten atomic.Int64
+	// extraDiskBytes is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
+	extraDiskBytes atomic.Int64
 
 	kick     chan struct{} // cap 1: wakes the writer goroutine
 	stopCh   chan struct{} // closed when stopped is set
@@ -119,7 +119,7 @@ func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logge
 // newPager returns a Pager without starting its goroutines.
 func newPager(fs vfs.FS, budget int64, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := &Pager{
-		fs: fs, cache: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
+		fs: fs, cacheBytes: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
 		kick: make(chan struct{}, 1), stopCh: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
@@ -128,15 +128,15 @@ func newPager(fs vfs.FS, budget int64, indexOpts IndexOptions, log *slog.Logger)
 
 // budget returns the memory above which bodies are paged out.
 func (p *Pager) budget() int64 {
-	if p.cache > 0 {
-		return p.cache
+	if p.cacheBytes > 0 {
+		return p.cacheBytes
 	}
 	return CacheOfLimit(p.memory.Limit())
 }
 
 // Unwritten returns how much more space the resident bodies will need on disk than in memory. A shared body
 // is written once for each queue.
-func (p *Pager) Unwritten() int64 { return p.unwritten.Load() }
+func (p *Pager) Unwritten() int64 { return p.extraDiskBytes.Load() }
 
 // Tune lowers the size of chunks. It must be called before the Pager has a store.
 func (p *Pager) Tune(l tuning.Limits) { p.chunkBytes = tuning.Lower(l.ChunkBytes, p.chunkBytes) }

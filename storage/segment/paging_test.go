@@ -299,7 +299,7 @@ func TestFollowingChunksArePrefetched(t *testing.T) {
 	}
 	for d.pager.readNext() {
 	}
-	if read := d.pager.stats.in.Load(); read != 1+aheadChunks || d.fake.arrived[1] != 1 {
+	if read := d.pager.stats.in.Load(); read != 1+prefetchChunks || d.fake.arrived[1] != 1 {
 		t.Errorf("chunks read = %d, Arrived calls = %d", read, d.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {

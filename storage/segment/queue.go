@@ -4,16 +4,16 @@ import "slices"
 
 // queue holds one queue's chunks, oldest first.
 type queue struct {
-	id            uint64
-	chunks        []*chunk // each has a live message, except possibly the last
-	last          uint64   // highest sequence number that was put
-	hasLast       bool     // last is valid
-	inDrainedRing bool
-	hint          int   // index of the chunk last found
-	usage         usage // of the live messages
-	paged         int   // number of chunks that are only on disk
-	reading       bool  // a reader is at hint
-	missed        uint8 // consecutive chunks that were evicted before their waiting reader used them
+	id                 uint64
+	chunks             []*chunk // each has a live message, except possibly the last
+	last               uint64   // highest sequence number that was put
+	hasLast            bool     // last is valid
+	inDrainedRing      bool
+	hint               int   // index of the chunk last found
+	usage              usage // of the live messages
+	paged              int   // number of chunks that are only on disk
+	reading            bool  // a reader is at hint
+	missedReservations uint8 // consecutive chunks that were evicted before their waiting reader used them
 }
 
 func (q *queue) tail() *chunk {

@@ -18,8 +18,8 @@ const (
 	recBytes = 24
 	// recsMin is the initial capacity of a chunk's records.
 	recsMin = 4
-	// Below recsFew records the capacity grows by half instead of doubling, for short queues.
-	recsFew = 32
+	// Below recsSlowGrowthMax records the capacity grows by half instead of doubling, for short queues.
+	recsSlowGrowthMax = 32
 )
 
 // resident is the in-memory part of a chunk. Its data is append-only, so a View needs to capture only the
@@ -35,9 +35,9 @@ type resident struct {
 
 	owned, escaped uint64 // bit i: the chunk allocated block i; a reader may have retained part of it
 
-	bytes      int64 // its own memory, as counted by the store
-	sharedPart int64 // its part of the shares' memory
-	unwritten  int64 // its part of Pager.unwritten
+	bytes          int64 // its own memory, as counted by the store
+	sharedPart     int64 // its part of the shares' memory
+	extraDiskBytes int64 // its part of Pager.unwritten
 	// reservedUntil is when, on the Pager's clock, the reservation for a waiting reader ends. It is 0 after a
 	// read.
 	reservedUntil time.Duration
@@ -54,7 +54,7 @@ type resident struct {
 func (h *resident) addRec(s *Store, r rec) {
 	if len(h.recs) == cap(h.recs) {
 		more := min(cap(h.recs), chunkSlots-cap(h.recs))
-		if cap(h.recs) < recsFew {
+		if cap(h.recs) < recsSlowGrowthMax {
 			more = max(recsMin, cap(h.recs)/2)
 		}
 		h.recs = append(make([]rec, 0, cap(h.recs)+more), h.recs...)
@@ -73,7 +73,7 @@ func (h *resident) addBody(s *Store, r *rec, body []byte) {
 	if h.current < 0 || len(h.blocks[h.current])-h.used < len(body) {
 		h.current, h.used = len(h.blocks), 0
 		h.owned |= 1 << h.current
-		grown := min(h.putBytes-int64(len(body)), max(blockBytesShort, h.queue.usage.bytes))
+		grown := min(h.putBytes-int64(len(body)), max(shortQueueBlockBytes, h.queue.usage.bytes))
 		b := s.free.get(len(body), max(blockBytesMin, 2*len(body), int(grown)))
 		h.blocks = append(h.blocks, b)
 		s.account(h, int64(len(b)))
@@ -117,7 +117,7 @@ func (c *chunk) reset(s *Store) {
 	if h.aliased {
 		h.recs = nil
 	}
-	s.addUnwritten(h, -h.unwritten)
+	s.addExtraDiskBytes(h, -h.extraDiskBytes)
 	bytes := int64(cap(h.recs))*recBytes + int64(len(keep))
 	s.account(h, bytes-h.bytes)
 	if c.file != nil {

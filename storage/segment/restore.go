@@ -11,13 +11,13 @@ import (
 
 // Restore returns a store with the messages of a manifest, all paged out. It hard-links their files from the
 // directory linked, and reads no bodies. Corruption is reported here or when a message is read.
-func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Store, error) {
+func (f *Folder) Restore(owner Owner, manifestBytes []byte, snapshotDir string) (*Store, error) {
 	m := manifestReader{fields.Read(manifestBytes)}
 	files, err := m.readFiles()
 	if err != nil {
 		return nil, err
 	}
-	if len(files) > 0 && linked == "" {
+	if len(files) > 0 && snapshotDir == "" {
 		return nil, fmt.Errorf("%w: the segments of a snapshot are not with it", ErrDamaged)
 	}
 	defer func() {
@@ -29,7 +29,7 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, linked string) (*Sto
 	}()
 	f.freezeFiles(files)
 	for i := range files {
-		if err := f.linkFromSnapshot(&files[i], linked); err != nil {
+		if err := f.linkFromSnapshot(&files[i], snapshotDir); err != nil {
 			return nil, fmt.Errorf("restore segment %s: %w", files[i].name, err)
 		}
 	}
@@ -55,11 +55,11 @@ func (f *Folder) freezeFiles(files []restoredFile) {
 
 // linkFromSnapshot links a snapshot's file into the folder. It uses a new name, because the old one may be in
 // use or about to be removed.
-func (f *Folder) linkFromSnapshot(x *restoredFile, linked string) error {
+func (f *Folder) linkFromSnapshot(x *restoredFile, snapshotDir string) error {
 	fs := f.pager.fs
 	name, _ := f.newName()
 	path := filepath.Join(f.dir, name)
-	if err := fs.Link(filepath.Join(linked, x.name), path); err != nil {
+	if err := fs.Link(filepath.Join(snapshotDir, x.name), path); err != nil {
 		return err
 	}
 	in, err := fs.Open(path)

@@ -15,9 +15,9 @@ const (
 
 // pendingSave is a chunk of a View that has no extent, or has one in a file whose sync failed.
 type pendingSave struct {
-	queue   uint64
-	view    *chunkView
-	claimed bool // the chunk is to adopt the new extent
+	queue    uint64
+	view     *chunkView
+	reserved bool // the chunk is to adopt the new extent
 }
 
 // SavedFile is a file that a saved View refers to.
@@ -71,7 +71,7 @@ func (v *View) Unload() error {
 func (s *Store) save(w *writer, batch []pendingSave) error {
 	s.owner.Lock()
 	for i := range batch {
-		batch[i].claim()
+		batch[i].adoptOrReserve()
 	}
 	s.owner.Unlock()
 	var err error
@@ -94,9 +94,9 @@ func (x *pendingSave) unchanged() bool {
 	return !c.released && c.first == v.first && int(c.slots) == v.slots
 }
 
-// claim adopts an extent that the Pager has written since the capture, or else keeps the Pager from writing
+// adoptOrReserve adopts an extent that the Pager has written since the capture, or else keeps the Pager from writing
 // one. An extent that may lack messages of the view is not adopted.
-func (x *pendingSave) claim() {
+func (x *pendingSave) adoptOrReserve() {
 	c, v := x.view.chunk, x.view
 	switch {
 	case !x.unchanged():
@@ -109,7 +109,7 @@ func (x *pendingSave) claim() {
 			old.unref()
 		}
 	case !c.writing:
-		c.writing, x.claimed = true, true
+		c.writing, x.reserved = true, true
 	}
 }
 
@@ -141,7 +141,7 @@ func (x *pendingSave) write(w *writer) error {
 // finish gives the new extent to the chunk too, if that is unchanged. A chunk without live messages must not
 // retain a file.
 func (x *pendingSave) finish(s *Store) {
-	if !x.claimed {
+	if !x.reserved {
 		return
 	}
 	c, v := x.view.chunk, x.view
@@ -155,7 +155,7 @@ func (x *pendingSave) finish(s *Store) {
 	c.file, c.extentAt, c.size, c.stored = v.file, v.extentAt, v.size, v.stored
 	c.commonAttrs, c.attrs = v.commonAttrs, v.attrs
 	c.file.ref()
-	s.clearUnwritten(c)
+	s.clearExtraDiskBytes(c)
 }
 
 // savedFile is a file that a View refers to, with its durable length.

@@ -141,7 +141,7 @@ func (s *Store) startRun(set uint64, targets []Target, size int) *share {
 		run.capacity = min(2*last.messages+1, chunkSlots)
 		want += int64(len(last.data)) * int64(run.capacity-1) / int64(last.messages)
 	}
-	limit := int64(blockBytesShort)
+	limit := int64(shortQueueBlockBytes)
 	for i := 0; i < len(targets) && limit < want; i++ {
 		if qu := s.queue(targets[i].Queue); qu != nil {
 			limit = max(limit, 2*qu.usage.bytes)
@@ -208,7 +208,7 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 	use.live, use.bytes, use.part = use.live+1, use.bytes+size, use.part+part
 	h.putBytes += size
 	s.addSharedPart(h, part)
-	s.addUnwritten(h, size-part)
+	s.addExtraDiskBytes(h, size-part)
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
@@ -271,7 +271,7 @@ func (s *Store) releaseRef(h *resident, block int, escaped bool) {
 		return
 	}
 	s.addSharedPart(h, -use.part)
-	s.addUnwritten(h, -min(h.unwritten, use.bytes-use.part))
+	s.addExtraDiskBytes(h, -min(h.extraDiskBytes, use.bytes-use.part))
 	use.share.escaped = use.share.escaped || escaped
 	s.releaseShare(use.share)
 	*use = shareRef{}
@@ -284,10 +284,10 @@ func (s *Store) addSharedPart(h *resident, bytes int64) {
 	}
 }
 
-// addUnwritten adjusts the amount by which a chunk's extent will exceed its memory.
-func (s *Store) addUnwritten(h *resident, bytes int64) {
+// addExtraDiskBytes adjusts the amount by which a chunk's extent will exceed its memory.
+func (s *Store) addExtraDiskBytes(h *resident, bytes int64) {
 	if s.folder != nil && bytes != 0 {
-		h.unwritten += bytes
-		s.folder.pager.unwritten.Add(bytes)
+		h.extraDiskBytes += bytes
+		s.folder.pager.extraDiskBytes.Add(bytes)
 	}
 }

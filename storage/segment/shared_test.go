@@ -126,7 +126,7 @@ func TestReservationGrowsForLateReader(t *testing.T) {
 		d.pager.reserveFor = reserveFor
 		d.fillMany(2)
 		for tries := 0; ; tries++ {
-			if tries > missedMax {
+			if tries > missedReservationsMax {
 				t.Fatal("the chunk is always evicted before it is read")
 			}
 			d.ResidentOrPrefetch(1, 1)

@@ -172,7 +172,7 @@ func (s *Store) detachResident(c *chunk) {
 	for i := range h.refs {
 		s.releaseRef(h, i, true)
 	}
-	s.addUnwritten(h, -h.unwritten)
+	s.addExtraDiskBytes(h, -h.extraDiskBytes)
 	s.account(h, -h.bytes)
 	if s.folder != nil {
 		h.unlink()
@@ -226,7 +226,7 @@ func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
 	}
 	qu.reading = true
 	if c.mem.reservedUntil != 0 {
-		c.mem.reservedUntil, qu.missed = 0, 0
+		c.mem.reservedUntil, qu.missedReservations = 0, 0
 	}
 	return c.mem.record(int(seq-c.first), keep), true
 }

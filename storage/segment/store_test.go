@@ -389,7 +389,7 @@ func TestRecordCapacityIsBounded(t *testing.T) {
 		s.Put(1, seq, 0, 0, 0, []byte("x"))
 		h := s.queue(1).chunks[0].mem
 		maxCap := 2 * len(h.recs)
-		if len(h.recs) < recsFew {
+		if len(h.recs) < recsSlowGrowthMax {
 			maxCap = recsMin + len(h.recs)*3/2
 		}
 		if cap(h.recs) > min(maxCap, chunkSlots) {

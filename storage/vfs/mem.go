@@ -225,7 +225,7 @@ func (n *node) clearLost(from, to int) {
 
 // runInjector calls the injector. The caller must not hold the lock. The operation returns err instead of
 // doing its work, or after once the work is done.
-func (m *Mem) runInjector(op Op, name string) (after, err error) {
+func (m *Mem) runInjector(op Op, name string) (lateErr, err error) {
 	m.mu.Lock()
 	f := m.inject
 	m.mu.Unlock()
@@ -247,9 +247,9 @@ func (m *Mem) OpenFiles() int {
 }
 
 // newHandle opens n, unless an injected error is pending. The caller holds the lock.
-func (m *Mem) newHandle(n *node, name string, after error) (File, error) {
-	if after != nil {
-		return nil, after
+func (m *Mem) newHandle(n *node, name string, lateErr error) (File, error) {
+	if lateErr != nil {
+		return nil, lateErr
 	}
 	m.openFiles++
 	return &memFile{fs: m, node: n, name: name}, nil
