@@ -9,7 +9,8 @@ import "slices"
 // recentFiles is the number of newest files for which Aged is not signaled.
 const recentFiles = 3
 
-// signalAged signals Aged for the groups with entries in f, at most once per started file.
+// signalAged signals Aged for the groups with entries in f. It does so at most once each time the writer
+// starts a new file.
 func (k *recycler) signalAged(f *walFile) {
 	started := k.started.Load()
 	if k.startedAtAgedSignal == started {

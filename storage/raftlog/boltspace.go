@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// boltHeadroom is the space that a Bolt with entries preallocates after its last page. On a full disk it
-	// holds the replacement of a deleted suffix, and deletions, terms and votes, for which bbolt writes new
-	// pages before it frees the old ones. The metadata entries of one request take a tenth of it. A file with
-	// only votes needs none: it reuses the freed pages of an earlier vote.
+	// boltHeadroom is the space that a Bolt with entries preallocates after its last page. On a full disk,
+	// the headroom holds the entries that replace a deleted suffix. It also holds deletions, terms and votes,
+	// for which bbolt writes new pages before it frees the old ones. The metadata entries of one request take
+	// a tenth of the headroom. A file that stores only votes needs no headroom, because it reuses the pages
+	// freed by an earlier vote.
 	boltHeadroom = 1 << 20
 	// boltEntryOverhead is the maximum size of an entry without its data.
 	boltEntryOverhead = 256
@@ -52,8 +53,8 @@ func (b *Bolt) Reserve(data []byte) (refusal error) {
 }
 
 // preallocate ensures that logs fit without using the headroom, or fails like a write to a full disk. Entries
-// without data may use half of the headroom: a new leader starts with one, and consumers need a metadata
-// leader in order to free disk space.
+// without data may use half of the headroom. A new leader must store such an entry first, and without a
+// metadata leader consumers could not drain queues to free disk space.
 func (b *Bolt) preallocate(logs []*raft.Log) error {
 	if b.truncated.Load() {
 		return nil // the headroom exists for these entries

@@ -85,8 +85,8 @@ func (w *WAL) submit(r *request, last bool) error {
 	return r.err
 }
 
-// takeBatch moves the next batch out of the queue. A rewrite is batched alone, because its entries are
-// checked against the log before other requests of the batch would be applied.
+// takeBatch moves the next batch out of the queue. A rewrite gets a batch of its own, because encodeRewrite
+// checks its entries against the log and would not see the effect of other requests in the same batch.
 func (w *WAL) takeBatch() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -99,8 +99,8 @@ func (w *WAL) ensureSpace() error {
 	return w.fail(err)
 }
 
-// enterLowSpaceMode admits only the requests that must not fail, and keeps them out of the space reserved for
-// other groups.
+// enterLowSpaceMode fails all requests of the batch with cause, except those that must not fail. The
+// remaining requests may not use the space that is reserved for other groups.
 func (w *WAL) enterLowSpaceMode(cause error) error {
 	end, reserved := w.off+recordHead, int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
@@ -143,8 +143,8 @@ func (w *WAL) rollBackBatch() {
 	}
 }
 
-// removeActiveFileIfEmpty removes the active file if its first write was rejected. Otherwise no file would record where
-// the previous one ends.
+// removeActiveFileIfEmpty removes the active file if its first write was rejected. If the empty file were
+// kept, no file would record where the previous file ends.
 func (w *WAL) removeActiveFileIfEmpty() error {
 	if w.off > headerBytes {
 		return nil

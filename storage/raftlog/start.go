@@ -7,9 +7,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// Every start creates a file, and a node must start on a full disk, because its consumers free the space. In
-// that case the unused preallocation of the last file is released, and the new file is sized to the free
-// space.
+// Opening the WAL always creates a file. A node must be able to start on a full disk, because space is freed
+// only when its consumers drain the queues. On a full disk, the unused preallocation of the last file is
+// therefore released, and the new file is sized to fit the free space.
 
 const (
 	// headroomMax is the space that a new file leaves free for the node's other files: the metadata log,

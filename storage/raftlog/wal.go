@@ -48,8 +48,9 @@ type WAL struct {
 	fresh bool
 
 	mu sync.Mutex
-	// walCorruption is corruption that affects every group except those in rebuilt, which were dropped after it.
-	// damaged holds the corruption of single groups. Recovery sets them, and Drop repairs a group.
+	// walCorruption is corruption that affects every group except those in rebuilt, which were dropped after
+	// it. groupCorruption holds the corruption of single groups. Recovery sets these fields, and Drop repairs
+	// a group.
 	walCorruption   error
 	groupCorruption map[uint64]error
 	rebuilt         map[uint64]bool

@@ -1,12 +1,13 @@
 package segment
 
-// A chunk becomes backlog when it is full, still has live messages, and its queue starts the next chunk. Few
-// consumers need such a chunk soon, so a Pager may keep less backlog than its budget allows. Other chunks are
-// at a queue's tail or at a reader, where paging out would only cause a read. The backlog has its own ring,
-// so that selecting from it does not visit the tail of every queue.
+// A chunk becomes backlog when it is full, still has live messages, and its queue starts the next chunk.
+// Consumers rarely need such a chunk soon, so a Pager may page out backlog even while it is within its
+// budget. All other chunks are at a queue's tail or at a reader's position, and would have to be read back at
+// once. The backlog has its own ring, so that selecting chunks from it does not visit the tail of every
+// queue.
 
-// backlogChunks is the number of full backlog chunks that stay in memory. Consumers within that distance of
-// their publishers cause no second write of a body.
+// backlogChunks is the number of full backlog chunks that stay in memory. While consumers lag their
+// publishers by less than that, bodies are written only to the log and are not paged out.
 const backlogChunks = 32
 
 // LimitBacklog makes the Pager page out backlog even while it is within its budget. It must be called after
@@ -19,7 +20,7 @@ func (s *Store) addToBacklog(c *chunk) {
 		return
 	}
 	if p := s.folder.pager; p.backlogMax.Load() > 0 {
-		c.sealed, c.mem.backlog = true, true // sealing prevents a reset, which would lose the count
+		c.sealed, c.mem.backlog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlog
 		c.mem.unlink()
 		s.backlog.push(c.mem)
 		p.backlog.Add(c.mem.memory())

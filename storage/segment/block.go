@@ -10,8 +10,8 @@ const (
 	// A chunk's blocks grow from blockBytesMin to blockBytesMax.
 	blockBytesMax = 256 << 10
 	blockBytesMin = 512
-	// shortQueueBlockBytes is the size limit of blocks in a queue that holds less than that. A full chunk has
-	// fewer than blocksMax such blocks.
+	// shortQueueBlockBytes limits the block size of a queue that holds fewer bytes than this. A full chunk
+	// has fewer than blocksMax blocks of this size.
 	shortQueueBlockBytes = 32 << 10
 	// blocksMax keeps block numbers within the bits of resident.owned and resident.escaped.
 	blocksMax = 64
@@ -90,8 +90,8 @@ func (s *Store) freeBlock(h *resident, i int) {
 }
 
 // freeLeadingBlocks frees the blocks before the one that holds the first live message. Blocks are filled in
-// order, so these hold only dead bodies. That does not follow if the message is in a share, because an
-// earlier block may still be being filled.
+// order, so those blocks hold only dropped bodies. It frees nothing if the first live message is in memory
+// shared with other queues, because an earlier block may then still be in use for new bodies.
 func (c *chunk) freeLeadingBlocks(s *Store) {
 	h := c.mem
 	if h == nil || c.shared || c.live == 0 {

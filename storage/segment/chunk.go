@@ -13,7 +13,8 @@ const (
 	chunkBytes = 1 << 20
 	// bigBody is the size from which a body is kept in its log entry rather than copied.
 	bigBody = 64 << 10
-	// inPlaceBytes is the live size of a group from which a big body is copied out of a much larger entry.
+	// inPlaceBytes is a threshold for the size of a group's live messages. Above it, a big body is copied if
+	// its log entry is much larger than the body.
 	inPlaceBytes = 8 << 20
 )
 
@@ -49,8 +50,9 @@ type chunk struct {
 	// headMs is the expiry of the first live message while the chunk is paged out, or headUnknown if that
 	// message has been dropped since.
 	headMs int64
-	// expiries holds, by slot, the other expiry times that were requested while the chunk was paged out. They
-	// are headUnknown until it is read, and are kept when it is paged out again.
+	// expiries holds, by slot, the expiry times of other messages that were requested while the chunk was
+	// paged out. Each is headUnknown until the chunk is loaded, and is kept when the chunk is paged out
+	// again.
 	expiries map[uint16]int64
 
 	file     *file  // nil if it has no extent

@@ -26,7 +26,7 @@ func (p *Pager) retireEmptyFiles() {
 // removed when its last reference is released.
 func (p *Pager) compactOne() {
 	if p.failing && p.residentBytes.Load() > p.budget() {
-		return // any disk space that becomes free is for paging out
+		return // leave any free disk space for paging out
 	}
 	for _, s := range p.storesBySize() {
 		if sparse := s.sparsestFile(); sparse != nil {
@@ -61,7 +61,7 @@ func (s *Store) sparsestFile() *file {
 	s.owner.Unlock()
 	var found *file
 	for _, f := range files {
-		n, inUse := used[f] // if not, only a view or another store of the folder uses it
+		n, inUse := used[f] // a file not in use is referenced only by a view or by another store of the folder
 		if f.growing.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
 			continue
 		}

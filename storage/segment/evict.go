@@ -3,15 +3,17 @@ package segment
 import "time"
 
 // Chunks read from disk count against the budget. Before a read, the reader goroutine frees memory by
-// evicting chunks that were loaded earlier. It never waits for the writer goroutine: a share of the budget is
-// always available for reads, and so is at least one chunk, so every requested message arrives.
+// evicting chunks that were loaded earlier. It never waits for the writer goroutine. A fixed fraction of the
+// budget is always available for reads, and one chunk may always be loaded, so every requested message is
+// eventually read.
 //
-// A requester may be unable to take its message when the chunk arrives. The chunk is therefore reserved until
-// it is read, but only for a time: the requester may not need it any more, and all other reads wait
-// meanwhile. The time doubles whenever a queue misses its reservation.
+// The caller that requested a message may be unable to take it as soon as the chunk is loaded. The chunk is
+// therefore reserved, which protects it from eviction until it is read. A reservation expires, because the
+// caller may no longer need the message and all other reads wait meanwhile. Its duration doubles whenever a
+// queue's reserved chunk is evicted unread.
 
 const (
-	// Loaded chunks may use 1/readBudgetDivisor of the budget even if the rest is full.
+	// Loaded chunks may use 1/readBudgetDivisor of the budget even if other chunks have used up the budget.
 	readBudgetDivisor = 4
 	// An eviction frees 1/evictBudgetDivisor of the budget, to avoid scanning the stores for every chunk.
 	evictBudgetDivisor = 16

@@ -27,8 +27,8 @@ const (
 	fileIDAt    = 20
 	fileIDBytes = 16
 	fileSuffix  = ".seg"
-	// snapshotFileBytes is the size from which the next snapshot does not append to the previous one's file.
-	// Most of such a file may be tail chunks, which each snapshot rewrites.
+	// snapshotFileBytes is the size at which the file that snapshots append to is retired. Most of such a
+	// file may be obsolete copies of tail chunks, because each snapshot writes the tail chunks again.
 	snapshotFileBytes = 32 << 20
 )
 

@@ -3,7 +3,8 @@ package segment
 import "maps"
 
 const (
-	// Up to prefetchChunks chunks after a reader's position are prefetched, if each is at most prefetchBytesMax.
+	// Up to prefetchChunks chunks after a reader's position are prefetched, if each is at most
+	// prefetchBytesMax.
 	prefetchChunks   = 2
 	prefetchBytesMax = 2 * chunkBytes
 )
@@ -58,9 +59,9 @@ func (s *Store) ResidentOrPrefetch(q, seq uint64) bool {
 	return inMemory
 }
 
-// Expiry returns the expiry of message seq of queue q. If that is only on disk, it requests the chunk and
-// returns false. The expiry then stays known even after eviction, so a caller that needs several gets them
-// all, even if their chunks do not fit in memory together.
+// Expiry returns the expiry time of message seq of queue q. If the time is only on disk, Expiry requests the
+// chunk and returns false. Once loaded, the time is remembered even after the chunk is evicted. A caller can
+// therefore collect the times of several messages whose chunks do not fit in memory together.
 func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	qu := s.queue(q)
 	if qu == nil {
@@ -202,8 +203,9 @@ func (p *Pager) readChunk(req *readRequest) {
 		c.loadState = loadFailed // prevents further requests
 		s.owner.Damaged(err)
 	case c.loadState < loadRequested:
-		// No reader waits for it. A woken reader would request its own chunk again if that was evicted, and
-		// the next ones with it, so two stalled readers could evict each other forever.
+		// The chunk was only prefetched, so do not call Arrived. A woken reader would request its own chunk
+		// again if that was evicted, and prefetch the following ones. Two stalled readers could then evict
+		// each other's chunks forever.
 		s.install(req.queue, c, l)
 	default:
 		s.install(req.queue, c, l)

@@ -5,12 +5,13 @@ type victim struct {
 	queue *queue
 	chunk *chunk
 	view  chunkView
-	move  bool // compaction: it already has an extent, in a sparse file
+	move  bool // the chunk already has an extent, which compaction is moving out of a sparse file
 }
 
-// selectVictims selects about bytes of memory: backlog first, then the oldest chunks. It evicts chunks that
-// have an extent or are empty at once, and returns those that must be written. The first pass skips chunks
-// that will be needed soon; the second takes them if there is nothing else.
+// selectVictims selects chunks that use about bytes of memory: backlog first, then the oldest chunks. Chunks
+// that are empty or already have an extent are evicted at once. It returns the others, which must be written
+// first. The first pass skips chunks that will be needed soon; the second pass takes them if the first found
+// nothing to write.
 func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
@@ -33,8 +34,8 @@ func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	return batch
 }
 
-// pageOutCost returns the memory that a chunk frees, or the bytes to write if that is more because of
-// sharing.
+// pageOutCost returns the larger of the chunk's memory and the bytes that paging it out writes. The latter is
+// larger if the chunk shares bodies with other queues.
 func (h *resident) pageOutCost() int64 { return max(h.memory(), h.chunk.usage.bytes) }
 
 // evictOrBatch evicts a chunk that needs no write, and otherwise adds it to batch.
@@ -88,7 +89,7 @@ func (s *Store) finishPageOut(v *victim) {
 	c.writing = false
 	switch {
 	case v.view.file == nil: // stays in memory
-	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // released meanwhile, or a moved tail that is now empty or longer
+	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // the chunk was released, emptied or extended during the write
 		v.view.releaseExtent()
 	default:
 		if c.file != nil { // moved
@@ -96,14 +97,15 @@ func (s *Store) finishPageOut(v *victim) {
 		}
 		c.file, c.extentAt, c.size, c.stored = v.view.file, v.view.extentAt, v.view.size, v.view.stored
 		s.clearExtraDiskBytes(c)
-		// If a reader has reached it meanwhile, keep it. It can be evicted later without a write.
+		// If a reader has reached the chunk meanwhile, keep it in memory. It can be evicted later without a
+		// write.
 		if c.mem != nil && !v.move && !v.queue.isReading(c) {
 			s.evictChunk(v.queue, c)
 		}
 	}
 }
 
-// clearExtraDiskBytes removes a chunk that has an extent from Pager.unwritten.
+// clearExtraDiskBytes stops counting a chunk in Pager.extraDiskBytes, once the chunk has an extent.
 func (s *Store) clearExtraDiskBytes(c *chunk) {
 	if c.mem != nil {
 		s.addExtraDiskBytes(c.mem, -c.mem.extraDiskBytes)

@@ -39,7 +39,8 @@ type Pager struct {
 
 	residentBytes atomic.Int64 // memory of all stores
 	loaded        atomic.Int64 // the part of residentBytes that was read from disk
-	// extraDiskBytes is by how much the extents of the chunks in memory will exceed that memory, because they share bodies.
+	// extraDiskBytes is how much more space the resident chunks will need on disk than in memory. A body that
+	// several queues share in memory is written once for each queue.
 	extraDiskBytes atomic.Int64
 
 	kick     chan struct{} // cap 1: wakes the writer goroutine
@@ -209,12 +210,13 @@ func (p *Pager) discard(f *file) {
 }
 
 // WaitForPageOut blocks while memory is well over a limit and paging out makes progress. Code that fills a
-// store calls it without the owner's lock. It bounds memory when messages arrive faster than the disk takes
-// them.
+// store calls it without the owner's lock. It bounds memory when messages arrive faster than they can be
+// written.
 //
-// While writes fail, as on a full disk, it does not block below Limits.MostBytes: consumers must make
-// progress, and blocking publishers is not this package's job. Above that it waits for the disk. Otherwise a
-// node that starts with a deep queue and a full disk would repeatedly run out of memory.
+// While writes fail, as on a full disk, it does not block until memory exceeds Limits.MostBytes, because
+// consumers must make progress and other packages block the publishers. Above that limit it waits until
+// writes succeed. Otherwise a node that starts with a long queue and a full disk would repeatedly run out of
+// memory.
 func (f *Folder) WaitForPageOut() {
 	p := f.pager
 	for f.OverLimit() {
@@ -289,7 +291,7 @@ func (p *Pager) shrink() bool {
 	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
 		return false
 	}
-	// The budget comes first, so the loop for the backlog ends when the budget is exceeded again.
+	// The budget has priority, so stop paging out backlog as soon as the budget is exceeded again.
 	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
 }
 
@@ -307,7 +309,7 @@ func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
 		p.stuck, p.writeFailed = false, false
 		p.changed.Broadcast()
 		p.mu.Unlock()
-		p.reclaimDiskSpace() // this loop does not end while bodies arrive faster than the disk takes them
+		p.reclaimDiskSpace() // needed here, because the loop never ends while bodies arrive faster than they are written
 	}
 	return true
 }

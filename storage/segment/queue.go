@@ -58,7 +58,7 @@ func (q *queue) search(seq uint64) int {
 }
 
 func (q *queue) remove(at int) {
-	if at <= len(q.chunks)/2 { // shift the shorter side, or a chunk that stays at the front makes a purge quadratic
+	if at <= len(q.chunks)/2 { // shift the shorter side; otherwise a purge is quadratic if the first chunk stays
 		copy(q.chunks[1:], q.chunks[:at])
 		q.chunks[0] = nil
 		q.chunks = q.chunks[1:]

@@ -18,7 +18,8 @@ const (
 	recBytes = 24
 	// recsMin is the initial capacity of a chunk's records.
 	recsMin = 4
-	// Below recsSlowGrowthMax records the capacity grows by half instead of doubling, for short queues.
+	// Below recsSlowGrowthMax records, the capacity grows by half instead of doubling. This saves memory in
+	// short queues.
 	recsSlowGrowthMax = 32
 )
 
@@ -27,17 +28,17 @@ const (
 type resident struct {
 	recs   []rec
 	blocks [][]byte   // bodies; a block never moves or changes its length
-	refs   []shareRef // by block, for those in a share; may be shorter than blocks
+	refs   []shareRef // indexed by block, for blocks shared with other queues; may be shorter than blocks
 
 	putBytes int64 // size of all bodies ever put in the chunk
 	current  int   // the block being filled; -1 if there is none
 	used     int   // bytes used in the current block
 
-	owned, escaped uint64 // bit i: the chunk allocated block i; a reader may have retained part of it
+	owned, escaped uint64 // bit i of owned: the chunk allocated block i; of escaped: a reader may have retained part of block i
 
-	bytes          int64 // its own memory, as counted by the store
-	sharedPart     int64 // its part of the shares' memory
-	extraDiskBytes int64 // its part of Pager.unwritten
+	bytes          int64 // memory that the chunk allocated itself
+	sharedPart     int64 // the chunk's portion of the memory shared with other queues
+	extraDiskBytes int64 // the chunk's contribution to Pager.extraDiskBytes
 	// reservedUntil is when, on the Pager's clock, the reservation for a waiting reader ends. It is 0 after a
 	// read.
 	reservedUntil time.Duration
@@ -46,7 +47,7 @@ type resident struct {
 	prev, next *resident
 	chunk      *chunk
 	queue      *queue
-	aliased    bool // recs aliases the records of a run
+	aliased    bool // recs is a slice of the records of a shared run; see shared.go
 	loaded     bool // it was read from disk, and is counted in Pager.loaded
 	backlog    bool // it is in Store.backlog, and counted in Pager.backlog
 }
@@ -85,7 +86,7 @@ func (h *resident) addBody(s *Store, r *rec, body []byte) {
 // usesShare reports whether the chunk has a block that it did not allocate.
 func (h *resident) usesShare() bool { return h.owned != 1<<len(h.blocks)-1 }
 
-// memory returns the chunk's memory, including its part of the shares.
+// memory returns the chunk's memory, including its portion of the memory shared with other queues.
 func (h *resident) memory() int64 { return h.bytes + h.sharedPart }
 
 // record returns the message in slot. keep means that the caller may retain the body.

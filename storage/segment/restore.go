@@ -9,8 +9,8 @@ import (
 	"warren/internal/fields"
 )
 
-// Restore returns a store with the messages of a manifest, all paged out. It hard-links their files from the
-// directory linked, and reads no bodies. Corruption is reported here or when a message is read.
+// Restore returns a store with the messages of a manifest, all paged out. It hard-links their files from
+// snapshotDir, and reads no bodies. Corruption is reported here or when a message is read.
 func (f *Folder) Restore(owner Owner, manifestBytes []byte, snapshotDir string) (*Store, error) {
 	m := manifestReader{fields.Read(manifestBytes)}
 	files, err := m.readFiles()
@@ -43,8 +43,9 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, snapshotDir string) 
 	return s, nil
 }
 
-// freezeFiles stops appends to local files that have the id of a restored file, which a peer may have
-// received from this node. Otherwise the next snapshot would have one id under two names, which peers reject.
+// freezeFiles stops appends to local files that have the same id as a restored file. That happens if the
+// snapshot comes from a peer that once received the file from this node. Otherwise the next snapshot would
+// list one id under two names, which peers reject.
 func (f *Folder) freezeFiles(files []restoredFile) {
 	for _, own := range f.list() {
 		if slices.ContainsFunc(files, func(x restoredFile) bool { return x.id == own.id }) {

@@ -17,7 +17,7 @@ const (
 type pendingSave struct {
 	queue    uint64
 	view     *chunkView
-	reserved bool // the chunk is to adopt the new extent
+	reserved bool // this save has set chunk.writing, and finish gives the new extent to the chunk
 }
 
 // SavedFile is a file that a saved View refers to.
@@ -94,8 +94,9 @@ func (x *pendingSave) unchanged() bool {
 	return !c.released && c.first == v.first && int(c.slots) == v.slots
 }
 
-// adoptOrReserve adopts an extent that the Pager has written since the capture, or else keeps the Pager from writing
-// one. An extent that may lack messages of the view is not adopted.
+// adoptOrReserve makes the view use an extent that the Pager has written since the capture, unless that
+// extent may lack messages of the view. Otherwise it marks the chunk as being written, so that the Pager does
+// not write it too.
 func (x *pendingSave) adoptOrReserve() {
 	c, v := x.view.chunk, x.view
 	switch {
@@ -113,7 +114,7 @@ func (x *pendingSave) adoptOrReserve() {
 	}
 }
 
-// write gives the view an extent, unless claim has found one.
+// write gives the view an extent, unless adoptOrReserve has found one.
 func (x *pendingSave) write(w *writer) error {
 	v, old := x.view, x.view.file
 	if old != nil && !old.syncFailed.Load() {
@@ -138,8 +139,8 @@ func (x *pendingSave) write(w *writer) error {
 	return nil
 }
 
-// finish gives the new extent to the chunk too, if that is unchanged. A chunk without live messages must not
-// retain a file.
+// finish gives the new extent to the chunk too, if the chunk is unchanged. A chunk without live messages must
+// not retain a file.
 func (x *pendingSave) finish(s *Store) {
 	if !x.reserved {
 		return

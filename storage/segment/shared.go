@@ -6,21 +6,24 @@ import (
 	"warren/internal/buffer"
 )
 
-// A message for many queues is stored once. Its body is in a share, which the queues' chunks refer to and
-// which is counted once. A share is either the source memory of big bodies, or a run: the small bodies of
-// consecutive messages for the same set of queues. A chunk that holds only part of one long run also aliases
-// the run's records, so a message costs such a queue no memory.
+// A message that is routed to many queues is stored once. Its body is in a share: a piece of memory that the
+// chunks of several queues refer to, and that is counted only once. There are two kinds of share. A big body
+// stays in its source buffer. Small bodies of consecutive messages for the same set of queues are copied into
+// a common buffer, called a run. If all messages of a chunk come from one long run, the chunk also uses the
+// run's records instead of its own, so that a message costs the queue no additional memory.
 //
 // Only memory is shared. Each queue's chunk is paged out to its own extent.
 const (
-	// A small body is shared if it has at least shareQueues queues and its copies would take shareBytes.
+	// A small body is shared if it goes to at least shareQueues queues and its copies would take at least
+	// shareBytes.
 	shareQueues = 4
 	shareBytes  = 2 << 10
 	// A run is long if its capacity is at least longRunMessages messages or longRunBytes.
 	longRunMessages = 255
 	longRunBytes    = chunkBytes / 2
-	// copyBytes is the size below which a body is copied into a chunk that has used half of its blocks,
-	// if the store pages. Otherwise alternating runs would end chunks early, and enlarge the index.
+	// In a store that pages, a body smaller than copyBytes is copied instead of shared once the chunk has
+	// used half of its blocks. Otherwise messages that alternate between runs would use up a chunk's blocks
+	// early, and more chunks would enlarge the index.
 	copyBytes = 1 << 10
 	// refBytes is the memory of a ref and its block's slice.
 	refBytes = 56
@@ -62,7 +65,7 @@ type share struct {
 type shareRef struct {
 	share *share
 	bytes int64  // size of the bodies in the block
-	part  int64  // bytes, divided by each body's number of queues
+	part  int64  // this queue's portion of bytes: each body's size divided by its number of queues
 	live  uint16 // number of live messages
 }
 
@@ -133,8 +136,9 @@ func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
 	x.share, x.block = run, run.data[:cap(run.data)]
 }
 
-// startRun starts a run that fits a body of the given size. It is twice as large as the set's previous run if
-// that is still in use, but is capped so that one message does not retain much memory for short queues.
+// startRun starts a run that fits a body of the given size. If the previous run for the same set of queues is
+// still in use, the new run is twice as large. Its size is capped for short queues, where a single live
+// message would otherwise retain much memory.
 func (s *Store) startRun(set uint64, targets []Target, size int) *share {
 	run, want := &share{setHash: set, capacity: 1}, int64(size)
 	if last := s.runs[set]; last != nil {
@@ -252,8 +256,8 @@ func (h *resident) addRef(s *Store, x *sharedMessage) int {
 	return len(h.blocks) - 1
 }
 
-// aliasRec extends the chunk's records by the run's last one without a copy, if they alias the preceding
-// ones.
+// aliasRec adds the run's last record to the chunk without a copy, and reports whether it could. That is
+// possible only if the chunk's records are already a slice of the run's preceding records.
 func (h *resident) aliasRec(run *share, block int) bool {
 	have, end := len(h.recs), len(run.recs)
 	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {

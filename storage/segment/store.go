@@ -20,7 +20,7 @@ type Record struct {
 type Owner interface {
 	sync.Locker
 	// Arrived is called, with the lock held, when requested messages of queue q are in memory. They may be
-	// evicted as soon as the lock is released. A reader that misses them uses Fetch.
+	// evicted as soon as the lock is released. A reader that finds its message evicted again can use Fetch.
 	Arrived(q uint64)
 	// Damaged is called, with the lock held, when a message on disk is corrupt or unreadable.
 	Damaged(err error)
@@ -44,7 +44,7 @@ type Store struct {
 	paged   int          // number of chunks that are only on disk
 	closed  bool
 
-	// recent caches the queue last used, because calls come in runs.
+	// recent caches the queue last used, because consecutive calls usually concern the same queue.
 	recent *queue
 
 	runs        map[uint64]*share // the last run of each set of queues, while it is in use
@@ -256,9 +256,9 @@ func (s *Store) Drop(q, first, last uint64) {
 	}
 }
 
-// handleEmptyTail handles a tail chunk without live messages. If no reader retained its data, it is reset in
-// place. Otherwise it keeps its dead bodies until it is full or many other queues have drained. A chunk that
-// uses a share would retain too much, and is released.
+// handleEmptyTail handles a tail chunk without live messages. If no reader retained its data, the chunk is
+// reset in place. Otherwise it keeps the dropped bodies until it is full or many other queues have drained. A
+// chunk that refers to memory shared with other queues is released instead, because it would retain too much.
 func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	switch {
 	case !c.shared && c.mem.escaped == 0:

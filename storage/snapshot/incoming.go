@@ -183,9 +183,9 @@ type localFile struct {
 	bytes int64
 }
 
-// linkedByID returns the longest file of each ID in the local snapshots. No other place needs searching: a
-// file that a peer can name was in a snapshot before it was anywhere else on this node, and is in every later
-// one that needs it.
+// linkedByID returns the longest file of each ID in the local snapshots. Searching the snapshots is
+// sufficient. A peer can list only files that have been part of a snapshot, and if this node still needs such
+// a file, its later snapshots link it too.
 func (s *Store) linkedByID() map[string]localFile {
 	out := map[string]localFile{}
 	metas, err := s.List()

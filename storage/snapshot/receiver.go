@@ -167,7 +167,8 @@ func (a *Receiver) finish(f *File) error {
 	return a.store.fs.SyncDir(a.dir)
 }
 
-// WriteState stores the state, which must be exactly bytes long. It is not synced, because Raft's copy is.
+// WriteState stores the state, which must be exactly bytes long. The staged file is not synced, because Raft
+// copies it into a snapshot, which is synced.
 func (a *Receiver) WriteState(r io.Reader, bytes int64) error {
 	f, err := a.store.fs.Create(filepath.Join(a.dir, incomingState))
 	if err != nil {
@@ -245,10 +246,10 @@ func (r *stateReader) close() error {
 	return r.file.Close()
 }
 
-// ReadFrom copies the state of a peer's snapshot, and links in the files received for it. Only Raft's copy of
-// a peer's state uses ReadFrom. Local snapshots call Write and Link, so a concurrent one at the same index is
-// not mistaken for it. If the Receiver was closed meanwhile, reading the state fails, so no snapshot lacks
-// its files.
+// ReadFrom copies the state of a peer's snapshot, and links in the files received for it. Raft calls ReadFrom
+// only to install a peer's snapshot. Local snapshots use Write and Link, so a concurrent local snapshot at
+// the same index is not mistaken for the peer's. If the Receiver was closed meanwhile, reading the state
+// fails, so a snapshot is never completed without its files.
 func (k *Sink) ReadFrom(r io.Reader) (int64, error) {
 	k.received = true
 	if err := k.linkOffered(); err != nil {

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 )
 
-// A peer's snapshot is on disk and listed before it is restored. Until then nothing depends on it: the state,
-// and the log after the previous snapshot, are unchanged.
+// A snapshot received from a peer is stored and listed before the state machine restores it. Until then it
+// can be discarded safely, because the state machine and the log after the previous snapshot are unchanged.
 
-// markUnrestored records a peer's snapshot that is about to be listed. It removes an earlier unrestored one,
-// so there is at most one.
+// markUnrestored records that the peer's snapshot id, which is about to be listed, has not been restored yet.
+// It removes any earlier unrestored snapshot, so there is at most one.
 func (s *Store) markUnrestored(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -40,7 +40,8 @@ func (s *Store) DiscardUnrestored(keepStaged bool) error {
 	return s.discardUnrestoredLocked()
 }
 
-// discardUnrestoredLocked makes the rename durable before it removes any file, like discard.
+// discardUnrestoredLocked removes the unrestored snapshot, if any. Like discard, it makes the rename durable
+// before it removes any file.
 func (s *Store) discardUnrestoredLocked() error {
 	if s.unrestored == "" {
 		return nil

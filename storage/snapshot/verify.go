@@ -18,7 +18,8 @@ type Verifier struct {
 // VerifyFiles sets the Verifier. It must be called before any transfer.
 func (s *Store) VerifyFiles(v Verifier) { s.verifier = v }
 
-// checkAll runs both checks on a file whose bytes are about to become part of a new one.
+// checkAll runs the checks set by CheckFiles and VerifyFiles on a file that was downloaded or is about to be
+// extended.
 func (s *Store) checkAll(f io.ReaderAt, bytes int64, id string) error {
 	if s.check != nil {
 		if err := s.check(f, bytes, id); err != nil {
@@ -31,8 +32,8 @@ func (s *Store) checkAll(f io.ReaderAt, bytes int64, id string) error {
 	return s.verifier.Check(f, bytes, id)
 }
 
-// Verify checks the linked file at index in Files, which a receiver may have rejected. Without it a leader
-// would resend a corrupt file forever.
+// Verify checks the linked file at index in Files. The sender calls it for a file that a receiver may have
+// rejected, because a leader would otherwise resend a corrupt file forever.
 func (r *Reader) Verify(ctx context.Context, index int) error {
 	v := r.store.verifier
 	if v.Check == nil {

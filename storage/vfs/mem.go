@@ -223,8 +223,8 @@ func (n *node) clearLost(from, to int) {
 	n.lost = lost
 }
 
-// runInjector calls the injector. The caller must not hold the lock. The operation returns err instead of
-// doing its work, or after once the work is done.
+// runInjector calls the injector. The caller must not hold the lock. If err is set, the operation must return
+// it instead of doing its work. If lateErr is set, the operation must do its work and then return lateErr.
 func (m *Mem) runInjector(op Op, name string) (lateErr, err error) {
 	m.mu.Lock()
 	f := m.inject

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// CheckWritableDir reports why this process could not write into a directory, which it would
-// create with its parents if it is missing. It changes nothing.
+// CheckWritableDir returns an error if this process cannot write to dir or, if dir is missing, cannot create
+// it and its parents. It does not modify the file system.
 func CheckWritableDir(dir string) error {
 	_, err := os.Lstat(dir)
 	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
@@ -18,8 +18,8 @@ func CheckWritableDir(dir string) error {
 	return checkDir(dir)
 }
 
-// CheckWritableFile reports why this process could not append to a file, which it would create
-// in an existing directory if it is missing. It changes nothing.
+// CheckWritableFile returns an error if this process cannot append to the file at path or, if the file is
+// missing, cannot create it in its existing directory. It does not modify the file system.
 func CheckWritableFile(path string) error {
 	info, err := os.Stat(path)
 	switch {

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// checkWriteAccess returns only a certain refusal: a sandbox may forbid the system call itself.
+// checkWriteAccess returns an error only if write access is definitely denied. Other errors are ignored,
+// because a sandbox may forbid the system call itself.
 func checkWriteAccess(path string) error {
 	err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS)
 	if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EROFS) {
