@@ -1,4 +1,5 @@
 package vfs
 
-// checkWriteAccess refuses nothing: only an attempt shows what an access control list allows.
+// checkWriteAccess always returns nil. On Windows, only an actual write shows whether the access control list
+// allows it.
 func checkWriteAccess(string) error { return nil }
