@@ -25,8 +25,8 @@ const (
 	// referenceWeight replaces it for the ReferenceOwner. Those windows have one or two keys, so a stream
 	// keeps the fences of as many references as it keeps sequences for.
 	referenceWeight = 14
-	// claimedKeys is the window.id of the key lists below. It only has to differ from OwnWindow.
-	claimedKeys = 1
+	// claimKeyListID is the window.id of the key lists below. It only has to differ from OwnWindow.
+	claimKeyListID = 1
 )
 
 // ReferenceOwner is the mq.Claim.Owner of a stream's named publishers. Since level 13. The owners of
@@ -63,20 +63,20 @@ func (all *claims) remove(w *claimWindow) {
 
 // claimWindow holds the keys of one link. In its lists, seenKey.seq is the claim's number.
 type claimWindow struct {
-	owner, id uint64
-	sender    mq.Sender
-	current   window // the keys of sender
-	earlier   window // the keys that earlier senders left, and that sender has not repeated
+	owner, id   uint64
+	sender      mq.Sender
+	currentKeys window // the keys of sender
+	earlierKeys window // the keys that earlier senders left, and that sender has not repeated
 }
 
 func newClaimWindow(owner, id uint64) *claimWindow {
-	return &claimWindow{owner: owner, id: id, current: newKeyList(), earlier: newKeyList()}
+	return &claimWindow{owner: owner, id: id, currentKeys: newKeyList(), earlierKeys: newKeyList()}
 }
 
-func newKeyList() window { return window{id: claimedKeys, byKey: map[Key]uint64{}} }
+func newKeyList() window { return window{id: claimKeyListID, byKey: map[Key]uint64{}} }
 
 func (w *claimWindow) weight() int {
-	keys := len(w.current.byKey) + len(w.earlier.byKey)
+	keys := len(w.currentKeys.byKey) + len(w.earlierKeys.byKey)
 	if w.owner == ReferenceOwner {
 		return referenceWeight + keys
 	}
@@ -101,16 +101,16 @@ func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
 }
 
 // checkClaim reports whether the queue has already accepted the message, or whether the sender is fenced.
-func (q *Queue) checkClaim(c *mq.Claim) (taken, fenced bool) {
+func (q *Queue) checkClaim(c *mq.Claim) (accepted, fenced bool) {
 	w := q.findClaimWindow(c)
 	if w == nil {
 		return false, false
 	}
-	if c.Sender.Before(w.sender) && !w.yieldsTo(c) {
+	if c.Sender.Before(w.sender) && !w.allowsTakeover(c) {
 		return false, true
 	}
-	_, taken = w.find(c)
-	return taken, false
+	_, accepted = w.find(c)
+	return accepted, false
 }
 
 // recordClaim records the key of a message that the queue has accepted, in this operation or an earlier one.
@@ -135,17 +135,17 @@ func (w *claimWindow) record(c *mq.Claim) {
 	key, _ := w.find(c)
 	if w.sender != c.Sender {
 		w.forgetRefusal(c)
-		for _, k := range w.current.seen {
+		for _, k := range w.currentKeys.seen {
 			if !k.forgotten {
-				w.earlier.add(k, mq.ClaimKeysMax, 0)
+				w.earlierKeys.add(k, mq.ClaimKeysMax, 0)
 			}
 		}
-		w.sender, w.current = c.Sender, newKeyList()
+		w.sender, w.currentKeys = c.Sender, newKeyList()
 	}
-	if n, ok := w.earlier.byKey[key]; ok {
-		w.earlier.forget(n)
+	if n, ok := w.earlierKeys.byKey[key]; ok {
+		w.earlierKeys.forget(n)
 	}
-	p, number := &w.current, mq.Seq(c.Number)
+	p, number := &w.currentKeys, mq.Seq(c.Number)
 	if n, ok := p.byKey[key]; ok {
 		number = max(number, p.seen[n-p.base].seq)
 	}
@@ -154,7 +154,7 @@ func (w *claimWindow) record(c *mq.Claim) {
 		p.forget(p.base)
 	}
 	p.shrink()
-	w.earlier.shrink()
+	w.earlierKeys.shrink()
 }
 
 // evict frees memory at the expense of the owner that uses the most, so a user cannot displace the
@@ -165,19 +165,19 @@ func (all *claims) evict() {
 	at := slices.IndexFunc(all.windows, func(w *claimWindow) bool { return w.owner == owner })
 	victim := all.windows[at]
 	for _, w := range all.windows[at:] {
-		if w.owner == owner && len(w.earlier.byKey) > len(victim.earlier.byKey) {
+		if w.owner == owner && len(w.earlierKeys.byKey) > len(victim.earlierKeys.byKey) {
 			victim = w
 		}
 	}
-	if len(victim.earlier.byKey) == 0 {
+	if len(victim.earlierKeys.byKey) == 0 {
 		all.remove(victim)
 		return
 	}
-	for range min(windowWeight, len(victim.earlier.byKey)) {
-		victim.earlier.forget(victim.earlier.base)
+	for range min(windowWeight, len(victim.earlierKeys.byKey)) {
+		victim.earlierKeys.forget(victim.earlierKeys.base)
 		all.weight--
 	}
-	victim.earlier.shrink()
+	victim.earlierKeys.shrink()
 }
 
 func (all *claims) heaviestOwner() uint64 {
@@ -192,7 +192,7 @@ func (all *claims) heaviestOwner() uint64 {
 
 func (w *claimWindow) digest() uint64 {
 	h := mix(mix(mix(mix(seedWindow, w.owner), w.id), w.sender.Epoch), w.sender.Run)
-	return mix(mix(h, w.current.digest()), w.earlier.digest())
+	return mix(mix(h, w.currentKeys.digest()), w.earlierKeys.digest())
 }
 
 // appendClaims appends:
@@ -201,7 +201,7 @@ func (w *claimWindow) digest() uint64 {
 func (q *Queue) appendClaims(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(q.claimWindows())))
 	for _, w := range q.claimWindows() {
-		dst = w.earlier.appendKeys(w.current.appendKeys(appendClaimant(dst, w.owner, w.id, w.sender)))
+		dst = w.earlierKeys.appendKeys(w.currentKeys.appendKeys(appendClaimant(dst, w.owner, w.id, w.sender)))
 	}
 	return dst
 }
@@ -213,10 +213,10 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 		var c mq.Claim
 		b = parseClaimant(b, &c)
 		w := newClaimWindow(c.Owner, c.Window)
-		if b = w.earlier.restoreKeys(w.current.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
+		if b = w.earlierKeys.restoreKeys(w.currentKeys.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
 			return nil
 		}
-		w.sender, w.current.sum, w.earlier.sum = c.Sender, w.current.computeKeySum(), w.earlier.computeKeySum()
+		w.sender, w.currentKeys.sum, w.earlierKeys.sum = c.Sender, w.currentKeys.computeKeySum(), w.earlierKeys.computeKeySum()
 		all := &q.ensureExtra().claims
 		all.add(w)
 		if all.weight > claimsWeightMax {

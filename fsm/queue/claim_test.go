@@ -49,7 +49,7 @@ func (c *claimant) expect(first, last, entered int) {
 func TestClaimWindowEvictsOnlySettledKeys(t *testing.T) {
 	c := newClaimant(t)
 	c.expect(1, 100, 100)
-	if keys := len(c.log.s.Queue(1).claimWindows()[0].current.byKey); keys != 4 {
+	if keys := len(c.log.s.Queue(1).claimWindows()[0].currentKeys.byKey); keys != 4 {
 		t.Errorf("the window has %d keys, want 4", keys)
 	}
 	c.expect(97, 97, 0)
@@ -160,7 +160,7 @@ func TestClaimWindowShrinks(t *testing.T) {
 	c.expect(1, 10_000, 10_000)
 	c.claim.Number += 9_999
 	c.expect(20_000, 20_000, 1)
-	if w := &c.log.s.Queue(1).claimWindows()[0].current; w.peak > 10 || cap(w.seen) > 10 {
+	if w := &c.log.s.Queue(1).claimWindows()[0].currentKeys; w.peak > 10 || cap(w.seen) > 10 {
 		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.seen), w.peak)
 	}
 	c.expect(20_000, 20_000, 0)

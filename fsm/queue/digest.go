@@ -28,8 +28,8 @@ const (
 	seedWindow = 0x1D8E4E27C47D124F
 )
 
-// dirtyKept is the largest capacity of State.dirty that is kept for reuse.
-const dirtyKept = 1 << 12
+// dirtyCapacityMax is the largest capacity of State.dirty that is kept for reuse.
+const dirtyCapacityMax = 1 << 12
 
 // mix hashes v into h. It is not cryptographic: it detects faults, not tampering.
 func mix(h, v uint64) uint64 {
@@ -51,7 +51,7 @@ func (s *State) Digest() uint64 {
 		}
 	}
 	clear(s.dirty)
-	if s.dirty = s.dirty[:0]; cap(s.dirty) > dirtyKept {
+	if s.dirty = s.dirty[:0]; cap(s.dirty) > dirtyCapacityMax {
 		s.dirty = nil
 	}
 	d := s.sum
@@ -305,7 +305,7 @@ func (q *Queue) audit() string {
 		}
 	}
 	for _, w := range q.claimWindows() {
-		if w.current.sum != w.current.computeKeySum() || w.earlier.sum != w.earlier.computeKeySum() {
+		if w.currentKeys.sum != w.currentKeys.computeKeySum() || w.earlierKeys.sum != w.earlierKeys.computeKeySum() {
 			return "claims"
 		}
 	}

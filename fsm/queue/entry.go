@@ -150,13 +150,13 @@ func checkPart(opcode byte, payload []byte) error {
 		if err != nil {
 			return err
 		}
-		return checkOps(ops)
+		return checkOpsForApply(ops)
 	case partRefusing, partKeyless:
 		_, _, ops, err := parseRefusing(payload)
 		if err != nil {
 			return err
 		}
-		return checkOps(ops)
+		return checkOpsForApply(ops)
 	case partDrop:
 		_, _, _, err := parseRange(payload)
 		return err

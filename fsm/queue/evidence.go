@@ -14,18 +14,18 @@ import (
 // find reports whether the window has a claim's message, and returns the key to remember it by.
 // It also looks for the key without the checksum, which a sender without evidence may have left.
 // A fresh message cannot have reached an earlier sender.
-func (w *claimWindow) find(c *mq.Claim) (key Key, taken bool) {
-	summed := Key(c.Key)
-	binary.BigEndian.PutUint32(summed[:], binary.BigEndian.Uint32(summed[:])^c.Checksum)
+func (w *claimWindow) find(c *mq.Claim) (key Key, accepted bool) {
+	keyWithChecksum := Key(c.Key)
+	binary.BigEndian.PutUint32(keyWithChecksum[:], binary.BigEndian.Uint32(keyWithChecksum[:])^c.Checksum)
 	if c.Fresh && w.sender != c.Sender {
-		return summed, false
+		return keyWithChecksum, false
 	}
-	for _, key := range [...]Key{summed, c.Key} {
-		if w.current.has(key, 0) || !c.Fresh && w.earlier.has(key, 0) {
+	for _, key := range [...]Key{keyWithChecksum, c.Key} {
+		if w.currentKeys.has(key, 0) || !c.Fresh && w.earlierKeys.has(key, 0) {
 			return key, true
 		}
 	}
-	return summed, false
+	return keyWithChecksum, false
 }
 
 // refusalKey returns the key that records, among the keys of earlier senders, that a sender was refused in a
@@ -42,22 +42,22 @@ func (q *Queue) recordFenced(c *mq.Claim) {
 		return
 	}
 	q.changeClaimWindow(c, func(w *claimWindow, c *mq.Claim) {
-		w.earlier.add(seenKey{key: refusalKey(c.Sender, c.Round)}, mq.ClaimKeysMax, 0)
-		w.earlier.shrink()
+		w.earlierKeys.add(seenKey{key: refusalKey(c.Sender, c.Round)}, mq.ClaimKeysMax, 0)
+		w.earlierKeys.shrink()
 	})
 }
 
-// yieldsTo reports whether a sender that the window refused has since confirmed that it is the link's
+// allowsTakeover reports whether a sender that the window refused has since confirmed that it is the link's
 // host. A real successor is assigned before it publishes, and would have made that confirmation fail.
 // The window's sender therefore belongs to a history that a restore has discarded.
-func (w *claimWindow) yieldsTo(c *mq.Claim) bool {
-	return c.Round > 1 && w.earlier.has(refusalKey(c.Sender, c.Round-1), 0)
+func (w *claimWindow) allowsTakeover(c *mq.Claim) bool {
+	return c.Round > 1 && w.earlierKeys.has(refusalKey(c.Sender, c.Round-1), 0)
 }
 
 // forgetRefusal keeps a sender from using one confirmation again, against its successor.
 func (w *claimWindow) forgetRefusal(c *mq.Claim) {
-	if w.yieldsTo(c) {
-		w.earlier.forget(w.earlier.byKey[refusalKey(c.Sender, c.Round-1)])
+	if w.allowsTakeover(c) {
+		w.earlierKeys.forget(w.earlierKeys.byKey[refusalKey(c.Sender, c.Round-1)])
 	}
 }
 

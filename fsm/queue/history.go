@@ -69,9 +69,9 @@ func parseHistory(b []byte) (p DeliveryHistory, err error) {
 }
 
 // restoreHistory applies p to the messages that the previous operation enqueued.
-func (s *State) restoreHistory(p DeliveryHistory, entered []Enqueued, fx *Effects) {
-	for i := range entered {
-		m := &entered[i]
+func (s *State) restoreHistory(p DeliveryHistory, enqueued []Enqueued, fx *Effects) {
+	for i := range enqueued {
+		m := &enqueued[i]
 		q := s.mutableQueue(m.Queue)
 		if q == nil || m.Buried {
 			continue

@@ -183,8 +183,8 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 	return nil, nil
 }
 
-// checkOps checks what Apply relies on.
-func checkOps(ops []byte) error {
+// checkOpsForApply checks what Apply relies on.
+func checkOpsForApply(ops []byte) error {
 	for len(ops) > 0 {
 		opcode, payload, rest, err := nextPart(ops)
 		if err != nil {

@@ -91,15 +91,15 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 			_, payload, _ = parseGuard(payload, kind)
 		}
 		queues, _ := uvarint(payload)
-		taken := queues
+		accepting := queues
 		for ; len(refusals) > 0 && refusals[0].Message == message; refusals = refusals[1:] {
 			if r := refusals[0]; !r.Bury && uint64(r.Queue) < queues {
-				taken--
+				accepting--
 			}
 		}
 		message++
 		switch {
-		case taken > 0:
+		case accepting > 0:
 			out = append(out, raw...)
 		case OpKind(opcode) == EnqueueWhole: // must still release the staged parts
 			out = AppendWhole(out, int(end.total), int(end.bodyBytes), AppendEnqueue(nil, nil, 0, 0, 0, nil))
@@ -183,9 +183,9 @@ func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool
 		}
 		fx.flushIfFull()
 		before = len(fx.Enqueued)
-		e, once, ok := n.decodeEnqueue(kind, payload)
-		if once != nil {
-			once.keyless = keyless
+		e, guard, ok := n.decodeEnqueue(kind, payload)
+		if guard != nil {
+			guard.keyless = keyless
 		}
 		isRefused := !ok || more && r.current.Message == message
 		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
@@ -193,10 +193,10 @@ func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool
 			id, ids = uvarint(ids)
 			switch {
 			case !more || r.current.Message != message || r.current.Queue != position:
-				isRefused = s.enqueue(mq.QueueID(id), position, &e, once, false, fx) || isRefused
+				isRefused = s.enqueue(mq.QueueID(id), position, &e, guard, false, fx) || isRefused
 				continue
 			case r.current.Bury:
-				s.enqueue(mq.QueueID(id), position, &e, once, true, fx)
+				s.enqueue(mq.QueueID(id), position, &e, guard, true, fx)
 			}
 			more = r.next()
 		}

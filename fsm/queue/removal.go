@@ -14,9 +14,9 @@ import (
 // Acknowledgements, the hot path, are not counted individually. They are derived: all assigned seqs, minus
 // the live messages and the removals for other reasons.
 
-// uncounted is the slot of a queue's counters that holds the messages which left before the
+// removedBeforeCounting is the slot of a queue's counters that holds the messages which left before the
 // group began to count. It is free because acknowledgements are derived.
-const uncounted = mq.Acknowledged
+const removedBeforeCounting = mq.Acknowledged
 
 // Removed is the number of messages that left one queue for one reason.
 type Removed struct {
@@ -61,7 +61,7 @@ func (s *State) startCounting() {
 
 func (q *Queue) startCounting() {
 	if gone := uint64(q.lastSeq) - q.count; gone > 0 {
-		q.ensureCounters()[uncounted] = gone
+		q.ensureCounters()[removedBeforeCounting] = gone
 	}
 }
 

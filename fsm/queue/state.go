@@ -148,7 +148,7 @@ func (s *State) admitBatch(o Origin) (Result, *node) {
 
 // applyOps applies the operations of a batch from n. It returns the messages that came from a fenced sender
 // or lacked parts. They are reported as refused, so that the sender does not settle the originals.
-func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
+func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
 	message, before := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -161,19 +161,19 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (late []Span) {
 		}
 		fx.flushIfFull()
 		before = len(fx.Enqueued)
-		e, once, ok := n.decodeEnqueue(kind, payload)
-		isLate := !ok
+		e, guard, ok := n.decodeEnqueue(kind, payload)
+		isRefused := !ok
 		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
 			var id uint64
 			id, ids = uvarint(ids)
-			isLate = s.enqueue(mq.QueueID(id), position, &e, once, false, fx) || isLate
+			isRefused = s.enqueue(mq.QueueID(id), position, &e, guard, false, fx) || isRefused
 		}
-		if isLate {
-			late = appendSpan(late, message)
+		if isRefused {
+			refused = appendSpan(refused, message)
 		}
 		message++
 	}
-	return late
+	return refused
 }
 
 // applyNonEnqueue applies an operation that completes no message. fx.Enqueued[before:] holds what the
@@ -197,14 +197,14 @@ func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int
 }
 
 // enqueue adds a message to a queue. position is the queue's index in the operation's queue list.
-func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, o *enqueueGuard, bury bool, fx *Effects) (late bool) {
+func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enqueueGuard, bury bool, fx *Effects) (refused bool) {
 	q := s.ensureQueue(id)
 	if q.phase != resident {
 		return true // reported to the publisher as refused
 	}
-	if o != nil {
-		if enters, late := s.deduplicate(q, position, o, bury, fx); !enters {
-			return late
+	if guard != nil {
+		if admitted, refused := s.deduplicate(q, position, guard, bury, fx); !admitted {
+			return refused
 		}
 	}
 	if s.streamMode {
@@ -221,42 +221,42 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, o *enqueueGu
 }
 
 // deduplicate decides whether a message enters q. The results are as for admit.
-func (s *State) deduplicate(q *Queue, position uint32, o *enqueueGuard, bury bool, fx *Effects) (enters, late bool) {
-	if o.identity != nil || o.claimed() {
+func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury bool, fx *Effects) (admitted, refused bool) {
+	if guard.identity != nil || guard.hasClaim() {
 		s.startCounting()
 	}
-	if o.claimed() {
-		taken, fenced := q.checkClaim(&o.claim)
+	if guard.hasClaim() {
+		accepted, fenced := q.checkClaim(&guard.claim)
 		if fenced {
-			q.recordFenced(&o.claim)
+			q.recordFenced(&guard.claim)
 			return false, true
 		}
-		if taken { // a link's retry, not counted as a removal
+		if accepted { // a link's retry, not counted as a removal
 			fx.Filtered++
-			q.recordClaim(&o.claim)
+			q.recordClaim(&guard.claim)
 			return false, false
 		}
 	}
-	if q.hasReceived(o.identity) { // a source group's retry, not counted as a removal
+	if q.hasReceived(guard.identity) { // a source group's retry, not counted as a removal
 		fx.Filtered++
 		return false, false
 	}
-	if enters, late = q.admit(o, q.lastSeq+1, bury); late {
+	if admitted, refused = q.admit(guard, q.lastSeq+1, bury); refused {
 		return false, true
 	}
-	if !enters {
+	if !admitted {
 		fx.Filtered++
-		if !q.alreadyAccepted(o) { // the user's deduplication, not a retry
+		if !q.alreadyAccepted(guard) { // the user's deduplication, not a retry
 			s.countRemoved(q, mq.Duplicate, 1, fx)
 		}
 	}
-	if o.identity != nil {
-		q.recordReceipt(o.identity, position)
+	if guard.identity != nil {
+		q.recordReceipt(guard.identity, position)
 	}
-	if o.claimed() && !bury { // a buried message is refused, and its link will send it again
-		q.recordClaim(&o.claim)
+	if guard.hasClaim() && !bury { // a buried message is refused, and its link will send it again
+		q.recordClaim(&guard.claim)
 	}
-	return enters, false
+	return admitted, false
 }
 
 func (s *State) settle(id mq.QueueID, first, last mq.Seq, why mq.Removal, fx *Effects) {

@@ -179,7 +179,7 @@ func (q *Queue) window(id uint64) *window {
 // buried message bypasses OwnWindow, but the other windows still apply, so that a second copy is not
 // dead-lettered again. late means that the message is refused for a stale term, and that it is unknown
 // whether the queue accepted it before.
-func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (enters, late bool) {
+func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale bool) {
 	for b := o.windows; len(b) > 0; {
 		var want Window
 		want, b = o.nextWindow(b)
@@ -188,21 +188,21 @@ func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (enters, late bool
 		}
 		w := q.window(want.ID)
 		if w != nil && want.onePerTerm() && want.Term == w.term {
-			late = true
+			stale = true
 			continue
 		}
 		if w != nil && w.has(want.Key, o.nowMs) && !q.isKeyReleased(w, want.Key) {
 			return false, false
 		}
-		late = late || w != nil && want.Term != 0 && want.Term < w.term
+		stale = stale || w != nil && want.Term != 0 && want.Term < w.term
 	}
-	if late {
+	if stale {
 		return false, true
 	}
 	for b := o.windows; len(b) > 0; {
 		var want Window
 		want, b = o.nextWindow(b)
-		if bury && !o.remembersBuried(&want) {
+		if bury && !o.keepsKeyOfBuried(&want) {
 			continue
 		}
 		w := q.window(want.ID)
@@ -220,15 +220,15 @@ func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (enters, late bool
 	return true, false
 }
 
-// remembersBuried reports whether a window keeps the key of a buried message. The message is
+// keepsKeyOfBuried reports whether a window keeps the key of a buried message. The message is
 // refused, so the user's deduplication must let its retry in. A source group's window, which has a
 // term, keeps the key: the message goes on as a dead letter, and its source must not repeat it.
-func (o *enqueueGuard) remembersBuried(w *Window) bool {
-	return w.ID != OwnWindow && !o.claimed() && (w.Term != 0 || !o.keyless)
+func (o *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
+	return w.ID != OwnWindow && !o.hasClaim() && (w.Term != 0 || !o.keyless)
 }
 
 // Claimed reports whether a link sends the message of an operation, with an mq.Claim.
-func (op *Op) Claimed() bool { return op.guard != nil && op.guard.claimed() }
+func (op *Op) Claimed() bool { return op.guard != nil && op.guard.hasClaim() }
 
 // AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from
 // a link.
@@ -238,9 +238,9 @@ func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
 	if o.identity != nil {
 		return q.hasReceived(o.identity)
 	}
-	if o.claimed() {
-		taken, _ := q.checkClaim(&o.claim)
-		return taken
+	if o.hasClaim() {
+		accepted, _ := q.checkClaim(&o.claim)
+		return accepted
 	}
 	for b := o.windows; len(b) > 0; {
 		var want Window
@@ -275,18 +275,18 @@ func (q *Queue) addWindow(w *window) {
 type enqueueGuard struct {
 	nowMs    int64
 	windows  []byte    // encoded and validated
-	fenced   bool      // the windows include terms
+	hasTerms bool      // the windows include terms
 	identity *Identity // of an EnqueueHanded
 	claim    mq.Claim  // of an EnqueueClaimed
 	keyless  bool      // its batch is a partKeyless
 }
 
-func (o *enqueueGuard) claimed() bool { return o.claim.Keys > 0 }
+func (o *enqueueGuard) hasClaim() bool { return o.claim.Keys > 0 }
 
 // nextWindow decodes the first window in b and returns the rest.
 func (o *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
-	w, rest := parseWindow(b, o.fenced)
-	if w.ID == OwnWindow && !o.fenced {
+	w, rest := parseWindow(b, o.hasTerms)
+	if w.ID == OwnWindow && !o.hasTerms {
 		w.Keys = 0 // EnqueueOnce ignores this limit
 	}
 	return w, rest
@@ -349,7 +349,7 @@ var errGuard = errors.New("enqueue once is malformed")
 
 // parseGuard parses the guard and returns the Enqueue payload that follows it.
 func parseGuard(b []byte, kind OpKind) (o enqueueGuard, rest []byte, err error) {
-	o.fenced = kind != EnqueueOnce
+	o.hasTerms = kind != EnqueueOnce
 	switch kind {
 	case EnqueueHanded:
 		o.identity, b = parseIdentity(b)
@@ -362,7 +362,7 @@ func parseGuard(b []byte, kind OpKind) (o enqueueGuard, rest []byte, err error) 
 	}
 	o.nowMs = nowMs
 	n, b := uvarint(b[size:])
-	if b == nil || n == 0 && o.identity == nil && !o.claimed() || n > windowsMax {
+	if b == nil || n == 0 && o.identity == nil && !o.hasClaim() || n > windowsMax {
 		return o, nil, errGuard
 	}
 	o.windows = b

@@ -36,8 +36,8 @@ const (
 	// PartBytesMax keeps the command that imports a part within the limit of the log. A chunk with the
 	// largest message is smaller.
 	PartBytesMax = queue.WholeBytesMax - 1<<10
-	// importedMax bounds imported offsets and times, so that later ones cannot overflow.
-	importedMax = 1 << 62
+	// importedValueMax bounds imported offsets and times, so that later ones cannot overflow.
+	importedValueMax = 1 << 62
 )
 
 var errPart = errors.New("a part of a stream is malformed")
@@ -61,7 +61,7 @@ func (p Part) Append(dst []byte) []byte {
 // ParsePart reads all of b, and shares its bytes. It accepts only what a stream could have stored.
 func ParsePart(b []byte) (Part, error) {
 	r := fields.Read(b)
-	step, kind, data := r.UpTo(importedMax), r.Byte(), r.Rest()
+	step, kind, data := r.UpTo(importedValueMax), r.Byte(), r.Rest()
 	switch {
 	case len(data) == 0 || len(data) > PartBytesMax:
 	case kind == partChunk && isValidChunk(data):
@@ -80,7 +80,7 @@ func isValidChunk(b []byte) bool {
 		return false
 	}
 	h, data := c.Header(), c.Deliver()[chunk.DeliverHeaderBytes:]
-	if h.First > importedMax || h.TimeMs < 0 || h.TimeMs > importedMax || !bytes.HasPrefix(c.Deliver(), chunk.AppendDeliverHeader(nil, h, data)) {
+	if h.First > importedValueMax || h.TimeMs < 0 || h.TimeMs > importedValueMax || !bytes.HasPrefix(c.Deliver(), chunk.AppendDeliverHeader(nil, h, data)) {
 		return false
 	}
 	var entries, records, size int64
