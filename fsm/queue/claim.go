@@ -7,30 +7,36 @@ import (
 	"warren/mq"
 )
 
-// A link publishes a message again if it does not know whether the first attempt arrived. A queue accepts the
-// message once, because it keeps the key of its mq.Claim while the outcome is in doubt:
-//   - The current sender's keys are kept until its numbers show that it has settled them at the source.
+// A link publishes a message again if it does not know whether the first attempt arrived. Each such message
+// carries an mq.Claim with a key, a number and a sender, which identifies the link's channel. A queue accepts
+// the message only once, because it keeps the key for as long as the link may repeat the message:
+//   - A key of the current sender is kept until the numbers of its later claims show that the sender has
+//     acknowledged the message at the source.
 //   - The keys of earlier senders are kept regardless of how many messages follow. The source may redeliver
 //     their messages much later, for example when it notices that a connection is dead.
-//   - An earlier sender's messages are refused, because their keys may be forgotten by then.
+//   - A message that arrives from an earlier sender is refused, because its key may have been forgotten. Such
+//     a sender is called fenced.
 //
 // Forgetting a key can cause a duplicate, but never a loss. evidence.go has the rules for a cluster that was
 // restored from an older copy.
 
 const (
-	// claimsWeightMax bounds the memory of all claim windows of a queue, in keys: about 80 MiB.
+	// claimsWeightMax limits the total weight of a queue's claim windows. Weight measures memory in units of
+	// one key, so the limit is about 80 MiB.
 	claimsWeightMax = 1 << 20
 	// windowWeight is the weight of a window without its keys, and the number of keys that one eviction removes.
 	windowWeight = 1 << 10
-	// referenceWeight replaces it for the ReferenceOwner. Those windows have one or two keys, so a stream
-	// keeps the fences of as many references as it keeps sequences for.
+	// referenceWeight replaces windowWeight for the windows of ReferenceOwner, which have only one or two
+	// keys. With this weight, a stream can keep a window for every named publisher whose publishing ID it
+	// stores.
 	referenceWeight = 14
-	// claimKeyListID is the window.id of the key lists below. It only has to differ from OwnWindow.
+	// claimKeyListID is the window.id of the key lists in a claimWindow. It only has to differ from
+	// OwnWindow.
 	claimKeyListID = 1
 )
 
-// ReferenceOwner is the mq.Claim.Owner of a stream's named publishers. Since level 13. The owners of
-// links are hashes of user names.
+// ReferenceOwner is the mq.Claim.Owner of a stream's named publishers, since feature level 13. For a link,
+// the owner is a hash of the user name.
 const ReferenceOwner = 1
 
 // claims are a queue's claim windows.
@@ -65,8 +71,8 @@ func (all *claims) remove(w *claimWindow) {
 type claimWindow struct {
 	owner, id   uint64
 	sender      mq.Sender
-	currentKeys window // the keys of sender
-	earlierKeys window // the keys that earlier senders left, and that sender has not repeated
+	currentKeys window // the keys that the current sender has published
+	earlierKeys window // the keys of earlier senders that the current sender has not published again
 }
 
 func newClaimWindow(owner, id uint64) *claimWindow {
@@ -157,9 +163,9 @@ func (w *claimWindow) record(c *mq.Claim) {
 	w.earlierKeys.shrink()
 }
 
-// evict frees memory at the expense of the owner that uses the most, so a user cannot displace the
-// keys of a user who needs fewer. The oldest keys of earlier senders go first, and then the least
-// recently used window.
+// evict frees memory at the expense of the owner that uses the most, so that a user cannot displace the keys
+// of a user who needs fewer. It removes the oldest keys of earlier senders or, if the owner has no such keys,
+// the owner's least recently used window.
 func (all *claims) evict() {
 	owner := all.heaviestOwner()
 	at := slices.IndexFunc(all.windows, func(w *claimWindow) bool { return w.owner == owner })
@@ -195,9 +201,9 @@ func (w *claimWindow) digest() uint64 {
 	return mix(mix(h, w.currentKeys.digest()), w.earlierKeys.digest())
 }
 
-// appendClaims appends:
+// appendClaims appends the queue's claim windows:
 //
-//	uvarint windows, each: uvarint owner | uvarint id | uvarint epoch | uvarint run | present keys | earlier keys
+//	uvarint windows, each: uvarint owner | uvarint id | uvarint epoch | uvarint run | current keys | earlier keys
 func (q *Queue) appendClaims(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(q.claimWindows())))
 	for _, w := range q.claimWindows() {
@@ -206,7 +212,7 @@ func (q *Queue) appendClaims(dst []byte) []byte {
 	return dst
 }
 
-// restoreClaims returns nil if b is malformed.
+// restoreClaims reads the output of appendClaims. It returns the rest of b, or nil if b is malformed.
 func (q *Queue) restoreClaims(b []byte) []byte {
 	n, b := uvarint(b)
 	for range n {
@@ -250,7 +256,7 @@ func AppendEnqueueClaimed(dst []byte, c *mq.Claim, nowMs int64, windows []Window
 	return appendGuarded(dst, EnqueueClaimed, appendWindows(head, nowMs, windows, true), queues, flags, priority, expiryMs, content)
 }
 
-// parseClaim returns nil if b is malformed.
+// parseClaim decodes a claim into c. It returns the rest of b, or nil if b is malformed.
 func parseClaim(b []byte, c *mq.Claim) []byte {
 	keys, b := uvarint(parseEvidence(parseClaimant(b, c), &c.Evidence))
 	if c.Number, b = uvarint(b); len(b) < KeyBytes || keys == 0 || keys > mq.ClaimKeysMax {

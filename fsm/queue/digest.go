@@ -8,12 +8,14 @@ import (
 	"warren/mq"
 )
 
-// A digest is an 8-byte hash of the state, with which replicas that applied the same entries detect
-// divergence. It depends only on the state, not on its history. A state restored from a snapshot of any
-// version has the digest of its writer, so snapshots need not store it.
+// A digest is an 8-byte hash of the state. Replicas that applied the same entries compare their digests to
+// detect divergence. The digest depends only on the state, not on how the state was reached. Restoring a
+// snapshot of any version yields the digest of the replica that wrote it, so snapshots need not store the
+// digest.
 //
-// The digest is maintained incrementally. Of the live messages it covers the front, the last seq and the
-// holes between them, so settling from the front has no per-message cost.
+// The digest is maintained incrementally. It does not hash each live message. Instead it covers the first
+// live seq (the front), the last seq, and the settled seqs between them (the holes). Settling messages from
+// the front therefore has no per-message cost.
 
 // DigestVersion identifies the digest's definition and changes with it. Digests of different versions must
 // not be compared.
@@ -58,10 +60,10 @@ func (s *State) Digest() uint64 {
 	for i := range s.nodes {
 		d += s.nodes[i].digest()
 	}
-	for i := range s.moves { // same DigestVersion: no older build can read such a state
+	for i := range s.moves { // added without a new DigestVersion, because older builds cannot read a state with moves
 		d += s.moves[i].digest()
 	}
-	if s.counting { // likewise
+	if s.counting { // older builds cannot read a counting state either
 		d += mix(mix(seedNode, s.source), uint64(s.ticket))
 	}
 	return d
@@ -91,7 +93,7 @@ func (n *node) digest() uint64 {
 		h = mix(h, n.refused[i].sum)
 	}
 	if g := n.staged; g != nil {
-		// Same DigestVersion: no older build can read a state with a partial message.
+		// Added without a new DigestVersion, because older builds cannot read a state with a partial message.
 		h = mix(mix(mix(h, g.total), uint64(len(g.bytes))), uint64(g.sum))
 	}
 	return h
@@ -115,10 +117,10 @@ func (q *Queue) digest() uint64 {
 	for _, w := range q.windows() {
 		h = mix(h, w.digest())
 	}
-	if q.wasRelocated() { // same DigestVersion: no older build can read such a state
+	if q.wasRelocated() { // added without a new DigestVersion, because older builds cannot read a relocated queue
 		h = mix(mix(h, q.Attempt()), uint64(q.phase))
 	}
-	if q.extra != nil { // likewise: all that follows is empty below level 9
+	if q.extra != nil { // below feature level 9, this leaves h unchanged
 		h = q.extra.digest(h)
 	}
 	return h

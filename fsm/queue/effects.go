@@ -35,7 +35,7 @@ type Enqueued struct {
 	Seq      mq.Seq
 	Flags    uint8
 	Priority uint8
-	Buried   bool // refused, and enqueued only to be dead-lettered
+	Buried   bool // the message was refused, and is enqueued only to be dead-lettered
 	ExpiryMs int64
 	Content  []byte // aliases the entry, or the buffer of a multipart message
 }

@@ -18,8 +18,9 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. partPurge, partMove, partStay, partHandover and Away are fenced.
-// All others are idempotent and valid in any term.
+// The opcodes of parts. Step defines more. partPurge, partMove, partStay, partHandover and Away are fenced:
+// they take effect only if they are logged in the term in which the leader decided them. All other parts are
+// idempotent and valid in any term. "Level" means the cluster's feature level.
 const (
 	partBatch       = 0x10 // uvarint node | uvarint run | uvarint seq | operations
 	partRefusing    = 0x12 // uvarint node | uvarint run | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
@@ -74,8 +75,8 @@ func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 }
 
 // AppendPurge appends a purge of the live messages of q up to and including upTo, apart from those in except.
-// It is fenced: in another term it has no effect, not even a Purged, because the set of unacknowledged
-// messages may have changed.
+// If it is logged in a later term, it has no effect and adds nothing to Effects.Purged, because the set of
+// unacknowledged messages may have changed.
 func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
 	if !slices.IsSorted(except) {
 		except = slices.Sorted(slices.Values(except))
@@ -103,8 +104,8 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 // AppendDelete appends the deletion of q, with its messages and high-water mark. A later enqueue or
 // reservation creates a new, empty q.
 //
-// Messages whose handover has begun remain, and so does q, until a later deletion finds none. Logs of older
-// builds have no such messages, so they replay unchanged.
+// Messages whose handover has begun are not deleted. The queue then continues to exist until it is deleted
+// again without such messages. Logs of older builds have no handovers, so they replay unchanged.
 func AppendDelete(dst []byte, q mq.QueueID) []byte {
 	dst = append(dst, partDelete)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(q))))

@@ -7,13 +7,15 @@ import (
 	"warren/mq"
 )
 
-// A cluster that is restored from an older copy repeats the keys of its messages, and lowers the
-// epochs of its links. A claim's mq.Evidence keeps that from causing a loss or a stall. Without
-// evidence the rules below change nothing, so the entries of level 11 keep their results.
+// After a cluster is restored from an older copy, it reuses the keys of its messages, and its links restart
+// with lower epochs. A destination queue would then drop new messages as duplicates, or refuse the link
+// forever as an outdated sender. The mq.Evidence in a claim prevents both. The rules in this file have no
+// effect on a claim without evidence, so entries written at feature level 11 replay with the same results.
 
-// find reports whether the window has a claim's message, and returns the key to remember it by.
-// It also looks for the key without the checksum, which a sender without evidence may have left.
-// A fresh message cannot have reached an earlier sender.
+// find reports whether the window has already accepted the claim's message, and returns the key under which
+// to record it. That key includes the message's checksum. find also looks for the plain key, which a sender
+// without evidence may have recorded. If c.Fresh is set, the source has never delivered the message before,
+// so the keys of earlier senders are not searched.
 func (w *claimWindow) find(c *mq.Claim) (key Key, accepted bool) {
 	keyWithChecksum := Key(c.Key)
 	binary.BigEndian.PutUint32(keyWithChecksum[:], binary.BigEndian.Uint32(keyWithChecksum[:])^c.Checksum)
@@ -28,15 +30,15 @@ func (w *claimWindow) find(c *mq.Claim) (key Key, accepted bool) {
 	return keyWithChecksum, false
 }
 
-// refusalKey returns the key that records, among the keys of earlier senders, that a sender was refused in a
-// round.
+// refusalKey returns the key that records that sender s was refused in the given mq.Evidence.Round. It is
+// stored among the keys of earlier senders.
 func refusalKey(s mq.Sender, round uint32) (key Key) {
 	binary.BigEndian.PutUint64(key[:], mix(mix(seedWindow, s.Epoch), uint64(round)))
 	binary.BigEndian.PutUint64(key[8:], s.Run)
 	return key
 }
 
-// recordFenced remembers that the queue has refused a claim's sender.
+// recordFenced records that the queue has refused the claim's sender as outdated.
 func (q *Queue) recordFenced(c *mq.Claim) {
 	if c.Round == 0 {
 		return
@@ -47,21 +49,25 @@ func (q *Queue) recordFenced(c *mq.Claim) {
 	})
 }
 
-// allowsTakeover reports whether a sender that the window refused has since confirmed that it is the link's
-// host. A real successor is assigned before it publishes, and would have made that confirmation fail.
-// The window's sender therefore belongs to a history that a restore has discarded.
+// allowsTakeover reports whether the claim's sender may replace the window's sender, although it has a lower
+// epoch or run. That requires that the window refused it in the previous round. A link starts a new round
+// only after confirming that its node still hosts the link. That confirmation fails if the link has really
+// moved, because the new host is assigned before it publishes. The window's sender must therefore date from
+// before a restore.
 func (w *claimWindow) allowsTakeover(c *mq.Claim) bool {
 	return c.Round > 1 && w.earlierKeys.has(refusalKey(c.Sender, c.Round-1), 0)
 }
 
-// forgetRefusal keeps a sender from using one confirmation again, against its successor.
+// forgetRefusal removes the recorded refusal that allowed a takeover. Otherwise the sender could later use it
+// again to take the window from a legitimate successor.
 func (w *claimWindow) forgetRefusal(c *mq.Claim) {
 	if w.allowsTakeover(c) {
 		w.earlierKeys.forget(w.earlierKeys.byKey[refusalKey(c.Sender, c.Round-1)])
 	}
 }
 
-// appendEvidence appends nothing if there is none. The leading 0 is not a valid number of keys.
+// appendEvidence appends e, unless it is empty. The leading 0 distinguishes evidence from the field that
+// follows it, the number of keys, which is never 0.
 //
 //	0 | uvarint round | uvarint checksum<<1 + fresh
 func appendEvidence(dst []byte, e mq.Evidence) []byte {
@@ -75,7 +81,7 @@ func appendEvidence(dst []byte, e mq.Evidence) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(append(dst, 0), uint64(e.Round)), packed)
 }
 
-// parseEvidence returns nil if b is malformed.
+// parseEvidence decodes optional evidence into e. It returns the rest of b, or nil if b is malformed.
 func parseEvidence(b []byte, e *mq.Evidence) []byte {
 	if *e = (mq.Evidence{}); len(b) == 0 || b[0] != 0 {
 		return b

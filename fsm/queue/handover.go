@@ -15,8 +15,10 @@ import (
 // A message that leaves for other queues (as a dead letter, after a delay, or moved by an operator) stays
 // live until those queues have it. The state records each stage of such a handover, so that a later leader
 // finishes it instead of delivering the message again:
-//   - rejected: a consumer has rejected the message, and no leader has decided what follows.
-//   - begun: the address is fixed. A later policy, or the deletion of the queue, changes nothing.
+//   - rejected: a consumer has rejected the message, and no leader has yet decided whether to drop or
+//     dead-letter it.
+//   - begun: the address, which describes where the message goes, is fixed. Neither a later policy nor the
+//     deletion of the queue affects the handover.
 //   - routed: the address lists the destination queues, and the handover has a ticket. A leader sends the
 //     message only after this is committed, so every leader sends it to the same queues under the same
 //     identity (receipt.go).
@@ -26,9 +28,9 @@ import (
 // Ticket identifies a routed handover within a group. Tickets increase monotonically.
 type Ticket uint64
 
-// ticketTermBits makes the term of an entry the epoch of its tickets. warren recover can take a
-// group back to an older state, and raises the term by 2^20: the tickets that follow are 2^44
-// above those that the lost part of the log began with.
+// A ticket is at least its entry's term shifted left by ticketTermBits. This prevents the reuse of tickets
+// after `warren recover`, which can take a group back to an older state. Recovery raises the term by 2^20, so
+// new tickets start 2^44 above those of the lost part of the log.
 const ticketTermBits = 24
 
 // Handover is the record of a live message that is leaving its queue.
@@ -47,7 +49,7 @@ type Handover struct {
 type Stage uint8
 
 const (
-	Begin    Stage = iota // fixes the address, unless a message has one
+	Begin    Stage = iota // sets the address of a message that has none yet
 	Route                 // replaces the address and issues a new ticket
 	Abandon               // ends a routed or begun handover: the message stays in its queue
 	Rejected              // appears in effects only: a Reject operation was applied
@@ -72,7 +74,8 @@ type HandoverOp struct {
 	Source uint64
 }
 
-// AppendHandover appends op. It is fenced: in another term a consumer may hold the messages.
+// AppendHandover appends op. It takes effect only in the term in which it was decided, because a later leader
+// may have delivered the messages to a consumer.
 //
 //	u8 stage | uvarint queue | uvarint ticket | uvarint source | uvarint len | address | n x uvarint seq distance
 func AppendHandover(dst []byte, op *HandoverOp) []byte {
@@ -156,9 +159,9 @@ func (s *State) nextTurn() uint64 {
 	return s.turns
 }
 
-// Source identifies the group to the queues that it hands messages to; 0 before the first
-// Route. It is random and not the group's number, because a group whose replicas were all lost
-// starts again under its number, with no memory of its tickets.
+// Source returns the ID by which destination queues know this group, or 0 before the first Route. The ID is
+// random instead of the group's number, because a group that has lost all its replicas restarts with the same
+// number and would reuse its tickets.
 func (s *State) Source() uint64 { return s.source }
 
 func (h *Handover) digest() uint64 {
@@ -195,9 +198,10 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	}
 }
 
-// isKeyReleased reports whether a key in w is free because its message is being handed over. The key may then
-// be published again, including by that handover. If the handover is abandoned first, the key applies again.
-// This depends only on replicated state, and no log below level 9 has records.
+// isKeyReleased reports whether deduplication key k of w is ignored because its message is being handed over.
+// A message with that key may then be published again, including by the handover itself. If the handover is
+// abandoned first, the key blocks duplicates again. The result depends only on replicated state, and is
+// always false below feature level 9, which has no handover records.
 func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	if w.id != OwnWindow {
 		return false
@@ -244,7 +248,7 @@ func (q *Queue) appendHandovers(dst []byte) []byte {
 	return dst
 }
 
-// restoreHandovers returns nil if b is malformed.
+// restoreHandovers reads the output of appendHandovers. It returns the rest of b, or nil if b is malformed.
 func (q *Queue) restoreHandovers(b []byte) []byte {
 	n, b := uvarint(b)
 	h := Handover{Queue: q.id}

@@ -12,14 +12,15 @@ import (
 // recordPageBits is the logarithm of the number of seqs that a page of records covers.
 const recordPageBits = 8
 
-// handovers are the records of one queue, by seq. A million messages may wait for a full queue, so a
-// record without a ticket takes only 16 bytes.
+// handovers holds the handover records of one queue, ordered by seq. The records are compact, because a
+// million messages may be waiting for a full destination queue. A record without a ticket takes only 16
+// bytes.
 type handovers struct {
-	pages  cow.SetField[*recordPage] // none is empty
+	pages  cow.SetField[*recordPage] // contains no empty page
 	edit   cow.Edit                  // the set is never copied
 	count  int
 	sum    uint64          // sum of the records' digests
-	recent [4]*recordStage // recent stages without a ticket, for sharing
+	recent [4]*recordStage // recently used stages without a ticket, which new records with the same address reuse
 }
 
 type recordPage struct {
@@ -28,7 +29,7 @@ type recordPage struct {
 }
 
 type record struct {
-	turnAndSlot uint64 // the low recordPageBits bits are those of the seq
+	turnAndSlot uint64 // Handover.Turn, followed by the low recordPageBits bits of the seq
 	stage       *recordStage
 }
 

@@ -30,8 +30,9 @@ type Restored struct {
 var errHistory = errors.New("past of a message is malformed")
 
 // AppendHistory appends the history of the message that the previous operation of the batch enqueues. Both
-// are in one entry, so no replica or consumer sees the message without it. It has no effect if that message
-// was not enqueued, so partly refused and resent batches leave all replicas in the same state.
+// operations are in one log entry, so no replica or consumer sees the message without its history. The
+// operation has no effect if the message was not enqueued, so partly refused and resent batches leave all
+// replicas in the same state.
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
 func AppendHistory(dst []byte, p DeliveryHistory) []byte {

@@ -51,10 +51,10 @@ type extraState struct {
 	windows []*window // deduplication windows
 	attempt uint64    // the latest relocation attempt
 
-	removed   *mq.Removals // nil while all are 0; see uncounted
+	removed   *mq.Removals // removals by reason; nil while all counters are 0
 	handovers *handovers   // nil if there is none
-	receipts  []receipts   // of accepted handovers, one per source, in order of first arrival
-	claims    claims       // of links
+	receipts  []receipts   // tickets of accepted handovers, one element per source group, in order of first arrival
+	claims    claims       // deduplication keys of links
 }
 
 func (q *Queue) ensureExtra() *extraState {
@@ -188,7 +188,8 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 			c.bitmap = pool.get()
 			c.bitmap.fill(max(q.front, lo&^(chunkSeqs-1)), min(q.lastSeq, lo|(chunkSeqs-1)))
 		}
-		// Holes that the front passes leave the digest. Removals elsewhere create holes.
+		// Update the digest: a hole no longer counts once the front passes it, and a removal behind the front
+		// creates a hole.
 		if atFront {
 			q.holes -= q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
 		} else {

@@ -11,9 +11,10 @@ import (
 	"warren/mq"
 )
 
-// This file implements operator moves below feature level 9; handover.go replaces it from then on. A moved
-// message is briefly in two groups. The source group first logs the move and its destination. From then on no
-// leader delivers the message, and every leader keeps sending it until the destination has it.
+// This file implements an operator's move of messages to another queue below feature level 9. From level 9
+// on, handover.go is used instead. A moved message is briefly in two groups. The source group first logs the
+// move and its destination. From then on no leader delivers the message, and every leader keeps sending it
+// until the destination has it.
 
 // destinationBytesMax is the maximum size of an encoded destination.
 const destinationBytesMax = 1 << 10
@@ -34,14 +35,15 @@ func (m *move) digest() uint64 {
 }
 
 // AppendMove appends the start of a move for seqs of q, in ascending order. to is the destination, which only
-// leaders interpret. It is fenced, like a purge: in another term a consumer may hold one of the messages.
+// leaders interpret. The part takes effect only in the term in which it was decided, because a later leader
+// may have delivered one of the messages to a consumer.
 func AppendMove(dst []byte, q mq.QueueID, to []byte, seqs []mq.Seq) []byte {
 	head := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(q)), uint64(len(to)))
 	return appendSeqs(dst, partMove, append(head, to...), seqs)
 }
 
-// AppendStay appends the cancellation of moves. It is fenced, because a later leader may already have sent
-// the messages.
+// AppendStay appends the cancellation of moves. It takes effect only in the term in which it was decided,
+// because a later leader may already have sent the messages.
 func AppendStay(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
 	return appendSeqs(dst, partStay, binary.AppendUvarint(nil, uint64(q)), seqs)
 }

@@ -16,7 +16,7 @@ type note struct {
 
 // Note is the optional replicated state of a live message.
 type Note struct {
-	Buried           bool   // refused, and enqueued only to be dead-lettered
+	Buried           bool   // the message was refused, and is enqueued only to be dead-lettered
 	Failed, Acquired uint32 // failed deliveries, and all deliveries that ended in a return
 }
 
@@ -107,7 +107,7 @@ func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {
 	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.Due(r.Seq)})
 }
 
-// bury marks a message, which has no note yet, as buried.
+// bury sets Note.Buried for a message that has no note yet.
 func (q *Queue) bury(seq mq.Seq) {
 	q.ensureNote(seq).Buried = true
 	q.notes.sum += q.noteDigestOf(seq)

@@ -18,7 +18,7 @@ const (
 	// may be sent only at a feature level at which all nodes can read it.
 	EnqueueFenced OpKind = 0x14
 	// EnqueuePart carries part of a large message's content, and EnqueueWhole enqueues the assembled message
-	// (multipart.go). Both need a feature level, too.
+	// (multipart.go). Both require feature level 3.
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
 	// EnqueueHanded is an enqueue with an Identity (receipt.go). Since level 9.
@@ -26,8 +26,8 @@ const (
 	// EnqueueClaimed is an enqueue with an mq.Claim (claim.go). Since level 11.
 	EnqueueClaimed OpKind = 0x18
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
-	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It needs a feature
-	// level, too.
+	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It may be sent only
+	// at a feature level at which all nodes can read it.
 	EnqueuedHistory OpKind = 0x21
 	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
 	Reject OpKind = 0x22
@@ -183,7 +183,8 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 	return nil, nil
 }
 
-// checkOpsForApply checks what Apply relies on.
+// checkOpsForApply validates the encoding of ops as far as Apply relies on it. It is less strict than
+// CheckOps.
 func checkOpsForApply(ops []byte) error {
 	for len(ops) > 0 {
 		opcode, payload, rest, err := nextPart(ops)

@@ -8,11 +8,11 @@ import (
 	"warren/mq"
 )
 
-// A queue accepts a handover once, regardless of how many leaders send it and how late a copy arrives,
-// because it never forgets a ticket. This needs almost no memory: with each message, the source sends the
-// highest earlier ticket that may still be pending for the queue. The tickets between the two are settled or
-// meant for other queues, so the queue marks the whole range as done, and adjacent ranges merge. Only a
-// pending handover leaves a gap.
+// A queue accepts a handover only once, regardless of how many leaders send it and how late a copy arrives,
+// because it remembers the ticket of every handover that it has accepted. This needs almost no memory. Along
+// with a message's own ticket, the source group sends the highest lower ticket that may still be pending for
+// the queue. All tickets between these two are finished or meant for other queues, so the queue marks that
+// whole range as done. Adjacent ranges merge, and only a pending handover leaves a gap.
 
 // Identity identifies a message that another group hands over.
 type Identity struct {
@@ -52,7 +52,7 @@ func (id *Identity) appendTo(dst []byte) []byte {
 	return dst
 }
 
-// parseIdentity returns a nil rest if b is malformed.
+// parseIdentity decodes an Identity. rest is nil if b is malformed.
 func parseIdentity(b []byte) (id *Identity, rest []byte) {
 	source, b := uvarint(b)
 	ticket, b := uvarint(b)
@@ -134,7 +134,7 @@ func (r *receipts) digest() uint64 {
 	return h
 }
 
-// appendReceipts appends:
+// appendReceipts appends the queue's receipts:
 //
 //	uvarint sources, each: uvarint source | uvarint n | n x (uvarint gap | uvarint length)
 func (q *Queue) appendReceipts(dst []byte) []byte {
@@ -150,7 +150,7 @@ func (q *Queue) appendReceipts(dst []byte) []byte {
 	return dst
 }
 
-// restoreReceipts returns nil if b is malformed.
+// restoreReceipts reads the output of appendReceipts. It returns the rest of b, or nil if b is malformed.
 func (q *Queue) restoreReceipts(b []byte) []byte {
 	sources, b := uvarint(b)
 	for range sources {

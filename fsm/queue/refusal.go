@@ -11,8 +11,8 @@ import (
 // unanswered batches with messages than this, so that the refusals of any resent batch are still known.
 const RefusalsKept = 32
 
-// Refusal is the leader's decision that a queue does not accept a message of a batch. It is not fenced: even
-// if it is applied in a later term, all replicas and all results report the refusal.
+// Refusal is the leader's decision that a queue does not accept a message of a batch. It takes effect in any
+// term, so all replicas report the refusal even if the entry is logged in a later term.
 type Refusal struct {
 	Message uint32 // index among the batch's messages
 	Queue   uint32 // index in the message's queue list
@@ -34,8 +34,9 @@ type refusedBatch struct {
 // Message and then Queue, without duplicates. A message that no queue accepts is replaced by a placeholder,
 // so refused content does not grow the log.
 //
-// A queue records the exchange deduplication keys of a buried message, and therefore discards the publisher's
-// retry. Replicas below feature level 12 behave this way, and their logs must replay unchanged.
+// If Refusal.Bury is set, the queue still records the message's exchange deduplication keys, and therefore
+// discards the publisher's retry. Replicas below feature level 12 behave this way, and their logs must replay
+// unchanged.
 func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	return appendRefusing(dst, partRefusing, o, refusals, ops)
 }
@@ -168,8 +169,8 @@ func (r *refusalReader) next() bool {
 	return true
 }
 
-// applyRefusing is applyOps for a batch with refusals. It returns the messages that applyOps would, and those
-// that r names, even if the operation no longer lists the queue.
+// applyRefusing is like applyOps for a batch with refusals. It returns the refused messages: those that
+// applyOps would return, and those listed in r, even if they were replaced by a placeholder without queues.
 func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool, fx *Effects) (runs []Span) {
 	more, before := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {

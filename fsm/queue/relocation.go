@@ -61,16 +61,17 @@ func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs 
 }
 
 // AppendQueue appends the payload of an Arrive for a queue. delivered is the highest seq that a consumer may
-// have received. The high-water mark is lowered to it, which is safe because the next leader commits its own
-// mark before it delivers more.
+// have received. The high-water mark in the payload is lowered to delivered. That is safe, because the next
+// leader commits a new high-water mark before it delivers more messages.
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, delivered)
 	return s.appendArrival(dst, &q)
 }
 
-// AppendPartial appends an Arrive's description of a queue that is arriving, with the messages that it has so far.
-// Any of them may have been delivered by its former group.
+// AppendPartial appends the payload of an Arrive for a queue that is still being copied to this group, with
+// the messages copied so far. It marks all of them as delivered, because the source group may have delivered
+// any of them.
 func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 	q := *s.Queue(id)
 	q.highWater = q.lastSeq
@@ -242,7 +243,7 @@ func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
 			continue
 		}
 		if q.count > 0 && uint64(m.seq)>>chunkBits-q.base >= chunksMax {
-			return false // bounds the memory that a few bytes can demand; the same limit as for snapshots
+			return false // a few input bytes must not allocate unbounded memory; snapshots have the same limit
 		}
 		q.skipTo(m.seq-1, &s.bitmaps)
 		q.push(&s.bitmaps)
@@ -263,7 +264,7 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 	q.holes += q.rangeHoleDigest(q.lastSeq+1, last)
 	c := &q.chunks[len(q.chunks)-1]
 	first := q.lastSeq &^ (chunkSeqs - 1)
-	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // full up to lastSeq
+	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // all seqs of the chunk up to lastSeq are live
 		c.bitmap = pool.get()
 		c.bitmap.fill(max(q.front, first), q.lastSeq)
 	}
@@ -273,7 +274,7 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 			c.bitmap = nil
 		}
 		q.chunks = append(q.chunks, make([]chunk, more)...)
-		q.chunks[len(q.chunks)-1].bitmap = pool.get() // incomplete: nil would mean full with the next push
+		q.chunks[len(q.chunks)-1].bitmap = pool.get() // without a bitmap, the next push would make the skipped seqs live
 	}
 	q.lastSeq = last
 }

@@ -7,15 +7,15 @@ import (
 	"warren/mq"
 )
 
-// A group counts why messages left its queues. Counting starts with the first operation of feature level 9 in
-// its log. Until then the state must fit the snapshots and digests of older builds, and the log has no
-// reasons.
+// A group counts the messages that leave its queues, by reason. Counting starts with the first operation of
+// feature level 9 in the group's log. Before that, the log does not record reasons, and the state must stay
+// compatible with the snapshots and digests of older builds.
 //
-// Acknowledgements, the hot path, are not counted individually. They are derived: all assigned seqs, minus
-// the live messages and the removals for other reasons.
+// Acknowledgements are on the hot path, and are not counted individually. Their number is derived: all
+// assigned seqs, minus the live messages and the removals for other reasons.
 
-// removedBeforeCounting is the slot of a queue's counters that holds the messages which left before the
-// group began to count. It is free because acknowledgements are derived.
+// removedBeforeCounting is the index of the counter for messages that left a queue before the group began to
+// count. It reuses the index of mq.Acknowledged, because that count is derived and not stored.
 const removedBeforeCounting = mq.Acknowledged
 
 // Removed is the number of messages that left one queue for one reason.
@@ -37,7 +37,7 @@ func AppendRemove(dst []byte, q mq.QueueID, first, last mq.Seq, why mq.Removal) 
 }
 
 func parseRemove(b []byte) (r Range, why mq.Removal, err error) {
-	// A duplicate never had a seq, so none can be removed as one.
+	// mq.Duplicate is not a valid reason here, because a duplicate is dropped before it is assigned a seq.
 	if len(b) == 0 || !mq.Removal(b[0]).Valid() || mq.Removal(b[0]) == mq.Duplicate {
 		return r, 0, errors.New("removal is malformed")
 	}
@@ -131,7 +131,7 @@ func (q *Queue) appendRemoved(dst []byte) []byte {
 	return dst
 }
 
-// restoreRemoved returns nil if b is malformed.
+// restoreRemoved reads the output of appendRemoved. It returns the rest of b, or nil if b is malformed.
 func (q *Queue) restoreRemoved(b []byte) []byte {
 	n, b := uvarint(b)
 	if n > uint64(len(mq.Removals{})) {

@@ -8,13 +8,13 @@ import (
 )
 
 // AppendReturn appends the return counts of messages of q, in ascending seq order. The counts are totals, not
-// increments, so any leader may propose them again and the part needs no fencing.
+// increments, so the part is valid in any term and any leader may propose it again.
 func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturn, q, returned)
 }
 
 // AppendReturnLater is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
-// Queue.Due). AppendReturn leaves it unchanged.
+// Queue.Due). AppendReturn leaves the due time unchanged.
 func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturnLater, q, returned)
 }

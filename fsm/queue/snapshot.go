@@ -54,8 +54,8 @@ const (
 	runBitmap = 2
 )
 
-// Limits that Restore enforces. seqMax keeps seqs from overflowing. chunksMax (1 GiB of chunks) bounds the
-// memory that a few bytes can demand.
+// Limits that Restore enforces. seqMax keeps seqs from overflowing. chunksMax (1 GiB of chunks) keeps a few
+// bytes of input from allocating unbounded memory.
 const (
 	seqMax    = 1 << 62
 	chunksMax = 1 << 26
@@ -376,7 +376,7 @@ func (q *Queue) restoreRun(n, kind uint64, b []byte) []byte {
 			c.live = c.bitmap.count(&all)
 		case runDead:
 			if first|(chunkSeqs-1) > q.lastSeq {
-				c.bitmap = new(bitmap) // incomplete: nil would mean full with the next push
+				c.bitmap = new(bitmap) // without a bitmap, the next push would make the chunk's settled seqs live
 			}
 		}
 		q.chunks = append(q.chunks, c)

@@ -146,8 +146,9 @@ func (s *State) admitBatch(o Origin) (Result, *node) {
 	return r, nil
 }
 
-// applyOps applies the operations of a batch from n. It returns the messages that came from a fenced sender
-// or lacked parts. They are reported as refused, so that the sender does not settle the originals.
+// applyOps applies the operations of a batch from n. It returns the messages that were refused, for example
+// because their sender is outdated or some of their parts are missing. The sender then knows not to
+// acknowledge these messages at their source.
 func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
 	message, before := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
@@ -220,7 +221,8 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 	return false
 }
 
-// deduplicate decides whether a message enters q. The results are as for admit.
+// deduplicate decides whether a message enters q. If neither admitted nor refused is set, the message is a
+// duplicate.
 func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury bool, fx *Effects) (admitted, refused bool) {
 	if guard.identity != nil || guard.hasClaim() {
 		s.startCounting()
@@ -246,7 +248,7 @@ func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury
 	}
 	if !admitted {
 		fx.Filtered++
-		if !q.alreadyAccepted(guard) { // the user's deduplication, not a retry
+		if !q.alreadyAccepted(guard) { // dropped by the user's deduplication, not as an internal retry
 			s.countRemoved(q, mq.Duplicate, 1, fx)
 		}
 	}

@@ -35,8 +35,9 @@ type Window struct {
 	Key       Key // of the message
 	// Term is the term in which the source's leader sent the message, or 0. A window refuses terms below the
 	// highest that it has seen, because a deposed leader's message may arrive after its key was evicted. If
-	// Keys is 0 it also refuses the same term again: a backup uses its messages' positions as terms. No build
-	// sent such windows before LevelBackups, so older logs replay unchanged.
+	// Keys is 0, the window also refuses a repetition of the highest term. Restoring a backup relies on that:
+	// it uses each message's position as its Term. No build sent such windows before LevelBackups, so older
+	// logs replay unchanged.
 	Term uint64
 }
 
@@ -175,10 +176,10 @@ func (q *Queue) window(id uint64) *window {
 	return nil
 }
 
-// admit reports whether a deduplicated message may enter the queue as seq, and if so records its keys. A
-// buried message bypasses OwnWindow, but the other windows still apply, so that a second copy is not
-// dead-lettered again. late means that the message is refused for a stale term, and that it is unknown
-// whether the queue accepted it before.
+// admit reports whether a deduplicated message may enter the queue as seq, and if so records its keys. bury
+// means that the message is enqueued only to be dead-lettered. It then bypasses OwnWindow, but the other
+// windows still apply, so that a second copy is not dead-lettered again. stale means that the message is
+// refused because of an outdated term; whether the queue accepted it earlier is then unknown.
 func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale bool) {
 	for b := o.windows; len(b) > 0; {
 		var want Window
@@ -220,14 +221,15 @@ func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale b
 	return true, false
 }
 
-// keepsKeyOfBuried reports whether a window keeps the key of a buried message. The message is
-// refused, so the user's deduplication must let its retry in. A source group's window, which has a
-// term, keeps the key: the message goes on as a dead letter, and its source must not repeat it.
+// keepsKeyOfBuried reports whether w records the key of a message that is enqueued only to be dead-lettered.
+// The publisher is told that the message was refused, so a window for the user's deduplication must accept
+// the retry. The window of a source group, which has a term, does record the key, because a repeated message
+// would be dead-lettered twice.
 func (o *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
 	return w.ID != OwnWindow && !o.hasClaim() && (w.Term != 0 || !o.keyless)
 }
 
-// Claimed reports whether a link sends the message of an operation, with an mq.Claim.
+// Claimed reports whether the operation's message was published by a link with an mq.Claim.
 func (op *Op) Claimed() bool { return op.guard != nil && op.guard.hasClaim() }
 
 // AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from

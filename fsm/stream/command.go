@@ -46,8 +46,9 @@ func StoreOffset(name string, offset uint64) mq.Content {
 	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandStoreOffset), name), offset)
 }
 
-// RaiseOffset is StoreOffset for a consumer's progress. It does not lower an offset, unless that is beyond
-// the end of the stream, so a late store of a former consumer cannot rewind its successor.
+// RaiseOffset is like StoreOffset, but for a consumer's progress. It lowers a stored offset only if that
+// offset is beyond the end of the stream. A delayed command from a former consumer therefore cannot rewind
+// the current consumer.
 func RaiseOffset(name string, offset uint64) mq.Content {
 	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandRaiseOffset), name), offset)
 }

@@ -9,7 +9,7 @@ import (
 type Imported struct {
 	Source uint64 // identifies the backup, and the stream in it
 	Steps  uint64 // the number of parts imported
-	Next   uint64 // the stream's next offset after the last of them
+	Next   uint64 // the stream's next offset after the last imported part
 }
 
 // Import returns the command that restores one part of a source, reusing buf. A stream ignores the command
@@ -22,13 +22,14 @@ func Import(buf []byte, source uint64, p Part) mq.Content {
 func (st *Stream) Imported() Imported { return st.imported }
 
 // Admits reports whether a stream with this progress and the given next offset can import more parts of
-// source. That requires that all of its messages came from source. Retention does not affect the result.
+// source. It can only if all messages of the stream came from source. Retention does not affect the result.
 func (i Imported) Admits(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }
 
-// importPart applies a part if it is the next step. Steps therefore proves that every earlier part is in the
-// stream, once and at its original offsets, despite retries, losses and concurrent publishes.
+// importPart applies a part only if it is the next step. Imported.Steps therefore proves that every earlier
+// part is in the stream, once and at its original offsets, despite retries, lost commands and concurrent
+// publishes.
 func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	if !st.imported.Admits(source, st.next) || p.Step != st.imported.Steps {
 		return
@@ -53,8 +54,8 @@ func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {
 	return true
 }
 
-// importName does not overwrite an offset that a reader has stored meanwhile, because the backup's offset
-// could skip messages.
+// importName imports a publishing ID or a stored offset. It does not overwrite an offset that a consumer has
+// stored meanwhile, because the backup's offset could make that consumer skip messages.
 func (st *Stream) importName(kind byte, name string, value uint64) {
 	if kind == namePublisher {
 		st.publishers.put(name, value)

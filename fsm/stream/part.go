@@ -36,7 +36,7 @@ const (
 	// PartBytesMax keeps the command that imports a part within the limit of the log. A chunk with the
 	// largest message is smaller.
 	PartBytesMax = queue.WholeBytesMax - 1<<10
-	// importedValueMax bounds imported offsets and times, so that later ones cannot overflow.
+	// importedValueMax limits imported offsets and times, so that those of later messages cannot overflow.
 	importedValueMax = 1 << 62
 )
 
@@ -72,8 +72,8 @@ func ParsePart(b []byte) (Part, error) {
 	return Part{}, errPart
 }
 
-// isValidChunk verifies the checksums, and the invariants that readers assume of a chunk with valid
-// checksums.
+// isValidChunk reports whether b is a chunk with valid checksums and a header that matches its entries.
+// Readers rely on the latter without checking it.
 func isValidChunk(b []byte) bool {
 	c, rest, err := chunk.Parse(b)
 	if err != nil || len(rest) > 0 {

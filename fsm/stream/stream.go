@@ -13,17 +13,17 @@ import (
 const (
 	// chunkBytes is the maximum size of a chunk's entries, unless it has only one.
 	chunkBytes = 512 << 10
-	// firstChunkEntries is the maximum number of entries in a stream's first chunk. Later chunks may double
-	// the stream's length, much as RabbitMQ's do, so that credit and the offset "last" can also divide a
-	// short stream.
+	// firstChunkEntries is the maximum number of entries in a stream's first chunk. Each later chunk may hold
+	// as many entries as precede it, much as in RabbitMQ. Even a short stream thus has several chunks, which
+	// matters because consumer credit and the offset "last" both work in whole chunks.
 	firstChunkEntries = 64
-	// markBytes is the minimum distance between two marks of a segment.
+	// markBytes is the minimum distance between two marks, the entries of a segment's sparse index.
 	markBytes = 1 << 20
 	// segmentDivisor keeps the number of files logarithmic in a stream's size: a segment is not sealed before
 	// it holds 1/segmentDivisor of the stream.
 	segmentDivisor = 64
-	// manyFilesDivisor replaces it once the group has manyFiles files, because every snapshot links all of
-	// them.
+	// manyFilesDivisor replaces segmentDivisor once the group has manyFiles files. This slows the growth of
+	// their number, because every snapshot links all files.
 	manyFilesDivisor = 2
 	manyFiles        = 16 << 10
 )
@@ -51,7 +51,7 @@ type Stream struct {
 	group      *State
 	id         mq.QueueID
 	config     Config
-	next       uint64       // offset
+	next       uint64       // the offset of the next message
 	lastChunk  uint64       // the first offset of the last chunk
 	segments   []Segment    // all but the last are sealed
 	marks      []chunk.Mark // of the last segment
@@ -61,8 +61,8 @@ type Stream struct {
 	imported   Imported
 
 	// The open chunk, to which messages of the same log entry are appended. It is not part of the state.
-	openIndex uint64 // of that entry
-	openWrite int    // in Effects.Writes
+	openIndex uint64 // index of that log entry
+	openWrite int    // index of the chunk in Effects.Writes
 }
 
 // Config returns the stream's settings.
