@@ -16,9 +16,9 @@ import (
 const (
 	// FromEnv overrides the revision to upgrade from.
 	FromEnv = "FROM"
-	// landedFile names the last released revision, and make landed renews it.
+	// releasedRevisionFile names the last released revision, and make landed renews it.
 	// A tag or a branch would not do: a clone may have neither.
-	landedFile = "test/faults/upgrade/testdata/landed"
+	releasedRevisionFile = "test/faults/upgrade/testdata/landed"
 )
 
 // BaseRevision returns the revision to upgrade from.
@@ -27,7 +27,7 @@ func BaseRevision(t testing.TB) string {
 	if rev := os.Getenv(FromEnv); rev != "" {
 		return rev
 	}
-	b, err := os.ReadFile(filepath.Join(doctest.Root(t), landedFile))
+	b, err := os.ReadFile(filepath.Join(doctest.Root(t), releasedRevisionFile))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -147,13 +147,13 @@ func (f Fault) String() string {
 	return s
 }
 
-// groupsDrawn is a multiple of the usual numbers of groups, so that each is equally likely.
-const groupsDrawn = 12
+// groupIndexRange is a multiple of the usual numbers of groups, so that each is equally likely.
+const groupIndexRange = 12
 
 // Draw returns a random fault of the given kind for a cluster of the given size. Most faults last between 50
 // ms and 4 s, and some up to 10 s.
 func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
-	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawLasts(rnd)}
+	f := Fault{Kind: kind, Node: rnd.IntN(max(1, nodes)), Lasts: drawDuration(rnd)}
 	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
 		f.Peer = (f.Node + 1 + rnd.IntN(nodes-1)) % nodes
 	}
@@ -185,7 +185,7 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 			f.Amount = logUniform(rnd, 5*time.Millisecond, 500*time.Millisecond)
 		}
 		if kind == LagGroup {
-			f.Group, f.All = rnd.IntN(groupsDrawn), coin()
+			f.Group, f.All = rnd.IntN(groupIndexRange), coin()
 		}
 	case RestartLagging:
 		f.Lasts += time.Second
@@ -202,7 +202,7 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	return f
 }
 
-func drawLasts(rnd *rand.Rand) time.Duration {
+func drawDuration(rnd *rand.Rand) time.Duration {
 	switch n := rnd.IntN(8); {
 	case n == 0:
 		return logUniform(rnd, 4*time.Second, 10*time.Second)

@@ -19,7 +19,7 @@ const maxRefusalDelay = 10 * time.Second
 // order and priority are respected. kept reports whether the ack of a delivery must have been durable by the
 // time of a later delivery. Queues that are not in flows are treated as plain queues. The caller must hold
 // Mu.
-func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delivery) bool) {
+func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redelivery *Delivery) bool) {
 	for _, m := range j.Messages {
 		slices.SortStableFunc(m.Deliveries, func(a, b *Delivery) int { return a.At.Compare(b.At) })
 		if !m.Confirmed.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
@@ -27,7 +27,7 @@ func (j *Journal) Check(flows []Flow, kept func(m *Message, acked, again *Delive
 		}
 		j.checkSent(m)
 		j.checkRedelivered(m)
-		j.checkAcks(m, kept)
+		j.checkAcks(m, ackDurable)
 	}
 	j.checkPriority()
 	unsorted := map[string]bool{}
@@ -46,21 +46,21 @@ const alternationWindow = 300 * time.Millisecond
 // checkSingleActive reports consumers of a single-active-consumer queue that receive messages alternately.
 // Late deliveries are ignored, because they were sent while their consumer was still active.
 func (j *Journal) checkSingleActive(queue string) {
-	var got []*Delivery
+	var deliveries []*Delivery
 	for _, m := range j.Messages {
 		if m.Queue == queue {
-			got = append(got, m.Deliveries...)
+			deliveries = append(deliveries, m.Deliveries...)
 		}
 	}
-	got = slices.DeleteFunc(got, j.late)
-	slices.SortFunc(got, func(a, b *Delivery) int { return a.At.Compare(b.At) })
-	for i, d := range got {
-		if i < 2 || got[i-1].Consumer == d.Consumer {
+	deliveries = slices.DeleteFunc(deliveries, j.isLate)
+	slices.SortFunc(deliveries, func(a, b *Delivery) int { return a.At.Compare(b.At) })
+	for i, d := range deliveries {
+		if i < 2 || deliveries[i-1].Consumer == d.Consumer {
 			continue
 		}
-		for k := i - 2; k >= 0 && d.At.Sub(got[k].At) < alternationWindow; k-- {
-			if got[k].Consumer == d.Consumer {
-				j.AddViolationLocked("one consumer is active", "%s and %s at %s", d.Consumer, got[i-1].Consumer, FormatTime(d.At))
+		for k := i - 2; k >= 0 && d.At.Sub(deliveries[k].At) < alternationWindow; k-- {
+			if deliveries[k].Consumer == d.Consumer {
+				j.AddViolationLocked("one consumer is active", "%s and %s at %s", d.Consumer, deliveries[i-1].Consumer, FormatTime(d.At))
 				return
 			}
 		}
@@ -105,30 +105,30 @@ func (j *Journal) checkPriority() {
 }
 
 func (j *Journal) checkRedelivered(m *Message) {
-	first := 0
+	unflagged := 0
 	for i, d := range m.Deliveries {
 		if d.Redelivered {
 			continue
 		}
-		first++
-		if first > 1 || i > 0 && d.At.After(m.Deliveries[i-1].At.Add(OrderingTolerance)) && !j.late(d) {
+		unflagged++
+		if unflagged > 1 || i > 0 && d.At.After(m.Deliveries[i-1].At.Add(OrderingTolerance)) && !j.isLate(d) {
 			j.AddViolationLocked("redelivered tells the truth", "%v", m)
 			return
 		}
 	}
 }
 
-func (j *Journal) late(d *Delivery) bool { return j.Late != nil && j.Late(d) }
+func (j *Journal) isLate(d *Delivery) bool { return j.Late != nil && j.Late(d) }
 
 // checkAcks reports messages that were redelivered after an ack. Acks are not confirmed, so kept decides
 // whether an ack must have been durable.
-func (j *Journal) checkAcks(m *Message, kept func(m *Message, acked, again *Delivery) bool) {
-	for i, again := range m.Deliveries {
-		if j.late(again) {
+func (j *Journal) checkAcks(m *Message, ackDurable func(m *Message, acked, redelivery *Delivery) bool) {
+	for i, redelivery := range m.Deliveries {
+		if j.isLate(redelivery) {
 			continue
 		}
 		for _, d := range m.Deliveries[:i] {
-			if !d.Acked.IsZero() && again.At.After(d.Acked) && kept(m, d, again) {
+			if !d.Acked.IsZero() && redelivery.At.After(d.Acked) && ackDurable(m, d, redelivery) {
 				j.AddViolationLocked("an ack is not undone", "%v", m)
 				return
 			}
@@ -153,15 +153,15 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 			if m.Publisher == "" || unsorted[m.Queue] {
 				continue
 			}
-			by := publisher{m.Publisher, m.Priority}
-			in := session{by, m.Session}
-			before := last[in]
-			last[in] = m
+			publisherKey := publisher{m.Publisher, m.Priority}
+			sessionKey := session{publisherKey, m.Session}
+			before := last[sessionKey]
+			last[sessionKey] = m
 			if !m.Confirmed.IsZero() {
-				if c := confirmed[by]; c != nil && (before == nil || c.Number > before.Number) {
+				if c := confirmed[publisherKey]; c != nil && (before == nil || c.Number > before.Number) {
 					before = c
 				}
-				confirmed[by] = m
+				confirmed[publisherKey] = m
 			}
 			if before != nil && m.Number < before.Number {
 				j.AddViolationLocked("publish order is preserved", "%s got %v after %v", consumer, m, before)
@@ -174,22 +174,22 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 const maxViolationsShown = 4
 
 // Report fails the test for each violated guarantee and returns their number. The caller must hold Mu.
-func (j *Journal) Report(t testing.TB) (broken int) {
+func (j *Journal) Report(t testing.TB) (violated int) {
 	t.Helper()
-	byPromise := map[string][]string{}
-	var promises []string
+	byGuarantee := map[string][]string{}
+	var guarantees []string
 	for _, b := range j.Violations {
-		if byPromise[b.Guarantee] == nil {
-			promises = append(promises, b.Guarantee)
+		if byGuarantee[b.Guarantee] == nil {
+			guarantees = append(guarantees, b.Guarantee)
 		}
-		byPromise[b.Guarantee] = append(byPromise[b.Guarantee], b.What)
+		byGuarantee[b.Guarantee] = append(byGuarantee[b.Guarantee], b.What)
 	}
-	slices.Sort(promises)
-	for _, promise := range promises {
-		cases := byPromise[promise]
-		t.Errorf("VIOLATION of %q, %d times:\n  %s", promise, len(cases), strings.Join(cases[:min(maxViolationsShown, len(cases))], "\n  "))
+	slices.Sort(guarantees)
+	for _, guarantee := range guarantees {
+		cases := byGuarantee[guarantee]
+		t.Errorf("VIOLATION of %q, %d times:\n  %s", guarantee, len(cases), strings.Join(cases[:min(maxViolationsShown, len(cases))], "\n  "))
 	}
-	return len(promises)
+	return len(guarantees)
 }
 
 // Confirmed returns the number of confirmed messages. The caller must hold Mu.

@@ -19,7 +19,7 @@ func (w *Workload) consume(node int, f Flow) {
 	rnd := w.newRand("c"+f.Queue, node)
 	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Session) error {
 		if f.Get {
-			return g.getAll(f)
+			return g.pollQueue(f)
 		}
 		if err := g.Channel.Qos(f.Prefetch, 0, false); err != nil {
 			return err
@@ -77,16 +77,16 @@ func (g *Session) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Ra
 	settle()
 }
 
-// getAll polls the flow's queue with basic.get.
-func (g *Session) getAll(f Flow) error {
+// pollQueue polls the flow's queue with basic.get.
+func (g *Session) pollQueue(f Flow) error {
 	for g.w.consuming.Err() == nil {
-		asked := time.Now()
+		requested := time.Now()
 		d, ok, err := g.Channel.Get(g.w.Prefix+f.Queue, false)
 		if err != nil {
 			return fmt.Errorf("get: %w", err)
 		}
 		if ok {
-			got := &Delivery{At: time.Now(), Requested: asked, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
+			got := &Delivery{At: time.Now(), Requested: requested, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
 			g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), got)
 			if err := g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }); err != nil {
 				return fmt.Errorf("ack: %w", err)

@@ -82,7 +82,7 @@ func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 			case end.IsZero():
 				end = time.Now().Add(exclusiveDrainTimeout)
 			default:
-				if last := time.Now().After(end); !g.checkMissing(messages, last) || last {
+				if final := time.Now().After(end); !g.checkMissing(messages, final) || final {
 					return nil
 				}
 			}
@@ -92,13 +92,13 @@ func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 
 // checkMissing reports whether a guaranteed message has not been delivered. If last is set, it records a
 // violation.
-func (g *Session) checkMissing(messages []*echoMessage, last bool) bool {
+func (g *Session) checkMissing(messages []*echoMessage, final bool) bool {
 	for i, m := range messages {
 		// A node that was in a minority for long may have refused messages until it recovered.
 		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sent.Add(-recoveryTime), time.Now()) {
 			continue
 		}
-		if last {
+		if final {
 			g.w.AddViolation("exclusive queues keep working", "%s: message %d of %d never delivered; confirmed: %v", g, i, len(messages), m.confirm.Acked())
 		}
 		return true

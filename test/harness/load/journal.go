@@ -103,15 +103,15 @@ func NewJournal() *Journal {
 }
 
 // AddViolation records a violation with the current time.
-func (j *Journal) AddViolation(promise, format string, args ...any) {
+func (j *Journal) AddViolation(guarantee, format string, args ...any) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
-	j.AddViolationLocked(promise, "%s", FormatTime(time.Now())+" "+fmt.Sprintf(format, args...))
+	j.AddViolationLocked(guarantee, "%s", FormatTime(time.Now())+" "+fmt.Sprintf(format, args...))
 }
 
 // AddViolationLocked records a violation. The caller must hold Mu.
-func (j *Journal) AddViolationLocked(promise, format string, args ...any) {
-	j.Violations = append(j.Violations, Violation{promise, fmt.Sprintf(format, args...)})
+func (j *Journal) AddViolationLocked(guarantee, format string, args ...any) {
+	j.Violations = append(j.Violations, Violation{guarantee, fmt.Sprintf(format, args...)})
 }
 
 // RecordPublish records a message before it is sent. If another publisher has sent the same ID, it returns
@@ -147,7 +147,7 @@ func (j *Journal) recordReturn(id string) {
 }
 
 // RecordDelivery records a delivery of message id. base is the consumer's name without the session number.
-func (j *Journal) RecordDelivery(id, queue, base string, d *Delivery) {
+func (j *Journal) RecordDelivery(id, queue, client string, d *Delivery) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	m := j.Messages[id]
@@ -160,22 +160,22 @@ func (j *Journal) RecordDelivery(id, queue, base string, d *Delivery) {
 	if !d.Redelivered {
 		j.First[d.Consumer] = append(j.First[d.Consumer], m)
 	}
-	j.recordActivity(base, d.Node, queue, d.At)
+	j.recordActivity(client, d.Node, queue, d.At)
 }
 
 // recordEmpty records a basic.get-empty response.
-func (j *Journal) recordEmpty(base string, node int, queue string) {
+func (j *Journal) recordEmpty(client string, node int, queue string) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
-	j.recordActivity(base, node, queue, time.Now())
+	j.recordActivity(client, node, queue, time.Now())
 }
 
 // recordActivity records a response from a consumer's queue. The caller must hold Mu.
-func (j *Journal) recordActivity(base string, node int, queue string, at time.Time) {
-	if last, ok := j.Last[base]; ok && at.Sub(last) > SilenceMin {
-		j.Silences = append(j.Silences, Silence{base, node, queue, last, at})
+func (j *Journal) recordActivity(client string, node int, queue string, at time.Time) {
+	if last, ok := j.Last[client]; ok && at.Sub(last) > SilenceMin {
+		j.Silences = append(j.Silences, Silence{client, node, queue, last, at})
 	}
-	j.Last[base] = at
+	j.Last[client] = at
 }
 
 // SilenceMin is the shortest interval without deliveries that is recorded.

@@ -24,7 +24,7 @@ func (w *Workload) publish(node int, f Flow) {
 	number := 0
 	w.runClient(w.publishing, "p"+f.Queue, node, func(g *Session) error {
 		if f.Tx {
-			return g.transactAll(f, &number, rnd)
+			return g.publishTransactions(f, &number, rnd)
 		}
 		if err := g.Channel.Confirm(false); err != nil {
 			return err
@@ -55,13 +55,13 @@ func (g *Session) pace(f Flow, rnd *rand.Rand) {
 
 // startConfirmTimer closes the session unless stop is called within confirmTimeout.
 func (g *Session) startConfirmTimer() (stop func()) {
-	late := time.AfterFunc(confirmTimeout, func() {
+	timer := time.AfterFunc(confirmTimeout, func() {
 		if g.serviceGuaranteed() { // a node with a full disk may stop accepting messages
 			g.w.AddViolation("every publish is acked or nacked", "%v has waited %v for confirms", g, confirmTimeout)
 		}
 		g.Close()
 	})
-	return func() { late.Stop() }
+	return func() { timer.Stop() }
 }
 
 func (g *Session) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {

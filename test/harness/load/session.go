@@ -25,7 +25,7 @@ type Session struct {
 	Channel *amqp091.Channel
 
 	w        *Workload
-	base     string // client name without the node and session number
+	name     string // client name without the node and session number
 	session  int
 	node     int
 	conn     *amqp091.Connection
@@ -34,15 +34,15 @@ type Session struct {
 }
 
 // String returns the client name, node and session number.
-func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.base, g.node, g.session) }
+func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.node, g.session) }
 
 // clientName returns the name that is shared by all sessions of the client.
-func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.base, g.node) }
+func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.node) }
 
 // runClient calls use with a new session, and reconnects whenever it returns, until ctx is done.
 func (w *Workload) runClient(ctx context.Context, name string, node int, use func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
-		g := &Session{w: w, base: name, session: count, node: node}
+		g := &Session{w: w, name: name, session: count, node: node}
 		if err := g.connect(); err == nil {
 			if err := use(g); err != nil && g.alive() {
 				w.t.Logf("%s %s: %v", FormatTime(time.Now()), g, err)

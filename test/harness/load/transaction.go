@@ -12,8 +12,8 @@ const (
 	rollbackProbability = 0.2
 )
 
-// transactAll publishes in transactions until publishing ends.
-func (g *Session) transactAll(f Flow, number *int, rnd *rand.Rand) error {
+// publishTransactions publishes in transactions until publishing ends.
+func (g *Session) publishTransactions(f Flow, number *int, rnd *rand.Rand) error {
 	if err := g.Channel.Tx(); err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (g *Session) transact(f Flow, number *int, rnd *rand.Rand) error {
 
 // pendingAck is a delivery that has not been acknowledged yet.
 type pendingAck struct {
-	got *Delivery
-	d   amqp091.Delivery
+	record *Delivery
+	d      amqp091.Delivery
 }
 
 // commitAll acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
@@ -78,7 +78,7 @@ func (g *Session) commitAll(deliveries <-chan pendingAck) {
 		}
 		g.w.Mu.Lock()
 		for _, t := range all {
-			t.got.Acked, t.got.Committed = time.Now(), true
+			t.record.Acked, t.record.Committed = time.Now(), true
 		}
 		g.w.Mu.Unlock()
 	}

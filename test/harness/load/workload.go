@@ -98,7 +98,7 @@ func (w *Workload) StopConsuming() {
 
 // OpenSession opens an extra connection to a node. Its closing is never a violation.
 func (w *Workload) OpenSession(node int, name string) (*Session, error) {
-	g := &Session{w: w, base: name, node: node}
+	g := &Session{w: w, name: name, node: node}
 	g.closing.Store(true)
 	return g, g.connect()
 }

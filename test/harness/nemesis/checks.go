@@ -23,7 +23,7 @@ const (
 func (r *Run) check() {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
-	r.Check(r.flows, r.ackKept)
+	r.Check(r.flows, r.ackMustBeDurable)
 	for _, m := range r.Messages {
 		r.checkConfirm(m)
 	}
@@ -51,8 +51,8 @@ func (r *Run) checkConfirm(m *load.Message) {
 		r.AddViolationLocked("a minority confirms nothing", "%v", m)
 	}
 	if !m.Rejected.IsZero() && !m.Limited {
-		late, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
-		if m.Rejected.Sub(m.Sent) > outageSteps*late && record.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*late), m.Sent.Add(rejectAfter)) {
+		latency, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
+		if m.Rejected.Sub(m.Sent) > outageSteps*latency && record.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*latency), m.Sent.Add(rejectAfter)) {
 			r.AddViolationLocked("a majority serves its clients", "rejected: %v", m)
 		}
 	}
@@ -60,7 +60,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 
 // votesMoved reports whether the votes of dead nodes may have moved to the nodes that confirmed m.
 func (r *Run) votesMoved(m *load.Message) (moved bool) {
-	if r.kind.moves > 0 {
+	if r.kind.replicasMoveFromNodes > 0 {
 		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
 	}
 	return moved
@@ -72,23 +72,23 @@ func (r *Run) replicasOf(m *load.Message) []int {
 	return r.replicas[queue]
 }
 
-// ackKept reports whether the ack of d must have been durable before the redelivery again. That holds if no
+// ackMustBeDurable reports whether the ack of d must have been durable before the redelivery again. That holds if no
 // fault was active when the ack was sent, or if no fault affected the node or its path to the queue and the
 // ack had time to arrive. A committed ack survives any fault.
-func (r *Run) ackKept(m *load.Message, d, again *load.Delivery) bool {
+func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bool {
 	if d.Committed {
-		return r.arrived(d.Acked, again.At, 1)
+		return r.mustHaveArrived(d.Acked, redelivery.At, 1)
 	}
-	faultFree := d.Acked.Before(r.fault.from.Add(-settleTime/2)) || d.Acked.After(r.healed.Add(settleTime)) &&
-		(r.restart.IsZero() || d.Acked.Before(r.restart.Add(-settleTime/2)))
-	untouched := r.history.Served(d.Node, r.replicas[m.Queue], r.fault.from, again.At) && r.history.During(d.Node, r.fault.from, again.At)&past.Lossy == 0
-	return faultFree || untouched && r.arrived(d.Acked, again.At, outageSteps)
+	faultFree := d.Acked.Before(r.fault.from.Add(-settleTime/2)) || d.Acked.After(r.healedAt.Add(settleTime)) &&
+		(r.restartedAt.IsZero() || d.Acked.Before(r.restartedAt.Add(-settleTime/2)))
+	untouched := r.history.Served(d.Node, r.replicas[m.Queue], r.fault.from, redelivery.At) && r.history.During(d.Node, r.fault.from, redelivery.At)&past.Lossy == 0
+	return faultFree || untouched && r.mustHaveArrived(d.Acked, redelivery.At, outageSteps)
 }
 
-// arrived reports whether a message sent at sent must have arrived by then, over the given number of steps.
-func (r *Run) arrived(sent, then time.Time, steps time.Duration) bool {
-	late, _ := r.machine.lateness(span{sent, then})
-	return then.Sub(sent) > ackTransit+steps*late
+// mustHaveArrived reports whether a message sent at sent must have arrived by then, over the given number of steps.
+func (r *Run) mustHaveArrived(sent, deadline time.Time, steps time.Duration) bool {
+	latency, _ := r.machine.lateness(span{sent, deadline})
+	return deadline.Sub(sent) > ackTransit+steps*latency
 }
 
 // checkLimits reports queues that exceed their length limit. Requeued messages may exceed it.

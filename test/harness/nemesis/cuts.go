@@ -53,7 +53,7 @@ func brokenLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	}
 }
 
-func oneWay(r *Run, rnd *rand.Rand) {
+func cutOneDirection(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
 	r.Pause(randDuration(rnd, 7000, 14000))
@@ -89,8 +89,8 @@ func lossyLinks(r *Run, rnd *rand.Rand) {
 	r.Pause(10 * time.Second)
 }
 
-// rotation cuts off one node after another.
-func rotation(r *Run, rnd *rand.Rand) {
+// isolateInTurn cuts off one node after another.
+func isolateInTurn(r *Run, rnd *rand.Rand) {
 	for range 4 {
 		x, _, _ := r.pickNodes(rnd)
 		r.setOnly("isolate one node", randCut(rnd), r.Around(x)...)
@@ -98,8 +98,8 @@ func rotation(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// swap isolates one node, then isolates another instead.
-func swap(r *Run, rnd *rand.Rand) {
+// swapIsolatedNode isolates one node, then isolates another instead.
+func swapIsolatedNode(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 3000, 6000))
@@ -137,8 +137,8 @@ func briefRejects(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// firewall repeatedly makes one node reject packets from another. Every node always reaches a majority.
-func firewall(r *Run, rnd *rand.Rand) {
+// rejectOneDirection repeatedly makes one node reject packets from another. Every node always reaches a majority.
+func rejectOneDirection(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		x, y, _ := r.pickNodes(rnd)
 		r.Set("one direction", Refused, r.linksOf(fault.OneWay, x, y)...)
@@ -148,8 +148,8 @@ func firewall(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// lostClients cuts clients off from one node, which closes their connections after missed heartbeats.
-func lostClients(r *Run, rnd *rand.Rand) {
+// cutOffClients cuts clients off from one node, which closes their connections after missed heartbeats.
+func cutOffClients(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Set("clients and one node", Dropped, Both(Clients, x)...)
 	r.Pause(randDuration(rnd, 1000, 12000))
@@ -177,7 +177,7 @@ func joinPartitioned(r *Run, rnd *rand.Rand) {
 }
 
 // pickSides splits the nodes at random into two nodes and the rest.
-func (r *Run) pickSides(rnd *rand.Rand) (few, many []int) {
+func (r *Run) pickSides(rnd *rand.Rand) (minority, majority []int) {
 	order := rnd.Perm(r.n)
 	for i := range order {
 		order[i]++
@@ -187,16 +187,16 @@ func (r *Run) pickSides(rnd *rand.Rand) (few, many []int) {
 
 // halves cuts two nodes off from the others.
 func halves(r *Run, rnd *rand.Rand) {
-	few, many := r.pickSides(rnd)
-	r.Set("two sides", Dropped, Between(few, many)...)
+	minority, majority := r.pickSides(rnd)
+	r.Set("two sides", Dropped, Between(minority, majority)...)
 	r.Pause(randDuration(rnd, 7000, 13000))
 }
 
 // bridgedHalves partitions the cluster except for one node that reaches both sides. Every node reaches a
 // majority.
 func bridgedHalves(r *Run, rnd *rand.Rand) {
-	few, many := r.pickSides(rnd)
-	r.Set("two sides and a bridge", randCut(rnd), Between(few, many[1:])...)
+	minority, majority := r.pickSides(rnd)
+	r.Set("two sides and a bridge", randCut(rnd), Between(minority, majority[1:])...)
 	r.Pause(randDuration(rnd, 8000, 14000))
 }
 

@@ -31,9 +31,9 @@ func (r *Run) fillDisk(node int) {
 // allFullDuration is how long all disks stay full. Clients keep publishing and are refused.
 const allFullDuration = 3 * time.Second
 
-// fullLogs fills the log disk of a queue leader, then of all nodes, and frees the space again. No disk alarm
+// fillLogDisks fills the log disk of a queue leader, then of all nodes, and frees the space again. No disk alarm
 // intervenes, so appends fail.
-func fullLogs(r *Run, _ *rand.Rand) {
+func fillLogDisks(r *Run, _ *rand.Rand) {
 	leader := r.Cluster.Leader(1, r.Prefix+"bulk")
 	r.fillDisk(leader)
 	r.awaitService("one disk is full")
@@ -55,11 +55,11 @@ func fullLogs(r *Run, _ *rand.Rand) {
 	r.awaitService("all disks have free space again")
 }
 
-// damage corrupts the metadata of a killed node, which must then be rebuilt from the other nodes.
-func damage(r *Run, rnd *rand.Rand) {
+// corruptMetadata corrupts the metadata of a killed node, which must then be rebuilt from the other nodes.
+func corruptMetadata(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Kill(x)
-	r.rebuilt = true
+	r.rebuildExpected = true
 	Damage(r.t, r.Cluster.Node(x), r.Prefix+"A")
 	maybeNetworkFault(r, rnd)
 	r.nodes[x] = past.Joining

@@ -89,7 +89,7 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 	n := newNetwork(t, 2)
 	between, client := n.echoTo(2, 1), n.echoTo(Clients, 2)
 	for i := 1; i <= 2; i++ {
-		w, err := n.addWire(i, delay{least: hopDelay})
+		w, err := n.addWire(i, delay{base: hopDelay})
 		if err != nil {
 			t.Skipf("no delays on this machine: %v", err)
 		}

@@ -19,15 +19,15 @@ type Kind struct {
 	run      func(*Run, *rand.Rand)
 	// heartbeat is the interval that clients request; 0 means the default.
 	heartbeat time.Duration
-	// clocks is set if the schedule skews clocks. Flows with expiry or delays are then omitted.
-	clocks bool
-	// slow is set if the schedule delays links. Outage lengths are then not checked, because a busy machine
+	// skewsClocks is set if the schedule skews clocks. Flows with expiry or delays are then omitted.
+	skewsClocks bool
+	// delaysLinks is set if the schedule delays links. Outage lengths are then not checked, because a busy machine
 	// adds to the delay.
-	slow bool
-	// moves is the cluster size from which replicas move, so that their placement is unknown.
-	moves int
-	// older starts the nodes on the last released revision.
-	older bool
+	delaysLinks bool
+	// replicasMoveFromNodes is the cluster size from which replicas move, so that their placement is unknown.
+	replicasMoveFromNodes int
+	// startsOnRelease starts the nodes on the last released revision.
+	startsOnRelease bool
 	// disk is the subdirectory of each node to put on a small disk.
 	disk string
 	// Additional node settings and client flows.
@@ -46,15 +46,15 @@ func kinds() []Kind {
 		{Name: string(fault.Mute), nodesMin: 3, run: dropOutbound},
 		{Name: string(fault.CutPair), nodesMin: 3, run: brokenLink(Dropped, 7000, 14000)},
 		{Name: "pair-reject", nodesMin: 3, run: brokenLink(Refused, 7000, 14000)},
-		{Name: string(fault.OneWay), nodesMin: 3, run: oneWay},
+		{Name: string(fault.OneWay), nodesMin: 3, run: cutOneDirection},
 		{Name: "flap", nodesMin: 3, run: flapping},
 		{Name: "flap-pairs", nodesMin: 3, run: flappingLinks},
 		{Name: string(fault.LossyLinks), nodesMin: 3, run: lossyLinks},
-		{Name: "rotate", nodesMin: 3, run: rotation},
+		{Name: "rotate", nodesMin: 3, run: isolateInTurn},
 		{Name: "cut-kill-cut", nodesMin: 3, run: killIsolated},
 		{Name: "cut-kill-other", nodesMin: 3, run: killOther},
 		{Name: "cut-freeze-other", nodesMin: 3, run: freezeOther},
-		{Name: "swap", nodesMin: 3, run: swap},
+		{Name: "swap", nodesMin: 3, run: swapIsolatedNode},
 		{Name: string(fault.AllApart), nodesMin: 3, run: isolateAll},
 		{Name: "all-apart-kill", nodesMin: 3, run: killAllIsolated},
 		{Name: "pair-freeze-bridge", nodesMin: 3, run: freezeBridge},
@@ -63,30 +63,30 @@ func kinds() []Kind {
 		{Name: "long-pair", nodesMin: 3, run: brokenLink(Dropped, 40_000, 40_000)},
 		{Name: "short-reject", nodesMin: 3, run: brokenLink(Refused, 700, 700)},
 		{Name: "reject-storm", nodesMin: 3, run: briefRejects},
-		{Name: "reject-oneway", nodesMin: 3, run: firewall},
+		{Name: "reject-oneway", nodesMin: 3, run: rejectOneDirection},
 		{Name: "kill-two", nodesMin: 3, run: killTwo},
 		{Name: "long-isolate", nodesMin: 3, run: isolation(Dropped, 36_000, 36_000)},
 		{Name: "anything", nodesMin: 3, run: randomFaults},
-		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowLinks, slow: true},
-		{Name: "slow-isolate", nodesMin: 3, run: slowIsolation, slow: true},
-		{Name: "clocks-apart", nodesMin: 3, run: skewClocks, clocks: true},
-		{Name: "clock-jumps", nodesMin: 3, run: clockJumps, clocks: true},
-		{Name: "clients-cut", nodesMin: 3, run: lostClients, heartbeat: 4 * time.Second},
+		{Name: string(fault.SlowLinks), nodesMin: 3, run: slowLinks, delaysLinks: true},
+		{Name: "slow-isolate", nodesMin: 3, run: slowIsolation, delaysLinks: true},
+		{Name: "clocks-apart", nodesMin: 3, run: skewClocks, skewsClocks: true},
+		{Name: "clock-jumps", nodesMin: 3, run: clockJumps, skewsClocks: true},
+		{Name: "clients-cut", nodesMin: 3, run: cutOffClients, heartbeat: 4 * time.Second},
 		{Name: "join-cut", nodesMin: 3, run: joinDuringIsolation},
 		{Name: "join-apart", nodesMin: 3, run: joinPartitioned},
 		{Name: string(fault.Drain), nodesMin: 3, run: maintenance},
 		{Name: "rolling-restart", nodesMin: 3, run: rollingRestart, Long: true},
-		{Name: "shrink-join", nodesMin: 3, run: shrinkAndJoin, moves: 4, Long: true},
-		{Name: "lost-replaced", nodesMin: 3, run: replacement, moves: 4, Long: true},
-		{Name: "replicas-move", nodesMin: 3, run: movingReplicas, moves: 3, Long: true},
-		{Name: "operators", nodesMin: 3, run: operators, moves: 4, Long: true},
-		{Name: "upgrade", nodesMin: 3, run: upgrade, older: true, Long: true},
+		{Name: "shrink-join", nodesMin: 3, run: shrinkAndJoin, replicasMoveFromNodes: 4, Long: true},
+		{Name: "lost-replaced", nodesMin: 3, run: replaceLostNode, replicasMoveFromNodes: 4, Long: true},
+		{Name: "replicas-move", nodesMin: 3, run: movingReplicas, replicasMoveFromNodes: 3, Long: true},
+		{Name: "operators", nodesMin: 3, run: randomOperations, replicasMoveFromNodes: 4, Long: true},
+		{Name: "upgrade", nodesMin: 3, run: upgrade, startsOnRelease: true, Long: true},
 		{Name: "kill-in-turn", nodesMin: 3, run: killInTurn, Long: true},
 		{Name: "stop-in-turn", nodesMin: 3, run: stopInTurn, Long: true},
 		{Name: "freeze-leader", nodesMin: 3, run: freezeLeader},
-		{Name: "damage", nodesMin: 3, run: damage},
-		{Name: "full-logs", nodesMin: 3, run: fullLogs, disk: logDisk, flows: bulkFlows(), Long: true},
-		{Name: "full-logs-boltdb", nodesMin: 3, run: fullLogs, disk: wholeDisk, flows: bulkFlows(), Long: true,
+		{Name: "damage", nodesMin: 3, run: corruptMetadata},
+		{Name: "full-logs", nodesMin: 3, run: fillLogDisks, disk: logDisk, flows: bulkFlows(), Long: true},
+		{Name: "full-logs-boltdb", nodesMin: 3, run: fillLogDisks, disk: wholeDisk, flows: bulkFlows(), Long: true,
 			flags: []string{"--raft-log-store", "boltdb"}, env: []string{"WARREN_DISK_FREE_LIMIT=1"}},
 		{Name: "halves", nodesMin: 5, run: halves},
 		{Name: "halves-bridge", nodesMin: 5, run: bridgedHalves},

@@ -26,20 +26,20 @@ const (
 // latencyMonitor measures this machine's latency for a timer, a network round trip and an fsync. Delays
 // caused by the machine are not blamed on the nodes.
 type latencyMonitor struct {
-	mu   sync.Mutex
-	late map[string][]span // measured delays, by probe
+	mu     sync.Mutex
+	delays map[string][]span // measured delays, by probe
 }
 
 // startLatencyMonitor runs the probes until the test ends. conn must be an echo connection that no fault
 // affects.
 func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonitor {
 	t.Helper()
-	m := &latencyMonitor{late: map[string][]span{}}
+	m := &latencyMonitor{delays: map[string][]span{}}
 	file, err := os.Create(filepath.Join(dir, "synced"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var watching sync.WaitGroup
+	var probes sync.WaitGroup
 	page := make([]byte, 4096)
 	for what, probe := range map[string]struct {
 		period time.Duration
@@ -54,11 +54,11 @@ func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonito
 			return file.Sync()
 		}},
 	} {
-		watching.Go(func() { m.runProbe(t, what, probe.period, probe.do) })
+		probes.Go(func() { m.runProbe(t, what, probe.period, probe.do) })
 	}
 	t.Cleanup(func() {
 		conn.Close()
-		watching.Wait()
+		probes.Wait()
 		file.Close()
 	})
 	return m
@@ -75,8 +75,8 @@ const heartbeatMissDelay = time.Second
 
 // MayClose implements load.Rules.
 func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
-	late, _ := r.machine.lateness(span{from, to})
-	return r.Record.MayClose(node, what, err, from, to) || late > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
+	latency, _ := r.machine.lateness(span{from, to})
+	return r.Record.MayClose(node, what, err, from, to) || latency > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
 }
 
 // echoTo returns a connection from one host to an echo server on another.
@@ -143,24 +143,24 @@ func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duratio
 		}
 		done := time.Now()
 		m.mu.Lock()
-		m.late[what] = append(m.late[what], span{due, done})
+		m.delays[what] = append(m.delays[what], span{due, done})
 		m.mu.Unlock()
 	}
 }
 
 // lateness returns the sum of each probe's worst delay during s, and a description.
-func (m *latencyMonitor) lateness(s span) (sum time.Duration, why string) {
+func (m *latencyMonitor) lateness(s span) (sum time.Duration, description string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, what := range []string{"timer", "echo", "sync"} {
 		var worst time.Duration
-		for _, l := range m.late[what] {
+		for _, l := range m.delays[what] {
 			if l.from.Before(s.to) && l.to.After(s.from) {
 				worst = max(worst, l.to.Sub(l.from))
 			}
 		}
 		sum += worst
-		why += fmt.Sprintf(" %s %s", what, seconds(worst))
+		description += fmt.Sprintf(" %s %s", what, seconds(worst))
 	}
-	return sum, "this machine was late by" + why
+	return sum, "this machine was late by" + description
 }

@@ -16,7 +16,7 @@ import (
 const commandTimeout = 2 * time.Minute
 
 // runCtl retries a `warren ctl` command on a node until it succeeds, and runs meanwhile concurrently.
-func (r *Run) runCtl(meanwhile func(*Run, *rand.Rand), rnd *rand.Rand, node int, args ...string) {
+func (r *Run) runCtl(injectFault func(*Run, *rand.Rand), rnd *rand.Rand, node int, args ...string) {
 	r.t.Helper()
 	command := strings.Join(args, " ")
 	r.record("%s on %d begins", command, node)
@@ -33,7 +33,7 @@ func (r *Run) runCtl(meanwhile func(*Run, *rand.Rand), rnd *rand.Rand, node int,
 		}
 		done <- last
 	}()
-	meanwhile(r, rnd)
+	injectFault(r, rnd)
 	if last := <-done; !last.ok {
 		r.t.Fatalf("%s on node%d does not succeed in %v: %s", command, node, commandTimeout, last.output)
 	}
@@ -159,8 +159,8 @@ func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	maybeNetworkFault(r, rnd)
 }
 
-// replacement loses a node permanently and adds a new one, before or after forget_cluster_node.
-func replacement(r *Run, rnd *rand.Rand) {
+// replaceLostNode loses a node permanently and adds a new one, before or after forget_cluster_node.
+func replaceLostNode(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Kill(x)
 	maybeNetworkFault(r, rnd)
@@ -196,9 +196,9 @@ func movingReplicas(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// operators runs three random operator procedures in sequence.
-func operators(r *Run, rnd *rand.Rand) {
-	operations := []func(*Run, *rand.Rand){maintenance, rollingRestart, shrinkAndJoin, replacement}
+// randomOperations runs three random operator procedures in sequence.
+func randomOperations(r *Run, rnd *rand.Rand) {
+	operations := []func(*Run, *rand.Rand){maintenance, rollingRestart, shrinkAndJoin, replaceLostNode}
 	for range 3 {
 		operations[rnd.IntN(len(operations))](r, rnd)
 		r.awaitRedundancy()

@@ -59,8 +59,8 @@ const (
 // checkOutages reports outages that exceed the limit.
 func (r *Run) checkOutages() {
 	for _, o := range r.outages {
-		late, why := r.machine.lateness(o.span)
-		if o.to.Sub(r.history.LastChange(o.from, o.to)) > outageMax+outageSteps*late && r.history.AllQuorate(r.fault.from, o.to) {
+		latency, why := r.machine.lateness(o.span)
+		if o.to.Sub(r.history.LastChange(o.from, o.to)) > outageMax+outageSteps*latency && r.history.AllQuorate(r.fault.from, o.to) {
 			r.AddViolation("a majority serves its clients within 2 s", "%v (%s)", o, why)
 			return
 		}

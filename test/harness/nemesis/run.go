@@ -40,18 +40,18 @@ type Schedule struct {
 type Run struct {
 	*load.Workload
 	*Testbed
-	kind       Kind
-	rounds     int
-	homes      int // nodes that have clients
-	flows      []load.Flow
-	replicas   map[string][]int // replica nodes, by queue
-	fault      span             // from the first fault until the network was restored
-	healed     time.Time        // when the cluster was healthy again
-	publishEnd time.Time        // when publishers were stopped
-	drained    time.Time        // when all queues were empty
-	restart    time.Time        // of all nodes at once; zero if there was none
-	rebuilt    bool             // a replica was deliberately made to rebuild
-	outages    []outage         // the longest first
+	kind            Kind
+	rounds          int
+	homes           int // nodes that have clients
+	flows           []load.Flow
+	replicas        map[string][]int // replica nodes, by queue
+	fault           span             // from the first fault until the network was restored
+	healedAt        time.Time        // when the cluster was healthy again
+	publishEnd      time.Time        // when publishers were stopped
+	drainedAt       time.Time        // when all queues were empty
+	restartedAt     time.Time        // of all nodes at once; zero if there was none
+	rebuildExpected bool             // a replica was deliberately made to rebuild
+	outages         []outage         // the longest first
 }
 
 // Execute runs the schedule and checks the clients' observations against Warren's guarantees.
@@ -71,14 +71,14 @@ func (s Schedule) Execute(t *testing.T) Outcome {
 	r.checkLimits()
 	r.StopPublishing()
 	r.Drain(func() (api.Status, error) { return r.Cluster.Status(1) })
-	r.drained = time.Now()
+	r.drainedAt = time.Now()
 	r.compareReplicas()
 	if s.Seed%restartRuns == restartRuns-1 && r.kind.disk == "" { // a node needs free space to start
 		r.restartAll()
 	}
 	r.StopConsuming()
 	r.check()
-	if !r.kind.slow {
+	if !r.kind.delaysLinks {
 		r.checkOutages()
 	}
 	r.CheckDeclared()
@@ -93,11 +93,11 @@ func (s Schedule) start(t *testing.T) *Run {
 	t.Helper()
 	k := s.Kind
 	g := testbedConfig{loopback: s.Loopback, flags: slices.Concat(randomTLSFlags(t, s.Seed), k.flags), env: k.env, disk: k.disk}
-	moves := k.moves > 0 && s.Nodes >= k.moves
+	moves := k.replicasMoveFromNodes > 0 && s.Nodes >= k.replicasMoveFromNodes
 	if moves {
 		g.env = append(g.env, "WARREN_MOVE_REPLICAS_AFTER="+moveAfter.String())
 	}
-	if k.older {
+	if k.startsOnRelease {
 		g.exe = releasedBinary(t)
 	}
 	b := startTestbed(t, s.Nodes, g)
@@ -108,7 +108,7 @@ func (s Schedule) start(t *testing.T) *Run {
 	r := &Run{Workload: w, Testbed: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
 	r.flows = append(w.Flows(), backlogFlow)
 	r.flows = append(r.flows, k.flows...)
-	if k.clocks {
+	if k.skewsClocks {
 		r.flows = slices.DeleteFunc(r.flows, func(f load.Flow) bool { return f.Timed })
 	}
 	if err := w.Declare(r.flows); err != nil {
@@ -140,16 +140,16 @@ func (r *Run) findReplicas() {
 		r.t.Fatal(err)
 	}
 	node := nodeNumbers(st)
-	of := map[uint64][]int{}
+	groupReplicas := map[uint64][]int{}
 	for _, g := range st.Groups {
 		for _, id := range g.Replicas {
-			of[g.ID] = append(of[g.ID], node[id])
+			groupReplicas[g.ID] = append(groupReplicas[g.ID], node[id])
 		}
 	}
 	for _, f := range r.flows {
 		for _, q := range st.Queues {
 			if q.Name == r.Prefix+f.Queue && f.Exchange == "" {
-				r.replicas[f.Queue] = of[q.Group]
+				r.replicas[f.Queue] = groupReplicas[q.Group]
 			}
 		}
 	}
@@ -165,7 +165,7 @@ func (r *Run) awaitHealthy() {
 		r.Pause(healthPollInterval)
 		why = r.healthProblem()
 	}
-	if r.healed = time.Now(); !r.withinHealTimeout(r.fault.to) {
+	if r.healedAt = time.Now(); !r.withinHealTimeout(r.fault.to) {
 		r.AddViolation("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
 	}
 }
@@ -173,8 +173,8 @@ func (r *Run) awaitHealthy() {
 // withinHealTimeout reports whether the cluster may still be recovering from a fault that ended at since,
 // allowing for machine latency.
 func (r *Run) withinHealTimeout(since time.Time) bool {
-	late, _ := r.machine.lateness(span{since, time.Now()})
-	return time.Since(since) < healTimeout+outageSteps*late
+	latency, _ := r.machine.lateness(span{since, time.Now()})
+	return time.Since(since) < healTimeout+outageSteps*latency
 }
 
 const (
@@ -196,7 +196,7 @@ func (r *Run) awaitService(when string) {
 // compareReplicas checks the nodes' metrics for replica mismatches, corruption and rebuilds.
 func (r *Run) compareReplicas() {
 	bad := []string{"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total"}
-	if r.rebuilt {
+	if r.rebuildExpected {
 		bad = bad[:2]
 	}
 	for i := 1; i <= r.n; i++ {
@@ -210,12 +210,12 @@ func (r *Run) compareReplicas() {
 
 // restartAll kills and restarts all nodes at once. Acks must survive this.
 func (r *Run) restartAll() {
-	r.restart = time.Now()
+	r.restartedAt = time.Now()
 	r.Kill(r.All()...)
 	r.Start(r.All()...)
 	harness.Await(r.t, "the cluster is healthy after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
-	if !r.withinHealTimeout(r.restart) {
-		r.AddViolation("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restart))
+	if !r.withinHealTimeout(r.restartedAt) {
+		r.AddViolation("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restartedAt))
 	}
 	r.Pause(warmUp)
 }
@@ -224,9 +224,9 @@ func (r *Run) restartAll() {
 func (r *Run) report(began time.Time) Outcome {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
-	o := Outcome{kind: r.kind.Name, broken: r.Report(r.t), confirmed: r.Confirmed(), healed: r.healed.Sub(r.fault.to)}
-	if o.broken == 0 && r.t.Failed() {
-		o.broken = 1 // a node exited unexpectedly
+	o := Outcome{kind: r.kind.Name, violations: r.Report(r.t), confirmed: r.Confirmed(), recoveryTime: r.healedAt.Sub(r.fault.to)}
+	if o.violations == 0 && r.t.Failed() {
+		o.violations = 1 // a node exited unexpectedly
 	}
 	longest := "no outage"
 	if len(r.outages) > 0 {
@@ -236,6 +236,6 @@ func (r *Run) report(began time.Time) Outcome {
 	}
 	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.Refused(), r.Redelivered(), longest)
 	r.t.Logf("%s began after %s, took %s and healed in %s; queues were empty after %s; %s in all", r.kind.Name,
-		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.healed), seconds(r.drained.Sub(r.publishEnd)), seconds(time.Since(began)))
+		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.recoveryTime), seconds(r.drainedAt.Sub(r.publishEnd)), seconds(time.Since(began)))
 	return o
 }

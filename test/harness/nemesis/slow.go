@@ -22,12 +22,12 @@ const (
 )
 
 // delay is a minimum frame delay plus a maximum random jitter.
-type delay struct{ least, jitter time.Duration }
+type delay struct{ base, jitter time.Duration }
 
 // frame is an Ethernet frame in flight.
 type frame struct {
-	octets []byte
-	due    time.Time
+	data []byte
+	due  time.Time
 }
 
 // wire forwards frames between two TAP devices.
@@ -40,8 +40,8 @@ type wire struct {
 // addWire routes a node's traffic through a new wire.
 func (n *network) addWire(node int, d delay) (*wire, error) {
 	w := &wire{n: n}
-	near, far, own := n.name("near", node), n.name("far", node), n.name("own", node)
-	for i, name := range []string{near, far} {
+	nodeTap, sharedTap, nodeBridge := n.name("near", node), n.name("far", node), n.name("own", node)
+	for i, name := range []string{nodeTap, sharedTap} {
 		tap, err := openTap(name)
 		if err != nil {
 			w.close()
@@ -49,11 +49,11 @@ func (n *network) addWire(node int, d delay) (*wire, error) {
 		}
 		w.ends[i] = tap
 	}
-	n.ip("link add " + own + " type bridge")
-	n.ip("link set " + own + " up")
-	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", near, own, wireFrames))
-	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", far, n.bridge(), wireFrames))
-	n.ip("link set " + n.name("port", node) + " master " + own)
+	n.ip("link add " + nodeBridge + " type bridge")
+	n.ip("link set " + nodeBridge + " up")
+	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", nodeTap, nodeBridge, wireFrames))
+	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", sharedTap, n.bridge(), wireFrames))
+	n.ip("link set " + n.name("port", node) + " master " + nodeBridge)
 	w.forwarders.Go(func() { w.forward(w.ends[0], w.ends[1], d) })
 	w.forwarders.Go(func() { w.forward(w.ends[1], w.ends[0], d) })
 	return w, nil
@@ -78,58 +78,58 @@ func (w *wire) close() {
 
 // forward copies frames in order until the wire is closed. Client traffic is not delayed.
 func (w *wire) forward(from, to *os.File, d delay) {
-	late := make(chan frame, wireFrames)
+	delayed := make(chan frame, wireFrames)
 	var delivering sync.WaitGroup
 	delivering.Go(func() {
 		timer := time.NewTimer(time.Hour)
 		defer timer.Stop()
-		for f := range late {
+		for f := range delayed {
 			if left := time.Until(f.due); left > 0 {
 				timer.Reset(left)
 				<-timer.C
 			}
-			_, _ = to.Write(f.octets) // the wire may already be closed
+			_, _ = to.Write(f.data) // the wire may already be closed
 		}
 	})
 	defer delivering.Wait()
-	defer close(late)
+	defer close(delayed)
 	last := time.Time{}
 	for buffer := make([]byte, frameBytes); ; {
 		size, err := from.Read(buffer)
 		if err != nil {
 			return
 		}
-		octets := append([]byte(nil), buffer[:size]...)
-		if !w.n.betweenNodes(octets) {
-			_, _ = to.Write(octets)
+		data := append([]byte(nil), buffer[:size]...)
+		if !w.n.betweenNodes(data) {
+			_, _ = to.Write(data)
 			continue
 		}
-		due := time.Now().Add(d.least + time.Duration(rand.Int64N(int64(d.jitter)+1)))
+		due := time.Now().Add(d.base + time.Duration(rand.Int64N(int64(d.jitter)+1)))
 		if due.Before(last) {
 			due = last
 		}
 		last = due
 		select {
-		case late <- frame{octets, due}:
+		case delayed <- frame{data, due}:
 		default:
 		}
 	}
 }
 
 // betweenNodes reports whether a frame is IPv4 traffic between two nodes.
-func (n *network) betweenNodes(octets []byte) bool {
-	if len(octets) < ipv4End || octets[etherIPv4At] != 8 || octets[etherIPv4At+1] != 0 {
+func (n *network) betweenNodes(data []byte) bool {
+	if len(data) < ipv4End || data[etherIPv4At] != 8 || data[etherIPv4At+1] != 0 {
 		return false
 	}
 	clients := netip.MustParseAddr(n.address(Clients)).As4()
-	return [4]byte(octets[ipv4From:ipv4To]) != clients && [4]byte(octets[ipv4To:ipv4End]) != clients
+	return [4]byte(data[ipv4From:ipv4To]) != clients && [4]byte(data[ipv4To:ipv4End]) != clients
 }
 
 // delayLinks delays all traffic between nodes until restore is called.
 func (b *Testbed) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
 	b.delayed = true
-	b.record("each node is %v to %v away from the bridge", d.least, d.least+d.jitter)
+	b.record("each node is %v to %v away from the bridge", d.base, d.base+d.jitter)
 	wires := make([]*wire, b.n+1)
 	for i := 1; i <= b.n; i++ {
 		w, err := b.net.addWire(i, d)

@@ -10,11 +10,11 @@ import (
 
 // Outcome is the result of one schedule.
 type Outcome struct {
-	kind      string
-	confirmed int
-	broken    int           // violated guarantees
-	outage    time.Duration // longest outage for clients that were guaranteed service
-	healed    time.Duration
+	kind         string
+	confirmed    int
+	violations   int           // violated guarantees
+	outage       time.Duration // longest outage for clients that were guaranteed service
+	recoveryTime time.Duration
 }
 
 // Table summarizes the outcomes of several schedules.
@@ -24,38 +24,38 @@ type Table []Outcome
 func (t Table) String() string {
 	byKind := map[string]Table{}
 	var names []string
-	confirmed, broken := 0, 0
+	confirmed, violations := 0, 0
 	for _, o := range t {
 		if byKind[o.kind] == nil {
 			names = append(names, o.kind)
 		}
 		byKind[o.kind] = append(byKind[o.kind], o)
 		confirmed += o.confirmed
-		broken += o.broken
+		violations += o.violations
 	}
 	slices.Sort(names)
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "kind\truns\tviolations\toutage p50\tmax\thealed max\t")
 	for _, name := range names {
-		of := byKind[name]
+		outcomes := byKind[name]
 		var outages []time.Duration
-		var healed time.Duration
+		var recoveryTime time.Duration
 		n := 0
-		for _, o := range of {
+		for _, o := range outcomes {
 			outages = append(outages, o.outage)
-			healed = max(healed, o.healed)
-			n += o.broken
+			recoveryTime = max(recoveryTime, o.recoveryTime)
+			n += o.violations
 		}
 		slices.Sort(outages)
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t\n", name, len(of), n, seconds(outages[len(outages)/2]), seconds(outages[len(outages)-1]), seconds(healed))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t\n", name, len(outcomes), n, seconds(outages[len(outages)/2]), seconds(outages[len(outages)-1]), seconds(recoveryTime))
 	}
 	w.Flush()
-	fmt.Fprintf(&b, "%d messages confirmed, %d violations\n", confirmed, broken)
+	fmt.Fprintf(&b, "%d messages confirmed, %d violations\n", confirmed, violations)
 	return b.String()
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
 // Broken returns the outcome of a schedule that did not finish.
-func Broken(k Kind) Outcome { return Outcome{kind: k.Name, broken: 1} }
+func Broken(k Kind) Outcome { return Outcome{kind: k.Name, violations: 1} }

@@ -31,8 +31,8 @@ const (
 	Full     // its disk is full
 )
 
-// served is the set of conditions in which a node's clients are guaranteed service.
-const served = Healthy | Lossy | Partial
+// servingConditions is the set of conditions in which a node's clients are guaranteed service.
+const servingConditions = Healthy | Lossy | Partial
 
 // String returns the condition names joined by "+".
 func (c Condition) String() string {
@@ -62,18 +62,18 @@ const (
 
 // Moment is the state of the cluster from one event until the next.
 type Moment struct {
-	at     time.Time
-	event  string      // description of the event
-	nodes  []Condition // injected state of each node, from 1
-	links  map[Link]Fault
-	result []Condition // state of each node, from 1, including the effects of link faults
+	at        time.Time
+	event     string      // description of the event
+	nodes     []Condition // injected state of each node, from 1
+	links     map[Link]Fault
+	effective []Condition // state of each node, from 1, including the effects of link faults
 }
 
-func (m Moment) runs(a int) bool { return m.nodes[a]&(Healthy|Draining|Full) != 0 }
+func (m Moment) isRunning(a int) bool { return m.nodes[a]&(Healthy|Draining|Full) != 0 }
 
 // reaches reports whether two running nodes can exchange packets in both directions.
 func (m Moment) reaches(a, b int) bool {
-	return m.runs(a) && m.runs(b) &&
+	return m.isRunning(a) && m.isRunning(b) &&
 		(a == b || m.links[Link{From: a, To: b}] != Cut && m.links[Link{From: b, To: a}] != Cut)
 }
 
@@ -87,7 +87,7 @@ func (m Moment) reachableCount(a int) (n int) {
 	return n
 }
 
-func (m Moment) majority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
+func (m Moment) reachesMajority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
 
 // OutvotesLiving reports whether a node reaches a majority of the nodes that are not dead. Those can form a
 // quorum if a dead node's votes move to other nodes.
@@ -106,14 +106,14 @@ func (m Moment) effectiveCondition(a int) Condition {
 	if m.nodes[a] != Healthy {
 		return m.nodes[a]
 	}
-	if !m.majority(a) {
+	if !m.reachesMajority(a) {
 		return Minority
 	}
 	c := Healthy
 	for b := 1; b < len(m.nodes); b++ {
 		switch {
 		case b == a:
-		case !m.reaches(a, b) && m.majority(b):
+		case !m.reaches(a, b) && m.reachesMajority(b):
 			return Partial
 		case m.links[Link{From: b, To: a}] != 0 || m.links[Link{From: a, To: b}] != 0:
 			if m.reaches(a, b) {
@@ -156,14 +156,14 @@ func (m Moment) Replicated(home int, replicas []int) bool {
 
 // Record is the fault history of a cluster. It is safe for concurrent use.
 type Record struct {
-	mu      sync.Mutex
-	moments []Moment
-	waits   []wait
+	mu       sync.Mutex
+	moments  []Moment
+	backoffs []backoff
 }
 
-// wait is an interval in which TCP backoff blocks traffic between a node and its clients after their link was
+// backoff is an interval in which TCP backoff blocks traffic between a node and its clients after their link was
 // restored.
-type wait struct {
+type backoff struct {
 	node     int
 	from, to time.Time
 }
@@ -172,14 +172,14 @@ type wait struct {
 func (p *Record) Wait(node int, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waits = append(p.waits, wait{node, time.Now(), until})
+	p.backoffs = append(p.backoffs, backoff{node, time.Now(), until})
 }
 
 // Note adds a moment.
 func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
-	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, result: make([]Condition, len(nodes))}
+	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effective: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
-		m.result[i] = m.effectiveCondition(i)
+		m.effective[i] = m.effectiveCondition(i)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,7 +213,7 @@ func (p *Record) LastChange(from, to time.Time) time.Time {
 
 // During returns the set of a node's conditions during the interval.
 func (p *Record) During(node int, from, to time.Time) (c Condition) {
-	p.Between(from, to, func(m Moment) { c |= m.result[node] })
+	p.Between(from, to, func(m Moment) { c |= m.effective[node] })
 	return c
 }
 
@@ -222,9 +222,9 @@ func (p *Record) During(node int, from, to time.Time) (c Condition) {
 func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
-		ok = ok && m.result[node]&^served == 0 && m.Replicated(node, replicas)
+		ok = ok && m.effective[node]&^servingConditions == 0 && m.Replicated(node, replicas)
 	})
-	return ok && !p.cutOff(node, from, to)
+	return ok && !p.cutOffFromClients(node, from, to)
 }
 
 // AllQuorate reports whether, throughout the interval, every node ran and reached a majority, and no uncut
@@ -232,7 +232,7 @@ func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 func (p *Record) AllQuorate(from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
-		for _, c := range m.result[1:] {
+		for _, c := range m.effective[1:] {
 			ok = ok && c&^(Healthy|Partial|Draining) == 0
 		}
 	})
@@ -245,41 +245,41 @@ func (p *Record) String() string {
 	defer p.mu.Unlock()
 	var b strings.Builder
 	for _, m := range p.moments {
-		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.result[1:])
+		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.effective[1:])
 	}
 	return b.String()
 }
 
-// cutOff reports whether clients could not reach a node at some point in the interval.
-func (p *Record) cutOff(node int, from, to time.Time) (cut bool) {
+// cutOffFromClients reports whether clients could not reach a node at some point in the interval.
+func (p *Record) cutOffFromClients(node int, from, to time.Time) (cut bool) {
 	p.Between(from, to, func(m Moment) {
 		cut = cut || m.links[Link{From: Clients, To: node}] == Cut || m.links[Link{From: node, To: Clients}] == Cut
 	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cut || slices.ContainsFunc(p.waits, func(w wait) bool {
+	return cut || slices.ContainsFunc(p.backoffs, func(w backoff) bool {
 		return w.node == node && !w.from.After(to) && !w.to.Before(from)
 	})
 }
 
-// readLate is the maximum delay between a node sending a delivery and the client reading it.
-const readLate = 2 * time.Second
+// readDelayMax is the maximum delay between a node sending a delivery and the client reading it.
+const readDelayMax = 2 * time.Second
 
 // Late reports whether a delivery may have been buffered, in the client or in a frozen node, while the
 // cluster considered the node gone and reassigned the message.
 func (p *Record) Late(d *load.Delivery) bool {
-	return p.During(d.Node, d.At.Add(-readLate), d.At)&(Draining|Dead|Frozen) != 0
+	return p.During(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
 }
 
 // MayClose implements load.Rules.
 func (p *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	c := p.During(node, from, to)
-	return c&(Dead|Frozen|Draining|Joining) != 0 || p.cutOff(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
+	return c&(Dead|Frozen|Draining|Joining) != 0 || p.cutOffFromClients(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
 }
 
 // Serves implements load.Rules.
 func (p *Record) Serves(node int, from, to time.Time) bool {
-	return p.During(node, from, to)&^served == 0 && !p.cutOff(node, from, to)
+	return p.During(node, from, to)&^servingConditions == 0 && !p.cutOffFromClients(node, from, to)
 }
 
 // Describe implements load.Rules.
