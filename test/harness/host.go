@@ -10,7 +10,7 @@ import (
 // Host describes where a node runs: on loopback ports for most tests, or in its own network namespace for
 // tests that inject network faults.
 type Host struct {
-	AMQP    string // host:port that the node listens on, like the next two
+	AMQP    string // host:port of the AMQP listener
 	HTTP    string
 	Cluster string
 

@@ -44,15 +44,15 @@ func (a *allocator) address(t testing.TB) string {
 	return ""
 }
 
-// FreeAddress returns an address of loopback that no other test of this process gets. Unlike a released
-// ephemeral port, it cannot be taken by an outgoing connection or by a listener on port 0.
+// FreeAddress returns a free loopback address that is not given to any other test of this process. Unlike a
+// released ephemeral port, it cannot be taken by an outgoing connection or by a listener on port 0.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	return ports.address(t)
 }
 
-// BasePort returns a value for `warren up --base-port` such that n consecutive ports are free there and at
-// offsets 10000 and 20000.
+// BasePort returns a value for `warren up --base-port`. There are n consecutive free ports at the result, and
+// at the result plus 10000 and plus 20000.
 func BasePort(t testing.TB, n int) int {
 	t.Helper()
 	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {

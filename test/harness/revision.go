@@ -16,8 +16,8 @@ import (
 const (
 	// FromEnv overrides the revision to upgrade from.
 	FromEnv = "FROM"
-	// releasedRevisionFile names the last released revision, and make landed renews it.
-	// A tag or a branch would not do: a clone may have neither.
+	// releasedRevisionFile holds the last released revision, and is updated by `make landed`. It is a file
+	// because a clone may have no tags or branches.
 	releasedRevisionFile = "test/faults/upgrade/testdata/landed"
 )
 

@@ -23,7 +23,7 @@ const (
 	AllApart   Kind = "all-apart"    // no node reaches another
 	SlowLinks  Kind = "slow"         // all links have a latency of Amount
 	LossyLinks Kind = "loss"         // all links lose Percent of their packets
-	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, and connections stay
+	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, but connections stay open
 	// ResetLinks makes Percent of Node's writes lose their data and reset the connection.
 	ResetLinks Kind = "reset"
 )
@@ -31,30 +31,31 @@ const (
 // Faults of processes and disks. A process that ends is started again.
 const (
 	Kill        Kind = "kill"          // the process of Node is killed
-	KillAll     Kind = "kill-all"      // all are killed at once, and start Amount apart
-	PowerOff    Kind = "power-off"     // Node loses its power, and writes that were not synced
-	PowerOffAll Kind = "power-off-all" // all lose their power at once, and start Amount apart
+	KillAll     Kind = "kill-all"      // all nodes are killed at once, and restarted at intervals of Amount
+	PowerOff    Kind = "power-off"     // Node loses power and its unsynced writes
+	PowerOffAll Kind = "power-off-all" // all nodes lose power at once, and are restarted at intervals of Amount
 	Restart     Kind = "restart"       // Node shuts down gracefully
-	RestartAll  Kind = "restart-all"   // all shut down gracefully, and start Amount apart
-	StallDisk   Kind = "stall-disk"    // syncs of Node wait, for less than a node tolerates
+	RestartAll  Kind = "restart-all"   // all nodes shut down gracefully, and are restarted at intervals of Amount
+	StallDisk   Kind = "stall-disk"    // Node's syncs are delayed, but not long enough to make it exit
 	HangDisk    Kind = "hang-disk"     // Node's syncs block until it exits
 	FailSync    Kind = "fail-sync"     // Node's next sync fails, and it exits
 )
 
-// Outages. Nodes stay down until each group that has a running majority has shown that it works.
+// Outages. The affected nodes stay down until every group that still has a running majority has made
+// progress.
 const (
-	Outage Kind = "outage" // of Node, or with All of the largest minority that begins with it
-	// OutageInTurn keeps Node down for Lasts, and begins an outage of Peer just before Node starts.
+	Outage Kind = "outage" // Node goes down or, if All is set, the largest minority of nodes starting at Node
+	// OutageInTurn keeps Node down for Fault.Lasts, and begins an outage of Peer just before Node restarts.
 	OutageInTurn Kind = "outage-in-turn"
-	// ApprovedOutage begins an outage of Node if await_online_quorum_plus_one approves within
-	// Lasts. Then every group has to work.
+	// ApprovedOutage begins an outage of Node if the command await_online_quorum_plus_one succeeds within
+	// Fault.Lasts. Every group must then stay available.
 	ApprovedOutage Kind = "outage-approved"
 )
 
 // Faults of timing.
 const (
 	LagMetadata Kind = "lag-metadata" // Node waits Amount before it applies entries of the metadata log
-	LagGroup    Kind = "lag-group"    // the same for the log of Group
+	LagGroup    Kind = "lag-group"    // like LagMetadata, but for the log of Group
 	// RestartLagging restarts Node, or all nodes, with LagMetadata in effect during replay.
 	RestartLagging Kind = "restart-lagging"
 	// ClockJump moves the wall clock of Node by Amount, which may be negative, and back at the end.
@@ -66,9 +67,9 @@ const (
 	Drain  Kind = "drain"  // Node is drained, and then revived
 	Grow   Kind = "grow"   // a new node joins
 	Shrink Kind = "shrink" // Node hands over its replicas and leaves
-	Forget Kind = "forget" // Node is lost for good and is forgotten, and a new node joins
-	// Recover loses a majority for good, beginning with Node. The others go through
-	// `warren recover`, and new nodes join.
+	Forget Kind = "forget" // Node is lost permanently and removed from the cluster, and a new node joins
+	// Recover permanently loses a majority of the nodes, starting at Node. The surviving nodes run `warren
+	// recover`, and new nodes join.
 	Recover   Kind = "recover"
 	Rebalance Kind = "rebalance" // queues are spread over the groups
 )
@@ -103,7 +104,7 @@ func (k Kind) Commands() []string {
 	return nil
 }
 
-// Fault is one fault. Any values are valid in any state of a cluster.
+// Fault describes one fault. Every combination of field values is valid in every state of a cluster.
 type Fault struct {
 	Kind Kind `json:"kind"`
 	// Node and Peer are indexes into the current members, modulo their number.
@@ -115,10 +116,11 @@ type Fault struct {
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
-	// All extends lags to all nodes, HoldLink and ResetLinks to both directions, and Outage to a minority.
+	// All widens the fault. A lag then affects all nodes, HoldLink and ResetLinks affect both directions, and
+	// Outage affects the largest minority.
 	All bool `json:"all,omitempty"`
-	// Orderly makes RestartLagging, outages and Recover shut down the nodes that return gracefully, instead
-	// of killing them.
+	// Orderly applies to RestartLagging, outages and Recover. The nodes that will be restarted are shut down
+	// gracefully instead of being killed.
 	Orderly bool `json:"orderly,omitempty"`
 	// Torn makes a power loss keep a random part of the unsynced writes, instead of none.
 	Torn bool `json:"torn,omitempty"`
@@ -147,7 +149,8 @@ func (f Fault) String() string {
 	return s
 }
 
-// groupIndexRange is a multiple of the usual numbers of groups, so that each is equally likely.
+// groupIndexRange is the range of random Group values. It is a multiple of the usual numbers of groups, so
+// that each group is equally likely.
 const groupIndexRange = 12
 
 // Draw returns a random fault of the given kind for a cluster of the given size. Most faults last between 50
@@ -223,7 +226,7 @@ type Disturbance struct {
 	// From is when the fault began. To is when the cluster was first seen healthy after
 	// its end, and is zero until then.
 	From, To time.Time
-	// Ended has the numbers of the nodes whose process or session ended, or whose clients were closed.
+	// Ended lists the nodes whose process or session ended, or whose client connections were closed.
 	Ended []int
 	// LosesData means that entries committed before To may be lost or reappear.
 	LosesData bool

@@ -3,8 +3,8 @@ package fault
 // Link is one direction between two hosts.
 type Link struct{ From, To int }
 
-// Links returns the links among hosts that a fault of this kind affects. Node and peer are
-// hosts, too. It returns nil for a kind that is not a fault of links.
+// Links returns the links among hosts that a fault of this kind affects. node and peer are elements of hosts.
+// It returns nil if the kind is not a network fault.
 func (k Kind) Links(node, peer int, hosts []int) (links []Link) {
 	for _, from := range hosts {
 		for _, to := range hosts {

@@ -14,8 +14,8 @@ const (
 	Elected       Event = "elected"       // a node has won an election
 	Reconfiguring Event = "reconfiguring" // a leader proposes a change of members
 	Installed     Event = "installed"     // a follower has installed a leader's snapshot
-	// Applying: the fault's Node is about to apply an entry. With Skip it reaches each state of an
-	// operation that takes several commits.
+	// Applying occurs when the fault's Node is about to apply an entry. Together with Trigger.Skip, it can
+	// hit each intermediate state of an operation that takes several commits.
 	Applying Event = "applying"
 )
 
@@ -31,8 +31,8 @@ type Trigger struct {
 	There bool `json:"there,omitempty"`
 }
 
-// DrawTrigger returns a random trigger for an event. Most fire at once on the first
-// event, except those for Applying.
+// DrawTrigger returns a random trigger for an event. Except for Applying, most triggers fire without delay on
+// the first occurrence of the event.
 func DrawTrigger(rnd *rand.Rand, event Event) Trigger {
 	t := Trigger{Event: event, Metadata: rnd.IntN(4) == 0}
 	if event == Applying {

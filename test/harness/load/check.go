@@ -16,8 +16,8 @@ const maxRefusalDelay = 10 * time.Second
 
 // Check verifies the guarantees that hold under any fault: confirmed messages are delivered, refused and
 // uncommitted messages are not, no message is early or repeated without the redelivered flag, and publish
-// order and priority are respected. kept reports whether the ack of a delivery must have been durable by the
-// time of a later delivery. Queues that are not in flows are treated as plain queues. The caller must hold
+// order and priority are respected. ackDurable reports whether the ack of a delivery must have been durable
+// by the time of a redelivery. Queues that are not in flows are treated as plain queues. The caller must hold
 // Mu.
 func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redelivery *Delivery) bool) {
 	for _, m := range j.Messages {
@@ -120,8 +120,8 @@ func (j *Journal) checkRedelivered(m *Message) {
 
 func (j *Journal) isLate(d *Delivery) bool { return j.Late != nil && j.Late(d) }
 
-// checkAcks reports messages that were redelivered after an ack. Acks are not confirmed, so kept decides
-// whether an ack must have been durable.
+// checkAcks reports messages that were redelivered after an ack. The broker does not confirm acks, so
+// ackDurable decides whether an ack must have been durable.
 func (j *Journal) checkAcks(m *Message, ackDurable func(m *Message, acked, redelivery *Delivery) bool) {
 	for i, redelivery := range m.Deliveries {
 		if j.isLate(redelivery) {

@@ -51,7 +51,7 @@ const arrivalTimeout = 5 * time.Second
 
 // TakeAll empties a queue, and keeps polling for up to arrivalTimeout until enough returns true. It
 // acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
-// acknowledgement, a leader change may repeat the last messages.
+// acknowledgement, a leader change could deliver the last messages twice.
 func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []amqp091.Delivery) bool) (got []amqp091.Delivery) {
 	t.Helper()
 	for began := time.Now(); ; {

@@ -90,8 +90,8 @@ func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 	}
 }
 
-// checkMissing reports whether a guaranteed message has not been delivered. If last is set, it records a
-// violation.
+// checkMissing reports whether a message whose delivery is guaranteed has not arrived yet. If final is set,
+// it also records a violation.
 func (g *Session) checkMissing(messages []*echoMessage, final bool) bool {
 	for i, m := range messages {
 		// A node that was in a minority for long may have refused messages until it recovered.

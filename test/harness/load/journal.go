@@ -78,7 +78,7 @@ type Journal struct {
 	First      map[string][]*Message // first deliveries in order, by consumer
 	Last       map[string]time.Time  // time of the last response from the queue, by client name
 	Silences   []Silence
-	Declared   []string // queues
+	Declared   []string // names of the successfully declared queues
 	Violations []Violation
 
 	// Late reports whether a client may have read a delivery long after its node sent it, for example just
@@ -146,7 +146,7 @@ func (j *Journal) recordReturn(id string) {
 	}
 }
 
-// RecordDelivery records a delivery of message id. base is the consumer's name without the session number.
+// RecordDelivery records a delivery of message id. client is the consumer's name without the session number.
 func (j *Journal) RecordDelivery(id, queue, client string, d *Delivery) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()

@@ -15,8 +15,8 @@ const (
 	DialTimeout  = 8 * time.Second
 	redialPause  = 100 * time.Millisecond
 	closeTimeout = 2 * time.Second // for a graceful close
-	// faultWindow is how long after a fault a connection or channel may still be closed because of it. A
-	// request made in a minority is refused 15 s later.
+	// faultWindow is how long after a fault a connection or channel may still be closed because of it. It
+	// must exceed the 15 s after which a node without a majority refuses a request.
 	faultWindow = 20 * time.Second
 )
 

@@ -11,12 +11,12 @@ import (
 
 // Time limits and tolerances of the checks.
 const (
-	ackTransit  = 100 * time.Millisecond  // for an ack to reach the queue's leader
-	healDelay   = 300 * time.Millisecond  // for rules to load and a connection to retry
-	leaseMax    = 2100 * time.Millisecond // for which a partitioned node may keep serving
-	maxSilence  = 2500 * time.Millisecond // for a consumer of a busy queue in a healthy cluster
-	rejectAfter = 20 * time.Second        // until a message that cannot be confirmed is rejected
-	settleTime  = 2 * time.Second         // after healing, until acks are durable and nodes route again
+	ackTransit  = 100 * time.Millisecond  // time for an ack to reach the queue's leader
+	healDelay   = 300 * time.Millisecond  // time for firewall rules to load and a connection to retry
+	leaseMax    = 2100 * time.Millisecond // how long a partitioned node may keep serving
+	maxSilence  = 2500 * time.Millisecond // longest pause for a consumer of a busy queue in a healthy cluster
+	rejectAfter = 20 * time.Second        // time after which a message that cannot be confirmed is rejected
+	settleTime  = 2 * time.Second         // time after a fault ends until acks are durable and nodes route again
 )
 
 // check verifies the clients' observations against Warren's guarantees.
@@ -58,7 +58,8 @@ func (r *Run) checkConfirm(m *load.Message) {
 	}
 }
 
-// votesMoved reports whether the votes of dead nodes may have moved to the nodes that confirmed m.
+// votesMoved reports whether the nodes that confirmed m may have had a quorum because the replicas of dead
+// nodes were moved to them.
 func (r *Run) votesMoved(m *load.Message) (moved bool) {
 	if r.kind.replicasMoveFromNodes > 0 {
 		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
@@ -72,9 +73,9 @@ func (r *Run) replicasOf(m *load.Message) []int {
 	return r.replicas[queue]
 }
 
-// ackMustBeDurable reports whether the ack of d must have been durable before the redelivery again. That holds if no
-// fault was active when the ack was sent, or if no fault affected the node or its path to the queue and the
-// ack had time to arrive. A committed ack survives any fault.
+// ackMustBeDurable reports whether the ack of d must have been durable before the redelivery. That holds if
+// no fault was active when the ack was sent, or if no fault affected the node or its path to the queue and
+// the ack had time to arrive. A committed ack survives any fault.
 func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bool {
 	if d.Committed {
 		return r.mustHaveArrived(d.Acked, redelivery.At, 1)
@@ -85,7 +86,8 @@ func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bo
 	return faultFree || untouched && r.mustHaveArrived(d.Acked, redelivery.At, outageSteps)
 }
 
-// mustHaveArrived reports whether a message sent at sent must have arrived by then, over the given number of steps.
+// mustHaveArrived reports whether a message sent at the given time must have arrived by deadline. It allows
+// for the machine's latency once for each of the sequential steps.
 func (r *Run) mustHaveArrived(sent, deadline time.Time, steps time.Duration) bool {
 	latency, _ := r.machine.lateness(span{sent, deadline})
 	return deadline.Sub(sent) > ackTransit+steps*latency

@@ -77,8 +77,8 @@ func (d *Disk) Free() {
 	}
 }
 
-// FillUntilReported keeps the disk full until the node logs that it is. The node's Raft log has space for
-// some more messages at first.
+// FillUntilReported keeps the disk full until the node logs "disk is full". That takes a while, because the
+// node's Raft log has preallocated space for some more messages.
 func (d *Disk) FillUntilReported(n *harness.Node) {
 	d.t.Helper()
 	ticker := time.NewTicker(fillInterval)

@@ -19,14 +19,15 @@ type Kind struct {
 	run      func(*Run, *rand.Rand)
 	// heartbeat is the interval that clients request; 0 means the default.
 	heartbeat time.Duration
-	// skewsClocks is set if the schedule skews clocks. Flows with expiry or delays are then omitted.
+	// skewsClocks is set if the schedule changes wall clocks. Flows with expiry or delays are then omitted.
 	skewsClocks bool
-	// delaysLinks is set if the schedule delays links. Outage lengths are then not checked, because a busy machine
-	// adds to the delay.
+	// delaysLinks is set if the schedule adds latency to links. Outage lengths are then not checked, because
+	// a busy machine adds to the latency.
 	delaysLinks bool
-	// replicasMoveFromNodes is the cluster size from which replicas move, so that their placement is unknown.
+	// replicasMoveFromNodes, if not 0, is the smallest cluster size at which the schedule makes replicas move
+	// to other nodes. The checks then do not know where the replicas are.
 	replicasMoveFromNodes int
-	// startsOnRelease starts the nodes on the last released revision.
+	// startsOnRelease is set if the nodes start with the binary of the last released revision.
 	startsOnRelease bool
 	// disk is the subdirectory of each node to put on a small disk.
 	disk string

@@ -15,7 +15,8 @@ import (
 // commandTimeout is how long an operator command is retried.
 const commandTimeout = 2 * time.Minute
 
-// runCtl retries a `warren ctl` command on a node until it succeeds, and runs meanwhile concurrently.
+// runCtl retries a `warren ctl` command on a node until it succeeds. It calls injectFault while the command
+// runs.
 func (r *Run) runCtl(injectFault func(*Run, *rand.Rand), rnd *rand.Rand, node int, args ...string) {
 	r.t.Helper()
 	command := strings.Join(args, " ")
@@ -83,8 +84,8 @@ func (r *Run) awaitRedundancy() {
 	}, func() string { return reason })
 }
 
-// startEmpty starts a node without data under the name and address of a removed node. Until it has joined, it
-// counts toward no majority and only its own links may fail.
+// startEmpty starts a node without data under the name and address of a removed node. Until the node has
+// joined, it counts toward no majority, so the schedule may cut only the new node's links.
 func (r *Run) startEmpty(node int) {
 	r.t.Helper()
 	n := r.Cluster.Node(node)
@@ -159,7 +160,8 @@ func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	maybeNetworkFault(r, rnd)
 }
 
-// replaceLostNode loses a node permanently and adds a new one, before or after forget_cluster_node.
+// replaceLostNode kills a node permanently and adds a new one, either before or after running
+// forget_cluster_node.
 func replaceLostNode(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Kill(x)

@@ -49,7 +49,7 @@ type Run struct {
 	healedAt        time.Time        // when the cluster was healthy again
 	publishEnd      time.Time        // when publishers were stopped
 	drainedAt       time.Time        // when all queues were empty
-	restartedAt     time.Time        // of all nodes at once; zero if there was none
+	restartedAt     time.Time        // when all nodes were restarted at once; zero if they were not
 	rebuildExpected bool             // a replica was deliberately made to rebuild
 	outages         []outage         // the longest first
 }

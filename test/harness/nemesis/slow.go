@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// Not every kernel has netem, so this process delays the frames between nodes itself. The node's port is
-// moved to a separate bridge, which a wire connects to the shared bridge.
+// Not every kernel has netem, so this process delays the frames between nodes itself. Each node's port is
+// moved to a bridge of its own. A wire, which is a pair of TAP devices, connects that bridge to the shared
+// bridge.
 
 const (
 	frameBytes  = 64 << 10

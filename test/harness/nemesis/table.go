@@ -12,7 +12,7 @@ import (
 type Outcome struct {
 	kind         string
 	confirmed    int
-	violations   int           // violated guarantees
+	violations   int           // number of violated guarantees
 	outage       time.Duration // longest outage for clients that were guaranteed service
 	recoveryTime time.Duration
 }

@@ -128,7 +128,8 @@ func (b *Testbed) cleanup() {
 	}
 }
 
-// addNode starts an additional node. The network has only one spare host.
+// addNode starts an additional node. It can be called only once, because the network has only one unused
+// host.
 func (b *Testbed) addNode() {
 	b.t.Helper()
 	b.n++

@@ -22,7 +22,7 @@ type Condition uint16
 const (
 	Healthy  Condition = 1 << iota
 	Lossy              // some packets from other nodes are lost
-	Partial            // reaches a majority, but not some other node that also does
+	Partial            // it reaches a majority, but cannot reach some other node that also reaches a majority
 	Minority           // it reaches less than half of the others
 	Frozen
 	Dead
@@ -89,8 +89,8 @@ func (m Moment) reachableCount(a int) (n int) {
 
 func (m Moment) reachesMajority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
 
-// OutvotesLiving reports whether a node reaches a majority of the nodes that are not dead. Those can form a
-// quorum if a dead node's votes move to other nodes.
+// OutvotesLiving reports whether node a reaches a majority of the nodes that are not dead. Such a majority
+// can form a quorum once the replicas of dead nodes have moved to other nodes.
 func (m Moment) OutvotesLiving(a int) bool {
 	living := 0
 	for _, c := range m.nodes[1:] {
@@ -175,7 +175,7 @@ func (p *Record) Wait(node int, until time.Time) {
 	p.backoffs = append(p.backoffs, backoff{node, time.Now(), until})
 }
 
-// Note adds a moment.
+// Note records an event, with the state of the nodes and links that results from it.
 func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effective: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {

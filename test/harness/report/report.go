@@ -98,8 +98,8 @@ func (r *report) test(pkg, name string) *test {
 	return r.running[pkg][name]
 }
 
-// finishTest counts a test with subtests through its subtests alone, because Go reports
-// it as passed even if all of them skip.
+// finishTest records the result of a test. A passed test with subtests is not counted itself, because Go
+// reports it as passed even if all of its subtests were skipped.
 func (r *report) finishTest(e event) {
 	t := r.test(e.Package, e.Test)
 	delete(r.running[e.Package], e.Test)
@@ -114,8 +114,8 @@ func (r *report) finishTest(e event) {
 	}
 }
 
-// finishPackage also prints the unfinished tests of a failed package: a panic, a timeout or
-// a call of os.Exit leaves its output there.
+// finishPackage prints the result of a package. If the package failed, it also prints the output of
+// unfinished tests, which holds the details of a panic, a timeout or a call of os.Exit.
 func (r *report) finishPackage(e event) {
 	own, tests := r.test(e.Package, ""), r.running[e.Package]
 	delete(tests, "")
