@@ -8,30 +8,30 @@ import (
 	"warren/mq"
 )
 
-// claimant publishes into queue 1 as one channel of a link.
-type claimant struct {
+// linkSender publishes into queue 1 as one channel of a link.
+type linkSender struct {
 	log   *handoverLog
 	claim mq.Claim
 }
 
-func newClaimant(t *testing.T) claimant {
-	return claimant{&handoverLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
+func newLinkSender(t *testing.T) linkSender {
+	return linkSender{&handoverLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
 }
 
-func (c claimant) successor() claimant {
+func (c linkSender) successor() linkSender {
 	c.claim.Sender.Run++
 	c.claim.Number = 0
 	return c
 }
 
-func (c *claimant) op(key int) []byte {
+func (c *linkSender) op(key int) []byte {
 	c.claim.Number++
 	binary.BigEndian.PutUint64(c.claim.Key[:], uint64(key))
 	return AppendEnqueueClaimed(nil, &c.claim, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 }
 
 // publish publishes the keys first..last. It returns how many entered, and whether any was refused.
-func (c *claimant) publish(first, last int) (entered int, refused bool) {
+func (c *linkSender) publish(first, last int) (enqueued int, refused bool) {
 	var ops []byte
 	for key := first; key <= last; key++ {
 		ops = append(ops, c.op(key)...)
@@ -40,42 +40,42 @@ func (c *claimant) publish(first, last int) (entered int, refused bool) {
 	return len(fx.Enqueued), len(fx.Results[0].Refused) > 0
 }
 
-func (c *claimant) expect(first, last, entered int) {
-	if got, refused := c.publish(first, last); got != entered || refused {
-		c.log.t.Fatalf("of keys %d to %d, %d entered (refused: %v), want %d", first, last, got, refused, entered)
+func (c *linkSender) wantEnqueued(first, last, want int) {
+	if got, refused := c.publish(first, last); got != want || refused {
+		c.log.t.Fatalf("of keys %d to %d, %d entered (refused: %v), want %d", first, last, got, refused, want)
 	}
 }
 
 func TestClaimWindowEvictsOnlySettledKeys(t *testing.T) {
-	c := newClaimant(t)
-	c.expect(1, 100, 100)
+	c := newLinkSender(t)
+	c.wantEnqueued(1, 100, 100)
 	if keys := len(c.log.s.Queue(1).claimWindows()[0].currentKeys.byKey); keys != 4 {
 		t.Errorf("the window has %d keys, want 4", keys)
 	}
-	c.expect(97, 97, 0)
+	c.wantEnqueued(97, 97, 0)
 }
 
 func TestInDoubtClaimsSurviveLaterSenders(t *testing.T) {
-	c := newClaimant(t)
-	c.expect(1, 4, 4)
+	c := newLinkSender(t)
+	c.wantEnqueued(1, 4, 4)
 	for i := 1; i <= 3; i++ {
 		c = c.successor()
-		c.expect(i*1000, i*1000+99, 100)
+		c.wantEnqueued(i*1000, i*1000+99, 100)
 	}
-	c.expect(1, 4, 0)
+	c.wantEnqueued(1, 4, 0)
 	c = c.successor() // the duplicates were not settled either
-	c.expect(1, 4, 0)
+	c.wantEnqueued(1, 4, 0)
 }
 
 func TestEarlierSenderFenced(t *testing.T) {
 	for name, later := range map[string]mq.Sender{"run": {Epoch: 1, Run: 2}, "epoch": {Epoch: 2}} {
-		former := newClaimant(t)
+		former := newLinkSender(t)
 		current := former
 		current.claim.Sender = later
-		current.expect(1, 10, 10)
+		current.wantEnqueued(1, 10, 10)
 		for _, key := range []int{1, 10, 11} { // forgotten, remembered and new
-			if entered, refused := former.publish(key, key); entered > 0 || !refused {
-				t.Errorf("earlier %s, key %d: %d entered, refused: %v", name, key, entered, refused)
+			if enqueued, refused := former.publish(key, key); enqueued > 0 || !refused {
+				t.Errorf("earlier %s, key %d: %d entered, refused: %v", name, key, enqueued, refused)
 			}
 		}
 	}
@@ -83,33 +83,33 @@ func TestEarlierSenderFenced(t *testing.T) {
 
 func TestRefusedMessageLeavesNoClaim(t *testing.T) {
 	for _, bury := range []bool{false, true} {
-		c := newClaimant(t)
+		c := newLinkSender(t)
 		c.log.batch++
 		c.log.apply(AppendRefusing(nil, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Bury: bury}}, c.op(1)))
-		c.expect(1, 1, 1)
+		c.wantEnqueued(1, 1, 1)
 	}
 }
 
 func TestClaimsIsolatedByOwnerAndWindow(t *testing.T) {
-	c := newClaimant(t)
+	c := newLinkSender(t)
 	user, link := c.successor(), c.successor()
 	user.claim.Owner++
 	link.claim.Window++
-	user.expect(1, 2, 2)
-	link.expect(1, 2, 2)
-	c.expect(1, 2, 2)
+	user.wantEnqueued(1, 2, 2)
+	link.wantEnqueued(1, 2, 2)
+	c.wantEnqueued(1, 2, 2)
 }
 
 func TestClaimEvictionTargetsHeaviestOwner(t *testing.T) {
-	c := newClaimant(t)
-	c.expect(1, 4, 4)
+	c := newLinkSender(t)
+	c.wantEnqueued(1, 4, 4)
 	greedy := c
 	greedy.claim.Owner++
 	for range claimsWeightMax/windowWeight + 10 {
 		greedy.claim.Window++
-		greedy.expect(1, 1, 1)
+		greedy.wantEnqueued(1, 1, 1)
 		greedy = greedy.successor()
-		greedy.expect(2, 2, 1)
+		greedy.wantEnqueued(2, 2, 1)
 	}
 	weight := 0
 	for _, w := range c.log.s.Queue(1).claimWindows() {
@@ -118,7 +118,7 @@ func TestClaimEvictionTargetsHeaviestOwner(t *testing.T) {
 	if counted := c.log.s.Queue(1).extra.claims.weight; weight != counted || weight > claimsWeightMax {
 		t.Errorf("weight = %d, tracked %d, limit %d", weight, counted, claimsWeightMax)
 	}
-	c.expect(1, 4, 0)
+	c.wantEnqueued(1, 4, 0)
 }
 
 func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
@@ -135,10 +135,10 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 		},
 	}
 	for name, transfer := range transfers {
-		former := newClaimant(t)
-		former.expect(1, 4, 4)
+		former := newLinkSender(t)
+		former.wantEnqueued(1, 4, 4)
 		c, next := former.successor(), New()
-		c.expect(5, 6, 2)
+		c.wantEnqueued(5, 6, 2)
 		transfer(c.log.s, next)
 		if c.log.s = next; name == "move" {
 			c.log.batch = 0
@@ -146,8 +146,8 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 		if _, refused := former.publish(7, 7); !refused {
 			t.Errorf("%s: the earlier sender is not refused", name)
 		}
-		c.expect(5, 6, 0)
-		c.expect(1, 4, 0)
+		c.wantEnqueued(5, 6, 0)
+		c.wantEnqueued(1, 4, 0)
 		if err := next.Audit(); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -155,27 +155,27 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 }
 
 func TestClaimWindowShrinks(t *testing.T) {
-	c := newClaimant(t)
+	c := newLinkSender(t)
 	c.claim.Keys = 10_000
-	c.expect(1, 10_000, 10_000)
+	c.wantEnqueued(1, 10_000, 10_000)
 	c.claim.Number += 9_999
-	c.expect(20_000, 20_000, 1)
+	c.wantEnqueued(20_000, 20_000, 1)
 	if w := &c.log.s.Queue(1).claimWindows()[0].currentKeys; w.peak > 10 || cap(w.seen) > 10 {
 		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.seen), w.peak)
 	}
-	c.expect(20_000, 20_000, 0)
+	c.wantEnqueued(20_000, 20_000, 0)
 	if err := c.log.s.Audit(); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
-	c := newClaimant(t)
-	c.expect(1, 1, 1)
+	c := newLinkSender(t)
+	c.wantEnqueued(1, 1, 1)
 	for i, step := range []struct {
 		successor bool
 		evidence  mq.Evidence
-		entered   int
+		enqueued  int
 	}{
 		{true, mq.Evidence{Round: 1, Checksum: 7}, 0}, // the key has no checksum
 		{true, mq.Evidence{Round: 1, Checksum: 7, Fresh: true}, 1},
@@ -186,30 +186,30 @@ func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
 			c = c.successor()
 		}
 		c.claim.Evidence = step.evidence
-		if entered, _ := c.publish(1, 1); entered != step.entered {
-			t.Errorf("step %d: %d entered, want %d", i, entered, step.entered)
+		if enqueued, _ := c.publish(1, 1); enqueued != step.enqueued {
+			t.Errorf("step %d: %d entered, want %d", i, enqueued, step.enqueued)
 		}
 	}
-	c.expect(2, 2, 1)
+	c.wantEnqueued(2, 2, 1)
 	c = c.successor()
 	c.claim.Checksum++
-	c.expect(2, 2, 1)
+	c.wantEnqueued(2, 2, 1)
 }
 
-func TestFenceLiftedByConfirmationAfterRefusal(t *testing.T) {
-	restored := newClaimant(t)
-	lost := restored
-	lost.claim.Sender.Epoch = 9
-	lost.expect(1, 1, 1)
-	refuse := func(round uint32) {
+func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
+	restored := newLinkSender(t)
+	preRestore := restored
+	preRestore.claim.Sender.Epoch = 9
+	preRestore.wantEnqueued(1, 1, 1)
+	wantRefused := func(round uint32) {
 		t.Helper()
 		restored.claim.Round = round
 		if _, refused := restored.publish(2, 2); !refused {
 			t.Fatalf("round %d passed the fence", round)
 		}
 	}
-	refuse(5) // earlier rounds were due to a full queue
-	refuse(5)
+	wantRefused(5) // earlier rounds were due to a full queue
+	wantRefused(5)
 	snapshot := New()
 	q := snapshot.ensureQueue(1)
 	if rest := q.restoreClaims(append(restored.log.s.Queue(1).appendClaims(nil), 0)); len(rest) != 1 {
@@ -219,9 +219,9 @@ func TestFenceLiftedByConfirmationAfterRefusal(t *testing.T) {
 	if _, fenced := q.checkClaim(&restored.claim); fenced {
 		t.Error("the snapshot lost the refusal")
 	}
-	restored.expect(1, 2, 1)
+	restored.wantEnqueued(1, 2, 1)
 
 	successor := restored.successor()
-	successor.expect(3, 3, 1)
-	refuse(6)
+	successor.wantEnqueued(3, 3, 1)
+	wantRefused(6)
 }

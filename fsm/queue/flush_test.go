@@ -13,22 +13,22 @@ func TestFlushSplitsEffects(t *testing.T) {
 		ops = AppendEnqueue(ops, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
 	}
 	entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 1, Incarnation: 1, Seq: 1}, ops)
-	whole, divided, fx, flushed := New(), New(), Effects{}, 0
+	unflushed, flushing, fx, flushed := New(), New(), Effects{}, 0
 	fx.Flush = func() {
 		if flushed += len(fx.Enqueued); len(fx.Results) > 0 || len(fx.Enqueued) > flushMessages {
 			t.Errorf("a flush has %d results and %d messages", len(fx.Results), len(fx.Enqueued))
 		}
-		if got := divided.Queue(2).Count(); got != uint64(flushed/2) {
+		if got := flushing.Queue(2).Count(); got != uint64(flushed/2) {
 			t.Errorf("the second queue has %d messages after %d effects", got, flushed)
 		}
 	}
-	if err := whole.Apply(1, entry, &Effects{}); err != nil {
+	if err := unflushed.Apply(1, entry, &Effects{}); err != nil {
 		t.Fatal(err)
 	}
-	if err := divided.Apply(1, entry, &fx); err != nil {
+	if err := flushing.Apply(1, entry, &fx); err != nil {
 		t.Fatal(err)
 	}
-	if flushed == 0 || flushed+len(fx.Enqueued) != 2*messages || len(fx.Results) != 1 || whole.Digest() != divided.Digest() {
+	if flushed == 0 || flushed+len(fx.Enqueued) != 2*messages || len(fx.Results) != 1 || unflushed.Digest() != flushing.Digest() {
 		t.Errorf("%d messages were flushed, and %d left with the results %v, or the states differ", flushed, len(fx.Enqueued), fx.Results)
 	}
 }

@@ -126,13 +126,13 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 		l := &handoverLog{t: t, s: New(), term: 1}
 		var open []Ticket
 		var sent [][2]Ticket
-		last, taken := Ticket(0), map[Ticket]bool{}
+		last, accepted := Ticket(0), map[Ticket]bool{}
 		send := func(ticket, after Ticket) {
-			enters := l.receive(ticket, after)
-			if enters && taken[ticket] || !enters && !taken[ticket] && slices.Contains(open, ticket) {
-				t.Fatalf("ticket %d: accepted = %v, accepted earlier = %v", ticket, enters, taken[ticket])
+			enqueued := l.receive(ticket, after)
+			if enqueued && accepted[ticket] || !enqueued && !accepted[ticket] && slices.Contains(open, ticket) {
+				t.Fatalf("ticket %d: accepted = %v, accepted earlier = %v", ticket, enqueued, accepted[ticket])
 			}
-			taken[ticket] = taken[ticket] || enters
+			accepted[ticket] = accepted[ticket] || enqueued
 		}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
 			i, kind := rapid.IntRange(0, max(0, len(open)-1)).Draw(t, "which"), rapid.IntRange(0, 4).Draw(t, "kind")

@@ -56,14 +56,14 @@ type part struct {
 	ops         []part
 	refusals    []Refusal
 	returned    []Returned
-	once        *modelOnce      // of an Enqueue
+	guard       *modelGuard     // of an Enqueue
 	at, total   int             // of an EnqueuePart; total also of an EnqueueWhole
 	bytes       []byte          // of an EnqueuePart
 	history     DeliveryHistory // of an EnqueuedHistory
 	stale       bool            // decided in another term
 }
 
-type modelOnce struct {
+type modelGuard struct {
 	nowMs   int64
 	windows []Window
 }
@@ -71,7 +71,7 @@ type modelOnce struct {
 func (p part) append(dst []byte) []byte {
 	switch p.kind {
 	case byte(Enqueue):
-		if o := p.once; o != nil {
+		if o := p.guard; o != nil {
 			return AppendEnqueueOnce(dst, o.nowMs, o.windows, p.queues, Persistent, 3, -7, []byte("body"))
 		}
 		return AppendEnqueue(dst, p.queues, Persistent, 3, -7, []byte("body"))
@@ -79,7 +79,7 @@ func (p part) append(dst []byte) []byte {
 		return AppendPart(dst, p.at, p.total, p.bytes)
 	case byte(EnqueueWhole):
 		inner := AppendEnqueue(nil, p.queues, Persistent, 3, -7, nil)
-		if o := p.once; o != nil {
+		if o := p.guard; o != nil {
 			inner = AppendEnqueueOnce(nil, o.nowMs, o.windows, p.queues, Persistent, 3, -7, nil)
 		}
 		return AppendWhole(dst, p.total, min(p.total, 3), inner)
@@ -212,9 +212,9 @@ func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) 
 			continue
 		}
 		q := m.ensureQueue(id)
-		if p.once != nil {
-			enters, late := q.admit(p.once, at >= 0)
-			if refused = refused || late; !enters {
+		if p.guard != nil {
+			admitted, stale := q.admit(p.guard, at >= 0)
+			if refused = refused || stale; !admitted {
 				continue
 			}
 		}
@@ -229,21 +229,21 @@ func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) 
 }
 
 // admit models Queue.admit.
-func (q *modelQueue) admit(o *modelOnce, bury bool) (enters, late bool) {
+func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 	if bury { // a buried message bypasses OwnWindow
-		o = &modelOnce{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
+		o = &modelGuard{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
 	}
-	same := func(w Window) func(s seenKey) bool { return func(s seenKey) bool { return s.key == w.Key } }
-	again := func(w Window) bool { return w.Keys == 0 && w.Term != 0 && w.Term == q.terms[w.ID] }
+	hasKey := func(w Window) func(s seenKey) bool { return func(s seenKey) bool { return s.key == w.Key } }
+	repeatsTerm := func(w Window) bool { return w.Keys == 0 && w.Term != 0 && w.Term == q.terms[w.ID] }
 	for _, w := range o.windows {
-		if i := slices.IndexFunc(q.windows[w.ID], same(w)); i >= 0 && !again(w) {
+		if i := slices.IndexFunc(q.windows[w.ID], hasKey(w)); i >= 0 && !repeatsTerm(w) {
 			if at := q.windows[w.ID][i].expiresMs; at == 0 || at > o.nowMs {
 				return false, false
 			}
 		}
 	}
 	for _, w := range o.windows {
-		if w.Term != 0 && w.Term < q.terms[w.ID] || again(w) {
+		if w.Term != 0 && w.Term < q.terms[w.ID] || repeatsTerm(w) {
 			return false, true
 		}
 	}
@@ -252,7 +252,7 @@ func (q *modelQueue) admit(o *modelOnce, bury bool) (enters, late bool) {
 		if w.ID == OwnWindow {
 			s.expiresMs, s.seq = 0, q.last+1
 		}
-		all := append(slices.DeleteFunc(q.windows[w.ID], same(w)), s)
+		all := append(slices.DeleteFunc(q.windows[w.ID], hasKey(w)), s)
 		for (w.ID != OwnWindow || w.Keys > 0) && len(all) > 1 && (len(all) > int(w.Keys) || all[0].expiresMs != 0 && all[0].expiresMs <= o.nowMs) {
 			all = all[1:]
 		}
@@ -300,7 +300,7 @@ func (m *model) batch(p part, h *outcome) {
 		r.Refused = m.applyOps(n, p, h)
 		if r.Refused != nil {
 			n.refused[n.last] = r.Refused
-			n.forgetOld()
+			n.dropOldRefusals()
 		}
 	}
 	h.results = append(h.results, r)
@@ -373,8 +373,8 @@ func (n *modelNode) stage(op part) {
 	n.staged = append(n.staged, op.bytes...)
 }
 
-// forgetOld keeps the last RefusalsKept batches with refusals.
-func (n *modelNode) forgetOld() {
+// dropOldRefusals keeps the last RefusalsKept batches with refusals.
+func (n *modelNode) dropOldRefusals() {
 	all := slices.Sorted(maps.Keys(n.refused))
 	for len(all) > RefusalsKept {
 		delete(n.refused, all[0])
@@ -539,7 +539,7 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 			continue
 		}
 		for range rapid.SampledFrom([]int{1, 1, 2, 30, 70, 1100}).Draw(t, "messages") {
-			ops = append(ops, part{kind: byte(Enqueue), queues: ids, once: drawOnce(t)})
+			ops = append(ops, part{kind: byte(Enqueue), queues: ids, guard: drawGuard(t)})
 		}
 	}
 	return ops
@@ -564,17 +564,17 @@ func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 	}
 	if last == parts-1 && rapid.IntRange(0, 3).Draw(t, "end") > 0 {
 		total := len(content) - rapid.SampledFrom([]int{0, 0, 0, 0, 1}).Draw(t, "other length")
-		ops = append(ops, part{kind: byte(EnqueueWhole), total: total, queues: ids, once: drawOnce(t)})
+		ops = append(ops, part{kind: byte(EnqueueWhole), total: total, queues: ids, guard: drawGuard(t)})
 	}
 	return ops
 }
 
-// drawOnce generates deduplication windows, or usually nil.
-func drawOnce(t *rapid.T) *modelOnce {
+// drawGuard generates deduplication windows, or usually nil.
+func drawGuard(t *rapid.T) *modelGuard {
 	if rapid.IntRange(0, 3).Draw(t, "once") > 0 {
 		return nil
 	}
-	o := &modelOnce{nowMs: int64(rapid.IntRange(0, 9).Draw(t, "now"))}
+	o := &modelGuard{nowMs: int64(rapid.IntRange(0, 9).Draw(t, "now"))}
 	for _, id := range rapid.SliceOfNDistinct(rapid.SampledFrom([]uint64{OwnWindow, 1, 2}), 1, 2, rapid.ID[uint64]).Draw(t, "windows") {
 		o.windows = append(o.windows, Window{
 			Term: uint64(max(0, rapid.IntRange(-3, 3).Draw(t, "term"))),
@@ -613,7 +613,7 @@ func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h ou
 	return h
 }
 
-func never(int) bool { return false }
+func neverJoin(int) bool { return false }
 
 func TestStateMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -623,7 +623,7 @@ func TestStateMatchesModel(t *testing.T) {
 			m.apply(p, &want)
 		}
 		s := New()
-		got := applyParts(t, s, parts, never)
+		got := applyParts(t, s, parts, neverJoin)
 		m.check(t, s)
 		if len(parts) > 0 && !reflect.DeepEqual(got, want) {
 			t.Fatalf("effects:\n got %v\nwant %v", got, want)
@@ -635,7 +635,7 @@ func TestStateIndependentOfEntryBoundaries(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
 		one, many := New(), New()
-		h1 := applyParts(t, one, parts, never)
+		h1 := applyParts(t, one, parts, neverJoin)
 		h2 := applyParts(t, many, parts, func(i int) bool { return rapid.Bool().Draw(t, "join") })
 		if !bytes.Equal(one.AppendTo(nil), many.AppendTo(nil)) || one.Hash() != many.Hash() {
 			t.Fatal("states differ")
@@ -650,9 +650,9 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
 		whole, s := New(), New()
-		applyParts(t, whole, parts, never)
+		applyParts(t, whole, parts, neverJoin)
 		for i := range parts {
-			applyParts(t, s, parts[i:i+1], never)
+			applyParts(t, s, parts[i:i+1], neverJoin)
 			if rapid.IntRange(0, 3).Draw(t, "restart") > 0 {
 				continue
 			}

@@ -99,16 +99,16 @@ func TestReplicasAgreeAcrossRestartsAndBadEntries(t *testing.T) {
 func TestDigestDistinguishesStates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
-		whole, less := New(), New()
-		applyParts(t, whole, parts, never)
+		complete, partial := New(), New()
+		applyParts(t, complete, parts, neverJoin)
 		leftOut := rapid.IntRange(0, len(parts)).Draw(t, "left out")
 		for i := range parts {
 			if i != leftOut {
-				applyParts(t, less, parts[i:i+1], never)
+				applyParts(t, partial, parts[i:i+1], neverJoin)
 			}
 		}
-		same := bytes.Equal(whole.AppendTo(nil), less.AppendTo(nil))
-		if got := whole.Digest() == less.Digest(); got != same {
+		same := bytes.Equal(complete.AppendTo(nil), partial.AppendTo(nil))
+		if got := complete.Digest() == partial.Digest(); got != same {
 			t.Fatalf("digests equal = %v, states equal = %v", got, same)
 		}
 	})

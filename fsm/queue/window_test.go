@@ -94,7 +94,7 @@ func TestWindowDeduplicatesUntilEviction(t *testing.T) {
 
 func TestWindowKeyExpiry(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
-	until := func(ms int64) Window { return Window{ID: 7, Keys: 100, ExpiresMs: ms} }
+	expiringAt := func(ms int64) Window { return Window{ID: 7, Keys: 100, ExpiresMs: ms} }
 	for _, c := range []struct {
 		nowMs, expiresMs int64
 		want             bool
@@ -102,7 +102,7 @@ func TestWindowKeyExpiry(t *testing.T) {
 		{10, 20, true}, {19, 30, false}, {20, 40, true}, {39, 50, false}, {41, 0, true}, {1 << 40, 0, false},
 	} {
 		l.restart()
-		if got := l.put("a", c.nowMs, until(c.expiresMs)); got != c.want {
+		if got := l.put("a", c.nowMs, expiringAt(c.expiresMs)); got != c.want {
 			t.Fatalf("at %d entered: %v", c.nowMs, got)
 		}
 	}
@@ -152,7 +152,7 @@ func TestWindowLimits(t *testing.T) {
 // A deposed leader's copy of a message may arrive after the key of its successor's copy was evicted.
 func TestWindowFencesEarlierTerms(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
-	in := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
+	withTerm := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
 	for i, c := range []struct {
 		key     string
 		term    uint64
@@ -168,7 +168,7 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 		{"x", 4, false, true},
 	} {
 		l.restart()
-		if got := l.put(c.key, 0, in(c.term)); got != c.want || (len(l.refused) > 0) != c.refused {
+		if got := l.put(c.key, 0, withTerm(c.term)); got != c.want || (len(l.refused) > 0) != c.refused {
 			t.Fatalf("%d: %s of term %d entered: %v, refused %v", i, c.key, c.term, got, l.refused)
 		}
 	}
