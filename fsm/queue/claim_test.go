@@ -18,6 +18,7 @@ func newLinkSender(t *testing.T) linkSender {
 	return linkSender{&handoverLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
 }
 
+// successor returns the link's next channel.
 func (c linkSender) successor() linkSender {
 	c.claim.Sender.Run++
 	c.claim.Number = 0
@@ -30,7 +31,8 @@ func (c *linkSender) op(key int) []byte {
 	return AppendEnqueueClaimed(nil, &c.claim, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 }
 
-// publish publishes the keys first..last. It returns how many entered, and whether any was refused.
+// publish publishes the keys first..last. It returns how many messages were enqueued, and whether any was
+// refused.
 func (c *linkSender) publish(first, last int) (enqueued int, refused bool) {
 	var ops []byte
 	for key := first; key <= last; key++ {
@@ -42,7 +44,7 @@ func (c *linkSender) publish(first, last int) (enqueued int, refused bool) {
 
 func (c *linkSender) wantEnqueued(first, last, want int) {
 	if got, refused := c.publish(first, last); got != want || refused {
-		c.log.t.Fatalf("of keys %d to %d, %d entered (refused: %v), want %d", first, last, got, refused, want)
+		c.log.t.Fatalf("keys %d to %d: %d enqueued (refused: %v), want %d", first, last, got, refused, want)
 	}
 }
 
@@ -63,7 +65,7 @@ func TestInDoubtClaimsSurviveLaterSenders(t *testing.T) {
 		c.wantEnqueued(i*1000, i*1000+99, 100)
 	}
 	c.wantEnqueued(1, 4, 0)
-	c = c.successor() // the duplicates were not settled either
+	c = c.successor() // the repeated keys are still in doubt, so they must be kept for the next sender too
 	c.wantEnqueued(1, 4, 0)
 }
 
@@ -73,9 +75,9 @@ func TestEarlierSenderFenced(t *testing.T) {
 		current := former
 		current.claim.Sender = later
 		current.wantEnqueued(1, 10, 10)
-		for _, key := range []int{1, 10, 11} { // forgotten, remembered and new
+		for _, key := range []int{1, 10, 11} { // an evicted key, a stored key and a new key
 			if enqueued, refused := former.publish(key, key); enqueued > 0 || !refused {
-				t.Errorf("earlier %s, key %d: %d entered, refused: %v", name, key, enqueued, refused)
+				t.Errorf("earlier %s, key %d: %d enqueued, refused: %v", name, key, enqueued, refused)
 			}
 		}
 	}
@@ -177,7 +179,7 @@ func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
 		evidence  mq.Evidence
 		enqueued  int
 	}{
-		{true, mq.Evidence{Round: 1, Checksum: 7}, 0}, // the key has no checksum
+		{true, mq.Evidence{Round: 1, Checksum: 7}, 0}, // the key was first recorded without a checksum
 		{true, mq.Evidence{Round: 1, Checksum: 7, Fresh: true}, 1},
 		{false, mq.Evidence{Round: 2, Checksum: 7, Fresh: true}, 0}, // a retry
 		{true, mq.Evidence{Round: 1, Checksum: 7}, 0},
@@ -187,7 +189,7 @@ func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
 		}
 		c.claim.Evidence = step.evidence
 		if enqueued, _ := c.publish(1, 1); enqueued != step.enqueued {
-			t.Errorf("step %d: %d entered, want %d", i, enqueued, step.enqueued)
+			t.Errorf("step %d: %d enqueued, want %d", i, enqueued, step.enqueued)
 		}
 	}
 	c.wantEnqueued(2, 2, 1)
@@ -196,6 +198,8 @@ func TestEvidenceDistinguishesEqualKeys(t *testing.T) {
 	c.wantEnqueued(2, 2, 1)
 }
 
+// After a cluster is restored from an older copy, its link has a lower epoch than the queue has seen. The
+// link is refused once, and accepted in its next round.
 func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
 	restored := newLinkSender(t)
 	preRestore := restored
@@ -205,10 +209,10 @@ func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
 		t.Helper()
 		restored.claim.Round = round
 		if _, refused := restored.publish(2, 2); !refused {
-			t.Fatalf("round %d passed the fence", round)
+			t.Fatalf("publish in round %d was accepted, want it refused", round)
 		}
 	}
-	wantRefused(5) // earlier rounds were due to a full queue
+	wantRefused(5) // the first refusal may come in any round, because a full queue also causes new rounds
 	wantRefused(5)
 	snapshot := New()
 	q := snapshot.ensureQueue(1)

@@ -22,11 +22,11 @@ func TestSnapshotVersionWithDueTimes(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)), AppendReturn(nil, 1, []Returned{{1, 1, 1, 1, 0}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
-		t.Errorf("version %d", v)
+		t.Errorf("version = %d, want snapshotVersionNotes", v)
 	}
 	apply(t, s, AppendReturnLater(nil, 1, []Returned{{1, 2, 0, 1, 77}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionDue {
-		t.Errorf("version %d", v)
+		t.Errorf("version = %d, want snapshotVersionDue", v)
 	}
 	apply(t, s, AppendReturnLater(nil, 1, []Returned{{1, 2, 0, 2, 0}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
@@ -44,7 +44,7 @@ func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	for _, older := range []byte{snapshotVersionNotes, snapshotVersionWindows} {
 		b[0] = older
 		if New().Restore(b) == nil {
-			t.Errorf("version %d was read", older)
+			t.Errorf("Restore accepted a due time in version %d", older)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func TestDueTimeIndependentOfReturnOrder(t *testing.T) {
 			apply(t, s, AppendReturnLater(nil, 1, returned))
 		}
 		if got := s.Queue(1).Due(1); got != 3000 {
-			t.Errorf("%v: due at %d", order, got)
+			t.Errorf("%v: due time = %d, want 3000", order, got)
 		}
 	}
 }

@@ -29,6 +29,6 @@ func TestFlushSplitsEffects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if flushed == 0 || flushed+len(fx.Enqueued) != 2*messages || len(fx.Results) != 1 || unflushed.Digest() != flushing.Digest() {
-		t.Errorf("%d messages were flushed, and %d left with the results %v, or the states differ", flushed, len(fx.Enqueued), fx.Results)
+		t.Errorf("flushed = %d, remaining = %d, results = %v; want every message reported once, one result and equal digests", flushed, len(fx.Enqueued), fx.Results)
 	}
 }

@@ -67,11 +67,12 @@ func TestHandoverFencedByTerm(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	entry := AppendHandover(AppendEntry(nil, 1, 0), &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1}, Address: []byte("a")})
 	if err := l.s.Apply(2, entry, &Effects{}); err != nil || l.s.Queue(1).HasHandovers() {
-		t.Errorf("error %v, or the handover has begun", err)
+		t.Errorf("Apply = %v; want nil and no handover for an entry from an earlier term", err)
 	}
 }
 
-// A recovery reverts to an older state, in a much later term.
+// `warren recover` reverts a group to an older state and continues in a much later term. Its new tickets must
+// differ from those of the lost state.
 func TestTicketsUniqueAfterRecovery(t *testing.T) {
 	lost, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
 	survivor := newLogWithMessages(t, 100)
@@ -111,7 +112,7 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 	l := newLogWithMessages(t, 10)
 	l.applyBatch(AppendSettle(nil, 1, 1, 3))
 	if version := l.s.AppendTo(nil)[0]; version >= snapshotVersionCounting {
-		t.Fatalf("a state without such operations has version %d", version)
+		t.Fatalf("version = %d before any operation of level 9, want less than snapshotVersionCounting", version)
 	}
 	l.apply(AppendRemove(nil, 1, 3, 5, mq.Expired), AppendRemove(nil, 1, 3, 5, mq.Expired), AppendPurge(nil, 1, 6, nil, 1))
 	l.applyBatch(AppendSettle(nil, 1, 7, 7))
@@ -120,7 +121,7 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 	}
 }
 
-// The source sends its open tickets in any order and any number of times, and abandons some.
+// The source sends its pending tickets in any order and any number of times, and abandons some of them.
 func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &handoverLog{t: t, s: New(), term: 1}

@@ -203,7 +203,7 @@ func (m *model) apply(p part, h *outcome) {
 	}
 }
 
-// enqueue adds a message to the queues that accept it, and reports whether any refused or fenced it.
+// enqueue adds a message to the queues that accept it, and reports whether any queue refused it.
 func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) (refused bool) {
 	refused = len(refusals) > 0
 	for position, id := range p.queues {
@@ -480,7 +480,7 @@ func drawParts(t *rapid.T) []part {
 				next[number] = &Origin{Node: number, Incarnation: 5}
 			}
 			o := next[number]
-			switch rapid.IntRange(0, 11).Draw(t, "doubt") {
+			switch rapid.IntRange(0, 11).Draw(t, "origin") {
 			case 0: // a duplicate or a gap
 				p.origin = *o
 				p.origin.Seq = uint64(rapid.IntRange(0, int(o.Seq)+3).Draw(t, "seq"))
@@ -525,7 +525,7 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 			ops = append(ops, part{kind: byte(Settle), queues: []mq.QueueID{queue.Draw(t, "queue")}, first: first, last: last})
 			continue
 		}
-		if rapid.IntRange(0, 3).Draw(t, "past") == 0 {
+		if rapid.IntRange(0, 3).Draw(t, "history") == 0 {
 			p := DeliveryHistory{Delivered: rapid.Bool().Draw(t, "delivered"), Acquired: rapid.Uint32Range(0, 3).Draw(t, "acquired")}
 			if p.Acquired > 0 {
 				p.Failed, p.DueMs = rapid.Uint32Range(0, p.Acquired).Draw(t, "failed"), rapid.SampledFrom([]int64{0, 7}).Draw(t, "due")
@@ -545,11 +545,11 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 	return ops
 }
 
-// drawMultipart generates a run of a message's parts, and sometimes its EnqueueWhole. A later batch may or
-// may not continue it.
+// drawMultipart generates some consecutive parts of a message, and sometimes its EnqueueWhole. A later batch
+// may or may not continue the message.
 func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 	content := append(mq.NewContent("x", "k", []byte{0, 0}, 0), rapid.SampledFrom([]string{"0123456789", "abcdefghij"}).Draw(t, "body")...)
-	if rapid.IntRange(0, 9).Draw(t, "unsound") == 0 {
+	if rapid.IntRange(0, 9).Draw(t, "malformed") == 0 {
 		content[0] = 200 // a name length beyond the end of the content
 	}
 	const parts, partBytes = 3, 7

@@ -181,7 +181,7 @@ func TestRestoreBetweenParts(t *testing.T) {
 		x.s, y.s = r, r
 		fx := x.send(p)
 		if last := i == len(parts); last != slices.Equal(enqueuedContents(fx), []string{string(c)}) {
-			t.Fatalf("part %d: %q entered", i, enqueuedContents(fx))
+			t.Fatalf("part %d: enqueued %q", i, enqueuedContents(fx))
 		}
 	}
 	y.send(slices.Concat(parts[1:]...))
@@ -228,7 +228,7 @@ func TestRestoreMalformedStagedParts(t *testing.T) {
 			t.Fatalf("%s: nothing was changed", name)
 		}
 		if err := New().Restore(b); err == nil {
-			t.Errorf("%s: restored", name)
+			t.Errorf("%s: Restore succeeded, want an error", name)
 		}
 	}
 }
@@ -292,7 +292,7 @@ func TestCheckOpsReportsMultipartAsEnqueue(t *testing.T) {
 		case Enqueue:
 			messages++
 			if op.BodyBytes() != 10 {
-				t.Errorf("%d bytes of body", op.BodyBytes())
+				t.Errorf("BodyBytes() = %d, want 10", op.BodyBytes())
 			}
 			if want := []mq.QueueID{1, 300}; messages == 1 && (!slices.Equal(op.Queues, want) || op.Flags != 1 || op.Priority != 2 || op.ExpiryMs != 3) {
 				t.Errorf("got %+v", op)

@@ -139,11 +139,11 @@ func TestSettleEdgeCaseRanges(t *testing.T) {
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
 	for _, r := range [][2]mq.Seq{{3, 2}, {0, 0}, {4, math.MaxUint64}, {math.MaxUint64, 0}} {
 		if fx := apply(t, s, AppendDrop(nil, 1, r[0], r[1])); len(fx.Settled) != 0 {
-			t.Errorf("%v settles %v", r, fx.Settled)
+			t.Errorf("range %v settled %v, want nothing", r, fx.Settled)
 		}
 	}
 	if fx := apply(t, s, AppendDrop(nil, 1, 0, math.MaxUint64)); !slices.Equal(fx.Settled, []Range{{1, 1, 3}}) {
-		t.Errorf("all: %v", fx.Settled)
+		t.Errorf("full range settled %v, want 1..3", fx.Settled)
 	}
 	apply(t, s, AppendDrop(nil, 77, 1, 5))
 	if s.Queue(77) != nil {
@@ -159,7 +159,7 @@ func TestDeleteQueue(t *testing.T) {
 		t.Errorf("got %+v", fx)
 	}
 	if s.Queue(1) != nil || !slices.Equal(s.Queues(), []mq.QueueID{2}) {
-		t.Errorf("queues %v", s.Queues())
+		t.Errorf("queues = %v, want [2]", s.Queues())
 	}
 }
 
@@ -232,7 +232,7 @@ func TestRestoreCorruptSnapshot(t *testing.T) {
 		}
 	}
 	if r.Restore(append(slices.Clone(good), 0)) == nil || r.Restore(append([]byte{9}, good[1:]...)) == nil {
-		t.Error("no error")
+		t.Error("Restore accepted a trailing byte or a wrong version")
 	}
 	if !bytes.Equal(before, r.AppendTo(nil)) {
 		t.Error("a failed Restore changed the state")
@@ -457,7 +457,7 @@ func TestRestoreVersion1(t *testing.T) {
 	}
 	apply(t, s, AppendRefusing(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
 	if got := s.AppendTo(nil); got[0] != 2 {
-		t.Errorf("version %d", got[0])
+		t.Errorf("version = %d, want 2", got[0])
 	}
 }
 
@@ -475,7 +475,7 @@ func TestRestoreCorruptSnapshotWithNotes(t *testing.T) {
 			bad := slices.Clone(good)
 			bad[n] = v
 			if r.Restore(bad) == nil && New().Restore(r.AppendTo(nil)) != nil {
-				t.Errorf("byte %d as %d makes a state that cannot be restored", n, v)
+				t.Errorf("setting byte %d to %d yields a state that cannot be restored", n, v)
 			}
 		}
 	}

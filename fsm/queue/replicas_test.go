@@ -34,7 +34,7 @@ func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 // corrupt returns a copy of entry that is truncated, extended or has a flipped bit.
 func corrupt(t *rapid.T, entry []byte) []byte {
 	entry = slices.Clone(entry)
-	switch rapid.IntRange(0, 3).Draw(t, "spoil") {
+	switch rapid.IntRange(0, 3).Draw(t, "corruption") {
 	case 0:
 		return entry[:rapid.IntRange(0, len(entry)-1).Draw(t, "cut")]
 	case 1:

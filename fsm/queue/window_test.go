@@ -87,7 +87,7 @@ func TestWindowDeduplicatesUntilEviction(t *testing.T) {
 	} {
 		l.restart()
 		if got := l.put(c.key, 0, window); got != c.want {
-			t.Fatalf("%s entered: %v", c.key, got)
+			t.Fatalf("key %s: enqueued = %v, want the opposite", c.key, got)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestWindowKeyExpiry(t *testing.T) {
 	} {
 		l.restart()
 		if got := l.put("a", c.nowMs, expiringAt(c.expiresMs)); got != c.want {
-			t.Fatalf("at %d entered: %v", c.nowMs, got)
+			t.Fatalf("time %d: enqueued = %v, want the opposite", c.nowMs, got)
 		}
 	}
 }
@@ -113,14 +113,14 @@ func TestOwnWindowTracksLiveMessages(t *testing.T) {
 	own := Window{ID: OwnWindow}
 	for i := range 3000 {
 		if !l.put(fmt.Sprint(i), 0, own) {
-			t.Fatalf("%d did not enter", i)
+			t.Fatalf("key %d was not enqueued", i)
 		}
 	}
 	l.settle(10, 2900)
 	l.restart()
 	for key, want := range map[string]bool{"0": false, "8": false, "9": true, "1500": true, "2899": true, "2900": false, "2999": false} {
 		if got := l.put(key, 0, own); got != want {
-			t.Errorf("%s entered: %v", key, got)
+			t.Errorf("key %s: enqueued = %v, want the opposite", key, got)
 		}
 	}
 	l.settle(1, 1<<40)
@@ -149,7 +149,8 @@ func TestWindowLimits(t *testing.T) {
 	}
 }
 
-// A deposed leader's copy of a message may arrive after the key of its successor's copy was evicted.
+// A deposed leader's copy of a message may arrive after the new leader's copy was accepted and its key
+// evicted. The window must refuse it by its term.
 func TestWindowFencesEarlierTerms(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
 	withTerm := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
@@ -161,7 +162,7 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 	}{
 		{"a", 3, true, false}, {"b", 5, true, false}, {"c", 5, true, false},
 		{"a", 3, false, true},  // evicted, so possibly a duplicate
-		{"z", 4, false, true},  // new, but fenced
+		{"z", 4, false, true},  // a new key, but from an outdated term
 		{"c", 3, false, false}, // a known duplicate
 		{"z", 5, true, false},
 		{"y", 0, true, false}, // from a build without terms
@@ -169,7 +170,7 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 	} {
 		l.restart()
 		if got := l.put(c.key, 0, withTerm(c.term)); got != c.want || (len(l.refused) > 0) != c.refused {
-			t.Fatalf("%d: %s of term %d entered: %v, refused %v", i, c.key, c.term, got, l.refused)
+			t.Fatalf("step %d, key %s, term %d: enqueued = %v, refused = %v", i, c.key, c.term, got, l.refused)
 		}
 	}
 	l.restart()
@@ -177,7 +178,7 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 		t.Error("resent batch lost its refusals")
 	}
 	if !l.put("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {
-		t.Error("fenced by the term of another source")
+		t.Error("message was refused because of another source's term")
 	}
 }
 
@@ -186,7 +187,7 @@ func TestOwnWindowLimit(t *testing.T) {
 	own := Window{ID: OwnWindow, Keys: 3}
 	for i := range 500 {
 		if !l.put(fmt.Sprint(i), 0, own) {
-			t.Fatalf("%d did not enter", i)
+			t.Fatalf("key %d was not enqueued", i)
 		}
 	}
 	l.restart()
@@ -199,12 +200,13 @@ func TestOwnWindowLimit(t *testing.T) {
 		want bool
 	}{{"499", false}, {"497", false}, {"498", true}, {"3", true}} {
 		if got := l.put(c.key, 0, own); got != c.want {
-			t.Errorf("%s entered: %v", c.key, got)
+			t.Errorf("key %s: enqueued = %v, want the opposite", c.key, got)
 		}
 	}
 }
 
-// The older opcode keeps its original meaning.
+// EnqueueOnce predates the limit on OwnWindow. It must still ignore that limit, so that older logs replay
+// unchanged.
 func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	b := AppendEnqueueOnce(nil, 1, []Window{{ID: OwnWindow}}, []mq.QueueID{1}, 0, 0, 0, nil)
 	at := 1 + 1 + 1 + 1 + 1 // opcode, length, NowMs, n, id
@@ -217,7 +219,7 @@ func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 		}
 	}
 	if w := s.Queue(1).window(OwnWindow); len(w.byKey) != 4 {
-		t.Errorf("%d keys", len(w.byKey))
+		t.Errorf("keys = %d, want 4", len(w.byKey))
 	}
 }
 
@@ -225,20 +227,20 @@ func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 func TestSnapshotVersionWithWindows(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersion {
-		t.Errorf("version %d", v)
+		t.Errorf("version = %d, want snapshotVersion", v)
 	}
 	l.put("a", 0, Window{ID: 7, Keys: 1})
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionWindows {
-		t.Errorf("version %d", v)
+		t.Errorf("version = %d, want snapshotVersionWindows", v)
 	}
 	l.put("b", 0, Window{ID: 7, Keys: 1, Term: 1})
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionTerms {
-		t.Errorf("version %d", v)
+		t.Errorf("version = %d, want snapshotVersionTerms", v)
 	}
 }
 
-// Such a message could produce a snapshot that cannot be restored. If it is already in the log, it is still
-// applied.
+// A message that names a window twice could produce a snapshot that cannot be restored, so CheckOps rejects
+// it. Apply still accepts such a message if it is already in the log.
 func TestCheckOpsRejectsDuplicateWindow(t *testing.T) {
 	content := mq.NewContent("x", "k", []byte{0, 0}, 0)
 	for _, term := range []uint64{0, 300} {
@@ -254,7 +256,7 @@ func TestCheckOpsRejectsDuplicateWindow(t *testing.T) {
 			s := New()
 			apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, ops))
 			if err := New().Restore(s.AppendTo(nil)); (err != nil) != (id == OwnWindow) {
-				t.Errorf("window %d, term %d: restored with %v", id, term, err)
+				t.Errorf("window %d, term %d: Restore = %v", id, term, err)
 			}
 		}
 	}
@@ -280,6 +282,8 @@ func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 	}
 }
 
+// A buried message was refused, and is enqueued only to be dead-lettered. The test checks which windows
+// record its key.
 func TestBuriedMessageKeys(t *testing.T) {
 	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
 	for name, c := range map[string]struct {
@@ -299,7 +303,7 @@ func TestBuriedMessageKeys(t *testing.T) {
 		}
 		l.restart()
 		if entered := l.put("", 0, c.window); entered == c.remembered {
-			t.Errorf("%s: the retry entered: %v", name, entered)
+			t.Errorf("%s: retry enqueued = %v, want the opposite", name, entered)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestImportPreservesOffsetsTimesAndNames(t *testing.T) {
 	g := newGroup(t)
 	st := g.apply(append([]mq.Content{StoreOffset("b", 500)}, importCommands(t)...)...)
 	if s := st.Stats(); s.First != 500 || s.Next != 503 || s.FirstMs != 500 || s.LastMs != 502 || s.Bytes != int64(chunk.SegmentHeadBytes+3*len(chunkOf(0, nil))) {
-		t.Errorf("%+v", s)
+		t.Errorf("stats = %+v, want offsets and times 500 to 502 in three chunks", s)
 	}
 	id, _ := st.Sequence("p")
 	a, _ := st.Offset("a")
@@ -87,7 +87,7 @@ func TestImportedChunkIsClosed(t *testing.T) {
 	g := newGroup(t)
 	g.apply(importCommands(t)[0], publishCommand("", 1, 1))
 	if w := g.fx.Writes; len(w) != 2 || w[1].Header.First != 501 || w[1].Chunk != nil {
-		t.Errorf("%+v", w)
+		t.Errorf("writes = %+v, want a new chunk at offset 501", w)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestImportInvalidPart(t *testing.T) {
 	}
 	for name, p := range parts {
 		if g := newGroup(t); g.Command(g.at, 1, Import(nil, testSource, p), &g.fx) == nil || g.Stream(1) != nil {
-			t.Errorf("%s: it was imported", name)
+			t.Errorf("%s: invalid part was imported", name)
 		}
 	}
 }
@@ -124,6 +124,6 @@ func TestImportPreservesNameOrder(t *testing.T) {
 		to.apply(Import(nil, testSource, Part{Step: uint64(step), Names: names}))
 	}
 	if len(lists) < 3 || to.Stream(1).offsets.sum != from.Stream(1).offsets.sum || !reflect.DeepEqual(to.Stream(1).Names(), lists) {
-		t.Errorf("the names of %d lists differ", len(lists))
+		t.Errorf("got %d lists; want at least 3, and the same names after the import", len(lists))
 	}
 }

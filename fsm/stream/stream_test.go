@@ -9,7 +9,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// group applies each call as one log entry.
+// group wraps a State. Each call of apply is one log entry.
 type group struct {
 	*State
 	t  testing.TB
@@ -125,7 +125,7 @@ func TestNameTableEvictsOldest(t *testing.T) {
 	ns.put("new", 1)
 	_, changed := ns.get("0")
 	if _, oldest := ns.get("1"); oldest || !changed {
-		t.Errorf("kept the oldest: %v; kept the changed one: %v", oldest, changed)
+		t.Errorf("oldest name kept = %v, updated name kept = %v; want false, true", oldest, changed)
 	}
 }
 
