@@ -49,19 +49,19 @@ func parseFailPoint(s string) (p failPoint) {
 
 // runOp runs one operation, and kills the process before or after it at the fail point. The argument of do
 // reports whether this is that operation.
-func (d *killFS) runOp(op vfs.Op, do func(last bool) error) error {
-	fatal := false
+func (d *killFS) runOp(op vfs.Op, do func(atFailPoint bool) error) error {
+	atFailPoint := false
 	if op == d.point.op {
 		d.mu.Lock()
 		d.calls++
-		fatal = d.calls == d.point.n
+		atFailPoint = d.calls == d.point.n
 		d.mu.Unlock()
 	}
-	if fatal && d.point.when == killBefore {
+	if atFailPoint && d.point.when == killBefore {
 		killSelf()
 	}
-	err := do(fatal)
-	if fatal {
+	err := do(atFailPoint)
+	if atFailPoint {
 		killSelf()
 	}
 	return err
@@ -98,8 +98,8 @@ func (d *killFS) Link(old, to string) error {
 }
 
 func (d *killFS) Remove(name string) error {
-	return d.runOp(vfs.OpRemove, func(last bool) error {
-		if names, err := d.OS.List(name); err == nil && last && d.point.when == killHalfway {
+	return d.runOp(vfs.OpRemove, func(atFailPoint bool) error {
+		if names, err := d.OS.List(name); err == nil && atFailPoint && d.point.when == killHalfway {
 			for _, child := range names[:(len(names)+1)/2] { // remove half of a directory
 				if err := d.OS.Remove(filepath.Join(name, child)); err != nil {
 					return err
@@ -126,20 +126,23 @@ type killFile struct {
 }
 
 // writtenPart returns the part of b that is written before the kill.
-func (f *killFile) writtenPart(b []byte, last bool) []byte {
-	if last && f.fs.point.when == killHalfway {
+func (f *killFile) writtenPart(b []byte, atFailPoint bool) []byte {
+	if atFailPoint && f.fs.point.when == killHalfway {
 		return b[:len(b)/2]
 	}
 	return b
 }
 
 func (f *killFile) Write(b []byte) (n int, err error) {
-	err = f.fs.runOp(vfs.OpWrite, func(last bool) (err error) { n, err = f.File.Write(f.writtenPart(b, last)); return err })
+	err = f.fs.runOp(vfs.OpWrite, func(atFailPoint bool) (err error) { n, err = f.File.Write(f.writtenPart(b, atFailPoint)); return err })
 	return n, err
 }
 
 func (f *killFile) WriteAt(b []byte, off int64) (n int, err error) {
-	err = f.fs.runOp(vfs.OpWrite, func(last bool) (err error) { n, err = f.File.WriteAt(f.writtenPart(b, last), off); return err })
+	err = f.fs.runOp(vfs.OpWrite, func(atFailPoint bool) (err error) {
+		n, err = f.File.WriteAt(f.writtenPart(b, atFailPoint), off)
+		return err
+	})
 	return n, err
 }
 
@@ -156,8 +159,8 @@ func (f *killFile) WriteOut(from, to int64) error {
 }
 
 func (f *killFile) Allocate(size int64) error {
-	return f.fs.runOp(vfs.OpAllocate, func(last bool) error {
-		if last && f.fs.point.when == killHalfway {
+	return f.fs.runOp(vfs.OpAllocate, func(atFailPoint bool) error {
+		if atFailPoint && f.fs.point.when == killHalfway {
 			return f.File.Allocate(size/2 + 1)
 		}
 		return f.File.Allocate(size)

@@ -68,15 +68,15 @@ func TestZeroFillLimitsWritesToNewBlocks(t *testing.T) {
 	for i := range uint64(writes) {
 		appendEntries(t, g, i+1, i+1, 1, 2000)
 	}
-	reached, first := int64(0), 0
+	reached, extending := int64(0), 0
 	for _, end := range fs.ends {
 		if end > reached {
 			reached = end
-			first++
+			extending++
 		}
 	}
-	if limit := writes*3000/zeroFillBytes + 2; first > limit || len(fs.ends) < writes {
-		t.Errorf("%d of %d writes reached new blocks, want %d at most", first, len(fs.ends), limit)
+	if limit := writes*3000/zeroFillBytes + 2; extending > limit || len(fs.ends) < writes {
+		t.Errorf("%d of %d writes reached new blocks, want %d at most", extending, len(fs.ends), limit)
 	}
 }
 

@@ -18,8 +18,8 @@ import (
 // DropCache clears it.
 type directIOFS struct {
 	*vfs.Mem
-	cached atomic.Int32
-	stale  atomic.Bool
+	bufferedWrites atomic.Int32
+	stale          atomic.Bool
 }
 
 type directIOFile struct {
@@ -43,7 +43,7 @@ func (f *directIOFile) BypassCache() { f.bypass = true }
 func (f *directIOFile) WriteAt(b []byte, off int64) (int, error) {
 	aligned := (uintptr(unsafe.Pointer(&b[0]))|uintptr(len(b))|uintptr(off))%vfs.PageBytes == 0
 	if len(b) != headerBytes && !(aligned && f.bypass) {
-		f.fs.cached.Add(1)
+		f.fs.bufferedWrites.Add(1)
 	}
 	return f.File.WriteAt(b, off)
 }
@@ -70,7 +70,7 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 	fs := &directIOFS{Mem: vfs.NewMem()}
 	for range 2 { // the second run recycles files of the first
 		w := openWAL(t, fs, o)
-		fs.cached.Store(0) // ignore recovery's rewrite of the last batch
+		fs.bufferedWrites.Store(0) // ignore recovery's rewrite of the last batch
 		g, files := group(t, w, 1), w.Stats().Files
 		if err := g.DeleteRange(1, 200); err != nil {
 			t.Fatal(err)
@@ -83,7 +83,7 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := fs.cached.Load(); n > 0 {
+	if n := fs.bufferedWrites.Load(); n > 0 {
 		t.Errorf("%d writes went through the cache", n)
 	}
 }

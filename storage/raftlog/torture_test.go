@@ -315,7 +315,7 @@ func TestTorture(t *testing.T) {
 			logs[gid].compare(t, g)
 			logs[gid].compareSnapshots(t, g, openSnapshots(t, vfs.OS{}, dir, uint64(gid)))
 		}
-		wantPaged(t, dir)
+		checkPagedSnapshot(t, dir)
 		if rand.IntN(2) == 0 { // otherwise stop without writing, as if killed
 			if err := w.Close(); err != nil {
 				t.Fatal(err)

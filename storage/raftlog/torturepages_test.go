@@ -131,8 +131,8 @@ func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) 
 	return s, binary.LittleEndian.Uint64(b), list[0].Index, err
 }
 
-// wantPaged checks that the newest snapshot restores exactly its messages.
-func wantPaged(t *testing.T, dir string) {
+// checkPagedSnapshot checks that the newest snapshot restores exactly its messages.
+func checkPagedSnapshot(t *testing.T, dir string) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(pagedSnapshots)), 0o700); err != nil {

@@ -190,9 +190,9 @@ func (m *replica) checkContents(t fataler, what string, log []logOp) {
 	}
 }
 
-// wantAfterCrash starts a replica on a crashed file system, replays the log after its newest snapshot, and
+// checkAfterCrash starts a replica on a crashed file system, replays the log after its newest snapshot, and
 // checks the contents.
-func wantAfterCrash(t *testing.T, what string, crashed *vfs.Mem, log []logOp) *replica {
+func checkAfterCrash(t *testing.T, what string, crashed *vfs.Mem, log []logOp) *replica {
 	t.Helper()
 	m, err := newReplica(crashed)
 	if err == nil {
@@ -224,7 +224,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 				continue
 			}
 			what := fmt.Sprintf("crash %d before call %d, %s %s", i, points, op, name)
-			recovered := wantAfterCrash(t, what, crashed, log[:m.applied])
+			recovered := checkAfterCrash(t, what, crashed, log[:m.applied])
 			if points%8 != 0 {
 				continue
 			}
@@ -232,7 +232,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 			if err := recovered.snapshot(func() {}); err != nil {
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
-			wantAfterCrash(t, what+", and again", crashed.Crash(vfs.LoseAll), log[:m.applied])
+			checkAfterCrash(t, what+", and again", crashed.Crash(vfs.LoseAll), log[:m.applied])
 		}
 		if list, _ := fs.List(snapshotsDir); op == vfs.OpRename {
 			snapshots = max(snapshots, len(list))
@@ -271,8 +271,8 @@ func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
 		}
-		wantAfterCrash(t, what, fs.Crash(vfs.LoseAll), log)
-		wantAfterCrash(t, what, fs.Crash(vfs.LoseNothing), log)
+		checkAfterCrash(t, what, fs.Crash(vfs.LoseAll), log)
+		checkAfterCrash(t, what, fs.Crash(vfs.LoseNothing), log)
 		if testing.Short() {
 			at += 12
 		}
@@ -309,9 +309,9 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 			m.pager.removeUnusedFiles()
 		}
 		again.Inject(nil)
-		wantAfterCrash(t, what, again, log)
+		checkAfterCrash(t, what, again, log)
 		if crashed != nil {
-			wantAfterCrash(t, what, crashed, log)
+			checkAfterCrash(t, what, crashed, log)
 		}
 		if testing.Short() {
 			at += 6

@@ -114,7 +114,7 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 	}
 	for i, crashed := range append(running, fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)) {
 		what := fmt.Sprintf("%s; crash %d", what, i)
-		m := wantAfterCrash(t, what, crashed, log)
+		m := checkAfterCrash(t, what, crashed, log)
 		if err := m.snapshot(func() {}); err != nil {
 			t.Fatalf("%s: a snapshot: %v", what, err)
 		}

@@ -318,7 +318,7 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.wantRun(t, restored, from, to)
+		s.checkRestoredRange(t, restored, from, to)
 	}
 	s.Lock()
 	s.stop = true
@@ -330,9 +330,9 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 	}
 }
 
-// wantRun checks that a restored store has the messages first to last, and
+// checkRestoredRange checks that a restored store has the messages first to last, and
 // closes it.
-func (b *loadDriver) wantRun(t *testing.T, restored *Store, first, last uint64) {
+func (b *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, last uint64) {
 	t.Helper()
 	b.Lock()
 	view, next := restored.View(), first

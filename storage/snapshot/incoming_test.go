@@ -165,18 +165,18 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	missing := func(files ...File) (lacks string) {
+	missing := func(files ...File) (summary string) {
 		a, err := s.StartReceive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, l := range a.Missing() {
-			lacks += fmt.Sprintf("%s from %d;", l.ID, l.From)
+			summary += fmt.Sprintf("%s from %d;", l.ID, l.From)
 		}
 		if err := a.Close(false); err != nil {
 			t.Fatal(err)
 		}
-		return lacks
+		return summary
 	}
 	files := []File{peerFile(1, 500), peerFile(2, 800)}
 	receivePartly(files, 500, 300)

@@ -166,7 +166,7 @@ func TestInjectedErrorFailsOperation(t *testing.T) {
 	}
 }
 
-func TestHalfDoneWritesPartially(t *testing.T) {
+func TestPartialFailureWritesHalf(t *testing.T) {
 	m := NewMem()
 	failure := errors.New("no")
 	f, err := m.Create("/f")
@@ -394,7 +394,7 @@ func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 	}
 }
 
-func TestDoneFailsAfterCompletingOperation(t *testing.T) {
+func TestLateFailureCompletesOperation(t *testing.T) {
 	broken := errors.New("broken")
 	m := NewMem()
 	if err := m.MkdirAll("/d"); err != nil {
@@ -406,10 +406,10 @@ func TestDoneFailsAfterCompletingOperation(t *testing.T) {
 	}
 	var hit Op
 	m.Inject(func(op Op, _ string) error { hit = op; return &LateFailure{broken} })
-	_, created := m.Create("/d/created")
-	_, written := f.WriteAt([]byte("bytes"), 0)
+	_, createErr := m.Create("/d/created")
+	_, writeErr := f.WriteAt([]byte("bytes"), 0)
 	for op, err := range map[Op]error{
-		OpWrite: written, OpSync: f.Sync(), OpAllocate: f.Allocate(8), OpCreate: created, OpLink: m.Link("/d/f", "/d/l"),
+		OpWrite: writeErr, OpSync: f.Sync(), OpAllocate: f.Allocate(8), OpCreate: createErr, OpLink: m.Link("/d/f", "/d/l"),
 		OpRename: m.Rename("/d/l", "/d/moved"), OpMkdir: m.MkdirAll("/d/made"), OpRemove: m.Remove("/d/created"),
 		OpSyncDir: errors.Join(m.SyncDir("/d"), m.SyncDir("/")), OpClose: f.Close(),
 	} {
@@ -443,9 +443,9 @@ func TestClosedFileRejectsOperations(t *testing.T) {
 	if err := f.Close(); err != nil || m.OpenFiles() != 0 {
 		t.Errorf("%d files are open, %v", m.OpenFiles(), err)
 	}
-	_, written := f.Write([]byte("x"))
-	_, read := f.ReadAt(make([]byte, 1), 0)
-	for _, err := range []error{written, read, f.Sync(), f.Allocate(1), f.Close()} {
+	_, writeErr := f.Write([]byte("x"))
+	_, readErr := f.ReadAt(make([]byte, 1), 0)
+	for _, err := range []error{writeErr, readErr, f.Sync(), f.Allocate(1), f.Close()} {
 		if !errors.Is(err, fs.ErrClosed) {
 			t.Errorf("got %v", err)
 		}
