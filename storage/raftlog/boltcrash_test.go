@@ -12,8 +12,8 @@ import (
 
 const diskSector = 512
 
-// tornWrite returns old, extended to the length of next, with the sectors of next between from and to for
-// which keep returns true.
+// tornWrite simulates an interrupted change of a file from old to next. It returns old, extended to the
+// length of next. Each sector between from and to is taken from next if keep returns true.
 func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 	torn := append(bytes.Clone(old), make([]byte, max(0, len(next)-len(old)))...)
 	for at := from; at < min(to, len(next)); at += diskSector {

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A large deletion uses many transactions, so that other writes can proceed, and leaves no gap between any
-// two of them.
+// A large deletion is split into many transactions, so that other writes can proceed. The log must have no
+// gap after any of these transactions.
 func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 	const last = 8 * deleteStep
 	for _, c := range []struct {

@@ -135,7 +135,8 @@ func TestBoltVotesDoNotGrowFile(t *testing.T) {
 	}
 }
 
-// A new leader starts with an entry without data, and its group serves no reads until that is stored.
+// A new leader first stores an entry without data, and its group serves no reads until then. Storing it must
+// therefore succeed on a full disk.
 func TestBoltStoresNoopsOnFullDisk(t *testing.T) {
 	runOnSmallDisk(t, func(dir string) {
 		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A partly created file would look corrupt, and a single node could never rebuild it.
+// The file must get its final name by a rename. A partly created file would look corrupt, and a cluster of
+// one node has no peer from which to rebuild it.
 func TestBoltCreatedByRename(t *testing.T) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// newCorruptWAL writes six entries each to groups 1 and 2, closes the WAL and calls corrupt. Corruption comes
-// last, because a later write would repair the page in which it starts.
+// newCorruptWAL writes six entries each to groups 1 and 2, closes the WAL and calls corrupt. It corrupts
+// last, because each write rewrites the file's last partial page and would undo the corruption.
 func newCorruptWAL(t *testing.T, o Options, corrupt func(t *testing.T, fs *vfs.Mem, w *WAL), beforeClose ...func(w *WAL)) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()

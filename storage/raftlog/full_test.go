@@ -122,7 +122,7 @@ func TestDropOnFullDisk(t *testing.T) {
 	for group(t, w, 2).StoreLog(entry(next, 1, 0)) == nil {
 		next++
 	}
-	for range 2 { // the first may fit without using the reserve
+	for range 2 { // the first drop may fit without using the reserved space
 		if _, err := w.Drop(1); err != nil {
 			t.Fatal(err)
 		}
@@ -134,8 +134,8 @@ func TestDropOnFullDisk(t *testing.T) {
 	testwait.For(t, "a file to be released", func() bool { return w.Stats().Recycled > 0 || w.Stats().Files < 3 })
 }
 
-// Raft assumes that the replacement of a deleted suffix is stored, so its space stays reserved whatever other
-// groups store or delete.
+// Raft assumes that storing the replacement of a deleted suffix succeeds. The space for it must stay
+// reserved, whatever other groups store or delete.
 func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	o := walOptions(t)
@@ -174,7 +174,8 @@ func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 	}
 }
 
-// If the reserve is too small the error must be fatal, or Raft would append after entries that do not exist.
+// If the replacement of a deleted suffix does not fit in the reserved space, the error must be fatal.
+// Otherwise Raft would append after entries that do not exist.
 func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
@@ -272,7 +273,7 @@ func TestTermWriteRetriedOnFullDisk(t *testing.T) {
 	}
 }
 
-// Only a rejected write may be retried, never an fsync.
+// A write that a full disk rejects may be retried. The same error from an fsync is fatal.
 func TestFullDiskInFsyncIsFatal(t *testing.T) {
 	fatal := 0
 	b := openTestBolt(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatal++ }})
@@ -309,8 +310,8 @@ func TestDeleteRetryAfterFullDisk(t *testing.T) {
 	}
 }
 
-// A file's first write may fail or never happen. Until it is durable the previous file is kept, even if
-// empty, or a drained log would look like a new one.
+// The first write to a new file may fail or never happen. Until that write is durable, the previous file must
+// be kept even if it has no live entries. Otherwise recovery would mistake a drained log for a new one.
 func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	d := newFullDisk(vfs.OpWrite)
 	w := openWAL(t, d, walOptions(t))

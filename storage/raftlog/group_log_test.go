@@ -23,17 +23,17 @@ func TestLastIndexWithin(t *testing.T) {
 		{4, 7, 21, 7},
 		{6, 10, 15, 9},
 		{6, 6, 1, 6},
-		{9, 5, 1, 5},   // to is before after
+		{9, 5, 1, 5},   // the range is empty, because to < after
 		{0, 10, 11, 8}, // compacted entries count as empty
 		{9, 90, 31, 90},
-		{4, 90, math.MaxInt64, 90}, // so do entries beyond the end
+		{4, 90, math.MaxInt64, 90}, // entries beyond the end also count as empty
 	} {
 		if got := g.LastIndexWithin(c.after, c.to, c.bytes); got != c.want {
-			t.Errorf("after %d, up to %d, %d bytes: %d, want %d", c.after, c.to, c.bytes, got, c.want)
+			t.Errorf("LastIndexWithin(%d, %d, %d) = %d, want %d", c.after, c.to, c.bytes, got, c.want)
 		}
 	}
 	if got := new(GroupLog).LastIndexWithin(3, 9, 1); got != 9 {
-		t.Errorf("an empty log: %d", got)
+		t.Errorf("LastIndexWithin of an empty log = %d, want 9", got)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestCountNewestWithin(t *testing.T) {
 		{math.MaxInt64, 3, 3},
 	} {
 		if got := g.CountNewestWithin(c.bytes, c.limit); got != c.want {
-			t.Errorf("%d bytes, %d at most: %d, want %d", c.bytes, c.limit, got, c.want)
+			t.Errorf("CountNewestWithin(%d, %d) = %d, want %d", c.bytes, c.limit, got, c.want)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 		w := openWAL(t, fs, walOptions(t))
 		g := group(t, w, 1)
 		next := uint64(1)
-		burst := func() { // fills several files, which become spares after the deletion
+		burst := func() { // fills several files, which are kept for reuse after the deletion
 			appendEntries(t, g, next, next+99, 1, 200)
 			if err := g.DeleteRange(next, next+99); err != nil {
 				t.Fatal(err)
@@ -64,7 +64,8 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 	})
 }
 
-// Files are released in order, so an idle group's old entries retain the later files of other groups.
+// Files are released in order, so an idle group's old entries also keep all later files from being released,
+// until compaction rewrites those entries.
 func TestIdleCompactionReleasesFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()

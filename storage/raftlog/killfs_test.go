@@ -47,8 +47,7 @@ func parseFailPoint(s string) (p failPoint) {
 	return p
 }
 
-// runOp runs one operation, and kills the process before or after it at the fail point. The argument of do
-// reports whether this is that operation.
+// runOp runs one operation. If this call is the fail point, it kills the process before or after calling do.
 func (d *killFS) runOp(op vfs.Op, do func(atFailPoint bool) error) error {
 	atFailPoint := false
 	if op == d.point.op {

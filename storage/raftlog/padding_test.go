@@ -52,11 +52,12 @@ func TestWritesEndAtPageOrFileBoundary(t *testing.T) {
 		}
 	}
 	if len(fs.ends) < 200 {
-		t.Errorf("%d writes", len(fs.ends))
+		t.Errorf("writes = %d, want at least 200", len(fs.ends))
 	}
 }
 
-// A sync that must write the metadata of new blocks takes twice as long.
+// A sync takes twice as long if it must also write the metadata of new blocks. Zero-filling ahead keeps such
+// syncs rare.
 func TestZeroFillLimitsWritesToNewBlocks(t *testing.T) {
 	o := walOptions(t)
 	o.FileBytes = 64 * zeroFillBytes

@@ -147,7 +147,7 @@ func TestReadDuringDirectWritesOnRealDisk(t *testing.T) {
 		for i := range stored {
 			var l raft.Log
 			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i, 1, dataSize(i)).Data) {
-				t.Errorf("entry %d is not what was stored: %v", i, err)
+				t.Errorf("entry %d differs from the stored entry: %v", i, err)
 			}
 		}
 	})

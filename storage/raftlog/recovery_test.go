@@ -6,7 +6,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// The scan reads in chunks, and a batch record may start at any multiple of 8 within or across them.
+// findBatches reads the file in pieces of readAheadBytes. A batch record may start at any multiple of 8, and
+// may span two pieces.
 func TestFindBatchesAtAnyOffset(t *testing.T) {
 	const size, seed = 2*readAheadBytes + 4<<10, 7
 	const old = 2 << 10 // offset of a stale record from before recycling

@@ -36,8 +36,8 @@ func (s *testOwner) Arrived(uint64) {
 func (s *testOwner) Damaged(err error) { panic(err) }
 
 // runPagingLoop puts messages into a store that pages most of them out, and consumes them in order. It
-// occasionally takes a snapshot that links their files, and starts from the previous process's newest
-// snapshot. Leftover files must not disturb it, whatever they contain.
+// occasionally takes a snapshot that links the segment files. It starts from the newest snapshot of the
+// previous process, and must tolerate any files that the killed process left behind.
 func runPagingLoop(fs vfs.FS, dir string) {
 	p := segment.NewPager(fs, 256<<10, 1<<30, segment.IndexOptions{Weigh: func([]byte) uint32 { return 0 }}, slog.New(slog.DiscardHandler))
 	f, err := p.Folder(filepath.Join(dir, "segments"))

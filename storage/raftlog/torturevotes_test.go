@@ -49,7 +49,7 @@ func runVoteLoop(dir string, gid uint64) {
 // voteModel is the parent's model of a group's Bolt. Each step writes the entry, the current term, the vote's
 // term and the vote, in that order.
 type voteModel struct {
-	acked   [4]uint64 // the acknowledged or recovered term of each of the four
+	acked   [4]uint64 // for each of the four writes, the last term that was acknowledged or recovered
 	first   uint64    // earlier entries are deleted
 	pending uint64    // the term of the latest step
 }

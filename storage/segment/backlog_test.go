@@ -60,7 +60,8 @@ func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
 	}
 }
 
-// selectBacklogVictims visits this ring under the owner's lock, so its length must not depend on the number of queues.
+// selectBacklogVictims walks the backlog ring under the owner's lock, so the ring's length must not depend on
+// the number of queues.
 func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	d := newBacklogFixture(t, true)
 	for q := uint64(2); q < 200; q++ {
@@ -79,7 +80,8 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	}
 }
 
-// A replica that applies faster than its disk writes never gets its backlog under the limit.
+// A replica that applies entries faster than its disk writes never gets its backlog under the limit, so the
+// page-out loop never ends. Disk space must be freed nevertheless.
 func TestDiskSpaceFreedDuringContinuousPageOut(t *testing.T) {
 	t.Run("consumed files", func(t *testing.T) { runWithSlowDisk(t, 0, false) })
 	t.Run("sparse files", func(t *testing.T) { runWithSlowDisk(t, 0, true) })

@@ -186,7 +186,7 @@ func (m *replica) checkContents(t fataler, what string, log []logOp) {
 		live -= len(msgs)
 	}
 	if live != 0 {
-		t.Fatalf("%s: %d messages too many", what, live)
+		t.Fatalf("%s: live messages exceed the model by %d", what, live)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestCrashLosesNoLoggedMessage(t *testing.T) {
 	fs.Inject(nil)
 	m.checkContents(t, "without a crash", log)
 	if points < 60 || snapshots < 2 {
-		t.Errorf("only %d points, %d snapshots", points, snapshots)
+		t.Errorf("crash points = %d, snapshots = %d; want at least 60 and 2", points, snapshots)
 	}
 }
 

@@ -115,7 +115,8 @@ func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
 	}
 }
 
-// A priority queue needs the expiry of the first message of each priority, after every read.
+// After every read, a priority queue needs the expiry of the first message of each priority. These messages
+// may be in different chunks.
 func TestRequestedExpiriesSurviveEviction(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1<<20)
 	d.fill(1, 3000, 1000)
@@ -233,7 +234,8 @@ type stalledOwner struct {
 
 func (e *stalledOwner) Arrived(q uint64) { e.store.ResidentOrPrefetch(q, 1) }
 
-// The first chunks of the two queues do not fit into memory together.
+// The first chunks of the two queues do not fit in memory together. The Pager must not alternate between
+// loading and evicting them forever.
 func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 7000)
 	d.owner = &stalledOwner{d.fake, d.Store}

@@ -36,7 +36,8 @@ type capturedView struct {
 	expected model
 }
 
-// hookedOwner calls do whenever its lock is taken, to simulate an earlier holder of the lock.
+// hookedOwner calls do whenever its lock is taken. do simulates another goroutine that held the lock just
+// before.
 type hookedOwner struct {
 	*fakeOwner
 	do func()
@@ -128,7 +129,7 @@ func (x *interleaver) mutateOnce() {
 		want, live := x.expected[q][seq]
 		x.Fetch(q, seq, func(r Record) {
 			if !live || !bytes.Equal(r.Body, want.Body) || r.ExpiryMs != want.ExpiryMs || r.Flags != want.Flags {
-				x.t.Fatalf("message %d of queue %d was live: %v, or it differs", seq, q, live)
+				x.t.Fatalf("Fetch returned an unexpected or different message %d of queue %d (live = %v)", seq, q, live)
 			}
 		})
 	}
@@ -378,7 +379,7 @@ func TestInterleavedOperationsMatchModel(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		x := newInterleaver(t)
-		x.failing, x.corrupting = rapid.Bool().Draw(t, "failing"), rapid.Bool().Draw(t, "harming")
+		x.failing, x.corrupting = rapid.Bool().Draw(t, "failing"), rapid.Bool().Draw(t, "corrupting")
 		for range rapid.IntRange(1, maxSteps).Draw(t, "steps") {
 			x.nest(x.randomOp)
 		}

@@ -63,7 +63,7 @@ func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 	}
 	s.Live(func(_, first, last uint64) bool { count -= int(last - first + 1); return true })
 	if count != 0 {
-		t.Fatalf("%d messages too few are live", count)
+		t.Fatalf("model exceeds the live messages by %d", count)
 	}
 	s.Close()
 	d.pager.removeUnusedFiles()
@@ -294,7 +294,8 @@ func (b *loadDriver) view() (v *View, first, last uint64) {
 	return b.store.View(), b.first, b.last
 }
 
-// The test checks each restored snapshot, and relies on the race detector.
+// Snapshots are saved and restored while messages are put, dropped and paged out. The test checks each
+// restored snapshot, and relies on the race detector to find data races.
 func TestSaveConcurrentWithPaging(t *testing.T) {
 	fs := vfs.NewMem()
 	p := NewPager(fs, 128<<10, 1<<30, testIndexOpts, discardLogger)
@@ -384,12 +385,12 @@ func TestSavedChunksAreNotRewritten(t *testing.T) {
 	}
 	d.Put(1, 10_001, 0, 0, 0, body(1, 10_001, 100))
 	if grown := saved() - first; grown > 1000 {
-		t.Errorf("one message more takes %d bytes", grown)
+		t.Errorf("one more message added %d bytes, want at most 1000", grown)
 	}
 }
 
 func TestSegmentNotLinkedAfterSyncError(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWriteOut} { // the error of one may not be reported again by the other
+	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpWriteOut} { // either call may receive the writeback error, which the kernel reports only once
 		t.Run(string(op), func(t *testing.T) { testNotLinkedAfterError(t, op) })
 	}
 }
@@ -452,7 +453,8 @@ func TestLargeBodyFlushedIncrementally(t *testing.T) {
 	}
 }
 
-// A later sync of the file might not report the error.
+// After a failed WriteOut, a later sync of the file might not report the error, so no snapshot may link the
+// file.
 func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	fs := vfs.NewMem()
 	d, want := newFixture(t, fs, 1<<20), model{}
@@ -486,7 +488,8 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	}
 }
 
-// The kernel reports a writeback error only once, and the Pager may have received it.
+// The kernel reports a writeback error only once. Save must fail even if the Pager's concurrent flush
+// received the error.
 func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 	fs := vfs.NewMem()
 	d := newFixture(t, fs, 1<<20)
@@ -687,7 +690,8 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	v.Release()
 }
 
-// An empty tail chunk must not adopt the extent, or its file would never be released.
+// A tail chunk that is drained during Save must not adopt the extent that Save wrote. Otherwise the extent's
+// file would never be released.
 func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1<<30)
 	d.pager.fileBytes = 1 << 20

@@ -86,7 +86,7 @@ func TestSharedBodiesUnwrittenUntilSaved(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 1<<30)
 	fanOut(d.Store, Source{}, 10, 1, body(0, 1, 10_000))
 	if got := d.pager.Unwritten(); got != 90_000 {
-		t.Errorf("Unwritten() = %d, want nine more copies", got)
+		t.Errorf("Unwritten() = %d, want 90000 for nine more copies", got)
 	}
 	v := d.View()
 	defer v.Release()
@@ -110,16 +110,17 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 		d.fill(1, 8000, 1000)
 		e.Unlock()
 		if synctest.Wait(); memory.Used() < 8_000_000 {
-			t.Errorf("%d bytes are counted within the limit", memory.Used())
+			t.Errorf("used = %d bytes below the limit, want all bodies in memory", memory.Used())
 		}
 		memory.SetLimit(3 << 20)
 		if synctest.Wait(); memory.Used() > 2<<20 {
-			t.Errorf("%d bytes are counted after the limit has fallen", memory.Used())
+			t.Errorf("used = %d bytes after the limit was lowered, want at most 2 MiB", memory.Used())
 		}
 	})
 }
 
-// Only one chunk fits in memory, and the first queue's reader always reads after the second queue's request.
+// Only one chunk fits in memory, and the reader of the first queue is so slow that the second queue's request
+// evicts its chunk. The reservation must grow until the slow reader gets its message.
 func TestReservationGrowsForLateReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newFixture(t, vfs.NewMem(), 64<<10)

@@ -6,7 +6,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// The log's syncs queue behind earlier writes to the same disk.
+// Large messages must be flushed in small steps, because the Raft log's syncs wait behind earlier writes to
+// the same disk.
 func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	fs := &vfs.WritebackRecorder{Mem: vfs.NewMem()}
 	d, want := newFixture(t, fs, 1<<20), model{}

@@ -8,7 +8,7 @@ import (
 )
 
 // A stream's replica appends to the files of its snapshots without a sync, so a power failure can leave
-// arbitrary data there.
+// arbitrary data at their end. A transfer must not reuse those bytes.
 func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	s := openTestStore(t, newFS(t))
 	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
@@ -36,7 +36,8 @@ func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	wantReceived(t, s, 100)
 }
 
-// Otherwise each attempt would copy the corruption, and fail the check of the complete file.
+// A corrupt local file must not be reused as the prefix of a longer one. Otherwise every attempt would copy
+// the corruption and then fail the check of the complete file.
 func TestCorruptPrefixIsDownloadedAgain(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)

@@ -187,7 +187,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 		t.Errorf("with a later snapshot: %s", got)
 	}
 	if got := missing(peerFile(1, 400), peerFile(2, 200)); got != "" {
-		t.Errorf("with an earlier one: %s", got)
+		t.Errorf("with an earlier snapshot: %s", got)
 	}
 	receivePartly(files, 500, 300)
 	s = openTestStore(t, fs.Crash(vfs.LoseAll))
@@ -204,7 +204,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	}
 }
 
-// The space needed includes the copy of a grown file's shorter version.
+// The space that StartReceive requests includes the copy of the local prefix of a file that has grown.
 func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)

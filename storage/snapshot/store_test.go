@@ -196,7 +196,7 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 		mustTake(t, s, 10, n)
 		fs.Inject(nil)
 		if len(crashed) < 12 {
-			t.Fatalf("only %d points", len(crashed))
+			t.Fatalf("only %d crash points", len(crashed))
 		}
 		for i, c := range crashed {
 			s := openTestStore(t, c)
@@ -236,7 +236,7 @@ func TestIOErrorLeavesIntactSnapshot(t *testing.T) {
 		fs.Inject(nil)
 		if hit == "" {
 			if point < 12 {
-				t.Fatalf("only %d points", point)
+				t.Fatalf("only %d fault points", point)
 			}
 			return
 		}
@@ -329,24 +329,24 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 	damage()
 	want("after the damage", "[9]", "[10]", 10)
 	mustTake(t, s, 10, n) // at the same index
-	want("superseded by one", "[10 9]", "[10]", 10)
+	want("with one newer snapshot", "[10 9]", "[10]", 10)
 	damage()
 	damage()
-	want("with all of them damaged", "[]", "[9 10 10]", 10)
+	want("with all snapshots damaged", "[]", "[9 10 10]", 10)
 	mustTake(t, s, 20, n)
 	want("only the newest quarantined one is kept", "[20]", "[10]", 20)
 	mustTake(t, s, 30, n)
-	want("superseded by two", "[30 20]", "[]", 30)
+	want("with two newer snapshots", "[30 20]", "[]", 30)
 	damage()
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
 	}
-	want("after a trim without a newer one", "[20]", "[30]", 30)
+	want("after a trim without a newer snapshot", "[20]", "[30]", 30)
 	mustTake(t, s, 40, n)
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
 	}
-	want("after a trim with one", "[40]", "[]", 40)
+	want("after a trim with a newer snapshot", "[40]", "[]", 40)
 }
 
 func TestListSkipsCorruptMetadata(t *testing.T) {
@@ -361,11 +361,11 @@ func TestListSkipsCorruptMetadata(t *testing.T) {
 	}
 	mustTake(t, s, 11, 10)
 	if names, _ := fs.List(dir); len(names) != 3 {
-		t.Errorf("superseded by one: directory contains %q", names)
+		t.Errorf("with one newer snapshot: directory contains %q", names)
 	}
 	mustTake(t, s, 12, 10)
 	if names, _ := fs.List(dir); len(names) != 2 {
-		t.Errorf("superseded by two: directory contains %q", names)
+		t.Errorf("with two newer snapshots: directory contains %q", names)
 	}
 }
 

@@ -101,7 +101,7 @@ func TestOnlyNewestUnrestoredSnapshotIsKept(t *testing.T) {
 	}
 }
 
-// The rename may be durable although Close failed.
+// The rename that lists a snapshot may be durable although Close failed. The snapshot must then be removed.
 func TestReceivedSnapshotNotListedAfterFailedClose(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpRename, vfs.OpSyncDir} {
 		fs := newFS(t)

@@ -6,8 +6,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// The state can contain parts of large messages, and the log's syncs queue behind earlier writes to the same
-// disk.
+// The state can be large, because it may contain parts of large messages. It must be flushed in small steps,
+// because the Raft log's syncs wait behind earlier writes to the same disk.
 func TestLargeStateFlushedInSteps(t *testing.T) {
 	const n = 10<<20 + 100
 	fs := &vfs.WritebackRecorder{Mem: newFS(t)}

@@ -117,7 +117,7 @@ func TestSyncReleasesLastHandleToWaitingReader(t *testing.T) {
 				t.Error(err)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatal("the sync and the read wait for each other")
+			t.Fatal("deadlock between Sync and ReadAt")
 		}
 	}
 }

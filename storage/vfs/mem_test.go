@@ -38,9 +38,9 @@ func TestCrashDiscardsUnsyncedData(t *testing.T) {
 		want              string
 	}{
 		{"nothing synced", false, false, LoseAll, "(open /d/f: file does not exist)"},
-		{"only the file", true, false, LoseAll, "(open /d/f: file does not exist)"},
-		{"only the folder", false, true, LoseAll, ""},
-		{"both", true, true, LoseAll, "0123456789"},
+		{"file synced", true, false, LoseAll, "(open /d/f: file does not exist)"},
+		{"directory synced", false, true, LoseAll, ""},
+		{"file and directory synced", true, true, LoseAll, "0123456789"},
 		{"torn", false, true, LoseHalf, "01234"},
 		{"nothing lost", false, false, LoseNothing, "0123456789"},
 	} {
@@ -189,7 +189,7 @@ func TestPartialFailureWritesHalf(t *testing.T) {
 	}
 }
 
-// The kernel marks pages clean even if it failed to write them.
+// Mem imitates the kernel, which marks pages clean even if it failed to write them.
 func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 	for _, c := range []struct {
 		failure error
@@ -232,7 +232,7 @@ func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 	}
 }
 
-// A crash may interrupt the removal of a directory.
+// Removing a directory takes one operation per entry, so that a crash can interrupt it.
 func TestRemoveDeletesEntriesIndividually(t *testing.T) {
 	m := NewMem()
 	if err := m.MkdirAll("/d/e"); err != nil {
@@ -433,7 +433,7 @@ func TestLateFailureCompletesOperation(t *testing.T) {
 	}
 }
 
-// Mem exposes both use after Close and leaked files.
+// Mem lets tests detect both the use of a closed file and leaked files.
 func TestClosedFileRejectsOperations(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
