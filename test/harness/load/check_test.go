@@ -43,20 +43,20 @@ func TestCheckDetectsViolations(t *testing.T) {
 		name     string
 		messages []*Message
 		late     string // consumer whose deliveries count as late
-		broken   string
+		violated string
 	}{
 		{name: "no violation", messages: []*Message{sent(confirmed, delivered("a", 20)), sent(Message{Rejected: at(30)}), sent(Message{}, delivered("a", 40))}},
-		{name: "a confirmed message is lost", messages: []*Message{sent(confirmed)}, broken: "confirmed is kept"},
-		{name: "duplicate without redelivered flag", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, broken: "redelivered tells the truth"},
-		{name: "redelivery after ack", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, broken: "an ack is not undone"},
-		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, broken: "delayed is delayed"},
-		{name: "a message was rolled back", messages: []*Message{sent(Message{RolledBack: true}, delivered("a", 20))}, broken: "what is not committed is not sent"},
-		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, broken: "what is refused is not kept"},
+		{name: "a confirmed message is lost", messages: []*Message{sent(confirmed)}, violated: "confirmed is kept"},
+		{name: "duplicate without redelivered flag", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, violated: "redelivered tells the truth"},
+		{name: "redelivery after ack", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, violated: "an ack is not undone"},
+		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, violated: "delayed is delayed"},
+		{name: "a message was rolled back", messages: []*Message{sent(Message{RolledBack: true}, delivered("a", 20))}, violated: "what is not committed is not sent"},
+		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, violated: "what is refused is not kept"},
 		{name: "late nack from a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
 		{
 			name:     "higher priority skipped",
 			messages: []*Message{sent(Message{Confirmed: at(10), Priority: 3}, fetched("a", 900)), sent(confirmed, fetched("a", 20))},
-			broken:   "the most urgent comes first",
+			violated: "the most urgent comes first",
 		},
 		{
 			name:     "higher priority confirmed later",
@@ -65,7 +65,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 		{
 			name:     "two consumers are active",
 			messages: []*Message{sent(single, delivered("a", 20)), sent(single, delivered("b", 30)), sent(single, delivered("a", 40))},
-			broken:   "one consumer is active",
+			violated: "one consumer is active",
 		},
 		{
 			name:     "another consumer becomes active",
@@ -85,12 +85,12 @@ func TestCheckDetectsViolations(t *testing.T) {
 				j.Messages[m.ID] = m
 			}
 			j.Check(flows, func(*Message, *Delivery, *Delivery) bool { return true })
-			var broken []string
+			var violated []string
 			for _, b := range j.Violations {
-				broken = append(broken, b.Guarantee)
+				violated = append(violated, b.Guarantee)
 			}
-			if want := []string{c.broken}; c.broken != "" && !slices.Equal(broken, want) || c.broken == "" && len(broken) > 0 {
-				t.Errorf("violations = %q, want %q", broken, c.broken)
+			if want := []string{c.violated}; c.violated != "" && !slices.Equal(violated, want) || c.violated == "" && len(violated) > 0 {
+				t.Errorf("violations = %q, want %q", violated, c.violated)
 			}
 		})
 	}

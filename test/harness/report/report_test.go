@@ -7,8 +7,8 @@ import (
 )
 
 func TestSummarize(t *testing.T) {
-	is := func(action, name string) event { return event{Action: action, Package: "p", Test: name} }
-	prints := func(name, text string) event {
+	actionEvent := func(action, name string) event { return event{Action: action, Package: "p", Test: name} }
+	outputEvent := func(name, text string) event {
 		return event{Action: "output", Package: "p", Test: name, Output: text + "\n"}
 	}
 	for name, c := range map[string]struct {
@@ -17,7 +17,7 @@ func TestSummarize(t *testing.T) {
 		want    string
 	}{
 		"a passed test is only counted": {
-			events: []event{prints("TestA", "noise"), is("pass", "TestA"), prints("", "ok p"), is("pass", "")},
+			events: []event{outputEvent("TestA", "noise"), actionEvent("pass", "TestA"), outputEvent("", "ok p"), actionEvent("pass", "")},
 			want:   "1 passed, 0 failed, 0 skipped\n",
 		},
 		"a slow package is named": {
@@ -26,13 +26,13 @@ func TestSummarize(t *testing.T) {
 		},
 		"a failed test shows only its own output": {
 			events: []event{
-				prints("TestA", "=== RUN   TestA"), prints("TestA", "wrong"), prints("TestB", "noise"),
-				is("fail", "TestA"), is("pass", "TestB"), prints("", "FAIL p"), is("fail", ""),
+				outputEvent("TestA", "=== RUN   TestA"), outputEvent("TestA", "wrong"), outputEvent("TestB", "noise"),
+				actionEvent("fail", "TestA"), actionEvent("pass", "TestB"), outputEvent("", "FAIL p"), actionEvent("fail", ""),
 			},
 			want: "wrong\nFAIL p\n1 passed, 1 failed, 0 skipped\n",
 		},
 		"a timeout shows the unfinished test": {
-			events: []event{prints("TestA", "panic: test timed out"), prints("", "FAIL p"), is("fail", "")},
+			events: []event{outputEvent("TestA", "panic: test timed out"), outputEvent("", "FAIL p"), actionEvent("fail", "")},
 			want:   "panic: test timed out\nFAIL p\n0 passed, 0 failed, 0 skipped\n",
 		},
 		"a compiler error is shown": {
@@ -41,21 +41,21 @@ func TestSummarize(t *testing.T) {
 		},
 		"a skip has the last message as its reason": {
 			events: []event{
-				prints("TestA", "    a_test.go:3: seed 7"), prints("TestA", "    a_test.go:4: needs root"),
-				prints("TestA", "--- SKIP: TestA (0.00s)"), is("skip", "TestA"),
+				outputEvent("TestA", "    a_test.go:3: seed 7"), outputEvent("TestA", "    a_test.go:4: needs root"),
+				outputEvent("TestA", "--- SKIP: TestA (0.00s)"), actionEvent("skip", "TestA"),
 			},
 			want: "SKIPPED p TestA - needs root\n0 passed, 0 failed, 1 skipped\n",
 		},
 		"a test whose subtests all skip has not passed": {
-			events: []event{is("run", "TestA"), is("run", "TestA/b"), is("skip", "TestA/b"), is("pass", "TestA")},
+			events: []event{actionEvent("run", "TestA"), actionEvent("run", "TestA/b"), actionEvent("skip", "TestA/b"), actionEvent("pass", "TestA")},
 			want:   "SKIPPED p TestA/b - no reason given\n0 passed, 0 failed, 1 skipped\n",
 		},
 		"a package without tests is not a skip": {
-			events: []event{prints("", "? p [no test files]"), is("skip", "")},
+			events: []event{outputEvent("", "? p [no test files]"), actionEvent("skip", "")},
 			want:   "0 passed, 0 failed, 0 skipped\n",
 		},
 		"verbose output is printed once": {
-			events:  []event{prints("TestA", "noise"), is("pass", "TestA"), prints("TestB", "wrong"), is("fail", "TestB")},
+			events:  []event{outputEvent("TestA", "noise"), actionEvent("pass", "TestA"), outputEvent("TestB", "wrong"), actionEvent("fail", "TestB")},
 			verbose: true,
 			want:    "noise\nwrong\n1 passed, 1 failed, 0 skipped\n",
 		},
