@@ -50,8 +50,8 @@ func TestCheckDetectsViolations(t *testing.T) {
 		{name: "duplicate without redelivered flag", messages: []*Message{sent(confirmed, &Delivery{At: at(20), Consumer: "a"}, delivered("b", 900))}, violated: "redelivered tells the truth"},
 		{name: "redelivery after ack", messages: []*Message{sent(confirmed, delivered("a", 20), redelivered("b", 900))}, violated: "an ack is not undone"},
 		{name: "a delayed message is early", messages: []*Message{sent(Message{Delay: time.Second}, delivered("a", 800))}, violated: "delayed is delayed"},
-		{name: "a message was rolled back", messages: []*Message{sent(Message{RolledBack: true}, delivered("a", 20))}, violated: "what is not committed is not sent"},
-		{name: "a full queue refused a message", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, violated: "what is refused is not kept"},
+		{name: "a rolled back message is delivered", messages: []*Message{sent(Message{RolledBack: true}, delivered("a", 20))}, violated: "what is not committed is not sent"},
+		{name: "a refused message is delivered", messages: []*Message{sent(Message{Limited: true, Rejected: at(15)}, delivered("a", 20))}, violated: "what is refused is not kept"},
 		{name: "late nack from a full queue", messages: []*Message{sent(Message{Limited: true, Rejected: at(20_000)}, delivered("a", 21_000))}},
 		{
 			name:     "higher priority skipped",

@@ -58,7 +58,7 @@ func TestLinksCutAndHeal(t *testing.T) {
 	}
 }
 
-// Data in flight arrives at the kernel's retransmission time, not before.
+// After a link is restored, data in flight arrives when the kernel retransmits it, and not before.
 func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	n := newNetwork(t, 1)
 	conn := n.echoTo(Clients, 1)
