@@ -87,7 +87,7 @@ func TestWindowDeduplicatesUntilEviction(t *testing.T) {
 	} {
 		l.restart()
 		if got := l.put(c.key, 0, window); got != c.want {
-			t.Fatalf("key %s: enqueued = %v, want the opposite", c.key, got)
+			t.Fatalf("key %s: enqueued = %v, want %v", c.key, got, !got)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestWindowKeyExpiry(t *testing.T) {
 	} {
 		l.restart()
 		if got := l.put("a", c.nowMs, expiringAt(c.expiresMs)); got != c.want {
-			t.Fatalf("time %d: enqueued = %v, want the opposite", c.nowMs, got)
+			t.Fatalf("time %d: enqueued = %v, want %v", c.nowMs, got, !got)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestOwnWindowTracksLiveMessages(t *testing.T) {
 	l.restart()
 	for key, want := range map[string]bool{"0": false, "8": false, "9": true, "1500": true, "2899": true, "2900": false, "2999": false} {
 		if got := l.put(key, 0, own); got != want {
-			t.Errorf("key %s: enqueued = %v, want the opposite", key, got)
+			t.Errorf("key %s: enqueued = %v, want %v", key, got, !got)
 		}
 	}
 	l.settle(1, 1<<40)
@@ -200,7 +200,7 @@ func TestOwnWindowLimit(t *testing.T) {
 		want bool
 	}{{"499", false}, {"497", false}, {"498", true}, {"3", true}} {
 		if got := l.put(c.key, 0, own); got != c.want {
-			t.Errorf("key %s: enqueued = %v, want the opposite", c.key, got)
+			t.Errorf("key %s: enqueued = %v, want %v", c.key, got, !got)
 		}
 	}
 }
@@ -303,7 +303,7 @@ func TestBuriedMessageKeys(t *testing.T) {
 		}
 		l.restart()
 		if entered := l.put("", 0, c.window); entered == c.remembered {
-			t.Errorf("%s: retry enqueued = %v, want the opposite", name, entered)
+			t.Errorf("%s: retry enqueued = %v, want %v", name, entered, !entered)
 		}
 	}
 }

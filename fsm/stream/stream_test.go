@@ -67,7 +67,7 @@ func TestChunkBoundaries(t *testing.T) {
 		entries = append(entries, w.Header.Entries)
 	}
 	if fmt.Sprint(entries) != "[2 2 1 1]" {
-		t.Error(entries)
+		t.Errorf("entries per chunk = %v, want [2 2 1 1]", entries)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestChunkSizeGrowsWithStream(t *testing.T) {
 		entries = append(entries, w.Header.Entries)
 	}
 	if fmt.Sprint(entries) != "[64 64 128 256 88]" {
-		t.Error(entries)
+		t.Errorf("entries per chunk = %v, want [64 64 128 256 88]", entries)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestTimesNeverDecrease(t *testing.T) {
 	g.apply(publishCommand("", 1, 1))
 	g.at.NowMs = 5
 	if last := g.apply(publishCommand("", 1, 1)).Stats().LastMs; last != 1000 {
-		t.Error(last)
+		t.Errorf("LastMs = %d, want 1000", last)
 	}
 }
 
