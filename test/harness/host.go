@@ -11,8 +11,8 @@ import (
 // tests that inject network faults.
 type Host struct {
 	AMQP    string // host:port of the AMQP listener
-	HTTP    string
-	Cluster string
+	HTTP    string // host:port of the HTTP listener
+	Cluster string // host:port of the cluster listener
 
 	// Run is the command prefix that runs a command on the host. If empty, commands run locally.
 	Run []string

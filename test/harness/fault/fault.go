@@ -112,7 +112,7 @@ type Fault struct {
 	Peer int `json:"peer,omitempty"`
 	// Group is an index into the queue groups, modulo their number.
 	Group  int           `json:"group,omitempty"`
-	Lasts  time.Duration `json:"lasts,omitempty"`
+	Lasts  time.Duration `json:"lasts,omitempty"` // the duration of the fault
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
