@@ -33,10 +33,10 @@ type externalSession struct {
 }
 
 const (
-	// partBytesMax limits the value of one cookie; browsers allow 4096 bytes including the name and
+	// cookieBytesMax limits the value of one cookie; browsers allow 4096 bytes including the name and
 	// attributes.
-	partBytesMax = 3800
-	partsMax     = 8
+	cookieBytesMax = 3800
+	partsMax       = 8
 )
 
 // issueExternalSession stores k in the client's cookies.
@@ -52,7 +52,7 @@ func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, ke
 	text := encryptCookie(key, k)
 	parts := []string{""} // part 0 is the cookie of an internal user's session
 	for len(text) > 0 {
-		n := min(len(text), partBytesMax)
+		n := min(len(text), cookieBytesMax)
 		parts, text = append(parts, text[:n]), text[n:]
 	}
 	if len(parts) > partsMax {

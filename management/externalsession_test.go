@@ -19,7 +19,7 @@ func (allowAll) Until() time.Time              { return time.Time{} }
 
 // newBrowserWithToken returns a browser and a token whose user has the same name as an internal user.
 func newBrowserWithToken(t *testing.T) (v *browser, token string) {
-	v, token = newBrowser(t), strings.Repeat("t", 2*partBytesMax)
+	v, token = newBrowser(t), strings.Repeat("t", 2*cookieBytesMax)
 	v.node.Tokens = map[string]mq.User{token: {Name: "guest", Tags: []string{"monitoring"}, Rights: allowAll{}}}
 	return v, token
 }

@@ -29,9 +29,9 @@ func (r *Removals) Reasons() iter.Seq2[string, uint64] {
 	}
 }
 
-// newer returns the later of two reports about a queue; either may be nil. The counters are
+// newerRemovals returns the later of two reports about a queue; either may be nil. The counters are
 // replicated, so the reports of a deposed leader and its successor must not be added up.
-func newer(a, b *Removals) *Removals {
+func newerRemovals(a, b *Removals) *Removals {
 	if a == nil || b != nil && (b.Enqueued() > a.Enqueued() || b.Removed.Total() > a.Removed.Total()) {
 		return b
 	}

@@ -115,7 +115,7 @@ func (t Trends) Add(other Trends) Trends {
 		}
 		t[name] = Trend{
 			Now: a.Now + b.Now, Rate: a.Rate + b.Rate, Past: a.Past, Late: a.Late + b.Late,
-			State: cmp.Or(a.State, b.State), Removals: newer(a.Removals, b.Removals), Doubt: a.Doubt.add(b.Doubt),
+			State: cmp.Or(a.State, b.State), Removals: newerRemovals(a.Removals, b.Removals), Doubt: a.Doubt.add(b.Doubt),
 		}
 	}
 	return t

@@ -19,14 +19,14 @@ import (
 type Reader struct {
 	Header
 
-	in       *bufio.Reader
-	sum      hash.Hash
-	messages uint64
-	last     mq.Seq     // of the queue
-	parts    partReader // of the stream
-	contents byte       // the kind of the queue's or the stream's records
-	prevKind byte
-	buf      bytes.Buffer
+	in          *bufio.Reader
+	sum         hash.Hash
+	messages    uint64
+	lastSeq     mq.Seq     // of the queue
+	parts       partReader // of the stream
+	contentKind byte       // the kind of the queue's or the stream's records
+	prevKind    byte
+	buf         bytes.Buffer
 }
 
 // Record is one record of a backup. At most one field is set.
@@ -93,7 +93,7 @@ func (r *Reader) expects(kind byte) bool {
 	case recordQueue, recordEnd:
 		return r.prevKind != 0
 	case recordMessage, recordPart:
-		return kind == r.contents
+		return kind == r.contentKind
 	}
 	return false
 }
@@ -105,7 +105,7 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	case recordQueue:
 		var q Queue
 		q, err = r.readQueue(payload)
-		x.Queue, r.last, r.parts, r.contents = &q, 0, partReader{started: true}, q.Kind.recordKind()
+		x.Queue, r.lastSeq, r.parts, r.contentKind = &q, 0, partReader{started: true}, q.Kind.recordKind()
 	case recordPart:
 		var p stream.Part
 		p, err = r.parts.read(payload)
@@ -113,10 +113,10 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 		r.messages += uint64(p.Messages())
 	case recordMessage:
 		var m mq.Stored
-		if m, err = readMessage(payload); err == nil && m.Seq <= r.last {
+		if m, err = readMessage(payload); err == nil && m.Seq <= r.lastSeq {
 			err = damaged("messages are not in order")
 		}
-		x.Message, r.last = &m, m.Seq
+		x.Message, r.lastSeq = &m, m.Seq
 		r.messages++
 	}
 	return x, err

@@ -71,7 +71,7 @@ func (n *Nodes) Find() ([]Node, error) {
 		if len(local) == 1 && (wanted == "rabbit" || strings.HasPrefix(wanted, "rabbit@")) {
 			return local, nil // scripts for RabbitMQ use this name for the local node
 		}
-		return nil, n.notLocal(names)
+		return nil, n.errNodeNotLocal(names)
 	}
 	if len(local) > 0 {
 		return local, nil
@@ -192,10 +192,10 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (res
 	var unreachable error
 	for _, e := range nodes {
 		if method == http.MethodPost && e.Secret == "" && n.User == "" {
-			return nil, e, n.needsLogin(ctx, e)
+			return nil, e, n.errNeedsLogin(ctx, e)
 		}
 		response, err := n.openOne(ctx, e, method, path, body)
-		switch down := notListening(e, err); {
+		switch down := explainDialError(e, err); {
 		case down != nil:
 			err = down
 		case !errors.Is(err, errLoginRefused):

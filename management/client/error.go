@@ -49,8 +49,8 @@ func errNoNode(format string, args ...any) error {
 	return &Error{Exit: api.ExitUnavailable, Text: "Error:\n" + fmt.Sprintf(format, args...), Down: true}
 }
 
-// notLocal explains that no running node in the data directory has the wanted name.
-func (n *Nodes) notLocal(running []string) error {
+// errNodeNotLocal explains that no running node in the data directory has the wanted name.
+func (n *Nodes) errNodeNotLocal(running []string) error {
 	host, found := "HOST", ""
 	if _, after, ok := strings.Cut(n.Wanted, "@"); ok && after != "" {
 		host = after
@@ -63,8 +63,8 @@ func (n *Nodes) notLocal(running []string) error {
 		n.Wanted, n.DataDir, found, host)
 }
 
-// notListening explains an error of connecting to a node. It is nil for any other error.
-func notListening(e Node, err error) error {
+// explainDialError explains an error of connecting to a node. It is nil for any other error.
+func explainDialError(e Node, err error) error {
 	var dial *net.OpError
 	if !errors.As(err, &dial) || dial.Op != "dial" {
 		return nil
@@ -89,12 +89,12 @@ func isHangUp(err error) bool {
 	return errors.As(err, &request) && !request.Timeout() && (errors.Is(err, io.EOF) || errors.As(err, &op) && op.Op == "read")
 }
 
-// probeTimeout is how long needsLogin waits for a node's health endpoint.
+// probeTimeout is how long errNeedsLogin waits for a node's health endpoint.
 const probeTimeout = time.Second
 
-// needsLogin explains why a command has no credentials. It probes the address first, because
+// errNeedsLogin explains why a command has no credentials. It probes the address first, because
 // credentials are no help if the address is wrong.
-func (n *Nodes) needsLogin(ctx context.Context, e Node) error {
+func (n *Nodes) errNeedsLogin(ctx context.Context, e Node) error {
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	body, err := n.openOne(probe, e, http.MethodGet, "/healthz", nil)
@@ -104,7 +104,7 @@ func (n *Nodes) needsLogin(ctx context.Context, e Node) error {
 	if isAMQP(err) || isHangUp(err) {
 		return describeError(ctx, e, err)
 	}
-	if down := notListening(e, err); down != nil {
+	if down := explainDialError(e, err); down != nil {
 		return down
 	}
 	return Fail(api.ExitUnavailable, "this command needs a login to the node at %s, and that node's data directory was not found in %s.\n"+

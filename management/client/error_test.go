@@ -17,7 +17,7 @@ func TestDataDirHintOnlyForDefaultAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := notListening(nodes[0], &net.OpError{Op: "dial", Err: errors.New("refused")}).Error()
+		text := explainDialError(nodes[0], &net.OpError{Op: "dial", Err: errors.New("refused")}).Error()
 		if strings.Contains(text, dir) != hint || strings.Contains(text, "--data-dir") != hint {
 			t.Errorf("--node %q: %s", wanted, text)
 		}

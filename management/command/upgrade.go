@@ -38,7 +38,7 @@ func upgradeCommands() []Command {
 			Name: "check_if_node_is_quorum_critical", Group: GroupChecks,
 			Help:       "Check that the node can stop without any queue losing its majority",
 			NodeScoped: true,
-			Do:         newAction(nodeTask.critical), ReadOnly: true, WithoutMetadata: true,
+			Do:         newAction(nodeTask.criticalGroups), ReadOnly: true, WithoutMetadata: true,
 			Local: checkCritical,
 		},
 		{
@@ -100,9 +100,9 @@ func printOnly(message string) func(context.Context, *Line) error {
 	}
 }
 
-// critical returns the groups that lose their majority if this node stops. There are none before the cluster
+// criticalGroups returns the groups that lose their majority if this node stops. There are none before the cluster
 // is initialized.
-func (t nodeTask) critical(ctx context.Context) (api.Reply, error) {
+func (t nodeTask) criticalGroups(ctx context.Context) (api.Reply, error) {
 	groups, err := t.status.Critical(ctx)
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "groups": groups}}}, err
 }

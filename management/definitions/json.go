@@ -36,8 +36,8 @@ func readJSON(text string) (jsonValue, error) {
 
 // section is a value in the outermost object of a file. It is valid JSON, but not yet parsed.
 type section struct {
-	text         string
-	begins, ends int // lines
+	text                string
+	firstLine, lastLine int // lines
 }
 
 // readSections checks the syntax of a file, and returns the named values of its outermost object.
@@ -79,7 +79,7 @@ func (s section) isList() bool { return s.text == "" || s.text == "null" || s.te
 // entries parses the elements of a list one at a time, each of at most limit values.
 func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
 	return func(yield func(jsonValue, error) bool) {
-		r := newJSONParser(s.text, s.begins)
+		r := newJSONParser(s.text, s.firstLine)
 		if t, _ := r.token(); t != json.Delim('[') {
 			return
 		}

@@ -90,7 +90,7 @@ func (p *Plan) read(text string) error {
 		{"exchanges", "exchange", p.planExchange}, {"queues", "queue", p.planQueue}, {"bindings", "binding", p.planBinding},
 	} {
 		if !sections[s.name].isList() {
-			p.errs.add(sections[s.name].ends, "'%s' must be a list", s.name)
+			p.errs.add(sections[s.name].lastLine, "'%s' must be a list", s.name)
 		}
 		i := 0
 		for item, err := range sections[s.name].entries(limit) {

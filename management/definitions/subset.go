@@ -57,7 +57,7 @@ func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, e
 				keep = len(queues) == 0 || slices.Contains(queues, x.Name)
 				missing = slices.DeleteFunc(missing, func(q string) bool { return q == x.Name })
 			case "bindings":
-				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && incomplete(v, vhost, x.Destination)
+				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && isIncomplete(v, vhost, x.Destination)
 				sources[x.Source] = sources[x.Source] || keep
 			case "exchanges":
 				keep = len(queues) == 0 || sources[x.Name]
@@ -78,8 +78,8 @@ func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, e
 	return json.Marshal(sections)
 }
 
-// incomplete reports whether a queue is missing, or the restore that created it was interrupted.
-func incomplete(v *meta.View, vhost, queue string) bool {
+// isIncomplete reports whether a queue is missing, or the restore that created it was interrupted.
+func isIncomplete(v *meta.View, vhost, queue string) bool {
 	_, marked := v.Setting(meta.Restoring(vhost, queue))
 	return marked || v.Queue(vhost, queue) == nil
 }
@@ -90,7 +90,7 @@ func incomplete(v *meta.View, vhost, queue string) bool {
 func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
 	queues, ending := cutContinued(queues)
 	for _, queue := range queues {
-		if !incomplete(v, vhost, queue) {
+		if !isIncomplete(v, vhost, queue) {
 			continue
 		}
 		name := meta.Restoring(vhost, queue)

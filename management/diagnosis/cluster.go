@@ -33,7 +33,7 @@ func (s *State) clusterFindings() []Finding {
 	}
 	for i := range s.Members {
 		if m := &s.Members[i]; !m.Alive {
-			all = append(all, s.nodeDown(m))
+			all = append(all, s.nodeDownFinding(m))
 		}
 	}
 	all = append(all, s.leaderlessFindings()...)
@@ -100,22 +100,22 @@ func (s *State) hasLeader(g *api.Group) bool {
 	return s.failureTolerance(g) >= 0 && (s.alive(g.Leader) || slices.ContainsFunc(s.Nodes, leads))
 }
 
-// electing reports whether a node has started or failed so recently that elections are expected.
-func (s *State) electing() bool {
+// electionsExpected reports whether a node has started or failed so recently that elections are expected.
+func (s *State) electionsExpected() bool {
 	recent := electionTime.Milliseconds()
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive && m.Silent < recent }) ||
 		slices.ContainsFunc(s.Nodes, func(n api.NodeInfo) bool { return n.UptimeMs < recent })
 }
 
-// metadataLost reports whether this node cannot reach a majority of the metadata group.
-func (s *State) metadataLost() bool {
+// metadataMajorityLost reports whether this node cannot reach a majority of the metadata group.
+func (s *State) metadataMajorityLost() bool {
 	return slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.ID == 0 && s.failureTolerance(&g) < 0 })
 }
 
 // stoppedGroups returns the groups whose queues are unavailable for longer than an election.
 func (s *State) stoppedGroups() (ids []uint64) {
 	for i := range s.Groups {
-		if g := &s.Groups[i]; g.ID != 0 && !s.hasLeader(g) && (s.failureTolerance(g) < 0 || !s.electing()) {
+		if g := &s.Groups[i]; g.ID != 0 && !s.hasLeader(g) && (s.failureTolerance(g) < 0 || !s.electionsExpected()) {
 			ids = append(ids, g.ID)
 		}
 	}
@@ -133,9 +133,9 @@ func (s *State) majorityFindings() []Finding {
 	}
 	template, v := textNoMajority, Values{"up": s.aliveCount(), "nodes": len(s.Members)}
 	switch {
-	case s.metadataLost() && lost < groups:
+	case s.metadataMajorityLost() && lost < groups:
 		template = textNoMetadata
-	case s.metadataLost():
+	case s.metadataMajorityLost():
 	case lost > 0 && s.Monitor:
 		template, v = textGroupsLost, Values{"n": lost, "groups": groups}
 	default:
@@ -145,9 +145,9 @@ func (s *State) majorityFindings() []Finding {
 	return []Finding{clusterFinding(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
 }
 
-// nodeDown mentions forget_cluster_node only while all groups have a majority, because the command fails
+// nodeDownFinding mentions forget_cluster_node only while all groups have a majority, because the command fails
 // otherwise.
-func (s *State) nodeDown(m *api.Member) Finding {
+func (s *State) nodeDownFinding(m *api.Member) Finding {
 	tolerance := math.MaxInt
 	for i := range s.Groups {
 		tolerance = min(tolerance, s.failureTolerance(&s.Groups[i]))
@@ -185,7 +185,7 @@ func (s *State) leaderlessFindings() []Finding {
 	switch {
 	case n == 0:
 		return nil
-	case s.electing():
+	case s.electionsExpected():
 		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).advise(adviceElecting, "")}
 	}
 	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, Values{"n": n}).advise(adviceNoLeader, ctl("status"))}

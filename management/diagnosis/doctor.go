@@ -69,7 +69,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 		return Report{}, err
 	}
 	s.Members, s.Groups = st.Members, st.Groups
-	if s.metadataLost() { // the queue statistics predate the outage
+	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.Incomplete = nil, nil, nil, false
 	} else {
 		s.addUnavailable(v, vhost)
@@ -89,13 +89,13 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 func (d *Doctor) Outage(ctx context.Context, v *meta.View) (r Report, lost bool) {
 	st, err := d.Status.Status(ctx, 0)
 	s := &State{Monitor: true, Members: st.Members, Groups: st.Groups}
-	if err != nil || !s.metadataLost() {
+	if err != nil || !s.metadataMajorityLost() {
 		return Report{}, false
 	}
 	all := s.majorityFindings()
 	for _, m := range s.Members {
 		if n := v.NodeByID(mq.NodeID(m.ID)); n != nil && !m.Alive {
-			all = append(all, s.nodeDown(&api.Member{Name: alias(n), Silent: m.Silent}))
+			all = append(all, s.nodeDownFinding(&api.Member{Name: alias(n), Silent: m.Silent}))
 		}
 	}
 	return Report{Level: Critical, Headline: all[0].Phrase, Findings: all, Queues: []Load{}, Anonymous: true}, true

@@ -91,8 +91,8 @@ func (q *Queue) growth() float64 {
 	return rise / w.Seconds
 }
 
-// stuck reports whether consumers hold messages and settle none, while more messages wait or arrive.
-func (q *Queue) stuck() bool {
+// isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive.
+func (q *Queue) isStuck() bool {
 	if q.Consumers == 0 || q.Unacked == 0 || len(q.Steps) <= stuckSteps {
 		return false
 	}
@@ -100,8 +100,8 @@ func (q *Queue) stuck() bool {
 	return held.Unacked > 0 && q.settled(all) <= 0 && (q.Ready > 0 || q.Unacked > held.Unacked)
 }
 
-// unconsumed reports whether no client consumes from the queue or polls it.
-func (q *Queue) unconsumed() bool {
+// isUnconsumed reports whether no client consumes from the queue or polls it.
+func (q *Queue) isUnconsumed() bool {
 	recent := q.sumSteps(absentSteps + 1)
 	return q.Consumers == 0 && q.Ready > 0 && recent.Delivered+recent.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
 }
@@ -125,7 +125,7 @@ func (q *Queue) finding() (f Finding, found bool) {
 		return steady
 	}
 	switch {
-	case q.stuck():
+	case q.isStuck():
 		v["unacked"] = q.Unacked
 		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).advise(adviceStuck, consumers), true
 	case q.Consumers > 0 && growth > 0:
@@ -133,7 +133,7 @@ func (q *Queue) finding() (f Finding, found bool) {
 	case q.DeadLetters && q.Consumers == 0 && q.Ready > 0:
 		v["n"] = q.Ready
 		return queueFinding(q.Name, DeadLetters, Notice, choose(textDeadLettersGrow, textDeadLetters), v).advise(adviceDeadLetters, ""), true
-	case q.unconsumed() && !q.Delays && (growth > 0 || q.Ready >= unreadMin):
+	case q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unreadMin):
 		return queueFinding(q.Name, NoConsumer, Warning, choose(textGrowsUnread, textUnread), v).advise(adviceNoConsumer, ""), true
 	}
 	return Finding{}, false

@@ -83,7 +83,7 @@ func (g clientEdges) addEdge(e Edge) bool {
 		known.Rate = sum(known.Rate, e.Rate, false)
 		return true
 	}
-	if !g.link(&e) {
+	if !g.tryAddEdge(&e) {
 		return false
 	}
 	g.between[ends] = &e

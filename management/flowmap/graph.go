@@ -115,8 +115,8 @@ func (g *graph) put(n *Node) {
 	g.count[n.ID.Kind]++
 }
 
-// link adds an edge, unless the map is full.
-func (g *graph) link(e *Edge) bool {
+// tryAddEdge adds an edge, unless the map is full.
+func (g *graph) tryAddEdge(e *Edge) bool {
 	if len(g.Edges) >= edgesMax {
 		g.Truncated = true
 		return false
@@ -216,7 +216,7 @@ func (g *graph) edgesFrom(r Ref) (all []*Edge) {
 			fallback = g.deadLetterEdge(q)
 		}
 	} else if x := g.view.Exchange(g.vhost, r.Name); x != nil {
-		all, fallback = g.merge(g.view.BindingsFrom(g.vhost, r.Name)), g.alternateEdge(x)
+		all, fallback = g.mergeBindings(g.view.BindingsFrom(g.vhost, r.Name)), g.alternateEdge(x)
 	}
 	if fallback != nil {
 		all = append(all, fallback)
@@ -229,11 +229,11 @@ func (g *graph) edgesInto(r Ref) []*Edge {
 	if r.Kind == Exchange {
 		bindings = g.view.BindingsToExchange
 	}
-	return append(g.merge(bindings(g.vhost, r.Name)), g.fallbacks[r]...)
+	return append(g.mergeBindings(bindings(g.vhost, r.Name)), g.fallbacks[r]...)
 }
 
-// merge returns one edge for each pair of nodes that has bindings.
-func (g *graph) merge(bindings iter.Seq[*meta.Binding]) (all []*Edge) {
+// mergeBindings returns one edge for each pair of nodes that has bindings.
+func (g *graph) mergeBindings(bindings iter.Seq[*meta.Binding]) (all []*Edge) {
 	between := map[[2]Ref]*Edge{}
 	for b := range bindings {
 		if g.bindingsRead++; g.bindingsRead > bindingsMax {
@@ -277,7 +277,7 @@ func (g *graph) connect() {
 		g.sources[n.ID] = len(edges)
 		for _, e := range edges {
 			if g.nodes[e.From] != nil {
-				g.link(e)
+				g.tryAddEdge(e)
 			}
 		}
 	}

@@ -131,5 +131,5 @@ func (g *graph) addDefaultEdge(n *Node, t api.Trends) {
 	if g.upstream[n.ID] {
 		g.upstream[from] = true
 	}
-	g.link(&Edge{From: from, To: n.ID, Kind: byName, Rate: n.Rate})
+	g.tryAddEdge(&Edge{From: from, To: n.ID, Kind: byName, Rate: n.Rate})
 }

@@ -42,12 +42,12 @@ func (p *Printer) showTable(columns []string, rows []api.Row) {
 	}
 }
 
-// formula matches where a spreadsheet would begin a formula: at the start of a cell, or after a
+// formulaPattern matches where a spreadsheet would begin a formula: at the start of a cell, or after a
 // semicolon, which separates cells in many locales.
-var formula = regexp.MustCompile(`(^|;)([\s"]*[-=+@－＝＋＠])`)
+var formulaPattern = regexp.MustCompile(`(^|;)([\s"]*[-=+@－＝＋＠])`)
 
-// number matches a cell that a spreadsheet reads as a negative number.
-var number = regexp.MustCompile(`^-[0-9]+(\.[0-9]+)?$`)
+// negativeNumberPattern matches a cell that a spreadsheet reads as a negative number.
+var negativeNumberPattern = regexp.MustCompile(`^-[0-9]+(\.[0-9]+)?$`)
 
 // writeCSV puts an apostrophe before formulas, which makes them text for a spreadsheet.
 func (p *Printer) writeCSV(lines [][]string) {
@@ -56,8 +56,8 @@ func (p *Printer) writeCSV(lines [][]string) {
 	for _, line := range lines {
 		cells := slices.Clone(line)
 		for i, s := range cells {
-			if !number.MatchString(s) {
-				cells[i] = formula.ReplaceAllString(s, "$1'$2")
+			if !negativeNumberPattern.MatchString(s) {
+				cells[i] = formulaPattern.ReplaceAllString(s, "$1'$2")
 			}
 		}
 		p.fail(w.Write(cells))
