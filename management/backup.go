@@ -23,8 +23,8 @@ type Backups interface {
 	// RestoreMessages enqueues messages from a backup, each at most once; from identifies their source queue.
 	// It returns the number enqueued, after the commit.
 	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
-	// RestoreStream does the same for consecutive parts of a stream. complete is false if the stream cannot
-	// accept them all, because it has other messages or publishers, or lacks earlier parts.
+	// RestoreStream is like RestoreMessages for consecutive parts of a stream. complete is false if the
+	// stream cannot accept all parts, because it has other messages or publishers, or lacks earlier parts.
 	RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (entered int, complete bool, err error)
 }
 

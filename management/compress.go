@@ -17,8 +17,8 @@ const (
 	compressionsMax = 4
 )
 
-// withCompression gzips the text and JSON responses of h for clients that accept it. If on is false, it also
-// prevents h from compressing.
+// withCompression gzips the text and JSON responses of h for clients that accept gzip. If on is false, it
+// compresses nothing and also prevents h from compressing.
 func withCompression(h http.Handler, on bool) http.Handler {
 	shared := &compressors{slots: make(chan struct{}, compressionsMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -50,7 +50,8 @@ type compressors struct {
 	idle  sync.Pool     // of *gzip.Writer
 }
 
-// compressor delays the status until the first write shows whether to compress.
+// compressor is a ResponseWriter that delays the status line until the first write shows whether to compress
+// the response.
 type compressor struct {
 	http.ResponseWriter
 	shared     *compressors

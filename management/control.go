@@ -123,7 +123,8 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	writeJSON(w, http.StatusOK, reply)
 }
 
-// readCommand parses a request within the node's budget. The caller calls release once it is served.
+// readCommand parses a request within the node's memory budget. The caller must call release after it has
+// served the request.
 func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, release func(), err error) {
 	limit := smallBytesMax
 	if o.Has("administrator") {

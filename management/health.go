@@ -10,11 +10,11 @@ import (
 // registerHealth adds the liveness and readiness probes. Both ports serve them, so that a client that
 // exhausts the management port's connections cannot get a healthy node restarted.
 func registerHealth(mux router, ready func() error) {
-	// Liveness only.
+	// The liveness probe succeeds whenever the process responds.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeHealth(w, http.StatusOK, "ok", "")
 	})
-	// 503 and the reason until the node can serve all its groups.
+	// The readiness probe returns 503 with a reason until the node can serve all its groups.
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {
 			writeHealth(w, http.StatusServiceUnavailable, "failed", err.Error())
@@ -32,8 +32,9 @@ func writeHealth(w http.ResponseWriter, code int, status, reason string) {
 	}{status, reason})
 }
 
-// withOutage handles a request for the findings while the node reaches no majority. No login can be verified
-// then, so the request fails like any other, but immediately, and with the anonymous diagnosis in the body.
+// withOutage handles a request for the findings while the node cannot reach a majority. No login can be
+// verified then, so the request fails, as all others do. It fails without waiting, and the response body
+// contains the anonymous diagnosis.
 func (s *Server) withOutage(resources http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.Path == resource.FindingsPath {

@@ -52,7 +52,8 @@ type operator = resource.Operator
 // that is unavailable, the response is 503.
 func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		// Read before the login, which may wait for an election and then see users that the import is about to change.
+		// Call Importing before the login. The login may wait for an election, and then see users that the
+		// startup import is about to change.
 		importing := s.source.Logins.Importing()
 		o := s.authenticate(w, r)
 		if o == nil {
@@ -76,7 +77,7 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 func (s *Server) requireAPIAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return s.requireOperator(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		switch {
-		case o.Rights == nil: // the login has confirmed the metadata
+		case o.Rights == nil: // an internal user, whose login already confirmed that the metadata is current
 		case r.Method == http.MethodGet || r.Method == http.MethodHead:
 			if s.isStale(r) {
 				w.Header().Set(staleHeader, "true")

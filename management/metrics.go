@@ -23,8 +23,8 @@ type metric struct {
 	value  func(*api.Stats) float64
 }
 
-// isMisleadingZero reports whether the metric is a queue length of 0 while some queues have no leader. It is
-// omitted then, so that its sum over the nodes is absent in an outage, and not 0.
+// isMisleadingZero reports whether the metric is a queue length of 0 while some queues have no leader. Such a
+// metric is omitted, so that during an outage its sum over all nodes is absent instead of 0.
 func (m *metric) isMisleadingZero(s *api.Stats) bool {
 	return s.QueuesWithoutLeader > 0 && m.kind == gauge && strings.HasPrefix(m.name, "rabbitmq_queue_messages") && m.value(s) == 0
 }

@@ -18,7 +18,7 @@ const migrationTimeout = 5 * time.Minute
 // Migration moves queues between RabbitMQ and this cluster. A refusal is an api.Error.
 type Migration interface {
 	Plan(context.Context, api.MigrationSource) (api.MigrationPlan, error)
-	// Start imports RabbitMQ's definitions through into.
+	// Start begins a migration, and imports RabbitMQ's definitions into the cluster into.
 	Start(ctx context.Context, from api.MigrationSource, into definitions.Cluster) (api.MigrationResult, error)
 	Status(context.Context) (api.MigrationStatus, error)
 	Switch(context.Context, api.MigrationSelection) (api.MigrationResult, error)
@@ -44,7 +44,8 @@ func (s *Server) registerMigration(mux router) {
 }
 
 func (s *Server) startMigration(m Migration, ctx context.Context, from api.MigrationSource) (api.MigrationResult, error) {
-	// The migration goes on importing after this request, and users and operator policies are among the definitions.
+	// A migration keeps importing definitions, including users and operator policies, after this request has
+	// ended. The restrictions on a user's request could not be enforced then, so the request is rejected.
 	if ctx.Value(userRequestKey{}) != nil && s.source.API.Restrictions().NoOperatorPolicyChanges {
 		return api.MigrationResult{}, api.Refused(api.ExitUnavailable,
 			"management.restrictions.operator_policy_changes.disabled is set: run warren migrate start on a node, without --user")
@@ -83,7 +84,7 @@ func (s *Server) requireMigrationAccess(action migrationAction) http.HandlerFunc
 			writeUnavailable(w, "nothing was changed: ", err)
 			return
 		}
-		control := http.NewResponseController(w) // if it cannot set them, the usual deadlines apply
+		control := http.NewResponseController(w) // if the deadlines cannot be extended, the server's defaults apply
 		_ = control.SetReadDeadline(time.Now().Add(migrationTimeout))
 		_ = control.SetWriteDeadline(time.Now().Add(migrationTimeout + writeTimeout))
 		r.Body = http.MaxBytesReader(w, r.Body, smallBytesMax)

@@ -13,8 +13,9 @@ import (
 )
 
 // If a proxy strips a prefix, the browser and the node see different paths, so the node never sends an
-// absolute path. With each request the web UI sends its own path, a space, and the request's path below that:
-// in pathHeader or, for a link, in pathParameter.
+// absolute path. With each request the web UI sends its base path and the request's path relative to that
+// base, separated by a space. The value is in the header pathHeader or, for a hyperlink, in the query
+// parameter pathParameter.
 const (
 	pathHeader    = "Warren-Path"
 	pathParameter = "warren-path"
@@ -30,7 +31,7 @@ func withMountPaths(h http.Handler, o *api.HTTPPort) http.Handler {
 			path = path[1:]
 		}
 		if rest, ok := strings.CutPrefix(path, prefix); ok && prefix != "" && isPublished(rest) {
-			if path = cmp.Or(rest, "/"); rest == "" && wantsPage(r) { // its links are relative to the slash
+			if path = cmp.Or(rest, "/"); rest == "" && wantsPage(r) { // the web UI's relative links need the trailing slash
 				to := url.URL{Path: "./" + o.PathPrefix[strings.LastIndex(o.PathPrefix, "/")+1:] + "/", RawQuery: r.URL.RawQuery}
 				w.Header().Set("Location", to.String())
 				w.WriteHeader(http.StatusFound)
@@ -51,8 +52,8 @@ type belowPrefixKey struct{}
 
 func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
-// isPublished reports whether a path is served below a prefix. The metrics are not: a proxy that
-// publishes the prefix would publish them without a login.
+// isPublished reports whether a path is also served below the path prefix. The metrics are excluded, because
+// a proxy that publishes the prefix would expose them without a login.
 func isPublished(path string) bool {
 	switch path {
 	case "", "/", "/healthz", "/readyz", signedInPath:

@@ -13,9 +13,9 @@ import (
 // preflightSeconds is how long a browser may keep the response to a preflight request, by default.
 const preflightSeconds = 1800
 
-// withCORS applies the policy for cross-origin requests. A browser attaches the session and cached passwords
-// to those too, so they may change nothing unless the configuration allows their origin. Another port of the
-// same host is another origin.
+// withCORS applies the policy for cross-origin requests. A browser attaches session cookies and cached
+// passwords to cross-origin requests too, so such a request may change nothing unless the configuration
+// allows its origin. Another port of the same host is another origin.
 func withCORS(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isCrossOrigin(r) {
@@ -25,7 +25,8 @@ func withCORS(h http.Handler) http.Handler {
 		rules, origin := api.PortOf(r.Context()), r.Header.Get("Origin")
 		shared := origin != "" && isCORSPath(r.URL.Path)
 		named := shared && slices.Contains(rules.Origins, origin)
-		// Any page can send a simple request, and the browser adds a cached password.
+		// Any page can send a request that needs no preflight, and the browser adds a cached password to it.
+		// The wildcard therefore allows only safe or preflighted requests.
 		allowed := named || shared && slices.Contains(rules.Origins, "*") && (isSafe(r) || needsPreflight(r))
 		switch {
 		case allowed:
@@ -45,8 +46,9 @@ func isCrossOrigin(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
 		return site != "same-origin" && site != "none"
 	}
-	// Browsers send that header only over HTTPS and to localhost. A proxy may have rewritten Host,
-	// but another origin cannot send pageHeader: no response to a preflight request allows it.
+	// Browsers send Sec-Fetch-Site only over HTTPS and to localhost, so fall back to comparing Origin with
+	// Host. They can also differ because a proxy has rewritten Host. A request with pageHeader is same-origin
+	// in any case, because no preflight response allows that header.
 	return hasOtherOrigin(r) && r.Header.Get(pageHeader) == ""
 }
 

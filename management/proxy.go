@@ -10,8 +10,8 @@ import (
 // publicPortKey marks the context of a request to the port that a proxy publishes.
 type publicPortKey struct{}
 
-// RunPublic is Run for a port that a proxy publishes. The port has no metrics, so no path that the
-// proxy passes on can lead to them, and none of its clients counts as being on this machine.
+// RunPublic is like Run, for a port that a proxy publishes. The port serves no metrics, so the proxy cannot
+// expose them under any path. No client of the port counts as local.
 func (s *Server) RunPublic(ctx context.Context, ln Port) error {
 	return serve(ctx, ln, markPublic(s.handler), writeTimeout, s.log)
 }

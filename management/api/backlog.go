@@ -11,12 +11,12 @@ const (
 
 // Backlog describes the ready and unacknowledged messages of a queue in terms of time.
 type Backlog struct {
-	AgeMs      int64 `json:"a"`           // since the oldest message entered the queue
-	LowerBound bool  `json:"l,omitempty"` // the message is at least that old
+	AgeMs      int64 `json:"a"`           // time since the oldest message entered the queue
+	LowerBound bool  `json:"l,omitempty"` // AgeMs is only a lower bound
 	// Trend is empty while the leader has too few samples, or the samples show no single direction.
 	Trend          string  `json:"t,omitempty"`
 	Rate           float64 `json:"r,omitempty"` // messages per second: positive if Growing, negative if Draining
-	EmptyInSeconds int64   `json:"e,omitempty"` // if Draining
+	EmptyInSeconds int64   `json:"e,omitempty"` // estimated time until the queue is empty; set only if Draining
 }
 
 // Backlog returns a queue's backlog, or nil if the queue is empty or its leader has not reported it.

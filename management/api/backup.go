@@ -17,7 +17,8 @@ const (
 type Captured interface {
 	// Each calls f for every message, queue by queue and in queue order, until f returns an error.
 	Each(ctx context.Context, f func(q mq.QueueID, m *mq.Stored) error) error
-	// EachPart does the same for the parts of the streams. A part is valid only during the call.
+	// EachPart calls f for every part of every stream, until f returns an error. A part is valid only during
+	// the call.
 	EachPart(ctx context.Context, f func(q mq.QueueID, p stream.Part) error) error
 	// Close releases the snapshot. It must be called once.
 	Close(ctx context.Context)
@@ -25,8 +26,8 @@ type Captured interface {
 
 // Restored is the result of restoring one piece of a backup.
 type Restored struct {
-	Entered int  `json:"entered"`           // messages that were not already restored
+	Entered int  `json:"entered"`           // messages enqueued; excludes those that were restored earlier
 	Missing bool `json:"missing,omitempty"` // the queue does not exist
-	// Conflict is the reason why the queue or stream of that name cannot accept this piece or any later one.
+	// Conflict is the reason why the target queue or stream cannot accept this piece or any later one.
 	Conflict string `json:"conflict,omitempty"`
 }

@@ -1,10 +1,10 @@
 package api
 
-// BudgetAccount is one holder's part of a node's memory budget.
+// BudgetAccount is one component's share of a node's memory budget.
 type BudgetAccount struct {
 	Holder    string `json:"holder"`
 	Used      int64  `json:"used"`       // bytes
-	Limit     int64  `json:"limit"`      // bytes; 0 if only the memory alarm limits the holder
+	Limit     int64  `json:"limit"`      // bytes; 0 if only the memory alarm limits the component
 	Waiting   int    `json:"waiting"`    // operations that wait for space
 	StalledMs int64  `json:"stalled_ms"` // time spent full without freeing any memory
 }

@@ -22,7 +22,8 @@ type Channel struct {
 	Unconfirmed   int    `json:"messages_unconfirmed"`
 	Prefetch      int    `json:"prefetch_count"`
 	GlobalLimit   int    `json:"global_prefetch_count"`
-	// Uncommitted and AcksUncommitted count the open transaction. An older node omits them.
+	// Uncommitted and AcksUncommitted count the publishes and acknowledgements in the open transaction. A
+	// node of an older version omits them.
 	Uncommitted     *int `json:"messages_uncommitted,omitempty"`
 	AcksUncommitted *int `json:"acks_uncommitted,omitempty"`
 	// Client is the connection's UserProvidedName. An older node omits it.
@@ -41,11 +42,11 @@ type Consumer struct {
 	AckRequired bool            `json:"ack_required"`
 	Prefetch    uint32          `json:"prefetch_count"`
 	Active      bool            `json:"active"`
-	Arguments   json.RawMessage `json:"arguments"` // in the format of the function Arguments
+	Arguments   json.RawMessage `json:"arguments"` // encoded by the function Arguments
 	// An older node omits the remaining fields.
 	Exclusive *bool   `json:"exclusive,omitempty"`
-	TimeoutMs *uint64 `json:"consumer_timeout,omitempty"` // 0: none
-	Status    string  `json:"activity_status,omitempty"`  // up; single_active or waiting if only one is active
+	TimeoutMs *uint64 `json:"consumer_timeout,omitempty"` // 0 means no timeout
+	Status    string  `json:"activity_status,omitempty"`  // "up", or for a single active consumer "single_active" or "waiting"
 	Client    string  `json:"client,omitempty"`           // the connection's UserProvidedName
 	Unacked   *int    `json:"messages_unacknowledged,omitempty"`
 }

@@ -1,9 +1,9 @@
 package api
 
-// ConsumerGroup is the single active consumers of one stream that have the same name.
+// ConsumerGroup is the set of a stream's consumers that use single active consumer mode under the same name.
 type ConsumerGroup struct {
 	Stream, Name string
-	Partition    int // -1 without a super stream
+	Partition    int // -1 if the stream is not a partition of a super stream
 	Consumers    []GroupConsumer
 }
 

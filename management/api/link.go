@@ -18,8 +18,8 @@ type Links interface {
 	Restart(ctx context.Context, id LinkID) error
 	// Components returns the components that parameters can have.
 	Components() []string
-	// Check validates the value of a parameter, including the hosts and files that it names.
-	// It returns the permissions that the local ends need, which the caller has to check.
+	// Check validates the value of a parameter, including the hosts and files that it names. It returns the
+	// permissions that the link needs in this cluster. The caller must check that the user has them.
 	Check(component, vhost string, value []byte) ([]LinkUse, error)
 }
 
@@ -28,10 +28,10 @@ type LinkID = meta.LinkID
 
 // The states of a link.
 const (
-	LinkStarting   = "starting"   // it is connecting, or waits for a node
-	LinkRunning    = "running"    // both ends are set up
-	LinkTerminated = "terminated" // it has failed, and may be waiting to reconnect
-	LinkUnknown    = "unknown"    // its node does not respond
+	LinkStarting   = "starting"   // the link is connecting, or is not assigned to a node yet
+	LinkRunning    = "running"    // the source and the destination are set up
+	LinkTerminated = "terminated" // the link has failed, and may be waiting to reconnect
+	LinkUnknown    = "unknown"    // the link's node does not respond
 )
 
 // LinkStatus describes a link. It contains no password.
@@ -52,21 +52,23 @@ type LinkStatus struct {
 	Progress LinkProgress      `json:"progress"`
 }
 
-// LinkProgress is what a link reports about its messages. The counts begin at 0 on each new node.
+// LinkProgress is what a link reports about its messages. The counts restart at 0 when the link moves to
+// another node.
 type LinkProgress struct {
 	Blocked   string    `json:"blocked,omitempty"` // why the destination accepts no messages
 	Forwarded uint64    `json:"forwarded"`
-	Pending   int       `json:"pending"`         // received from the source and not yet taken
+	Pending   int       `json:"pending"`         // messages received from the source that the destination has not accepted yet
 	Oldest    time.Time `json:"oldest,omitzero"` // when the oldest pending message was received
-	Backlog   int64     `json:"backlog"`         // at the source; -1 if unknown
-	Remaining int64     `json:"remaining"`       // until the link finishes; -1 if unlimited
+	Backlog   int64     `json:"backlog"`         // messages waiting at the source; -1 if unknown
+	Remaining int64     `json:"remaining"`       // messages left until the link finishes; -1 if unlimited
 	Once      bool      `json:"once"`            // the destination removes duplicates
 	InDoubt   uint64    `json:"in_doubt"`        // messages that may have arrived twice
 }
 
-// LinkUse is one permission that a local end needs. Without a Resource, it is access to the vhost.
+// LinkUse is one permission that a link needs for a source or destination in this cluster. If Resource is
+// empty, the link needs only access to the vhost.
 type LinkUse struct {
-	Key        string // of the parameter, for error messages
+	Key        string // the key in the parameter's value, for error messages
 	VHost      string
 	Resource   string // queue or exchange
 	Name       string // amq.default for the default exchange

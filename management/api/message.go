@@ -12,13 +12,13 @@ import (
 
 // Browse selects the messages of a queue to show.
 type Browse struct {
-	From      uint64 // first position; 0 is the oldest message, or with Newest the newest
+	From      uint64 // first position; 0 starts at the oldest message, or at the newest if Newest is set
 	Newest    bool   // newest first
 	ByDue     bool   // only messages that wait for a retry, by due time; From is then the number to skip
 	Skip      uint64 // number of ready messages to skip
 	Count     int    // maximum number of messages
 	BodyBytes int    // maximum bytes of each payload
-	Search    string // in routing key, properties and payload
+	Search    string // text to find in the routing key, properties or payload
 }
 
 // Browsed is one page of messages.
@@ -64,7 +64,8 @@ func (m *Message) Show(c mq.Content) {
 	}
 }
 
-// PayloadStart is Payload for the beginning of a body of size bytes, which may end within a character.
+// PayloadStart is like Payload, but encodes only start, the first bytes of a body of size bytes. start may
+// end in the middle of a UTF-8 character.
 func PayloadStart(start []byte, size int) (payload, encoding string) {
 	text := start
 	if len(start) < size {

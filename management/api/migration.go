@@ -1,6 +1,7 @@
 package api
 
-// MigrationPath is the route of the migration's status. Its actions are below it.
+// MigrationPath is the route of the migration's status. The routes of the migration's actions have this
+// prefix.
 const MigrationPath = "/api/warren/migration"
 
 // The sides of a queue during a migration: the broker to which its messages are moved.
@@ -11,13 +12,14 @@ const (
 
 // MigrationSource holds the addresses and credentials of the source broker.
 type MigrationSource struct {
-	URLs     []string `json:"urls"`           // of the management API, without a login
-	AMQP     []string `json:"amqp,omitempty"` // without a login or a vhost; by default derived from URLs
+	URLs     []string `json:"urls"`           // management API URLs, without credentials
+	AMQP     []string `json:"amqp,omitempty"` // AMQP URIs, without credentials or a vhost; derived from URLs by default
 	User     string   `json:"user"`
 	Password string   `json:"password"`
 }
 
-// MigrationSelection names queues. Without Queues it means all, and without VHost all vhosts.
+// MigrationSelection selects queues. An empty Queues selects all queues, and an empty VHost selects all
+// vhosts.
 type MigrationSelection struct {
 	VHost  string   `json:"vhost,omitempty"`
 	Queues []string `json:"queues,omitempty"`
@@ -28,11 +30,11 @@ type MigrationPlan struct {
 	Product     string              `json:"product"`
 	Nodes       int                 `json:"nodes"`
 	AMQP        []string            `json:"amqp"`
-	Changes     []string            `json:"changes"`      // to this cluster's definitions
+	Changes     []string            `json:"changes"`      // changes to this cluster's definitions
 	PausedLinks []string            `json:"paused_links"` // shovels and federation
-	Queues      []MigrationBacklog  `json:"queues"`       // those that get a link
-	DiskNeeded  uint64              `json:"disk_needed"`  // on each node
-	DiskFree    uint64              `json:"disk_free"`    // above the limit, on the node with the least
+	Queues      []MigrationBacklog  `json:"queues"`       // the queues for which a link is created
+	DiskNeeded  uint64              `json:"disk_needed"`  // disk space needed on each node
+	DiskFree    uint64              `json:"disk_free"`    // lowest free space above the disk limit among the nodes
 	Clients     []MigrationClient   `json:"clients"`
 	Obstacles   []MigrationObstacle `json:"obstacles"`
 }
@@ -82,8 +84,8 @@ type MigrationQueue struct {
 	Side              string `json:"side"`
 	State             string `json:"state"` // as in LinkStatus; starting while the link changes direction
 	Reason            string `json:"reason,omitempty"`
-	Backlog           int64  `json:"backlog"` // messages that have yet to reach the side
-	Moved             uint64 `json:"moved"`   // since the side last changed
+	Backlog           int64  `json:"backlog"` // messages not yet moved to the queue's current side
+	Moved             uint64 `json:"moved"`   // messages moved since the side last changed
 	SecondsLeft       int64  `json:"seconds_left"`
 	InDoubt           uint64 `json:"possible_duplicates"`
 	RabbitMQConsumers int    `json:"rabbitmq_consumers"`

@@ -13,8 +13,8 @@ type Caller struct {
 	Command bool
 }
 
-// Local reports whether the caller authenticated with the control secret. Every login sets one of the other
-// fields.
+// Local reports whether the caller authenticated with the control secret. A logged-in user who is named
+// LocalUser is not local, because every login sets another field of the User.
 func (c *Caller) Local() bool {
 	u := &c.User
 	return c.Command && u.Name == LocalUser && u.Rights == nil && u.Hash == "" && u.Index == 0
@@ -25,10 +25,10 @@ func (c *Caller) Local() bool {
 type MoveOrder struct {
 	Positions []uint64 // nil selects all messages present at the start
 	Search    string   // only messages that contain this text; "" for all
-	// DeadLetters, if not nil, selects a group of the Inbox instead.
+	// DeadLetters, if not nil, selects the messages of one DeadLetterGroup instead of Positions or Search.
 	DeadLetters *DeadLetterSelection
 
-	Origin     bool // to the queues that dead-lettered them
+	Origin     bool // return the messages to the queues that dead-lettered them
 	Queue      string
 	Exchange   *string
 	RoutingKey *string // nil keeps each message's routing key
@@ -37,16 +37,16 @@ type MoveOrder struct {
 	Rate       int // messages per second; 0 for no limit
 }
 
-// DeadLetterSelection names a DeadLetterGroup as it was counted.
+// DeadLetterSelection identifies a DeadLetterGroup as of the scan that counted it.
 type DeadLetterSelection struct {
 	Origin        string `json:"origin"`
 	Reason        string `json:"reason"`
 	FirstPosition uint64 `json:"first_position"`
 	LastPosition  uint64 `json:"last_position"`
-	Count         uint64 `json:"count"` // only for the progress of the move
+	Count         uint64 `json:"count"` // used only to report the progress of the move
 }
 
-// Inbox is the dead letters of some queues.
+// Inbox summarizes the dead letters in a set of queues.
 type Inbox struct {
 	Groups []DeadLetterGroup `json:"groups"`
 	Queues []DeadLetterQueue `json:"queues"`
@@ -98,15 +98,16 @@ type Move struct {
 	ID    string `json:"id"`
 	VHost string `json:"vhost"`
 	Queue string `json:"queue"`
-	// User started the move. It is empty if the move's node runs an older build.
+	// User is the user who started the move. It is empty if the move's node runs an older build.
 	User string `json:"user,omitempty"`
-	// Node executes the move.
+	// Node is the node that executes the move.
 	Node string `json:"node"`
 	// To is a readable description of the destination.
 	To    string `json:"to"`
 	Copy  bool   `json:"copy,omitempty"`
 	State string `json:"state"` // running, done, cancelled or failed
-	// Of Total, messages were moved, remain in the source (Failed), or were consumed by others first (Taken).
+	// Of the Total messages, Moved were moved, Failed remain in the source queue, and Taken were consumed by
+	// clients first.
 	Moved   uint64 `json:"moved"`
 	Total   uint64 `json:"total"`
 	Failed  uint64 `json:"failed"`

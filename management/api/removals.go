@@ -8,8 +8,8 @@ import (
 
 // Removals accounts for the messages of a queue, at one position of its group's log.
 type Removals struct {
-	// Present includes the messages whose removal is not committed yet, which the queue's
-	// ready and unacknowledged counts leave out.
+	// Present is the number of messages in the queue. Unlike the ready and unacknowledged counts, it includes
+	// messages whose removal is not committed yet.
 	Present uint64      `json:"p,omitempty"`
 	Removed mq.Removals `json:"r"`
 }

@@ -18,43 +18,43 @@ type Stats struct {
 	ConnectionsOpened, ConnectionsClosed uint64
 	ChannelsOpened, ChannelsClosed       uint64
 
-	// Queues, QueueMessagesReady and QueueMessagesUnacked are of the queues that
-	// this node leads or owns, so that the sum over all nodes counts each once.
+	// Queues, QueueMessagesReady and QueueMessagesUnacked cover only the queues that this node leads or owns,
+	// so that a sum over all nodes counts each queue once.
 	Queues, QueueMessagesReady, QueueMessagesUnacked uint64
 	// QueueBytes is the body size of these messages. Persistent messages survive a node restart.
 	QueueBytes, PersistentMessages, PersistentBytes uint64
-	QueueUnackedBytes                               uint64 // of QueueBytes
+	QueueUnackedBytes                               uint64 // the unacknowledged part of QueueBytes
 	QueuesDeclared, QueuesCreated, QueuesDeleted    uint64
 	// QueuesWithoutLeader are the replicated queues of the cluster for which this node can reach no leader.
 	QueuesWithoutLeader uint64
 
 	Publishers         uint64 // open channels that have published
-	Received           uint64 // published by clients of this node
-	ReceivedConfirm    uint64 // of these, on a channel in confirm mode
+	Received           uint64 // messages published by clients of this node
+	ReceivedConfirm    uint64 // the part of Received that was published in confirm mode
 	Confirmed          uint64 // confirms sent
-	Routed             uint64 // copies handed to queues
+	Routed             uint64 // message copies routed to queues
 	UnroutableDropped  uint64
 	UnroutableReturned uint64
 	DeliveredAutoAck   uint64 // by basic.deliver
 	DeliveredManualAck uint64 // by basic.deliver
 	GotAutoAck         uint64 // by basic.get
 	GotManualAck       uint64 // by basic.get
-	GetEmpty           uint64 // basic.get of an empty queue
-	Redelivered        uint64 // of all deliveries
+	GetEmpty           uint64 // basic.get requests that found the queue empty
+	Redelivered        uint64 // deliveries of any kind that were redeliveries
 	Acknowledged       uint64
 	Refused            uint64 // rejected by a full queue; counted per queue
 	Deduplicated       uint64 // dropped as duplicates; counted per queue
 	Recalled           uint64 // deliveries requeued after the consumer timeout
 	RepliesDropped     uint64 // direct replies without a receiver
-	UnconfirmedDropped uint64 // publishes without a confirm that a failure dropped
-	EventsDropped      uint64 // of the event exchange
+	UnconfirmedDropped uint64 // messages published without confirms that were dropped after a failure
+	EventsDropped      uint64 // events dropped by the event exchange
 	LettersDropped     uint64 // dead letters that no queue accepted
 
 	// Removed counts the messages that left queues while this node led them. It is nil below
 	// feature level 9, where the logs do not record reasons.
 	Removed *mq.Removals `json:"-"`
-	// Letters counts the messages that these queues sent to a dead-letter exchange, and LettersTaken those
-	// that arrived in a queue.
+	// Letters counts the messages that queues led by this node sent to a dead-letter exchange. LettersTaken
+	// counts the dead letters that arrived in a queue.
 	Letters      mq.DeadLetters `json:"-"`
 	LettersTaken uint64
 
@@ -91,7 +91,7 @@ type Stats struct {
 	PeerDetours, PeerCarried uint64
 
 	Groups []GroupStats // the Raft groups that have a replica here
-	// Outboxes are the groups from which this node awaits results.
+	// Outboxes has an entry for each group from which this node awaits results.
 	Outboxes []OutboxStats `json:",omitempty"`
 }
 
@@ -99,7 +99,7 @@ type Stats struct {
 type OutboxStats struct {
 	Group  uint64
 	Bytes  uint64
-	Oldest time.Duration // the age of the oldest
+	Oldest time.Duration // the age of the oldest uncommitted item
 }
 
 // GroupStats are the statistics of one node's replica of a Raft group.
@@ -111,8 +111,8 @@ type GroupStats struct {
 	AppliedIndex  uint64
 	LastIndex     uint64
 	SnapshotIndex uint64
-	Damaged       bool          // it has lost data, and cannot lead
-	Rebuilding    bool          // it is being rebuilt from its peers
-	CommitLatency time.Duration // of the newest entry that this node proposed
+	Damaged       bool          // the replica has lost data, and cannot lead
+	Rebuilding    bool          // the replica is being rebuilt from its peers
+	CommitLatency time.Duration // commit latency of the newest entry that this node proposed
 	ComparedIndex uint64        // latest index at which the replica was compared with others
 }

@@ -18,22 +18,23 @@ type Status struct {
 	UptimeMs    int64    `json:"uptime_ms"`
 	NotReady    string   `json:"not_ready,omitempty"` // the reason, if the node is not ready
 	Warnings    []string `json:"warnings,omitempty"`  // about this node's cluster port, and ReplacementWarnings
-	Members     []Member `json:"members"`             // by name
-	Groups      []Group  `json:"groups"`              // by id
-	Queues      []Queue  `json:"queues"`              // by vhost and name
-	QueuesTotal int      `json:"queues_total"`        // Queues may hold fewer
+	Members     []Member `json:"members"`             // sorted by name
+	Groups      []Group  `json:"groups"`              // sorted by ID
+	Queues      []Queue  `json:"queues"`              // sorted by vhost and name
+	QueuesTotal int      `json:"queues_total"`        // number of queues; Queues may be truncated
 
-	// These describe the responding node. An older node omits them.
+	// The remaining fields describe the responding node. A node of an older version omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
 	Files    int             `json:"fd_used,omitempty"`
 	FilesMax uint64          `json:"fd_total,omitempty"`
 }
 
-// Critical returns the groups that lose their majority if the responding node stops. Another voter counts if
-// it is alive and counts returns true for its replica of the group.
+// Critical returns the groups that lose their majority if the responding node stops. A voter on another node
+// counts toward the majority if that node is alive and the function counts returns true for its replica.
 //
-// A single node is not critical, since waiting would not help it; the only voter of a cluster that has just
-// grown is. A non-voting replica counts as a voter, because it may be promoted at any moment.
+// The node of a single-node cluster is never critical, because waiting would not make it safe to stop. In a
+// cluster that has just grown, the only voter is critical. A non-voting replica is treated as a voter,
+// because it may be promoted at any moment.
 func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
 	up, alone := map[string]bool{}, true
 	for _, m := range s.Members {
@@ -75,8 +76,9 @@ type Member struct {
 	Via     string `json:"via,omitempty"`       // ID of the relaying node, if the direct link is down
 }
 
-// ReplacementWarnings returns a warning for each member that is down while a running member has its name.
-// Such a member was replaced but not removed, so its replicas are missing although every name is up.
+// ReplacementWarnings returns a warning for each member that is down while a running member has the same
+// name. Such a member was replaced but not removed, so its replicas are missing although a node of every name
+// is running.
 func ReplacementWarnings(members []Member) (warnings []string) {
 	up, down := map[string]int{}, map[string]int{}
 	for _, m := range members {
@@ -119,7 +121,7 @@ type Queue struct {
 	Name      string `json:"name"`
 	Durable   bool   `json:"durable"`
 	Exclusive bool   `json:"exclusive"`
-	Group     uint64 `json:"group"`  // 0 for a queue in the memory of Leader
+	Group     uint64 `json:"group"`  // 0 for a transient queue, which exists only in the memory of Leader
 	Leader    string `json:"leader"` // node id, "" if none is known
 	Ready     int64  `json:"messages_ready"`
 	Unacked   int64  `json:"messages_unacked"`

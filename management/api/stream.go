@@ -13,7 +13,7 @@ const StreamProtocol = "stream"
 
 // Streams reports on the streams of the whole cluster. The lists omit a node that does not respond.
 type Streams interface {
-	// Shares returns each node's share of some streams.
+	// Shares returns, for each of the given streams, the replica and readers on each node.
 	Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]StreamShares
 	// Clients returns the readers, and the publishers of the stream protocol. An empty vhost or stream selects all.
 	Clients(ctx context.Context, vhost, stream string) []StreamClient
@@ -25,14 +25,14 @@ type Streams interface {
 	Browse(ctx context.Context, q *meta.Queue, ask StreamBrowse) (StreamPage, error)
 }
 
-// StreamShare is one node's replica and readers of a stream.
+// StreamShare describes one node's replica of a stream, and the stream's readers on that node.
 type StreamShare struct {
 	ID      mq.QueueID      `json:"id"`
 	Node    string          `json:"node"`
 	Leads   bool            `json:"leads,omitempty"`
 	Replica *mq.StreamStats `json:"replica,omitempty"` // nil if the node has none
 	Readers int             `json:"readers,omitempty"`
-	// Slowest is the lowest offset that a reader on the node reads next. It is nil if none is active.
+	// Slowest is the lowest next offset among the node's readers. It is nil if no reader is active.
 	Slowest *uint64 `json:"slowest,omitempty"`
 }
 
@@ -64,7 +64,8 @@ func (all StreamShares) Counts() map[string]int64 {
 	}
 }
 
-// SharesOfStreams returns the shares of those queues that are streams. It sends no request if there are none.
+// SharesOfStreams returns the StreamShares of the streams among queues. It sends no request if queues
+// contains no stream.
 func SharesOfStreams(ctx context.Context, from Streams, queues []*meta.Queue) map[mq.QueueID]StreamShares {
 	var streams []*meta.Queue
 	for _, q := range queues {
@@ -98,7 +99,7 @@ type StreamClient struct {
 	Next   uint64  `json:"next,omitempty"` // the offset that a reader reads next
 	Lag    *uint64 `json:"-"`              // nil if the stream's leader has not responded, or the reader waits
 
-	// The rest is known for the stream protocol only.
+	// The remaining fields are set only for clients of the stream protocol.
 	ID         uint8             `json:"id,omitempty"`
 	Published  uint64            `json:"published,omitempty"`
 	Confirmed  uint64            `json:"confirmed,omitempty"`

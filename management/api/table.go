@@ -50,8 +50,8 @@ func jsonValue(v any) any {
 		if math.IsNaN(v) || math.IsInf(v, 0) {
 			return fmt.Sprint(v)
 		}
-		if v == math.Trunc(v) && math.Abs(v) < 1e21 { // others have a point or an exponent anyway
-			return json.Number(strconv.FormatFloat(v, 'f', 1, 64)) // 5.0 is not equal to 5 where headers are compared
+		if v == math.Trunc(v) && math.Abs(v) < 1e21 { // other values are encoded with a decimal point or an exponent anyway
+			return json.Number(strconv.FormatFloat(v, 'f', 1, 64)) // keep the point: header matching distinguishes 5.0 from 5
 		}
 		return v
 	case []byte:
@@ -90,7 +90,7 @@ func TableValue(v any) any {
 		if n, err := v.Int64(); err == nil {
 			return n
 		}
-		f, _ := v.Float64() // also 5.0: a header that is 5 does not match it
+		f, _ := v.Float64() // 5.0 stays a float: it does not match the integer header 5
 		return f
 	case []any:
 		out := make([]any, len(v))

@@ -6,9 +6,9 @@ import "warren/fsm/meta"
 type Tail struct {
 	Queue    *meta.Queue
 	Exchange *meta.Exchange
-	Pattern  string // for routing keys, as in a binding of a topic exchange; "" for all
-	Search   string // in routing key, properties and the beginning of the payload
-	Cursor   string // of the previous poll; "" opens a tail
+	Pattern  string // routing key pattern, as in a topic binding; "" matches all
+	Search   string // text to find in the routing key, properties or start of the payload
+	Cursor   string // returned by the previous poll; "" opens a new tail
 	Close    bool   // this is the last poll
 }
 
@@ -16,12 +16,12 @@ type Tail struct {
 type Tailed struct {
 	Items   []TailMessage `json:"items"`
 	Cursor  string        `json:"cursor"`
-	Skipped uint64        `json:"skipped"` // since the previous poll, because of the tail's limits
+	Skipped uint64        `json:"skipped"` // messages omitted since the previous poll because of the tail's limits
 	Gaps    []TailGap     `json:"gaps"`
 }
 
-// TailMessage is a message that entered a queue or passed an exchange. Its State is the result of
-// routing, and its Position is 0 in an exchange.
+// TailMessage is a message that entered a queue or passed through an exchange. Its State is the result of
+// routing. Its Position is 0 in the tail of an exchange.
 type TailMessage struct {
 	Message
 	TimeMs            int64  `json:"time"`
@@ -40,5 +40,5 @@ const (
 	GapUnreachable = "unreachable"
 	GapOldVersion  = "old_version"
 	GapLimit       = "limit"       // the node has too many tails
-	GapInterrupted = "interrupted" // the node is observed again, after a restart or a late poll
+	GapInterrupted = "interrupted" // tailing resumed on the node after a restart or a late poll
 )

@@ -9,7 +9,8 @@ import (
 	"warren/internal/safetext"
 )
 
-// sizePattern matches a number, and the prefix and the rest of its unit.
+// sizePattern matches a size. Its groups are the number, the unit prefix (k, m, g, t or p) and the "i" of a
+// binary unit.
 var sizePattern = regexp.MustCompile(`^([0-9]{1,19}(?:\.[0-9]{1,19})?) *(?:([kmgtp])(i?))?b?$`)
 
 // ParseSize reads a number of bytes in the units of RabbitMQ's memory and disk limits: 2G and 2GB are
@@ -45,8 +46,7 @@ func ParseList(v string) (out []string) {
 // errorBytesMax bounds the reason in a response, which can quote a request of many megabytes.
 const errorBytesMax = 16 << 10
 
-// Shorten prepares the reason of an error for a response: it masks the passwords of URLs, and cuts a
-// long one.
+// Shorten prepares an error text for a response: it masks the passwords in URLs, and truncates a long text.
 func Shorten(reason string) string {
 	reason = safetext.Redact(reason)
 	if len(reason) <= errorBytesMax {

@@ -10,7 +10,7 @@ import (
 // ObjectRef identifies an object for which nodes keep statistics.
 type ObjectRef struct {
 	Kind  ObjectKind `json:"k"`
-	ID    uint64     `json:"i,omitempty"` // of a queue, or the number of a channel
+	ID    uint64     `json:"i,omitempty"` // a queue's ID, or a channel's number
 	VHost string     `json:"v,omitempty"`
 	Name  string     `json:"n,omitempty"`
 }
@@ -38,12 +38,13 @@ type Trend struct {
 	Past []int64 `json:"p,omitempty"`
 	// Late is a counter's increase since the latest step. An older node omits it.
 	Late int64 `json:"l,omitempty"`
-	// Removals is the only content of the entry named RemovalsName.
+	// Removals is set only in the Trend named RemovalsName, which has no other values.
 	Removals *Removals `json:"x,omitempty"`
-	// State is attached to a queue's "consumers" entry, because an older node would display a separate entry
-	// as a number.
+	// State is set only in a queue's "consumers" Trend. It has no Trend of its own, because a node of an
+	// older version would display that as a number.
 	State *QueueState `json:"q,omitempty"`
-	// Doubt marks the values that lack a node's share. It is set by the node that adds up the shares.
+	// Doubt marks the values to which some node has not contributed. It is set by the node that sums the
+	// nodes' reports.
 	Doubt Doubt `json:"-"`
 }
 
@@ -55,7 +56,7 @@ const (
 	NotSampled    Gap = iota + 1 // a node has not taken the sample yet, or has not kept it
 	LeaderChanged                // the value spans two leaders, or the former leader has not kept it
 	NoLeader                     // a queue had no leader that responds
-	NodeDown                     // a node that counted a part does not respond, or has restarted
+	NodeDown                     // a node that contributed to the value does not respond, or has restarted
 	NoMajority                   // unreachable nodes may have been serving clients
 )
 
@@ -64,11 +65,12 @@ func (g Gap) String() string {
 	return [...]string{"", "not_sampled", "leader_changed", "no_leader", "node_down", "no_majority"}[g]
 }
 
-// Doubt has a Gap for each field of a Trend. A value with a Gap is only the sum of the shares that are known.
+// Doubt records which values of a Trend are incomplete, with a Gap for each field. A value with a Gap is the
+// sum of only those node reports that are available.
 type Doubt struct {
 	Now, Rate, Late Gap
 	Past            []Gap // may be shorter than Trend.Past
-	Queues          int   // the number of queues that Now lacks
+	Queues          int   // the number of queues that are missing from Trend.Now
 }
 
 // At returns the Gap of Trend.Past[i].
@@ -88,15 +90,16 @@ func (d Doubt) add(other Doubt) Doubt {
 	return sum
 }
 
-// RemovalsName names a queue's Removals among its Trends. They are sent together so that they
-// are of the same moment, and only from feature level 9 on, when all nodes can read them.
+// RemovalsName is the key of a queue's Removals in its Trends. The Removals are sent with the other
+// statistics so that all describe the same moment. They are sent only from feature level 9 on, when all nodes
+// can read them.
 const RemovalsName = "removals"
 
 // Trends maps RabbitMQ's names of statistics to their values. It is nil if nothing is known.
 type Trends map[string]Trend
 
-// Add adds the trends that another node reports for the same object. The report of a queue's leader, which
-// has the number of consumers, supplies the current values that were unknown without it.
+// Add adds the trends that another node reports for the same object. If other comes from a queue's leader
+// (only the leader reports "consumers"), it supplies the current values that were unknown so far.
 func (t Trends) Add(other Trends) Trends {
 	if t == nil {
 		return other
@@ -158,10 +161,10 @@ type Range struct {
 // Ranges holds a Range for each of RabbitMQ's categories of statistics.
 type Ranges struct {
 	Until   int64 `json:"u"` // Unix time of the latest sample, for all nodes
-	Lengths Range `json:"l"` // of queues
-	Rates   Range `json:"m"` // of messages
-	Data    Range `json:"d"` // bytes of connections
-	Node    Range `json:"n"` // all others
+	Lengths Range `json:"l"` // for queue lengths
+	Rates   Range `json:"m"` // for message rates
+	Data    Range `json:"d"` // for the bytes transferred by connections
+	Node    Range `json:"n"` // for all other statistics
 	// Idle also requests samples for the time in which an object did not change or exist.
 	Idle bool `json:"i,omitempty"`
 	// At is when the request was made.

@@ -20,7 +20,7 @@ import (
 //	record: u32 payload length | u8 kind | payload | u32 CRC-32C of the preceding
 const (
 	magic             = "WRNBCKUP"
-	versionQueues     = 1 // of a backup without streams
+	versionQueues     = 1 // format version of a backup without streams
 	version           = 2
 	headerBytes       = len(magic) + 4 + IDBytes + 8 + 4
 	recordHeaderBytes = 5
@@ -112,7 +112,8 @@ const (
 // IsQueueOrStream reports whether the name is that of a queue or a stream, and not of an exchange.
 func (k QueueKind) IsQueueOrStream() bool { return k == KindQueue || k == KindStream }
 
-// recordKind returns the kind of the records that follow the queue's.
+// recordKind returns the kind of the records that follow the Queue record: parts for a stream, otherwise
+// messages.
 func (k QueueKind) recordKind() byte {
 	if k == KindStream {
 		return recordPart
@@ -163,7 +164,7 @@ func readMessage(b []byte) (m mq.Stored, err error) {
 // partReader reads consecutive parts of one stream.
 type partReader struct {
 	started bool
-	step    uint64 // of the next part
+	step    uint64 // expected step number of the next part
 	next    uint64 // the offset after the last chunk; 0 before the first
 	lastMs  int64
 }

@@ -94,8 +94,9 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 	return t, nil
 }
 
-// ShiftExpiry gives expiring messages the TTL that remained when the backup was created. Messages of a
-// delayed exchange store their due time in that field, and keep it.
+// ShiftExpiry moves the expiry time of each message so that the message has the TTL that remained when the
+// backup was created. Messages of a delayed exchange are unchanged, because their expiry field holds the due
+// time.
 func (t *ParsedPiece) ShiftExpiry(nowMs int64) {
 	for i := range t.Messages {
 		if m := &t.Messages[i]; m.ExpiryMs > 0 && t.Queue.Kind == KindQueue {

@@ -22,9 +22,9 @@ type Reader struct {
 	in          *bufio.Reader
 	sum         hash.Hash
 	messages    uint64
-	lastSeq     mq.Seq     // of the queue
-	parts       partReader // of the stream
-	contentKind byte       // the kind of the queue's or the stream's records
+	lastSeq     mq.Seq     // sequence number of the current queue's last message
+	parts       partReader // reads the parts of the current stream
+	contentKind byte       // the record kind expected for the current queue or stream
 	prevKind    byte
 	buf         bytes.Buffer
 }

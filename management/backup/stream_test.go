@@ -36,7 +36,8 @@ func write(h *Header, records []Record) []byte {
 	return out.Bytes()
 }
 
-// The files were written by the first builds with their versions, and must never be regenerated.
+// Each golden file was written by the first build that supported its format version. Never regenerate the
+// files.
 func TestGoldenFilesRoundTrip(t *testing.T) {
 	for name, streams := range map[string]bool{"testdata/version1.backup": false, "testdata/version2.backup": true} {
 		file, err := os.ReadFile(name)

@@ -1,8 +1,8 @@
 // Package budget limits the total memory used by the JSON request bodies of a node.
 //
-// A body is charged twice. While it arrives, it is charged for the bytes received so far, so a slow client
-// holds only what it has sent. Once it is complete, it waits for the memory needed to parse and execute it,
-// which a client cannot hold by being slow.
+// A body is charged in two phases. While it arrives, it is charged for the bytes received so far, so a slow
+// client holds only as much memory as it has sent. Once the body is complete, the request waits for the
+// memory needed to parse and execute it. How long that memory is held does not depend on the client's speed.
 package budget
 
 import (
@@ -30,11 +30,13 @@ const (
 	// receiveWait is the time after which an incomplete body no longer waits for memory. It is shorter
 	// than the server's timeout for reading a request, so that the rest can still be read.
 	receiveWait = 10 * time.Second
-	// parsedMax bounds the estimated memory of the requests that are being served. A request is charged at
-	// most requestMax: the largest are served one at a time, and leave capacity for others.
+	// parsedMax bounds the estimated memory of the requests that are being served. One request is charged at
+	// most requestMax, so the largest requests are served one at a time and still leave capacity for smaller
+	// ones.
 	parsedMax  = 160 << 20
 	requestMax = 128 << 20
-	// The estimate: a body is copied several times, and the most expensive value is an object.
+	// Factors for estimating the memory of a parsed body. The text is copied several times, and each value is
+	// charged as an object, the most expensive kind.
 	costPerByte  = 8
 	costPerValue = 512
 )
@@ -65,10 +67,10 @@ type Budget struct {
 	freed     chan struct{} // closed when memory is released; nil if no request waits
 }
 
-// Read reads a body of at most limit bytes, and waits until there is memory to parse it. The caller
-// calls release when it no longer needs the parsed request, and before it writes to the client.
-// Errors other than ErrBusy are the client's. The port of the request can set another limit for all
-// bodies but those of commands.
+// Read reads a body of at most limit bytes, and waits until there is memory to parse it. The caller calls
+// release when it no longer needs the parsed request, and before it writes to the client. Any error other
+// than ErrBusy is caused by the client. The api.HTTPPort in ctx can override limit, except for a body of kind
+// Command.
 func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, kind Kind) (text []byte, release func(), err error) {
 	if kind != Command {
 		limit = cmp.Or(api.PortOf(ctx).BodyBytesMax, limit)
@@ -84,7 +86,7 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 	chunks, size, err := b.receive(ctx, a, io.MultiReader(bytes.NewReader(head), r), limit)
 	if err != nil {
 		b.releaseReceived(a)
-		// Most clients read no response before they have sent the whole body.
+		// Drain the body: most clients read no response until they have sent all of it.
 		_, _ = io.CopyN(io.Discard, r, int64(limit-size))
 		return nil, nil, err
 	}
@@ -138,8 +140,8 @@ func (b *Budget) receive(ctx context.Context, a *incomingBody, r io.Reader, limi
 	}
 }
 
-// chargeReceived reports whether a body may have n more bytes. Bodies that each hold a part of the
-// memory would wait for each other, so one at a time may exceed the limits. It runs with mu held.
+// chargeReceived charges n more bytes to a body, and reports whether that was allowed. Partly received bodies
+// that together fill the budget would deadlock, so one body at a time may exceed the limits. mu must be held.
 func (b *Budget) chargeReceived(a *incomingBody, n int) bool {
 	if b.received+n > receivedMax || b.byUser[a.user]+n > receivedUserMax {
 		if b.exceeding == nil {
@@ -168,7 +170,7 @@ func (b *Budget) releaseReceived(a *incomingBody) {
 	})
 }
 
-// chargeParsed reports whether cost fits. It runs with mu held.
+// chargeParsed charges cost if it fits within parsedMax, and reports whether it did. mu must be held.
 func (b *Budget) chargeParsed(cost int) bool {
 	if b.parsed+cost > parsedMax {
 		return false
@@ -177,8 +179,8 @@ func (b *Budget) chargeParsed(cost int) bool {
 	return true
 }
 
-// await calls charge with mu held until it succeeds. There is no queue: a request that fits passes
-// larger ones.
+// await calls charge with mu held until it succeeds. Waiting is not FIFO: a request that fits proceeds ahead
+// of larger ones.
 func (b *Budget) await(ctx context.Context, charge func() bool) error {
 	for {
 		b.mu.Lock()

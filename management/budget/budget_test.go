@@ -98,7 +98,7 @@ func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
 		large := strings.Repeat(" ", limit)
 		gate, open := io.Pipe()
 		done := make(chan error, clients)
-		for range clients { // their first halves fill the share, so none can complete within it
+		for range clients { // the first halves of the bodies fill the user's limit, so no body can complete within the limit
 			go func() {
 				body := io.MultiReader(strings.NewReader(large[:limit/2]), gate, strings.NewReader(large[limit/2:]))
 				_, release, err := b.Read(t.Context(), "ann", body, limit, File)

@@ -214,7 +214,9 @@ func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (res
 var errLoginRefused = errors.New("login refused")
 
 func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body []byte) (io.ReadCloser, error) {
-	// The parser's error would quote the password. An unescaped / ? or # in one puts it into the path.
+	// Reject an invalid URL here, because the error of url.Parse would quote the password. If a password
+	// contains an unescaped /, ? or #, the URL parses without a user, and the password ends up in another
+	// part of it.
 	if u, err := url.Parse(e.URL); err != nil || u.User == nil && strings.Contains(e.URL, "@") {
 		return nil, Fail(api.ExitUsage, "%s is not an address like http://host:15672", e.displayURL())
 	}

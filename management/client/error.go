@@ -63,7 +63,7 @@ func (n *Nodes) errNodeNotLocal(running []string) error {
 		n.Wanted, n.DataDir, found, host)
 }
 
-// explainDialError explains an error of connecting to a node. It is nil for any other error.
+// explainDialError explains a failure to connect to a node. It returns nil for any other error.
 func explainDialError(e Node, err error) error {
 	var dial *net.OpError
 	if !errors.As(err, &dial) || dial.Op != "dial" {

@@ -69,8 +69,8 @@ func connectionTextColumns() []string {
 // channelNumericColumns is like queueNumericColumns, for channels.
 func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
-// pid returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like
-// the original, it contains no spaces.
+// pid returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like an
+// Erlang process ID, the result contains no spaces.
 func pid(node, connection string, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d>", node, crc32.ChecksumIEEE([]byte(connection)), channel)
 }

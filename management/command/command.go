@@ -20,7 +20,7 @@ type Command struct {
 	Help, Details string
 	// Examples are shell command lines that begin with the command's name.
 	Examples []string
-	NumArgs  Count // on the command line
+	NumArgs  Count // number of arguments on the command line
 	Options  []Option
 	// Password is the 1-based index of the password argument, or 0. If it is the last argument, it can be
 	// omitted and is then read from standard input.
@@ -35,7 +35,7 @@ type Command struct {
 	// NumSentArgs is the number of arguments that the node receives, if that differs from NumArgs because the
 	// CLI consumes some or reads them from a file.
 	NumSentArgs *Count
-	// LongRunning commands use the operator's timeout on the node too.
+	// LongRunning marks a command for which the node also applies the operator's timeout.
 	LongRunning bool
 	// WithoutMetadata commands also work on a node that has no metadata yet.
 	WithoutMetadata bool
@@ -47,13 +47,15 @@ type Command struct {
 
 	// Banner is printed before the command runs, and Done after it.
 	Banner, Done func(*Line) string
-	// Columns are the default columns of a list. If it takes any number of arguments, these select among
-	// Columns, Optional and Empty. Empty are columns of RabbitMQ that have no value in Warren.
+	// Columns are the default columns of a list. If the command takes any number of arguments, the arguments
+	// select among Columns, Optional and Empty. Empty holds the RabbitMQ columns that have no value in
+	// Warren.
 	Columns, Optional []Term
 	Empty             []string
 	// Keys are the keys of a JSON argument.
 	Keys []Term
-	// Formatter is the only --formatter that the command accepts; "" allows those of lists.
+	// Formatter is the only --formatter that the command accepts. If it is "", the command accepts the
+	// formatters for lists.
 	Formatter string
 	// NodeScoped marks a command that concerns the receiving node, not the cluster.
 	NodeScoped bool

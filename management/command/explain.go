@@ -18,8 +18,8 @@ import (
 type Explainer interface {
 	// Path returns the route that a message would take from an exchange; more is true if steps are omitted.
 	Path(vhost, exchange, key string, headers mq.Table) (steps []api.Step, more bool, err error)
-	// Rights returns a user's permissions for an exchange or a queue of a name, and for a routing
-	// key there. There are none without access to the vhost.
+	// Rights returns a user's permissions for the exchange or queue with the given name, and for a routing
+	// key on that exchange. The result is empty if the user has no access to the vhost.
 	Rights(user, vhost, name, key string) []api.Right
 	// MayUse returns a predicate for the queues and exchanges of a vhost that a user may configure, write or
 	// read. The predicate may query an authentication backend, and is not safe for concurrent use.

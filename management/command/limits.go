@@ -102,8 +102,8 @@ func userLimitCommands() []Command {
 	}
 }
 
-// showLimits prints a table, or the limits of a single vhost or user as one line. Like rabbitmqctl, it prints
-// the line none if there are no limits: Ansible reads that line.
+// showLimits prints a table, or the limits of a single vhost or user as one line. If there are no limits, it
+// prints the text in the parameter none, as rabbitmqctl does, because Ansible parses that line.
 func showLimits(ctx context.Context, l *Line, single bool, none string) error {
 	reply, err := l.send(ctx)
 	switch {

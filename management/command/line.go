@@ -106,8 +106,9 @@ func (l *Line) execute(ctx context.Context) error {
 	return nil
 }
 
-// checkNode rejects a node-scoped command if -n rabbit@HOST, which always resolves to the local node, names
-// another member. If the node does not respond, the command itself reports that.
+// checkNode rejects a node-scoped command if -n rabbit@HOST names another member, because such a name always
+// resolves to the local node. If the node does not respond, checkNode succeeds and the command reports the
+// failure.
 func (l *Line) checkNode(ctx context.Context) error {
 	if !l.Command.NodeScoped || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
 		return nil
@@ -190,8 +191,8 @@ func (l *Line) formatter() string {
 // Switch reports whether an option without a value is on.
 func (l *Line) Switch(name string) bool { return l.option(name) == "true" }
 
-// Await repeats a check until it succeeds or ctx ends. It returns the last error that the end of ctx did
-// not cause.
+// Await repeats check until it succeeds or ctx ends. If ctx ends, it returns the last error that was not
+// caused by ctx.
 func Await(ctx context.Context, check func() error) error {
 	tick := time.NewTicker(startupPoll)
 	defer tick.Stop()

@@ -238,7 +238,7 @@ func (t tailTask) poll(ctx context.Context) (r api.Reply, err error) {
 
 func followTail(ctx context.Context, l *Line) error {
 	f := tail.Follower{Print: l.Print, Warn: l.warn, JSON: l.formatter() == "json"}
-	if l.Explicit["count"] { // its default is that of list_messages
+	if l.Explicit["count"] { // the option's default applies only to list_messages
 		if f.Count, _ = strconv.Atoi(l.option("count")); f.Count < 1 { // the flag is a number
 			return client.Fail(api.ExitUsage, "--count must be 1 or more")
 		}

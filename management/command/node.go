@@ -27,9 +27,10 @@ type Process interface {
 
 // Alarms changes the thresholds at which publishers are blocked, until the node stops.
 type Alarms interface {
-	// SetMemoryHighWatermark takes a share of the memory, or a number of bytes other than 0.
+	// SetMemoryHighWatermark sets the memory threshold to bytes or, if bytes is 0, to the fraction share of
+	// the memory.
 	SetMemoryHighWatermark(share float64, bytes uint64) error
-	// SetDiskFreeLimit takes 0 for the default.
+	// SetDiskFreeLimit sets the free disk space threshold; 0 selects the default.
 	SetDiskFreeLimit(bytes uint64)
 }
 

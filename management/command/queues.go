@@ -19,8 +19,8 @@ type Queues interface {
 	// DeleteQueue and PurgeQueue return the number of ready messages that they removed.
 	DeleteQueue(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (messages uint32, err error)
 	PurgeQueue(ctx context.Context, q *meta.Queue) (messages uint32, err error)
-	// RegroupQueue moves a durable queue to another group while clients use it; 0 is the one with
-	// the fewest queues. Rebalance starts to spread queues evenly over groups.
+	// RegroupQueue moves a durable queue to another group while clients use it; group 0 selects the group
+	// with the fewest queues. Rebalance starts to spread queues evenly over groups.
 	RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error
 	Rebalance(ctx context.Context) error
 }
@@ -157,7 +157,8 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	return r, ctx.Err()
 }
 
-// selectQueues keeps the rows that any of --online, --offline and --local selects, and all without these.
+// selectQueues keeps the rows that any of --online, --offline and --local selects. If none of these options
+// is set, it keeps all rows.
 func (t queueTask) selectQueues(rows []api.Row) []api.Row {
 	online, offline, local := t.Options["online"] != "", t.Options["offline"] != "", t.Options["local"] != ""
 	if !online && !offline && !local {

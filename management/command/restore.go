@@ -25,7 +25,8 @@ const (
 	restoreRetryTimeout = time.Minute
 	restoreRetry        = time.Second
 	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
-	// ready. The first is short, because a wrong --data-dir looks like a node that has yet to start.
+	// ready. launchTimeout is short, because a wrong --data-dir is indistinguishable from a node that has not
+	// started yet.
 	launchTimeout = 15 * time.Second
 	readyTimeout  = 2 * time.Minute
 	// warningTimeout bounds the requests that a restore makes only to decide on a warning.
@@ -115,7 +116,8 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	return r.skippedError()
 }
 
-// skippedError returns an error that lists the queues and streams that lack messages of the backup, if any do.
+// skippedError returns an error that lists the queues and streams whose messages were not restored, or nil if
+// there are none.
 func (r *restore) skippedError() error {
 	var lines []string
 	if len(r.missing) > 0 {
@@ -144,8 +146,9 @@ func directoryError(dir string) error {
 	return client.Fail(api.ExitData, "%s is a directory. Name a backup file.%s", dir, hint)
 }
 
-// awaitStartingNode waits for a node that was started just before the command. A node that does not become
-// ready in time still gets the requests: readiness covers all of its groups, and a restore may need only some.
+// awaitStartingNode waits for a node that was started just before the command. If the node does not become
+// ready in time, the restore proceeds anyway: readiness requires all of the node's groups, and the restore
+// may need only some.
 func (l *Line) awaitStartingNode(ctx context.Context) error {
 	wait := func(timeout time.Duration, what string, check func(context.Context) error) error {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
@@ -168,8 +171,8 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 	return nil
 }
 
-// awaitStreams waits for a new cluster to raise its feature level. Below it, the import of the
-// definitions would skip the streams.
+// awaitStreams waits for a new cluster to reach the feature level that supports streams. At a lower level,
+// the import of the definitions would skip the streams.
 func (l *Line) awaitStreams(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
@@ -201,7 +204,8 @@ func (l *Line) checkLaunched(ctx context.Context) error {
 	return nil
 }
 
-// checkAcceptsRestore fails until the node has started. After stop_app it refuses only AMQP clients.
+// checkAcceptsRestore fails until the node has started. A node after stop_app passes the check, because it
+// refuses only AMQP clients.
 func (l *Line) checkAcceptsRestore(ctx context.Context) error {
 	if err := l.checkStarted(ctx); err != nil && !strings.Contains(err.Error(), api.AppStopped) {
 		return err
@@ -235,7 +239,7 @@ func openSeekable(l *Line) (f *os.File, done func(), err error) {
 // restore is the state of one restore command.
 type restore struct {
 	line          *Line
-	all           bool // otherwise one vhost: the named queues, or all if none are named
+	all           bool // restore all vhosts; if false, the named queues of one vhost, or all its queues if none are named
 	queues        []string
 	sent, entered int
 	missing       []string // queues that do not exist
@@ -303,7 +307,8 @@ func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
 }
 
 // restoreLinks restores the links of the backup if the operator requested that, and otherwise warns that they
-// are skipped. A copy of a cluster would consume messages from the peers of the original.
+// are skipped. They are skipped by default, because the links of a restored copy would consume messages from
+// the same remote brokers as the original cluster.
 func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	l := r.line
 	var only *string
@@ -332,8 +337,8 @@ func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	return nil
 }
 
-// sendTopology sends the definitions. Several pieces are all checked before the first is imported, so
-// that a fault in any of them changes nothing.
+// sendTopology sends the definitions. If they are split into several pieces, all pieces are validated before
+// the first is imported, so that an invalid piece changes nothing.
 func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	pieces := []definitions.Piece{{File: file, Queues: r.queues}}
 	if len(file) > definitionsPieceBytes {
@@ -362,7 +367,8 @@ func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 	return nil
 }
 
-// sendPieces returns the lines of the responses. Pieces overlap, so only the last of equal lines is kept.
+// sendPieces sends the pieces, and returns the lines of the responses. Pieces repeat some entries, so only
+// the last occurrence of a repeated line is kept.
 func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.Piece) (lines []string, err error) {
 	for _, p := range pieces {
 		l.Args = []string{string(p.File)}

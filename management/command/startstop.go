@@ -64,9 +64,9 @@ func startupCommands() []Command {
 	}
 }
 
-// wait returns when the node with the process ID from a file or --pid is ready, and fails if that process has
-// exited. Scripts name the pid file that RabbitMQ writes by default, which a Warren node does not: while the
-// file is missing, only readiness is checked.
+// wait implements the wait command. It returns when the node is ready, and fails if the process has exited
+// whose ID is in the pid file or in --pid. Scripts pass the path of RabbitMQ's default pid file, which a
+// Warren node does not write, so only readiness is checked while the file is missing.
 func wait(ctx context.Context, l *Line) error {
 	given := l.option("pid")
 	if (len(l.Args) == 1) == (given != "") {
@@ -104,7 +104,8 @@ func processExists(pid int) bool {
 		return false
 	}
 	defer p.Release()
-	// Any other error means that the process belongs to another user.
+	// Signal 0 only tests for existence. An error other than "no such process" means that the process belongs
+	// to another user.
 	err = p.Signal(syscall.Signal(0))
 	return !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH)
 }
@@ -124,8 +125,8 @@ const (
 	startupSeconds = 300
 )
 
-// checkStarted fails unless the node is ready or in maintenance mode. A node in maintenance has started too,
-// and an upgrade revives it next.
+// checkStarted fails unless the node is ready or in maintenance mode. Maintenance mode counts as started,
+// because an upgrade waits for the start before it runs revive.
 func (l *Line) checkStarted(ctx context.Context) error {
 	if err := l.Nodes.Ready(ctx); err != nil && !strings.Contains(err.Error(), api.InMaintenance) {
 		return err
@@ -330,8 +331,8 @@ func awaitExit(ctx context.Context, pid int) error {
 	}
 }
 
-// stop starts the node's shutdown. The HTTP server stops last, so the reply is still sent. It has the process
-// ID, for which the caller can wait.
+// stop starts the node's shutdown. The HTTP server stops last, so the reply is still sent. The reply contains
+// the process ID, so that the caller can wait for the process to exit.
 func (t nodeTask) stop(context.Context) (api.Reply, error) {
 	t.process.Stop()
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "pid": os.Getpid()}}}, nil

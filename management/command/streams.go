@@ -224,7 +224,7 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 	return r
 }
 
-// addStreams replaces the counts in the rows of the vhost's streams by those of their leaders.
+// addStreams replaces the counts in each stream's row with the counts that the stream's leader reports.
 func (t queueTask) addStreams(ctx context.Context, rows []api.Row) {
 	all := slices.Collect(t.view.EachQueue(t.VHost))
 	shares := api.SharesOfStreams(ctx, t.streams, all)

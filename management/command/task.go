@@ -114,8 +114,8 @@ func (t *task) arg(i int) string {
 	return ""
 }
 
-// remove deletes a policy, limit or parameter. If it does not exist, the error has rabbitmqctl's message,
-// followed by what.
+// remove deletes a policy, limit or parameter. If the object does not exist, the error is rabbitmqctl's
+// message followed by the text in what.
 func (t *task) remove(ctx context.Context, op meta.Op, what string) (api.Reply, error) {
 	existed, err := t.metadata.Administer(ctx, op)
 	if err == nil && !existed {

@@ -147,7 +147,8 @@ func (t *task) updateVHost(ctx context.Context, options map[string]string) (api.
 	return t.putVHost(ctx, t.view.VHost(t.VHost), options)
 }
 
-// putVHost stores a vhost with the values of some vhostOptions. Its other values stay.
+// putVHost stores a vhost with the values in options, whose keys are those of vhostOptions. The vhost's other
+// properties are unchanged.
 func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string]string) (api.Reply, error) {
 	op := meta.VHostPut{Name: old.Name, Description: old.Description, Tags: old.Tags, DefaultQueueType: old.DefaultQueueType}
 	if text, ok := options["description"]; ok {

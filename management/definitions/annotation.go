@@ -14,12 +14,14 @@ import (
 
 // Tools such as Terraform compare the arguments that they read with those that they sent, and replace a queue
 // if they differ. But an integer that is sent as a string must be stored as a number, and a queue without a
-// type gets its vhost's default. The stored values therefore have an annotation with the form in which they
-// were given: a table with the original string of each such integer, and a nil value for an omitted type.
+// type gets its vhost's default type. The stored values therefore carry an annotation that records the form
+// in which they were given. The annotation is a table with the original string of each such integer, and a
+// nil value for an omitted queue type.
 
 const (
 	queueType = "x-queue-type"
-	// givenField holds the annotation in a file, next to values that RabbitMQ and older releases can import.
+	// givenField is the JSON key of the annotation in a file. It is separate from the values, so that
+	// RabbitMQ and older releases can import them.
 	givenField = "as_given"
 )
 
@@ -51,9 +53,10 @@ func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 	return values, given
 }
 
-// validAnnotations returns the entries of an annotation that match the values, in the order of the values.
-// Annotations also come from edited files and from clients, and must not misstate a value. Both tables may be
-// long and repeat keys, so the annotation is searched only once for each of the few keys that it can have.
+// validAnnotations returns the entries of the annotation given that agree with values, in the order of
+// values. An annotation can come from an edited file or from a client, so it is not trusted. Both tables may
+// be long and may repeat keys. To stay linear, the function searches the annotation only once for each of the
+// few keys that can be annotated.
 func validAnnotations(values, given mq.Table) (kept mq.Table) {
 	var seen []string
 	for _, f := range values {
@@ -98,9 +101,9 @@ func givenJSON(values, given mq.Table) json.RawMessage {
 	return api.Properties(given)
 }
 
-// annotate returns the values of a table as they are stored, and their annotation. earlier is the annotation
-// from a file. There is none below meta.LevelGiven: older builds would show it, and export it in policies
-// that they cannot import.
+// annotate returns the values of t in their stored form, and their annotation. earlier is the annotation read
+// from a file. Below meta.LevelGiven it returns no annotation, because older builds would display it, and
+// would export it in policies that they cannot import.
 func annotate(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values, given mq.Table) {
 	values, given = normalizeIntegers(t, prefix)
 	if v.Level() < meta.LevelGiven {
@@ -121,7 +124,7 @@ func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 // queueArguments is QueueArguments with the annotation from a file. typed is true if the broker adds a
 // missing type.
 func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
-	args, inside := meta.CutGiven(args) // as an older build exports it
+	args, inside := meta.CutGiven(args) // an older build exports the annotation among the arguments
 	values, given := annotate(v, args, "x-", append(earlier, inside...))
 	if _, named := values.Get(queueType); typed && !named && v.Level() >= meta.LevelGiven {
 		given = append(given, mq.Field{Key: queueType})

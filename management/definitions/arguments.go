@@ -12,11 +12,12 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// JSON has no timestamps, decimals, integer widths or binary strings. A binding that loses them matches other
-// messages, and its client cannot unbind it. A backup therefore also stores the encoded field table wherever
-// the JSON would not round-trip. Exported files do not, because people edit them.
+// JSON has no timestamps, decimals, integer widths or binary strings. A binding whose arguments lose these
+// types matches different messages, and its client cannot unbind it. A backup therefore also stores the
+// encoded field table wherever the JSON would not round-trip. Exported files omit the encoded table, because
+// people edit them.
 
-// arguments are those of a queue, an exchange or a binding.
+// arguments holds the arguments of a queue, an exchange or a binding, as written to a file.
 type arguments struct {
 	Arguments json.RawMessage `json:"arguments"`
 	Exact     []byte          `json:"amqp_arguments,omitempty"`

@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// planBinding plans a binding. It is checked against its ends as they will be after the import.
+// planBinding plans a binding. The binding is validated against its source and destination as they will be
+// after the import.
 func (p *Plan) planBinding(r *record) {
 	b := meta.Binding{Source: r.text("source", ""), Destination: r.requiredText("destination"), VHost: p.vhostOf(r)}
 	r.what = fmt.Sprintf("binding from '%s' to '%s' in vhost '%s'", b.Source, b.Destination, b.VHost)

@@ -14,7 +14,7 @@ import (
 // exchanged in both directions.
 type File struct {
 	RabbitMQ    string `json:"rabbitmq_version,omitempty"`
-	Rabbit      string `json:"rabbit_version,omitempty"` // the same under its old name
+	Rabbit      string `json:"rabbit_version,omitempty"` // the same version, under its old key
 	Product     string `json:"product_name,omitempty"`
 	Version     string `json:"product_version,omitempty"`
 	Format      string `json:"rabbitmq_definition_format,omitempty"`
@@ -99,8 +99,8 @@ type parameterDefinition struct {
 	Component string          `json:"component"`
 	Name      string          `json:"name"`
 	Value     json.RawMessage `json:"value"`
-	Given     json.RawMessage `json:"as_given,omitempty"` // of an operator policy: RabbitMQ refuses other keys in Value
-	User      string          `json:"user,omitempty"`     // whose permissions restrict a link
+	Given     json.RawMessage `json:"as_given,omitempty"` // annotation of an operator policy; not in Value, where RabbitMQ rejects unknown keys
+	User      string          `json:"user,omitempty"`     // the user whose permissions restrict a link
 }
 
 type globalDefinition struct {
@@ -196,7 +196,8 @@ func queueTypeOf(q *meta.Queue) string {
 }
 
 // queue describes a durable queue so that an import recreates it unchanged. A queue without an explicit type
-// predates its vhost's default type. Recreated with that default, it would drop messages that fail too often.
+// was declared before its vhost got a default type. If the import applied that default, the queue would start
+// to drop messages that are redelivered too often.
 func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
 	args, given := meta.CutGiven(q.Args)
 	if _, named := args.Get(queueType); !named && (defaultsToQuorum(h) || defaultsToStream(h)) {

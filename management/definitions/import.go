@@ -41,8 +41,9 @@ type Cluster interface {
 	// CheckBinding returns the error that Declare would return for a binding from x to q, or to an exchange
 	// if q is nil. Neither needs to exist yet.
 	CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error
-	// CheckLink validates the parameter of a link. If the parameter has a User, that user needs the permissions
-	// of the local ends. The result is the key of a local end without a login of its own, or "" if there is none.
+	// CheckLink validates the parameter of a link. If the parameter has a User, that user must have the
+	// permissions that the link needs in this cluster. The result is the key of a local source or destination
+	// that has no credentials of its own, or "" if there is none.
 	CheckLink(p meta.Parameter) (local string, err error)
 	// Declare creates a queue, an exchange or a binding, unless it exists.
 	Declare(ctx context.Context, operator, vhost string, op mq.Op) error
@@ -68,8 +69,8 @@ func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error)
 	return read(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: noLinks})
 }
 
-// ReadKeepingEmptyPolicies is Read, but keeps a policy of which Warren supports no key. As in RabbitMQ, that
-// policy then hides those of lower priority.
+// ReadKeepingEmptyPolicies is like Read, but keeps a policy even if Warren supports none of its keys. As in
+// RabbitMQ, that policy then overrides policies of lower priority.
 func ReadKeepingEmptyPolicies(file []byte, cluster Cluster) (*Plan, error) {
 	return read(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }

@@ -37,7 +37,7 @@ func readJSON(text string) (jsonValue, error) {
 // section is a value in the outermost object of a file. It is valid JSON, but not yet parsed.
 type section struct {
 	text                string
-	firstLine, lastLine int // lines
+	firstLine, lastLine int // first and last line numbers
 }
 
 // readSections checks the syntax of a file, and returns the named values of its outermost object.
@@ -104,7 +104,7 @@ type jsonParser struct {
 	line   int // line number at offset
 	depth  int
 
-	values, limit int  // of the current entry
+	values, limit int  // values read in the current entry, and their maximum
 	discard       bool // lists and objects are read, but stay empty
 }
 

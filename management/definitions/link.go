@@ -36,11 +36,12 @@ func Links(v *meta.View, vhost string) (all []*meta.Parameter) {
 	return all
 }
 
-// SetLink checks a parameter that an author wants to set, and returns the change that sets it. Every
-// request, command and import uses it. The author is nil for an import, which requires an administrator.
+// SetLink validates a link parameter that author wants to set, and returns the change that sets it. Every
+// request, command and import uses SetLink. author is nil for an import, which requires an administrator.
 //
-// The local ends of an administrator's link are unrestricted. Those of any other link log in as its
-// author, so the author must be a user of the cluster, and must have the permissions that they need.
+// A link of an administrator has unrestricted access to this cluster. Any other link logs in to this cluster
+// as its author, so the author must be a user of the cluster, and must have the permissions that the link
+// needs.
 func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (meta.ParameterSet, error) {
 	if !IsLink(component) {
 		return meta.ParameterSet{}, mq.Errorf(mq.PreconditionFailed, "Validation failed\n\ncomponent %s not found: the components are %s and %s\n",
@@ -50,7 +51,7 @@ func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (
 		return meta.ParameterSet{}, err
 	}
 	parsed, err := readJSON(value)
-	if err != nil { // its text could quote a password
+	if err != nil { // the parser's error could quote a password
 		return meta.ParameterSet{}, mq.Errorf(mq.PreconditionFailed, "Could not parse JSON document: the value is not valid JSON")
 	}
 	p := meta.Parameter{VHost: vhost, Component: component, Name: name, Value: canonical(parsed)}
@@ -66,7 +67,7 @@ func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (
 		return meta.ParameterSet{}, mq.Errorf(mq.AccessRefused, "%s: a link cannot log in as '%s', who is a user of an external backend. "+
 			"Put a user name and password into the URI, or ask an administrator to set the parameter", local, author.Name)
 	}
-	if restricted { // also for an external user: a link without a User has the privileges of loopback
+	if restricted { // also for an external user, because a link without a User has the privileges of a loopback client
 		p.User = author.Name
 	}
 	return meta.ParameterSet{Parameter: p}, nil
@@ -108,8 +109,9 @@ func (p *Plan) planLink(r *record, component, name string) {
 		}
 		return
 	}
-	// A file can only restrict a link. The user may be missing or lack permissions: the link then fails to
-	// log in, as it did where it was exported. A file without the field leaves an unchanged link restricted.
+	// The field "user" can only reduce a link's privileges, so it is not validated. If the user is missing or
+	// lacks permissions, the link fails to log in, as it did in the exporting cluster. If the file omits the
+	// field and does not change the link, the link keeps its stored user.
 	op.User = r.text("user", "")
 	if old := p.view.Parameter(vhost, component, name); old != nil && old.Value == op.Value && op.User == "" {
 		op.User = old.User
@@ -138,8 +140,8 @@ func (p *Plan) NewLinks() (all []string) {
 	return all
 }
 
-// OnlyLinks returns a file with the links of another one, and a description of each. If vhost is not nil,
-// it selects the links of that vhost.
+// OnlyLinks returns a definitions file that contains only the links of file, and a description of each link.
+// If vhost is not nil, only the links of that vhost are included.
 func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err error) {
 	var all, selected struct {
 		Parameters []json.RawMessage `json:"parameters"`
@@ -164,8 +166,9 @@ func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err er
 	return links, names, err
 }
 
-// withOriginalCluster adds the id of a backup's cluster to a shovel, unless it has one. The names of
-// its queue at a remote exchange, and of its offset in a stream, depend on that id.
+// withOriginalCluster adds the ID of the backed-up cluster to a shovel's parameter, unless the parameter
+// already has one. The shovel derives two names from that ID: the name of the queue that it binds to a remote
+// exchange, and the name under which it stores its offset in a stream.
 func withOriginalCluster(parameter json.RawMessage, id string) json.RawMessage {
 	const key = "original-cluster-id"
 	var fields, value map[string]json.RawMessage

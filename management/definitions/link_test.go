@@ -50,7 +50,8 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	}
 }
 
-// The first node of a rolling upgrade loads its definitions before the level can rise.
+// The first node of a rolling upgrade loads its definitions while the cluster is still at the old feature
+// level.
 func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
 	n := &managementtest.Node{}
 	n.Bootstrap()

@@ -64,8 +64,8 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	return end.Unix() * 1000, nil
 }
 
-// planOldPassword plans the old password of a user. If passwordChanged is set, the change deletes the stored
-// old password, so it must be written again.
+// planOldPassword plans the old password of a user. If passwordChanged is set, the import's password change
+// deletes the stored old password, so the old password must be written again.
 func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	if !r.has("old_password") {
 		return

@@ -22,7 +22,7 @@ type Plan struct {
 	cluster           Cluster
 	view              *meta.View
 	vhost             string // for entries that name no vhost
-	forceVHost        bool   // import all entries into vhost, whichever they name
+	forceVHost        bool   // import all entries into vhost, ignoring the vhosts that they name
 	backup            bool   // the file is from a backup, and messages follow
 	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
 	fromWarren        bool
@@ -39,8 +39,8 @@ type Plan struct {
 
 	adminChanges                []plannedOp // users, vhosts, permissions, policies and global parameters
 	exchanges, queues, bindings []plannedOp
-	vhostLimits                 []plannedOp // after the queues: a vhost may have more queues than its limit allows
-	links                       []plannedOp // after the queues: a link would declare a missing one without its arguments
+	vhostLimits                 []plannedOp // applied after the queues, because a vhost may have more queues than its limit allows
+	links                       []plannedOp // applied after the queues, because a link would declare a missing queue without its arguments
 	hasVHost, hasUser           map[string]bool
 	vhosts                      map[string]*meta.VHost // including planned changes
 	hasQueue, hasExchange       map[objectKey]mq.Op    // the declarations that are planned
@@ -77,7 +77,7 @@ func (p *Plan) read(text string) error {
 	p.fromWarren = p.backup || sections["product_name"].text == `"Warren"`
 	limit := ValuesMax
 	if p.backup {
-		limit = math.MaxInt // with a larger frame_max, clients may have sent more
+		limit = math.MaxInt // clients that used a larger frame_max may have declared larger tables
 	}
 	for _, s := range []struct {
 		name, singular string
@@ -111,8 +111,8 @@ func (p *Plan) read(text string) error {
 	return nil
 }
 
-// policyVHost returns the vhost of a policy, and "" for any other change. Sorted by it, the policies of each
-// vhost are consecutive, so that Cluster.AdministerAll commits them together.
+// policyVHost returns the vhost of a policy, and "" for any other change. Sorting by this key makes the
+// policies of each vhost consecutive, so that Cluster.AdministerAll commits them together.
 func (x plannedOp) policyVHost() string {
 	op, _ := x.change.(meta.PolicySet)
 	return op.VHost
@@ -381,14 +381,14 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", given)
 	var unknown []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
-		// A policy can be set with mirroring keys. They have no effect, but the policy hides those of lower
-		// priority.
+		// Warren accepts a policy with mirroring keys ("ha-"), so they are kept in its own exports. The keys
+		// have no effect, but the policy overrides policies of lower priority.
 		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
 			p.SkippedStreams = p.SkippedStreams || drop
 		}
-		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // as for the upstreams
+		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // federation upstreams are skipped at this level too
 		if drop {
 			unknown = append(unknown, f.Key)
 		}
@@ -399,7 +399,8 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 			p.skip(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.what, strings.Join(unknown, ", "))
 			return
 		}
-		// A policy cannot be empty. This key has no effect, and operator policies accept it too.
+		// A policy cannot be empty, so use a placeholder key that has no effect and is also valid in operator
+		// policies.
 		policy.Definition, policy.Given = mq.Table{{Key: "max-in-memory-length", Value: int64(0)}}, nil
 	}
 	for _, key := range unknown {

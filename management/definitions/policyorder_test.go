@@ -11,8 +11,9 @@ import (
 	"warren/management/managementtest"
 )
 
-// An import can fail between two of its steps or pieces. If these divided the policies of a vhost, a limit
-// would apply without the policy that exempts a stream from it.
+// An import can fail between two of its steps or pieces. If the policies of a vhost were split across that
+// boundary, a policy with a limit could take effect without the higher-priority policy that exempts a stream
+// from the limit.
 const interleavedPolicies = `{"vhosts":[{"name":"a"},{"name":"b"}],
 "parameters":[{"component":"operator_policy","vhost":"a","name":"a-operator","value":{"pattern":"","definition":{"max-length":5}}},
 {"component":"operator_policy","vhost":"b","name":"b-operator","value":{"pattern":"","definition":{"max-length":5}}}],
@@ -46,7 +47,7 @@ func TestVHostPoliciesImportedConsecutively(t *testing.T) {
 }
 
 func TestSplitKeepsVHostPoliciesTogether(t *testing.T) {
-	for size := 300; size < len(interleavedPolicies); size += 50 { // the policies of either vhost fit
+	for size := 300; size < len(interleavedPolicies); size += 50 { // each size is large enough for the policies of one vhost
 		pieces, err := definitions.Split([]byte(interleavedPolicies), size, nil, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ type record struct {
 	fields map[string]jsonValue
 	errs   *errorList
 	what   string // describes the record in errors
-	stored bool   // it comes from a cluster's state, so limits on new input do not apply
+	stored bool   // the record was exported from a cluster, so the limits on new input do not apply
 }
 
 const (

@@ -13,16 +13,17 @@ import (
 // Piece is a definitions file with some entries of a larger one.
 type Piece struct {
 	File []byte
-	// Queues are the names of the queues in it, for Subset and RestoreMarkers. A final empty name means that
-	// the next piece has more bindings of the last queue. A node of an older build rejects that name, so it
-	// cannot mistake the queue for complete.
+	// Queues are the names of the queues in the piece, for Subset and RestoreMarkers. A final empty name
+	// means that the next piece has more bindings of the last queue. A node of an older build rejects the
+	// empty name, so it cannot wrongly treat that queue as complete.
 	Queues []string
 }
 
 // continued ends Piece.Queues if the last queue has more bindings in the next piece.
 const continued = ""
 
-// cutContinued returns the names in Piece.Queues, and those of them whose bindings end in the piece.
+// cutContinued takes a Piece.Queues, and returns all queue names and the names of the queues that have no
+// further bindings in the next piece.
 func cutContinued(queues []string) (all, ending []string) {
 	if n := len(queues); n > 1 && queues[n-1] == continued {
 		return queues[:n-1], queues[:n-2]
@@ -87,7 +88,7 @@ func readEntries(file []byte) (all []*entry, err error) {
 	if err := json.Unmarshal(file, &sections); err != nil {
 		return nil, err
 	}
-	var limits []*entry // last: a vhost may have more queues than its limit allows
+	var limits []*entry // placed last, because a vhost may have more queues than its limit allows
 	for _, section := range []string{"users", "vhosts", "permissions", "topic_permissions", "parameters", "global_parameters", "policies", "exchanges", "queues", "bindings"} {
 		var texts []json.RawMessage
 		if err := json.Unmarshal(sections[section], &texts); len(sections[section]) > 0 && err != nil {
@@ -125,11 +126,13 @@ type splitter struct {
 	bytes    int
 }
 
-// policyStepBytes bounds a step of policies. It is more than an import commits together.
+// policyStepBytes bounds the size of a step of policies. It exceeds the size that an import commits
+// atomically.
 const policyStepBytes = 4 << 20
 
-// withPoliciesTogether returns a step for each entry, except that the policies of a vhost share one. A restore
-// can fail between two pieces, and without a policy of higher priority, a limit could discard messages.
+// withPoliciesTogether returns a step for each entry, except that the policies of a vhost share one step. A
+// restore can fail between two pieces. If only a lower-priority policy had been restored by then, its limits
+// could discard messages.
 func (s *splitter) withPoliciesTogether(all []*entry) (steps []step) {
 	type policyStep struct{ index, bytes int }
 	open := map[string]*policyStep{} // by vhost
@@ -149,8 +152,9 @@ func (s *splitter) withPoliciesTogether(all []*entry) (steps []step) {
 	return steps
 }
 
-// withBindings returns each queue with its bindings: Subset restores these only with a queue that is
-// incomplete. A queue takes several steps only if its bindings fill a piece.
+// withBindings returns steps that keep each queue together with its bindings, because Subset restores
+// bindings only along with a queue that is missing or incomplete. A queue takes several steps only if its
+// bindings fill a piece.
 func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps []step, err error) {
 	bindings := map[string][]*entry{}
 	for _, e := range all {
@@ -172,7 +176,7 @@ func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (st
 			entries, bytes = append(entries, e), bytes+len(e.text)
 		}
 		steps = append(steps, step{entries: entries})
-		delete(bindings, queue) // it may be named twice
+		delete(bindings, queue) // queues may list the name twice
 	}
 	return steps, nil
 }
@@ -184,7 +188,7 @@ func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
 			for _, e := range steps[0].entries {
 				s.add(e)
 			}
-			if steps[0].continued { // it has filled the piece
+			if steps[0].continued { // a continued step fills the piece
 				s.queues = append(s.queues, continued)
 			}
 		}
@@ -197,8 +201,8 @@ func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
 	return pieces, nil
 }
 
-// add adds an entry and its dependencies to the piece. e is nil for one that the file lacks, such as a
-// predeclared exchange.
+// add adds an entry and its dependencies to the piece. e is nil for a dependency that is not in the file,
+// such as a predeclared exchange.
 func (s *splitter) add(e *entry) {
 	if e == nil || s.has[e] {
 		return

@@ -19,9 +19,10 @@ type entryKey struct {
 	Component   string `json:"component"`
 }
 
-// Subset returns the part of a Warren export that belongs to one vhost: all of it, or only some queues. In
-// the latter case the cluster keeps its own vhost, policies and bindings, except that an incomplete queue
-// comes with its bindings and their source exchanges. Permissions of users that do not exist are omitted.
+// Subset returns the part of a Warren export that belongs to one vhost. If queues is empty, the result has
+// the whole vhost. Otherwise it has the named queues, and leaves the cluster's existing vhost, policies and
+// bindings unchanged, except that an incomplete queue is returned with its bindings and their source
+// exchanges. Permissions of users that do not exist are omitted.
 func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(file, &all); err != nil {
@@ -84,9 +85,9 @@ func isIncomplete(v *meta.View, vhost, queue string) bool {
 	return marked || v.Queue(vhost, queue) == nil
 }
 
-// RestoreMarkers returns the changes to make before and after the import of a Subset. In between, its queues
-// count as incomplete even if they exist, so a repeated restore creates their remaining bindings. A queue
-// that is continued stays marked for the next piece.
+// RestoreMarkers returns the changes to make before and after the import of a Subset. The first changes mark
+// the queues as incomplete, so that a restore that is repeated after an interruption creates their remaining
+// bindings. The second remove the marks, except from a queue whose bindings continue in the next piece.
 func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
 	queues, ending := cutContinued(queues)
 	for _, queue := range queues {

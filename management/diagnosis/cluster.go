@@ -11,18 +11,20 @@ import (
 )
 
 const (
-	// electionTime is how long after the start or the loss of a node a missing leader is expected.
+	// electionTime is how long a group may lack a leader after a node starts or fails, before that is
+	// reported.
 	electionTime = 15 * time.Second
 	// budgetStallTime is how long a share of the memory budget is full without progress before it is reported.
 	budgetStallTime = 30 * time.Second
 	// outboxStall is the age at which an item in an outbox is reported. It exceeds any election.
 	outboxStall = 20 * time.Second
-	// certificateNotice is how long before its expiry a certificate is reported, as by the Prometheus alert.
+	// certificateNotice is how long before its expiry a certificate is reported. The Prometheus alert uses
+	// the same period.
 	certificateNotice = 14 * 24 * time.Hour
 )
 
-// clusterFindings returns the findings about nodes and groups. Alarms and a lost majority stop every
-// client, so they are for every operator.
+// clusterFindings returns the findings about nodes and groups. Alarms and a lost majority affect every
+// client, so they are shown to every operator.
 func (s *State) clusterFindings() []Finding {
 	all := s.majorityFindings()
 	for i := range s.Members {
@@ -92,7 +94,8 @@ func (s *State) failureTolerance(g *api.Group) int {
 	return n
 }
 
-// hasLeader reports whether a group has a leader. A node's own report counts, because its announcement can be late.
+// hasLeader reports whether a group has a leader. It also accepts a node's report that it leads the group,
+// because this node may not have learned of the new leader yet.
 func (s *State) hasLeader(g *api.Group) bool {
 	leads := func(n api.NodeInfo) bool {
 		return slices.ContainsFunc(n.Stats.Groups, func(r api.GroupStats) bool { return r.Group == g.ID && r.Leader })
@@ -145,8 +148,8 @@ func (s *State) majorityFindings() []Finding {
 	return []Finding{clusterFinding(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
 }
 
-// nodeDownFinding mentions forget_cluster_node only while all groups have a majority, because the command fails
-// otherwise.
+// nodeDownFinding returns the finding for a member that is down. It suggests forget_cluster_node only while
+// all groups have a majority, because the command fails otherwise.
 func (s *State) nodeDownFinding(m *api.Member) Finding {
 	tolerance := math.MaxInt
 	for i := range s.Groups {

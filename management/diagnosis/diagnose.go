@@ -22,11 +22,12 @@ type State struct {
 	Monitor bool // the operator may see nodes and groups
 	Members []api.Member
 	Groups  []api.Group
-	Nodes   []api.NodeInfo // of the nodes that responded; nil if none was queried
+	Nodes   []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
 
 	QueueCount int
-	Queues     []Queue // the examined ones
-	// Unavailable are the queues of groups without a leader, except for MoreUnavailable further ones.
+	Queues     []Queue // the queues that were examined
+	// Unavailable lists queues whose group has no leader. MoreUnavailable counts such queues that are omitted
+	// from the list.
 	Unavailable     []Name
 	MoreUnavailable int
 	Unrouted        []Unrouted
@@ -64,7 +65,7 @@ func Diagnose(s *State) Report {
 		r.Headline = phrase(textQueuesWell, Values{"queues": s.QueueCount})
 	case all[0].VHost == "":
 		r.Level, r.Headline = all[0].Level, all[0].Phrase
-	case s.Monitor && all[0].Level == Warning: // a warning about the cluster would be first
+	case s.Monitor && all[0].Level == Warning: // a warning about the cluster would sort first
 		r.Level, r.Headline = Warning, phrase(textHealthyBut, Values{"n": problems})
 	default:
 		r.Level, r.Headline = all[0].Level, phrase(textNeedAttention, Values{"n": problems})
@@ -72,7 +73,7 @@ func Diagnose(s *State) Report {
 	return r
 }
 
-// topQueues returns the deepest queues, and the busiest among the equally deep.
+// topQueues returns the queues with the most messages. Ties are ordered by rate.
 func (s *State) topQueues() []Load {
 	all := []Load{}
 	for i := range s.Queues {
@@ -80,7 +81,7 @@ func (s *State) topQueues() []Load {
 			all = append(all, l)
 		}
 	}
-	// A backlog of less than a second is traffic. Counting it would reorder busy queues at each poll.
+	// Ignore a backlog of less than one second's traffic. Counting it would reorder busy queues at each poll.
 	weight := func(l Load) (backlog int64, in float64) {
 		if l.In != nil {
 			in = *l.In

@@ -64,7 +64,7 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	}
 	d.addTraffic(ctx, s, v, vhosts)
 	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
-	st, err := d.Status.Status(ctx, 0) // last, so that a node which has failed meanwhile counts as down
+	st, err := d.Status.Status(ctx, 0) // queried last, so that a node that has failed meanwhile counts as down
 	if err != nil {
 		return Report{}, err
 	}
@@ -143,7 +143,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 		refs = append(refs, api.ObjectRef{Kind: api.ObjectVHost, VHost: vhost})
 	}
 	now, window := time.Now(), api.Range{Age: windowSeconds - api.TickSeconds, Step: api.TickSeconds}
-	// All nodes have taken the sample of a second ago.
+	// Request samples up to one second ago, which all nodes have taken by now.
 	r := api.Ranges{At: now, Until: now.Unix() - 1, Lengths: window, Rates: window, Idle: true}
 	trends := d.History.Trends(ctx, refs, r)
 	for i, q := range queues {
@@ -162,8 +162,9 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	}
 }
 
-// unroutedByExchange divides the unroutable messages of vhosts among their exchanges. A vhost keeps its total if no
-// exchange reports any, as on an older node, unless the total includes exchanges that the operator may not see.
+// unroutedByExchange attributes the unroutable messages of each vhost to its exchanges. If no exchange
+// reports any, as on a node of an older version, the result has the vhost's total instead. That total is
+// omitted if it includes exchanges that the operator may not see.
 func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (all []Unrouted) {
 	var refs []api.ObjectRef
 	for _, u := range vhosts {
@@ -204,7 +205,7 @@ func unroutable(t api.Trends) (n int64) {
 	return n
 }
 
-// queueOf converts the statistics of a queue. isTarget means that dead letters can reach it.
+// queueOf converts the statistics of a queue. isTarget is true if dead letters can be routed to the queue.
 func queueOf(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
 	ready, unacked := t["messages_ready"], t["messages_unacknowledged"]
 	_, forwards := x.Effective().String("x-dead-letter-exchange")

@@ -15,7 +15,8 @@ const (
 	// linkGracePeriod is how long a link may be down or blocked without a warning. It covers a failover,
 	// and the restart of a peer.
 	linkGracePeriod = 30 * time.Second
-	// confirmGracePeriod is how long a message may wait for a destination that gives no reason.
+	// confirmGracePeriod is how long a message may stay unconfirmed without a warning, if the destination
+	// does not report that it is blocked.
 	confirmGracePeriod = time.Minute
 )
 
@@ -28,7 +29,7 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 	if d.Links == nil {
 		return nil
 	}
-	all, _ := d.Links.List(ctx) // after a timeout, it has the links of the nodes that responded
+	all, _ := d.Links.List(ctx) // after a timeout, all holds the links of the nodes that responded
 	return all
 }
 
@@ -49,8 +50,8 @@ func (s *State) linkFindings() (all []Finding) {
 	return all
 }
 
-// linkFinding returns the one finding about a link, if there is any. A link that no node reports has
-// none, because its node has one.
+// linkFinding returns at most one finding about a link. If no node reports the link, there is no finding,
+// because the unresponsive node has a finding of its own.
 func linkFinding(l *api.LinkStatus, now time.Time) (f Finding, found bool) {
 	age := func(t time.Time) time.Duration { return now.Sub(cmp.Or(t, now)) }
 	running, oldest := l.State == api.LinkRunning, age(l.Progress.Oldest)

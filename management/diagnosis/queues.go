@@ -17,7 +17,8 @@ const (
 	// absentSteps is how many steps a queue must be without deliveries to count as without consumers. A
 	// consumer that reconnects is absent for a shorter time.
 	absentSteps = 15 / api.TickSeconds
-	// unreadMin is the depth from which a queue without consumers is reported although it does not grow.
+	// unreadMin is the number of messages at which a queue without consumers is reported even if it does not
+	// grow.
 	unreadMin = 1000
 	// A backlog has at least backlogMin messages, and takes at least backlogSeconds to consume.
 	backlogMin, backlogSeconds = 20, 15
@@ -26,8 +27,8 @@ const (
 // Queue is a queue whose leader has responded.
 type Queue struct {
 	Name
-	DeadLetters bool // it is the final destination of other queues' dead letters
-	Delays      bool // it has a TTL and a dead-letter exchange, so it may be a delay without consumers
+	DeadLetters bool // the queue is the final destination of other queues' dead letters
+	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
 	Ready       int64
 	Unacked     int64
@@ -39,10 +40,10 @@ type Queue struct {
 // Step is the activity of a queue during about one tick.
 type Step struct {
 	Seconds        float64
-	Ready, Unacked int64 // at its beginning
-	Delivered      int64 // messages that await an acknowledgement
+	Ready, Unacked int64 // message counts at the beginning of the step
+	Delivered      int64 // deliveries that require an acknowledgement
 	Acked          int64
-	Taken          int64 // messages that need none
+	Taken          int64 // deliveries that require no acknowledgement
 	Gets           int64 // basic.get requests
 }
 
@@ -76,9 +77,9 @@ func (q *Queue) load() Load {
 	return l
 }
 
-// growth returns the messages per second by which the queue grows, or 0. The leader's trend requires a rise
-// throughout the window, so uneven traffic interrupts it. An existing backlog therefore also counts as growing
-// while the arrivals exceed the consumption by a quarter.
+// growth returns the rate at which the queue grows, in messages per second, or 0. The leader reports a
+// growing trend only if the queue rises throughout the window, which uneven traffic prevents. A queue with a
+// backlog therefore also counts as growing while arrivals exceed consumption by a quarter.
 func (q *Queue) growth() float64 {
 	if q.Trend != 0 {
 		return max(q.Trend, 0)

@@ -65,7 +65,7 @@ type Report struct {
 	Level    Level     `json:"level"`
 	Headline Phrase    `json:"headline"`
 	Findings []Finding `json:"findings"` // the worst first
-	// Omitted counts the findings beyond kindMax of each kind.
+	// Omitted counts, for each kind, the findings that were dropped because of the limit kindMax.
 	Omitted map[Kind]int `json:"omitted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
@@ -84,7 +84,7 @@ type Finding struct {
 	Object     string `json:"object"`
 	Phrase
 	Advice         string `json:"advice"`
-	AdviceTemplate string `json:"advice_template"` // has the Values of the Phrase
+	AdviceTemplate string `json:"advice_template"` // filled from the Values of the finding's Phrase
 	// Command is a suggested command that works in the diagnosed state.
 	Command string `json:"command,omitempty"`
 }
@@ -111,7 +111,7 @@ const printedPerKindMax = 10
 
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
-	gap := "" // a finding that is the headline is printed once
+	gap := "" // a finding that is also the headline is printed only once
 	if len(r.Findings) == 0 || r.Findings[0].Text != r.Headline.Text {
 		fmt.Fprintln(w, printable(r.Headline.Text))
 		gap = "\n"

@@ -17,7 +17,7 @@ const (
 	// chosenMax is how many queues of each ranking a request examines.
 	chosenMax = 100
 	// A shortlist is reused for shortlistTTL, plus ttlPerQueue for each queue of the cluster, up to ttlMax.
-	// Its cost grows with the queues, so its share of the CPU stays about the same.
+	// The cost of building one grows with the number of queues, so this keeps the CPU load about constant.
 	shortlistTTL = 2 * time.Second
 	ttlPerQueue  = 500 * time.Microsecond
 	ttlMax       = time.Minute
@@ -25,11 +25,11 @@ const (
 	overdueMax = 15 * time.Second
 )
 
-// shortlist ranks the queues of the whole cluster. It only selects the queues that a request examines: their
-// statistics are read on each request, so an old shortlist can delay a finding, but cannot prolong one. It is
-// immutable.
+// shortlist ranks the queues of the whole cluster. It only selects the queues that a request examines. Their
+// statistics are read on each request, so an outdated shortlist can delay a finding, but cannot keep a
+// resolved finding visible. A shortlist is immutable.
 type shortlist struct {
-	rankings    [3][]*meta.Queue // the deepest, the fastest growing and the busiest first
+	rankings    [3][]*meta.Queue // sorted by depth, by growth and by rate, the highest first
 	deadLetters map[mq.QueueID]bool
 	expires     time.Time
 }
@@ -67,7 +67,7 @@ func ranking(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	return queues
 }
 
-// choose returns the first queues of each ranking that are in some vhosts and that an operator sees.
+// choose returns the first queues of each ranking that are in vhosts and visible to the operator.
 func (l *shortlist) choose(v role.View, vhosts []string) (chosen []*meta.Queue) {
 	wanted, taken := map[string]bool{}, map[mq.QueueID]bool{}
 	for _, vhost := range vhosts {

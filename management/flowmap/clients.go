@@ -6,8 +6,8 @@ import (
 	"warren/internal/sortby"
 )
 
-// addClients adds the operator's visible clients, merged by name. A neighbourhood has the publishers
-// upstream of its centre, and the consumers downstream.
+// addClients adds the clients that the operator may see, merged by name. If around is not nil, it adds only
+// the publishers upstream of that node and the consumers downstream of it.
 func (g *graph) addClients(clients []Client, around *Ref) {
 	sortby.Func(clients, func(a, b Client) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Connection, b.Connection))
@@ -50,7 +50,7 @@ type clientEdges struct {
 func (g clientEdges) addPublisher(c *Client, wanted func(Ref) bool) {
 	from, rate := Ref{Publisher, c.Name}, c.Rate
 	if len(c.Exchanges) > 1 && rate != nil && *rate > 0 {
-		rate = nil // the connection's count is not kept by exchange
+		rate = nil // a connection's publishes are not counted per exchange
 	}
 	shown := false
 	for _, name := range c.Exchanges {

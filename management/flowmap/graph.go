@@ -25,7 +25,8 @@ type graph struct {
 	published map[string]bool // the exchanges that visible clients publish to
 	fallbacks map[Ref][]*Edge // the dead-letter and alternate edges of the whole vhost, by destination
 	sources   map[Ref]int     // the number of edges into a node, including those that the map omits
-	// upstream and downstream are the parts of a neighbourhood. Both are nil for a whole vhost.
+	// upstream and downstream hold the nodes that send messages to, and receive messages from, the centre of
+	// a neighbourhood. Both are nil in the map of a whole vhost.
 	upstream, downstream map[Ref]bool
 	bindingsRead         int
 }
@@ -171,9 +172,9 @@ func isEmpty(bindings iter.Seq[*meta.Binding]) bool {
 	return true
 }
 
-// addNeighbourhood adds a node, the nodes that its messages can come from, and those that they can reach.
-// A retry loop would connect most of a vhost, so the search ends after one dead-letter edge upstream,
-// and after two downstream.
+// addNeighbourhood adds centre, the nodes that its messages can come from, and the nodes that they can reach.
+// A retry loop would connect most of a vhost, so the search follows at most one dead-letter edge upstream,
+// and at most two downstream.
 func (g *graph) addNeighbourhood(centre Ref) {
 	g.add(centre)
 	g.downstream = g.search(centre, 2, g.edgesFrom, func(e *Edge) Ref { return e.To })
@@ -185,7 +186,7 @@ func (g *graph) addNeighbourhood(centre Ref) {
 			}
 		}
 	}
-	g.bindingsRead = 0 // connect has a budget of its own
+	g.bindingsRead = 0 // reset the count, so that connect can read up to bindingsMax again
 }
 
 // search adds nodes breadth first, and returns them.

@@ -15,8 +15,8 @@ const (
 	queuesMax    = 2000
 	exchangesMax = 500
 	edgesMax     = 8000
-	bindingsMax  = 50_000 // that are read
-	keysMax      = 3      // of one edge
+	bindingsMax  = 50_000 // bindings read for one map
+	keysMax      = 3      // routing keys shown on one edge
 	ClientsMax   = 2000
 )
 
@@ -47,11 +47,11 @@ type Node struct {
 	Type        string   `json:"type,omitempty"`    // of an exchange
 	Missing     bool     `json:"missing,omitempty"` // an argument or a policy names it, but it does not exist
 	Rate        *float64 `json:"rate,omitempty"`
-	RateOut     *float64 `json:"rate_out,omitempty"` // of a queue's deliveries
+	RateOut     *float64 `json:"rate_out,omitempty"` // a queue's delivery rate
 	Messages    *int64   `json:"messages,omitempty"`
 	Consumers   *int64   `json:"consumers,omitempty"`
 	Connections int      `json:"connections,omitempty"`
-	Connection  string   `json:"connection,omitempty"` // the name of the first one
+	Connection  string   `json:"connection,omitempty"` // the name of the first connection
 }
 
 // Path is the type of an Edge.
@@ -91,8 +91,8 @@ type Client struct {
 	Connection string         `json:"connection"`
 	Name       string         `json:"name"` // the client's own name, or user@host
 	User       string         `json:"user"`
-	Exchanges  []string       `json:"exchanges,omitempty"` // that it has published to
-	Rate       *float64       `json:"rate,omitempty"`      // of its publishes
+	Exchanges  []string       `json:"exchanges,omitempty"` // the exchanges that the client has published to
+	Rate       *float64       `json:"rate,omitempty"`      // the client's publish rate
 	Queues     []Subscription `json:"queues,omitempty"`
 }
 

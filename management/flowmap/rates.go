@@ -9,13 +9,13 @@ import (
 	"warren/mq"
 )
 
-// Nodes count messages for each queue, exchange and channel, but not for each binding. An edge has
-// a rate only if one of those counts is the count of that edge.
+// The broker counts messages per queue, exchange and channel, but not per binding. An edge therefore has a
+// rate only if one of those counters counts exactly the messages on that edge.
 
 // measure adds the statistics of queues and exchanges, and of the edges between them.
 func (g *graph) measure(ctx context.Context, h History) {
-	// The default exchange is drawn even if it is hidden. Its statistics include the messages of hidden
-	// queues.
+	// Skip the default exchange if it is hidden from the operator. It is drawn anyway, but its statistics
+	// include the messages of hidden queues.
 	nodes := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *Node) bool {
 		return n.Missing || n.ID == Ref{Exchange, ""} && !g.view.Visibility.Exchange(g.vhost, "")
 	})
@@ -46,15 +46,16 @@ func (g *graph) measure(ctx context.Context, h History) {
 	}
 }
 
-// hasSources reports whether a node has exactly n edges into it. That is unknown if the operator
-// does not see all objects, or if some bindings were not read.
+// hasSources reports whether a node is known to have exactly n incoming edges. It returns false if the
+// operator does not see all objects, or if some bindings were not read.
 func (g *graph) hasSources(r Ref, n int) bool {
 	return g.sources[r] == n && g.bindingsRead <= bindingsMax && !g.view.Visibility.Restricted(g.vhost)
 }
 
 func (g *graph) measureNode(n *Node, t api.Trends) {
 	if n.ID.Kind == Exchange {
-		// Only the publishes of clients are counted, so 0 is not the rate of an exchange with other sources.
+		// Only publishes by clients are counted. A count of 0 is therefore a valid rate only if the exchange
+		// has no other sources.
 		if in := rateOf(t, "publish_in"); in != nil && (*in > 0 || g.hasSources(n.ID, 0)) {
 			n.Rate = in
 		}

@@ -20,8 +20,9 @@ func (l *Listener) ConnContext(ctx context.Context, c net.Conn) context.Context 
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// Protect keeps new connections from replacing that of r, until its next request begins. It is for
-// a client that has logged in: otherwise any client could cut off a long transfer by connecting often.
+// Protect keeps the connection of r from being evicted by new connections, until its next request begins.
+// Call it once the client has logged in. Without it, any client could abort a long transfer by opening many
+// connections.
 func Protect(r *http.Request) {
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {
 		c.listener.mu.Lock()

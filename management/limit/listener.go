@@ -77,9 +77,9 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// admit adds c if it fits. If not, it returns the connection to replace, or nil if there is none yet.
-// Connections without a request in progress go first, since they lose the least. Protected ones are exempt
-// unless they use more than half of the limit.
+// admit adds c if it fits within limit. Otherwise it returns the connection to evict, or nil if none can be
+// evicted yet. Connections without a request in progress are evicted first, because they lose the least work.
+// Protected connections are exempt unless they use more than half of the limit.
 func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +109,7 @@ func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 type conn struct {
 	net.Conn
 	listener *Listener
-	requests int // so far; owned by the server's goroutine for this connection
+	requests int // requests served so far; owned by the server's goroutine for this connection
 
 	serving   bool          // a handler runs
 	protected bool          // Protect was called for its latest request
@@ -126,7 +126,7 @@ func (c *conn) setServing(serving bool) {
 	defer c.listener.mu.Unlock()
 	c.serving, c.waited, c.since = serving, 0, time.Time{}
 	if serving {
-		c.protected = false // a proxy sends the requests of many clients
+		c.protected = false // behind a proxy, the next request may come from another client
 	} else {
 		c.since = time.Now()
 	}

@@ -21,7 +21,8 @@ const (
 	gauge   = "gauge"
 )
 
-// Families have RabbitMQ's names. Its other families have no equivalent in Warren, and are empty.
+// The metric families have RabbitMQ's names. RabbitMQ's other families have no equivalent in Warren, and are
+// empty.
 
 var queueFamilies = map[string][]metric[api.LedQueue]{
 	"queue_coarse_metrics": {
@@ -67,7 +68,8 @@ const (
 	publishedHelp   = "Messages accepted by the queue while this node was its leader"
 )
 
-// published has no series while it is 0, as in RabbitMQ.
+// published returns a queue's number of published messages. As in RabbitMQ, the series is absent while the
+// number is 0.
 func published(q *api.LedQueue) float64 {
 	if q.Messages.Publish == 0 {
 		return absent
@@ -89,7 +91,8 @@ func valueOrAbsent(n *int) float64 {
 	return float64(*n)
 }
 
-// ifPersistent returns n for a persistent queue, otherwise 0: all messages of a queue are alike in this.
+// ifPersistent returns n for a persistent queue, otherwise 0. In Warren, either all messages of a queue are
+// persistent or none is.
 func ifPersistent(q *api.LedQueue, n uint64) uint64 {
 	if q.Persistent {
 		return n

@@ -12,7 +12,7 @@ const removalFamily = "queue_removal_metrics"
 
 // usedQueue is a queue that has accepted messages.
 type usedQueue struct {
-	row int // in the table of queues, which has its labels
+	row int // index in the table of queues, which holds the queue's labels
 	api.Removals
 }
 

@@ -64,8 +64,8 @@ func loadBundle() *bundle {
 		sum.Write([]byte(name))
 		sum.Write(text)
 		if name = strings.TrimPrefix(name, "files/"); path.Dir(name) == "styles" {
-			// One style sheet costs one request, and no view appears before its rules.
-			// The walk is in lexical order, so style.css has been read.
+			// Concatenate the style sheets, so that they take one request and no view is shown before its
+			// rules are loaded. The walk is in lexical order, so style.css has already been read.
 			texts["style.css"] = append(texts["style.css"], text...)
 		} else {
 			texts[name] = text

@@ -56,11 +56,11 @@ func clientRoutes() []route {
 
 func (q *request) mayView(c *api.Connection) bool { return q.visibility().Client(c.User, c.VHost) }
 
-// mayClose reports whether the operator may close a connection. As in RabbitMQ, closing another user's
-// requires an administrator, and closing an administrator's requires a global administrator.
+// mayClose reports whether the operator may close a connection. As in RabbitMQ, only an administrator may
+// close another user's connection, and only a global administrator may close an administrator's connection.
 func (q *request) mayClose(c *api.Connection) bool {
 	if c.OutsideAdministrator || !q.mayChange(c.User) {
-		return q.operator.hasAccess(administrator) // an equal name is not enough: it may come from another backend
+		return q.operator.hasAccess(administrator) // the same user name is not enough: the user may belong to another authentication backend
 	}
 	return q.operator.Name == c.User || q.administers(c.VHost)
 }
@@ -85,7 +85,7 @@ func allConnections(q *request) (any, error) {
 	return q.connectionsWhere(func(*api.Connection) bool { return true })
 }
 
-// connection returns the connection that the path names, if may authorizes the operator for it.
+// connection returns the connection that the path names, if the function may returns true for it.
 func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.allClients.Connections(q.ctx, q.PathValue("name"))
 	if len(found) == 0 {

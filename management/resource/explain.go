@@ -137,7 +137,7 @@ func explainAccess(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sameNameOnly := q.operator.Rights != nil && user == q.operator.Name && !q.operator.hasAccess(monitors) && !q.administers(h.Name) // the internal user of that name is a different one
+	sameNameOnly := q.operator.Rights != nil && user == q.operator.Name && !q.operator.hasAccess(monitors) && !q.administers(h.Name) // an external user is not the internal user of the same name
 	if q.view.User(user) == nil || sameNameOnly {
 		return nil, notFound()
 	}

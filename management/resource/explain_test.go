@@ -19,7 +19,7 @@ func TestPolicyPreview(t *testing.T) {
 		{`{"vhost":"/","name":"new","pattern":"^orders$","priority":1,"apply-to":"queues","definition":{"message-ttl":7}}`,
 			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"},{"after":7,"before":null,"key":"x-message-ttl"}],` +
 				`"name":"orders","policy_after":"new","policy_before":"old","type":"queue"}],"matched":1}`},
-		// An exchange has no length, and a queue no alternate exchange.
+		// max-length does not apply to exchanges, and alternate-exchange does not apply to queues.
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic|amq.match)$","priority":1,"definition":{"max-length":5}}`,
 			`{"changes":[{"arguments":[],"name":"other","policy_after":"new","policy_before":"old","type":"queue"}],"matched":1}`},
 		{`{"vhost":"/","name":"new","pattern":"^(other|amq.topic)$","definition":{"max-length":5,"alternate-exchange":"rest"},"priority":1}`,

@@ -23,7 +23,7 @@ func healthRoutes() []route {
 		check("protocol-listener/{protocol}", operators, checkProtocol),
 		check("virtual-hosts", operators, healthOK),
 		check("certificate-expiration/{within}/{unit}", operators, checkCertificates),
-		check("node-is-mirror-sync-critical", operators, healthOK), // of RabbitMQ 3; there are no mirrors
+		check("node-is-mirror-sync-critical", operators, healthOK), // a RabbitMQ 3 check; Warren has no mirrored queues
 		check("node-is-quorum-critical", operators, checkCritical),
 		check("is-in-service", public, checkReady),
 		check("ready-to-serve-clients", public, checkReady),
@@ -183,7 +183,8 @@ func checkReady(q *request) (any, error) {
 	return healthOK(q)
 }
 
-// checkSize compares the nodes that are up with a number; without one, with all members.
+// checkSize compares the number of running nodes with the number in the request or, if the request has none,
+// with the number of members.
 func checkSize(q *request) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {

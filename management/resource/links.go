@@ -23,7 +23,7 @@ func linkRoutes() []route {
 		{"GET /api/federation-links/{vhost}", monitors | vhostAdmins, federation},
 		{"GET /api/federation-links/state/down", monitors | vhostAdmins, listLinks(down, link.FederationRow)},
 		{"GET /api/federation-links/{vhost}/state/down", monitors | vhostAdmins, listLinks(down, link.FederationRow)},
-		// The node is not compared: a link keeps its ID when it moves.
+		// {node} is ignored, because a link keeps its ID when it moves to another node.
 		{"DELETE /api/federation-links/vhost/{vhost}/{link}/{node}/restart", policymakers | vhostAdmins, with(linkOfPath, restartLink)},
 		{"GET /api/warren/links", operators, all},
 		{"GET /api/warren/links/{vhost}", operators, all},
@@ -68,7 +68,8 @@ func findShovel(q *request) (*api.LinkStatus, error) {
 	return findLink(q, func(s *api.LinkStatus) bool { return link.IsShovel(s) && s.ID.Name == q.PathValue("name") })
 }
 
-// showShovel adds the parameter to the status. RabbitMQ also shows it to monitors, passwords included.
+// showShovel returns a shovel's status with its parameter. Unlike RabbitMQ, Warren hides the parameter from
+// monitoring users, because it can contain passwords.
 func showShovel(q *request, s *api.LinkStatus) (any, error) {
 	o := link.ShovelRow(s)
 	o["component"] = definitions.ShovelComponent
@@ -79,7 +80,7 @@ func showShovel(q *request, s *api.LinkStatus) (any, error) {
 	return objectResponse(q, o)
 }
 
-// deleteShovel also succeeds if there is no such shovel, as in RabbitMQ.
+// deleteShovel deletes a shovel. As in RabbitMQ, it also succeeds if the shovel does not exist.
 func deleteShovel(q *request) (any, error) {
 	if q.view.Level() < meta.LevelLinks {
 		return nil, nil

@@ -149,8 +149,8 @@ func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 }
 
 // matcher returns a case-insensitive name filter: a substring, or a regular expression with the syntax of
-// policies. An expression matches nothing once the request has ended, so callers check q.ctx after their
-// search.
+// policies. A regular expression filter matches nothing once the request's context has ended, so callers must
+// check q.ctx after filtering.
 func (q *request) matcher(text string, expression bool) (func(string) bool, error) {
 	if text == "" {
 		return func(string) bool { return true }, nil
@@ -172,8 +172,9 @@ func (q *request) matcher(text string, expression bool) (func(string) bool, erro
 	return func(name string) bool { return q.ctx.Err() == nil && p.MatchString(name) }, nil
 }
 
-// parseColumns splits a list of columns, each a dotted path. The longest come first, because an object that
-// is selected whole is shared and must not be modified: in this order it replaces the parts selected earlier.
+// parseColumns splits a list of columns, each a dotted path, and sorts the longest paths first. A nested
+// object that is selected whole is shared and must not be modified. With this order it replaces any of its
+// fields that were selected earlier, instead of being written to.
 func parseColumns(columns string) (all [][]string) {
 	for c := range strings.SplitSeq(columns, ",") {
 		if c != "" {
@@ -280,8 +281,8 @@ type History interface {
 // samplesMax limits the samples per statistic in a request.
 const samplesMax = 400
 
-// idleSampledMax is how many objects a response may have for the idle ones to get all their samples. In
-// longer lists they get the current value alone, so that 100 000 idle queues stay cheap.
+// idleSampledMax is the largest list in which idle objects get all their samples. In a longer list they get
+// only the current value, so that listing 100 000 idle queues stays cheap.
 const idleSampledMax = 100
 
 // ranges parses the requested samples, with RabbitMQ's parameters: `lengths_age` and `lengths_incr` for queue

@@ -1,6 +1,6 @@
-// Package output writes the standard output of the CLI. Commands have no other access to it, so its rules
-// hold for all of them: with JSON, CSV or --quiet, and when it replaces a file, the standard output carries
-// only data.
+// Package output writes the standard output of the CLI. Commands write only through a Printer, which enforces
+// one rule for all of them: the standard output carries only data if the format is JSON or CSV, if --quiet is
+// set, or if the output takes the place of a file.
 package output
 
 import (
@@ -22,7 +22,8 @@ type Style struct {
 	Formatter string // json, csv or pretty_table; any other is the plain table
 	Quiet     bool
 	NoHeaders bool
-	// File is true if the output replaces a file, whose format no option changes.
+	// File is true if the standard output takes the place of an output file. No option changes the format of
+	// such output.
 	File bool
 }
 
@@ -66,8 +67,8 @@ func (p *Printer) Infof(format string, args ...any) {
 	}
 }
 
-// Summaryf is Infof for a line about the result. In JSON it becomes the message of a command without a
-// Result.
+// Summaryf is like Infof, for a line that summarizes the result. In JSON format, the line becomes the
+// output's message if the command shows no Result.
 func (p *Printer) Summaryf(format string, args ...any) {
 	p.summaries = append(p.summaries, fmt.Sprintf(format, args...))
 	p.Infof(format, args...)
@@ -104,7 +105,8 @@ func (p *Printer) Stream(lines string) error {
 	return p.err
 }
 
-// Binary returns the raw output, for bytes that must stay unchanged. They count as the command's result.
+// Binary returns the raw output, for bytes that must not be escaped. The Printer treats these bytes as the
+// command's result.
 func (p *Printer) Binary() io.Writer {
 	p.hasResult = true
 	return p.raw

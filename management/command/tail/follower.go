@@ -21,7 +21,7 @@ const (
 	pollInterval = 250 * time.Millisecond
 	pollTimeout  = 10 * time.Second
 	closeTimeout = time.Second
-	// outageMax is how long polls may fail before the command does.
+	// outageMax is how long polls may keep failing before the command fails.
 	outageMax = time.Minute
 	// lineBodyBytes limits the body in a line of text output.
 	lineBodyBytes = 256
@@ -42,8 +42,8 @@ type Follower struct {
 	gaps    []api.TailGap // of the previous poll
 }
 
-// Run prints messages until ctx ends, Count is reached or the tail fails. The end of ctx is no error
-// once the tail is open.
+// Run prints messages until ctx ends, Count is reached or the tail fails. Once the tail is open, the end of
+// ctx is not an error.
 func (f *Follower) Run(ctx context.Context) error {
 	got, err := f.poll(ctx, "")
 	if errors.Is(ctx.Err(), context.Canceled) {
@@ -94,7 +94,8 @@ func (f *Follower) next(ctx context.Context, cursor string) (*api.Tailed, error)
 	}
 }
 
-// close ends the tail, and returns its last messages. After a failure the tail's lease ends it.
+// close ends the tail, and returns its last messages. If the request fails, the node ends the tail when the
+// tail's lease expires.
 func (f *Follower) close(ctx context.Context, cursor string) *api.Tailed {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
@@ -105,7 +106,7 @@ func (f *Follower) close(ctx context.Context, cursor string) *api.Tailed {
 	return got
 }
 
-// warn adds the time, which places a warning among the messages.
+// warn prints a warning with the current time, so that the reader can relate it to the printed messages.
 func (f *Follower) warn(format string, args ...any) {
 	f.Warn("%s %s", clock(time.Now()), fmt.Sprintf(format, args...))
 }
