@@ -188,7 +188,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 	// The claim precedes the read, so a repeated request finds either the claim or no original.
 	position, _ := strconv.ParseUint(q.PathValue("position"), 10, 64) // q.message reports an invalid one
 	id := messageID{x.ID, position}
-	if _, claimed := q.edits.LoadOrStore(id, true); claimed && position > 0 {
+	if _, inProgress := q.edits.LoadOrStore(id, true); inProgress && position > 0 {
 		return nil, badRequest("another request is resending message %d; check the queue before you try again", position)
 	}
 	defer q.edits.Delete(id)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	moveNamedMax = 100_000 // positions in one request
-	moveRateMax  = 1_000_000
+	movePositionsMax = 100_000 // positions in one request
+	moveRateMax      = 1_000_000
 )
 
 func moveRoutes() []route {
@@ -123,8 +123,8 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 		return o, badRequest("'dead_letters' needs the group's 'queue_id' beside it")
 	case b.Messages != nil && len(*b.Messages) == 0:
 		return o, badRequest("'messages' is empty: omit it to select all messages")
-	case len(o.Positions) > moveNamedMax:
-		return o, badRequest("'messages' has more than %d positions: use 'search', or omit both to select all messages", moveNamedMax)
+	case len(o.Positions) > movePositionsMax:
+		return o, badRequest("'messages' has more than %d positions: use 'search', or omit both to select all messages", movePositionsMax)
 	case slices.Contains(o.Positions, 0):
 		return o, badRequest("positions start at 1")
 	case b.Messages != nil && b.Search != "":

@@ -53,7 +53,7 @@ func TestInvalidMovesRejected(t *testing.T) {
 		``, `[]`, `{}`, `{"to":{}}`, `{"to":{"origin":true,"queue":"b"}}`, `{"to":{"queue":"b","routing_key":"k"}}`, `{"delete":true,"copy":true}`,
 		`{"delete":true,"to":{"queue":"b"}}`, `{"messages":[],"delete":true}`, `{"messages":[0],"delete":true}`, `{"messages":[-1],"delete":true}`,
 		`{"messages":[1],"search":"x","delete":true}`, `{"delete":true,"rate":-1}`, `{"delete":true,"ratte":1}`, `{"delete":true} {}`,
-		`{"delete":true,"messages":[` + strings.Repeat("1,", moveNamedMax) + `1]}`,
+		`{"delete":true,"messages":[` + strings.Repeat("1,", movePositionsMax) + `1]}`,
 		fmt.Sprintf(`{"to":{"exchange":"","routing_key":"%0256d"}}`, 1),
 		`{"delete":true,"queue_id":"999"}`, `{"delete":true,"dead_letters":{"origin":"a","reason":"b","first_position":1,"last_position":1}}`,
 		`{"delete":true,"queue_id":"` + api.QueueID(n.View().Queue("/", "q")) + `","dead_letters":{}}`,

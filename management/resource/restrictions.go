@@ -14,9 +14,9 @@ func IsProtected(v *meta.View, user string) bool {
 	return u != nil && slices.Contains(u.Tags, "protected")
 }
 
-// disallowed is the response of a route that the configuration has turned off. Tools match the first three
+// errRouteDisabled is the response of a route that the configuration has turned off. Tools match the first three
 // words of its reason.
-func disallowed(what string) error {
+func errRouteDisabled(what string) error {
 	return &httpError{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
 }
 
@@ -24,7 +24,7 @@ func disallowed(what string) error {
 func guardReplicaOps(do func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoReplicaOperations {
-			return nil, disallowed("replica operations")
+			return nil, errRouteDisabled("replica operations")
 		}
 		return do(q)
 	}
@@ -34,7 +34,7 @@ func guardReplicaOps(do func(*request) (any, error)) func(*request) (any, error)
 func guardOperatorPolicy(do func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoOperatorPolicyChanges {
-			return nil, disallowed("operator policy changes")
+			return nil, errRouteDisabled("operator policy changes")
 		}
 		return do(q)
 	}

@@ -42,102 +42,106 @@ func (s *Visibility) FilteredView() View { return View{s.View, s} }
 func (v View) Unfiltered() *meta.View { return v.Visibility.View }
 
 // VHost returns the named vhost, or nil.
-func (v View) VHost(name string) *meta.VHost { return ifVisible(v.Unfiltered().VHost(name), v.vhost) }
+func (v View) VHost(name string) *meta.VHost {
+	return ifVisible(v.Unfiltered().VHost(name), v.vhostVisible)
+}
 
 // VHosts yields the visible vhosts. A monitoring user sees all, but may not have access to their contents.
-func (v View) VHosts() iter.Seq[*meta.VHost] { return filter(v.Unfiltered().VHosts(), v.vhost) }
+func (v View) VHosts() iter.Seq[*meta.VHost] { return filter(v.Unfiltered().VHosts(), v.vhostVisible) }
 
-func (v View) vhost(h *meta.VHost) bool { return v.Visibility.VHost(h.Name) }
+func (v View) vhostVisible(h *meta.VHost) bool { return v.Visibility.VHost(h.Name) }
 
 // Queue returns the named queue, or nil.
 func (v View) Queue(vhost, name string) *meta.Queue {
-	return ifVisible(v.Unfiltered().Queue(vhost, name), v.queue)
+	return ifVisible(v.Unfiltered().Queue(vhost, name), v.queueVisible)
 }
 
 // EachQueue yields the queues of a vhost.
 func (v View) EachQueue(vhost string) iter.Seq[*meta.Queue] {
-	return filter(v.Unfiltered().EachQueue(vhost), v.queue)
+	return filter(v.Unfiltered().EachQueue(vhost), v.queueVisible)
 }
 
-func (v View) queue(x *meta.Queue) bool { return v.Visibility.Queue(x.VHost, x.Name) }
+func (v View) queueVisible(x *meta.Queue) bool { return v.Visibility.Queue(x.VHost, x.Name) }
 
 // Exchange returns the named exchange, or nil.
 func (v View) Exchange(vhost, name string) *meta.Exchange {
-	return ifVisible(v.Unfiltered().Exchange(vhost, name), v.exchange)
+	return ifVisible(v.Unfiltered().Exchange(vhost, name), v.exchangeVisible)
 }
 
 // EachExchange yields the exchanges of a vhost.
 func (v View) EachExchange(vhost string) iter.Seq[*meta.Exchange] {
-	return filter(v.Unfiltered().EachExchange(vhost), v.exchange)
+	return filter(v.Unfiltered().EachExchange(vhost), v.exchangeVisible)
 }
 
-func (v View) exchange(x *meta.Exchange) bool { return v.Visibility.Exchange(x.VHost, x.Name) }
+func (v View) exchangeVisible(x *meta.Exchange) bool { return v.Visibility.Exchange(x.VHost, x.Name) }
 
 // EachBinding yields the bindings of a vhost.
 func (v View) EachBinding(vhost string) iter.Seq[*meta.Binding] {
-	return filter(v.Unfiltered().EachBinding(vhost), v.Visibility.binding)
+	return filter(v.Unfiltered().EachBinding(vhost), v.Visibility.bindingVisible)
 }
 
 // BindingsFrom yields the bindings whose source is an exchange.
 func (v View) BindingsFrom(vhost, exchange string) iter.Seq[*meta.Binding] {
-	return filter(v.Unfiltered().BindingsFrom(vhost, exchange), v.Visibility.binding)
+	return filter(v.Unfiltered().BindingsFrom(vhost, exchange), v.Visibility.bindingVisible)
 }
 
 // BindingsToQueue yields the bindings whose destination is a queue.
 func (v View) BindingsToQueue(vhost, queue string) iter.Seq[*meta.Binding] {
-	return filter(v.Unfiltered().BindingsToQueue(vhost, queue), v.Visibility.binding)
+	return filter(v.Unfiltered().BindingsToQueue(vhost, queue), v.Visibility.bindingVisible)
 }
 
 // BindingsToExchange yields the bindings whose destination is an exchange.
 func (v View) BindingsToExchange(vhost, exchange string) iter.Seq[*meta.Binding] {
-	return filter(v.Unfiltered().BindingsToExchange(vhost, exchange), v.Visibility.binding)
+	return filter(v.Unfiltered().BindingsToExchange(vhost, exchange), v.Visibility.bindingVisible)
 }
 
 // Policy returns the named policy, or nil.
 func (v View) Policy(vhost, name string) *meta.Policy {
-	return ifVisible(v.Unfiltered().Policy(vhost, name), v.policy)
+	return ifVisible(v.Unfiltered().Policy(vhost, name), v.policyVisible)
 }
 
 // Policies yields the policies of a vhost.
 func (v View) Policies(vhost string) iter.Seq[*meta.Policy] {
-	return filter(v.Unfiltered().Policies(vhost), v.policy)
+	return filter(v.Unfiltered().Policies(vhost), v.policyVisible)
 }
 
 // OperatorPolicy returns the named operator policy, or nil.
 func (v View) OperatorPolicy(vhost, name string) *meta.Policy {
-	return ifVisible(v.Unfiltered().OperatorPolicy(vhost, name), v.policy)
+	return ifVisible(v.Unfiltered().OperatorPolicy(vhost, name), v.policyVisible)
 }
 
 // OperatorPolicies yields the operator policies of a vhost.
 func (v View) OperatorPolicies(vhost string) iter.Seq[*meta.Policy] {
-	return filter(v.Unfiltered().OperatorPolicies(vhost), v.policy)
+	return filter(v.Unfiltered().OperatorPolicies(vhost), v.policyVisible)
 }
 
-func (v View) policy(p *meta.Policy) bool { return v.Visibility.CanAccess(p.VHost) }
+func (v View) policyVisible(p *meta.Policy) bool { return v.Visibility.CanAccess(p.VHost) }
 
 // Permission returns a user's permission in a vhost that the operator administers, or nil.
 func (v View) Permission(user, vhost string) *meta.Permission {
-	return ifVisible(v.Unfiltered().Permission(user, vhost), v.permission)
+	return ifVisible(v.Unfiltered().Permission(user, vhost), v.permissionVisible)
 }
 
 // Permissions yields the permissions in the vhosts that the operator administers.
 func (v View) Permissions() iter.Seq[*meta.Permission] {
-	return filter(v.Unfiltered().Permissions(), v.permission)
+	return filter(v.Unfiltered().Permissions(), v.permissionVisible)
 }
 
-func (v View) permission(p *meta.Permission) bool { return v.Visibility.Administers(p.VHost) }
+func (v View) permissionVisible(p *meta.Permission) bool { return v.Visibility.Administers(p.VHost) }
 
 // TopicPermission is like Permission, for topic permissions.
 func (v View) TopicPermission(user, vhost, exchange string) *meta.TopicPermission {
-	return ifVisible(v.Unfiltered().TopicPermission(user, vhost, exchange), v.topicPermission)
+	return ifVisible(v.Unfiltered().TopicPermission(user, vhost, exchange), v.topicPermissionVisible)
 }
 
 // TopicPermissions is like Permissions, for topic permissions.
 func (v View) TopicPermissions() iter.Seq[*meta.TopicPermission] {
-	return filter(v.Unfiltered().TopicPermissions(), v.topicPermission)
+	return filter(v.Unfiltered().TopicPermissions(), v.topicPermissionVisible)
 }
 
-func (v View) topicPermission(p *meta.TopicPermission) bool { return v.Visibility.Administers(p.VHost) }
+func (v View) topicPermissionVisible(p *meta.TopicPermission) bool {
+	return v.Visibility.Administers(p.VHost)
+}
 
 // Audits returns the latest changes in the vhosts that the operator administers. A monitoring user gets those
 // in accessible vhosts, those of vhosts themselves and of their limits, and those outside of vhosts.

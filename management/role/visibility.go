@@ -106,8 +106,8 @@ func (s *Visibility) Queue(vhost, name string) bool { return s.objectVisible(vho
 // Exchange reports whether the operator sees an exchange.
 func (s *Visibility) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
 
-// binding reports whether the operator sees both ends. The default exchange counts as seen.
-func (s *Visibility) binding(b *meta.Binding) bool {
+// bindingVisible reports whether the operator sees both ends. The default exchange counts as seen.
+func (s *Visibility) bindingVisible(b *meta.Binding) bool {
 	to := queue
 	if b.ToExchange {
 		to = exchange
