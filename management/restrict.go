@@ -90,7 +90,7 @@ func (s *Server) withHeaders(h http.Handler) http.Handler {
 		if rules.HideAllow {
 			head := w.Header()
 			w = &headerEditor{w, func(code int) {
-				if code != http.StatusMethodNotAllowed { // which must have it (RFC 9110, section 15.5.6)
+				if code != http.StatusMethodNotAllowed { // a 405 response must have Allow (RFC 9110, section 15.5.6)
 					head.Del("Allow")
 				}
 			}}

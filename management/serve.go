@@ -43,7 +43,7 @@ func serve(ctx context.Context, ln Port, h http.Handler, write time.Duration, lo
 		ConnContext:       limited.ConnContext,
 		ReadHeaderTimeout: cmp.Or(o.RequestTimeout, headerTimeout),
 		ReadTimeout:       read,
-		WriteTimeout:      write + read - readTimeout, // it includes the time for the body
+		WriteTimeout:      write + read - readTimeout, // the write timeout includes the time for reading the body
 		IdleTimeout:       cmp.Or(o.RequestTimeout, idleTimeout),
 		MaxHeaderBytes:    headerBytesMax,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),

@@ -37,7 +37,7 @@ type Server struct {
 	backups chan struct{} // semaphore for backups and restores
 	bodies  budget.Budget // shared by the API and commands
 	log     *slog.Logger
-	// proxied logs the first login of a loopback user through a proxy.
+	// proxied ensures that the login of a loopback user through a proxy is logged only once.
 	proxied sync.Once
 }
 

@@ -91,7 +91,7 @@ func (s *Server) sessionKey(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
-	c, err := s.source.Metadata.Current(ctx) // a second key would end all sessions
+	c, err := s.source.Metadata.Current(ctx) // needs current metadata, because creating a second key would end all sessions
 	if err != nil {
 		return "", err
 	}
@@ -121,7 +121,8 @@ func (s *Server) issueSession(w http.ResponseWriter, r *http.Request, key string
 	s.setSessionCookies(w, r, base64.RawURLEncoding.EncodeToString(append(payload, sessionMAC(key, u.Hash, timeout, payload)...)))
 }
 
-// sessionMAC includes the configured timeout, so that changing it ends existing sessions.
+// sessionMAC returns the MAC of a session cookie. It covers the configured timeout, so that changing the
+// timeout ends existing sessions.
 func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte {
 	userKey := hmac.New(sha256.New, []byte(key))
 	userKey.Write([]byte(hash))

@@ -211,7 +211,8 @@ func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 	v.wantStatus(401, "after")
 }
 
-// The import may change the password, so neither the password nor its session is accepted before.
+// The startup import may change the password, so neither the password nor its session is accepted until the
+// import has finished.
 func TestInternalLoginUnavailableDuringImport(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")

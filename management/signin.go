@@ -20,8 +20,8 @@ const (
 	signedInPath = "/js/oidc-oauth/login-callback.html"
 	// signInTimeout limits the time that a user may spend at the provider.
 	signInTimeout = 10 * time.Minute
-	// renewBefore is how long before its expiry a token is renewed, unless a third of its remaining lifetime
-	// is shorter.
+	// renewBefore is how long before its expiry a token is renewed. If a third of the token's remaining
+	// lifetime is shorter, that is used instead.
 	renewBefore = time.Minute
 )
 

@@ -20,14 +20,15 @@ type Source struct {
 	Backups   Backups
 	Migration Migration
 	Metrics   objects.Node
-	// ControlSecret returns the credential of the local command line. An empty one admits no request.
+	// ControlSecret returns the credential of the local CLI. If it is empty, no request can authenticate with
+	// it.
 	ControlSecret func() string
 }
 
 // Metadata reads and changes the cluster's metadata.
 type Metadata interface {
 	command.Metadata
-	// Current returns metadata with every change that was acknowledged before the call. It fails when ctx
-	// ends, which happens while the node reaches no majority.
+	// Current returns metadata with every change that was acknowledged before the call. While the node cannot
+	// reach a majority, it blocks until ctx ends, and then fails.
 	Current(ctx context.Context) (meta.Current, error)
 }

@@ -57,9 +57,9 @@ func TestCriticalSingleVoterInGrownCluster(t *testing.T) {
 		replicas    []string
 		want        bool
 	}{
-		{"the voter, before the others are assigned", "a", []string{"a"}, true},
-		{"the voter, while the others catch up", "a", []string{"a", "b", "c"}, true},
-		{"a replica that is about to vote", "b", []string{"a", "b", "c"}, true},
+		{"only voter, no other replicas", "a", []string{"a"}, true},
+		{"only voter, with non-voting replicas", "a", []string{"a", "b", "c"}, true},
+		{"non-voting replica", "b", []string{"a", "b", "c"}, true},
 		{"a node without a replica", "c", []string{"a", "b"}, false},
 	} {
 		s := Status{NodeID: c.asked, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},

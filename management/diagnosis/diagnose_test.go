@@ -65,12 +65,12 @@ func TestClusterFindings(t *testing.T) {
 	}{
 		{"healthy", 3, func(*State) {}, []string{allOK}},
 		{"one node", 1, func(s *State) { s.QueueCount = 1 }, []string{"ok: All is well: 1 node, 1 queue."}},
-		{"one of three down", 3, func(s *State) { s.stopNode(3, 36) }, []string{
+		{"one of three nodes down", 3, func(s *State) { s.stopNode(3, 36) }, []string{
 			"warning: node3 has been unreachable for 36 s." + lastSpare, "warning node_down: = $ warren ctl await_online_nodes 3"}},
-		{"a node without queues down", 5, func(s *State) { s.stopNode(5, 600) }, []string{
+		{"node without queue groups down", 5, func(s *State) { s.stopNode(5, 600) }, []string{
 			"warning: node5 has been unreachable for 10 min. The cluster works, and tolerates the loss of 1 more node.",
 			"warning node_down: = $ warren ctl await_online_nodes 5"}},
-		{"two of three down", 3, func(s *State) { s.stopNode(3, 36); s.stopNode(2, 3) }, []string{
+		{"two of three nodes down", 3, func(s *State) { s.stopNode(3, 36); s.stopNode(2, 3) }, []string{
 			"critical: No majority: only 1 of 3 nodes is reachable. All durable queues are unavailable. Their messages are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 2",
 			"critical node_down: node2 has been unreachable for 3 s.", "critical node_down: node3 has been unreachable for 36 s."}},
@@ -109,10 +109,10 @@ func TestClusterFindings(t *testing.T) {
 		{"stalled outboxes", 3, func(s *State) {
 			s.Nodes[0].Stats.Outboxes = []api.OutboxStats{{Group: 1, Bytes: 1 << 20, Oldest: 45 * time.Second}, {Group: 2, Bytes: 1 << 20, Oldest: time.Second}}
 		}, []string{"critical: node1 has waited 45 s for 1 group to store 1 MiB of messages and acknowledgements.", "critical outbox_stalled: = $ warren ctl status"}},
-		{"damage and an open port", 3, func(s *State) {
+		{"damaged replica and unprotected cluster port", 3, func(s *State) {
 			s.Nodes[0].Stats.Groups, s.Nodes[0].Warnings = []api.GroupStats{{Group: 1, Damaged: true}, {Group: 2}}, []string{"no secret"}
 		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: =", "warning cluster_port: The cluster port of node1 is not fully protected."}},
-		{"a share of the budget without progress", 3, func(s *State) {
+		{"stalled memory budget account", 3, func(s *State) {
 			s.Nodes[0].Budget = []api.BudgetAccount{
 				{Holder: "links", Used: 9 << 20, Limit: 8 << 20, StalledMs: 45_000}, {Holder: "outboxes", Used: 8 << 20, Limit: 8 << 20, StalledMs: 2000},
 			}
@@ -150,7 +150,7 @@ func TestForgetNodeAdvisedOnlyWithMajority(t *testing.T) {
 	}
 }
 
-// minute returns a minute of equal steps.
+// minute returns one minute of steps that all equal s.
 func minute(s Step) []Step {
 	s.Seconds = api.TickSeconds
 	return slices.Repeat([]Step{s}, windowSeconds/api.TickSeconds)
@@ -165,32 +165,32 @@ func TestQueueFindings(t *testing.T) {
 		q    Queue
 		want []string
 	}{
-		{"keeps up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
-		{"falls behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minute(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
+		{"consumers keep up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
+		{"consumers fall behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minute(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
 			one, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100." + consumers}},
-		{"falls behind unevenly", Queue{Consumers: 1, Ready: 135, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{
+		{"consumers fall behind with uneven traffic", Queue{Consumers: 1, Ready: 135, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{
 			one, "warning falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135." + consumers}},
-		{"catches up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{allOK}},
+		{"consumers catch up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{allOK}},
 		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minute(Step{Acked: 8})}, []string{allOK}},
-		{"a backlog that drifts", Queue{Consumers: 1, Ready: 1015, Steps: minute(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
+		{"nearly constant backlog", Queue{Consumers: 1, Ready: 1015, Steps: minute(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
 		{"stuck", Queue{Consumers: 1, Ready: 50, Unacked: 10, Trend: 1, Steps: holding}, []string{
 			one, "warning stuck_consumers: Consumers of q are stuck: they hold 10 messages and acknowledge none. Ready: 50." + consumers}},
 		{"stuck without a prefetch limit", Queue{Consumers: 1, Unacked: 70, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{
 			one, "warning stuck_consumers: Consumers of q are stuck: they hold 70 messages and acknowledge none. Ready: 0." + consumers}},
 		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, holding...)}, []string{allOK}},
 		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(holding[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
-		{"not stuck while it rejects", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
+		{"not stuck while consumers reject", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
 		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minute(Step{Unacked: 1})}, []string{allOK}},
 		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: holding[:3]}, []string{allOK}},
 		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minute(Step{})}, []string{
 			one, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
 		{"deep without a consumer", Queue{Ready: 1000}, []string{one, "warning no_consumer: Queue q has no consumer. Ready: 1000."}},
 		{"shallow without a consumer", Queue{Ready: 999}, []string{allOK}},
-		{"its consumer reconnects", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
+		{"reconnecting consumer", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
 		{"polled", Queue{Ready: 5000, Steps: append(minute(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
 		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
 		{"dead letters", Queue{DeadLetters: true, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
-		{"more dead letters", Queue{DeadLetters: true, Ready: 325, Trend: 1}, []string{
+		{"growing dead-letter queue", Queue{DeadLetters: true, Ready: 325, Trend: 1}, []string{
 			allOK, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more."}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -233,7 +233,7 @@ func (n *Node) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
 // SetMaintenance returns Err.
 func (n *Node) SetMaintenance(context.Context, string, bool) error { return n.Err }
 
-// CheckChange refuses one regular expression.
+// CheckChange rejects one fixed permission pattern, and accepts all other changes.
 func (n *Node) CheckChange(op meta.Op) error {
 	if p, ok := op.(meta.PermissionSet); ok && p.Read == "(" {
 		return mq.Errorf(mq.PreconditionFailed, "invalid regular expression")

@@ -28,10 +28,12 @@ type Messages interface {
 	Session(ctx context.Context, user mq.User, vhost string) (api.Client, error)
 	// MayRead returns an mq.Error if the user may not consume from a queue.
 	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
-	// DeadLetters counts the dead letters in those of the queues that the caller may read. Unless named is
-	// set, it only probes the queues that no dead-letter exchange reaches.
+	// DeadLetters counts the dead letters in the given queues, skipping queues that the caller may not read.
+	// Unless named is set, a queue to which no dead-letter exchange routes is only probed, not scanned in
+	// full.
 	DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error)
-	// RemoveMessage deletes a message. It reports false if a consumer holds the message, or if the message has left.
+	// RemoveMessage deletes a message. It reports false if a consumer holds the message, or if the message is
+	// no longer in the queue.
 	RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queue, position uint64) (bool, error)
 }
 
@@ -48,7 +50,8 @@ const (
 	// propertiesMax limits the encoded properties, so that clients accept the content header frame, which
 	// also holds the body size.
 	propertiesMax = wire.FrameMaxDefault - wire.FrameOverhead - 12
-	// removeTimeout is how long the removal of an edited message's original may take, after requestTimeout at most.
+	// removeTimeout limits the removal of the original after an edited copy was published. It is in addition
+	// to requestTimeout.
 	removeTimeout = 4 * time.Second
 )
 
@@ -178,14 +181,16 @@ type messageID struct {
 	position uint64
 }
 
-// resend publishes an edited copy of a message as the user, and deletes the original after the confirm. The two
-// steps are not atomic: a failure between them leaves both messages, and never neither.
+// resend publishes an edited copy of a message as the user, and deletes the original after the confirm. The
+// two steps are not atomic: a failure between them leaves both messages in their queues, but never loses the
+// message.
 func resend(q *request, x *meta.Queue) (any, error) {
 	var b resendBody
 	if err := q.decode(&b); err != nil {
 		return nil, err
 	}
-	// The claim precedes the read, so a repeated request finds either the claim or no original.
+	// Register the message in q.edits before reading it. A repeated request then either finds that entry, or
+	// finds that the original is gone.
 	position, _ := strconv.ParseUint(q.PathValue("position"), 10, 64) // q.message reports an invalid one
 	id := messageID{x.ID, position}
 	if _, inProgress := q.edits.LoadOrStore(id, true); inProgress && position > 0 {
@@ -205,7 +210,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 		return nil, badRequest("'exchange' and 'routing_key' are required, and have at most %d bytes", shortBytesMax)
 	case original.State == "unacknowledged" || original.State == "leaving":
 		return nil, badRequest("message %d is %s, so it cannot be replaced; try again when it is ready", original.Position, original.State)
-	case *b.Exchange == "" && q.view.Queue(x.VHost, *b.RoutingKey) == nil: // a CC key or a direct reply could still be confirmed
+	case *b.Exchange == "" && q.view.Queue(x.VHost, *b.RoutingKey) == nil: // otherwise a CC key or a direct reply could get the publish confirmed
 		return nil, badRequest("there is no queue '%s' in vhost '%s'; the original message is unchanged", *b.RoutingKey, x.VHost)
 	case *b.Exchange == "" && *b.RoutingKey == x.Name && dropsHead(x): // the queue would hold both messages for a moment
 		return nil, badRequest("queue '%s' has a length limit, so the edited message could displace its oldest message; send it to another queue", x.Name)
@@ -217,7 +222,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 	if err := q.sendToQueue(x.VHost, m); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.ctx), removeTimeout) // a client that leaves now must not cause a duplicate
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.ctx), removeTimeout) // the removal continues if the client disconnects, to avoid a duplicate
 	defer cancel()
 	switch removed, err := q.node.Messages.RemoveMessage(ctx, q.caller(), x, original.Position); {
 	case err != nil:
@@ -266,7 +271,7 @@ func (b *resendBody) apply(original mq.Content) (*mq.Publish, error) {
 	if len(p.Headers) > 0 {
 		p.Present |= format.HasHeaders
 	}
-	// With either header, a confirm does not prove that a queue has the message.
+	// With a delay or deduplication header, a confirm does not prove that a queue has the message.
 	if _, delayed := format.Delay(p.Headers); delayed {
 		return nil, badRequest("remove the header %s: a delayed exchange confirms a message before it is in a queue", format.DelayHeader)
 	}

@@ -32,7 +32,8 @@ type moveBody struct {
 	Messages *[]uint64 `json:"messages"`
 	Search   string    `json:"search"`
 	QueueID  string    `json:"queue_id"`
-	// An older node rejects this field as unknown, so it cannot move more than the selection.
+	// A node of an older version rejects this field as unknown, instead of ignoring it and moving all
+	// messages.
 	DeadLetters *api.DeadLetterSelection `json:"dead_letters"`
 
 	To *struct {
@@ -84,7 +85,7 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if order.Queue != "" && !q.visibility().Queue(x.VHost, order.Queue) { // whether or not it exists
+	if order.Queue != "" && !q.visibility().Queue(x.VHost, order.Queue) { // the response is the same whether or not the hidden queue exists
 		return nil, badRequest("there is no queue '%s' in vhost '%s' to move messages to", order.Queue, x.VHost)
 	}
 	id, err := q.node.Moves.BeginMove(q.ctx, q.caller(), x, order)
@@ -157,14 +158,14 @@ func listMoves(q *request) (any, error) {
 	return all, nil
 }
 
-// redactMove removes from another user's move what the operator may not see. It works on the texts,
-// which are all that older nodes send.
+// redactMove removes the details that the operator may not see from another user's move. It edits the
+// descriptive texts, because nodes of an older version send no structured fields.
 func redactMove(q *request, m *api.Move) {
 	if m.User == q.operator.Name || q.administers(m.VHost) {
 		return
 	}
 	m.User = ""
-	if strings.Contains(m.Reason, "'") { // it quotes a queue, a user, or a key or header of a message
+	if strings.Contains(m.Reason, "'") { // the reason quotes a queue, a user, or a message's key or header
 		m.Reason = "only administrators and the user who started the move can see the reason"
 	}
 	kind, name, _ := strings.Cut(m.To, " ")

@@ -46,7 +46,7 @@ func showOverview(q *request) (any, error) {
 	for i := range all {
 		web = append(web, contexts(&all[i])...)
 	}
-	for _, f := range slices.Backward(all) { // clients that keep one port per protocol use the last
+	for _, f := range slices.Backward(all) { // this node comes last, because clients that keep one port per protocol use the last entry
 		for _, l := range f.Listeners {
 			listeners = append(listeners, object{"node": f.Stats.Node, "protocol": l.Protocol, "ip_address": l.Address, "port": l.Port, "tls": l.TLS, "socket_opts": object{}})
 		}
@@ -70,7 +70,8 @@ func showOverview(q *request) (any, error) {
 	return objectResponse(q, q.trimOverview(addConfiguredLabels(o, q.node.Environment())))
 }
 
-// overviewScope is the object whose totals an overview has: the cluster, or the vhost that the query names.
+// overviewScope returns the object whose totals the overview shows: the cluster, or the vhost that the query
+// names.
 func (q *request) overviewScope() (api.ObjectRef, error) {
 	name := q.URL.Query().Get("vhost")
 	if name == "" {
@@ -130,8 +131,8 @@ func (q *request) countTopology(vhost string) (queues, exchanges int) {
 	return queues, exchanges
 }
 
-// clientsKnown reports whether the nodes that responded have all clients. A minority cannot distinguish
-// a stopped node from one that serves clients behind a network partition.
+// clientsKnown reports whether all clients are connected to the nodes that responded. That is unknown if only
+// a minority responded, because an unresponsive node may be serving clients behind a network partition.
 func clientsKnown(members []api.Member, responded int) bool {
 	alive := 0
 	for _, m := range members {

@@ -44,8 +44,8 @@ func parameterRoutes() []route {
 	}
 }
 
-// parametersOf lists the parameters of a component. Besides those of links, there are the limits
-// of vhosts and operator policies, which also have paths of their own.
+// parametersOf lists the parameters of a component. Parameters are link definitions, vhost limits and
+// operator policies. The last two also have routes of their own.
 func (q *request) parametersOf(vhosts []*meta.VHost, component string) (any, error) {
 	out := []object{}
 	for _, h := range vhosts {
@@ -102,7 +102,7 @@ func putLink(q *request, b *definitions.Object) (any, error) {
 	}
 	op, err := definitions.SetLink(q.node.Metadata, &q.operator.User, q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"), b.JSON("value"))
 	if refused, ok := errors.AsType[*mq.Error](err); ok && refused.Code == mq.AccessRefused {
-		err = errors.Join(badRequest("Validation failed\n\n%s\n", refused.Text), err) // RabbitMQ's status, and a refusal for the audit log
+		err = errors.Join(badRequest("Validation failed\n\n%s\n", refused.Text), err) // respond with RabbitMQ's status, and keep the refusal for the audit log
 	}
 	if err != nil {
 		return nil, err

@@ -231,8 +231,8 @@ func (q *request) queryLeaders(deadline time.Time, all []*meta.Queue, trends []a
 	wg.Wait()
 }
 
-// hasLeaderCounts reports whether t includes the counts from the queue's current leader. Other nodes know
-// only the history of their own leadership.
+// hasLeaderCounts reports whether t includes the counts from the queue's current leader. A former leader
+// reports only the history of the time in which it led the queue.
 func hasLeaderCounts(t api.Trends) bool {
 	_, ok := t["consumers"]
 	return ok
@@ -247,7 +247,8 @@ func (q *request) nodeNames() map[mq.NodeID]string {
 	return names
 }
 
-// rankQueues returns the sort key of a queue column, from the leaders if they know that column.
+// rankQueues returns the sort key of a queue column. The values come from the queues' leaders if the leaders
+// track that column.
 func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue) any {
 	if column == "leader" || column == "node" {
 		names := q.nodeNames()

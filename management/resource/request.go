@@ -45,12 +45,12 @@ type request struct {
 	// view and node are filtered for the operator; see applyVisibility.
 	view role.View
 	node Node
-	// allClients is for the routes that distinguish another user's client from a missing one, as RabbitMQ
-	// does.
+	// allClients is not filtered. It is for the routes that, as in RabbitMQ, respond differently to another
+	// user's client and to a missing one.
 	allClients command.Clients
 
 	reader bodyReader
-	edits  *sync.Map // the handler's
+	edits  *sync.Map // points to handler.edits
 }
 
 // created is the result of a PUT or POST that created an object.

@@ -114,7 +114,7 @@ func TestInvalidResendChangesNothing(t *testing.T) {
 	}
 }
 
-// An edit cannot be cancelled. With quadratic work, this one takes minutes.
+// Editing the headers cannot be cancelled, and with quadratic complexity this edit would take minutes.
 func TestResendManyHeadersWithinTimeout(t *testing.T) {
 	fields := make([]string, 140_000)
 	for i := range fields {

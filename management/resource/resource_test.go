@@ -354,7 +354,8 @@ func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
 	}
 }
 
-// JSON cannot hold such a name, so a backup would restore another object, without the messages.
+// JSON cannot represent a name that is not UTF-8, so a backup would restore the object under a different
+// name, without its messages.
 func TestNonUTF8NamesRejected(t *testing.T) {
 	n := newTestNode()
 	n.Apply(meta.UserPut{Name: "ann"})

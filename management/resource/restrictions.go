@@ -14,8 +14,8 @@ func IsProtected(v *meta.View, user string) bool {
 	return u != nil && slices.Contains(u.Tags, "protected")
 }
 
-// errRouteDisabled is the response of a route that the configuration has turned off. Tools match the first three
-// words of its reason.
+// errRouteDisabled returns the error of a route that the configuration has turned off. Tools match the first
+// three words of its reason.
 func errRouteDisabled(what string) error {
 	return &httpError{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
 }

@@ -32,7 +32,8 @@ type Node struct {
 	// Environment returns the effective configuration, and Restrictions the part that limits access over HTTP.
 	Environment  func() []api.Setting
 	Restrictions func() api.Restrictions
-	// Note adds an event to the audit trail. Refusals returns those of all nodes that respond, the latest first.
+	// Note adds an event to the audit trail. Refusals returns the denied logins and operations of all nodes
+	// that respond, the latest first.
 	Note     func(mq.Event)
 	Refusals func(context.Context) []api.Refusal
 }
@@ -52,8 +53,9 @@ const (
 	monitors                    // tag monitoring or administrator
 	administrator               // tag administrator
 
-	// vhostAdmins, combined with one of the last three, also admits the administrators of the path's vhost.
-	// If the path names no vhost, the response covers the vhosts that they administer.
+	// vhostAdmins is a flag for policymakers, monitors or administrator. It also admits the administrators of
+	// the vhost in the path. If the path names no vhost, the response covers the vhosts that the operator
+	// administers.
 	vhostAdmins access = 1 << 7
 )
 
@@ -130,8 +132,9 @@ func newRouter(all []route) router {
 
 func isParam(part string) bool { return strings.HasPrefix(part, "{") }
 
-// segmentMatches reports whether a segment of a request's path matches that of a route. Only exchange
-// parameters may be empty, for the default exchange: routes and nodes treat any other empty name as omitted.
+// segmentMatches reports whether a segment of a request's path matches a segment of a route. Only an exchange
+// parameter may be empty, which names the default exchange. Other parameters must not be empty, because
+// routes and nodes would treat the name as omitted.
 func segmentMatches(want, got string) bool {
 	if !isParam(want) {
 		return want == got

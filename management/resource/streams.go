@@ -72,7 +72,7 @@ func streamConnections(q *request) (any, error) {
 	})
 }
 
-// streamConnection returns the connection that the path names, if may authorizes the operator for it.
+// streamConnection returns the connection that the path names, if the function may returns true for it.
 func streamConnection(q *request, may func(*api.Connection) bool) (*api.Connection, error) {
 	found := q.allClients.Connections(q.ctx, q.PathValue("connection"))
 	switch {
@@ -84,8 +84,9 @@ func streamConnection(q *request, may func(*api.Connection) bool) (*api.Connecti
 	return &found[0], nil
 }
 
-// listStreamClients lists the stream protocol's publishers or subscriptions, within the vhost, the stream
-// or the connection that the path names. As for consumers, a monitor sees those of all queues.
+// listStreamClients lists the stream protocol's publishers or subscriptions, within the vhost, the stream or
+// the connection that the path names. A monitoring user sees the clients of all streams, as with the
+// consumers of queues.
 func listStreamClients(publishers bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		s, vhost, stream, connection := q.visibility(), q.PathValue("vhost"), q.PathValue("stream"), q.PathValue("connection")
@@ -166,7 +167,7 @@ func browseStream(q *request, x *meta.Queue) (any, error) {
 	return q.node.Streams.Browse(q.ctx, x, req)
 }
 
-// addStream replaces a queue's counts by those of its stream.
+// addStream replaces the counts in a stream's queue object with the counts of the stream.
 func addStream(o object, shares api.StreamShares) {
 	for _, name := range []string{"removals", "idle_since", "consumer_capacity", "consumer_utilisation"} {
 		delete(o, name)
@@ -181,7 +182,7 @@ func addStream(o object, shares api.StreamShares) {
 	for name, n := range shares.Counts() {
 		o[name] = n
 		if _, sampled := o[name+"_details"]; sampled {
-			o[name+"_details"] = object{"rate": 0.0} // the samples are those of the empty queue
+			o[name+"_details"] = object{"rate": 0.0} // the sampled history covers only queue lengths, which are 0 for a stream
 		}
 	}
 	readers := object{}
@@ -192,7 +193,7 @@ func addStream(o object, shares api.StreamShares) {
 	o["first_timestamp"], o["last_timestamp"] = stats.FirstMs, stats.LastMs
 }
 
-// rankWithStreams is History.Rank, with the counts of the streams among some queues.
+// rankWithStreams is like History.Rank, but also includes the counts of the streams in all.
 func rankWithStreams(q *request, column string, all []*meta.Queue) map[mq.QueueID]float64 {
 	values := q.node.History.Rank(q.ctx, column)
 	if values == nil {

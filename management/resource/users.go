@@ -104,8 +104,8 @@ func (q *request) userObject(u *meta.User) object {
 	return o
 }
 
-// putPassword changes a user's password. The old one stays valid for the time in keep_old, and otherwise ends
-// immediately.
+// putPassword changes a user's password. The old password stays valid for the time in keep_old. Without
+// keep_old it becomes invalid immediately.
 func putPassword(q *request, u *meta.User) (any, error) {
 	b, err := q.body()
 	if err != nil {
@@ -143,9 +143,9 @@ func putUser(q *request, b *definitions.Object) (any, error) {
 	return q.change(u, existing != nil)
 }
 
-// password returns the password to store for a user. A new user without a password must pass the validator.
-// Tools resend existing users with an unchanged password: it is then kept as stored, so an old password stays
-// valid.
+// password returns the password to store for a user. If a new user has no password, the validator must accept
+// the empty password. If the request repeats an existing user's password, as tools do, the stored hash is
+// kept, so that the user's old password stays valid.
 func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.Password, err error) {
 	switch {
 	case b.Has("password") && b.Has("password_hash"):

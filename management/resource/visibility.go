@@ -29,8 +29,8 @@ func (q *request) applyVisibility(node Node) {
 
 func (q *request) visibility() *role.Visibility { return q.view.Visibility }
 
-// canAccess reports whether the operator may view the contents of a vhost. The monitoring tag alone shows the
-// vhost and its clients, but none of its queues.
+// canAccess reports whether the operator may view the contents of a vhost. The monitoring tag alone lets the
+// operator see the vhost and its clients, but none of its queues.
 func (q *request) canAccess(vhost string) bool { return q.visibility().CanAccess(vhost) }
 
 func (q *request) administers(vhost string) bool { return q.visibility().Administers(vhost) }
@@ -52,7 +52,7 @@ func (q *request) allowedAsVHostAdmin(a access) bool {
 }
 
 // checkVHost rejects a request whose path names a missing or inaccessible vhost. Only an administrator, who
-// can access all, gets RabbitMQ's messages for a missing one.
+// can access every vhost, gets RabbitMQ's specific messages for a missing vhost.
 func (q *request) checkVHost(rt *route) error {
 	vhost := q.PathValue("vhost")
 	switch {
@@ -117,7 +117,7 @@ func (n visibleMoves) Moves(ctx context.Context) []api.Move {
 	return slices.DeleteFunc(n.Mover.Moves(ctx), n.hidesMove)
 }
 
-// Move also returns a move of which only the ID is known, because its node has stopped.
+// Move returns a visible move. It also returns a move whose node has stopped, for which only the ID is known.
 func (n visibleMoves) Move(ctx context.Context, id string) (api.Move, bool) {
 	m, known := n.Mover.Move(ctx, id)
 	if !known || m.VHost != "" && n.hidesMove(m) {
@@ -158,7 +158,8 @@ func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.
 	return all
 }
 
-// partsOf reports whether the operator sees only parts of a total, and returns them: whole vhosts, and single queues.
+// partsOf reports whether the operator may see only parts of the total t. If so, it returns those parts,
+// which are whole vhosts or single queues.
 func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial bool) {
 	switch {
 	case t.Kind == api.ObjectCluster:
@@ -179,8 +180,8 @@ func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial
 	return parts, true
 }
 
-// recount replaces a total's message counts by the sums of some parts. A restricted operator gets no traffic
-// bytes and no queue churn, which cannot be attributed to queues.
+// recount replaces the message counts in total with the sums of parts. For a restricted operator it also
+// omits traffic bytes and queue churn, because these cannot be attributed to the visible queues.
 func recount(total api.Trends, parts []api.Trends, restricted bool) api.Trends {
 	sum := api.Trends{"messages_ready": {}, "messages_unacknowledged": {}}
 	for name, v := range total {

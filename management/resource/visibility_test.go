@@ -14,8 +14,8 @@ import (
 	"warren/mq"
 )
 
-// newTenantNode returns a cluster with the vhosts / and other. ann administers the latter, and bob may use
-// only names that start with bob.
+// newTenantNode returns a cluster with the vhosts "/" and "other". The user ann administers "other", and the
+// user bob may use only names that start with "bob".
 func newTenantNode(t *testing.T) *managementtest.Node {
 	t.Helper()
 	n := newTestNode()
@@ -55,7 +55,7 @@ func TestVHostAdministratorScope(t *testing.T) {
 		{"POST", "/api/warren/policies/preview", `{"vhost":"/","name":"p","pattern":"","definition":{"max-length":5}}`, 401},
 		{"POST", "/api/warren/policies/preview", `{"vhost":"other","name":"p","pattern":"","definition":{"max-length":5}}`, 200},
 
-		{"DELETE", "/api/permissions/other/guest", "", 401}, // an administrator
+		{"DELETE", "/api/permissions/other/guest", "", 401}, // guest is an administrator
 		{"DELETE", "/api/topic-permissions/other/guest/amq.topic", "", 401},
 		{"PUT", "/api/operator-policies/other/p", `{"pattern":"^q","definition":{"max-length":5}}`, 401},
 		{"PUT", "/api/users/ann", `{"password":"x","tags":"administrator"}`, 401},
@@ -106,7 +106,7 @@ func TestVHostAdministratorClosesConnections(t *testing.T) {
 	}
 	doRequest(t, h, "DELETE", "/api/connections/1", "", 204)
 	doRequest(t, h, "DELETE", "/api/connections/2", "", 401)
-	doRequest(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's
+	doRequest(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's connection
 	doRequest(t, h, "DELETE", "/api/connections/username/bob", "", 204)
 	if !slices.Equal(n.closed, []string{"1", "1"}) {
 		t.Errorf("ann closed %v, want 1 alone", n.closed)
@@ -202,7 +202,7 @@ func TestExternalUserCannotQuerySameNameInternalUser(t *testing.T) {
 	doRequest(t, h, "GET", "/api/warren/access?vhost=other&name=q", "", 404)
 }
 
-// anyVHostRights is an outside backend that admits a user to every vhost.
+// anyVHostRights is an external backend that admits a user to every vhost.
 type anyVHostRights struct{ denyAll }
 
 func (anyVHostRights) Enter(string) error { return nil }

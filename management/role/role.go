@@ -1,5 +1,5 @@
-// Package role derives an operator's rights from the user's tags: RabbitMQ's four, and two narrower ones. It
-// also filters the metadata by those rights.
+// Package role derives an operator's rights from the user's tags: RabbitMQ's four management tags, and
+// Warren's tags administrator:VHOST and restricted-management. It also filters the metadata by those rights.
 package role
 
 import (
@@ -60,9 +60,9 @@ func CanAccessVHost(v *meta.View, u *mq.User, vhost string) bool {
 	return v.Permission(u.Name, vhost) != nil
 }
 
-// Administers reports whether a user is a global administrator or the administrator of this vhost. The latter
-// also needs permissions in the vhost. They are deleted with it, so the tag does not apply to a later vhost
-// of the same name.
+// Administers reports whether a user is a global administrator or the administrator of this vhost. A vhost's
+// administrator also needs permissions in the vhost. Permissions are deleted with their vhost, so the tag
+// does not apply to a later vhost of the same name.
 func Administers(v *meta.View, u *mq.User, vhost string) bool {
 	return u.Has("administrator") || u.Has(vhostAdminPrefix+vhost) && v.VHost(vhost) != nil && CanAccessVHost(v, u, vhost)
 }
@@ -75,8 +75,8 @@ func AdministersAny(v *meta.View, u *mq.User) bool {
 	})
 }
 
-// MayChange reports whether a vhost's administrator may change another user's permissions there. Only a
-// global administrator may change those of a global administrator.
+// MayChange reports whether a vhost's administrator may change another user's permissions in that vhost. Only
+// a global administrator may change the permissions of a global administrator.
 func MayChange(v *meta.View, u *mq.User, other string) bool {
 	o := v.User(other)
 	return u.Has("administrator") || o == nil || !slices.Contains(o.Tags, "administrator")

@@ -17,8 +17,8 @@ type View struct {
 	Visibility *Visibility
 }
 
-// unfiltered has the methods of a meta.View that name no queue, exchange or policy. Access to their results
-// is controlled by the tag that a request requires.
+// unfiltered has the methods of a meta.View that View exposes without filtering, because their results name
+// no queue, exchange or policy. Access to them is controlled by the tag that a request requires.
 type unfiltered interface {
 	ClusterName() (string, bool)
 	Level() int
@@ -38,7 +38,8 @@ type unfiltered interface {
 // FilteredView returns the metadata that the operator may see.
 func (s *Visibility) FilteredView() View { return View{s.View, s} }
 
-// Unfiltered returns the full metadata: for decisions, and for requests of roles that may see all of it.
+// Unfiltered returns the full metadata. It is for internal checks, and for requests whose role may see
+// everything.
 func (v View) Unfiltered() *meta.View { return v.Visibility.View }
 
 // VHost returns the named vhost, or nil.
@@ -143,8 +144,9 @@ func (v View) topicPermissionVisible(p *meta.TopicPermission) bool {
 	return v.Visibility.Administers(p.VHost)
 }
 
-// Audits returns the latest changes in the vhosts that the operator administers. A monitoring user gets those
-// in accessible vhosts, those of vhosts themselves and of their limits, and those outside of vhosts.
+// Audits returns the latest changes in the vhosts that the operator administers. A monitoring user gets the
+// changes in accessible vhosts, the changes to any vhost's own properties and limits, and the changes that
+// belong to no vhost.
 func (v View) Audits() []meta.Audit {
 	s, inTime := v.Visibility, v.Visibility.EventFilter()
 	return slices.DeleteFunc(v.Unfiltered().Audits(), func(a meta.Audit) bool {

@@ -95,7 +95,8 @@ func (s *Visibility) Client(user, vhost string) bool {
 	return s.Monitors() || s.User.Name == user || s.Administers(vhost)
 }
 
-// Links reports whether the operator sees the status of a vhost's links, which names their peers.
+// Links reports whether the operator sees the status of a vhost's links. The status reveals the links' remote
+// brokers.
 func (s *Visibility) Links(vhost string) bool {
 	return s.Administers(vhost) || (s.Monitors() || s.User.Has("policymaker")) && s.CanAccess(vhost)
 }
@@ -106,7 +107,8 @@ func (s *Visibility) Queue(vhost, name string) bool { return s.objectVisible(vho
 // Exchange reports whether the operator sees an exchange.
 func (s *Visibility) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
 
-// bindingVisible reports whether the operator sees both ends. The default exchange counts as seen.
+// bindingVisible reports whether the operator sees both the source and the destination of a binding. The
+// default exchange always counts as visible.
 func (s *Visibility) bindingVisible(b *meta.Binding) bool {
 	to := queue
 	if b.ToExchange {
@@ -115,9 +117,9 @@ func (s *Visibility) bindingVisible(b *meta.Binding) bool {
 	return s.objectVisible(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
 }
 
-// EventFilter returns a function that reports whether an event's time makes it visible in a vhost. Only a
-// global administrator sees the events of a deleted vhost in a later one of the same name. A deletion is
-// known for as long as its audit record is kept.
+// EventFilter returns a function that reports whether the operator may see an event that occurred in a vhost
+// at a given time. If the vhost was deleted and created again, only a global administrator sees the events
+// from before the deletion. A deletion is detected only as long as its audit record is kept.
 func (s *Visibility) EventFilter() func(vhost string, timeMs int64) bool {
 	deleted := map[string]int64{}
 	if !s.User.Has("administrator") {

@@ -79,7 +79,8 @@ func details(name string, t api.Trend, ranges *api.Ranges) object {
 	samples, sum := make([]object, 0, len(all)), 0.0
 	var change, ms int64
 	for i, s := range all {
-		// Both ends of a counter's gap are kept, because the rates of the neighbouring steps need them.
+		// Keep the samples at both ends of a counter's gap, because clients need them to compute the rates of
+		// the adjacent steps.
 		if s.gap == 0 || counter && (i == 0 && t.Doubt.Now == 0 || i > 0 && all[i-1].gap == 0) {
 			samples, sum = append(samples, object{"sample": s.value, "timestamp": s.ms}), sum+float64(s.value)
 		}
@@ -101,19 +102,19 @@ func details(name string, t api.Trend, ranges *api.Ranges) object {
 	return o
 }
 
-// sample is a value at a time. The gap of a counter applies to the step that ends then.
+// sample is a value at a point in time. For a counter, gap applies to the step that ends at that time.
 type sample struct {
 	value, ms int64
 	gap       api.Gap
 	current   bool
 }
 
-// samplesOf returns the samples of a statistic, the latest first. The current value comes first if the latest
-// sample can be older than a tick, or if there is none.
+// samplesOf returns the samples of a statistic, the latest first. The current value is added as the first
+// sample if the step is longer than a tick, or if there is no history.
 func samplesOf(name string, t api.Trend, ranges *api.Ranges) (all []sample) {
 	step, counter, past := ranges.Of(name).Step, !api.IsGauge(name), t.Past
 	for n := len(past) - 1; n >= 0 && t.Doubt.At(n) == api.NotSampled && (!counter || past[n] == 0); n-- {
-		past = past[:n] // older than the retention
+		past = past[:n] // drop samples older than the retention period
 	}
 	if len(past) == 0 || step > api.TickSeconds {
 		all = append(all, sample{t.Now, ranges.At.UnixMilli(), t.Doubt.Now, true})
@@ -130,7 +131,7 @@ func samplesOf(name string, t api.Trend, ranges *api.Ranges) (all []sample) {
 	}
 	if counter && len(past) > 0 {
 		all = append(all, sample{value: count, ms: ms})
-		for i := range all { // the steps may include the share of a lost node, which t.Now lacks
+		for i := range all { // shift the values so that none is negative: the steps may include counts of a lost node that t.Now lacks
 			all[i].value -= min(count, 0)
 		}
 	}
