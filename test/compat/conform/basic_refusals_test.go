@@ -18,16 +18,16 @@ type publishRefusal struct {
 
 func TestPublishIsRefused(t *testing.T) {
 	for _, f := range []publishRefusal{
-		{name: "to a missing exchange", source: "AMQP 0-9-1 §1.8.3.7.1", exchange: "conform-none", want: "channel 404 60.40 NOT_FOUND - no exchange 'conform-none' in vhost '/'"},
-		{name: "immediate", source: `RabbitMQ "Specification": immediate`, flags: immediate, want: "connection 540 60.40 NOT_IMPLEMENTED - immediate=true"},
-		{name: "with another user's ID", source: `RabbitMQ "Validated User-ID"`, p: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
-		{name: "with a non-numeric expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
-		{name: "with a negative expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "-1"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '-1': {value_negative,-1}"},
-		{name: "with an expiration with a unit", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "10s"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '10s': {leftover_string,\"s\"}"},
-		{name: "with a too large expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
-		{name: "with a non-array CC", source: `RabbitMQ "Sender-selected Distribution"`, feature: "CC and BCC",
+		{name: "missing exchange", source: "AMQP 0-9-1 §1.8.3.7.1", exchange: "conform-none", want: "channel 404 60.40 NOT_FOUND - no exchange 'conform-none' in vhost '/'"},
+		{name: "immediate flag", source: `RabbitMQ "Specification": immediate`, flags: immediate, want: "connection 540 60.40 NOT_IMPLEMENTED - immediate=true"},
+		{name: "user-id of another user", source: `RabbitMQ "Validated User-ID"`, p: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
+		{name: "non-numeric expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
+		{name: "negative expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "-1"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '-1': {value_negative,-1}"},
+		{name: "expiration with a unit", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "10s"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '10s': {leftover_string,\"s\"}"},
+		{name: "expiration too large", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
+		{name: "non-array CC header", source: `RabbitMQ "Sender-selected Distribution"`, feature: "CC and BCC",
 			exchange: "amq.direct", p: amqp.Publishing{Headers: amqp.Table{"CC": "q"}}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,\"CC\",longstr}"},
-		{name: "with reply-to but no reply consumer", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
+		{name: "direct reply-to without a reply consumer", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
 			exchange: "amq.direct", p: amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to"}, want: "channel 406 60.40 PRECONDITION_FAILED - fast reply consumer does not exist"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
@@ -61,32 +61,32 @@ func TestConsumeIsRefused(t *testing.T) {
 		}
 	}
 	testRefusals(t, []refusal{
-		{name: "with a duplicate tag", source: "AMQP 0-9-1 §1.8.3.3.2",
+		{name: "duplicate consumer tag", source: "AMQP 0-9-1 §1.8.3.3.2",
 			requests: twice(func(q string) payload { return basicConsume(q, "one", 0, nil) }), want: "connection 530 60.20 NOT_ALLOWED - attempt to reuse consumer tag 'one'"},
-		{name: "exclusive with an existing consumer", source: "AMQP 0-9-1 §1.8.3.3.5",
+		{name: "exclusive consumer on a queue in use", source: "AMQP 0-9-1 §1.8.3.3.5",
 			requests: twice(func(q string) payload { return basicConsume(q, "two", exclusiveConsume, nil) }), want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "with an existing exclusive consumer", source: "AMQP 0-9-1 §1.8.3.3.5", requests: func(c *fixture) []payload {
+		{name: "queue has an exclusive consumer", source: "AMQP 0-9-1 §1.8.3.3.5", requests: func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			c.openRaw().call(basicConsume(q, "one", exclusiveConsume, nil), 60, 21)
 			return []payload{basicConsume(q, "two", 0, nil)}
 		}, want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "with a string priority", source: `RabbitMQ "Consumer Priorities"`, requests: func(c *fixture) []payload {
+		{name: "string priority", source: `RabbitMQ "Consumer Priorities"`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", nil), "", 0, amqp.Table{"x-priority": "high"})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-priority' for queue 'conform-q-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "with a prefetch size", source: `RabbitMQ "Consumer Prefetch"`,
+		{name: "non-zero prefetch size", source: `RabbitMQ "Consumer Prefetch"`,
 			requests: withUniqueName(func(string) payload { return basicQos(1, 0, false) }), want: "connection 540 60.10 NOT_IMPLEMENTED - prefetch_size!=0 (1)"},
-		{name: "for replies with acks", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
+		{name: "direct reply-to consumer with manual acks", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
 			requests: withUniqueName(func(string) payload { return basicConsume("amq.rabbitmq.reply-to", "", 0, nil) }), want: "channel 406 60.20 PRECONDITION_FAILED - reply consumer cannot acknowledge"},
-		{name: "exclusively from a queue with a single active consumer", source: `RabbitMQ "Consumers": single active consumer`, requests: func(c *fixture) []payload {
+		{name: "exclusive consumer on a single-active-consumer queue", source: `RabbitMQ "Consumers": single active consumer`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-single-active-consumer": true}), "", exclusiveConsume, nil)}
 		}, want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
-		{name: "with a string timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
+		{name: "string timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-queue-type": "quorum"}), "", 0, amqp.Table{"x-consumer-timeout": "soon"})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-q-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "with a negative timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
+		{name: "negative timeout", source: `RabbitMQ "Consumers": timeout`, requests: func(c *fixture) []payload {
 			return []payload{basicConsume(c.queue("q", amqp.Table{"x-queue-type": "quorum"}), "", 0, amqp.Table{"x-consumer-timeout": -1})}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-q-ID' in vhost '/': {value_negative,-1}"},
-		{name: "for replies twice", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to", requests: func(*fixture) []payload {
+		{name: "second direct reply-to consumer", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to", requests: func(*fixture) []payload {
 			return []payload{basicConsume("amq.rabbitmq.reply-to", "", noAck, nil), basicConsume("amq.rabbitmq.reply-to", "", noAck, nil)}
 		}, want: "channel 406 60.20 PRECONDITION_FAILED - reply consumer already set"},
 	})
@@ -94,7 +94,7 @@ func TestConsumeIsRefused(t *testing.T) {
 
 func TestGetIsRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "from a quorum queue with a single active consumer", source: `RabbitMQ "Consumers"`, requests: func(c *fixture) []payload {
+		{name: "quorum queue with a single active consumer", source: `RabbitMQ "Consumers"`, requests: func(c *fixture) []payload {
 			q := c.queue("q", amqp.Table{"x-single-active-consumer": true, "x-queue-type": "quorum"})
 			return []payload{basicGet(q, true)}
 		}, want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain access to locked queue 'conform-q-ID' in vhost '/'. basic.get operations are not supported by <<\"quorum\">> queues with single active consumer",

@@ -105,9 +105,9 @@ func TestAlternateExchangeReceivesUnroutable(t *testing.T) {
 	l := c.channel()
 	l.sendBodies(x, "k", "routed")
 	l.sendBodies(x, "other", "lost")
-	equal(t, "routed", string(l.take(q).Body), "routed")
+	equal(t, "routed message", string(l.take(q).Body), "routed")
 	d := l.take(rest)
-	equal(t, "the rest", string(d.Body), "lost")
+	equal(t, "next message", string(d.Body), "lost")
 	equal(t, "exchange", d.Exchange, x)
 	l.wantEmpty(rest)
 }
@@ -129,7 +129,7 @@ func TestAlternateExchangeCycle(t *testing.T) {
 	y := c.exchange("y", "direct", alternate(x))
 	r := c.openRaw()
 	r.publish(y, "k", mandatory, textMessage("m"))
-	equal(t, "returned with", string(r.want(60, 50).rest[:2]), "\x01\x38")
+	equal(t, "reply code of the return", string(r.want(60, 50).rest[:2]), "\x01\x38")
 }
 
 func TestAlternateExchangeMissing(t *testing.T) {

@@ -191,9 +191,9 @@ func TestConsumerPriorities(t *testing.T) {
 
 func TestSingleActiveConsumerFailover(t *testing.T) {
 	for name, end := range map[string]func(l *testChannel) error{
-		"by cancel":           func(l *testChannel) error { return l.Cancel("first", false) },
-		"with its channel":    func(l *testChannel) error { return l.Close() },
-		"with its connection": nil,
+		"consumer cancelled": func(l *testChannel) error { return l.Cancel("first", false) },
+		"channel closed":     func(l *testChannel) error { return l.Close() },
+		"connection closed":  nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFixture(t, `RabbitMQ "Consumers": single active consumer`)
@@ -330,8 +330,8 @@ func TestGetReportsMessageCount(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3")
-	equal(t, "left", l.take(q).MessageCount, 2)
-	equal(t, "left", l.take(q).MessageCount, 1)
+	equal(t, "remaining messages", l.take(q).MessageCount, 2)
+	equal(t, "remaining messages", l.take(q).MessageCount, 1)
 }
 
 func TestGetFromEmptyQueue(t *testing.T) {

@@ -57,10 +57,10 @@ func TestDeadLetters(t *testing.T) {
 		args         amqp.Table
 		trigger      func(c *fixture, q string)
 	}{
-		{"of reject", "rejected", nil, reject},
-		{"of nack", "rejected", nil, func(c *fixture, q string) { c.must(c.channel().fetch(q, false).Nack(false, false)) }},
-		{"of a queue's TTL", "expired", amqp.Table{"x-message-ttl": 50}, func(*fixture, string) {}},
-		{"of a length limit", "maxlen", amqp.Table{"x-max-length": 1}, func(c *fixture, q string) { c.channel().sendBodies("", q, "next") }},
+		{"basic.reject", "rejected", nil, reject},
+		{"basic.nack", "rejected", nil, func(c *fixture, q string) { c.must(c.channel().fetch(q, false).Nack(false, false)) }},
+		{"queue TTL", "expired", amqp.Table{"x-message-ttl": 50}, func(*fixture, string) {}},
+		{"length limit", "maxlen", amqp.Table{"x-max-length": 1}, func(c *fixture, q string) { c.channel().sendBodies("", q, "next") }},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			c := newFixture(t, dlxSource)
@@ -79,7 +79,7 @@ func TestDeadLetters(t *testing.T) {
 			equal(t, "exchange", d.Exchange, "")
 			equal(t, "routing key", d.RoutingKey, dead)
 			wantRedelivered := false
-			if f.name == "of reject" {
+			if f.name == "basic.reject" {
 				wantRedelivered = differs(t, true, false, "the dead-letter queue has not delivered it before")
 			}
 			equal(t, "redelivered", d.Redelivered, wantRedelivered)
@@ -210,7 +210,7 @@ func TestDeadLetterToMissingExchangeDropped(t *testing.T) {
 	l := c.channel()
 	l.sendBodies("", q, "1", "2")
 	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "the next", string(l.take(q).Body), "2")
+	equal(t, "next message", string(l.take(q).Body), "2")
 	l.wantEmpty(q)
 }
 
@@ -270,7 +270,7 @@ func TestDeadLetterOrder(t *testing.T) {
 		want = append(want, fmt.Sprint(i))
 	}
 	l.sendBodies("", q, want...)
-	equal(t, "order", fmt.Sprint(c.channel().takeBodies(dead, 20)), fmt.Sprint(want))
+	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(dead, 20)), fmt.Sprint(want))
 }
 
 func TestDeadLettersKeepCCButNotBCC(t *testing.T) {

@@ -13,39 +13,39 @@ func TestExchangeDeclareIsRefused(t *testing.T) {
 		}
 	}
 	testRefusals(t, []refusal{
-		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.6.2.1.3",
+		{name: "reserved name prefix", source: "AMQP 0-9-1 §1.6.2.1.3",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("amq.mine", "direct", durable, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - exchange name 'amq.mine' contains reserved prefix 'amq.*'"},
-		{name: "of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
+		{name: "default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("", "direct", durable, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "passively of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
+		{name: "passive declare of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("", "direct", passive, nil) }), want: "channel 403 40.10 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "passively if missing", source: "AMQP 0-9-1 §1.6.2.1.5",
+		{name: "passive declare of a missing exchange", source: "AMQP 0-9-1 §1.6.2.1.5",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "direct", passive, nil) }), want: "channel 404 40.10 NOT_FOUND - no exchange 'conform-x-ID' in vhost '/'"},
-		{name: "of an unknown type", source: "AMQP 0-9-1 §1.6.2.1.4",
+		{name: "unknown type", source: "AMQP 0-9-1 §1.6.2.1.4",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "x-magic", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - unknown exchange type 'x-magic'"},
-		{name: "with an empty type", source: "AMQP 0-9-1 §1.6.2.1.4",
+		{name: "empty type", source: "AMQP 0-9-1 §1.6.2.1.4",
 			requests: withUniqueName(func(x string) payload { return exchangeDeclare(x, "", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - invalid exchange type ''"},
-		{name: "again as another type", source: "AMQP 0-9-1 §1.6.2.1.4", requests: redeclare("fanout", durable, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'conform-x-ID' in vhost '/': received 'fanout' but current is 'direct'"},
-		{name: "again as transient", source: "AMQP 0-9-1 §1.6.2.1.6", requests: redeclare("direct", 0, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'durable' for exchange 'conform-x-ID' in vhost '/': received 'false' but current is 'true'"},
-		{name: "again as auto-delete", source: `RabbitMQ "Exchanges"`, requests: redeclare("direct", durable|exchangeAutoDelete, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'auto_delete' for exchange 'conform-x-ID' in vhost '/': received 'true' but current is 'false'"},
-		{name: "again as internal", source: `RabbitMQ "Exchanges"`, requests: redeclare("direct", durable|exchangeInternal, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'internal' for exchange 'conform-x-ID' in vhost '/': received 'true' but current is 'false'"},
-		{name: "again with an alternate exchange", source: `RabbitMQ "Alternate Exchanges"`,
+		{name: "redeclare as another type", source: "AMQP 0-9-1 §1.6.2.1.4", requests: redeclare("fanout", durable, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'conform-x-ID' in vhost '/': received 'fanout' but current is 'direct'"},
+		{name: "redeclare as transient", source: "AMQP 0-9-1 §1.6.2.1.6", requests: redeclare("direct", 0, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'durable' for exchange 'conform-x-ID' in vhost '/': received 'false' but current is 'true'"},
+		{name: "redeclare as auto-delete", source: `RabbitMQ "Exchanges"`, requests: redeclare("direct", durable|exchangeAutoDelete, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'auto_delete' for exchange 'conform-x-ID' in vhost '/': received 'true' but current is 'false'"},
+		{name: "redeclare as internal", source: `RabbitMQ "Exchanges"`, requests: redeclare("direct", durable|exchangeInternal, nil), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'internal' for exchange 'conform-x-ID' in vhost '/': received 'true' but current is 'false'"},
+		{name: "redeclare with an alternate exchange", source: `RabbitMQ "Alternate Exchanges"`,
 			requests: redeclare("direct", durable, amqp.Table{"alternate-exchange": "other"}), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'alternate-exchange' for exchange 'conform-x-ID' in vhost '/': received the value 'other' of type 'longstr' but current is none"},
-		{name: "of a predeclared one as another type", source: "AMQP 0-9-1 §3.1.3.1",
+		{name: "redeclare a predeclared exchange as another type", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDeclare("amq.direct", "fanout", durable, nil) }), want: "channel 406 40.10 PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'amq.direct' in vhost '/': received 'fanout' but current is 'direct'"},
-		{name: "with a numeric alternate exchange", source: `RabbitMQ "Alternate Exchanges"`,
+		{name: "numeric alternate-exchange", source: `RabbitMQ "Alternate Exchanges"`,
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "direct", durable, amqp.Table{"alternate-exchange": 1})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - invalid type 'signedint' for arg 'alternate-exchange' in exchange 'conform-x-ID' in vhost '/'"},
-		{name: "with a string history length", source: `RabbitMQ "Recent History Exchange"`, feature: "x-recent-history",
+		{name: "string x-recent-history-length", source: `RabbitMQ "Recent History Exchange"`, feature: "x-recent-history",
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "x-recent-history", durable, amqp.Table{"x-recent-history-length": "many"})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - Invalid argument <<\"many\">>, 'x-recent-history-length' must be a positive integer"},
-		{name: "with a hash of header and property", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash",
+		{name: "both hash-header and hash-property", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash",
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "x-consistent-hash", durable, amqp.Table{"hash-header": "h", "hash-property": "message_id"})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - hash-header and hash-property are mutually exclusive"},
-		{name: "with a hash of an unknown property", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash",
+		{name: "unknown hash-property", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash",
 			requests: withUniqueName(func(x string) payload {
 				return exchangeDeclare(x, "x-consistent-hash", durable, amqp.Table{"hash-property": "weather"})
 			}), want: "channel 406 40.10 PRECONDITION_FAILED - Unsupported property: weather"},
@@ -54,18 +54,18 @@ func TestExchangeDeclareIsRefused(t *testing.T) {
 
 func TestExchangeDeleteIsRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "of a predeclared one", source: "AMQP 0-9-1 §3.1.3.1",
+		{name: "predeclared exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDelete("amq.direct", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - deletion of system exchange 'amq.direct' in vhost '/' not allowed"},
-		{name: "of the default exchange", source: "AMQP 0-9-1 §3.1.3.1",
+		{name: "default exchange", source: "AMQP 0-9-1 §3.1.3.1",
 			requests: withUniqueName(func(string) payload { return exchangeDelete("", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.6.2.3",
+		{name: "reserved name prefix", source: "AMQP 0-9-1 §1.6.2.3",
 			requests: withUniqueName(func(string) payload { return exchangeDelete("amq.none", 0) }), want: "channel 403 40.20 ACCESS_REFUSED - deletion of system exchange 'amq.none' in vhost '/' not allowed"},
-		{name: "if-unused with a binding", source: "AMQP 0-9-1 §1.6.2.3.2", requests: func(c *fixture) []payload {
+		{name: "if-unused with a bound queue", source: "AMQP 0-9-1 §1.6.2.3.2", requests: func(c *fixture) []payload {
 			x := c.exchange("x", "direct", nil)
 			c.boundQueue("q", x, "k", nil)
 			return []payload{exchangeDelete(x, ifUnused)}
 		}, want: "channel 406 40.20 PRECONDITION_FAILED - exchange 'conform-x-ID' in vhost '/' in use"},
-		{name: "if-unused with an exchange bound to it", source: "AMQP 0-9-1 §1.6.2.3.2", requests: func(c *fixture) []payload {
+		{name: "if-unused with a bound exchange", source: "AMQP 0-9-1 §1.6.2.3.2", requests: func(c *fixture) []payload {
 			x, y := c.exchange("x", "direct", nil), c.exchange("y", "direct", nil)
 			return []payload{exchangeBind(y, x, "k"), exchangeDelete(x, ifUnused)}
 		}, want: "channel 406 40.20 PRECONDITION_FAILED - exchange 'conform-x-ID' in vhost '/' in use"},
@@ -84,13 +84,13 @@ func TestExchangeBindIsRefused(t *testing.T) {
 		{name: "missing source and destination", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind(c.name("none"), c.name("nor"), "k")}
 		}, want: "channel 404 40.30 NOT_FOUND - no exchange 'conform-nor-ID' in vhost '/'"},
-		{name: "from the default exchange", source: source, requests: func(c *fixture) []payload {
+		{name: "default exchange as source", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind(c.exchange("x", "direct", nil), "", "k")}
 		}, want: "channel 403 40.30 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "to the default exchange", source: source, requests: func(c *fixture) []payload {
+		{name: "default exchange as destination", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeBind("", c.exchange("x", "direct", nil), "k")}
 		}, want: "channel 403 40.30 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "unbound from the default exchange", source: source, requests: func(c *fixture) []payload {
+		{name: "unbind from the default exchange", source: source, requests: func(c *fixture) []payload {
 			return []payload{exchangeUnbind(c.exchange("x", "direct", nil), "", "k")}
 		}, want: "channel 403 40.40 ACCESS_REFUSED - operation not permitted on the default exchange"},
 	})

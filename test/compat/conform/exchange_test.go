@@ -109,7 +109,7 @@ func TestDirectExchangeRouting(t *testing.T) {
 	for _, key := range []string{"a", "a.b", "a.*", "#", "A.B", "a.b.c"} {
 		l.sendBodies(x, key, key)
 	}
-	equal(t, "routed", string(l.take(q).Body), "a.b")
+	equal(t, "routed message", string(l.take(q).Body), "a.b")
 	l.wantEmpty(q)
 }
 
@@ -119,8 +119,8 @@ func TestFanoutExchangeRouting(t *testing.T) {
 	a, b := c.boundQueue("a", x, "one", nil), c.boundQueue("b", x, "two", nil)
 	l := c.channel()
 	l.sendBodies(x, "three", "m")
-	equal(t, "in a", string(l.take(a).Body), "m")
-	equal(t, "in b", string(l.take(b).Body), "m")
+	equal(t, "message in queue a", string(l.take(a).Body), "m")
+	equal(t, "message in queue b", string(l.take(b).Body), "m")
 }
 
 func TestMultipleBindingsDeliverOnce(t *testing.T) {
@@ -153,7 +153,7 @@ func TestBindingsDistinguishedByArguments(t *testing.T) {
 	l := c.channel()
 	c.must(l.QueueUnbind(q, "k", x, amqp.Table{"n": 1}))
 	l.sendBodies(x, "k", "m")
-	equal(t, "still routed", string(l.take(q).Body), "m")
+	equal(t, "routed after unbind", string(l.take(q).Body), "m")
 }
 
 func TestUnbindMissingBinding(t *testing.T) {
@@ -187,7 +187,7 @@ func TestTopicPatterns(t *testing.T) {
 			for _, key := range append(strings.Fields(f.no), strings.Fields(f.yes)...) {
 				l.sendBodies(x, strings.TrimSuffix(key, "-"), key)
 			}
-			equal(t, "routed", fmt.Sprint(l.takeBodies(q, len(strings.Fields(f.yes)))), fmt.Sprint(strings.Fields(f.yes)))
+			equal(t, "routed message", fmt.Sprint(l.takeBodies(q, len(strings.Fields(f.yes)))), fmt.Sprint(strings.Fields(f.yes)))
 			l.wantEmpty(q)
 		})
 	}
@@ -232,7 +232,7 @@ func TestHeadersMatch(t *testing.T) {
 			}
 			send("no ", f.no)
 			want := send("yes ", f.yes)
-			equal(t, "routed", fmt.Sprint(l.takeBodies(q, len(want))), fmt.Sprint(want))
+			equal(t, "routed message", fmt.Sprint(l.takeBodies(q, len(want))), fmt.Sprint(want))
 			l.wantEmpty(q)
 		})
 	}
@@ -248,7 +248,7 @@ func TestHeadersMatchIgnoresIntegerWidth(t *testing.T) {
 			p := textMessage("m")
 			p.Headers = amqp.Table{"a": header}
 			l.send(x, "", p)
-			equal(t, "routed", string(l.take(q).Body), "m")
+			equal(t, "routed message", string(l.take(q).Body), "m")
 		})
 	}
 }

@@ -20,7 +20,7 @@ func TestConsistentHashByRoutingKey(t *testing.T) {
 		}
 	}
 	na, nb := l.depth(a), l.depth(b)
-	equal(t, "in both", na+nb, keys*times)
+	equal(t, "messages in both queues", na+nb, keys*times)
 	if na == 0 || nb == 0 || na%times != 0 {
 		t.Errorf("%d in one queue and %d in the other", na, nb)
 	}
@@ -29,7 +29,7 @@ func TestConsistentHashByRoutingKey(t *testing.T) {
 		inA[body]++
 	}
 	for body, n := range inA {
-		equal(t, "times of "+body, n, times)
+		equal(t, "count of "+body, n, times)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestRandomExchangeRoutesToOneQueue(t *testing.T) {
 				l.sendBodies(x, fmt.Sprint(i), "m")
 			}
 			na, nb := l.depth(a), l.depth(b)
-			equal(t, "in both", na+nb, 60)
+			equal(t, "messages in both queues", na+nb, 60)
 			if na == 0 || nb == 0 {
 				t.Errorf("%d in one queue and %d in the other", na, nb)
 			}
@@ -105,7 +105,7 @@ func TestRecentHistoryReplaysOnBind(t *testing.T) {
 	slices.Sort(got)
 	equal(t, "history", fmt.Sprint(got), "[2 3]")
 	l.sendBodies(x, "", "4")
-	equal(t, "and after", string(l.take(q).Body), "4")
+	equal(t, "message after the history", string(l.take(q).Body), "4")
 }
 
 func TestRecentHistoryNoStoreHeader(t *testing.T) {

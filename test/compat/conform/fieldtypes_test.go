@@ -105,7 +105,8 @@ func TestIntegerArgumentTypes(t *testing.T) {
 	}
 }
 
-// headerMatches reports whether a headers exchange matches the value sent with the value bound.
+// headerMatches reports whether a headers exchange routes a message with the header value sent to a binding
+// with the value bound.
 func (c *fixture) headerMatches(bound, sent any) bool {
 	c.Helper()
 	x := c.exchange("x", "headers", nil)

@@ -31,7 +31,7 @@ func TestUnknownProtocolHeader(t *testing.T) {
 			if !strings.HasPrefix(header, "AMQP\x00") {
 				want = differs(t, "AMQP\x03\x01\x00\x00", want, "there is no AMQP 1.0")
 			}
-			equal(t, "answer", fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
+			equal(t, "response", fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
 			r.wantSocketClosed()
 		})
 	}
@@ -99,11 +99,11 @@ func TestConnectionTuneDefaults(t *testing.T) {
 func TestLoginsAreRefused(t *testing.T) {
 	const refused = "connection 403 0.0 ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. For details see the broker logfile."
 	for _, f := range []struct{ name, mechanism, response, want, warren string }{
-		{"with a wrong password", "PLAIN", "\x00guest\x00wrong", refused, refused},
-		{"of an unknown user", "PLAIN", "\x00nobody\x00guest", refused, refused},
-		{"with an empty password", "PLAIN", "\x00guest\x00", refused, refused},
-		{"with an unknown mechanism", "SCRAM", "", socketClosed, "connection 503 0.0 COMMAND_INVALID - unknown authentication mechanism 'SCRAM'"},
-		{"with a malformed response", "PLAIN", "guest", socketClosed, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
+		{"wrong password", "PLAIN", "\x00guest\x00wrong", refused, refused},
+		{"unknown user", "PLAIN", "\x00nobody\x00guest", refused, refused},
+		{"empty password", "PLAIN", "\x00guest\x00", refused, refused},
+		{"unknown mechanism", "SCRAM", "", socketClosed, "connection 503 0.0 COMMAND_INVALID - unknown authentication mechanism 'SCRAM'"},
+		{"malformed response", "PLAIN", "guest", socketClosed, "connection 502 0.0 SYNTAX_ERROR - invalid PLAIN response"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
@@ -121,7 +121,7 @@ func TestLoginFailureWithoutCapabilityClosesSocket(t *testing.T) {
 	r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", "\x00guest\x00wrong", amqp.Table{}))
-	equal(t, "answer", r.readRefusal(), "the socket is closed without a word")
+	equal(t, "response", r.readRefusal(), "the socket is closed without a word")
 }
 
 func TestAMQPLAINLogin(t *testing.T) {

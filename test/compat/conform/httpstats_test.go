@@ -27,7 +27,8 @@ func samplesOf(t *testing.T, response, field string) (all []float64) {
 	return all
 }
 
-// After publishes through all three nodes, every node must report samples that cover all of them.
+// After messages are published through all three nodes, each node must report samples that count the messages
+// of all three.
 func TestHTTPStatsAggregateAllNodes(t *testing.T) {
 	if !onWarren() || os.Getenv(harness.BinaryEnv) == "" {
 		t.Skip("needs to start its own Warren cluster")

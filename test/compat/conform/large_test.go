@@ -9,7 +9,8 @@ import (
 )
 
 // largeBytes spans many frames but is below the default message size limit. It is slightly less than the 8
-// MiB of unread replies that Warren buffers, so a small reply fits behind it.
+// MiB of unread direct replies that Warren buffers, so a small reply still fits in the buffer after a large
+// one.
 const largeBytes = 8<<20 - 12345
 
 // largeBody returns a random body.
@@ -40,7 +41,7 @@ func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 		from.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
 		got := l.fetch(q, false)
 		c.wantBody("got", got, body)
-		equal(t, "the rest", l.takeBodies(q, 1)[0], "behind it")
+		equal(t, "next message", l.takeBodies(q, 1)[0], "behind it")
 		c.must(got.Nack(false, true))
 		ds := l.prefetch(1).consume(q, "", false, nil)
 		again := next(t, ds)

@@ -54,7 +54,7 @@ func TestEmptyBindingKeyWithNamedQueue(t *testing.T) {
 	l := c.channel()
 	l.sendBodies(x, q, "by the queue's name")
 	l.sendBodies(x, "", "by the empty key")
-	equal(t, "got", string(l.take(q).Body), "by the empty key")
+	equal(t, "body", string(l.take(q).Body), "by the empty key")
 	l.wantEmpty(q)
 }
 

@@ -114,7 +114,7 @@ func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
 	l.send("", q, expiringMessage("short", "50"))
 	l.send("", marker, expiringMessage("m", "300"))
 	c.awaitEmpty(marker)
-	equal(t, "counted", l.depth(q), 2)
+	equal(t, "queue depth", l.depth(q), 2)
 	equal(t, "first", string(l.take(q).Body), "forever")
 	c.awaitEmpty(q)
 }
@@ -132,7 +132,7 @@ func TestMaxLengthDropsHead(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 2})
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3", "4")
-	equal(t, "left", fmt.Sprint(l.takeBodies(q, 2)), "[3 4]")
+	equal(t, "remaining messages", fmt.Sprint(l.takeBodies(q, 2)), "[3 4]")
 	l.wantEmpty(q)
 }
 
@@ -143,7 +143,7 @@ func TestMaxLengthBytesCountsOnlyBodies(t *testing.T) {
 	p := textMessage(strings.Repeat("a", 10))
 	p.Headers = amqp.Table{"long": strings.Repeat("x", 100)}
 	l.send("", q, p, p)
-	equal(t, "both fit", l.depth(q), 2)
+	equal(t, "depth within the limit", l.depth(q), 2)
 	l.sendBodies("", q, "b")
 	equal(t, "depth after overflow", l.depth(q), 2)
 }
@@ -153,7 +153,7 @@ func TestMaxLengthAndBytesBothApply(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 10, "x-max-length-bytes": 5})
 	l := c.channel()
 	l.sendBodies("", q, "aaa", "bbb")
-	equal(t, "left", l.depth(q), 1)
+	equal(t, "remaining messages", l.depth(q), 1)
 }
 
 func TestZeroMaxLengthDropsAll(t *testing.T) {
@@ -191,7 +191,7 @@ func TestMaxLengthEnforcedOnRequeue(t *testing.T) {
 	l.sendBodies("", q, "2")
 	c.must(d.Nack(false, true))
 	c.await("one message", func() bool { return l.depth(q) == 1 })
-	equal(t, "left", string(l.take(q).Body), "2")
+	equal(t, "remaining messages", string(l.take(q).Body), "2")
 }
 
 func TestMaxLengthDeadLettersDropped(t *testing.T) {
@@ -211,7 +211,7 @@ func TestRejectPublish(t *testing.T) {
 	l := c.channel()
 	equal(t, "first", l.trySend("", q, textMessage("1")), true)
 	equal(t, "second", l.trySend("", q, textMessage("2")), false)
-	equal(t, "left", string(l.take(q).Body), "1")
+	equal(t, "remaining messages", string(l.take(q).Body), "1")
 	equal(t, "third", l.trySend("", q, textMessage("3")), true)
 }
 
@@ -234,7 +234,7 @@ func TestRejectPublishWithOneFullQueue(t *testing.T) {
 	unlimited := c.boundQueue("roomy", x, "", nil)
 	l := c.channel()
 	equal(t, "confirmed", l.trySend(x, "", textMessage("2")), false)
-	equal(t, "in the other", string(l.take(unlimited).Body), "2")
+	equal(t, "message in the other queue", string(l.take(unlimited).Body), "2")
 }
 
 func TestRejectPublishDLX(t *testing.T) {
@@ -246,7 +246,7 @@ func TestRejectPublishDLX(t *testing.T) {
 	equal(t, "first", l.trySend("", q, textMessage("1")), true)
 	equal(t, "second", l.trySend("", q, textMessage("2")), false)
 	d := l.take(dead)
-	equal(t, "dead", string(d.Body), "2")
+	equal(t, "dead letter", string(d.Body), "2")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
 
@@ -264,22 +264,22 @@ func deliveryOrder(c *fixture, queue string, priorities ...uint8) string {
 
 func TestPriorityOrder(t *testing.T) {
 	c := newFixture(t, prioritySource, "x-max-priority")
-	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 0, 1, 5, 3), "[2 3 1 0]")
+	equal(t, "delivery order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 0, 1, 5, 3), "[2 3 1 0]")
 }
 
 func TestEqualPrioritiesAreFIFO(t *testing.T) {
 	c := newFixture(t, prioritySource, "x-max-priority")
-	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 1, 2, 1, 2), "[1 3 0 2]")
+	equal(t, "delivery order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 5}), 1, 2, 1, 2), "[1 3 0 2]")
 }
 
 func TestPriorityCappedAtMaximum(t *testing.T) {
 	c := newFixture(t, prioritySource, "x-max-priority")
-	equal(t, "order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 2}), 2, 9, 2), "[0 1 2]")
+	equal(t, "delivery order", deliveryOrder(c, c.queue("q", amqp.Table{"x-max-priority": 2}), 2, 9, 2), "[0 1 2]")
 }
 
 func TestPriorityIgnoredWithoutMaxPriority(t *testing.T) {
 	c := newFixture(t, prioritySource)
-	equal(t, "order", deliveryOrder(c, c.queue("q", nil), 0, 9, 5), "[0 1 2]")
+	equal(t, "delivery order", deliveryOrder(c, c.queue("q", nil), 0, 9, 5), "[0 1 2]")
 }
 
 func TestRequeueKeepsPriority(t *testing.T) {
@@ -291,7 +291,7 @@ func TestRequeueKeepsPriority(t *testing.T) {
 	l.sendBodies("", q, "low")
 	l.send("", q, high)
 	c.must(l.fetch(q, false).Nack(false, true))
-	equal(t, "order", fmt.Sprint(l.takeBodies(q, 2)), "[high low]")
+	equal(t, "delivery order", fmt.Sprint(l.takeBodies(q, 2)), "[high low]")
 }
 
 func TestMaxLengthDropsHighestPriority(t *testing.T) {
@@ -302,5 +302,5 @@ func TestMaxLengthDropsHighestPriority(t *testing.T) {
 	high.Priority = 5
 	l.send("", q, high)
 	l.sendBodies("", q, "low")
-	equal(t, "left", string(l.take(q).Body), "low")
+	equal(t, "remaining messages", string(l.take(q).Body), "low")
 }

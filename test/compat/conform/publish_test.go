@@ -47,7 +47,7 @@ func TestEmptyBody(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.6.2")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "")
-	equal(t, "octets", len(c.channel().take(q).Body), 0)
+	equal(t, "body size", len(c.channel().take(q).Body), 0)
 }
 
 func TestMultiFrameBody(t *testing.T) {
@@ -174,7 +174,7 @@ func TestBurstConfirmedExactlyOnce(t *testing.T) {
 		f := r.want(60, 80)
 		tag := binary.BigEndian.Uint64(f.rest)
 		if f.rest[8] == 0 {
-			low = tag // just this one
+			low = tag // the confirm covers only this tag
 		}
 		for ; low <= tag; low++ {
 			if f.rest[8] == 0 && seen[low] {
@@ -219,7 +219,7 @@ func TestPublishOrderPreserved(t *testing.T) {
 		want = append(want, fmt.Sprint(i))
 		c.must(l.Publish("", q, false, false, textMessage(want[i])))
 	}
-	equal(t, "order", fmt.Sprint(c.channel().takeBodies(q, 100)), fmt.Sprint(want))
+	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(q, 100)), fmt.Sprint(want))
 }
 
 func TestCCAndBCCRouting(t *testing.T) {

@@ -14,34 +14,34 @@ func declareWith(args amqp.Table) func(*fixture) []payload {
 
 func TestQueueDeclareIsRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "with a reserved prefix", source: "AMQP 0-9-1 §1.7.2.1.2",
+		{name: "reserved name prefix", source: "AMQP 0-9-1 §1.7.2.1.2",
 			requests: withUniqueName(func(string) payload { return queueDeclare("amq.mine", durable, nil) }), want: "channel 403 50.10 ACCESS_REFUSED - queue name 'amq.mine' contains reserved prefix 'amq.*'"},
-		{name: "passively if missing", source: "AMQP 0-9-1 §1.7.2.1.3",
+		{name: "passive declare of a missing queue", source: "AMQP 0-9-1 §1.7.2.1.3",
 			requests: withUniqueName(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 404 50.10 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
-		{name: "passively without a name", source: "AMQP 0-9-1 §1.7.2.1.3",
+		{name: "passive declare with an empty name", source: "AMQP 0-9-1 §1.7.2.1.3",
 			requests: withUniqueName(func(string) payload { return queueDeclare("", passive, nil) }), want: "channel 404 50.10 NOT_FOUND - no queue '' in vhost '/'"},
-		{name: "again as transient", source: "AMQP 0-9-1 §1.7.2.1.4", requests: redeclareWith(0, nil), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'conform-q-ID' in vhost '/': received 'false' but current is 'true'"},
-		{name: "again as exclusive", source: "AMQP 0-9-1 §1.7.2.1.5", requests: redeclareWith(durable|exclusive, nil), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "again as auto-delete", source: "AMQP 0-9-1 §1.7.2.1.6", requests: redeclareWith(durable|autoDelete, nil), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'auto_delete' for queue 'conform-q-ID' in vhost '/': received 'true' but current is 'false'"},
-		{name: "again with a TTL", source: `RabbitMQ "Time-to-Live"`, requests: redeclareWith(durable, amqp.Table{"x-message-ttl": 1000}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-message-ttl' for queue 'conform-q-ID' in vhost '/': received the value '1000' of type 'signedint' but current is none"},
-		{name: "again with an expiry", source: `RabbitMQ "Time-to-Live"`, feature: "x-expires",
+		{name: "redeclare as transient", source: "AMQP 0-9-1 §1.7.2.1.4", requests: redeclareWith(0, nil), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'conform-q-ID' in vhost '/': received 'false' but current is 'true'"},
+		{name: "redeclare as exclusive", source: "AMQP 0-9-1 §1.7.2.1.5", requests: redeclareWith(durable|exclusive, nil), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "redeclare as auto-delete", source: "AMQP 0-9-1 §1.7.2.1.6", requests: redeclareWith(durable|autoDelete, nil), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'auto_delete' for queue 'conform-q-ID' in vhost '/': received 'true' but current is 'false'"},
+		{name: "redeclare with a TTL", source: `RabbitMQ "Time-to-Live"`, requests: redeclareWith(durable, amqp.Table{"x-message-ttl": 1000}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-message-ttl' for queue 'conform-q-ID' in vhost '/': received the value '1000' of type 'signedint' but current is none"},
+		{name: "redeclare with an expiry", source: `RabbitMQ "Time-to-Live"`, feature: "x-expires",
 			requests: redeclareWith(durable, amqp.Table{"x-expires": 100000}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-expires' for queue 'conform-q-ID' in vhost '/': received the value '100000' of type 'signedint' but current is none"},
-		{name: "again with a limit", source: `RabbitMQ "Queue Length Limit"`, requests: redeclareWith(durable, amqp.Table{"x-max-length": 10}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'conform-q-ID' in vhost '/': received the value '10' of type 'signedint' but current is none"},
-		{name: "again with a dead-letter exchange", source: `RabbitMQ "Dead Letter Exchanges"`,
+		{name: "redeclare with a length limit", source: `RabbitMQ "Queue Length Limit"`, requests: redeclareWith(durable, amqp.Table{"x-max-length": 10}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'conform-q-ID' in vhost '/': received the value '10' of type 'signedint' but current is none"},
+		{name: "redeclare with a dead-letter exchange", source: `RabbitMQ "Dead Letter Exchanges"`,
 			requests: redeclareWith(durable, amqp.Table{"x-dead-letter-exchange": "dlx"}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-dead-letter-exchange' for queue 'conform-q-ID' in vhost '/': received the value 'dlx' of type 'longstr' but current is none"},
-		{name: "again with a single active consumer", source: `RabbitMQ "Consumers"`,
+		{name: "redeclare with a single active consumer", source: `RabbitMQ "Consumers"`,
 			requests: redeclareWith(durable, amqp.Table{"x-single-active-consumer": true}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-single-active-consumer' for queue 'conform-q-ID' in vhost '/': received the value 'true' of type 'bool' but current is none"},
-		{name: "again with priorities", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
+		{name: "redeclare with priorities", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: redeclareWith(durable, amqp.Table{"x-max-priority": 10}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-max-priority' for queue 'conform-q-ID' in vhost '/': received the value '10' of type 'signedint' but current is none"},
-		{name: "again as another type", source: `RabbitMQ "Queues"`, requests: redeclareWith(durable, amqp.Table{"x-queue-type": "stream"}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'conform-q-ID' in vhost '/': received 'stream' but current is 'classic'"},
-		{name: "again with another limit", source: `RabbitMQ "Queue Length Limit"`, requests: func(c *fixture) []payload {
+		{name: "redeclare as another type", source: `RabbitMQ "Queues"`, requests: redeclareWith(durable, amqp.Table{"x-queue-type": "stream"}), want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'conform-q-ID' in vhost '/': received 'stream' but current is 'classic'"},
+		{name: "redeclare with another length limit", source: `RabbitMQ "Queue Length Limit"`, requests: func(c *fixture) []payload {
 			q := c.queue("q", amqp.Table{"x-max-length": 10})
 			return []payload{queueDeclare(q, durable, amqp.Table{"x-max-length": 11})}
 		}, want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'conform-q-ID' in vhost '/': received '11' but current is '10'"},
-		{name: "again without a limit", source: `RabbitMQ "Queue Length Limit"`, requests: func(c *fixture) []payload {
+		{name: "redeclare without the length limit", source: `RabbitMQ "Queue Length Limit"`, requests: func(c *fixture) []payload {
 			return []payload{queueDeclare(c.queue("q", amqp.Table{"x-max-length": 10}), durable, nil)}
 		}, want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'conform-q-ID' in vhost '/': received none but current is the value '10' of type 'signedint'"},
-		{name: "again with another overflow", source: `RabbitMQ "Queue Length Limit"`, feature: "reject-publish", requests: func(c *fixture) []payload {
+		{name: "redeclare with another overflow", source: `RabbitMQ "Queue Length Limit"`, feature: "reject-publish", requests: func(c *fixture) []payload {
 			q := c.queue("q", amqp.Table{"x-overflow": "drop-head"})
 			return []payload{queueDeclare(q, durable, amqp.Table{"x-overflow": "reject-publish"})}
 		}, want: "channel 406 50.10 PRECONDITION_FAILED - inequivalent arg 'x-overflow' for queue 'conform-q-ID' in vhost '/': received 'reject-publish' but current is 'drop-head'"},
@@ -51,26 +51,26 @@ func TestQueueDeclareIsRefused(t *testing.T) {
 func TestQueueArgumentsAreRefused(t *testing.T) {
 	const ttl, limits, dlx = `RabbitMQ "Time-to-Live"`, `RabbitMQ "Queue Length Limit"`, `RabbitMQ "Dead Letter Exchanges"`
 	testRefusals(t, []refusal{
-		{name: "a negative TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
+		{name: "negative TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
 		{name: "string TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": "1000"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
 		{name: "fractional TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": 1.5}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': \"expected integer, got double\""},
 		{name: "too large TTL", source: ttl, requests: declareWith(amqp.Table{"x-message-ttl": int64(1) << 40}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-message-ttl' for queue 'conform-x-ID' in vhost '/': {value_too_large,1099511627776}"},
-		{name: "an expiry of zero", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": 0}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_zero,0}"},
-		{name: "a negative expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
+		{name: "zero expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": 0}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_zero,0}"},
+		{name: "negative expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
 		{name: "string expiry", source: ttl, feature: "x-expires", requests: declareWith(amqp.Table{"x-expires": "soon"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-expires' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "a negative length", source: limits, requests: declareWith(amqp.Table{"x-max-length": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "string length", source: limits, requests: declareWith(amqp.Table{"x-max-length": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
-		{name: "a negative size", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "boolean size", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": true}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': \"expected integer, got bool\""},
+		{name: "negative x-max-length", source: limits, requests: declareWith(amqp.Table{"x-max-length": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
+		{name: "string x-max-length", source: limits, requests: declareWith(amqp.Table{"x-max-length": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
+		{name: "negative x-max-length-bytes", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
+		{name: "boolean x-max-length-bytes", source: limits, requests: declareWith(amqp.Table{"x-max-length-bytes": true}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-length-bytes' for queue 'conform-x-ID' in vhost '/': \"expected integer, got bool\""},
 		{name: "unknown overflow", source: limits, requests: declareWith(amqp.Table{"x-overflow": "explode"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': invalid_overflow"},
 		{name: "numeric overflow", source: limits, requests: declareWith(amqp.Table{"x-overflow": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
 		{name: "numeric dead-letter exchange", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-exchange": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue 'conform-x-ID' in vhost '/'"},
 		{name: "numeric dead-letter key", source: dlx,
 			requests: declareWith(amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": 1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'conform-x-ID' in vhost '/': {unacceptable_type,signedint}"},
-		{name: "a dead-letter key without an exchange", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-routing-key": "k"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'conform-x-ID' in vhost '/': routing_key_but_no_dlx_defined"},
-		{name: "a priority below zero", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
+		{name: "dead-letter key without an exchange", source: dlx, requests: declareWith(amqp.Table{"x-dead-letter-routing-key": "k"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'conform-x-ID' in vhost '/': routing_key_but_no_dlx_defined"},
+		{name: "negative priority", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": -1}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': {value_negative,-1}"},
-		{name: "a priority above 255", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
+		{name: "priority above 255", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": 256}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': {max_value_exceeded,256}"},
 		{name: "string priority", source: `RabbitMQ "Priority Queues"`, feature: "x-max-priority",
 			requests: declareWith(amqp.Table{"x-max-priority": "10"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
@@ -82,7 +82,7 @@ func TestQueueArgumentsAreRefused(t *testing.T) {
 		{name: "unknown locator", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-queue-leader-locator": "north"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-queue-leader-locator' for queue 'conform-x-ID' in vhost '/': invalid_queue_locator_arg"},
 		{name: "unknown dead-letter strategy", source: dlx, feature: "at-least-once",
 			requests: declareWith(amqp.Table{"x-queue-type": "quorum", "x-dead-letter-strategy": "maybe"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-dead-letter-strategy' for queue 'conform-x-ID' in vhost '/': invalid_dlx_strategy"},
-		{name: "a stream's argument", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-max-age": "1h"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-age' for queue 'conform-x-ID' in vhost '/' of queue type rabbit_classic_queue"},
+		{name: "stream-only argument", source: `RabbitMQ "Queues"`, requests: declareWith(amqp.Table{"x-max-age": "1h"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-max-age' for queue 'conform-x-ID' in vhost '/' of queue type rabbit_classic_queue"},
 		{name: "string consumer timeout", source: `RabbitMQ "Consumers"`, feature: "x-consumer-timeout",
 			requests: declareWith(amqp.Table{"x-queue-type": "quorum", "x-consumer-timeout": "soon"}), want: "channel 406 50.10 PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'conform-x-ID' in vhost '/': \"expected integer, got longstr\""},
 	})
@@ -100,35 +100,35 @@ func TestExclusiveQueueLockedForOtherConnections(t *testing.T) {
 	}
 	const source = "AMQP 0-9-1 §1.7.2.1.5"
 	testRefusals(t, []refusal{
-		{name: "for declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, exclusive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for passive declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for bind", source: source, requests: locked(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 405 50.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for unbind", source: source, requests: locked(func(q string) payload { return queueUnbind(q, "amq.direct", "k", nil) }), want: "channel 405 50.50 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for purge", source: source, requests: locked(queuePurge), want: "channel 405 50.30 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for delete", source: source, requests: locked(func(q string) payload { return queueDelete(q, 0) }), want: "channel 405 50.40 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for consume", source: source, requests: locked(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 405 60.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "for get", source: source, requests: locked(func(q string) payload { return basicGet(q, true) }), want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, exclusive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "passive declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "bind", source: source, requests: locked(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 405 50.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "unbind", source: source, requests: locked(func(q string) payload { return queueUnbind(q, "amq.direct", "k", nil) }), want: "channel 405 50.50 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "purge", source: source, requests: locked(queuePurge), want: "channel 405 50.30 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "delete", source: source, requests: locked(func(q string) payload { return queueDelete(q, 0) }), want: "channel 405 50.40 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "consume", source: source, requests: locked(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 405 60.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "get", source: source, requests: locked(func(q string) payload { return basicGet(q, true) }), want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
 	})
 }
 
 func TestMissingQueueRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "for bind", source: "AMQP 0-9-1 §1.7.2.3.1", requests: withUniqueName(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 404 50.20 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
-		{name: "for purge", source: "AMQP 0-9-1 §1.7.2.7.1", requests: withUniqueName(queuePurge), want: "channel 404 50.30 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
-		{name: "for consume", source: "AMQP 0-9-1 §1.8.3.3.1", requests: withUniqueName(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 404 60.20 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
-		{name: "for get", source: "AMQP 0-9-1 §1.8.3.10.1", requests: withUniqueName(func(q string) payload { return basicGet(q, true) }), want: "channel 404 60.70 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
+		{name: "bind", source: "AMQP 0-9-1 §1.7.2.3.1", requests: withUniqueName(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 404 50.20 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
+		{name: "purge", source: "AMQP 0-9-1 §1.7.2.7.1", requests: withUniqueName(queuePurge), want: "channel 404 50.30 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
+		{name: "consume", source: "AMQP 0-9-1 §1.8.3.3.1", requests: withUniqueName(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 404 60.20 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
+		{name: "get", source: "AMQP 0-9-1 §1.8.3.10.1", requests: withUniqueName(func(q string) payload { return basicGet(q, true) }), want: "channel 404 60.70 NOT_FOUND - no queue 'conform-x-ID' in vhost '/'"},
 	})
 }
 
 func TestEmptyQueueNameRefusedWithoutDeclare(t *testing.T) {
 	const source = "AMQP 0-9-1 §1.7.2.3.1"
 	testRefusals(t, []refusal{
-		{name: "for bind", source: source, requests: withUniqueName(func(string) payload { return queueBind("", "amq.direct", "k", nil) }), want: "channel 404 50.20 NOT_FOUND - no previously declared queue"},
-		{name: "for unbind", source: source, requests: withUniqueName(func(string) payload { return queueUnbind("", "amq.direct", "k", nil) }), want: "channel 404 50.50 NOT_FOUND - no previously declared queue"},
-		{name: "for purge", source: source, requests: withUniqueName(func(string) payload { return queuePurge("") }), want: "channel 404 50.30 NOT_FOUND - no previously declared queue"},
-		{name: "for delete", source: source, requests: withUniqueName(func(string) payload { return queueDelete("", 0) }), want: "channel 404 50.40 NOT_FOUND - no previously declared queue"},
-		{name: "for consume", source: source, requests: withUniqueName(func(string) payload { return basicConsume("", "", 0, nil) }), want: "channel 404 60.20 NOT_FOUND - no previously declared queue"},
-		{name: "for get", source: source, requests: withUniqueName(func(string) payload { return basicGet("", true) }), want: "channel 404 60.70 NOT_FOUND - no previously declared queue"},
+		{name: "bind", source: source, requests: withUniqueName(func(string) payload { return queueBind("", "amq.direct", "k", nil) }), want: "channel 404 50.20 NOT_FOUND - no previously declared queue"},
+		{name: "unbind", source: source, requests: withUniqueName(func(string) payload { return queueUnbind("", "amq.direct", "k", nil) }), want: "channel 404 50.50 NOT_FOUND - no previously declared queue"},
+		{name: "purge", source: source, requests: withUniqueName(func(string) payload { return queuePurge("") }), want: "channel 404 50.30 NOT_FOUND - no previously declared queue"},
+		{name: "delete", source: source, requests: withUniqueName(func(string) payload { return queueDelete("", 0) }), want: "channel 404 50.40 NOT_FOUND - no previously declared queue"},
+		{name: "consume", source: source, requests: withUniqueName(func(string) payload { return basicConsume("", "", 0, nil) }), want: "channel 404 60.20 NOT_FOUND - no previously declared queue"},
+		{name: "get", source: source, requests: withUniqueName(func(string) payload { return basicGet("", true) }), want: "channel 404 60.70 NOT_FOUND - no previously declared queue"},
 	})
 }
 
@@ -157,26 +157,26 @@ func TestQueueDeleteIsRefused(t *testing.T) {
 
 func TestBindingsAreRefused(t *testing.T) {
 	testRefusals(t, []refusal{
-		{name: "to a missing exchange", source: "AMQP 0-9-1 §1.7.2.3.2", requests: func(c *fixture) []payload {
+		{name: "bind to a missing exchange", source: "AMQP 0-9-1 §1.7.2.3.2", requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), c.name("x"), "k", nil)}
 		}, want: "channel 404 50.20 NOT_FOUND - no exchange 'conform-x-ID' in vhost '/'"},
-		{name: "to the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
+		{name: "bind to the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "", "k", nil)}
 		}, want: "channel 403 50.20 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "from the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
+		{name: "unbind from the default exchange", source: "AMQP 0-9-1 §3.1.3.1", requests: func(c *fixture) []payload {
 			return []payload{queueUnbind(c.queue("q", nil), "", "k", nil)}
 		}, want: "channel 403 50.50 ACCESS_REFUSED - operation not permitted on the default exchange"},
-		{name: "with an unknown x-match", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
+		{name: "unknown x-match", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.headers", "", amqp.Table{"x-match": "most"})}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Invalid x-match field value <<\"most\">>; expected all, any, all-with-x, or any-with-x"},
-		{name: "with an x-match that is a number", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
+		{name: "numeric x-match", source: `RabbitMQ "Exchanges": headers`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.headers", "", amqp.Table{"x-match": 1})}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Invalid x-match field type signedint (value 1); expected longstr"},
-		{name: "with a non-numeric weight", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash", requests: func(c *fixture) []payload {
+		{name: "non-numeric hash weight", source: `RabbitMQ "Consistent Hash Exchange"`, feature: "x-consistent-hash", requests: func(c *fixture) []payload {
 			x := c.exchange("x", "x-consistent-hash", nil)
 			return []payload{queueBind(c.queue("q", nil), x, "heavy", nil)}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - The binding key must be an integer: <<\"heavy\">>"},
-		{name: "with too many # wildcards", source: `RabbitMQ "Topics"`, requests: func(c *fixture) []payload {
+		{name: "too many # wildcards", source: `RabbitMQ "Topics"`, requests: func(c *fixture) []payload {
 			return []payload{queueBind(c.queue("q", nil), "amq.topic", strings.Repeat("#.", 9)+"#", nil)}
 		}, want: "channel 406 50.20 PRECONDITION_FAILED - Topic binding key '#.#.#.#.#.#.#.#.#.#' uses 10 '#' wildcards, at most 2 are allowed"},
 	})

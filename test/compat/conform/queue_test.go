@@ -36,12 +36,12 @@ func TestQueueRedeclareEquivalentArguments(t *testing.T) {
 		name          string
 		first, second amqp.Table
 	}{
-		{"the same", amqp.Table{"x-max-length": 5, "x-message-ttl": 60000}, amqp.Table{"x-max-length": 5, "x-message-ttl": 60000}},
-		{"of other width", amqp.Table{"x-max-length": int32(5)}, amqp.Table{"x-max-length": int64(5)}},
-		{"unknown", amqp.Table{"x-mine": 1}, amqp.Table{"x-yours": "2"}},
-		{"without a type for classic", amqp.Table{"x-queue-type": "classic"}, nil},
-		{"with classic for no type", nil, amqp.Table{"x-queue-type": "classic"}},
-		{"without the prefix", amqp.Table{"mine": 1}, nil},
+		{"identical arguments", amqp.Table{"x-max-length": 5, "x-message-ttl": 60000}, amqp.Table{"x-max-length": 5, "x-message-ttl": 60000}},
+		{"different integer width", amqp.Table{"x-max-length": int32(5)}, amqp.Table{"x-max-length": int64(5)}},
+		{"different unknown arguments", amqp.Table{"x-mine": 1}, amqp.Table{"x-yours": "2"}},
+		{"classic type, then no type", amqp.Table{"x-queue-type": "classic"}, nil},
+		{"no type, then classic type", nil, amqp.Table{"x-queue-type": "classic"}},
+		{"argument without the x- prefix", amqp.Table{"mine": 1}, nil},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §1.7.2.1")
@@ -68,16 +68,16 @@ func TestQueueArgumentBoundaries(t *testing.T) {
 		name, feature string
 		args          amqp.Table
 	}{
-		{"a TTL of zero", "", amqp.Table{"x-message-ttl": 0}},
-		{"a TTL of ten years", "", amqp.Table{"x-message-ttl": int64(315360000000)}},
-		{"a length of zero", "", amqp.Table{"x-max-length": 0}},
-		{"a size of a terabyte", "", amqp.Table{"x-max-length-bytes": int64(1) << 40}},
-		{"the default overflow", "", amqp.Table{"x-overflow": "drop-head"}},
-		{"a missing dead-letter exchange", "", amqp.Table{"x-dead-letter-exchange": "nowhere"}},
-		{"the default exchange for dead letters", "", amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"}},
-		{"any mode", "", amqp.Table{"x-queue-mode": "eager"}},
-		{"a priority of zero", "x-max-priority", amqp.Table{"x-max-priority": 0}},
-		{"a priority of 255", "x-max-priority", amqp.Table{"x-max-priority": 255}},
+		{"zero TTL", "", amqp.Table{"x-message-ttl": 0}},
+		{"ten-year TTL", "", amqp.Table{"x-message-ttl": int64(315360000000)}},
+		{"zero x-max-length", "", amqp.Table{"x-max-length": 0}},
+		{"1 TiB x-max-length-bytes", "", amqp.Table{"x-max-length-bytes": int64(1) << 40}},
+		{"default overflow", "", amqp.Table{"x-overflow": "drop-head"}},
+		{"missing dead-letter exchange", "", amqp.Table{"x-dead-letter-exchange": "nowhere"}},
+		{"default exchange as dead-letter exchange", "", amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q"}},
+		{"unknown x-queue-mode", "", amqp.Table{"x-queue-mode": "eager"}},
+		{"x-max-priority 0", "x-max-priority", amqp.Table{"x-max-priority": 0}},
+		{"x-max-priority 255", "x-max-priority", amqp.Table{"x-max-priority": 255}},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			var features []string
@@ -113,12 +113,12 @@ func TestServerNamedQueuePassiveDeclare(t *testing.T) {
 func TestEmptyQueueNameUsesLastQueue(t *testing.T) {
 	const source = "AMQP 0-9-1 §1.7.2.3.1"
 	for name, f := range map[string]func(r *rawClient, q string){
-		"for bind":    func(r *rawClient, q string) { r.call(queueBind("", "amq.direct", q, nil), 50, 21) },
-		"for unbind":  func(r *rawClient, q string) { r.call(queueUnbind("", "amq.direct", q, nil), 50, 51) },
-		"for purge":   func(r *rawClient, q string) { r.call(queuePurge(""), 50, 31) },
-		"for get":     func(r *rawClient, q string) { r.call(basicGet("", true), 60, 72) },
-		"for consume": func(r *rawClient, q string) { r.call(basicConsume("", "", 0, nil), 60, 21) },
-		"for delete": func(r *rawClient, q string) {
+		"bind":    func(r *rawClient, q string) { r.call(queueBind("", "amq.direct", q, nil), 50, 21) },
+		"unbind":  func(r *rawClient, q string) { r.call(queueUnbind("", "amq.direct", q, nil), 50, 51) },
+		"purge":   func(r *rawClient, q string) { r.call(queuePurge(""), 50, 31) },
+		"get":     func(r *rawClient, q string) { r.call(basicGet("", true), 60, 72) },
+		"consume": func(r *rawClient, q string) { r.call(basicConsume("", "", 0, nil), 60, 21) },
+		"delete": func(r *rawClient, q string) {
 			r.call(queueDelete("", 0), 50, 41)
 			r.sendAndWantRefusal("channel 404 50.10 NOT_FOUND - no queue 'conform-q-ID' in vhost '/'", queueDeclare(q, passive, nil))
 		},
@@ -139,7 +139,7 @@ func TestBindWithEmptyNameAndKey(t *testing.T) {
 	c.must(err)
 	c.must(l.QueueBind("", "", x, false, nil))
 	c.channel().sendBodies(x, q, "m")
-	equal(t, "routed", string(l.take(q).Body), "m")
+	equal(t, "routed message", string(l.take(q).Body), "m")
 }
 
 func TestPassiveDeclareSetsLastQueue(t *testing.T) {
@@ -248,7 +248,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 	c.must(err)
 	equal(t, "purged", n, 2)
 	c.must(held.Nack(false, true))
-	equal(t, "left", string(l.take(q).Body), "1")
+	equal(t, "remaining messages", string(l.take(q).Body), "1")
 	l.wantEmpty(q)
 }
 

@@ -35,8 +35,8 @@ func awaitLinks() {
 }
 `
 
-// startForLinks starts a cluster whose links can reach only its own AMQP listeners, and points the URIs
-// of the links in rabbit-hole's tests at them.
+// startForLinks starts a cluster whose links may connect only to the cluster's own AMQP listeners. It
+// rewrites the link URIs in rabbit-hole's tests to point at those listeners.
 func startForLinks(t *testing.T, dir string) *harness.Cluster {
 	c := harness.New(t, 3)
 	own := []string{c.Node(1).AMQP(), c.Node(2).AMQP(), c.Node(3).AMQP()}

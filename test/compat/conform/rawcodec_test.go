@@ -104,8 +104,8 @@ func frame(kind uint8, channel uint16, p []byte) []byte {
 const (
 	passive    = 1
 	durable    = 2
-	exclusive  = 4 // of a queue
-	autoDelete = 8 // of a queue
+	exclusive  = 4 // queue.declare only
+	autoDelete = 8 // queue.declare only
 	noWait     = 16
 
 	exchangeAutoDelete = 4
@@ -126,7 +126,7 @@ func queueUnbind(queue, exchange, key string, args amqp.Table) payload {
 
 func queuePurge(name string) payload { return method(50, 30).short(0).str(name).octet(0) }
 
-// Flags of queue.delete; if-unused is exchange.delete's too.
+// Flags of queue.delete. exchange.delete also uses ifUnused.
 const (
 	ifUnused = 1
 	ifEmpty  = 2

@@ -13,7 +13,7 @@ type refusal struct {
 	feature string // entry in unsupportedFeatures, if any
 	// requests returns the methods to send on channel 1. The last must be refused.
 	requests func(c *fixture) []payload
-	want     string // as from formatClose; "ID" stands for the test's name suffix
+	want     string // in the format of formatClose; "ID" stands for the test's name suffix
 
 	warren, why string // Warren's error if it deliberately differs, and the reason
 }
@@ -37,7 +37,7 @@ func testRefusals(t *testing.T, all []refusal) {
 	}
 }
 
-// withUniqueName returns a request that needs only an unused name.
+// withUniqueName returns a refusal.requests function that sends the method m(name), where name is not in use.
 func withUniqueName(m func(name string) payload) func(*fixture) []payload {
 	return func(c *fixture) []payload { return []payload{m(c.name("x"))} }
 }

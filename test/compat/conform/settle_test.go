@@ -26,14 +26,14 @@ func TestAcks(t *testing.T) {
 		do   func(l *testChannel, held []amqp.Delivery) error
 		left []string // after the channel closes
 	}{
-		{"one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(false) }, []string{"1", "3"}},
-		{"all up to one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(true) }, []string{"3"}},
-		{"all by tag 0", func(l *testChannel, _ []amqp.Delivery) error { return l.Ack(0, true) }, nil},
-		{"none", func(*testChannel, []amqp.Delivery) error { return nil }, []string{"1", "2", "3"}},
+		{"ack one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(false) }, []string{"1", "3"}},
+		{"ack multiple", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(true) }, []string{"3"}},
+		{"ack all by tag 0", func(l *testChannel, _ []amqp.Delivery) error { return l.Ack(0, true) }, nil},
+		{"no ack", func(*testChannel, []amqp.Delivery) error { return nil }, []string{"1", "2", "3"}},
 		{"reject one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Reject(false) }, []string{"1", "3"}},
 		{"reject one with requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Reject(true) }, []string{"1", "2", "3"}},
 		{"nack one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[0].Nack(false, false) }, []string{"2", "3"}},
-		{"nack all up to one without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Nack(true, false) }, []string{"3"}},
+		{"nack multiple without requeue", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Nack(true, false) }, []string{"3"}},
 		{"nack all by tag 0 without requeue", func(l *testChannel, _ []amqp.Delivery) error { return l.Nack(0, true, false) }, nil},
 		{"nack all by tag 0 with requeue", func(l *testChannel, _ []amqp.Delivery) error { return l.Nack(0, true, true) }, []string{"1", "2", "3"}},
 	} {
@@ -43,7 +43,7 @@ func TestAcks(t *testing.T) {
 			c.must(f.do(l, held))
 			c.must(l.Close())
 			other := c.channel()
-			equal(t, "left", fmt.Sprint(other.takeBodies(q, len(f.left))), fmt.Sprint(f.left))
+			equal(t, "remaining messages", fmt.Sprint(other.takeBodies(q, len(f.left))), fmt.Sprint(f.left))
 			other.wantEmpty(q)
 		})
 	}
@@ -63,7 +63,7 @@ func TestRequeueRestoresOrder(t *testing.T) {
 	for _, i := range []int{2, 0, 1} {
 		c.must(held[i].Nack(false, true))
 	}
-	equal(t, "order", fmt.Sprint(l.takeBodies(q, 4)), "[1 2 3 4]")
+	equal(t, "delivery order", fmt.Sprint(l.takeBodies(q, 4)), "[1 2 3 4]")
 }
 
 func TestRedeliveredFlag(t *testing.T) {
@@ -80,7 +80,7 @@ func TestRedeliveredFlag(t *testing.T) {
 			l.sendBodies("", q, "m")
 			if f != nil {
 				d := l.fetch(q, false)
-				equal(t, "at first", d.Redelivered, false)
+				equal(t, "redelivered on first delivery", d.Redelivered, false)
 				c.must(f(l, d))
 			}
 			equal(t, "redelivered", c.channel().take(q).Redelivered, f != nil)
@@ -98,7 +98,7 @@ func TestConnectionCloseRequeues(t *testing.T) {
 	next(t, d)
 	next(t, d)
 	c.must(conn.Close())
-	equal(t, "order", fmt.Sprint(c.channel().takeBodies(q, 2)), "[1 2]")
+	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(q, 2)), "[1 2]")
 }
 
 func TestSocketCloseRequeues(t *testing.T) {

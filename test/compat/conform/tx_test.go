@@ -8,9 +8,9 @@ func TestTxPublishVisibleAfterCommit(t *testing.T) {
 	l := c.channel()
 	c.must(l.Tx())
 	c.must(l.Publish("", q, false, false, textMessage("m")))
-	equal(t, "before", c.channel().depth(q), 0)
+	equal(t, "depth before commit", c.channel().depth(q), 0)
 	c.must(l.TxCommit())
-	equal(t, "after", c.channel().depth(q), 1)
+	equal(t, "depth at the end of the transaction", c.channel().depth(q), 1)
 }
 
 func TestTxRollbackDiscardsPublish(t *testing.T) {
@@ -21,7 +21,7 @@ func TestTxRollbackDiscardsPublish(t *testing.T) {
 	c.must(l.Publish("", q, false, false, textMessage("m")))
 	c.must(l.TxRollback())
 	c.must(l.TxCommit())
-	equal(t, "after", c.channel().depth(q), 0)
+	equal(t, "depth at the end of the transaction", c.channel().depth(q), 0)
 }
 
 func TestTxUncommittedAckDiscarded(t *testing.T) {

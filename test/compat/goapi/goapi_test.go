@@ -78,7 +78,8 @@ func (a api) addMethods(path string, typ types.Type) {
 	}
 }
 
-// addFields includes the fields of nested structs from unstable packages, since a program can set them without an import.
+// addFields adds the exported fields of a struct. It includes the fields of nested structs from unstable
+// packages, because a program can set those fields without importing the package.
 func (a api) addFields(path string, typ types.Type) {
 	fields, ok := typ.Underlying().(*types.Struct)
 	if !ok {

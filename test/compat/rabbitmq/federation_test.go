@@ -18,7 +18,7 @@ import (
 // federate federates the exchanges and queues that match a pattern, and waits for the link.
 func federate(down, up *broker, pattern string, settings object) {
 	down.t.Helper()
-	settings["uri"] = strings.TrimSuffix(up.uri, "/"+up.vhost) // which means the downstream's vhost
+	settings["uri"] = strings.TrimSuffix(up.uri, "/"+up.vhost) // a URI without a vhost selects the vhost that has the downstream's name
 	down.setParameter("federation-upstream", "up", settings)
 	down.do(http.MethodPut, "/api/policies/"+down.vhost+"/federate", object{"pattern": pattern, "definition": object{"federation-upstream": "up"}}, nil)
 	down.awaitStatus("federation-links", func(s object) bool { return s["status"] == "running" })
@@ -123,7 +123,7 @@ func TestFederatedHistoryIsNotRepeated(t *testing.T) {
 	down.awaitReady("out", 3)
 	down.declareQueue("late", nil)
 	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
-	harness.Await(t, "the next relay", func() bool {
+	harness.Await(t, "the next relayed binding", func() bool {
 		var relayed []object
 		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
 		return len(relayed) == 2 && relayed[0]["destination"] == relayed[1]["destination"]
@@ -216,7 +216,8 @@ func TestFederatedQueue(t *testing.T) {
 	expectSameTraces(t, traces)
 }
 
-// The limit of hops would let messages and bindings return, so only the clusters' names stop them.
+// max-hops is high enough for messages and bindings to return to their origin, so only the check of the
+// cluster names prevents a loop.
 func TestFederatedPairHasNoLoop(t *testing.T) {
 	rabbit, warren := newBrokers(t)
 	pair := []*broker{rabbit, warren}
@@ -226,7 +227,8 @@ func TestFederatedPairHasNoLoop(t *testing.T) {
 	}
 	for i, b := range pair {
 		b.awaitRelayed("#")
-		// The reply follows the same link as a returning message would, and after it.
+		// If the request looped back, it would travel over the same link as the reply and arrive first.
+		// Receiving the reply therefore proves that there is no loop.
 		b.publish("amq.topic", "request", numbered(1)...)
 		pair[1-i].take("out", 1)
 		pair[1-i].publish("amq.topic", "reply", numbered(1)...)
@@ -236,7 +238,7 @@ func TestFederatedPairHasNoLoop(t *testing.T) {
 			keys = append(keys, d.RoutingKey)
 		}
 		if !reflect.DeepEqual(keys, []string{"request", "reply"}) {
-			t.Errorf("%s received %q", b.clusterName(), keys)
+			t.Errorf("%s received the routing keys %q, want request and reply", b.clusterName(), keys)
 		}
 	}
 }
