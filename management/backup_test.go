@@ -68,7 +68,7 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 	n, dir := nodeWithMessages(), t.TempDir()
 	file := filepath.Join(dir, "x")
 	if out, err := ctl(t, n, "", "backup", nil, file); err != nil || !strings.HasPrefix(out, "Backed up all definitions, and 4 messages from 2 non-empty queues, to "+file) {
-		t.Fatalf("%q, %v", out, err)
+		t.Fatalf("backup = %q, %v; want a summary of 4 messages", out, err)
 	}
 	to := nodeWithMessages()
 	to.Stored = nil
@@ -81,7 +81,7 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 	}
 	to.Stored = nil
 	if out, err := ctl(t, to, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || to.Stored != nil {
-		t.Errorf("%q, %v, %v", out, err, to.Stored)
+		t.Errorf("dry run = %q, %v, stored %v; want a summary and no messages stored", out, err, to.Stored)
 	}
 	bytes, err := ctl(t, n, "", "backup", nil, "-")
 	if err != nil {
@@ -92,7 +92,7 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 	}
 	for wrong, args := range map[string][]string{"no queue 'c' in vhost '/'": {file, "c"}, "no such file": {file + "x"}} {
 		if _, err := ctl(t, to, "", "restore", nil, args...); err == nil || !strings.Contains(err.Error(), wrong) {
-			t.Errorf("%q: %v", args, err)
+			t.Errorf("restore %q: unexpected error %v", args, err)
 		}
 	}
 	empty := &managementtest.Node{Tags: n.Tags} // the fake Declare creates no queue
@@ -117,7 +117,7 @@ func TestFailedBackupKeepsPreviousFile(t *testing.T) {
 	}
 	n.CaptureErr = errors.New("node2 was restarted")
 	if _, err := ctl(t, n, "", "backup", nil, file); err == nil || !strings.Contains(err.Error(), "node2 was restarted") {
-		t.Errorf("got %v", err)
+		t.Errorf("backup error = %v, want the capture error", err)
 	}
 	b, _ := os.ReadFile(file)
 	if left, _ := os.ReadDir(dir); len(left) != 1 || string(b) != "the last one" {
@@ -147,7 +147,7 @@ func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 	}
 	defer l.Close()
 	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, socket); err == nil || !strings.Contains(err.Error(), "neither a regular file nor a directory") {
-		t.Errorf("got %v", err)
+		t.Errorf("backup to a socket: error = %v, want a file type error", err)
 	}
 	if at, err := os.Stat(socket); err != nil || at.Mode().IsRegular() {
 		t.Errorf("socket was replaced: %v, %v", err, at)
@@ -187,7 +187,7 @@ func TestRestoreCorruptBackupChangesNothing(t *testing.T) {
 	for _, b := range []string{valid[:len(valid)-1], valid[:len(valid)/2] + "x" + valid[len(valid)/2+1:], "", "{}"} {
 		var e *client.Error
 		if _, err := ctl(t, to, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || to.Stored != nil || to.Declared != nil {
-			t.Errorf("got %v, %v", err, to.Stored)
+			t.Errorf("restore error = %v, stored %v; want a data error and no changes", err, to.Stored)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 		w := httptest.NewRecorder()
 		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		if w.Code != 401 {
-			t.Errorf("%s: %d %s", name, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want 401", name, w.Code, w.Body)
 		}
 	}
 }

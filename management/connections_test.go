@@ -75,7 +75,7 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 func TestListConnections(t *testing.T) {
 	for _, path := range []string{"/api/connections", "/api/connections/"} {
 		if got := namesIn(t, requestAs(t, managementtest.SampleNode(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.FirstConn+", "+managementtest.SecondConn {
-			t.Errorf("%s: %q", path, got)
+			t.Errorf("GET %s: names = %q, want both connections", path, got)
 		}
 	}
 	var got map[string]any

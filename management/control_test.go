@@ -37,7 +37,7 @@ func do(t *testing.T, n *managementtest.Node, verb string, args ...string) api.R
 	code, body := post(t, n, "Bearer s", managementtest.Request(verb, args...))
 	var r api.Reply
 	if err := json.Unmarshal([]byte(body), &r); err != nil || code != 200 {
-		t.Fatalf("%s %q: %d %s", verb, args, code, body)
+		t.Fatalf("%s %q: response = %d %s, want 200 with a reply", verb, args, code, body)
 	}
 	return r
 }

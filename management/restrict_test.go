@@ -118,7 +118,7 @@ func TestPasswordLoginDisabled(t *testing.T) {
 		"RabbitMQ's login": v.request("POST", "/api/login", "username=guest&password=guest"),
 	} {
 		if w.Code != 401 || !strings.Contains(w.Body.String(), "disable_basic_auth") {
-			t.Errorf("%s: %d %s", what, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want 401 that names disable_basic_auth", what, w.Code, w.Body)
 		}
 	}
 	v.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)

@@ -95,7 +95,7 @@ func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 		}
 		io.WriteString(operator, "{}")
 		if _, err := http.ReadResponse(responses, nil); err != nil {
-			t.Errorf("%s: %v", request, err)
+			t.Errorf("%s: read response: %v", request, err)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func TestPortBodyLimit(t *testing.T) {
 	}{{100, 200, true}, {100, 50, false}, {0, 10_000_100, true}, {11_000_000, 10_000_100, false}} {
 		w := requestViaPort(t, managementtest.SampleNode(), api.HTTPPort{BodyBytesMax: tt.limit}, "PUT", "/api/vhosts/v", "{}"+strings.Repeat(" ", tt.size))
 		if refused := w.Code == 400 && strings.Contains(w.Body.String(), "too large"); refused != tt.refused {
-			t.Errorf("%+v: %d %s", tt, w.Code, w.Body)
+			t.Errorf("%+v: unexpected response %d %s", tt, w.Code, w.Body)
 		}
 	}
 }

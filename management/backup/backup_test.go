@@ -49,7 +49,7 @@ func TestWriteReadRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.CreatedMs != 1000 || string(c.Definitions) != `{"queues":[]}` || !reflect.DeepEqual(c.Queues, queues) || c.Messages != 3 {
-		t.Errorf("got %+v", c)
+		t.Errorf("contents = %+v, want those of the sample backup", c)
 	}
 	r, err := NewReader(bytes.NewReader(file))
 	if err != nil {
@@ -101,7 +101,7 @@ func TestAbortedBackupReportsReason(t *testing.T) {
 	w := NewWriter(&out, 1)
 	w.Abort(errors.New("node2 is gone"))
 	if _, err := Check(&out); err == nil || !strings.Contains(err.Error(), "node2 is gone") {
-		t.Errorf("got %v", err)
+		t.Errorf("Check error = %v, want the reason for the abort", err)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 		}
 		all, err := Check(bytes.NewReader(file))
 		if err != nil || all.Streams != streams || all.Messages != 3 {
-			t.Fatalf("%s: %+v, %v", name, all, err)
+			t.Fatalf("%s: contents = %+v, %v; want 3 messages", name, all, err)
 		}
 		var records []Record
 		for n := 1; ; n++ { // a record is valid only until its Reader's next one

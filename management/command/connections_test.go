@@ -14,7 +14,7 @@ func TestListAndCloseConnections(t *testing.T) {
 	n.Bootstrap()
 	rows := n.Do(t, "list_connections").Rows
 	if len(rows) != len(n.Open) || rows[0]["user"] == nil {
-		t.Fatalf("got %v", rows)
+		t.Fatalf("rows = %v, want one row with a user for each connection", rows)
 	}
 	pid, _ := rows[0]["pid"].(string)
 	if strings.Contains(pid, " ") {

@@ -29,6 +29,6 @@ func TestListTopology(t *testing.T) {
 	n.Cluster = api.Status{Cluster: "c", Node: "node1", Version: "1", Members: []api.Member{{Name: "node1", Alive: true}, {Name: "node2"}}}
 	row := n.Do(t, "cluster_status").Rows[0]
 	if fmt.Sprint(row["disk_nodes"], row["running_nodes"]) != "[node1 node2] [node1]" {
-		t.Errorf("got %v", row)
+		t.Errorf("cluster status = %v, want two disk nodes and node1 running", row)
 	}
 }

@@ -33,6 +33,6 @@ func TestEnvironmentKeepsOrder(t *testing.T) {
 	n.Bootstrap()
 	rows := n.Do(t, "environment").Rows
 	if len(rows) != 2 || rows[0]["key"] != "node_name" || rows[0]["value"] != "node1" || rows[1]["key"] != "heartbeat" {
-		t.Errorf("got %v", rows)
+		t.Errorf("rows = %v, want node_name, then heartbeat", rows)
 	}
 }

@@ -140,6 +140,6 @@ func TestRestoreErrorNamesDataDirectory(t *testing.T) {
 	defer cancel()
 	dir := filepath.Join(t.TempDir(), "typo")
 	if err := restoreEmpty(ctx, dir, &hookWriter{}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "--data-dir") {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want the directory and --data-dir in it", err)
 	}
 }

@@ -64,9 +64,9 @@ func startupCommands() []Command {
 	}
 }
 
-// wait implements the wait command. It returns when the node is ready, and fails if the process has exited
-// whose ID is in the pid file or in --pid. Scripts pass the path of RabbitMQ's default pid file, which a
-// Warren node does not write, so only readiness is checked while the file is missing.
+// wait implements the wait command. It takes a process ID from a pid file or from --pid, returns when the
+// node is ready, and fails if that process has exited. Scripts pass the path of RabbitMQ's default pid file,
+// which a Warren node does not write, so only readiness is checked while the file is missing.
 func wait(ctx context.Context, l *Line) error {
 	given := l.option("pid")
 	if (len(l.Args) == 1) == (given != "") {

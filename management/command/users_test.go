@@ -20,7 +20,7 @@ func TestPasswordValidation(t *testing.T) {
 		}
 	}
 	if u := n.View().User("bob"); !u.CheckPassword("12345") || u.Algorithm != meta.HashSHA512 || n.View().User("eve") != nil {
-		t.Errorf("%+v", u)
+		t.Errorf("bob = %+v, want a SHA-512 password, and no user eve", u)
 	}
 	n.Do(t, "clear_password", "bob")
 }
@@ -43,7 +43,7 @@ func TestChangePasswordKeepOld(t *testing.T) {
 		return err
 	}
 	if err := rotate("b", "soon"); err == nil || !strings.Contains(err.Error(), "--keep-old: 'soon' is neither") {
-		t.Errorf("got %v", err)
+		t.Errorf("error = %v, want an invalid --keep-old error", err)
 	}
 	wantOldPasswords("")
 	if err := rotate("b", "7d"); err != nil || !n.View().User("bob").CheckPassword("b") {
@@ -51,12 +51,12 @@ func TestChangePasswordKeepOld(t *testing.T) {
 	}
 	wantOldPasswords("bob true true")
 	if r := n.Do(t, "list_old_passwords"); len(r.Rows) != 1 || r.Rows[0]["user"] != "bob" || r.Rows[0]["until"] == "forever" {
-		t.Errorf("%+v", r)
+		t.Errorf("list_old_passwords = %+v, want one row for bob with an expiry", r)
 	}
 	n.Do(t, "clear_old_password", "bob")
 	wantOldPasswords("")
 	if _, err := n.Execute(t.Context(), "clear_old_password", "bob"); err == nil || !strings.Contains(err.Error(), "has no old password") {
-		t.Errorf("got %v", err)
+		t.Errorf("clear_old_password error = %v, want a missing old password error", err)
 	}
 	n.Do(t, "change_password", "bob", "a")
 	if err := rotate("b", "forever"); err != nil {
@@ -91,10 +91,10 @@ func TestUserVHostAndPermissionCommands(t *testing.T) {
 	n.Do(t, "set_permissions", "-p v", "bob", ".*", "^a", "")
 	n.Do(t, "set_topic_permissions", "-p v", "bob", "amq.topic", "^w", "^r")
 	if m := n.Do(t, "trace_on", "-p v").Message; m != "Trace enabled for vhost v" {
-		t.Errorf("got %q", m)
+		t.Errorf("trace_on message = %q, want a confirmation", m)
 	}
 	if m := n.Do(t, "authenticate_user", "bob", "bob").Message; m != "Success" {
-		t.Errorf("got %q", m)
+		t.Errorf("authenticate_user message = %q, want Success", m)
 	}
 	for _, c := range []struct {
 		verb string

@@ -110,7 +110,7 @@ func TestImportUserPasswords(t *testing.T) {
 		mustImport(t, n, `{"users":[{"name":"bob","tags":"administrator, monitoring",`+c.user+`}]}`)
 		u := n.View().User("bob")
 		if !u.CheckPassword(c.password) || u.CheckPassword(c.password+"x") || !slices.Equal(u.Tags, []string{"administrator", "monitoring"}) {
-			t.Errorf("%s: %+v", name, u)
+			t.Errorf("%s: user = %+v, want the imported password and tags", name, u)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestInvalidDefinitionsChangeNothing(t *testing.T) {
 		_, err := n.Execute(t.Context(), "import_definitions", c.text)
 		var e *api.Error
 		if !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasPrefix(e.Reason, c.want) {
-			t.Errorf("%s: %v", c.text, err)
+			t.Errorf("import of %s: unexpected error %v", c.text, err)
 		}
 		if exportJSON(t, n) != before {
 			t.Errorf("%s: the failed import changed the definitions", c.text)

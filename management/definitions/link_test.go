@@ -57,7 +57,7 @@ func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
 	n.Bootstrap()
 	p, err := definitions.Import(t.Context(), n, []byte(linksFile))
 	if err != nil || len(p.SkippedLinks) != 2 || len(p.Skipped) != 3 {
-		t.Fatalf("%+v, %v", p, err)
+		t.Fatalf("plan = %+v, %v; want 2 skipped links and 3 skipped entries", p, err)
 	}
 	if got := n.View().Policy("/", "p").Definition; len(got) != 1 || definitions.Links(n.View(), "/") != nil {
 		t.Errorf("the policy is %v, and the links are %v", got, definitions.Links(n.View(), "/"))

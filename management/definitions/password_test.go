@@ -23,7 +23,7 @@ func TestPasswordValidators(t *testing.T) {
 		{definitions.Passwords{Validator: definitions.MatchRegexp, Regexp: "^(?=.*[a-z])(?=.*[0-9]).{8,}$"}, "abcdefg1", "abcdefgh"},
 	} {
 		if err := c.rules.Validate(); err != nil {
-			t.Errorf("%+v: %v", c.rules, err)
+			t.Errorf("Validate(%+v) = %v, want nil", c.rules, err)
 		}
 		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Matches(c.accepted) {
 			t.Errorf("%+v: %q was rejected: %+v, %v", c.rules, c.accepted, p, err)
@@ -76,7 +76,7 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 		for user, want := range map[string]meta.OldPassword{"ann": {UntilMs: soon}, "bob": {}} {
 			old := m.View().OldPassword(user, 0)
 			if old == nil || old.UntilMs != want.UntilMs || !old.Matches(user[:1]) || !m.View().User(user).CheckPassword("new") {
-				t.Errorf("%s: %+v", user, old)
+				t.Errorf("%s: old password = %+v, want the exported one", user, old)
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 		}
 	}
 	if _, err := definitions.Read([]byte(`{"users":[{"name":"eve","old_password":{"password_hash":"YQ==","until":"soon"}}]}`), n, "/"); err == nil || !strings.Contains(err.Error(), "'until' must be a time") {
-		t.Errorf("got %v", err)
+		t.Errorf("Read error = %v, want an invalid 'until' error", err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 	mustImport(t, m, exportJSON(t, n))
 	for user, password := range map[string]string{"ann": "swordfish", "bob": "b"} {
 		if u := m.View().User(user); u.Algorithm != meta.HashPBKDF2 || !u.CheckPassword(password) {
-			t.Errorf("%+v", u)
+			t.Errorf("user = %+v, want a PBKDF2 hash of the password", u)
 		}
 	}
 	if _, err := definitions.Read([]byte(`{"users":[{"name":"eve","password":"e"}]}`), n, "/"); err == nil || !strings.Contains(err.Error(), "user 'eve': ") {

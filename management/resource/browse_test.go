@@ -55,7 +55,7 @@ func TestShowAndDownloadMessage(t *testing.T) {
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/api/warren/queues/%2F/q/messages/3?download=1", nil))
 	if w.Code != http.StatusOK || w.Body.String() != "<b>three</b>" || w.Header().Get("Content-Type") != "application/octet-stream" ||
 		w.Header().Get("Content-Disposition") != "attachment; filename=q-3" || w.Header().Get("X-Content-Type-Options") != "nosniff" {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("download = %d %v %s, want the payload as an attachment", w.Code, w.Header(), w.Body)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestBrowseInvalidRequests(t *testing.T) {
 		"?count=0", "?count=501", "?count=x", "?order=up", "?from=-1", "?truncate=65537", "?search=" + strings.Repeat("x", searchBytesMax+1), "/0", "/x", "/3?download=maybe",
 	} {
 		if got := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages"+bad, "", 400).(object); got["reason"] == "" {
-			t.Errorf("%s: %v", bad, got)
+			t.Errorf("%s: response = %v, want a reason", bad, got)
 		}
 	}
 	doRequest(t, h, "GET", "/api/warren/queues/%2F/none/messages", "", 404)

@@ -20,6 +20,6 @@ func TestAlivenessFailsWhenNotReady(t *testing.T) {
 	n.NotReady = errors.New("group 1 has no leader")
 	got := doRequest(t, handlerFor(n, "watcher", "monitoring"), "GET", "/api/aliveness-test/%2F", "", 503).(object)
 	if got["status"] != "failed" || got["reason"] != "group 1 has no leader" {
-		t.Errorf("response %v", got)
+		t.Errorf("response = %v, want status failed with the readiness error", got)
 	}
 }

@@ -22,10 +22,10 @@ func TestStartListAndCancelMove(t *testing.T) {
 		`{"delete":true,"search":"","to":null,"copy":false,"messages":[1]}`: {Positions: []uint64{1}, Delete: true},
 	} {
 		if got := doRequest(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 200).(object); got["id"] != "7-1" {
-			t.Errorf("%s: %v", body, got)
+			t.Errorf("%s: response = %v, want id 7-1", body, got)
 		}
 		if got := n.MoveOrders[len(n.MoveOrders)-1]; !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v", body, got)
+			t.Errorf("%s: unexpected move order %+v", body, got)
 		}
 		n.ActiveMoves = n.ActiveMoves[:1]
 	}
@@ -59,7 +59,7 @@ func TestInvalidMovesRejected(t *testing.T) {
 		`{"delete":true,"queue_id":"` + api.QueueID(n.View().Queue("/", "q")) + `","dead_letters":{}}`,
 	} {
 		if got := doRequest(t, h, "POST", "/api/warren/queues/%2F/q/moves", body, 400).(object); got["reason"] == "" {
-			t.Errorf("%s: %v", body, got)
+			t.Errorf("%s: response = %v, want a reason", body, got)
 		}
 	}
 	doRequest(t, h, "POST", "/api/warren/queues/%2F/secret/moves", `{"delete":true}`, 401)

@@ -130,7 +130,7 @@ func TestResendManyHeadersWithinTimeout(t *testing.T) {
 func TestResendReportsUnremovedOriginal(t *testing.T) {
 	n := newResendNode(mq.Confirmed)
 	if got := n.resend(t, "busy 1", "", 200); got["removed"] != false || got["reason"] == nil || string(n.published[0].Content.Body()) != "old" {
-		t.Errorf("response %v", got)
+		t.Errorf("response = %v, want removed false with a reason, and the copy published", got)
 	}
 }
 

@@ -156,7 +156,7 @@ func TestPasswordValidationSkipsHashes(t *testing.T) {
 	}{{`"password_hash":"` + hash + `"`, "1234", 201}, {`"password":"12345"`, "12345", 204}, {`"password_hash":""`, "", 204}, {`"limits":{}`, "", 204}} {
 		doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"",`+c.body+`}`, c.code)
 		if u := n.View().User("bob"); c.password != "" && (u.Algorithm != meta.HashSHA512 || !u.CheckPassword(c.password)) || c.password == "" && u.PasswordHash != "" {
-			t.Errorf("%s: %+v", c.body, u)
+			t.Errorf("%s: user has the wrong password: %+v", c.body, u)
 		}
 	}
 }
@@ -176,11 +176,11 @@ func TestRotatePassword(t *testing.T) {
 	} {
 		doRequest(t, h, "PUT", "/api/warren/users/bob/password", c.body, c.code)
 		if got := old(); (got != nil) != c.kept {
-			t.Errorf("%s: %v", c.body, got)
+			t.Errorf("%s: unexpected old password %v", c.body, got)
 		}
 	}
 	if u := n.View().User("bob"); !u.CheckPassword("b") || !n.View().OldPassword("bob", 0).Matches("a") {
-		t.Errorf("%+v", u)
+		t.Errorf("user = %+v, want password b and old password a", u)
 	}
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
 	if u := n.View().User("bob"); old() == nil || len(u.Tags) != 1 {
@@ -326,7 +326,7 @@ func TestDefinitionsETag(t *testing.T) {
 	}
 	w := get("")
 	if w.Code != 200 || w.Header().Get("Content-Disposition") != `attachment; filename="a_b.json"` {
-		t.Errorf("%d %v", w.Code, w.Header())
+		t.Errorf("download = %d %v, want 200 with the file name a_b.json", w.Code, w.Header())
 	}
 	if w := get(w.Header().Get("ETag")); w.Code != 304 || w.Body.Len() > 0 {
 		t.Errorf("%d with %d bytes, want 304", w.Code, w.Body.Len())
@@ -340,7 +340,7 @@ func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
 	doRequest(t, h, "PUT", "/api/vhosts/other", "", 201)
 	exported, err := json.Marshal(doRequest(t, h, "GET", "/api/definitions/%2F", "", 200))
 	if err != nil || strings.Contains(string(exported), `"vhost"`) {
-		t.Fatalf("%s, %v", exported, err)
+		t.Fatalf("export = %s, %v; want no vhost fields", exported, err)
 	}
 	doRequest(t, h, "POST", "/api/definitions/other", string(exported), 204)
 	if calls := strings.Join(n.Calls, "\n"); !strings.Contains(calls, "in other {Name:q") {
