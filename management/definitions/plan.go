@@ -381,8 +381,8 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", given)
 	var unknown []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
-		// Warren accepts a policy with mirroring keys ("ha-"), so they are kept in its own exports. The keys
-		// have no effect, but the policy overrides policies of lower priority.
+		// Mirroring keys ("ha-") are kept in a regular policy if the file comes from Warren, which accepts
+		// such policies. The keys have no effect, but the policy overrides policies of lower priority.
 		drop := isUnsupportedPolicyKey(f.Key) && (!p.fromWarren || operator || !strings.HasPrefix(f.Key, "ha-"))
 		if queuearg.PolicyKey(f.Key).Support == queuearg.StreamsOnly && !operator {
 			drop = p.view.Level() < meta.LevelStreams
