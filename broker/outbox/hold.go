@@ -91,7 +91,7 @@ func (b *Sender) QueueLeft(q mq.QueueID) (settled []Settled, deferred []func()) 
 		settled, deferred = h.settled, h.deferred
 		delete(b.holds, q)
 	}
-	b.markGone(q)
+	b.markAbsent(q)
 	b.capacity.Broadcast()
 	return settled, deferred
 }
@@ -100,11 +100,11 @@ func (b *Sender) QueueLeft(q mq.QueueID) (settled []Settled, deferred []func()) 
 func (b *Sender) ExpectQueue(q mq.QueueID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.markGone(q)
+	b.markAbsent(q)
 }
 
-// markGone runs with mu held.
-func (b *Sender) markGone(q mq.QueueID) {
+// markAbsent runs with mu held.
+func (b *Sender) markAbsent(q mq.QueueID) {
 	if b.absent == nil {
 		b.absent = map[mq.QueueID]bool{}
 	}

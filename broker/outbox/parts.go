@@ -45,7 +45,7 @@ type largeMessage struct {
 	content   mq.Content // nil for a small message, which end contains
 	queues    []mq.QueueID
 	offset    int    // bytes already added to batches
-	end       []byte // the operation that follows its last part
+	finalOp   []byte // the operation that follows its last part
 	w         Waiter
 	forwarded bool
 	done      bool // fully added to batches, or dropped
@@ -92,11 +92,11 @@ func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 	x := &largeMessage{queues: m.Queues, w: w}
 	if l.needsParts(m) {
 		x.content = m.Content
-		x.end = queue.AppendWhole(nil, len(m.Content), len(m.Content.Body()), appendMessage(nil, m, nil))
+		x.finalOp = queue.AppendWhole(nil, len(m.Content), len(m.Content.Body()), appendMessage(nil, m, nil))
 	} else {
-		x.end = appendMessage(nil, m, m.Content)
+		x.finalOp = appendMessage(nil, m, m.Content)
 	}
-	x.end = appendPast(x.end, m)
+	x.finalOp = appendHistory(x.finalOp, m)
 	l.waiting = append(l.waiting, x)
 	l.unsentBytes += len(x.content)
 	if w.Confirm != nil {
@@ -119,7 +119,7 @@ func (b *Sender) sendParts() {
 			b.parts++
 		}
 		if x.offset == len(x.content) {
-			b.messages = append(b.messages, x.end...)
+			b.messages = append(b.messages, x.finalOp...)
 			b.countMessage(x.w)
 			l.remove(x)
 			b.capacity.Broadcast()

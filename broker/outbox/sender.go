@@ -69,7 +69,7 @@ type Sender struct {
 	next           uint64        // number of the next batch
 	batch                        // the batch being filled
 	queued         []batch       // complete batches of messages that wait for a number, in order
-	taken          uint64        // calls of takeMessages
+	takeCount      uint64        // calls of takeMessages
 	window         []sentBatch   // sent batches, from the oldest without a result
 	messageBatches int           // batches in window that hold messages, not only parts
 	latency        time.Duration // from sending the latest such batch to its result
@@ -77,7 +77,7 @@ type Sender struct {
 	pendingBytes   int           // in the current batch, queued and window; changed by charge
 	memory         budget.Meter  // the same bytes, in the node's budget
 	large          partsQueue
-	losses         uint64               // how often all unanswered messages were dropped
+	dropCount      uint64               // how often all unanswered messages were dropped
 	free           [][]Waiter           // slices for reuse
 	lastBatchBytes int                  // message bytes only
 	holds          map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
@@ -182,7 +182,7 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 			return err
 		}
 	}
-	if m.Chain != nil && !m.Chain.extend(b.losses) {
+	if m.Chain != nil && !m.Chain.extend(b.dropCount) {
 		return ErrBroken
 	}
 	if !b.ended && b.large.needsParts(m) {
@@ -244,7 +244,7 @@ func (b *Sender) put(m *Message, w Waiter) error {
 	}
 	before := b.size()
 	b.growBuffer(len(m.Content))
-	b.messages = appendPast(appendMessage(b.messages, m, m.Content), m)
+	b.messages = appendHistory(appendMessage(b.messages, m, m.Content), m)
 	b.countMessage(w)
 	b.afterAppend(before)
 	return nil
@@ -271,8 +271,8 @@ func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	return queue.AppendEnqueueOnce(dst, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 }
 
-// appendPast appends the message's delivery history, which must directly follow it in the same batch.
-func appendPast(dst []byte, m *Message) []byte {
+// appendHistory appends the message's delivery history, which must directly follow it in the same batch.
+func appendHistory(dst []byte, m *Message) []byte {
 	if m.Past == nil {
 		return dst
 	}
@@ -346,7 +346,7 @@ func (b *Sender) afterAppend(before int) {
 func (b *Sender) takeMessages() batch {
 	x := batch{messages: b.messages, messageWaiters: b.messageWaiters, count: b.count, parts: b.parts, since: b.since}
 	b.messages, b.messageWaiters, b.count, b.parts = nil, nil, 0, 0
-	b.taken++
+	b.takeCount++
 	if n := len(b.free); n > 0 {
 		b.messageWaiters, b.free = b.free[n-1], b.free[:n-1]
 	}
@@ -357,12 +357,12 @@ func (b *Sender) takeMessages() batch {
 // watchUnsent returns a function that reports whether some of the present messages have no batch number
 // yet. Later messages do not count, because they may never stop arriving. Both run with mu held.
 func (b *Sender) watchUnsent() (unsent func() bool) {
-	last := b.taken
+	last := b.takeCount
 	if len(b.messages) > 0 {
 		last++
 	}
 	return func() bool {
-		return b.taken-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // or they were dropped
+		return b.takeCount-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // or they were dropped
 	}
 }
 

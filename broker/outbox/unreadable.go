@@ -58,7 +58,7 @@ func (b *Sender) clearBatch(s *sentBatch) []Waiter {
 // dropFrom drops the batches of the window from an index on, and all that is not sent yet. Their copies
 // in transit are ahead of the unreadable batch's replacement, so they meet a gap. Runs with mu held.
 func (b *Sender) dropFrom(i int) (waiters []Waiter) {
-	b.losses++
+	b.dropCount++
 	for ; i < len(b.window); i++ {
 		waiters = append(waiters, b.clearBatch(&b.window[i])...)
 	}

@@ -189,11 +189,11 @@ const (
 
 // endedConsumer is a consumer that has ended on this node, but may still be attached at its leader.
 type endedConsumer struct {
-	queue    *meta.Queue
-	consumer mq.ConsumerID
-	endedAt  uint64 // the metadata index at its end; 0 if that is not known
-	attached bool   // a leader is known to have attached it
-	late     bool   // the request is sent in the background, any time after the end
+	queue      *meta.Queue
+	consumer   mq.ConsumerID
+	endedAt    uint64 // the metadata index at its end; 0 if that is not known
+	attached   bool   // a leader is known to have attached it
+	background bool   // the request is sent in the background, any time after the end
 }
 
 // detach sends a peer.CallDetach. If held messages are requeued, earlier settlements are sent first.
@@ -209,7 +209,7 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
 		body = fields.AppendBool(body, x.attached)
-		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.late) // an older leader ignores these
+		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background) // an older leader ignores these
 		return fields.AppendUint(body, x.endedAt)
 	}, nil)
 	return err
@@ -226,7 +226,7 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 	if _, running := d.retrying.LoadOrStore(key, true); running {
 		return
 	}
-	x.late = true
+	x.background = true
 	go func() { // ends with a leader's response, or with the node
 		defer d.retrying.Delete(key)
 		for !d.closed() {

@@ -77,11 +77,11 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 // resume that is sent before the response arrives does not list the consumer, so the request is then
 // repeated. If the queue is deleted before the response, the result is a 404. The sink is not
 // cancelled in that case, and can be used for the next queue of that name.
-func (c *consumer) requestAttach(ctx context.Context, resize bool) error {
+func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	h := c.session.home
 	request := func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
-		return fields.AppendBool(new(c.attachment()).Append(body), resize)
+		return fields.AppendBool(new(c.attachment()).Append(body), updateOnly)
 	}
 	call := h.Queues.CallQueueFunc
 	if c.hasFlag(&c.paused) {
@@ -92,7 +92,7 @@ func (c *consumer) requestAttach(ctx context.Context, resize bool) error {
 		if _, err := call(ctx, peer.CallAttach, c.queue, request, nil); err != nil {
 			return err
 		}
-		if done, err := h.tracker.confirmAttach(c, before, resize); done {
+		if done, err := h.tracker.confirmAttach(c, before, updateOnly); done {
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, credit
 func (c *consumer) updateLeader(ctx context.Context) {
 	h := c.session.home
 	err := c.sendSettings(ctx)
-	if err == nil || ctx.Err() == nil || c.hasFlag(&c.ended) || h.sessions.isClosed() || c.outdated.Swap(true) {
+	if err == nil || ctx.Err() == nil || c.hasFlag(&c.ended) || h.sessions.isClosed() || c.retryingSettings.Swap(true) {
 		return
 	}
 	h.slog.Debug("consumer's settings not sent yet", "queue", c.queue.Name, "err", err)
@@ -128,7 +128,7 @@ func (c *consumer) updateLeader(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 		defer cancel()
 		_ = c.sendSettings(ctx) // concurrent failures start no further goroutine
-		c.outdated.Store(false)
+		c.retryingSettings.Store(false)
 		c.updateLeader(ctx) // covers those failures, and one of this attempt
 	}()
 }

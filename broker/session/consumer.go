@@ -16,38 +16,38 @@ import (
 // consumer is the state of a consumer on its home node. It outlives the leaders of its queue: each
 // new leader learns of it, and of its unacknowledged messages, from a resume.
 type consumer struct {
-	id      mq.ConsumerID
-	session *Session
-	queue   *meta.Queue
-	spec    mq.ConsumeSpec
-	sink    mq.Sink       // nil for the pseudo-consumer of basic.get
-	stream  *streamReader // nil unless its queue is a stream
-	groupID atomic.Uint64 // its queue's group; changes with tracker.resuming held
-	arrived atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
+	id                mq.ConsumerID
+	session           *Session
+	queue             *meta.Queue
+	spec              mq.ConsumeSpec
+	sink              mq.Sink       // nil for the pseudo-consumer of basic.get
+	stream            *streamReader // nil unless its queue is a stream
+	groupID           atomic.Uint64 // its queue's group; changes with tracker.resuming held
+	queueArrivalIndex atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
 
 	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
-	outdated          atomic.Bool   // its settings are being sent in the background
+	retryingSettings  atomic.Bool   // its settings are being sent in the background
 	resumed           atomic.Bool   // more than one leader may have delivered to it
 	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
 	// unreadSince is the arrival time of the first delivery since the last socket write, in Unix nanoseconds,
 	// or 0.
 	unreadSince atomic.Int64
 
-	mu        sync.Mutex
-	timeoutMs uint64                        // how long it may hold a delivery; 0 is unlimited
-	prefetch  uint32                        // spec.Prefetch, until Resize
-	credit    uint32                        // its share of the channel's limit: spec.Credit, until Resize
-	unacked   ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
-	pending   peer.InboundQueue             // behind a body that is being fetched
-	receiving chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
-	unread    peer.InboundCount             // pending, or in the sink and not yet written to the socket
-	latest    dispatch.Latest
-	endedAt   uint64 // the metadata index at which it began to end
-	attached  bool   // a leader has accepted it, so later leaders must too
-	ended     bool   // no delivery may reach the sink any more
-	paused    bool   // about to end: its leader must send nothing more
-	stopped   bool   // paused, and it accepts no more deliveries
-	leaving   bool   // being cancelled: a new leader need not attach it
+	mu           sync.Mutex
+	timeoutMs    uint64                        // how long it may hold a delivery; 0 is unlimited
+	prefetch     uint32                        // spec.Prefetch, until Resize
+	credit       uint32                        // its share of the channel's limit: spec.Credit, until Resize
+	unacked      ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
+	pending      peer.InboundQueue             // behind a body that is being fetched
+	receiving    chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
+	unread       peer.InboundCount             // pending, or in the sink and not yet written to the socket
+	lastDelivery dispatch.Latest
+	endedAt      uint64 // the metadata index at which it began to end
+	attached     bool   // a leader has accepted it, so later leaders must too
+	ended        bool   // no delivery may reach the sink any more
+	paused       bool   // about to end: its leader must send nothing more
+	stopped      bool   // paused, and it accepts no more deliveries
+	leaving      bool   // being cancelled: a new leader need not attach it
 
 	// sinkMu is held while a pending delivery is passed to the sink, so that a recall cannot fall between its
 	// entry in unacked and its delivery.
@@ -124,8 +124,8 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	if d.Group != c.group() {
 		term = 0 // from the queue's former group, whose terms are not comparable
 	}
-	if latest := (dispatch.Latest{Arrived: c.arrived.Load(), Term: term, Seq: d.Seq}); c.latest.Before(latest) {
-		c.latest = latest
+	if latest := (dispatch.Latest{Arrived: c.queueArrivalIndex.Load(), Term: term, Seq: d.Seq}); c.lastDelivery.Before(latest) {
+		c.lastDelivery = latest
 	}
 	c.unread.Add(bytes)
 	return true
@@ -249,7 +249,7 @@ func (c *consumer) unsettledLocked() int {
 func (c *consumer) attachment() peer.Attachment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a := peer.Attachment{Queue: c.queue.ID, TimeoutMs: c.timeoutMs, UnreadMessages: c.unread.Messages, UnreadBytes: c.unread.Bytes, Latest: c.latest}
+	a := peer.Attachment{Queue: c.queue.ID, TimeoutMs: c.timeoutMs, UnreadMessages: c.unread.Messages, UnreadBytes: c.unread.Bytes, Latest: c.lastDelivery}
 	a.Key.Consumer, a.Prefetch = c.id, c.limitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	return a

@@ -64,7 +64,7 @@ func (r *consumers) remove(c *consumer) {
 
 func (r *consumers) joinGroupLocked(c *consumer, q *meta.Queue) {
 	c.groupID.Store(uint64(q.Group))
-	c.arrived.Store(q.Arrived)
+	c.queueArrivalIndex.Store(q.Arrived)
 	r.byGroup.add(q.Group, c)
 }
 

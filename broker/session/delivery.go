@@ -91,10 +91,10 @@ func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, mode)
 }
 
-// hold records a basic.get message as held. It returns false if the leader has changed or the queue has left
+// recordGetHeld records a basic.get message as held. It returns false if the leader has changed or the queue has left
 // g: the resume to the new leader did not list the message, so it may be redelivered. A node never sends a
 // response of an earlier term after announcing a later one.
-func (t *tracker) hold(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bool {
+func (t *tracker) recordGetHeld(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bool {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	if k, _ := t.peers.Leader(g); k.Node != from || c.group() != g {

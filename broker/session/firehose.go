@@ -99,9 +99,9 @@ func (t *firehoseTracer) release(e *traceEvent) {
 	e.Content = nil
 }
 
-// exceedsMemory reports whether g is the in-memory group of a node with a memory alarm. Deliveries continue
+// hasMemoryAlarm reports whether g is the in-memory group of a node with a memory alarm. Deliveries continue
 // during an alarm, so their copies would make it grow without bound.
-func (t *firehoseTracer) exceedsMemory(g mq.GroupID) bool {
+func (t *firehoseTracer) hasMemoryAlarm(g mq.GroupID) bool {
 	_, inMemory := g.Local()
 	return inMemory && t.LowOnMemory(g)
 }
@@ -139,7 +139,7 @@ func (t *firehoseTracer) publish(e *traceEvent) error {
 		headers = append(headers, mq.Field{Key: "redelivered", Value: redelivered})
 	}
 	key = key[:min(len(key), arguments.ShortStringMax)]
-	return t.Forwarder.OfferExcept(t.exceedsMemory, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
+	return t.Forwarder.OfferExcept(t.hasMemoryAlarm, v, x, format.Encode(traceExchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, e.Content.Body()), 0)
 }
 
 func queueNames(v *meta.View, targets []route.Target) []any {

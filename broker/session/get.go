@@ -75,7 +75,7 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 	on := &peer.OnReply{
 		Accept: func(from mq.NodeID, response []byte) bool {
 			r, malformed = readGetResult(c, from, response)
-			valid := !r.ok || noAck || h.tracker.hold(c, requestGroup, from, r.d.Seq)
+			valid := !r.ok || noAck || h.tracker.recordGetHeld(c, requestGroup, from, r.d.Seq)
 			if !valid && r.body != nil {
 				h.peers.Release(r.body)
 			}
@@ -84,7 +84,7 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 		Late: func(from mq.NodeID, response []byte) {
 			if r, err := readGetResult(c, from, response); err == nil {
 				// A former leader's checkout is void, and c may hold the message from the present one.
-				r.ok = r.ok && !noAck && h.tracker.hold(c, requestGroup, from, r.d.Seq)
+				r.ok = r.ok && !noAck && h.tracker.recordGetHeld(c, requestGroup, from, r.d.Seq)
 				s.undoGet(c, &r, noAck)
 			}
 		},

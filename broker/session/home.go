@@ -100,7 +100,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
-	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, add: o.AddStreamGroups}
+	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
 	h.router = route.New(o.NowMs, h.Placer.locate)
 	h.Streams = streamclient.New(streamclient.Options{
 		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,

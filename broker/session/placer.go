@@ -14,11 +14,11 @@ import (
 
 // Placer chooses the groups of new queues, and locates existing queues for routing.
 type Placer struct {
-	peers *peer.Peers
-	view  func() *meta.View
-	watch func() (*meta.View, <-chan struct{})
-	rules *atomic.Pointer[Rules]
-	add   func(context.Context) error // see Options.AddStreamGroups
+	peers           *peer.Peers
+	view            func() *meta.View
+	watch           func() (*meta.View, <-chan struct{})
+	rules           *atomic.Pointer[Rules]
+	addStreamGroups func(context.Context) error // see Options.AddStreamGroups
 
 	// With a shared counter, a client that alternates streams and queues would fill every second group.
 	queueCounter, streamCounter atomic.Uint32
@@ -33,7 +33,7 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
 		return err
 	}
-	return p.add(ctx)
+	return p.addStreamGroups(ctx)
 }
 
 // firstLevelWait bounds the wait for a new cluster's feature level.

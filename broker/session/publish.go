@@ -73,10 +73,10 @@ func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
 // Publish routes a message and puts it into the outbox of every group that it
 // reaches.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	ok, sure := s.home.meta.Lease.Use()
+	ok, upToDate := s.home.meta.Lease.Use()
 	switch {
 	case ok && !s.unrouted.active.Load():
-		return s.publish(ctx, p, sure, true)
+		return s.publish(ctx, p, upToDate, true)
 	case p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
 		return mq.Postponed, nil
 	}
@@ -111,8 +111,8 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 
 // publish is Publish once the node may route. sure is the result of the lease check. If blockable is false,
 // alarms do not delay the message.
-func (s *Session) publish(ctx context.Context, p *mq.Publish, sure, blockable bool) (mq.Outcome, error) {
-	routed, more, err := s.route(ctx, p, sure)
+func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
+	routed, more, err := s.route(ctx, p, upToDate)
 	if err != nil {
 		return 0, err
 	}
@@ -229,7 +229,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 // route returns the groups and queues that a message reaches, and its CC and BCC keys. It checks, in
 // RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless sure is set,
 // the metadata leader must confirm that a mandatory message is unroutable.
-func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.Result, more format.SenderKeys, err error) {
+func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (t route.Result, more format.SenderKeys, err error) {
 	v := s.home.meta.View()
 	t, known := s.routes.get(v, p)
 	if !known { // a cached route was admitted under this View
@@ -243,7 +243,7 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, sure bool) (t route.
 	if !known || len(more.Keys) > 0 {
 		t, err = s.findRoute(v, p, more.Keys)
 	}
-	if err != nil || len(t.Targets) > 0 || sure || !p.Mandatory || isReply(p, more.Keys) {
+	if err != nil || len(t.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, more.Keys) {
 		return t, more, err
 	}
 	if err := s.home.meta.ReadIndex(ctx); err != nil {

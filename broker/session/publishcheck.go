@@ -29,7 +29,7 @@ func (s *Session) admit(ctx context.Context, v *meta.View, exchange string) (*me
 }
 
 // checkPublish checks a message whose exchange is admitted: its form, its size, and permit.Message.
-func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyPassed bool) (format.SenderKeys, error) {
+func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (format.SenderKeys, error) {
 	if p.Fault != nil {
 		return format.SenderKeys{}, p.Fault
 	}
@@ -37,9 +37,9 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyPassed bool) (for
 		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", len(p.Content.Body()), outbox.WholeBytesMax)
 	}
 	if p.Direct() {
-		return permit.Direct(s.topology.Access(), v, p.Content, keyPassed)
+		return permit.Direct(s.topology.Access(), v, p.Content, keyChecked)
 	}
-	return permit.Message(s.topology.Access(), v, p.Content, keyPassed)
+	return permit.Message(s.topology.Access(), v, p.Content, keyChecked)
 }
 
 // Check returns the error that Publish would return now, for a message that is deferred until a transaction

@@ -44,7 +44,7 @@ func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 	t.peers.BeginIncarnation(number, id)
 	for _, c := range t.consumers.matching(nil) {
 		c.mu.Lock()
-		c.latest.Lapsed = c.latest.Seq > 0 // it was delivered in an earlier incarnation
+		c.lastDelivery.Lapsed = c.lastDelivery.Seq > 0 // it was delivered in an earlier incarnation
 		c.mu.Unlock()
 	}
 	for _, n := range append(t.peers.Peers(), t.peers.Self()) {
@@ -75,11 +75,11 @@ func (t *tracker) epochOf(c *consumer) epoch {
 
 // confirmAttach completes an attach request that was sent in an epoch. It returns false if a resume
 // has been sent since.
-func (t *tracker) confirmAttach(c *consumer, sent epoch, resize bool) (done bool, err error) {
+func (t *tracker) confirmAttach(c *consumer, sent epoch, updateOnly bool) (done bool, err error) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	done = sent == epoch{c.group(), t.resumes[c.group()]}
-	if done && !resize && !c.markAttached() { // a resize can overtake the response to the attach
+	if done && !updateOnly && !c.markAttached() { // a resize can overtake the response to the attach
 		err = meta.NoQueue(c.queue.VHost, c.queue.Name)
 	}
 	return done, err

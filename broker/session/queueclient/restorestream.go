@@ -25,7 +25,7 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	if !q.IsStream() {
 		return 0, false, errNoStream
 	}
-	before, next, err := c.imported(ctx, q)
+	before, next, err := c.importProgress(ctx, q)
 	if err != nil {
 		return 0, false, err
 	}
@@ -46,7 +46,7 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	}); err != nil {
 		return 0, false, err
 	}
-	after, _, err := c.imported(ctx, q) // a confirm does not say whether the stream took the part
+	after, _, err := c.importProgress(ctx, q) // a confirm does not say whether the stream took the part
 	if err != nil {
 		return 0, false, err
 	}
@@ -59,8 +59,8 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	return entered, true, nil
 }
 
-// imported returns the progress of a stream's restore, and its next offset.
-func (c *Client) imported(ctx context.Context, q *meta.Queue) (stream.Imported, uint64, error) {
+// importProgress returns the progress of a stream's restore, and its next offset.
+func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.Imported, uint64, error) {
 	b, err := c.CallQueue(ctx, peer.CallStream, q, streamlog.Query{}.Append(nil))
 	if err != nil {
 		return stream.Imported{}, 0, err

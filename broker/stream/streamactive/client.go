@@ -17,18 +17,18 @@ import (
 // Client holds the single active consumers of this node. It is safe for concurrent use.
 type Client struct {
 	peers *peer.Peers
-	// committed waits for the results of all that this node has sent to a group.
-	committed func(context.Context, mq.GroupID) error
-	ctx       context.Context
-	stop      context.CancelFunc
+	// awaitResults waits for the results of all that this node has sent to a group.
+	awaitResults func(context.Context, mq.GroupID) error
+	ctx          context.Context
+	stop         context.CancelFunc
 
 	mu        sync.Mutex // also guards the reporters and their members
 	reporters map[mq.GroupID]*reporter
 }
 
 // NewClient returns a Client without consumers.
-func NewClient(peers *peer.Peers, committed func(context.Context, mq.GroupID) error) *Client {
-	cl := &Client{peers: peers, committed: committed, reporters: map[mq.GroupID]*reporter{}}
+func NewClient(peers *peer.Peers, awaitResults func(context.Context, mq.GroupID) error) *Client {
+	cl := &Client{peers: peers, awaitResults: awaitResults, reporters: map[mq.GroupID]*reporter{}}
 	cl.ctx, cl.stop = context.WithCancel(context.Background())
 	return cl
 }

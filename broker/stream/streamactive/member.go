@@ -121,7 +121,7 @@ func (m *member) Leave() {
 func (m *member) afterCommit(f func()) {
 	ctx, cancel := context.WithTimeout(m.client.ctx, peer.ResponseTimeout)
 	defer cancel()
-	_ = m.client.committed(ctx, m.reporter.group)
+	_ = m.client.awaitResults(ctx, m.reporter.group)
 	m.client.mu.Lock()
 	defer m.client.mu.Unlock()
 	f()
