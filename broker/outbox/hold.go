@@ -9,8 +9,8 @@ import (
 )
 
 // A queue can be relocated to another group while clients use it. During the switch, every node holds back
-// the queue's traffic: publishers wait, and settlements are buffered. Nothing therefore reaches the old group
-// too late, when it would have to be rejected.
+// the queue's traffic: publishers wait, and settlements are buffered. No operation therefore reaches the old
+// group after the queue has left it.
 
 // ErrRelocated means that a message's queue has moved, or is about to move, to another group. The metadata
 // has its location.
@@ -103,7 +103,7 @@ func (b *Sender) ExpectQueue(q mq.QueueID) {
 	b.markAbsent(q)
 }
 
-// markAbsent runs with mu held.
+// markAbsent records that a queue is not in this group. Runs with mu held.
 func (b *Sender) markAbsent(q mq.QueueID) {
 	if b.absent == nil {
 		b.absent = map[mq.QueueID]bool{}

@@ -42,7 +42,7 @@ type partsQueue struct {
 
 // largeMessage is a message that is sent in parts, or one that must stay behind such a message.
 type largeMessage struct {
-	content   mq.Content // nil for a small message, which end contains
+	content   mq.Content // nil for a small message, whose content is in finalOp
 	queues    []mq.QueueID
 	offset    int    // bytes already added to batches
 	finalOp   []byte // the operation that follows its last part

@@ -18,8 +18,9 @@ import (
 const (
 	// outboxBytes is the number of pending bytes at which publishers wait.
 	outboxBytes = 8 << 20
-	// memoryQueueGrowth is how many times its size a batch of small messages for many queues may take in them.
-	// Transient queues cannot page, and the memory alarm does not stop batches that were accepted before it.
+	// memoryQueueGrowth is the factor by which a batch of small messages for many transient queues may grow
+	// once it is stored in them. It limits the outbox of an in-memory group, because transient queues cannot
+	// page, and the memory alarm does not stop batches that were already accepted.
 	memoryQueueGrowth = 12
 	// guaranteedBytes may be pending even while the node's budget for outboxes is exhausted. Groups without a
 	// leader therefore cannot block the others.
@@ -29,13 +30,13 @@ const (
 	batchBytes = 256 << 10
 	// operationBytes is the typical overhead of a message in a batch.
 	operationBytes = 128
-	// baseBatchesInFlight is the number of message batches in flight at which further messages accumulate.
-	// This batches without a timer. Settlement-only batches do not count, because their results are not
-	// urgent.
+	// baseBatchesInFlight is the number of message batches in flight at which further messages accumulate in
+	// the current batch. Batches thus form without a timer. Settlement-only batches do not count, because
+	// their results are not urgent.
 	baseBatchesInFlight = 1
 	// fastBatchesInFlight replaces baseBatchesInFlight while results arrive within fastResultLatency. The
-	// leader then combines the batches into one entry, and its pacing is part of the latency. Under heavier
-	// load, fewer and larger batches are cheaper for all nodes.
+	// leader then combines the batches into one log entry, and the time it waits to do so is part of the
+	// measured latency. Under heavier load, fewer and larger batches are cheaper for all nodes.
 	fastBatchesInFlight = 4
 	fastResultLatency   = 4 * time.Millisecond
 	// maxBatchesInFlight is the hard limit, which only urgent settlements may exceed. The state machine
@@ -232,7 +233,7 @@ func (b *Sender) Offer(m *Message) bool {
 	return b.pendingBytes+b.large.unsentBytes < b.limits.outboxBytes && !b.full() && !b.anyRelocating(m.Queues) && b.put(m, Waiter{}) == nil
 }
 
-// put runs with mu held.
+// put adds a message without checking for space. Runs with mu held.
 func (b *Sender) put(m *Message, w Waiter) error {
 	if b.ended {
 		return peer.ErrGroupGone
@@ -354,15 +355,16 @@ func (b *Sender) takeMessages() batch {
 	return x
 }
 
-// watchUnsent returns a function that reports whether some of the present messages have no batch number
-// yet. Later messages do not count, because they may never stop arriving. Both run with mu held.
+// watchUnsent returns a function that reports whether any message that is in the outbox now still has no
+// batch number. Later messages do not count, because they may never stop arriving. watchUnsent and the
+// returned function run with mu held.
 func (b *Sender) watchUnsent() (unsent func() bool) {
 	last := b.takeCount
 	if len(b.messages) > 0 {
 		last++
 	}
 	return func() bool {
-		return b.takeCount-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // or they were dropped
+		return b.takeCount-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // the second test covers dropped messages
 	}
 }
 

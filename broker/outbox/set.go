@@ -48,7 +48,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if o := s.Get(g); o != nil {
 		return o, nil
 	}
-	s.resuming.Lock() // a leader's announcement either finds the Sender, or is known to it
+	s.resuming.Lock() // an announcement either comes later and finds the Sender, or came earlier and is read below
 	defer s.resuming.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +157,7 @@ func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {
 	return nil
 }
 
-// AwaitPublishes is AwaitResults, but only waits for settlements to be sent.
+// AwaitPublishes is like AwaitResults, except that settlements need only be sent, not committed.
 func (s *Set) AwaitPublishes(ctx context.Context, g mq.GroupID) error {
 	if o := s.Get(g); o != nil {
 		return s.peers.ClientError(ctx, g, o.AwaitPublishes(ctx))

@@ -13,7 +13,7 @@ var ErrBroken = errors.New("an earlier message may have been dropped")
 // dropped with an unreadable batch. The zero value is an empty Chain. Sender.mu guards it.
 type Chain struct {
 	begun  bool
-	losses uint64 // of the Sender, at the first message
+	losses uint64 // Sender.dropCount when the first message was added
 }
 
 func (c *Chain) extend(losses uint64) bool {
@@ -55,8 +55,9 @@ func (b *Sender) clearBatch(s *sentBatch) []Waiter {
 	return waiters
 }
 
-// dropFrom drops the batches of the window from an index on, and all that is not sent yet. Their copies
-// in transit are ahead of the unreadable batch's replacement, so they meet a gap. Runs with mu held.
+// dropFrom drops the batches of the window from index i on, and all unsent operations. Copies of those
+// batches that are in transit arrive before the replacement of the unreadable batch, so the group refuses
+// them as out of sequence. Runs with mu held.
 func (b *Sender) dropFrom(i int) (waiters []Waiter) {
 	b.dropCount++
 	for ; i < len(b.window); i++ {

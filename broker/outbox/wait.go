@@ -11,7 +11,7 @@ var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the grou
 
 // awaitCapacity blocks while the outbox is full. It first sends the current batch, so that it never waits for
 // data that only this caller would send. A publisher with confirms times out together with the earlier
-// waiters. Other publishers could not be told, and keep waiting. Runs with mu held.
+// waiters. A publisher without confirms cannot be nacked, so it keeps waiting. Runs with mu held.
 func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
 	b.send(true)
 	stop := b.broadcastOnDone(ctx)
@@ -37,7 +37,7 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent := b.watchUnsent()
-	err := b.waitWhile(ctx, func() bool { b.sealAll(); return unsent() }) // too many batches are in flight
+	err := b.waitWhile(ctx, func() bool { b.sealAll(); return unsent() }) // waits only if too many batches are in flight
 	last := b.next - 1
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	unsent, next := b.watchUnsent(), b.next // the next batch takes all settlements
-	err := b.waitWhile(ctx, func() bool {   // too many batches are in flight
+	err := b.waitWhile(ctx, func() bool {   // waits only if too many batches are in flight
 		b.send(true)
 		return unsent() || len(b.settles) > 0 && b.next == next
 	})

@@ -102,7 +102,7 @@ func (c *consumer) awaitSenders(ctx context.Context) {
 func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 	c := s.consumer(id)
 	if c == nil {
-		s.removeRequester(id) // or its queue was deleted, and it has ended already
+		s.removeRequester(id) // id is a consumer of direct replies, or a consumer that ended with its queue
 		return nil
 	}
 	if c.stream != nil {
@@ -137,7 +137,8 @@ func (c *consumer) endWithSession(ctx context.Context) {
 	if !c.idle() {
 		mode = failHeld
 	}
-	// Do not wait again for an unreachable leader. A new leader will not learn of the consumer.
+	// If the leader was unreachable before, do not wait for it again. A new leader will not learn of this
+	// consumer, because resumes omit it.
 	if c.leaderUnreachable.Load() || c.detach(ctx, mode) != nil {
 		c.session.home.detacher.detachLater(c.asEnded(), mode)
 	}
@@ -155,7 +156,7 @@ func (c *consumer) endWithQueue() {
 	case !c.spec.NoAck:
 		end()
 	case c.hasFlag(&c.leaving): // drain is running; its detach deleted the auto-delete queue
-	default: // the metadata may have overtaken its deliveries, also on this node's lane to itself
+	default: // the deletion may have overtaken the consumer's deliveries, even if this node is the leader
 		go func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
 			_ = c.awaitPending(context.Background())
@@ -191,7 +192,7 @@ const (
 type endedConsumer struct {
 	queue      *meta.Queue
 	consumer   mq.ConsumerID
-	endedAt    uint64 // the metadata index at its end; 0 if that is not known
+	endedAt    uint64 // the metadata index when the consumer ended; 0 if unknown
 	attached   bool   // a leader is known to have attached it
 	background bool   // the request is sent in the background, any time after the end
 }

@@ -51,7 +51,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 		s.forget(c)
 		return 0, meta.NoQueue(c.queue.VHost, c.queue.Name)
 	}
-	c.refreshTimeout(q) // later policy changes find the consumer
+	c.refreshTimeout(q) // the consumer is registered, so later policy changes reach it
 	s.mu.Lock()
 	s.consumers[c.id] = c
 	s.mu.Unlock()
@@ -73,10 +73,10 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	return 0, err
 }
 
-// requestAttach asks the leader to attach the consumer or, with resize, to update its settings. A
+// requestAttach asks the leader to attach the consumer or, if updateOnly is set, to update its settings. A
 // resume that is sent before the response arrives does not list the consumer, so the request is then
-// repeated. If the queue is deleted before the response, the result is a 404. The sink is not
-// cancelled in that case, and can be used for the next queue of that name.
+// repeated. If the queue is deleted before the response, the result is a 404. The sink is not cancelled in
+// that case, and can be used for the next queue of that name.
 func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	h := c.session.home
 	request := func(incarnation mq.IncarnationID) []byte {
@@ -127,9 +127,9 @@ func (c *consumer) updateLeader(ctx context.Context) {
 	go func() { // ends with the leader's response, the consumer or the node
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 		defer cancel()
-		_ = c.sendSettings(ctx) // concurrent failures start no further goroutine
+		_ = c.sendSettings(ctx) // while this call runs, other failed updates start no goroutine
 		c.retryingSettings.Store(false)
-		c.updateLeader(ctx) // covers those failures, and one of this attempt
+		c.updateLeader(ctx) // send again, in case this attempt or one of those updates failed
 	}()
 }
 

@@ -23,7 +23,7 @@ type consumer struct {
 	sink              mq.Sink       // nil for the pseudo-consumer of basic.get
 	stream            *streamReader // nil unless its queue is a stream
 	groupID           atomic.Uint64 // its queue's group; changes with tracker.resuming held
-	queueArrivalIndex atomic.Uint64 // the queue's meta.Queue.Arrived; changes with groupID
+	queueArrivalIndex atomic.Uint64 // the metadata index at which the queue entered its group; changes with groupID
 
 	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
 	retryingSettings  atomic.Bool   // its settings are being sent in the background
@@ -38,7 +38,7 @@ type consumer struct {
 	prefetch     uint32                        // spec.Prefetch, until Resize
 	credit       uint32                        // its share of the channel's limit: spec.Credit, until Resize
 	unacked      ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
-	pending      peer.InboundQueue             // behind a body that is being fetched
+	pending      peer.InboundQueue             // deliveries that wait because a body is being fetched
 	receiving    chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
 	unread       peer.InboundCount             // pending, or in the sink and not yet written to the socket
 	lastDelivery dispatch.Latest
@@ -72,8 +72,8 @@ func (c *consumer) isStalled(now time.Time) bool {
 }
 
 // deliver passes a message to the sink, after any pending ones. It returns false if the consumer has ended.
-// Calls do not overlap, because only the current leader's frames get here, one at a time. term is the
-// sender's.
+// Calls do not overlap, because only the current leader's frames get here, one at a time. term is the Raft
+// term of the leader that sent the message.
 func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	c.mu.Lock()
 	accepted, queued := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
@@ -216,7 +216,8 @@ func (c *consumer) end() (ended bool) {
 	return ended
 }
 
-// recordEndLocked orders the consumer's end against the declares of its queue.
+// recordEndLocked records the metadata index at which the consumer began to end. The index tells whether a
+// declaration of the queue came before or after the end.
 func (c *consumer) recordEndLocked() {
 	if c.endedAt == 0 {
 		c.endedAt = c.session.home.meta.View().Index()
@@ -258,7 +259,7 @@ func (c *consumer) attachment() peer.Attachment {
 // limitLocked returns how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
 func (c *consumer) limitLocked() uint32 {
 	switch {
-	case c.paused: // at any level, since a new cluster begins at 1; an older leader's deliveries are then refused
+	case c.paused: // regardless of the feature level, which is 1 in a new cluster; if an older leader still delivers, this node refuses the messages
 		return mq.NoCredit
 	case c.spec.NoAck && !c.attached: // see Session.attach
 		return mq.NoCredit
@@ -276,7 +277,8 @@ func (c *consumer) limitLocked() uint32 {
 func (c *consumer) activeLocked() bool { return c.sink != nil && c.attached && !c.ended && !c.leaving }
 
 // prepareResume returns whether a new leader has to attach the consumer, and its unacknowledged messages. It
-// drops the pending deliveries, which that leader resends, except no-ack ones, which have left the queue.
+// drops the pending deliveries, because the new leader resends them. Pending no-ack deliveries are kept,
+// because they have already left the queue.
 func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 	c.resumed.Store(true)
 	c.mu.Lock()

@@ -113,7 +113,8 @@ func (r *consumers) ofQueue(id mq.QueueID) []*consumer {
 	return oldestFirst(r.byQueue[id], nil)
 }
 
-// oldestFirst sorts by age, so that under a new leader too the oldest consumer is the next single active one.
+// oldestFirst returns the matching consumers, sorted by age. A resume lists them in this order, so a new
+// leader also picks the oldest one as the next single active consumer.
 func oldestFirst(all map[mq.ConsumerID]*consumer, match func(*consumer) bool) (sorted []*consumer) {
 	for _, c := range all {
 		if match == nil || match(c) {

@@ -37,8 +37,9 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 	return before != ms
 }
 
-// handleRecall handles a peer.FrameRecall. A lost frame is harmless: the next resume lists the messages, and
-// the consumer keeps them unless another one holds them by then.
+// handleRecall handles a peer.FrameRecall, with which a leader takes back deliveries that have timed out. A
+// lost frame is harmless: the next resume lists the messages, and the consumer keeps them unless another
+// consumer holds them by then.
 func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	recalled := peer.ReadUnacked(p)

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// handleDeliver passes the messages of a peer.FrameDeliver to their consumers, and returns the
-// refused ones. p reads frame, whose memory is reused when all its messages are written.
+// handleDeliver passes the messages of a peer.FrameDeliver to their consumers, and sends the refused ones
+// back to the leader. p reads frame, whose memory is reused when all its messages are written.
 func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) {
 	memory := t.peers.Buffers().Share(frame)
 	defer memory.Release()
@@ -82,7 +82,7 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 // the consumer, in which case no client can settle its messages.
 func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	if t.meta.View().IsDeleted(d.Queue) {
-		return // the client still has its messages, and a leader that lags would expire them
+		return // detaching would requeue messages that the client still has, and a leader that has not seen the deletion would expire them
 	}
 	mode := keepHeld
 	if c == nil {
@@ -115,7 +115,8 @@ func (t *tracker) receivePending(c *consumer) {
 	}
 }
 
-// passPending passes the first pending delivery to the sink, unless it was dropped. Only then is it held.
+// passPending passes the first pending delivery to the sink, unless it was dropped. The message counts as
+// unacknowledged only from this point.
 func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
@@ -156,8 +157,8 @@ func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error
 	t.creditDroppedLocked(c, dropped)
 }
 
-// stopReceiving returns a consumer's pending deliveries, and refuses later ones. With end, a new
-// leader does not attach the consumer either.
+// stopReceiving requeues a consumer's pending deliveries, and refuses later ones. If end is set, it also
+// marks the consumer as ended, so that a new leader does not attach it.
 func (t *tracker) stopReceiving(c *consumer, end bool) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
@@ -195,8 +196,8 @@ func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 	}
 }
 
-// returnCredit returns link credit to the leader. A new leader gets either a resume that counts the
-// messages as unread and then their credit, or neither.
+// returnCredit returns link credit to the leader. It holds resuming, so a new leader receives the credit only
+// if its resume counted the messages as unread.
 func (t *tracker) returnCredit(c *consumer, messages, bytes int) {
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()

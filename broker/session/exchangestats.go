@@ -24,8 +24,8 @@ type exchangeKey struct{ vhost, exchange string }
 type exchangeCounter struct {
 	in, out           atomic.Uint64
 	dropped, returned atomic.Uint64
-	removed           atomic.Bool // from its ExchangeCounters
-	listed            bool        // by EachExchange; guarded by ExchangeCounters.mu
+	removed           atomic.Bool // the counter was deleted from ExchangeCounters
+	listed            bool        // EachExchange has returned it; guarded by ExchangeCounters.mu
 }
 
 // ExchangeCounters counts the messages that this node's clients publish to each exchange. It does not include
@@ -121,7 +121,7 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 	c.in.Add(1)
 	out := 0
 	for i := range to {
-		if to[i].KeepMs == 0 { // otherwise an exchange stores it
+		if to[i].KeepMs == 0 { // otherwise the target is an exchange's internal queue
 			out += len(to[i].Queues)
 		}
 	}

@@ -100,7 +100,7 @@ func (t *firehoseTracer) release(e *traceEvent) {
 }
 
 // hasMemoryAlarm reports whether g is the in-memory group of a node with a memory alarm. Deliveries continue
-// during an alarm, so their copies would make it grow without bound.
+// during an alarm, so their trace copies would grow the group without bound.
 func (t *firehoseTracer) hasMemoryAlarm(g mq.GroupID) bool {
 	_, inMemory := g.Local()
 	return inMemory && t.LowOnMemory(g)

@@ -83,7 +83,8 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 		},
 		Late: func(from mq.NodeID, response []byte) {
 			if r, err := readGetResult(c, from, response); err == nil {
-				// A former leader's checkout is void, and c may hold the message from the present one.
+				// A former leader's response is void and must not be undone: c may hold the same message from
+				// the current leader.
 				r.ok = r.ok && !noAck && h.tracker.recordGetHeld(c, requestGroup, from, r.d.Seq)
 				s.undoGet(c, &r, noAck)
 			}

@@ -258,7 +258,8 @@ func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return topology.Login(ctx, h.meta, h.passwords, c, h.LoopbackUsers())
 }
 
-// Open starts a session in a vhost. forced is called, at most once, to close its connection.
+// Open starts a session in a vhost. The broker calls forced, at most once, when it has to close the session's
+// connection.
 func (h *Home) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (*Session, error) {
 	if err := topology.CheckVHost(ctx, h.meta, user, vhost); err != nil {
 		return nil, err

@@ -11,8 +11,9 @@ import (
 	"warren/mq"
 )
 
-// claimOwner separates the claim windows of users. Otherwise one user could insert keys into the
-// window of another user's link, and the queue would discard that link's messages as duplicates.
+// claimOwner returns the owner ID for a user's claims, which keeps the claim windows of users separate.
+// Otherwise one user could insert keys into the window of another user's link, and the queue would discard
+// that link's messages as duplicates.
 func claimOwner(user string) uint64 {
 	sum := sha256.Sum256([]byte(user))
 	return binary.BigEndian.Uint64(sum[:])
@@ -44,7 +45,8 @@ func isReply(p *mq.Publish, more [][]byte) bool {
 	return directreply.IsReply(p.Content, more) && !p.Direct()
 }
 
-// exchangeOf returns the exchange that routes a publish. A direct one takes the default exchange.
+// exchangeOf returns the exchange that routes a publish. A publish that names its queue directly uses the
+// default exchange.
 func exchangeOf(p *mq.Publish) []byte {
 	if p.Direct() {
 		return nil

@@ -20,7 +20,8 @@ type Placer struct {
 	rules           *atomic.Pointer[Rules]
 	addStreamGroups func(context.Context) error // see Options.AddStreamGroups
 
-	// With a shared counter, a client that alternates streams and queues would fill every second group.
+	// The round-robin counters are separate. With a shared one, a client that declares streams and queues
+	// alternately would use only every second group.
 	queueCounter, streamCounter atomic.Uint32
 }
 

@@ -39,9 +39,9 @@ func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
 	return t, ok
 }
 
-// keyOf joins the exchange and the routing key of a message. Both may contain any byte, so the
-// exchange's length separates them. They follow the queue of a direct publish.
-// Runs with mu held; the result is valid until the next call.
+// keyOf returns the cache key of a message: the queue name of a direct publish, the exchange and the routing
+// key. Each may contain any byte, so the first two have a length prefix. It runs with mu held, and the result
+// is valid until the next call.
 func (c *routeCache) keyOf(p *mq.Publish) []byte {
 	direct := ""
 	if p.Mark != nil {
@@ -109,8 +109,8 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 	return s.home.meta.Lease.Await(ctx)
 }
 
-// publish is Publish once the node may route. sure is the result of the lease check. If blockable is false,
-// alarms do not delay the message.
+// publish is Publish once the node may route. upToDate is the second result of ViewLease.Use; see route. If
+// blockable is false, alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
 	routed, more, err := s.route(ctx, p, upToDate)
 	if err != nil {
@@ -227,8 +227,8 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 }
 
 // route returns the groups and queues that a message reaches, and its CC and BCC keys. It checks, in
-// RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless sure is set,
-// the metadata leader must confirm that a mandatory message is unroutable.
+// RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless upToDate is
+// set, the metadata leader must confirm that a mandatory message is unroutable.
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (t route.Result, more format.SenderKeys, err error) {
 	v := s.home.meta.View()
 	t, known := s.routes.get(v, p)
@@ -260,7 +260,8 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (t ro
 }
 
 // findRoute routes a message from its exchange, which must exist. more holds additional routing keys. The
-// message must have passed its checks as of v, because a cached route skips those of exchange and key.
+// message must have passed its checks under v, because the route is cached, and a cache hit skips the checks
+// of the exchange and the routing key.
 func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
 	if p.Direct() {
@@ -280,7 +281,7 @@ func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.R
 	return t, nil
 }
 
-// priorityFlag returns queue.HasPriorityProperty for a message with a priority.
+// priorityFlag returns queue.ExplicitPriority for a message that has the priority property.
 func priorityFlag(c mq.Content) uint8 {
 	if format.HasPriorityProperty(c) {
 		return queue.ExplicitPriority

@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// admit is permit.Exchange. A "not found" is confirmed with the metadata leader, and the View in
-// which the exchange exists is returned.
+// admit checks with permit.Exchange that the session may publish to an exchange. If the exchange is not
+// found, admit catches up with the metadata leader and checks again. It returns the View that it used last.
 func (s *Session) admit(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
 	err := permit.Exchange(s.topology.Access(), v, exchange)
 	if err == nil {

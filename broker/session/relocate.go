@@ -24,9 +24,9 @@ func isMoving(q *meta.Queue, attempt uint64) bool {
 	return q != nil && q.Leaving != nil && q.Leaving.Attempt == attempt
 }
 
-// serveHold responds to a peer.CallHold from the group that a queue is about to leave. After a
-// successful response this node sends nothing for the queue to that group, has the results of all
-// that it sent, and has received all deliveries.
+// serveHold responds to a peer.CallHold from the group that a queue is about to leave. After a successful
+// response, this node sends that group nothing more for the queue. It has also received the results of its
+// earlier batches, and all deliveries.
 func (t *tracker) serveHold(a peer.Request, p *fields.Reader) {
 	id, attempt := mq.QueueID(p.Uint()), p.Uint()
 	if p.Err() != nil {
@@ -58,7 +58,8 @@ func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
 		return err
 	}
 	if err = o.Hold(ctx, id, attempt); err == nil {
-		// The request follows the clients' returns, and the response follows the deliveries.
+		// The lane is ordered, so the request arrives after the clients' returns, and the response arrives
+		// after the deliveries.
 		_, err = t.peers.CallLeader(ctx, peer.CallBarrier, q.Group, fields.AppendUint(nil, uint64(id)))
 	}
 	if !isMoving(t.meta.View().QueueByID(id), attempt) {
@@ -67,9 +68,9 @@ func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
 	return err
 }
 
-// blockDestination closes the destination group's outbox to a queue's messages, until followQueue has added
-// the held-back settlements. The View shows the new group slightly earlier, and a publish that overtook an
-// acknowledgement would be filtered as a duplicate of its message.
+// blockDestination makes the destination group's outbox refuse a queue's messages until followQueue has added
+// the held-back settlements. The View shows the new group slightly before that. Without the block, a publish
+// could overtake an acknowledgement, and be discarded as a duplicate of the acknowledged message.
 func (t *tracker) blockDestination(q *meta.Queue) error {
 	next, err := t.outboxes.Open(q.Leaving.To)
 	if err != nil {
@@ -111,8 +112,8 @@ func (t *tracker) moveEnded(c *meta.QueueRelocated) {
 	}
 }
 
-// followQueue resumes a moved queue's consumers in its new group. It returns callbacks that must run
-// without resuming.
+// followQueue resumes a moved queue's consumers in its new group. It returns callbacks that the caller must
+// run without holding t.resuming.
 func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (deferred []func()) {
 	t.resuming.Lock()
 	defer t.resuming.Unlock()
@@ -149,7 +150,7 @@ func (t *tracker) keepReturnLocked(r returnBatch) bool {
 	switch {
 	case o == nil:
 		return false
-	case r.kind == peer.FrameReject: // its order does not matter, and an older leader must not miss it
+	case r.kind == peer.FrameReject: // the order of a reject does not matter, and an older leader would ignore it in a FrameRelocated
 		return o.DeferIfHeld(id, func() {
 			t.returnMessages(r)
 			r.c.forgetIfIdle()

@@ -16,8 +16,8 @@ import (
 const (
 	// historyBytesMax is the largest history that a leader returns.
 	historyBytesMax = 16 << 20
-	// replayBytesMax admits two such histories at a time. They are not part of the account of handovers,
-	// because a replay keeps its bytes while a destination is unavailable.
+	// replayBytesMax allows two histories of that size in memory at a time. Replays do not use the memory
+	// account for handovers, because a replay keeps its memory while a destination is unavailable.
 	replayBytesMax = 2 * historyBytesMax
 )
 
@@ -28,7 +28,7 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	if history == nil {
 		return nil
 	}
-	if err := s.home.Outboxes.AwaitResults(ctx, history.Group); err != nil { // it includes this client's earlier publishes
+	if err := s.home.Outboxes.AwaitResults(ctx, history.Group); err != nil { // so that the history includes this client's earlier publishes
 		return err
 	}
 	if err := s.home.replays.Reserve(ctx, historyBytesMax); err != nil {

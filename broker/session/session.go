@@ -58,7 +58,8 @@ func (s *Session) start(conn uint64, user mq.User) {
 	s.setPermissions(user)
 }
 
-// Renew applies the permissions and the expiry time of a renewed login, unless that has no access to the vhost.
+// Renew applies the permissions and the expiry time of a renewed login. It returns an error if that login has
+// no access to the vhost.
 func (s *Session) Renew(user mq.User) error {
 	if err := s.topology.Access().AllowRenewal(s.home.meta.View(), user); err != nil {
 		return err
@@ -156,7 +157,8 @@ func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	return r, err
 }
 
-// addExclusive records a queue for Close to delete. It returns false if Close is past that step.
+// addExclusive records an exclusive queue for Close to delete. It returns false if Close has already
+// collected the queues.
 func (s *Session) addExclusive(id mq.QueueID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -52,9 +52,9 @@ const (
 	paceTimeout = time.Second
 )
 
-// pace adds rejected or requeued messages of one consumer to a count. After every maxRangeLength it calls
-// wait with their leader, if there is one. They are cheap to send, but the shard handles them one by one
-// while other clients wait.
+// pace limits the rate of rejects and requeues, which are cheap to send but which the shard handles one by
+// one while other clients wait. It adds the messages in held, all of one consumer, to count. Whenever count
+// reaches maxRangeLength, it calls wait with the queue's leader, if there is one.
 func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
 	if count.Add(int64(len(held))) < maxRangeLength {
 		return
@@ -139,9 +139,9 @@ func (t *tracker) groupOfHeld(c *consumer, d *mq.Held) mq.GroupID {
 	return d.Group
 }
 
-// mayDeadLetter reports false only if current metadata show that a queue has no dead-letter
-// exchange. Below feature level 9 the log has no rejects, and one that is sent as an
-// acknowledgement is the only kind that survives a failover.
+// mayDeadLetter returns false only if current metadata show that a queue has no dead-letter exchange. Below
+// feature level 9 the log cannot record a reject, so a reject survives a failover only if it is sent as an
+// acknowledgement. That is correct only for a queue that does not dead-letter.
 func (s *Session) mayDeadLetter(id mq.QueueID) bool {
 	c, ok := s.home.meta.Held()
 	if !ok {

@@ -40,8 +40,8 @@ func (s *Session) streamUser() streamclient.User {
 // countWait is how long the start or end of a stream's consumer waits for the leader to count it.
 const countWait = time.Second
 
-// streamReader is the part of a consumer that reads a stream. The consumer is also attached to the
-// stream's leader, but only to be counted, so it starts and ends without one.
+// streamReader is the part of a consumer that reads a stream. The consumer is also attached to the stream's
+// leader, but only to be counted, so it can start and end while there is no leader.
 type streamReader struct {
 	*streamconsumer.Consumer
 	cancelAttach context.CancelFunc
@@ -125,7 +125,7 @@ func (c *consumer) leaveStream(ctx context.Context) {
 	h := c.session.home
 	ctx, cancel := c.withLeaderTimeout(ctx)
 	defer cancel()
-	<-c.stream.attachEnded // already cancelled; it must not arrive after the detach
+	<-c.stream.attachEnded // the attach request is already cancelled, but must not arrive after the detach
 	if c.stream.Tracks() {
 		_ = h.Outboxes.AwaitResults(ctx, c.group())
 	}
@@ -134,8 +134,9 @@ func (c *consumer) leaveStream(ctx context.Context) {
 	}
 }
 
-// settleStreams settles the deliveries that are from streams, and returns the settlement of the others.
-// For a link, the confirmation includes the stored offset: its destination then forgets these messages.
+// settleStreams settles the deliveries that are from streams, and returns st with the remaining deliveries. A
+// link's settlement is confirmed only after its offset is stored, because the link's destination then forgets
+// the claims of these messages.
 func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 	var others []mq.Held
 	for held := st.Held; len(held) > 0; {

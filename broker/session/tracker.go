@@ -14,10 +14,11 @@ import (
 	"warren/mq"
 )
 
-// tracker keeps leaders' records of the messages that this node's consumers hold consistent with
-// the node's own, through deliveries, settlements, elections and moves of queues.
+// tracker keeps the leaders' records of this node's unacknowledged messages consistent with the node's own
+// record, through deliveries, settlements, elections and moves of queues.
 //
-// A method with the suffix Locked needs resuming; for reading, unless its comment states otherwise.
+// A method with the suffix Locked requires the resuming lock. A read lock is enough unless the method's
+// comment states otherwise.
 type tracker struct {
 	peers       *peer.Peers
 	meta        *metadata.Replica
@@ -79,7 +80,7 @@ func (t *tracker) confirmAttach(c *consumer, sent epoch, updateOnly bool) (done 
 	t.resuming.RLock()
 	defer t.resuming.RUnlock()
 	done = sent == epoch{c.group(), t.resumes[c.group()]}
-	if done && !updateOnly && !c.markAttached() { // a resize can overtake the response to the attach
+	if done && !updateOnly && !c.markAttached() { // a settings update can complete before the response to the attach
 		err = meta.NoQueue(c.queue.VHost, c.queue.Name)
 	}
 	return done, err
@@ -135,14 +136,14 @@ func (t *tracker) resume(g mq.GroupID, to mq.NodeID) {
 	t.resumeLocked(g, to)
 }
 
-// resumeLocked needs resuming for writing.
+// resumeLocked is resume for a caller that holds t.resuming for writing.
 func (t *tracker) resumeLocked(g mq.GroupID, to mq.NodeID) {
 	if k, ok := t.peers.Leader(g); ok && k.Node == to && g != mq.MetadataGroup {
 		t.sendResumeLocked(g, to, k.Term)
 	}
 }
 
-// sendResumeLocked needs resuming for writing.
+// sendResumeLocked builds and sends a resume. The caller must hold t.resuming for writing.
 func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 	t.resumes[g]++
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
@@ -181,9 +182,11 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 }
 
 // appendHeldLocked appends this node's incarnation, the consumers, their held messages, and the unsent
-// settlements. The other results belong at the end of the frame, which an older leader does not read: unread
-// has the counts not yet written to clients; tail has which consumers were served, the holders' timeouts, and
-// the consumers' latest deliveries. It needs resuming for writing.
+// settlements to f. The caller must hold t.resuming for writing.
+//
+// The results unread and tail belong at the end of the frame, which an older leader does not read. unread
+// holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
+// the timeouts of those that hold messages, and each consumer's latest delivery.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (to, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
 	var attach, holds, served, timeouts, latest, senders, lapsed []byte

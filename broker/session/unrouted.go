@@ -196,13 +196,13 @@ func (s *Session) routeHeld() {
 	}
 }
 
-// publishHeld publishes one held message. If the metadata have changed so that its publisher would get an
-// error or a return, it is too late for those, and the message is rejected.
+// publishHeld publishes one held message. If the metadata have changed so that the message would cause an
+// error or a basic.return, it is rejected, because the publisher can no longer be sent either.
 func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 	set := s.home.unrouted
 	o, err := mq.Rejected, set.ctx.Err()
 	if err == nil {
-		o, err = s.publish(set.ctx, p, true, false) // an alarm would only keep it in memory
+		o, err = s.publish(set.ctx, p, true, false) // ignore alarms: waiting would only keep the message in memory longer
 	}
 	switch {
 	case err != nil && set.ctx.Err() != nil:

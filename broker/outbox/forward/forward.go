@@ -27,7 +27,7 @@ type Forwarder struct {
 	closed   func() bool
 
 	mu        sync.Mutex
-	postponed map[mq.QueueID][]transfer // by source, whose key stays until its last transfer is in an outbox
+	postponed map[mq.QueueID][]transfer // by source queue; a key stays until the source's last transfer is in an outbox
 }
 
 // New returns a Forwarder, which stops retrying once closed returns true.
@@ -159,7 +159,7 @@ type parcelConfirms struct {
 	mu          sync.Mutex
 	remaining   int
 	accepted    bool       // by at least one target
-	failed      mq.Outcome // Rejected if any is, else Refused if any is; 0 if none
+	failed      mq.Outcome // Rejected if any target rejected, else Refused if any refused, else 0
 	undelivered []mq.QueueID
 }
 

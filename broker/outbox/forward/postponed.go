@@ -10,10 +10,11 @@ import (
 	"warren/mq"
 )
 
-// A transfer is postponed while one of its queues moves to another group. Later transfers of the same
-// source wait behind it, to keep their order. Other sources continue: the moving queue may have dead
-// letters of its own, and cannot leave before they have arrived. The source's leader counts postponed
-// transfers as in flight, which bounds them, and keeps their originals.
+// A transfer is postponed while one of its destination queues moves to another group. Later transfers from
+// the same source queue wait behind it, to keep their order. Transfers from other sources must continue,
+// because the moving queue may have dead letters of its own, and cannot move until they have arrived. The
+// source's leader keeps the original messages and counts postponed transfers as in flight, which bounds their
+// number.
 
 // retryInterval is how often the first postponed transfer is retried.
 const retryInterval = 5 * time.Millisecond

@@ -10,8 +10,9 @@ import (
 // backlog holds a requester's replies in memory while the body of the first is being fetched. The requester's
 // lock guards it.
 //
-// A node's backlogs share a limit equal to that of the account for deliveries. They do not reserve from the
-// account, because the fetch that frees them waits for it.
+// All backlogs of a node share one limit, which equals the limit of the memory account for deliveries. They
+// do not reserve memory from that account: a backlog is emptied by a fetch, and the fetch itself waits for
+// space in the account.
 type backlog struct {
 	account *budget.Account
 	total   *atomic.Int64 // the sum of charged over the node's backlogs
@@ -41,8 +42,9 @@ func (b *backlog) shift() *peer.InboundDelivery {
 	return d
 }
 
-// charge changes the backlog's size. It counts at most three quarters of the limit, so that one large reply
-// does not fill all backlogs. Two such replies do, which bounds the excess.
+// charge adds bytes, which may be negative, to the backlog's size. One backlog contributes at most three
+// quarters of the shared limit, so that a single large reply does not make all backlogs full. Two large
+// replies do reach the limit, so memory use stays bounded.
 func (b *backlog) charge(bytes int) {
 	b.bytes += int64(bytes)
 	charged := min(b.bytes, b.account.Limit()/4*3)
@@ -50,7 +52,8 @@ func (b *backlog) charge(bytes int) {
 	b.charged = charged
 }
 
-// residentBytes returns the memory of a reply, excluding a lent body, which its fetch reserves.
+// residentBytes returns the memory that a reply occupies. A body that is still on another node is excluded,
+// because its fetch reserves that memory.
 func residentBytes(d *peer.InboundDelivery) int {
 	if d.Body != nil {
 		return len(d.Body.Head) + overheadBytes

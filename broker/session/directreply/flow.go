@@ -72,7 +72,8 @@ func (f *flow) awaitCreditLocked(ctx context.Context, to mq.NodeID) bool {
 	return true
 }
 
-// countReceived counts a reply from a peer, and reports every reportBytes.
+// countReceived counts a reply from a peer. After every reportBytes it reports the received bytes to that
+// peer.
 func (f *flow) countReceived(from mq.NodeID, bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -129,8 +129,9 @@ func (h *Hub) ServeExists(a peer.Request, p *fields.Reader) {
 	a.OK(fields.AppendBool(nil, h.readRequester(p) != nil))
 }
 
-// Send sends a message to the requesters that its routing key and more name. As in RabbitMQ
-// since 4.2, a reply counts as routed and confirmed if the node exists, even without the requester.
+// Send sends a message to the requesters named by its routing key and by the additional keys in more. As in
+// RabbitMQ since 4.2, a reply counts as routed and confirmed if the requester's node exists, even if the
+// requester does not.
 func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, more [][]byte) (routed bool, err error) {
 	keys := append([][]byte{c.RoutingKey()}, more...)
 	for i, key := range keys {

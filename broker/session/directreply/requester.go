@@ -11,8 +11,9 @@ import (
 )
 
 // Replies are passed immediately to the requester's connection, which spools unread output. A requester may
-// always have as much unread as a consumer's link credit. Beyond that, replies are dropped if it has stopped
-// reading, has unreadBytesMax unread, or has a full backlog.
+// always have unread replies up to a consumer's link credit (creditMessages and creditBytes). Beyond that,
+// replies are dropped if the requester has stopped reading, if its unread replies reach unreadBytesMax, or if
+// its backlog is full.
 const (
 	creditMessages = dispatch.LinkMessages
 	creditBytes    = dispatch.LinkBytes

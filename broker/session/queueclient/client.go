@@ -26,8 +26,8 @@ type Client struct {
 	returnsKept func(mq.QueueID) bool
 }
 
-// New returns a Client. returnsKept reports whether returned messages wait on this node for the
-// end of their queue's move.
+// New returns a Client. returnsKept reports whether this node is buffering requeued messages for a queue
+// until the queue's move to another group ends.
 func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *alarm.Table, nowMs func() int64, returnsKept func(mq.QueueID) bool) *Client {
 	return &Client{peers, m, outboxes, alarms, nowMs, returnsKept}
 }
@@ -37,7 +37,8 @@ func (c *Client) GroupOf(q *meta.Queue) mq.GroupID {
 	return cmp.Or(c.meta.View().QueueByID(q.ID), q).Group
 }
 
-// AwaitReturns waits until the returns that are kept for a moving queue have been sent.
+// AwaitReturns waits until this node has sent the requeued messages that it buffered while q was moving to
+// another group.
 func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 	if !c.returnsKept(q.ID) {
 		return nil
@@ -88,7 +89,7 @@ func (c *Client) Declared(ctx context.Context, q *meta.Queue, passive bool) (pee
 	return c.stat(ctx, q, statReason{declare: true, passive: passive})
 }
 
-// Deleting is Stat before a deletion: the leader responds once the log has the queue's dead letters.
+// Deleting is Stat before a deletion. The leader responds only once the queue's dead letters are in the log.
 func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return c.stat(ctx, q, statReason{deleting: true})
 }
@@ -129,7 +130,7 @@ func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool
 	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
 	if err != nil {
-		return 0, IgnoreNotFound(err) // by another client, or by a duplicate of this request
+		return 0, IgnoreNotFound(err) // already deleted by another client, or by a duplicate of this request
 	}
 	ready, index := p.Uint(), p.Uint()
 	if p.Err() != nil {

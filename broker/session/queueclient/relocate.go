@@ -12,11 +12,12 @@ import (
 	"warren/mq"
 )
 
-// Relocate asks a queue's leader to move messages, to copy them (copied) or to delete them (remove).
-// seqs are in ascending order. It returns when the outcome of each is known.
+// Relocate asks a queue's leader to move messages to a destination. If copied is set they are copied instead,
+// and if remove is set they are deleted. seqs must be in ascending order. Relocate returns when the outcome
+// of every message is known.
 func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (got move.Outcome, err error) {
 	if copied {
-		to.Copy = 1 // any number: the leader replaces it with the request's
+		to.Copy = 1 // any nonzero value: the leader replaces it with the request's ID
 	}
 	b := fields.AppendUint(nil, rand.Uint64()|1)
 	b = to.Append(fields.AppendBool(b, remove))

@@ -39,7 +39,7 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 	}
 	entered, err = c.enqueueAll(ctx, q, len(all), func(i int) outbox.Message {
 		m := restoredMessage(from, &all[i])
-		if c.meta.View().Level() < meta.LevelBCC { // a leader of an older build would deliver them
+		if c.meta.View().Level() < meta.LevelBCC { // an older leader would deliver the BCC keys to consumers
 			m.Content = format.HideBlindKeys(m.Content)
 		}
 		m.NowMs = c.nowMs()
@@ -62,8 +62,8 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 		return 0, err
 	}
 	result := &restoreConfirmer{done: make(chan struct{}), remaining: n + 1}
-	// No deadline: if one message timed out and a later one did not, the queue's position would cover the
-	// missing one.
+	// The messages have no deadline. If one timed out and a later one was stored, the queue's recorded
+	// position would lie past the missing message, and a retry would skip it.
 	for i := range n {
 		m := message(i)
 		m.Queues = targets[0].Queues

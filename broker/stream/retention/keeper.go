@@ -1,7 +1,9 @@
-// Package retention applies the arguments and policies of streams. On the node that leads a stream group,
-// it writes their sizes of segments and filters to the group's log, and trims them by size and age.
+// Package retention applies the arguments and policies of streams. On the node that leads a stream group, it
+// writes each stream's segment size and filter size to the group's log, and trims the streams by size and
+// age.
 //
-// Replicas cannot read these settings themselves, because their metadata differ at the same log entry.
+// Replicas cannot read these settings from the metadata themselves, because two replicas may have different
+// Views when they apply the same log entry.
 package retention
 
 import (
@@ -172,8 +174,9 @@ type observation struct {
 	bytes    int64
 }
 
-// excessSegments returns how many of the oldest segments must be removed. As in RabbitMQ, the rest fits the
-// size limit, a segment is as old as its newest message, and the last segment always stays.
+// excessSegments returns how many of the oldest segments must be removed. As in RabbitMQ, the remaining
+// segments must fit the size limit, a segment is as old as its newest message, and the last segment always
+// stays.
 func (o observation) excessSegments(s arguments.StreamSettings) (n int) {
 	for bytes := o.bytes; n+1 < len(o.segments); n++ {
 		tooLarge := s.MaxBytes >= 0 && bytes > s.MaxBytes

@@ -157,8 +157,8 @@ func (r *reporter) retire() bool {
 	return true
 }
 
-// report sends one report and applies the response. The response to an abandoned report is never
-// applied, so each report reflects all grants that this node will ever use from earlier ones.
+// report sends one report and applies the response. The response to an abandoned report is never applied.
+// Each report therefore includes every earlier grant that this node will ever use.
 func (r *reporter) report() (responded bool) {
 	cl := r.client
 	ctx, cancel := context.WithTimeout(cl.ctx, reportTimeout)
