@@ -47,7 +47,7 @@ type Replica struct {
 	state       *meta.State   // touched by Apply and Restore only
 	viewChanged chan struct{} // closed and replaced with each new View
 	leaderTerm  uint64        // 0 while following
-	visible     *visibility   // for the current term
+	visibility  *visibility   // for the current term
 
 	digests digests
 }
@@ -188,7 +188,7 @@ func (m *Replica) Lead(term uint64) {
 	<-m.ready
 	m.mu.Lock()
 	m.leaderTerm, m.digests.lastLedTerm = term, term
-	m.visible = newVisibility(m.peers, m.View(), m.slog)
+	m.visibility = newVisibility(m.peers, m.View(), m.slog)
 	m.mu.Unlock()
 	f := fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term)
 	m.peers.Send(m.peers.Self(), f)
@@ -201,8 +201,8 @@ func (m *Replica) Lead(term uint64) {
 // Follow is called when this node loses leadership.
 func (m *Replica) Follow() {
 	m.mu.Lock()
-	v := m.visible
-	m.leaderTerm, m.visible = 0, nil
+	v := m.visibility
+	m.leaderTerm, m.visibility = 0, nil
 	m.mu.Unlock()
 	if v != nil {
 		v.close()
@@ -213,7 +213,7 @@ func (m *Replica) Follow() {
 func (m *Replica) leader() (term uint64, v *visibility) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.leaderTerm, m.visible
+	return m.leaderTerm, m.visibility
 }
 
 // lastLedTerm returns the latest term that this process has led, or 0.

@@ -76,7 +76,7 @@ func (l *ViewLease) enable() { l.until.CompareAndSwap(leaseNotRequired, 0) }
 // is true, an object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
-func (l *ViewLease) Holds() (ok, sure bool) {
+func (l *ViewLease) Holds() (ok, upToDate bool) {
 	until := l.until.Load()
 	if until == leaseNotRequired {
 		return true, false
@@ -86,7 +86,7 @@ func (l *ViewLease) Holds() (ok, sure bool) {
 }
 
 // Use is Holds for a message that is about to be routed. It also keeps the lease renewed.
-func (l *ViewLease) Use() (ok, sure bool) {
+func (l *ViewLease) Use() (ok, upToDate bool) {
 	if !l.used.Load() { // usually set already; skipping the store keeps the cache line shared
 		l.used.Store(true)
 	}
@@ -138,8 +138,8 @@ func (l *ViewLease) startRenewingLocked() {
 // Held returns current metadata if the lease holds, without blocking. It requests or renews the lease, so
 // that the next call is likely to succeed.
 func (m *Replica) Held() (meta.Current, bool) {
-	ok, sure := m.Lease.Use()
-	if sure {
+	ok, upToDate := m.Lease.Use()
+	if upToDate {
 		return meta.Certify(m.View()), true
 	}
 	if !ok {

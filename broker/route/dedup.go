@@ -12,9 +12,9 @@ import (
 	"warren/mq/format"
 )
 
-// maxFilters limits the deduplication exchanges on a message's path; further ones do not filter it. Together
+// maxDedupWindows limits the deduplication exchanges on a message's path; further ones do not filter it. Together
 // with the queue's own window and a dead letter's, it stays below the limit of an enqueue.
-const maxFilters = 32
+const maxDedupWindows = 32
 
 // dedupKey returns a message's deduplication key, if it has one.
 func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
@@ -23,9 +23,9 @@ func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
 }
 
 // addDedupWindow applies a deduplication exchange to the queues reached from here, unless the path already
-// has maxFilters.
+// has maxDedupWindows.
 func (w *walk) addDedupWindow(x *meta.Exchange, id mq.QueueID) {
-	if len(w.windows) >= maxFilters {
+	if len(w.windows) >= maxDedupWindows {
 		return
 	}
 	if window, ok := w.dedupWindow(x, id); ok {
@@ -49,7 +49,7 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 
 // windowsOf returns the deduplication windows that apply to the message in q. filters reports whether q
 // itself filters duplicates.
-func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
+func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	// A message is never a duplicate of itself. An exchange's keys are stored by its destination queues, so
 	// they do not apply in a queue that the message has already been in. A moved message may have been in any
 	// queue.
@@ -59,7 +59,7 @@ func (w *walk) windowsOf(q *meta.Queue, filters bool) []queue.Window {
 	}
 	// The queue's own key is free once the log has the handover. Before feature level 9 it is
 	// not, and a dead letter's original may still be in a queue that the dead letter returns to.
-	if !filters || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
+	if !queueDedups || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
 		return windows
 	}
 	w.byKey = false

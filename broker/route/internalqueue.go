@@ -9,8 +9,8 @@ import (
 
 // Special values of Target.KeepMs.
 const (
-	notKept     int64 = 0 // the targets are client queues
-	keptForever int64 = -1
+	keepNone    int64 = 0 // the targets are client queues
+	keepForever int64 = -1
 )
 
 // applyInternalQueue handles an exchange that has an internal queue: it adds that queue as a target, or
@@ -36,7 +36,7 @@ func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 		w.addDedupWindow(x, q.ID)
 	case meta.RoleRecentHistory:
 		if !hasNoStoreHeader(w.Headers()) {
-			w.addInternalQueue(q, keptForever)
+			w.addInternalQueue(q, keepForever)
 		}
 	}
 	return false

@@ -76,7 +76,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	switch {
 	case t.KeepMs > 0:
 		return max(1, nowMs()+t.KeepMs)
-	case t.KeepMs == keptForever:
+	case t.KeepMs == keepForever:
 		return 0
 	}
 	ttlMs := m.TTLMs
@@ -95,7 +95,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 // HistoryOnly reports whether all targets are history queues, in which case the message is unroutable.
 func HistoryOnly(targets []Target) bool {
 	for i := range targets {
-		if targets[i].KeepMs != keptForever {
+		if targets[i].KeepMs != keepForever {
 			return false
 		}
 	}

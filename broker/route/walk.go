@@ -17,7 +17,7 @@ import (
 type Target struct {
 	Group  mq.GroupID
 	ttlMs  int64 // x-message-ttl of the queues; negative means none
-	KeepMs int64 // how long an internal queue retains the message; notKept for client queues
+	KeepMs int64 // how long an internal queue retains the message; keepNone for client queues
 	Flags  uint8 // added to the message's flags: queue.Refusable if a queue may be full
 	Queues []mq.QueueID
 	// Windows are the deduplication windows of the queues and of the exchanges on the path. Usually there are
@@ -239,7 +239,7 @@ const targetsScanned = 32
 // targetFor returns the target for a client's queue, and adds it if necessary.
 func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
 	fits := func(t Target) bool {
-		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == notKept && slices.Equal(t.Windows, windows)
+		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == keepNone && slices.Equal(t.Windows, windows)
 	}
 	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], fits); at >= 0 {
 		return &w.targets[at]

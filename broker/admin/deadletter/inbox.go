@@ -139,7 +139,7 @@ func (in *Inbox) index(id mq.QueueID, create bool) *index {
 	case !create:
 		return nil
 	default:
-		x = &index{inbox: in, busy: make(chan struct{}, 1)}
+		x = &index{inbox: in, sem: make(chan struct{}, 1)}
 		x.expiry, in.indexes[id] = time.AfterFunc(indexTTL, func() { in.drop(id, x) }), x
 	}
 	return x
@@ -151,7 +151,7 @@ func (in *Inbox) drop(id mq.QueueID, x *index) {
 		delete(in.indexes, id)
 	}
 	in.mu.Unlock()
-	x.busy <- struct{}{}
+	x.sem <- struct{}{}
 	x.setEntries(nil)
-	<-x.busy
+	<-x.sem
 }

@@ -48,7 +48,7 @@ type entry struct {
 	seq                 mq.Seq
 	diedMs              int64
 	cause               unique.Handle[browse.Cause]
-	dead                bool // the previous two are set
+	isDeadLetter        bool // the previous two are set
 	unverified, leaving bool
 }
 
@@ -64,7 +64,7 @@ type index struct {
 	expiry    *time.Timer  // guarded by inbox.mu
 	updatedNs atomic.Int64 // the time of the last update
 
-	busy       chan struct{} // a lock for the other fields
+	sem        chan struct{} // a lock for the other fields
 	entries    []entry       // by position, without omissions
 	extent     extent        // at which the entries were last verified
 	complete   bool          // the entries reach extent.newest
@@ -75,15 +75,15 @@ type index struct {
 // report updates the index if that is due and there is time, and fills in r.
 func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 	select {
-	case x.busy <- struct{}{}:
+	case x.sem <- struct{}{}:
 	default:
 		select {
-		case x.busy <- struct{}{}:
+		case x.sem <- struct{}{}:
 		case <-ctx.Done():
 			return
 		}
 	}
-	defer func() { <-x.busy }()
+	defer func() { <-x.sem }()
 	q, isTarget, start := r.Queue, r.Listed, time.Now()
 	if start.Before(until) && (!start.Before(x.nextUpdate) || isTarget && !x.last.Listed) {
 		next := x.update(ctx, q, isTarget, until)
@@ -109,7 +109,7 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 
 // update returns a new report. After an error the entries remain valid for the next update.
 func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until time.Time) Report {
-	isDeadLetter := func(e entry) bool { return e.dead }
+	isDeadLetter := func(e entry) bool { return e.isDeadLetter }
 	if !isTarget && !slices.ContainsFunc(x.entries, isDeadLetter) {
 		x.setEntries(nil)
 		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{Count: probeMessages, Stored: true})
@@ -197,7 +197,7 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 	}
 	causes := map[unique.Handle[browse.Cause]]bool{}
 	for _, e := range x.entries {
-		if e.dead {
+		if e.isDeadLetter {
 			causes[e.cause] = true
 		}
 	}
@@ -211,7 +211,7 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 			if e.seq > x.extent.newest {
 				break
 			}
-			if e.dead {
+			if e.isDeadLetter {
 				causes[e.cause] = true
 				if len(causes) > causesMax {
 					return nil
@@ -236,7 +236,7 @@ func newEntry(m *browse.Message, queue string) entry {
 	e := entry{seq: m.Seq, leaving: m.State == browse.Leaving}
 	switch cause, diedMs, ok := browse.Death(m.Content, queue); {
 	case ok && m.DeadLetter:
-		e.dead, e.cause, e.diedMs = true, unique.Make(cause), diedMs
+		e.isDeadLetter, e.cause, e.diedMs = true, unique.Make(cause), diedMs
 	case ok:
 		e.unverified = true
 	}
@@ -255,7 +255,7 @@ func (x *index) summarize() Report {
 		if e.unverified {
 			r.Unverified++
 		}
-		if !e.dead {
+		if !e.isDeadLetter {
 			continue
 		}
 		at, known := groups[e.cause]

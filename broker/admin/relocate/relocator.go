@@ -204,13 +204,13 @@ func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
 }
 
 // finish commits the attempt's outcome unless one is already recorded, and reports whether the queue moved.
-func (r *Relocator) finish(t *relocationAttempt, stays bool) (moved bool) {
+func (r *Relocator) finish(t *relocationAttempt, abort bool) (moved bool) {
 	for r.ctx.Err() == nil {
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
 		}
-		_, err := r.host.Propose(r.ctx, meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: stays})
-		stays = stays || err != nil // the first proposal to commit wins
+		_, err := r.host.Propose(r.ctx, meta.QueueRelocate{ID: t.queue, Attempt: t.attempt, Abort: abort})
+		abort = abort || err != nil // the first proposal to commit wins
 		if err != nil {
 			t.sleep(finishRetryDelay)
 		}

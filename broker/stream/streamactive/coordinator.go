@@ -22,19 +22,19 @@ type Absence func(context.Context, mq.NodeID) bool
 // Coordinator chooses the active consumers in the stream groups that this node leads. It has no
 // timers, because each waiting consumer causes a report every second. It is safe for concurrent use.
 type Coordinator struct {
-	peers   *peer.Peers
-	current func(context.Context) (meta.Current, error)
-	leads   Leadership
-	absent  Absence // may be nil
-	removed removals
+	peers     *peer.Peers
+	current   func(context.Context) (meta.Current, error)
+	leads     Leadership
+	isStopped Absence // may be nil
+	removed   removals
 
 	mu      sync.Mutex
 	rosters map[mq.GroupID]*roster
 }
 
 // NewCoordinator returns a Coordinator without consumers.
-func NewCoordinator(peers *peer.Peers, current func(context.Context) (meta.Current, error), leads Leadership, absent Absence) *Coordinator {
-	return &Coordinator{peers: peers, current: current, leads: leads, absent: absent, rosters: map[mq.GroupID]*roster{}}
+func NewCoordinator(peers *peer.Peers, current func(context.Context) (meta.Current, error), leads Leadership, isStopped Absence) *Coordinator {
+	return &Coordinator{peers: peers, current: current, leads: leads, isStopped: isStopped, rosters: map[mq.GroupID]*roster{}}
 }
 
 // NoteRemovals must be called after a change of the metadata that may have removed a node. Otherwise the
@@ -60,7 +60,7 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 		r = newRoster(term, began)
 		co.rosters[g] = r
 		if time.Since(began) <= leaseWithMargin {
-			go co.readCluster(r, g)
+			go co.findLeaseHolders(r, g)
 		}
 	}
 	if kind == callList {
@@ -78,13 +78,13 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 }
 
-// readCluster sets the nodes that a new roster waits for, and asks them for reports. It needs current
+// findLeaseHolders sets the nodes that a new roster waits for, and asks them for reports. It needs current
 // metadata, because an earlier leader may have granted a lease to a node that has just joined. A node that
 // has just been removed may hold one too.
 //
 // A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have restarted
 // since its crash, and have reached only the earlier leader.
-func (co *Coordinator) readCluster(r *roster, g mq.GroupID) {
+func (co *Coordinator) findLeaseHolders(r *roster, g mq.GroupID) {
 	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseWithMargin))
 	defer cancel()
 	c, err := co.current(ctx)
@@ -95,10 +95,10 @@ func (co *Coordinator) readCluster(r *roster, g mq.GroupID) {
 	for _, n := range c.View().Nodes() {
 		cluster = append(cluster, n.ID)
 	}
-	cluster = slices.DeleteFunc(cluster, func(id mq.NodeID) bool { return co.absent != nil && co.absent(ctx, id) })
+	cluster = slices.DeleteFunc(cluster, func(id mq.NodeID) bool { return co.isStopped != nil && co.isStopped(ctx, id) })
 	co.mu.Lock()
 	defer co.mu.Unlock()
-	r.cluster = cluster
+	r.leaseHolders = cluster
 	for _, id := range cluster {
 		go co.wake(id, g)
 	}

@@ -16,9 +16,9 @@ type roster struct {
 	lastRank uint64
 	// complete is set once every lease of an earlier leader is reported or over. Until then leases
 	// are only renewed.
-	complete bool
-	cluster  []mq.NodeID // includes all nodes that may hold such a lease; nil while they are unknown
-	nodes    map[mq.NodeID]report
+	complete     bool
+	leaseHolders []mq.NodeID // includes all nodes that may hold such a lease; nil while they are unknown
+	nodes        map[mq.NodeID]report
 }
 
 type report struct {
@@ -48,8 +48,8 @@ func (g group) chosen() *Consumer {
 	return g[max(slices.IndexFunc(g, (*Consumer).Active), 0)]
 }
 
-// grants reports whether a member may be active now. A turn begins only while all members wait.
-func (r *roster) grants(g group, c *Consumer) bool {
+// mayBeActive reports whether a member may be active now. A turn begins only while all members wait.
+func (r *roster) mayBeActive(g group, c *Consumer) bool {
 	if c.phase == active {
 		return !r.complete || g.chosen() == c
 	}
@@ -76,14 +76,14 @@ func (r *roster) expire(now time.Time, dead func(mq.NodeID) bool) {
 	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseWithMargin || dead(id) })
 }
 
-// missing returns the known nodes that may hold unreported leases of an earlier leader, and whether
+// unreportedNodes returns the known nodes that may hold unreported leases of an earlier leader, and whether
 // there is certainly no such lease.
-func (r *roster) missing(now time.Time) (nodes []mq.NodeID, complete bool) {
+func (r *roster) unreportedNodes(now time.Time) (nodes []mq.NodeID, complete bool) {
 	if r.complete || now.Sub(r.began) > leaseWithMargin {
 		return nil, true
 	}
-	nodes = slices.DeleteFunc(slices.Clone(r.cluster), func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported })
-	return nodes, r.cluster != nil && len(nodes) == 0
+	nodes = slices.DeleteFunc(slices.Clone(r.leaseHolders), func(id mq.NodeID) bool { _, reported := r.nodes[id]; return reported })
+	return nodes, r.leaseHolders != nil && len(nodes) == 0
 }
 
 // receive records a node's report. It returns a verdict for each consumer, and the other nodes that should
@@ -91,7 +91,7 @@ func (r *roster) missing(now time.Time) (nodes []mq.NodeID, complete bool) {
 func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, dead func(mq.NodeID) bool) (verdicts []verdict, wake []mq.NodeID) {
 	r.expire(now, dead)
 	r.nodes[from] = report{now, consumers}
-	wake, r.complete = r.missing(now)
+	wake, r.complete = r.unreportedNodes(now)
 	groups := r.groups()
 	for _, c := range consumers {
 		if g := groups[c.key()]; c.rank == 0 && (g == nil || g[0].Partition == c.Partition) {
@@ -100,7 +100,7 @@ func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, d
 		}
 	}
 	for _, c := range consumers {
-		granted := c.rank != 0 && r.grants(groups[c.key()], c)
+		granted := c.rank != 0 && r.mayBeActive(groups[c.key()], c)
 		if granted {
 			c.phase = active
 		} else if c.phase == active {
@@ -108,7 +108,7 @@ func (r *roster) receive(from mq.NodeID, consumers []*Consumer, now time.Time, d
 		}
 		verdicts = append(verdicts, verdict{c.rank, granted})
 	}
-	outdated := func(c *Consumer) bool { return c.rank != 0 && r.grants(groups[c.key()], c) != c.Active() }
+	outdated := func(c *Consumer) bool { return c.rank != 0 && r.mayBeActive(groups[c.key()], c) != c.Active() }
 	for id, n := range r.nodes {
 		if id != from && slices.ContainsFunc(n.consumers, outdated) {
 			wake = append(wake, id)

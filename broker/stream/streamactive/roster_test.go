@@ -11,7 +11,7 @@ import (
 
 // submit reports one consumer for a node of the cluster a, b, c, some time after the term began.
 func submit(r *roster, from mq.NodeID, after time.Duration, c ...*Consumer) (granted bool, wake []mq.NodeID) {
-	r.cluster = []mq.NodeID{"a", "b", "c"}
+	r.leaseHolders = []mq.NodeID{"a", "b", "c"}
 	verdicts, wake := r.receive(from, c, r.began.Add(after), func(mq.NodeID) bool { return false })
 	return len(verdicts) > 0 && verdicts[0].granted, wake
 }

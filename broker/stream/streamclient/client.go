@@ -44,17 +44,17 @@ type Client struct {
 	idle        idleReaders
 	cursorCount atomic.Int64 // len(cursors)
 
-	claimSalt uint64        // random; the first half of each claim's key, and the base of senders' runs
-	claims    atomic.Uint64 // the second half
+	claimSalt    uint64        // random; the first half of each claim's key, and the base of senders' runs
+	claimCounter atomic.Uint64 // the second half
 
 	mu        sync.Mutex
-	open      map[mq.QueueID]*shared
+	open      map[mq.QueueID]*sharedStream
 	cursors   map[*cursor]struct{}
 	transfers map[mq.NodeID]chan struct{} // semaphores of the large reads from each node
 }
 
-// shared is the state that the handles and cursors of one stream have in common.
-type shared struct {
+// sharedStream is the state that the handles and cursors of one stream have in common.
+type sharedStream struct {
 	queue       *meta.Queue
 	exists      context.Context // ends with the stream
 	end         context.CancelFunc
@@ -64,7 +64,7 @@ type shared struct {
 
 // New returns a Client without open streams.
 func New(o Options) *Client {
-	c := &Client{Options: o, open: map[mq.QueueID]*shared{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
+	c := &Client{Options: o, open: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
 	c.idle.evictions = map[*time.Timer]time.Time{}
 	c.server.init(o.Replicas, o.Account, o.Log)
@@ -76,17 +76,17 @@ func (c *Client) Open(q *meta.Queue) mq.Stream { return c.OpenFor(q, User{}) }
 
 // OpenFor opens a stream for a session.
 func (c *Client) OpenFor(q *meta.Queue, u User) *Stream {
-	s := &Stream{client: c, shared: c.acquire(q), user: u}
-	s.life, s.cancel = context.WithCancel(s.exists)
+	s := &Stream{client: c, sharedStream: c.acquire(q), user: u}
+	s.ctx, s.cancel = context.WithCancel(s.exists)
 	return s
 }
 
-func (c *Client) acquire(q *meta.Queue) *shared {
+func (c *Client) acquire(q *meta.Queue) *sharedStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.open[q.ID]
 	if s == nil {
-		s = &shared{queue: q}
+		s = &sharedStream{queue: q}
 		s.exists, s.end = context.WithCancel(context.Background())
 		c.open[q.ID] = s
 	}
@@ -97,7 +97,7 @@ func (c *Client) acquire(q *meta.Queue) *shared {
 	return s
 }
 
-func (c *Client) release(s *shared) {
+func (c *Client) release(s *sharedStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.users--
@@ -116,7 +116,7 @@ func (c *Client) Deleted(id mq.QueueID) {
 	}
 }
 
-func (s *shared) notFound() error { return errNoStream(s.queue.VHost, s.queue.Name) }
+func (s *sharedStream) notFound() error { return errNoStream(s.queue.VHost, s.queue.Name) }
 
 func errNoStream(vhost, name string) error {
 	return mq.Errorf(mq.NotFound, "no stream '%s' in vhost '%s'", name, vhost)

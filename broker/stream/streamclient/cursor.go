@@ -17,7 +17,7 @@ const readBytes = 256 << 10
 
 // cursor implements mq.StreamCursor.
 type cursor struct {
-	*shared
+	*sharedStream
 	client *Client
 	conn   uint64
 	spec   mq.StreamReadSpec
@@ -28,13 +28,13 @@ type cursor struct {
 	pacing
 	reservation
 
-	target     streamlog.Target   // of a seek
-	positioned bool               // at and expected are valid
-	at         streamlog.Position // of the first byte of unread
-	expected   uint64             // the first offset of the chunk there
-	buf        []byte             // from the pool
-	bufBytes   int                // the size that was requested for buf
-	unread     []byte             // the end of buf; all from one replica
+	target         streamlog.Target   // of a seek
+	positioned     bool               // at and expected are valid
+	at             streamlog.Position // of the first byte of unread
+	expectedOffset uint64             // the first offset of the chunk there
+	buf            []byte             // from the pool
+	bufBytes       int                // the size that was requested for buf
+	unread         []byte             // the end of buf; all from one replica
 }
 
 func (c *cursor) Start() uint64 { return c.start }
@@ -56,7 +56,7 @@ func (c *cursor) Close() {
 	delete(c.client.cursors, c)
 	c.client.cursorCount.Store(int64(len(c.client.cursors)))
 	c.client.mu.Unlock()
-	c.client.release(c.shared)
+	c.client.release(c.sharedStream)
 }
 
 // discard frees the buffer and its reservation. Its unread bytes will be read again.
@@ -109,15 +109,15 @@ func (c *cursor) take(unpacks bool) (chunk.Chunk, error) {
 		return nil, err
 	}
 	h := next.Header()
-	if h.First != c.expected {
-		return nil, fmt.Errorf("%w: found offset %d instead of %d", chunk.ErrDamaged, h.First, c.expected)
+	if h.First != c.expectedOffset {
+		return nil, fmt.Errorf("%w: found offset %d instead of %d", chunk.ErrDamaged, h.First, c.expectedOffset)
 	}
 	if unpacks && next.Matches(c.spec.Filter) {
 		if err := c.tryReserve(c.bufBytes + convert.UnpackBytes(next)); err != nil {
 			return nil, err
 		}
 	}
-	c.unread, c.expected, c.failures, c.consumed, c.needed = rest, h.Next(), 0, true, 0
+	c.unread, c.expectedOffset, c.failures, c.tookChunk, c.needed = rest, h.Next(), 0, true, 0
 	c.at.Byte += int64(len(next))
 	c.next.Store(h.Next())
 	return next, nil
@@ -128,7 +128,7 @@ func (c *cursor) seek(ctx context.Context) error {
 	c.target.Offset = c.next.Load()
 	at, first, err := c.source().seek(ctx, c.target)
 	if err == nil {
-		c.at, c.expected, c.positioned = at, first, true
+		c.at, c.expectedOffset, c.positioned = at, first, true
 	}
 	return err
 }
@@ -147,7 +147,7 @@ func (c *cursor) fill(ctx context.Context) error {
 			return err
 		}
 	}
-	c.consumed = false
+	c.tookChunk = false
 	if c.needed == 0 {
 		c.readSize = c.client.fairReadSize()
 	}
@@ -187,9 +187,9 @@ func (c *cursor) extend(n int) ([]byte, error) {
 		}
 		c.setBuffer(append(c.client.Peers.Buffers().Get(size), c.unread...), size)
 	}
-	c.unpaced += n
+	c.unchargedBytes += n
 	if n < c.readSize {
-		c.unpaced = 0
+		c.unchargedBytes = 0
 	}
 	c.unread = c.unread[:len(c.unread)+n]
 	return c.unread[len(c.unread)-n:], nil

@@ -27,11 +27,11 @@ const (
 
 // replicaChoice is the replica that a cursor reads.
 type replicaChoice struct {
-	node     mq.NodeID
-	remote   remoteSource
-	reached  uint64 // the end of the replica to which it last switched
-	failures int    // since the last valid chunk or empty poll
-	failedAt map[mq.NodeID]time.Time
+	node         mq.NodeID
+	remote       remoteSource
+	switchOffset uint64 // the end of the replica to which it last switched
+	failures     int    // since the last valid chunk or empty poll
+	failedAt     map[mq.NodeID]time.Time
 }
 
 // chooseFirst selects this node's replica, or else a random connected one.
@@ -70,7 +70,7 @@ func (c *cursor) failedRecently(node mq.NodeID) bool {
 // preferLocal returns to this node's replica once that has caught up.
 func (c *cursor) preferLocal() {
 	if self := c.client.Peers.Self(); c.node != self && !c.failedRecently(self) {
-		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.reached) {
+		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.switchOffset) {
 			c.use(self)
 		}
 	}
@@ -143,10 +143,10 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 // replicas, so it also detects one that has a leader but cannot write or is being rebuilt.
 func (c *cursor) switchIfBehind() {
 	best := mq.NodeID("")
-	for node, extent := range c.client.extents(c.shared) {
+	for node, extent := range c.client.extents(c.sharedStream) {
 		ahead := extent.Next > c.next.Load() && extent.LastMs >= c.target.TimeMs
 		if ahead && node != c.node && (best == "" || c.failedRecently(best)) {
-			best, c.reached = node, extent.Next
+			best, c.switchOffset = node, extent.Next
 		}
 	}
 	if best != "" {
@@ -163,7 +163,7 @@ type extentCache struct {
 }
 
 // extents returns the cached extents, and starts a refresh if they are old.
-func (c *Client) extents(s *shared) map[mq.NodeID]streamlog.Extent {
+func (c *Client) extents(s *sharedStream) map[mq.NodeID]streamlog.Extent {
 	v := &s.extentCache
 	v.mu.Lock()
 	defer v.mu.Unlock()

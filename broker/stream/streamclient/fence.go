@@ -45,7 +45,7 @@ func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 			return nil, err
 		}
 		// Simultaneous declarations have the same epoch, so a unique run decides which of them remains.
-		sender := &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claims.Add(1)}
+		sender := &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claimCounter.Add(1)}
 		if taken, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), s.claim(sender, window)); taken || err != nil {
 			return sender, err
 		}
@@ -83,7 +83,7 @@ func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
 	if sender == nil {
 		return nil
 	}
-	c := &mq.Claim{Owner: queue.ReferenceOwner, Window: window, Sender: *sender, Keys: 1, Number: s.client.claims.Add(1)}
+	c := &mq.Claim{Owner: queue.ReferenceOwner, Window: window, Sender: *sender, Keys: 1, Number: s.client.claimCounter.Add(1)}
 	binary.BigEndian.PutUint64(c.Key[:], s.client.claimSalt)
 	binary.BigEndian.PutUint64(c.Key[8:], c.Number)
 	return c

@@ -76,11 +76,11 @@ func (r *idleReaders) removeWaiter() {
 
 // reservation is a cursor's part of the account.
 type reservation struct {
-	reserved int
-	idleFor  time.Duration // since it reserved
-	needed   int           // the reservation that its next chunk needs, if an attempt has failed
-	readSize int           // of one read from this node's replica
-	consumed bool          // it has taken a chunk since the last read
+	reserved  int
+	idleFor   time.Duration // since it reserved
+	needed    int           // the reservation that its next chunk needs, if an attempt has failed
+	readSize  int           // of one read from this node's replica
+	tookChunk bool          // it has taken a chunk since the last read
 }
 
 // WhileIdle marks the reader as waiting for its client, until it calls stop. If the cursor should free its
@@ -137,7 +137,7 @@ func (c *cursor) awaitSpace(ctx context.Context) error {
 
 // shouldYield reports whether a cursor should free a buffer that ends with the start of a chunk.
 func (c *cursor) shouldYield() bool {
-	return c.consumed && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
+	return c.tookChunk && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
 }
 
 // fairReadSize returns the size of a read at which the buffers of all cursors fit the account. A buffer

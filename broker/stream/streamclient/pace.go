@@ -9,19 +9,19 @@ import (
 
 // pacing is a cursor's state for the node's Pacer.
 type pacing struct {
-	unpaced  int    // bytes of the last reads that were full, so that more bytes probably follow
-	limited  bool   // the pacer has asked for a wait at least once
-	leastLag uint64 // in messages, since then; 0 if unknown
+	unchargedBytes int    // bytes of the last reads that were full, so that more bytes probably follow
+	limited        bool   // the pacer has asked for a wait at least once
+	minLag         uint64 // in messages, since then; 0 if unknown
 }
 
 // pace waits before a read of old data, if the pacer asks for it. A cursor begins to check its lag, which
 // may take a request to another node, only at the pacer's first demand.
 func (c *cursor) pace(ctx context.Context) error {
-	bytes := c.unpaced
+	bytes := c.unchargedBytes
 	if bytes < readBytes {
 		return nil
 	}
-	c.unpaced = 0
+	c.unchargedBytes = 0
 	if c.limited {
 		if ok, err := c.isCatchingUp(ctx); !ok {
 			return err
@@ -38,7 +38,7 @@ func (c *cursor) pace(ctx context.Context) error {
 		}
 	}
 	if c.client.Account.UnderPressure() { // others may need the buffer during the wait
-		if !c.consumed {
+		if !c.tookChunk {
 			return nil // within a chunk
 		}
 		c.discard()
@@ -68,9 +68,9 @@ func (c *cursor) isCatchingUp(ctx context.Context) (bool, error) {
 	}
 	lag := extent.Next - c.next.Load()
 	nearRetention := extent.First > 0 && c.next.Load() < extent.First+lag
-	if nearRetention || c.leastLag != 0 && lag > c.leastLag {
+	if nearRetention || c.minLag != 0 && lag > c.minLag {
 		return false, nil
 	}
-	c.leastLag = lag
+	c.minLag = lag
 	return true, nil
 }

@@ -85,7 +85,7 @@ func (r *remoteSource) seek(ctx context.Context, t streamlog.Target) (streamlog.
 func (r *remoteSource) read(ctx context.Context, at streamlog.Position, into buffer) error {
 	op := byte(opPoll)
 	if r.more {
-		transfers := r.client.transfersFrom(r.node)
+		transfers := r.client.readSemaphore(r.node)
 		select {
 		case transfers <- struct{}{}:
 		case <-ctx.Done():
@@ -115,7 +115,7 @@ func (r *remoteSource) verify(id chunk.SegmentID) {
 	go func() { _, _ = to.call(context.Background(), request, 0) }() // if it is lost, the next reader reports the chunk
 }
 
-func (c *Client) transfersFrom(node mq.NodeID) chan struct{} {
+func (c *Client) readSemaphore(node mq.NodeID) chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.transfers[node] == nil {

@@ -34,7 +34,7 @@ func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cur
 	if err := s.admit(ctx, mq.StreamRead); err != nil {
 		return nil, err
 	}
-	c = &cursor{client: s.client, shared: s.client.acquire(s.queue), conn: s.user.Conn, spec: spec}
+	c = &cursor{client: s.client, sharedStream: s.client.acquire(s.queue), conn: s.user.Conn, spec: spec}
 	c.chooseFirst()
 	if c.start, err = s.resolve(ctx, c, spec.Start); err != nil {
 		c.Close()
@@ -81,5 +81,5 @@ func (c *cursor) seekTime(ctx context.Context, timeMs int64) (uint64, error) {
 	c.target.TimeMs = timeMs
 	err := c.retry(ctx, c.seek)
 	c.target.TimeMs = 0
-	return c.expected, err
+	return c.expectedOffset, err
 }

@@ -27,36 +27,36 @@ type User struct {
 
 // Stream implements mq.Stream.
 type Stream struct {
-	*shared
+	*sharedStream
 	client    *Client
 	user      User
-	life      context.Context // ends with the stream, and at Close
+	ctx       context.Context // ends with the stream, and at Close
 	cancel    context.CancelFunc
 	closeOnce sync.Once
 
-	failed atomic.Bool // an Append has failed
-	chain  outbox.Chain
-	sender *mq.Sender    // set by Fence
-	readAt atomic.Uint64 // the log index at the last StoredOffset; see Track
+	failed          atomic.Bool // an Append has failed
+	chain           outbox.Chain
+	sender          *mq.Sender    // set by Fence
+	offsetReadIndex atomic.Uint64 // the log index at the last StoredOffset; see Track
 }
 
 var errClosed = errors.New("the stream's handle is closed")
 
 // Done implements mq.Stream.
-func (s *Stream) Done() <-chan struct{} { return s.life.Done() }
+func (s *Stream) Done() <-chan struct{} { return s.ctx.Done() }
 
 // Close implements mq.Stream. Cursors stay open.
 func (s *Stream) Close() {
 	s.closeOnce.Do(func() {
 		s.cancel()
-		s.client.release(s.shared)
+		s.client.release(s.sharedStream)
 	})
 }
 
 // ended returns the reason why the handle is unusable, or nil.
 func (s *Stream) ended() error {
 	switch {
-	case s.life.Err() == nil:
+	case s.ctx.Err() == nil:
 		return nil
 	case s.client.Meta.View().QueueByID(s.queue.ID) == nil:
 		return s.notFound()
@@ -122,7 +122,7 @@ func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, 
 func (s *Stream) StoredOffset(ctx context.Context, name string) (uint64, bool, error) {
 	r, err := s.query(ctx, mq.StreamRead, name)
 	if err == nil {
-		s.readAt.Store(r.Applied)
+		s.offsetReadIndex.Store(r.Applied)
 	}
 	return r.Offset, r.HasOffset, err
 }

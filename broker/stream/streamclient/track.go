@@ -52,7 +52,7 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 		return s.notFound()
 	}
 	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
-		m.Claim = s.claim(&mq.Sender{Epoch: s.readAt.Load()}, offsetWindow(name))
+		m.Claim = s.claim(&mq.Sender{Epoch: s.offsetReadIndex.Load()}, offsetWindow(name))
 		return o.Forward(m, outbox.Waiter{Confirm: &trackConfirmer{s, name, offset, c}, Tag: tag, NoDeadline: true})
 	})
 }
@@ -73,7 +73,7 @@ func (t *trackConfirmer) Confirm(tag uint64, o mq.Outcome) {
 	}
 	go func() { // ends with a leader's response, or with the handle
 		s := t.stream
-		if _, _, err := s.StoredOffset(s.life, t.name); err != nil || s.Track(t.name, t.offset, t.to, tag) != nil {
+		if _, _, err := s.StoredOffset(s.ctx, t.name); err != nil || s.Track(t.name, t.offset, t.to, tag) != nil {
 			t.to.Confirm(tag, mq.Rejected)
 		}
 	}()

@@ -125,7 +125,7 @@ func (c *Consumer) run(id mq.ConsumerID, deliver func(mq.Delivery)) {
 	d := mq.Delivery{Consumer: id, Group: c.queue.Group, Queue: c.queue.ID}
 	for {
 		ctx, ok := c.beginPass()
-		if !ok || c.pass(ctx, d, deliver) != nil && ctx.Err() == nil {
+		if !ok || c.runPass(ctx, d, deliver) != nil && ctx.Err() == nil {
 			return
 		}
 	}
@@ -163,8 +163,8 @@ func (c *Consumer) endPassLocked() {
 	c.changed.Signal()
 }
 
-// pass delivers messages until ctx ends or the stream is deleted.
-func (c *Consumer) pass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
+// runPass delivers messages until ctx ends or the stream is deleted.
+func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.Delivery)) error {
 	var slice timeslice.Counter
 	for {
 		from, ok := c.awaitChunkCredit()

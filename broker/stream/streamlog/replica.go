@@ -37,9 +37,9 @@ type Replica struct {
 	stopOnce    sync.Once
 	sealed      chan struct{}
 
-	fx         stream.Effects // since the last Write
-	buf        []byte
-	incomplete error // a write was abandoned, so the files lack a part of the state
+	fx       stream.Effects // since the last Write
+	buf      []byte
+	writeErr error // a write was abandoned, so the files lack a part of the state
 
 	mu      sync.Mutex // never held during I/O
 	state   *stream.State

@@ -19,8 +19,8 @@ type Capture struct {
 
 // Capture captures the replica. Write must have followed the last Apply.
 func (r *Replica) Capture() (*Capture, error) {
-	if r.incomplete != nil {
-		return nil, r.incomplete
+	if r.writeErr != nil {
+		return nil, r.writeErr
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,7 +101,7 @@ func (x *Restored) Install() {
 	r := x.replica
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state, r.incomplete = x.state, nil
+	r.state, r.writeErr = x.state, nil
 	r.folder, x.folder = x.folder, r.folder
 	r.written = map[mq.QueueID]extent{}
 	for _, id := range r.state.Streams() {

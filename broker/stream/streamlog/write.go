@@ -42,10 +42,10 @@ func extentOf(st *stream.Stream) extent {
 // synced in the log, and the log is cut only behind a snapshot, which syncs the files.
 func (r *Replica) Write() {
 	defer r.fx.Reset()
-	for i := 0; i < len(r.fx.Writes) && r.incomplete == nil; i++ {
-		r.incomplete = r.write(&r.fx.Writes[i])
+	for i := 0; i < len(r.fx.Writes) && r.writeErr == nil; i++ {
+		r.writeErr = r.write(&r.fx.Writes[i])
 	}
-	if r.incomplete != nil {
+	if r.writeErr != nil {
 		return
 	}
 	r.mu.Lock()
