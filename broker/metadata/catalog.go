@@ -90,7 +90,8 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 
 // Located returns a View that contains the end of every queue relocation that a group acted on before the
 // call. Current is not enough: a group drops a queue as soon as the end is committed, which is before it is
-// acknowledged. The start is acknowledged first, so the log is needed only while a relocation is in progress.
+// acknowledged. A relocation's start is always acknowledged earlier, so Located goes through the log only if
+// the View shows a relocation in progress.
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
 	c, err := m.Current(ctx)
 	if err != nil || !c.View().AnyLeaving() {
@@ -149,9 +150,9 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	if !confirm(c) {
 		return nil
 	}
-	// The request may wait long for a metadata leader, while the queue gets another leader and is used. Each
-	// attempt is therefore confirmed again. An attempt without the operation is still applied after the
-	// earlier ones, so the View then shows their outcome.
+	// The request may wait a long time for a metadata leader, and meanwhile the queue may get another leader
+	// and be used. Each attempt therefore calls confirm again. If confirm fails, the attempt is sent without
+	// the operation. It is still applied after the earlier attempts, so the View then shows their outcome.
 	ops := []meta.Op{c.DeleteOp(q)}
 	response, err := m.peers.CallLeaderFunc(ctx, peer.CallPropose, mq.MetadataGroup, func(mq.IncarnationID) []byte {
 		if ops != nil && !confirm(c) {
@@ -172,7 +173,7 @@ func (m *Replica) Leads() bool {
 }
 
 // MayRoute blocks until this node may route the messages received so far. The caller must load the View
-// afterwards. If sure is true, an object missing from that View does not exist.
+// afterwards. If upToDate is true, an object missing from that View does not exist.
 func (m *Replica) MayRoute(ctx context.Context) (upToDate bool, err error) {
 	if ok, upToDate := m.Lease.Use(); ok {
 		return upToDate, nil

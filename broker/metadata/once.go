@@ -18,7 +18,7 @@ import (
 // appliedEntry is a node in the linked list of applied entries. The Replica references only the tail, so an
 // entry is retained only while an earlier proposal is pending.
 type appliedEntry struct {
-	entry   []byte // nil for a snapshot, which hides its entries
+	entry   []byte // nil for a snapshot, whose entries cannot be searched
 	results []meta.Result
 	next    atomic.Pointer[appliedEntry]
 }

@@ -113,7 +113,7 @@ func (m *Replica) Apply(batch []peer.LogEntry) []any {
 		if e.Index > m.digests.Next { // only this goroutine writes Next
 			m.captureDigestView(e.Index)
 		}
-		m.state.ReportEdits(watched && e.Term == led) // a term has one leader, and ends with its process
+		m.state.ReportEdits(watched && e.Term == led) // only this process can have proposed the entries of a term that it led
 		results, c, err := m.state.Apply(e.Index, e.Term, e.Data)
 		if err != nil {
 			m.exitIfUnsupported(m.state.View().Level())
@@ -315,8 +315,8 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 //
 // Duplicates are not detected here: see ProposeOnce. A node repeats a request only after "not leader", "try
 // again" or the loss of the connection. The earlier request then precedes the later one in the log, or is in
-// an entry of an earlier term that can no longer be committed. If it is appended later still, the term in the
-// entry voids it.
+// an entry of an earlier term that can no longer be committed. Each entry records the term in which it was
+// built, and has no effect if it is appended in a later term.
 func (m *Replica) propose(a peer.Request, ops []byte) {
 	if m.View().IsForgotten(a.From) { // the node will soon learn that it was removed
 		a.TryAgain()
@@ -328,7 +328,7 @@ func (m *Replica) propose(a peer.Request, ops []byte) {
 		return
 	}
 	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.isStaleDeletion(a.From, op) }) {
-		a.TryAgain() // its node confirms the deletion again
+		a.TryAgain() // the requesting node checks the deletion's condition again
 		return
 	}
 	select {

@@ -72,8 +72,8 @@ func (l *ViewLease) now() time.Duration { return time.Since(l.epoch) }
 // enable makes a lease required for routing.
 func (l *ViewLease) enable() { l.until.CompareAndSwap(leaseNotRequired, 0) }
 
-// Holds reports whether this node may route with its View, which the caller must load after the call. If sure
-// is true, an object missing from that View does not exist.
+// Holds reports whether this node may route with its View, which the caller must load after the call. If
+// upToDate is true, an object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
 func (l *ViewLease) Holds() (ok, upToDate bool) {
@@ -189,7 +189,7 @@ func (l *ViewLease) renewLoop() {
 			lastUsed = l.now()
 		}
 		idle := ViewLeaseIdle
-		if err != nil { // the next publish must not wait for another peer.ResponseTimeout
+		if err != nil { // keep trying, so that the next publish fails at once instead of waiting for another peer.ResponseTimeout
 			idle = peer.ResponseTimeout + 2*peer.DeadlineCheckInterval
 		}
 		if l.now()-lastUsed >= idle || l.meta.stopped() {

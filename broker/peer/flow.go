@@ -12,16 +12,16 @@ import (
 	"warren/mq"
 )
 
-// Link credit bounds the deliveries of one consumer. Flow bounds their sum, as the connection's window
-// does in HTTP/2. After each quarter of a window, the sending node puts a CallWindow behind the
-// deliveries. The receiving node responds when its account for deliveries has space, and the response
-// frees that quarter. Neither the lane nor the receiver's memory therefore holds more than a window of
-// each sender beyond the account.
+// Link credit bounds the deliveries in flight to one consumer. Flow bounds their sum for one node, like the
+// connection window in HTTP/2. After each quarter of a window, the sending node sends a CallWindow behind the
+// deliveries. The receiving node responds when its memory account for deliveries has space, and the response
+// frees that quarter. The lane and the receiver therefore hold at most one window per sender in addition to
+// the account.
 //
 // Any response frees the bytes, and so does the loss of the connection. An older node refuses the call at
-// once, which still paces the sender by the lane.
+// once, which still limits the sender to the speed of the lane.
 const (
-	// The window is a part of the receiver's account, within these bounds.
+	// The window is the receiver's account limit divided by windowsPerAccount, within the two bounds below.
 	windowsPerAccount = 8
 	windowBytesMin    = 1 << 20
 	windowBytesMax    = 16 << 20
@@ -77,7 +77,7 @@ func (f *Flow) WhenSpace(grant func()) {
 		grant()
 		return
 	}
-	go func() { // a peer's window bounds their number, and the account empties when the connections close
+	go func() { // the peers' windows bound the number of these goroutines; they end because the account empties when connections close
 		_ = f.Account.WaitForSpace(context.Background())
 		grant()
 	}()
@@ -111,7 +111,7 @@ type Destination struct {
 	calls          *calls
 	linkBytes      atomic.Int64
 	callBytes      atomic.Int64 // how much is sent between two calls
-	bytesSinceCall atomic.Int64 // bytes in Frames that no call follows yet
+	bytesSinceCall atomic.Int64 // bytes added to Frames since the last CallWindow
 }
 
 // LinkBytes returns the node's latest Flow.LinkBytes.
@@ -137,7 +137,7 @@ func (d *Destination) callIfDue() {
 			d.resize(int(min(max(window, 1), windowBytesMax)), int(min(max(link, 1), dispatch.LinkBytes)))
 		}
 		d.Frames.add(-int(bytes))
-		d.callIfDue() // the window may have shrunk below the bytes that no call follows
+		d.callIfDue() // the window may have shrunk, so that another call is already due
 	})
 }
 

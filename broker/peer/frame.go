@@ -54,10 +54,11 @@ type Attachment struct {
 	TimeoutMs uint64 // how long it may hold a delivery; 0 is unlimited
 	// Deliveries that its home has received but not yet written to the client's socket.
 	UnreadMessages, UnreadBytes int
-	// Served is true after its first delivery. It identifies a single active consumer that holds no messages.
+	// Served is true once the consumer has had a delivery. It identifies a single active consumer that holds
+	// no messages.
 	Served bool
-	// Latest is the last of those deliveries, zero from an older build. It distinguishes the single active
-	// consumer from one that was active earlier.
+	// Latest is the consumer's most recent delivery, or zero if an older build sent the attachment. It
+	// distinguishes the current single active consumer from one that was active earlier.
 	Latest dispatch.Latest
 }
 
@@ -136,8 +137,8 @@ func ReadUnacked(p *fields.Reader) []Unacked {
 	return out
 }
 
-// ReadTimeouts reads a part of a resume: the timeout in milliseconds of each of its holders, which may
-// be cancelled consumers. An older build does not send it.
+// ReadTimeouts reads the part of a resume that has the timeout, in milliseconds, of each consumer in held.
+// These may include cancelled consumers. An older build does not send this part.
 func ReadTimeouts(p *fields.Reader, held []Unacked) {
 	for i := 0; i < len(held) && p.More(); i++ {
 		held[i].Timeout = timeoutUnits(p.Uint())
@@ -160,8 +161,9 @@ const (
 	GotLent    // a message with a reference to its body
 )
 
-// Urgent is a flag in a batch's node number: a client waits for one of its settlements. A leader
-// of an older build reads 32 bits of that field, and so only delays the settlement by settleWait.
+// Urgent is a flag in a batch's node number, set if a client waits for one of the batch's settlements. An
+// older leader reads only 32 bits of that field. It ignores the flag, and commits the settlement after its
+// usual delay.
 const Urgent = 1 << 32
 
 // QueueStat holds a queue's counts.

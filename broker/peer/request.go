@@ -40,7 +40,7 @@ const (
 	CallStep                     // apply one step of a queue's move to this group
 	CallWithdraw                 // refuse an earlier CallGet that still waits
 	CallDemand                   // respond when a queue begins or ceases to want federated messages
-	CallStream                   // return a stream's figures, a publishing ID and a stored offset
+	CallStream                   // return a stream's statistics, a publishing ID and a stored offset
 	CallStreamRead               // any replica: seek or read in a stream's files
 	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
 	CallStreamBackup             // read the capture of a stream group
@@ -110,16 +110,17 @@ type pendingCall struct {
 type OnReply struct {
 	Accept func(from mq.NodeID, response []byte) bool // false discards a stale response, and repeats the request
 	Late   func(from mq.NodeID, response []byte)      // runs instead of Accept once the caller has timed out
-	// Withdraw names the queue of a request whose response cannot be undone; 0 for other requests. When
-	// the caller times out, such a request is withdrawn, and a response ahead of that still counts.
+	// Withdraw names the queue of a request whose effect cannot be undone; it is 0 for other requests. When
+	// the caller times out, such a request is withdrawn with a CallWithdraw. A response that arrives before
+	// the withdrawal completes is still returned to the caller.
 	Withdraw mq.QueueID
 }
 
 // withdrawTimeout is how long a node may take to respond to CallWithdraw.
 const withdrawTimeout = 2 * time.Second
 
-// newCalls begins with a random ID. A peer may respond long after a request, even to a later process of this
-// node, which must not take that for the response to one of its own.
+// newCalls starts at a random request ID. A peer may respond long after a request, even to a later process of
+// this node, which must not mistake that response for one to its own request.
 func newCalls(lane Lane) *calls {
 	return &calls{lane: lane, next: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
 }
@@ -167,8 +168,9 @@ func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id
 	return id, c.lane.Send(call.to, append(f, body...))
 }
 
-// withdraw cancels a request, and returns when its response has arrived or the node times out. An older build
-// refuses the call, but the refusal also follows all earlier responses.
+// withdraw cancels request id. It returns when any response to that request has arrived, or after
+// withdrawTimeout. An older build refuses the CallWithdraw, but its refusal also arrives after all earlier
+// responses.
 func (c *calls) withdraw(to mq.NodeID, g mq.GroupID, q mq.QueueID, id uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer cancel()

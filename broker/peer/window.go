@@ -18,8 +18,9 @@ type Window struct {
 	serving bool // a goroutine calls the waiters
 }
 
-// State reports whether the window is full, and whether queues wait for it. A queue may send if neither
-// is true, or during its turn while the window is not full. One message of any size may then follow.
+// State reports whether the window is full, and whether queues wait for it. A queue may send if neither is
+// true, or during its turn while the window is not full. It may then send one message, even one that exceeds
+// the window.
 func (w *Window) State() (full, contended bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -35,7 +36,7 @@ func (w *Window) Wait(turn func()) {
 	w.updateLocked()
 }
 
-// add counts bytes that were sent, or that have arrived if it is negative.
+// add counts bytes that were sent. A negative value releases bytes that have arrived.
 func (w *Window) add(bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,13 +9,14 @@ import (
 	"warren/mq/format"
 )
 
-// ForDownstream returns a message of a federation link's queue as its consumers see it. The downstream
-// routes the message again, so it needs the blind keys that brought the message here.
+// ForDownstream returns a message of a federation link's queue as the queue's consumers see it. The
+// downstream broker routes the message again, so it needs the BCC (blind) keys that brought the message here.
 //
-// Any user can declare such a queue, so the keys must reveal no more than the bindings of a dead-letter
-// exchange could find out. A key is shown only if it matches a binding of the link that the other keys miss,
-// and its words are masked unless a matching binding contains them. The masked key matches the same
-// bindings of the link. If a relay has lost all bindings, the message says so; see format.AwaitsBindings.
+// Any user can declare such a queue, so the result must reveal no more about the keys than a user could learn
+// by binding to a dead-letter exchange. A BCC key is included only if it matches a binding of the link that
+// the other keys do not match. Its words are masked unless a matching binding contains them, so the masked
+// key matches the same bindings of the link. If the link's relay exchange has lost all bindings, the message
+// is marked; see format.AwaitsBindings.
 func (r *Router) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
 	hidden, headers := format.HideBlindKeys(c), format.Headers(c)
 	blind, relays := format.BlindKeys(headers), format.RelaysOf(q.Name)
@@ -51,8 +52,8 @@ func (r *Router) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Con
 	return format.WithBlindKeys(hidden, shown)
 }
 
-// sourceOf returns the exchange that a link's relays are bound to, or nil, and whether a relay exists.
-// A message may have been published to another exchange.
+// sourceOf returns the exchange that a link's relay exchanges are bound to, or nil, and whether any relay
+// exists. The message's own exchange cannot be used, because it may have been published to a different one.
 func sourceOf(v *meta.View, vhost string, relays []string) (_ *meta.Exchange, relayed bool) {
 	for _, relay := range relays {
 		for b := range v.BindingsToExchange(vhost, relay) {
@@ -63,7 +64,7 @@ func sourceOf(v *meta.View, vhost string, relays []string) (_ *meta.Exchange, re
 	return nil, relayed
 }
 
-// mask replaces the unknown words of a key by one that only wildcards match.
+// mask replaces each word of key that is not in known with "*", which only a wildcard matches.
 func mask(key string, known []string) string {
 	words := strings.Split(key, ".")
 	for i, word := range words {

@@ -12,8 +12,9 @@ import (
 	"warren/mq/format"
 )
 
-// maxDedupWindows limits the deduplication exchanges on a message's path; further ones do not filter it. Together
-// with the queue's own window and a dead letter's, it stays below the limit of an enqueue.
+// maxDedupWindows limits the deduplication exchanges on a message's path; further ones do not filter it. It
+// leaves space for the queue's own window and a dead letter's window within the number of windows that one
+// enqueue operation may have.
 const maxDedupWindows = 32
 
 // dedupKey returns a message's deduplication key, if it has one.
@@ -47,7 +48,7 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 	return win, true
 }
 
-// windowsOf returns the deduplication windows that apply to the message in q. filters reports whether q
+// windowsOf returns the deduplication windows that apply to the message in q. queueDedups reports whether q
 // itself filters duplicates.
 func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	// A message is never a duplicate of itself. An exchange's keys are stored by its destination queues, so
@@ -57,8 +58,9 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	if x != nil && (x.Why == address.Moved || q.Role == meta.ClientQueue && len(windows) > 0 && w.diedIn(q)) {
 		windows = nil
 	}
-	// The queue's own key is free once the log has the handover. Before feature level 9 it is
-	// not, and a dead letter's original may still be in a queue that the dead letter returns to.
+	// A queue releases a message's key once the message's handover is in the log. Below feature level 9 the
+	// log has no handovers, so the original may still hold the key when a dead letter or moved message
+	// returns to the queue. The queue's own window is skipped for those.
 	if !queueDedups || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
 		return windows
 	}

@@ -11,8 +11,9 @@ import (
 	"warren/mq/format"
 )
 
-// DeadLettersRemembered is the number of handovers without a ticket that a queue remembers per source group.
-// The sender must keep fewer than that eligible for resending.
+// DeadLettersRemembered is the number of handovers from one source group that a queue remembers in order to
+// discard duplicates; see Handover.Window. The sender must have fewer handovers than that which it might
+// resend.
 const DeadLettersRemembered = 2048
 
 // Handover is a message that leaves its queue for other queues: a dead letter, a message whose
@@ -59,10 +60,11 @@ type ParcelConfirmer interface {
 	Owed(tag uint64, o mq.Outcome, owed []mq.QueueID)
 }
 
-// Window returns the deduplication window, of size keys, that makes a handover without a ticket enter each
-// queue once, even if several leaders send it. It is used for copies, and for all handovers below feature
-// level 9. An in-memory group has only one leader and needs none. The term lets the queue refuse a deposed
-// leader's parcel that arrives after its key was evicted.
+// Window returns the deduplication window that makes a handover enter each queue once, even if several
+// leaders send it. The window remembers the given number of keys. It is used for handovers that have no
+// queue.Receipt: copies, and all handovers below feature level 9. An in-memory group has only one leader and
+// needs no window. The term lets the queue refuse a deposed leader's parcel that arrives after its key was
+// evicted.
 func (x *Handover) Window(level int, term uint64, keys int) []queue.Window {
 	w := queue.Window{ID: uint64(x.Group), Keys: uint32(keys), Key: x.identity()}
 	if _, local := x.Group.Local(); x.Why == address.Copied {

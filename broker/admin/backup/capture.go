@@ -13,8 +13,8 @@ import (
 // ErrNotLeader means that another node leads the group, or may do so.
 var ErrNotLeader = errors.New("another node is the leader of this group")
 
-// maxMemoryBytes limits the part of a capture that stays in memory. A larger one is written to disk first,
-// because a backup may outlast the messages' stay in their queues.
+// maxMemoryBytes limits the part of a capture that stays in memory. A larger capture is written to disk
+// first, because it keeps its messages even after they have left their queues.
 const maxMemoryBytes = 64 << 20
 
 // Capture is a snapshot of a group's queues at one log index.

@@ -79,9 +79,10 @@ func (s *streamReader) emit(p stream.Part) error {
 	return s.yield(s.id, p)
 }
 
-// emitParts emits the stream in an order that is safe if its restore is incomplete. The stored offsets come
-// first: a consumer that found messages but not its offset would start after them. The publishing IDs
-// come last: they would turn a publisher's repetition of the missing messages into duplicates.
+// emitParts emits the stream in an order that is safe even if the restore is incomplete. The stored offsets
+// come first, because a consumer that found messages but not its offset would start after those messages. The
+// publishing IDs come last, because with them the stream would drop the missing messages as duplicates when a
+// publisher resends them.
 func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error {
 	sequences, err := s.emitOffsets(ctx)
 	if err != nil {

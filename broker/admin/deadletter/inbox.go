@@ -52,8 +52,9 @@ type Report struct {
 	Listed bool
 	// Complete is false if the counts are lower bounds.
 	Complete bool
-	// Scanned of the queue's Messages are counted. Unverified of them have an x-death header that the leader
-	// does not attribute to the broker: a publisher wrote it, the message was moved, or the leader is too old.
+	// Messages is the length of the queue, and Scanned is how many of its messages were examined. Unverified
+	// counts the scanned messages with an x-death header that the leader does not attribute to the broker: a
+	// publisher wrote it, the message was moved, or the leader runs an older version.
 	Scanned, Messages, Unverified uint64
 	// Err is the reason why the queue is unavailable. Nothing is counted then.
 	Err error
@@ -76,7 +77,8 @@ type Sample struct {
 	BodyBytes int
 }
 
-// Scan returns a report for each queue. It counts those in isTarget, and only probes the others.
+// Scan returns a report for each queue. It counts the dead letters of the queues in isTarget. Other queues
+// are counted only if their oldest messages include a dead letter.
 func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq.QueueID]bool) []Report {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()

@@ -23,7 +23,7 @@ const (
 	queueEntriesMax = 100_000
 	// nodeEntriesMax bounds all indexes together, to about 32 MB. Beyond it, a queue gets only headersPage entries.
 	nodeEntriesMax = 1_000_000
-	// causesMax ends the index of a queue at this number of groups.
+	// causesMax is the number of groups at which the indexing of a queue stops.
 	causesMax = 100
 
 	headersPage   = 1000   // messages per request for headers
@@ -48,7 +48,7 @@ type entry struct {
 	seq                 mq.Seq
 	diedMs              int64
 	cause               unique.Handle[browse.Cause]
-	isDeadLetter        bool // the previous two are set
+	isDeadLetter        bool // diedMs and cause are set
 	unverified, leaving bool
 }
 
@@ -66,7 +66,7 @@ type index struct {
 
 	sem        chan struct{} // a lock for the other fields
 	entries    []entry       // by position, without omissions
-	extent     extent        // at which the entries were last verified
+	extent     extent        // the queue's extent when the entries were last verified
 	complete   bool          // the entries reach extent.newest
 	last       Report
 	nextUpdate time.Time
@@ -163,7 +163,8 @@ func (x *index) setEntries(entries []entry) {
 	x.entries = entries
 }
 
-// prune keeps the entries of the messages that are still in the queue. The leader reads no message for it.
+// prune keeps the entries of the messages that are still in the queue. It requests only positions, so the
+// leader reads no message content.
 func (x *index) prune(ctx context.Context, q *meta.Queue) error {
 	var kept []entry
 	for rest := x.entries; len(rest) > 0; {

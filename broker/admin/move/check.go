@@ -49,8 +49,8 @@ func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Dest
 	}
 	switch {
 	case to.Returns && !o.Copy:
-		// The operator chooses neither queue nor key, and the message is not multiplied, so its
-		// user_id stays true. Check has verified the permission for the default exchange.
+		// The operator chooses neither the queue nor the key, and no copy is made, so the message's user_id
+		// remains valid. Check has verified the permission for the default exchange.
 		return nil
 	case to.Queue != "":
 		return g.Publish("", to.Queue, m.Content)

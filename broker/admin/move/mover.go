@@ -50,7 +50,8 @@ type job struct {
 
 // New returns a Mover without orders.
 func New(queues Queues, l tuning.Limits) *Mover {
-	// A step of copies may be repeated, so their queues must remember all of its keys.
+	// A step that copies messages may be repeated, so the destination queues must be able to remember the
+	// deduplication keys of a whole step.
 	step := tuning.Lower(l.MoveStepMessages, tuning.Lower(l.KeysRemembered/8, stepMessages))
 	ctx, stop := context.WithCancel(context.Background())
 	return &Mover{queues: queues, stepMax: step, ctx: ctx, stop: stop}

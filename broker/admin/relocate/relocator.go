@@ -23,7 +23,7 @@ const (
 	// bytesPerSecond limits the copy rate while clients use the queue.
 	bytesPerSecond = 64 << 20
 	// maxFinalCopyBytes is how much may remain to be copied while clients are paused. maxCopyRounds limits
-	// the attempts to get there, for a queue that grows as fast as it is copied.
+	// the rounds of copying before the pause, in case a queue grows as fast as it is copied.
 	maxFinalCopyBytes = 1 << 20
 	maxCopyRounds     = 20
 	// finishRetryDelay is the delay before the outcome is proposed again.
@@ -154,9 +154,9 @@ func (r *Relocator) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, erro
 	if err != nil {
 		return nil, err
 	}
-	// Another move may have come first. A queue cannot change its group during an attempt, so a record with
-	// the attempt is correct about both groups, however old this node's View is. The leader of the actual
-	// source group adopts or ends an attempt that was opened by mistake.
+	// Another move may have come first, so check the queue again. A queue cannot change its group during an
+	// attempt, so a record that has the attempt names the right source and target, however old this node's
+	// View is. If the attempt was opened by mistake, the leader of the actual source group adopts or ends it.
 	if q, err = queueToMove(r.host.View(), id, from, to); q == nil {
 		return nil, err
 	}

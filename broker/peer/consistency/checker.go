@@ -71,14 +71,15 @@ type mismatch struct {
 	peer   mq.NodeID
 	own    Digest
 	theirs uint64
-	// localWrong is set if the local replica is the faulty one. votes counts the replicas that report theirs.
+	// localWrong is set if the local replica is the faulty one. votes counts the replicas whose digest equals
+	// the field theirs.
 	localWrong bool
 	votes      int
 }
 
 // compare returns the mismatches between a replica and the others in a group of the given size. The majority
-// is assumed correct; in a group of two, the leader is. A leader is trusted only if its term is higher than
-// any this replica has led, or else each of the two could defer to the other.
+// is assumed correct. In a group of two, the leader is assumed correct, but only if its term is higher than
+// any in which this replica has led; otherwise each of the two could defer to the other.
 func compare(own State, others map[mq.NodeID]remoteState, replicas int) (out []mismatch) {
 	for _, m := range own.Digests {
 		votes := map[uint64]int{}

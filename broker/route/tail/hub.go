@@ -28,8 +28,8 @@ type Subject struct {
 	Queue    mq.QueueID `json:"queue,omitempty"` // 0 for an exchange
 	VHost    string     `json:"vhost,omitempty"`
 	Exchange string     `json:"exchange,omitempty"`
-	// Type is the exchange's. It decides whether topic permissions apply, so the messages that a tap
-	// has kept must not be read as those of a successor with another type.
+	// Type is the exchange's type, which decides whether topic permissions apply. It is part of the subject
+	// so that a tap's messages cannot be read after the exchange is redeclared with another type.
 	Type string `json:"type,omitempty"`
 }
 
@@ -60,7 +60,8 @@ type Hub struct {
 // New returns a Hub without taps.
 func New(nowMs func() int64) *Hub { return &Hub{nowMs: nowMs, taps: map[Owner]*tap{}} }
 
-// Active reports whether any tap is open. It is the only cost of a message while none is.
+// Active reports whether any tap is open. While none is, this check is the only cost that tails add to a
+// message.
 func (h *Hub) Active() bool { return h != nil && h.open.Load() != nil }
 
 func (h *Hub) openTaps() []*tap {

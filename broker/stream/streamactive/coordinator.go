@@ -37,8 +37,8 @@ func NewCoordinator(peers *peer.Peers, current func(context.Context) (meta.Curre
 	return &Coordinator{peers: peers, current: current, leads: leads, isStopped: isStopped, rosters: map[mq.GroupID]*roster{}}
 }
 
-// NoteRemovals must be called after a change of the metadata that may have removed a node. Otherwise the
-// next election takes an old removal for a recent one, and waits for that node.
+// NoteRemovals must be called after a change of the metadata that may have removed a node. Otherwise, after
+// the next election, the Coordinator mistakes an old removal for a recent one and waits for that node.
 func (co *Coordinator) NoteRemovals(v *meta.View) { co.removed.note(v) }
 
 // Serve responds to a peer.CallStreamActive for the leader of g.
@@ -78,12 +78,12 @@ func (co *Coordinator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 }
 
-// findLeaseHolders sets the nodes that a new roster waits for, and asks them for reports. It needs current
-// metadata, because an earlier leader may have granted a lease to a node that has just joined. A node that
-// has just been removed may hold one too.
+// findLeaseHolders lists the nodes that may hold a lease from an earlier leader, and asks them for reports. A
+// new roster waits for those reports. The list needs current metadata, because an earlier leader may have
+// granted a lease to a node that has just joined. A node that has just been removed may hold one too.
 //
-// A node that is absent now holds no such lease. Peers.Dead does not prove that: the node may have restarted
-// since its crash, and have reached only the earlier leader.
+// A node whose process is not running now holds no lease. Peers.Dead does not prove that: the node may have
+// restarted since its crash, and have reached only the earlier leader.
 func (co *Coordinator) findLeaseHolders(r *roster, g mq.GroupID) {
 	ctx, cancel := context.WithDeadline(context.Background(), r.began.Add(leaseWithMargin))
 	defer cancel()

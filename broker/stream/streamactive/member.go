@@ -11,7 +11,8 @@ import (
 
 var errOtherPartition = mq.Errorf(mq.PreconditionFailed, "the consumers of a group must all name the same super stream, or none")
 
-// member is a consumer on this node. It implements mq.StreamMember.
+// member is a single active consumer on this node. It implements mq.StreamMember. A turn is a period in which
+// the member is the active one of its group; it is represented by a context that ends with the turn.
 type member struct {
 	Consumer
 	client   *Client
@@ -116,8 +117,9 @@ func (m *member) Leave() {
 	}
 }
 
-// afterCommit calls f, with the lock, when the offsets that the consumer has stored are committed.
-// After a timeout the successor may start from an older offset, which repeats messages but skips none.
+// afterCommit calls f, with Client.mu held, once the offsets that the consumer has stored are committed or
+// the wait has timed out. After a timeout the successor may start from an older offset, which repeats
+// messages but skips none.
 func (m *member) afterCommit(f func()) {
 	ctx, cancel := context.WithTimeout(m.client.ctx, peer.ResponseTimeout)
 	defer cancel()

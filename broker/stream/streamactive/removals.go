@@ -8,8 +8,9 @@ import (
 	"warren/mq"
 )
 
-// removalGracePeriod is how long a node may hold a lease after its removal from the cluster. An operator can
-// remove a node that is only cut off. The second period covers a leader that learns of the removal late.
+// removalGracePeriod is how long a node may hold a lease after its removal from the cluster; an operator can
+// remove a node that is still running but partitioned. The period is two leases long, because a leader that
+// learns of the removal late may renew the lease.
 const removalGracePeriod = 2 * leaseWithMargin
 
 // removals records when this node learnt of each removed node. It is safe for concurrent use.

@@ -12,7 +12,8 @@ const (
 	reportInterval = time.Second
 	// reportTimeout is how long a node waits for a response before it sends a new report.
 	reportTimeout = 2 * time.Second
-	// leaseDuration is how long a grant lasts from the sending of its report. It outlasts an election.
+	// leaseDuration is how long a grant lasts, measured from when the report was sent. It is longer than an
+	// election.
 	leaseDuration = 6 * time.Second
 	// leaseWithMargin is how long after a report a leader assumes that its grants have ended. The margin
 	// covers clocks of different speed, and a delivery in progress.
@@ -23,13 +24,13 @@ const (
 const (
 	callReport = iota // to a leader: all consumers of the sender; the response has a verdict for each
 	callList          // to a leader: return all consumers
-	callWake          // from a leader: report now on the group that follows
+	callWake          // from a leader: send a report now for the group whose ID follows
 )
 
 // NoPartition is the partition index of a consumer that names no super stream.
 const NoPartition = -1
 
-// phase is a consumer's position in its turn.
+// phase is the state of a consumer with respect to its turn as the active consumer.
 type phase uint8
 
 const (
@@ -46,8 +47,8 @@ type Consumer struct {
 	Connection   string
 	Subscription uint8
 
-	// rank orders the members by the time at which they joined. A leader assigns it, and the
-	// consumer's node keeps it across leaders. It is 0 before that.
+	// rank orders the members by the time at which they joined. It is 0 until a leader assigns it. The
+	// consumer's node keeps it across leader changes.
 	rank  uint64
 	phase phase
 }

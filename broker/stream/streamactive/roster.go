@@ -14,10 +14,10 @@ type roster struct {
 	term     uint64
 	began    time.Time
 	lastRank uint64
-	// complete is set once every lease of an earlier leader is reported or over. Until then leases
-	// are only renewed.
+	// complete is set once every lease granted by an earlier leader has been reported or has expired. Until
+	// then, existing leases are renewed but no new ones are granted.
 	complete     bool
-	leaseHolders []mq.NodeID // includes all nodes that may hold such a lease; nil while they are unknown
+	leaseHolders []mq.NodeID // the nodes that may hold a lease from an earlier leader; nil while unknown
 	nodes        map[mq.NodeID]report
 }
 
@@ -76,8 +76,8 @@ func (r *roster) expire(now time.Time, dead func(mq.NodeID) bool) {
 	maps.DeleteFunc(r.nodes, func(id mq.NodeID, n report) bool { return now.Sub(n.received) > leaseWithMargin || dead(id) })
 }
 
-// unreportedNodes returns the known nodes that may hold unreported leases of an earlier leader, and whether
-// there is certainly no such lease.
+// unreportedNodes returns the nodes that may hold a lease from an earlier leader and have not reported yet.
+// complete is true if it is certain that no unreported lease exists.
 func (r *roster) unreportedNodes(now time.Time) (nodes []mq.NodeID, complete bool) {
 	if r.complete || now.Sub(r.began) > leaseWithMargin {
 		return nil, true

@@ -68,7 +68,8 @@ func (s *Stream) Append(ctx context.Context, reference string, entries []mq.Stre
 	return nil
 }
 
-// checkEntries refuses entries that replicas would ignore, because the publish would be confirmed.
+// checkEntries returns an error for malformed entries. Replicas would ignore such an entry, yet the publish
+// would be confirmed.
 func checkEntries(entries []mq.StreamEntry) error {
 	for i := range entries {
 		if _, rest, ok := chunk.SplitEntry(entries[i].Entry); !ok || len(rest) > 0 {
@@ -153,8 +154,8 @@ type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// appendConfirmer combines the outcomes of the commands of one Append. Append itself counts as one of them,
-// so there is no outcome if it returns an error.
+// appendConfirmer combines the outcomes of the commands of one Append. Append holds one extra count in
+// remaining and releases it only on success, so no outcome is reported if Append returns an error.
 type appendConfirmer struct {
 	stream    *Stream
 	remaining atomic.Int32

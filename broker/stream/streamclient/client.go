@@ -44,8 +44,8 @@ type Client struct {
 	idle        idleReaders
 	cursorCount atomic.Int64 // len(cursors)
 
-	claimSalt    uint64        // random; the first half of each claim's key, and the base of senders' runs
-	claimCounter atomic.Uint64 // the second half
+	claimSalt    uint64        // random; the first half of each claim's key, and the base of mq.Sender.Run
+	claimCounter atomic.Uint64 // the second half of each claim's key
 
 	mu        sync.Mutex
 	open      map[mq.QueueID]*sharedStream
@@ -122,7 +122,8 @@ func errNoStream(vhost, name string) error {
 	return mq.Errorf(mq.NotFound, "no stream '%s' in vhost '%s'", name, vhost)
 }
 
-// Lookup returns a stream. The metadata leader confirms a NotFound.
+// Lookup returns the record of a stream. It checks with the metadata leader before it returns a NotFound
+// error.
 func (c *Client) Lookup(ctx context.Context, vhost, name string) (*meta.Queue, error) {
 	if q := c.Meta.View().Queue(vhost, name); q != nil && q.Group.Streams() {
 		return q, nil

@@ -29,12 +29,12 @@ type cursor struct {
 	reservation
 
 	target         streamlog.Target   // of a seek
-	positioned     bool               // at and expected are valid
+	positioned     bool               // at and expectedOffset are valid
 	at             streamlog.Position // of the first byte of unread
-	expectedOffset uint64             // the first offset of the chunk there
+	expectedOffset uint64             // the first offset of the chunk that starts at position at
 	buf            []byte             // from the pool
 	bufBytes       int                // the size that was requested for buf
-	unread         []byte             // the end of buf; all from one replica
+	unread         []byte             // the part of buf not yet returned; all of it comes from one replica
 }
 
 func (c *cursor) Start() uint64 { return c.start }
@@ -133,7 +133,8 @@ func (c *cursor) seek(ctx context.Context) error {
 	return err
 }
 
-// fill reads more bytes. Replicas write whole chunks, so it waits only with an empty buffer, which it frees.
+// fill reads more bytes into the buffer. Replicas write whole chunks, so fill has to wait for new data only
+// when the buffer is empty. It frees an empty buffer first.
 func (c *cursor) fill(ctx context.Context) error {
 	if len(c.unread) == 0 || c.shouldYield() {
 		c.discard()
@@ -158,7 +159,7 @@ func (c *cursor) fill(ctx context.Context) error {
 	from.Byte += int64(len(c.unread))
 	err := c.source().read(ctx, from, c)
 	if errors.Is(err, errNoSpace) {
-		return nil // the next fill waits
+		return nil // the next call of fill waits for memory
 	}
 	if err != nil {
 		c.needed = 0
@@ -195,7 +196,8 @@ func (c *cursor) extend(n int) ([]byte, error) {
 	return c.unread[len(c.unread)-n:], nil
 }
 
-// preferredSize is the size of the next read: more than readSize for the rest of a large chunk.
+// preferredSize returns the size of the next read. It exceeds readSize while the rest of a large chunk is
+// missing.
 func (c *cursor) preferredSize() int {
 	if h, err := chunk.ParseHeader(c.unread); err == nil {
 		return min(max(h.Size()-len(c.unread), c.readSize), readBytes)

@@ -29,7 +29,7 @@ const (
 type replicaChoice struct {
 	node         mq.NodeID
 	remote       remoteSource
-	switchOffset uint64 // the end of the replica to which it last switched
+	switchOffset uint64 // the next offset of the replica that switchIfBehind last chose, at that time
 	failures     int    // since the last valid chunk or empty poll
 	failedAt     map[mq.NodeID]time.Time
 }
@@ -91,7 +91,7 @@ func (c *cursor) retry(ctx context.Context, step func(context.Context) error) er
 		case err == nil:
 			return nil
 		case c.interrupted(ctx) != nil:
-			c.discard() // a read may have filled only a part of it
+			c.discard() // a read may have filled only a part of the buffer
 		case errors.Is(err, errIdle):
 			c.failures = 0
 			c.switchIfBehind()
@@ -139,8 +139,9 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 	return c.interrupted(ctx)
 }
 
-// switchIfBehind leaves a replica after an empty poll, if another one has the next chunk. It compares the
-// replicas, so it also detects one that has a leader but cannot write or is being rebuilt.
+// switchIfBehind is called after an empty poll, and switches to another replica if that one has the next
+// chunk. Because it compares the replicas' contents, it also detects a replica that follows a leader but
+// cannot write or is being rebuilt.
 func (c *cursor) switchIfBehind() {
 	best := mq.NodeID("")
 	for node, extent := range c.client.extents(c.sharedStream) {

@@ -21,7 +21,8 @@ import (
 // sender once it has applied a command of a later one. Each declaration is a new sender, even on the same
 // node: a proxy can deliver the frames of a dead connection after its successor has begun.
 
-// fenceAttempts bounds the races that a sender may lose against others.
+// fenceAttempts is how often a new sender tries to fence the earlier ones, when concurrent senders fence it
+// first.
 const fenceAttempts = 8
 
 var errNotFenced = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
@@ -44,7 +45,7 @@ func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Simultaneous declarations have the same epoch, so a unique run decides which of them remains.
+		// Simultaneous declarations have the same Epoch, so the unique Run decides which of them wins.
 		sender := &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claimCounter.Add(1)}
 		if taken, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), s.claim(sender, window)); taken || err != nil {
 			return sender, err

@@ -7,21 +7,23 @@ import (
 	"time"
 )
 
-// A cursor reserves its buffer from the node's account. Stream data can always be read again, so no cursor
-// keeps bytes that another one needs:
+// A cursor reserves its buffer from the node's memory account. Stream data can always be read again, so a
+// cursor gives up its buffer when another cursor needs the memory:
 //
-//   - A cursor that cannot reserve frees its buffer before it waits.
-//   - A cursor that has returned a chunk frees its buffer if others wait.
-//   - A reader that waits for its client is evicted if others wait and its grace is used up, and in any case
-//     after idleTimeout.
+//   - A cursor that cannot reserve memory frees its buffer before it waits.
+//   - A cursor that has returned a chunk frees its buffer if other cursors are waiting.
+//   - A reader that waits for its client is evicted after a grace period if other cursors are waiting, and in
+//     any case after idleTimeout.
 
 const (
 	// idleTimeout is how long a reader that waits for its client keeps its buffer.
 	idleTimeout = 5 * time.Second
-	// While cursors wait for the account, one wait of a reader may last gracePerMiB of its buffer, and at least
-	// graceMin. Without that, readers with a prefetch of 1 would read a chunk again for each message.
+	// While other cursors wait for memory, an idle reader keeps its buffer for a grace period of gracePerMiB
+	// for each MiB of the buffer, and at least graceMin. Without it, a reader with a prefetch of 1 would read
+	// the chunk again for each message.
 	gracePerMiB, graceMin = 20 * time.Millisecond, time.Millisecond
-	// gracesPerBuffer limits the sum of a reader's waits, so that a slow reader does not keep its buffer.
+	// gracesPerBuffer limits a reader's total idle time with one buffer to this many grace periods, so that a
+	// slow reader does not keep its buffer.
 	gracesPerBuffer = 10
 	// readBytesMin is the size of one read when a node has many cursors.
 	readBytesMin = 16 << 10
@@ -77,7 +79,7 @@ func (r *idleReaders) removeWaiter() {
 // reservation is a cursor's part of the account.
 type reservation struct {
 	reserved  int
-	idleFor   time.Duration // since it reserved
+	idleFor   time.Duration // total idle time since the memory was reserved
 	needed    int           // the reservation that its next chunk needs, if an attempt has failed
 	readSize  int           // of one read from this node's replica
 	tookChunk bool          // it has taken a chunk since the last read
@@ -140,8 +142,8 @@ func (c *cursor) shouldYield() bool {
 	return c.tookChunk && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
 }
 
-// fairReadSize returns the size of a read at which the buffers of all cursors fit the account. A buffer
-// has up to two reads.
+// fairReadSize returns the read size at which the buffers of all cursors fit the account. A buffer holds up
+// to two reads.
 func (c *Client) fairReadSize() int {
 	return int(min(max(c.Account.Limit()/2/max(c.cursorCount.Load(), 1), readBytesMin), readBytes))
 }

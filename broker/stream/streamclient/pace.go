@@ -9,13 +9,13 @@ import (
 
 // pacing is a cursor's state for the node's Pacer.
 type pacing struct {
-	unchargedBytes int    // bytes of the last reads that were full, so that more bytes probably follow
+	unchargedBytes int    // read and not yet charged to the pacer; reset by a short read, which shows that no more data follows
 	limited        bool   // the pacer has asked for a wait at least once
-	minLag         uint64 // in messages, since then; 0 if unknown
+	minLag         uint64 // the cursor's smallest lag in messages since limited was set; 0 if unknown
 }
 
-// pace waits before a read of old data, if the pacer asks for it. A cursor begins to check its lag, which
-// may take a request to another node, only at the pacer's first demand.
+// pace waits before a read of old data, if the pacer asks for it. Checking the cursor's lag may take a
+// request to another node, so the checks begin only when the pacer first asks for a wait.
 func (c *cursor) pace(ctx context.Context) error {
 	bytes := c.unchargedBytes
 	if bytes < readBytes {
@@ -39,7 +39,7 @@ func (c *cursor) pace(ctx context.Context) error {
 	}
 	if c.client.Account.UnderPressure() { // others may need the buffer during the wait
 		if !c.tookChunk {
-			return nil // within a chunk
+			return nil // do not discard a partly read chunk
 		}
 		c.discard()
 	}
@@ -51,12 +51,13 @@ func (c *cursor) pace(ctx context.Context) error {
 	}
 }
 
-// isCatchingUp reports whether the cursor is before the newest chunk, and closer to the end of the stream than
-// ever before. Pacing therefore neither delays a large new message, nor makes a reader of a fast stream
-// fall behind.
+// isCatchingUp reports whether the cursor is before the newest chunk, and closer to the end of the stream
+// than ever before. Only such a cursor is paced, so pacing neither delays a large new message nor makes a
+// reader of a fast stream fall behind.
 //
-// Retention can remove old messages faster than new ones arrive, and so overtake a cursor whose lag falls.
-// Once it has begun, the cursor must therefore also be in the newer half of the stream.
+// Retention can remove old messages faster than new ones arrive, and so overtake a cursor whose lag is
+// falling. Once retention has removed messages, the cursor must therefore also be in the newer half of the
+// stream.
 func (c *cursor) isCatchingUp(ctx context.Context) (bool, error) {
 	extent, err := c.source().extent(ctx)
 	end := c.next.Load()

@@ -26,9 +26,9 @@ const (
 	statusSeek = 2
 )
 
-// Any number of cursors may be woken by one chunk, so a poll returns little. The rest is fetched by
-// reads, of which each node has few in flight. These bound the memory at the serving node, and the
-// bytes that are ahead of other frames on the lane.
+// One new chunk may wake any number of cursors, so an opPoll returns at most pollBytes. The rest is fetched
+// with opRead, and at most transfersMax of those are in flight to each node. The two limits bound the memory
+// at the serving node, and the bytes that delay other frames on the lane.
 const (
 	pollBytes    = 8 << 10
 	transfersMax = 8
@@ -112,7 +112,7 @@ func (r *remoteSource) read(ctx context.Context, at streamlog.Position, into buf
 
 func (r *remoteSource) verify(id chunk.SegmentID) {
 	to, request := *r, appendPosition(r.request(opVerify), streamlog.Position{Segment: id})
-	go func() { _, _ = to.call(context.Background(), request, 0) }() // if it is lost, the next reader reports the chunk
+	go func() { _, _ = to.call(context.Background(), request, 0) }() // if the request is lost, the next reader reports the chunk
 }
 
 func (c *Client) readSemaphore(node mq.NodeID) chan struct{} {

@@ -18,7 +18,7 @@ import (
 const (
 	// requestsMax bounds the requests of other nodes that wait or read here. Each has a goroutine.
 	requestsMax = 8192
-	// readsMax bounds those that hold a buffer and wait for the disk.
+	// readsMax bounds the requests that hold a buffer and wait for the disk.
 	readsMax = 16
 	// verifyInterval is the least time between two checks of one segment.
 	verifyInterval = time.Minute
@@ -115,7 +115,7 @@ func (s *server) read(ctx context.Context, a peer.Request, r *streamlog.Replica,
 	s.reads <- struct{}{}
 	defer func() { <-s.reads }()
 	n, pool := int(min(available, limit)), a.Lane.Buffers()
-	s.account.Add(int64(n)) // without waiting: the cursors of two nodes would wait for each other
+	s.account.Add(int64(n)) // do not wait for memory, or the cursors of two nodes could deadlock
 	defer s.account.Release(int64(n))
 	b := fields.AppendUint(append(pool.Get(n+16), statusOK), uint64(available)-uint64(n))
 	defer pool.Put(b)

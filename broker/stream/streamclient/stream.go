@@ -110,7 +110,7 @@ func (s *Stream) query(ctx context.Context, access mq.StreamAccess, name string)
 // Sequence implements mq.Stream.
 func (s *Stream) Sequence(ctx context.Context, reference string) (uint64, bool, error) {
 	r, err := s.query(ctx, mq.StreamWrite, reference)
-	if err == nil && reference != "" && !r.HasSequence && r.Stats.Next == r.Imported.Next { // a restore could still add it
+	if err == nil && reference != "" && !r.HasSequence && r.Stats.Next == r.Imported.Next { // a restore in progress could still add the reference
 		if err = s.fenceRestores(ctx); err == nil {
 			r, err = s.queryLeader(ctx, reference)
 		}

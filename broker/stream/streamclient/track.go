@@ -9,17 +9,20 @@ import (
 	"warren/mq/chunk"
 )
 
-// An isolated node keeps the last stores of a stopped consumer. Applied after a reset, they would make
-// the next consumer skip the messages that it was to read again. A tracked store therefore carries a claim.
-// Its sender is the log index at which the consumer has read its offset, so any later fence refuses it.
+// The outbox of a partitioned node keeps the last offset updates of a stopped consumer. If they were applied
+// after the offset is reset, the next consumer would skip the messages that it should read again. Each update
+// from Track therefore carries a claim. The claim's epoch is the log index at which the consumer read its
+// offset, so the stream refuses the update after any later fence.
 
-// offsetWindow returns the claim window of a stored offset. It is not that of a publisher with this name.
+// offsetWindow returns the claim window of a stored offset. It differs from the window of a publisher with
+// the same name.
 func offsetWindow(name string) uint64 { return ^chunk.Hash(name) }
 
-// StoreStart stores an offset under a name that has none, and returns the name's offset.
+// StoreStart stores offset under name unless an offset is already stored there, and returns the stored
+// offset.
 //
-// It first fences the starts of the name's earlier consumers. An outbox may still hold one, which would
-// later raise the offset beyond messages that this consumer has not acknowledged.
+// It first fences the name's earlier consumers. An outbox may still hold the start offset of one of them,
+// which would later raise the offset beyond messages that this consumer has not acknowledged.
 func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
 	window := offsetWindow(name)
 	for range fenceAttempts {
@@ -45,8 +48,9 @@ func (s *Stream) ResetOffset(ctx context.Context, name string) error {
 	return s.StoreOffset(ctx, name, 0)
 }
 
-// Track raises the offset of a consumer that has called StoredOffset. It never blocks, so the caller must
-// bound the stores that await their outcome. Unless it returns an error, c gets that outcome.
+// Track raises the stored offset of a consumer that has called StoredOffset. It never blocks, so the caller
+// must limit the number of calls that await an outcome. Unless Track returns an error, c receives the
+// outcome.
 func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) error {
 	if s.client.Meta.View().QueueByID(s.queue.ID) == nil {
 		return s.notFound()

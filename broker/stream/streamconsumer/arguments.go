@@ -30,7 +30,8 @@ type options struct {
 // errors.
 func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
 	for _, key := range [...]string{"x-priority", "x-consumer-timeout"} {
-		// A link may state a timeout for any source. A stream's consumer has none.
+		// A link may set a timeout for any source, so that is accepted, although a stream's consumer has no
+		// timeout.
 		if _, ok := spec.Args.Get(key); ok && (key == "x-priority" || spec.OffsetName == "") {
 			return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_stream_queue", key, q.Name, q.VHost)
 		}

@@ -19,7 +19,8 @@ import (
 	"warren/mq/format"
 )
 
-// messageCostBytes is the size of a copy that takes as long as the conversion of a small message.
+// messageCostBytes is the fixed cost of converting one message, expressed as the number of bytes that can be
+// copied in the same time.
 const messageCostBytes = 512
 
 // Stream is the part of a streamclient.Stream that a consumer uses.
@@ -42,6 +43,9 @@ type rewinder interface {
 }
 
 // Consumer is one consumer of a stream. It is safe for concurrent use.
+//
+// It reads in passes. A pass reads forward from the first message that is due, and ends when the cursor has
+// to be rewound.
 type Consumer struct {
 	queue           *meta.Queue
 	stream          Stream
@@ -50,8 +54,8 @@ type Consumer struct {
 	maxMessageBytes int
 	flow            *peer.Flow // set by Start
 
-	// deliverMu is held around a delivery, which takes the sink's lock. mu is not, because the sink may
-	// hold its lock around a settlement.
+	// deliverMu is held during a delivery, which takes the sink's lock. mu cannot be held then, because the
+	// sink may hold its lock while it calls Settle.
 	deliverMu sync.Mutex
 
 	mu        sync.Mutex
@@ -99,7 +103,7 @@ func (c *Consumer) Start(id mq.ConsumerID, flow *peer.Flow, deliver func(mq.Deli
 	}
 }
 
-// Stop ends the deliveries: none follows its return. Those that were made can still be settled.
+// Stop ends the deliveries; none is made after it returns. Earlier deliveries can still be settled.
 func (c *Consumer) Stop() {
 	c.mu.Lock()
 	if !c.stopped && !c.started {
@@ -131,8 +135,8 @@ func (c *Consumer) run(id mq.ConsumerID, deliver func(mq.Delivery)) {
 	}
 }
 
-// beginPass moves the cursor back to the first message that is due, which frees its buffer, and waits
-// for credit. The result ends when that has to be done again.
+// beginPass moves the cursor back to the first message that is due, which frees its buffer, and waits for
+// credit. The returned context is cancelled when the pass ends.
 func (c *Consumer) beginPass() (_ context.Context, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -257,7 +261,8 @@ func (c *Consumer) send(d mq.Delivery, deliver func(mq.Delivery)) {
 	deliver(d)
 }
 
-// SetLimit sets the number of unsettled deliveries. 0 means no limit, and mq.NoCredit none.
+// SetLimit sets the maximum number of unsettled deliveries. 0 means no limit, and mq.NoCredit stops
+// deliveries.
 func (c *Consumer) SetLimit(limit uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -280,9 +285,9 @@ func (c *Consumer) Unsettled() int {
 	return c.offsets.unsettled.Len()
 }
 
-// Settle returns the credit of deliveries. As in RabbitMQ, a requeue does no more than that. With
-// tracking, however, it must not let the offset pass the message, so the message is delivered again.
-// So is one that the client has never received.
+// Settle returns the credit of deliveries. As in RabbitMQ, a requeued message is not delivered again, with
+// two exceptions. With offset tracking it is redelivered, because the stored offset must not pass it. A
+// message that never reached the client is also redelivered.
 func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

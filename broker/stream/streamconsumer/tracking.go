@@ -7,14 +7,14 @@ import (
 	"warren/mq"
 )
 
-// With tracking, the stream stores the offsetTracker's floor under the consumer's name. A store may be late
-// or lost, which repeats messages. None is skipped, because every value that is sent was a floor, and the
-// start is committed before the first delivery.
+// With tracking, the stream stores the consumer's floor, its lowest unfinished offset, under the consumer's
+// name. A store may be late or lost, which repeats messages. No message is skipped, because every stored
+// value was once the floor, and the start offset is committed before the first delivery.
 
 // storeState is the state of a consumer's stores.
 type storeState struct {
 	name     string // empty without tracking
-	sent     uint64 // the last offset
+	sent     uint64 // the last offset that was sent to the stream
 	inFlight int
 }
 
@@ -79,8 +79,9 @@ type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// storeLocked sends the floor if it has risen. A running consumer has one store in flight. A stopped one
-// does not wait, so that its successor on this node finds the offset; its unsettled deliveries bound that.
+// storeLocked sends the floor if it has risen. A running consumer has at most one store in flight. A stopped
+// consumer sends each store at once, so that its successor on this node finds the offset. The number of those
+// stores is bounded by its unsettled deliveries.
 func (c *Consumer) storeLocked() {
 	t := &c.tracker
 	if t.name == "" || t.inFlight > 0 && !c.stopped {
@@ -92,7 +93,8 @@ func (c *Consumer) storeLocked() {
 	}
 }
 
-// Store stores the floor, and gives the outcome to a confirmer. The caller bounds the calls that await one.
+// Store stores the floor, and reports the outcome to a confirmer. The caller must limit the number of calls
+// that await an outcome.
 func (c *Consumer) Store(to mq.Confirmer, tag uint64) {
 	c.mu.Lock()
 	floor := c.offsets.floor()

@@ -17,7 +17,7 @@ func CheckFile(f io.ReaderAt, bytes int64, id string) error {
 	return chunk.CheckSegment(f, int64(chunk.SegmentHeadBytes), id)
 }
 
-// Verifier returns the check of every chunk that a snapshot's transfer copies.
+// Verifier returns the verifier that checks every chunk copied during a snapshot transfer.
 func (r *Replica) Verifier() snapshot.Verifier {
 	return snapshot.Verifier{Check: chunk.CheckSegment, Damaged: r.damaged}
 }

@@ -81,7 +81,7 @@ func (r *Replica) findLocked(id mq.QueueID, t Target) (span, bool) {
 	i := sort.Search(len(all)-1, func(i int) bool { return all[i+1].First > t.Offset && all[i].LastMs >= t.TimeMs })
 	s := span{Segment: all[i], folder: r.folder}
 	if i < len(all)-1 {
-		return s, s.First < written.segment.First // or the next Write has its footer
+		return s, s.First < written.segment.First // otherwise its footer is not written until the next Write
 	}
 	s.End, s.marks = written.end, st.Marks()
 	return s, s.SegmentID == written.segment

@@ -16,10 +16,10 @@ import (
 	"warren/storage/streamfile"
 )
 
-// A late batch recreates a deleted stream at offset 0, until a leader that knows of the deletion repeats it.
-// A replica therefore hides recently deleted streams from readers, whose metadata may be stale too. That
-// changes no replicated state. The hiding expires, because disaster recovery can return to metadata that has
-// the stream.
+// A late batch recreates a deleted stream at offset 0, until a leader that knows of the deletion deletes it
+// again. A replica therefore hides recently deleted streams from readers, whose metadata may be stale too.
+// Hiding changes no replicated state. It expires after deletedTTL, because disaster recovery can restore
+// metadata in which the stream exists.
 const (
 	deletedMax = 1 << 14
 	deletedTTL = 10 * time.Minute
@@ -28,7 +28,7 @@ const (
 // Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
 // that applies the log. The other methods are safe for concurrent use.
 type Replica struct {
-	cache       *streamfile.Cache // the node's
+	cache       *streamfile.Cache // shared by all replicas of the node
 	dir         string
 	log         *slog.Logger
 	damaged     func(error) // called without mu
@@ -124,7 +124,8 @@ func (r *Replica) Bytes() int64 {
 	return r.state.Bytes()
 }
 
-// StopRetries permanently ends the retries of Write, because closing a group waits for it.
+// StopRetries permanently ends the retries of Write. Closing a group waits for Write, so it calls StopRetries
+// first.
 func (r *Replica) StopRetries() { r.stopOnce.Do(func() { close(r.stopRetries) }) }
 
 // Close ends all reads and removes the files. Snapshots keep their own links to them.

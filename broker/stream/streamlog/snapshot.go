@@ -28,7 +28,8 @@ func (r *Replica) Capture() (*Capture, error) {
 	return &Capture{State: r.state.AppendTo(nil), segments: segments, folder: r.folder, unpin: r.pinLocked(segments), replica: r}, nil
 }
 
-// pinLocked keeps the files of segments. Retention still removes later ones.
+// pinLocked keeps the files of segments until unpin is called. Retention can still remove the files of
+// segments created later.
 func (r *Replica) pinLocked(segments []stream.Segment) (unpin func() error) {
 	names := make([]string, len(segments))
 	for i, s := range segments {
@@ -44,8 +45,8 @@ func segmentsOf(s *stream.State) (all []stream.Segment) {
 	return all
 }
 
-// Link syncs each file, and then passes it to link. The order matters: once the snapshot is complete,
-// the log that could write the file again is cut.
+// Link syncs each file, and then passes it to link. The sync must come first: once the snapshot is complete,
+// the log entries from which the file could be rewritten are discarded.
 func (c *Capture) Link(link func(name, path string, bytes int64, id string) error) error {
 	for _, s := range c.segments {
 		err := c.folder.Sync(streamfile.File{Name: s.FileName(), Bytes: s.Bytes})
@@ -73,10 +74,11 @@ type Restored struct {
 }
 
 // Restore prepares the state of a snapshot whose files are in dir. It reads no file, so its time does not
-// depend on the streams' length. The replica is unchanged until Install, and Close must follow.
+// depend on the streams' length. The replica is unchanged until Install. The caller must close the result.
 //
-// Later writes extend the last segments, which the snapshot links too. They begin at the snapshot's
-// lengths, so they change none of its bytes. Bytes beyond those lengths are overwritten before they are read.
+// Later writes extend the last segment files, which are hard links shared with the snapshot. The writes begin
+// at the lengths that the snapshot records, so they change none of its bytes. Bytes beyond those lengths are
+// overwritten before they are read.
 func (r *Replica) Restore(encoded []byte, dir string) (*Restored, error) {
 	state, err := stream.Restore(encoded)
 	if err != nil {
@@ -110,5 +112,5 @@ func (x *Restored) Install() {
 	r.wakeAllLocked()
 }
 
-// Close removes the files that Install has replaced, or else those of x.
+// Close removes the files that Install replaced. If Install was not called, it removes the restored files.
 func (x *Restored) Close() { x.replica.warnRemoval(x.folder.Close()) }

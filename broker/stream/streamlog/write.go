@@ -36,10 +36,10 @@ func extentOf(st *stream.Stream) extent {
 	return extent{next: st.Stats().Next, lastMs: last.LastMs, segment: last.SegmentID, end: last.End}
 }
 
-// Write brings the files up to the state, and wakes the readers.
+// Write writes the applied chunks to the segment files, and wakes the readers.
 //
-// It does not sync, and publishers may already have their confirms. That is safe: the messages are
-// synced in the log, and the log is cut only behind a snapshot, which syncs the files.
+// It does not sync, and publishers may already have their confirms. That is safe: the messages are synced in
+// the log, and the log is truncated only up to a snapshot, which syncs the files.
 func (r *Replica) Write() {
 	defer r.fx.Reset()
 	for i := 0; i < len(r.fx.Writes) && r.writeErr == nil; i++ {
@@ -71,9 +71,10 @@ func (r *Replica) Write() {
 // Sealed signals to one receiver that a segment was sealed.
 func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
 
-// write writes one chunk or footer. It retries until StopRetries, which blocks the group's log on this node:
-// a full disk loses nothing, and the replica continues when space is free. A missing file is permanent, so
-// the replica is marked as damaged, and applies the log without writing until it is rebuilt.
+// write writes one chunk or footer. It retries a failed write until StopRetries is called, and blocks the
+// group's log on this node meanwhile. A full disk therefore loses nothing, and the replica continues when
+// space is free. A missing file is a permanent error: the replica is marked as damaged, and applies the log
+// without writing until it is rebuilt.
 func (r *Replica) write(w *stream.Write) error {
 	b := encode(r.buf[:0], w)
 	if cap(b) <= maxRetainedBuffer {
