@@ -42,8 +42,8 @@ func ReadDestination(p *fields.Reader) Destination {
 }
 
 // Origin returns the queue, other than in, that most recently dead-lettered a message, or "".
-func Origin(c mq.Content, in string) string {
-	if cause, _, _ := Death(c, in); cause.Origin != in {
+func Origin(c mq.Content, currentQueue string) string {
+	if cause, _, _ := Death(c, currentQueue); cause.Origin != currentQueue {
 		return cause.Origin
 	}
 	return ""
@@ -54,10 +54,10 @@ type Cause struct{ Origin, Reason string }
 
 // Death returns the cause and time of a message's latest death in a queue other than in, or else of its
 // latest death in that queue. It does not verify who wrote the x-death header: see Message.DeadLetter.
-func Death(c mq.Content, in string) (cause Cause, atMs int64, ok bool) {
+func Death(c mq.Content, currentQueue string) (cause Cause, atMs int64, ok bool) {
 	deaths, at := format.ReadDeaths(format.Headers(c)), -1
 	for i := range deaths {
-		if name := deaths.Queue(i); name != "" && name != in {
+		if name := deaths.Queue(i); name != "" && name != currentQueue {
 			at = i
 			break
 		} else if name != "" && at < 0 {
@@ -84,11 +84,11 @@ type DeadLetters struct {
 
 // Include reports whether a message of queue in is selected. It must have been read with Query.Stored; a
 // leader that ignores that field marks no dead letter, so nothing is selected.
-func (d *DeadLetters) Include(m *Message, in string) bool {
+func (d *DeadLetters) Include(m *Message, currentQueue string) bool {
 	if !m.DeadLetter || m.Seq < d.First || m.Seq > d.Last {
 		return false
 	}
-	cause, _, ok := Death(m.Content, in)
+	cause, _, ok := Death(m.Content, currentQueue)
 	return ok && cause == d.Cause
 }
 

@@ -217,8 +217,8 @@ func (w *walk) addQueue(q *meta.Queue) {
 		return
 	}
 	w.seenQueue[q.ID] = true
-	ttlMs, refuses, filters := arguments.OnArrival(q)
-	flags, windows := uint8(0), w.windowsOf(q, filters)
+	ttlMs, refuses, dedups := arguments.OnArrival(q)
+	flags, windows := uint8(0), w.windowsOf(q, dedups)
 	if refuses {
 		flags = queue.Refusable
 	}

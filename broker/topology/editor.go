@@ -80,7 +80,7 @@ type Editor struct {
 	ignoreExclusive bool // allows access to the exclusive queues of all connections
 	// restoring is set when declaring a queue from a backup.
 	restoring bool
-	shared    *proposals // nil if proposals are not batched
+	batcher   *proposalBatcher // nil if proposals are not batched
 }
 
 // New returns the Editor of one connection. replay, if not nil, sends an exchange's retained messages to a
@@ -205,22 +205,22 @@ const maxStaleRetries = 16
 
 func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 	ops := t.withRestoreMarkCleared(op)
-	if t.shared == nil {
+	if t.batcher == nil {
 		return propose(ctx, t.meta, ops...)
 	}
 	// The operations have passed their checks, and the state machine gives each its own result.
 	author, _ := mq.AuthorOf(ctx)
 	weight := max(len(meta.AppendOps(nil, ops...)), maxChangeBytes/maxBatchOps)
-	return firstResult(t.shared.Do(ctx, sharedLimits, author, ops, weight, func(all []meta.Op) ([]meta.Result, error) {
+	return firstResult(t.batcher.Do(ctx, batchLimits, author, ops, weight, func(all []meta.Op) ([]meta.Result, error) {
 		return proposeAll(ctx, t.meta, all...)
 	}))
 }
 
-// proposals lets the concurrent declarations of an import share proposals, and so their audits.
-type proposals = combine.Calls[mq.Author, meta.Op, meta.Result]
+// proposalBatcher lets the concurrent declarations of an import share proposals, and so their audits.
+type proposalBatcher = combine.Calls[mq.Author, meta.Op, meta.Result]
 
-// sharedLimits lets each declaration of a small import keep its own audit.
-var sharedLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
+// batchLimits lets each declaration of a small import keep its own audit.
+var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 
 // withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left
 // under its name. Otherwise a later restore would adopt the queue and add the backup's bindings to it.

@@ -34,7 +34,7 @@ type Operator struct {
 	Incarnation func() mq.IncarnationID // returns this node's current incarnation
 	VHosts      VHostDefaults
 
-	declarations proposals // batches the proposals of DeclareAs
+	declarations proposalBatcher // batches the proposals of DeclareAs
 }
 
 // Access returns a user's permissions in a vhost.
@@ -402,7 +402,7 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 		return meta.NoVHost(vhost)
 	}
 	t := New(o.Catalog, o.Queues, o.Placement, who, nil)
-	t.access.all, t.shared = true, &o.declarations
+	t.access.all, t.batcher = true, &o.declarations
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {

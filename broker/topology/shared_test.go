@@ -59,7 +59,7 @@ type busyOperator struct {
 func newBusyOperator(f *fixture) *busyOperator {
 	o := &busyOperator{catalog: &slowCatalog{Catalog: f.catalog, open: make(chan struct{})}}
 	o.Catalog, o.Incarnation = o.catalog, func() mq.IncarnationID { return f.incarnation }
-	for range sharedLimits.Running {
+	for range batchLimits.Running {
 		o.declare(f.t.Context())
 	}
 	return o
@@ -89,7 +89,7 @@ func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if got, want := f.catalog.entries, sharedLimits.Running+1; got != want {
+		if got, want := f.catalog.entries, batchLimits.Running+1; got != want {
 			t.Errorf("%d entries, want %d: the other import's declarations share one", got, want)
 		}
 	})

@@ -107,8 +107,8 @@ func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta
 // properties allow a quorum queue or stream. A default of classic needs no argument.
 func withQueueType(h *meta.VHost, op mq.QueueDeclare) mq.Table {
 	const key = "x-queue-type"
-	_, named := op.Args.Get(key)
-	if named || h == nil || h.DefaultQueueType != "quorum" && h.DefaultQueueType != "stream" || !op.Durable || op.Exclusive || op.AutoDelete {
+	_, hasType := op.Args.Get(key)
+	if hasType || h == nil || h.DefaultQueueType != "quorum" && h.DefaultQueueType != "stream" || !op.Durable || op.Exclusive || op.AutoDelete {
 		return op.Args
 	}
 	return append(slices.Clone(op.Args), mq.Field{Key: key, Value: h.DefaultQueueType})

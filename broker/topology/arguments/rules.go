@@ -123,11 +123,11 @@ func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
 
 // OnArrival returns the settings needed to route a message to q: its x-message-ttl (negative if unset),
 // whether it may reject the message, and whether it filters duplicates.
-func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, filters bool) {
+func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, dedups bool) {
 	mayRefuse, _ = overflowMode(q)
 	v, _ := q.Args.Get(DedupExchange)
-	filters, _ = v.(bool)
-	return limit(q, "x-message-ttl"), mayRefuse, filters
+	dedups, _ = v.(bool)
+	return limit(q, "x-message-ttl"), mayRefuse, dedups
 }
 
 // Expires returns a queue's x-expires, or a negative value if it is unset.

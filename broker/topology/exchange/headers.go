@@ -25,9 +25,9 @@ type headers[D any] struct {
 const unconditional = 0
 
 type headersBinding[D any] struct {
-	any  bool // false means "all"; without conditions, "all" matches everything and "any" nothing
-	want mq.Table
-	dest D
+	any        bool // false means "all"; without conditions, "all" matches everything and "any" nothing
+	conditions mq.Table
+	dest       D
 }
 
 func newHeaders[D any](order func(a, b D) int) *headers[D] { return &headers[D]{order: order} }
@@ -41,7 +41,7 @@ func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
 	withX := match == "all-with-x" || match == "any-with-x"
 	for _, f := range b.Args {
 		if f.Key != "x-match" && (withX || !strings.HasPrefix(f.Key, "x-")) {
-			c.want = append(c.want, f)
+			c.conditions = append(c.conditions, f)
 		}
 	}
 	return c
@@ -62,10 +62,10 @@ func conditionHash(key string, value any) uint64 {
 
 // indexKeys returns the keys under which the binding may be indexed.
 func (b *headersBinding[D]) indexKeys() (all []uint64) {
-	if len(b.want) == 0 && !b.any {
+	if len(b.conditions) == 0 && !b.any {
 		return []uint64{unconditional}
 	}
-	for _, f := range b.want {
+	for _, f := range b.conditions {
 		all = append(all, conditionHash(f.Key, f.Value))
 	}
 	return all
@@ -144,10 +144,10 @@ func (h *headers[D]) Match(m Message[D], hit func(D)) {
 }
 
 func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
-	for i := range b.want {
-		v, ok := get(b.want[i].Key)
+	for i := range b.conditions {
+		v, ok := get(b.conditions[i].Key)
 		// A nil value in the binding requires only presence.
-		ok = ok && (b.want[i].Value == nil || equal(b.want[i].Value, v, maxTableDepth))
+		ok = ok && (b.conditions[i].Value == nil || equal(b.conditions[i].Value, v, maxTableDepth))
 		if ok == b.any {
 			return b.any
 		}

@@ -97,7 +97,7 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 // visit matches a node and its subtree. at holds the positions at which the path to the node can end.
 func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
 	m.visited++
-	if n.needs&^m.suffixWords[bits.TrailingZeros64(at)] != 0 {
+	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(at)] != 0 {
 		return
 	}
 	for _, word := range n.words {

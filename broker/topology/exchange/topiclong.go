@@ -87,7 +87,7 @@ func (m *longMatch[D]) set(level int) []uint64 { return m.sets[level*m.size : (l
 func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	m.visited++
 	at := m.set(level)
-	if n.needs&^m.suffixWords[firstPosition(at)] != 0 {
+	if n.requiredWords&^m.suffixWords[firstPosition(at)] != 0 {
 		return
 	}
 	for _, word := range n.words {

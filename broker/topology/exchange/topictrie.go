@@ -11,14 +11,14 @@ import (
 // topicNode is a trie node for the patterns that share a prefix. Like a node of a cow.Set, it is modified in
 // place by the edit that created it, and copied by other edits.
 type topicNode[D any] struct {
-	// needs is a filter of the words that all patterns in this subtree require. Words may share a bit, and
+	// requiredWords is a filter of the words that all patterns in this subtree require. Words may share a bit, and
 	// some may be omitted.
-	needs      uint64
-	words      []uint64 // compressed path; dests and children follow it
-	star, hash *topicNode[D]
-	next       cow.Map[*topicNode[D]] // children for literal words, by ID
-	dests      cow.Set[D]
-	edit       *cow.Edit
+	requiredWords uint64
+	words         []uint64 // compressed path; dests and children follow it
+	star, hash    *topicNode[D]
+	next          cow.Map[*topicNode[D]] // children for literal words, by ID
+	dests         cow.Set[D]
+	edit          *cow.Edit
 }
 
 // The IDs of '*' and '#'. Literal words have higher IDs.
@@ -122,7 +122,7 @@ func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, to *topicNode[D]) {
 // insert adds the remaining words of a pattern to the subtree n, and returns its new root.
 func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
 	if n == nil {
-		n = &topicNode[D]{edit: e, needs: needsOf(pattern), words: pattern, dests: cow.NewSet(t.order)}
+		n = &topicNode[D]{edit: e, requiredWords: wordMask(pattern), words: pattern, dests: cow.NewSet(t.order)}
 		n.dests.Put(e, dest)
 		return n
 	}
@@ -134,7 +134,7 @@ func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D
 	if same < len(n.words) {
 		n = t.split(e, n, same)
 	}
-	n.needs &= needsOf(pattern)
+	n.requiredWords &= wordMask(pattern)
 	pattern = pattern[same:]
 	if len(pattern) == 0 {
 		n.dests.Put(e, dest)
@@ -146,10 +146,10 @@ func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D
 
 // split moves the first words of n to a new parent, and returns the parent.
 func (t *topic[D]) split(e *cow.Edit, n *topicNode[D], first int) *topicNode[D] {
-	parent := &topicNode[D]{edit: e, needs: n.needs, words: n.words[:first], dests: cow.NewSet(t.order)}
+	parent := &topicNode[D]{edit: e, requiredWords: n.requiredWords, words: n.words[:first], dests: cow.NewSet(t.order)}
 	parent.setChild(e, n.words[first], n)
 	n.words = n.words[first+1:]
-	n.updateNeeds()
+	n.updateRequiredWords()
 	return parent
 }
 
@@ -169,36 +169,36 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	if n.dests.Len() == 0 && n.next.Len() == 0 && n.star == nil && n.hash == nil {
 		return nil
 	}
-	n.updateNeeds()
+	n.updateRequiredWords()
 	return n
 }
 
-// maxChildrenScanned limits the children that updateNeeds examines. More children rarely share a word, and
+// maxChildrenScanned limits the children that updateRequiredWords examines. More children rarely share a word, and
 // would make the cost of a change grow with the trie.
 const maxChildrenScanned = 64
 
-func (n *topicNode[D]) updateNeeds() {
-	n.needs = needsOf(n.words)
+func (n *topicNode[D]) updateRequiredWords() {
+	n.requiredWords = wordMask(n.words)
 	if n.dests.Len() > 0 || n.next.Len() > maxChildrenScanned {
 		return
 	}
 	all := ^uint64(0)
 	for word, to := range n.next.All() {
-		all &= bitOf(word) | to.needs
+		all &= bitOf(word) | to.requiredWords
 	}
 	for _, to := range [...]*topicNode[D]{n.star, n.hash} {
 		if to != nil {
-			all &= to.needs
+			all &= to.requiredWords
 		}
 	}
-	n.needs |= all
+	n.requiredWords |= all
 }
 
-func needsOf(words []uint64) (needs uint64) {
+func wordMask(words []uint64) (mask uint64) {
 	for _, word := range words {
-		needs |= bitOf(word)
+		mask |= bitOf(word)
 	}
-	return needs
+	return mask
 }
 
 // bitOf returns a word's bit in needs. Wildcards have none.

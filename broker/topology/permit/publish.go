@@ -26,14 +26,14 @@ func Exchange(a *topology.Access, v *meta.View, name string) error {
 }
 
 // Message checks the user_id of a message and all of its routing keys, and returns the keys of its
-// CC and BCC headers. keyPassed means that its exchange and routing key have passed as of this View:
+// CC and BCC headers. keyChecked means that its exchange and routing key have passed as of this View:
 // a message without headers and user_id then needs no further check.
-func Message(a *topology.Access, v *meta.View, m mq.Content, keyPassed bool) (more format.SenderKeys, err error) {
+func Message(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (more format.SenderKeys, err error) {
 	more, err = format.ReadSenderKeys(m)
 	if user := format.UserID(m); err == nil && user != nil {
 		err = a.AllowUserID(v, user)
 	}
-	if err != nil || keyPassed && len(more.Keys) == 0 {
+	if err != nil || keyChecked && len(more.Keys) == 0 {
 		return more, err
 	}
 	return more, routingKeys(a, v, m, more.Keys)
@@ -42,13 +42,13 @@ func Message(a *topology.Access, v *meta.View, m mq.Content, keyPassed bool) (mo
 // Direct is Message for a message that enters a queue without routing, after the default exchange has
 // passed Exchange. Consumers may trust the exchange and routing key that it shows, so the user must be
 // allowed to publish with them. That exchange may be internal or missing. CC and BCC add no keys.
-func Direct(a *topology.Access, v *meta.View, m mq.Content, keyPassed bool) (more format.SenderKeys, err error) {
-	if !keyPassed {
+func Direct(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (more format.SenderKeys, err error) {
+	if !keyChecked {
 		if err := a.AllowPublish(v, string(m.Exchange())); err != nil {
 			return more, err
 		}
 	}
-	more, err = Message(a, v, m, keyPassed)
+	more, err = Message(a, v, m, keyChecked)
 	more.Keys = nil
 	return more, err
 }
