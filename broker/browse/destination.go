@@ -41,7 +41,7 @@ func ReadDestination(p *fields.Reader) Destination {
 	return d
 }
 
-// Origin returns the queue, other than in, that most recently dead-lettered a message, or "".
+// Origin returns the queue, other than currentQueue, that most recently dead-lettered a message, or "".
 func Origin(c mq.Content, currentQueue string) string {
 	if cause, _, _ := Death(c, currentQueue); cause.Origin != currentQueue {
 		return cause.Origin
@@ -52,8 +52,9 @@ func Origin(c mq.Content, currentQueue string) string {
 // Cause is where and why a message was dead-lettered.
 type Cause struct{ Origin, Reason string }
 
-// Death returns the cause and time of a message's latest death in a queue other than in, or else of its
-// latest death in that queue. It does not verify who wrote the x-death header: see Message.DeadLetter.
+// Death returns the cause and time of a message's latest dead-lettering by a queue other than currentQueue.
+// If there is none, it returns the latest by currentQueue. It does not verify who wrote the x-death header:
+// see Message.DeadLetter.
 func Death(c mq.Content, currentQueue string) (cause Cause, atMs int64, ok bool) {
 	deaths, at := format.ReadDeaths(format.Headers(c)), -1
 	for i := range deaths {
@@ -82,8 +83,8 @@ type DeadLetters struct {
 	First, Last mq.Seq
 }
 
-// Include reports whether a message of queue in is selected. It must have been read with Query.Stored; a
-// leader that ignores that field marks no dead letter, so nothing is selected.
+// Include reports whether a message in currentQueue is selected. The message must have been read with
+// Query.Stored. A leader that ignores that field marks no dead letter, so nothing is selected.
 func (d *DeadLetters) Include(m *Message, currentQueue string) bool {
 	if !m.DeadLetter || m.Seq < d.First || m.Seq > d.Last {
 		return false

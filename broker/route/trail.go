@@ -12,8 +12,8 @@ type Result struct {
 // allocates only for a message that passes several.
 type Trail struct {
 	first  *meta.Exchange
-	why    Why            // at first
-	others map[string]Why // by name
+	why    Why            // how the message left the first exchange
+	others map[string]Why // how it left the other exchanges, by name
 }
 
 // At reports whether the message has passed an exchange, and how it left it.
@@ -36,7 +36,7 @@ func (t *Trail) enter(x *meta.Exchange) bool {
 	if t.first == nil {
 		t.first = x
 	}
-	t.leave(x, ByBinding) // unless a later step corrects it
+	t.leave(x, ByBinding) // the default, which a later call of leave may replace
 	return true
 }
 

@@ -127,7 +127,7 @@ func (w *walk) visit(x *meta.Exchange) error {
 		w.traceStep(x, AlreadyVisited, "")
 		return nil
 	}
-	if x.Name == meta.EventExchange && !w.isEvent { // a binding, alternate exchange or dead letter could forge one
+	if x.Name == meta.EventExchange && !w.isEvent { // only the broker may publish events; a binding, alternate exchange or dead letter could forge one
 		w.leave(x, NoMatch, "")
 		return nil
 	}

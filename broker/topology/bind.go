@@ -53,7 +53,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {
 		return err
 	}
-	if _, ofLink := b.Args.Get(format.BoundFrom); ofLink { // its downstream has received the history as it was published
+	if _, ofLink := b.Args.Get(format.BoundFrom); ofLink { // a federation link's binding: its downstream already received these messages when they were published
 		return nil
 	}
 	return t.replay(ctx, x, b)

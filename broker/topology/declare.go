@@ -147,9 +147,9 @@ func (t *Editor) WasDeleted(q *meta.Queue, err error) bool {
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// confirmDeleted is WasDeleted that also handles a queue leader that applied the deletion before this node.
-// ReadIndex is not enough, because the deletion may not be acknowledged yet. An empty proposal is applied
-// after it.
+// confirmDeleted is like WasDeleted, but also handles a queue leader that applied the deletion before this
+// node did. ReadIndex is not enough to catch up, because the deletion may not be acknowledged yet.
+// confirmDeleted commits an empty proposal instead, which is applied after the deletion.
 func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) bool {
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.NotFound && !t.WasDeleted(q, err) {
@@ -172,8 +172,9 @@ func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq
 	return mq.Reply{Queue: q.Name, Messages: count32(s.Ready), Consumers: s.Consumers}, nil
 }
 
-// recordDeclare puts the declare of a durable auto-delete queue into the log, so that no leader
-// deletes the queue for a consumer that ended before. A queue in memory has only one leader.
+// recordDeclare puts the redeclaration of a durable auto-delete queue into the metadata log, so that no later
+// leader deletes the queue because of a consumer that ended before the redeclaration. An in-memory queue
+// never changes its leader, and needs no record.
 func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
 	if !q.Durable || !q.AutoDelete || t.meta.View().Level() < meta.LevelRedeclare {
 		return nil

@@ -36,7 +36,8 @@ type Queues interface {
 	Created(ctx context.Context, q *meta.Queue) error
 	// Declared is Stat for a redeclaration, which counts as a use of q.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
-	// Deleting is Stat before q is deleted: it returns once the dead letters of q can outlive it.
+	// Deleting is Stat before q is deleted. It returns once q's pending dead letters would survive the
+	// deletion.
 	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// DeleteIf deletes q if it has no consumers (unused), no ready messages (empty), or both. It returns the
 	// number of deleted messages.
@@ -216,10 +217,12 @@ func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 	}))
 }
 
-// proposalBatcher lets the concurrent declarations of an import share proposals, and so their audits.
+// proposalBatcher merges the concurrent declarations of an import into shared proposals, each with one audit
+// record.
 type proposalBatcher = combine.Calls[mq.Author, meta.Op, meta.Result]
 
-// batchLimits lets each declaration of a small import keep its own audit.
+// batchLimits allows enough concurrent proposals that a small import is not merged, so that each of its
+// declarations has its own audit record.
 var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 
 // withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left

@@ -139,8 +139,9 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 	return made, nil
 }
 
-// splitBatches splits changes into batches that are committed together. Consecutive policies of a vhost are
-// split only if they exceed one batch: without a policy of higher priority, a limit could discard messages.
+// splitBatches splits changes into batches that are committed together. Consecutive policies of a vhost stay
+// in one batch if they fit. Otherwise a policy could take effect before the higher-priority one that
+// overrides it, and its length limit could discard messages.
 func splitBatches(ops []meta.Op) iter.Seq[[]meta.Op] {
 	return func(yield func([]meta.Op) bool) {
 		for len(ops) > 0 {
@@ -292,7 +293,7 @@ func checkName(kind, name string) error {
 	if name == "" {
 		return mq.Errorf(mq.PreconditionFailed, "%s cannot be an empty string", kind)
 	}
-	if len(name) > maxNameBytes { // the state refuses it too, but only after an import has begun
+	if len(name) > maxNameBytes { // the state machine refuses it too, but only after an import has begun
 		return mq.Errorf(mq.PreconditionFailed, "%s name of %d bytes is longer than %d", kind, len(name), maxNameBytes)
 	}
 	return nil
@@ -310,9 +311,9 @@ func checkTags(tags []string) error {
 	return nil
 }
 
-// checkLookAround rejects look-around expressions until all members support them. Older replicas would apply
-// a policy to different queues, and a permission would grant nothing there. No log contains such an
-// expression from before the level.
+// checkLookAround rejects look-around expressions until all members support them. On an older replica such a
+// policy would apply to different queues, and such a permission would grant nothing. Because of this check,
+// no log has such an expression from before meta.LevelLookAround.
 func checkLookAround(v *meta.View, op meta.Op) error {
 	if v.Level() >= meta.LevelLookAround {
 		return nil

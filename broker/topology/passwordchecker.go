@@ -29,7 +29,7 @@ const (
 // is a MAC of the user name, the hashes and the password, so an entry can never become wrong. The user's
 // hashes are looked up on each check, so the cache needs no invalidation.
 type PasswordChecker struct {
-	verify func(p meta.Password, password string) bool // meta.Password.Is, except in tests
+	verify func(p meta.Password, password string) bool // meta.Password.Matches, except in tests
 	nowMs  func() int64
 	slots  chan struct{} // semaphore for slow comparisons
 	secret [sha256.Size]byte

@@ -58,8 +58,9 @@ func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.S
 	return firstError(failure, err, t.preparePartitions(ctx, results))
 }
 
-// undoOps returns the first failure of a creation. Below meta.LevelFreeNames, the loser of a race may have
-// bound another client's stream, which undo reverts. Its own streams remain, because they can already have messages.
+// undoOps returns the first failure among the results of creating a super stream, and the operations that
+// undo wrong bindings. Below meta.LevelFreeNames, a client that loses a race may have bound another client's
+// stream. The streams that it created itself are not deleted, because they may already have messages.
 func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
 	created := false // whether the latest stream was created
 	for i, r := range results {
@@ -187,11 +188,12 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	if err := firstError(t.checkSuperStreamAccess(c, name, names), checkSuperStreamName(name)); err != nil {
 		return err
 	}
-	// The exchange is last, so that an interrupted deletion can be repeated. It has no ID, but if only these
-	// streams are bound to it, a remaining binding shows that another client has recreated or extended it.
+	// The exchange is deleted last, so that an interrupted deletion can be repeated. An exchange has no ID
+	// that would show whether another client has recreated it. But if only these streams were bound to it,
+	// any remaining binding shows that it was recreated or extended, so it is deleted only if unused.
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
-	if v.Level() >= meta.LevelFreeNames { // the condition also covers other bindings, and its refusal deletes nothing
+	if v.Level() >= meta.LevelFreeNames { // this condition also works with other bindings, and nothing is deleted if it fails
 		same := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
 		ops = slices.Insert(ops, 0, meta.Op(same))
 	}
@@ -253,8 +255,8 @@ func partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
 	return streams
 }
 
-// PartitionIndex returns the index of a stream in a super stream. As in RabbitMQ, the number at the
-// end of the stream's name stands in for an index that the binding lacks.
+// PartitionIndex returns the index of a stream in a super stream. As in RabbitMQ, if the binding has no
+// index, the number at the end of the stream's name is used.
 func (t *Editor) PartitionIndex(superStream string, q *meta.Queue) (index int, ok bool) {
 	for b := range t.meta.View().BindingsToQueue(q.VHost, q.Name) {
 		if b.Source != superStream {

@@ -77,8 +77,8 @@ func matches(pattern, name string) bool {
 	return err == nil && p.MatchString(name)
 }
 
-// withDefaults returns op followed by the operations it implies: the defaults of a new vhost, and the mark of
-// each new user. planned is the number of vhosts that will be created before it.
+// withDefaults returns op followed by the operations it implies: the defaults of a new vhost, and those of
+// meta.View.MarkNewUser for each new user. planned is the number of vhosts that will be created before op.
 func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta.Op, error) {
 	view := c.View()
 	h, ok := op.(meta.VHostPut)

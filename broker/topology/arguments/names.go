@@ -6,7 +6,7 @@ const (
 	DeadLetterRoutingKey = "x-dead-letter-routing-key"
 	ConsumerTimeoutArg   = "x-consumer-timeout" // also of basic.consume; milliseconds
 	RetryType            = "x-delayed-retry-type"
-	RetryMin             = "x-delayed-retry-min" // milliseconds, as is the next
+	RetryMin             = "x-delayed-retry-min" // milliseconds, like RetryMax
 	RetryMax             = "x-delayed-retry-max"
 )
 

@@ -37,7 +37,8 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 	return nil
 }
 
-// checkStreamSize checks the range of the two arguments for which RabbitMQ has errors of their own.
+// checkStreamSize checks the range of a stream's segment size and filter size, for which RabbitMQ has
+// specific error texts.
 func checkStreamSize(row queuearg.Row, v any) error {
 	switch n, ok := mq.Int(v); {
 	case !ok || n < 0 || n >= row.Range.Min && n <= row.Range.Max:

@@ -83,8 +83,8 @@ func (r *Rules) Exhausted(failed uint32) bool {
 	return r.Deliveries >= 0 && int64(failed) > r.Deliveries
 }
 
-// retryPolicy selects the requeued messages that are delayed. The delay is minMs per failed attempt, up to
-// maxMs.
+// retryPolicy selects the requeued messages that are delayed: those whose delivery failed, those that were
+// returned without a failure, or both. The delay is minMs per failed attempt, up to maxMs.
 type retryPolicy struct {
 	failed, Returned bool
 	minMs, maxMs     int64

@@ -29,7 +29,7 @@ type Message[D any] interface {
 	Property(name string) []byte
 	// Random returns a uniform random number in [0, n).
 	Random(n int) int
-	// Locality returns the locality of a destination relative to the publisher.
+	// Place returns the locality of a destination relative to the publisher.
 	Place(dest D) Locality
 }
 

@@ -72,7 +72,7 @@ var dot = []byte{'.'}
 // counted from 0. Sets of positions are bitmasks.
 type topicMatch[D any] struct {
 	words       []topicWord
-	suffixWords [64]uint64 // for each position, the words after it, encoded like topicNode.needs
+	suffixWords [64]uint64 // for each position, the mask of the words after it; see bitOf
 	last        int        // the position after the last word
 	visited     int        // nodes
 	hit         func(D)

@@ -10,7 +10,7 @@ import (
 // longMatch is topicMatch for a key of any number of words.
 type longMatch[D any] struct {
 	words       []longWord // sorted by ID
-	suffixWords []uint64   // for each position, the words after it, encoded like topicNode.needs
+	suffixWords []uint64   // for each position, the mask of the words after it; see bitOf
 	size        int        // length of a position set
 	last        int        // the position after the last word
 	sets        []uint64   // for each trie level, the positions at which the path can end

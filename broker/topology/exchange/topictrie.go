@@ -11,8 +11,8 @@ import (
 // topicNode is a trie node for the patterns that share a prefix. Like a node of a cow.Set, it is modified in
 // place by the edit that created it, and copied by other edits.
 type topicNode[D any] struct {
-	// requiredWords is a filter of the words that all patterns in this subtree require. Words may share a bit, and
-	// some may be omitted.
+	// requiredWords is a bit mask of the words that all patterns in this subtree require. Words may share a
+	// bit, and some may be omitted.
 	requiredWords uint64
 	words         []uint64 // compressed path; dests and children follow it
 	star, hash    *topicNode[D]
@@ -173,8 +173,8 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	return n
 }
 
-// maxChildrenScanned limits the children that updateRequiredWords examines. More children rarely share a word, and
-// would make the cost of a change grow with the trie.
+// maxChildrenScanned limits the children that updateRequiredWords examines. More children rarely share a
+// word, and would make the cost of a change grow with the trie.
 const maxChildrenScanned = 64
 
 func (n *topicNode[D]) updateRequiredWords() {
@@ -201,7 +201,7 @@ func wordMask(words []uint64) (mask uint64) {
 	return mask
 }
 
-// bitOf returns a word's bit in needs. Wildcards have none.
+// bitOf returns a word's bit in a word mask. Wildcards have none.
 func bitOf(word uint64) uint64 {
 	if word <= anyWords {
 		return 0

@@ -7,7 +7,7 @@ import (
 	"warren/mq/format"
 )
 
-// A publish passes Exchange and then Message. Together they check in RabbitMQ's order.
+// A publish is checked by Exchange and then by Message. Together they perform the checks in RabbitMQ's order.
 
 // Exchange checks that the user may write to an exchange, that it exists, and that it is not internal. v must
 // have been loaded under the lease.
@@ -25,9 +25,9 @@ func Exchange(a *topology.Access, v *meta.View, name string) error {
 	return nil
 }
 
-// Message checks the user_id of a message and all of its routing keys, and returns the keys of its
-// CC and BCC headers. keyChecked means that its exchange and routing key have passed as of this View:
-// a message without headers and user_id then needs no further check.
+// Message checks the user_id of a message and all of its routing keys, and returns the keys of its CC and BCC
+// headers. keyChecked means that the exchange and routing key have already been checked under this View; a
+// message without headers and user_id then needs no further check.
 func Message(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (more format.SenderKeys, err error) {
 	more, err = format.ReadSenderKeys(m)
 	if user := format.UserID(m); err == nil && user != nil {
@@ -39,9 +39,10 @@ func Message(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (m
 	return more, routingKeys(a, v, m, more.Keys)
 }
 
-// Direct is Message for a message that enters a queue without routing, after the default exchange has
-// passed Exchange. Consumers may trust the exchange and routing key that it shows, so the user must be
-// allowed to publish with them. That exchange may be internal or missing. CC and BCC add no keys.
+// Direct is Message for a message that enters a queue without routing. The caller has checked the default
+// exchange with Exchange. Consumers may trust the exchange and routing key that the message carries, so the
+// user must be allowed to publish with them, although that exchange may be internal or missing. Keys in CC
+// and BCC headers are not returned.
 func Direct(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (more format.SenderKeys, err error) {
 	if !keyChecked {
 		if err := a.AllowPublish(v, string(m.Exchange())); err != nil {
