@@ -17,11 +17,11 @@ type File struct {
 	path       string
 	blockBytes int
 
-	mu     sync.Mutex
-	file   *os.File // does not change while a block is in use
-	used   []uint64 // a bit for each block; the last word is not zero
-	free   int      // no earlier word of used has a free block
-	blocks int      // the file's size
+	mu            sync.Mutex
+	file          *os.File // does not change while a block is in use
+	used          []uint64 // a bit for each block; the last word is not zero
+	firstFreeWord int      // no earlier word of used has a free block
+	blocks        int      // the file's size
 }
 
 // New returns a File that is created at path when a block is needed.
@@ -36,15 +36,15 @@ func (f *File) Allocate() (block int, err error) {
 			return 0, err
 		}
 	}
-	for f.free < len(f.used) && ^f.used[f.free] == 0 {
-		f.free++
+	for f.firstFreeWord < len(f.used) && ^f.used[f.firstFreeWord] == 0 {
+		f.firstFreeWord++
 	}
-	if f.free == len(f.used) {
+	if f.firstFreeWord == len(f.used) {
 		f.used = append(f.used, 0)
 	}
-	bit := bits.TrailingZeros64(^f.used[f.free])
-	f.used[f.free] |= 1 << bit
-	block = 64*f.free + bit
+	bit := bits.TrailingZeros64(^f.used[f.firstFreeWord])
+	f.used[f.firstFreeWord] |= 1 << bit
+	block = 64*f.firstFreeWord + bit
 	f.blocks = max(f.blocks, block+1)
 	return block, nil
 }
@@ -57,7 +57,7 @@ func (f *File) Release(block int) {
 	for n := len(f.used); n > 0 && f.used[n-1] == 0; n-- {
 		f.used = f.used[:n-1]
 	}
-	f.free = min(f.free, block/64, len(f.used))
+	f.firstFreeWord = min(f.firstFreeWord, block/64, len(f.used))
 	// A failure below leaves unused space in the file, until it is deleted or created again.
 	switch needed := 64 * len(f.used); {
 	case needed == 0:

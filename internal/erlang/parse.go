@@ -52,7 +52,7 @@ type parser struct {
 	text string
 	pos  int
 
-	counted, breaks int // text[:counted] contains breaks line breaks
+	countedPos, lineBreaks int // text[:counted] contains breaks line breaks
 }
 
 func (p *parser) syntaxError(err error) error {
@@ -63,9 +63,9 @@ func (p *parser) syntaxError(err error) error {
 }
 
 func (p *parser) line() int {
-	p.breaks += strings.Count(p.text[p.counted:p.pos], "\n")
-	p.counted = p.pos
-	return p.breaks + 1
+	p.lineBreaks += strings.Count(p.text[p.countedPos:p.pos], "\n")
+	p.countedPos = p.pos
+	return p.lineBreaks + 1
 }
 
 func (p *parser) rest() string { return p.text[p.pos:] }

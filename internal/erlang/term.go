@@ -56,14 +56,14 @@ func (t *Term) String() string {
 	case Function:
 		return "fun " + t.Text
 	}
-	if bare.MatchString(t.Text) && t.Text != "and" && t.Text != "or" && t.Text != "not" && t.Text != "fun" {
+	if unquotedAtom.MatchString(t.Text) && t.Text != "and" && t.Text != "or" && t.Text != "not" && t.Text != "fun" {
 		return t.Text
 	}
 	return quote(t.Text, `'`)
 }
 
-// bare matches the atoms that need no quotes, and Erlang's reserved words.
-var bare = regexp.MustCompile(`^[a-z][A-Za-z0-9_@]*$`)
+// unquotedAtom matches the atoms that need no quotes, and Erlang's reserved words.
+var unquotedAtom = regexp.MustCompile(`^[a-z][A-Za-z0-9_@]*$`)
 
 func quote(text, mark string) string {
 	return mark + strings.NewReplacer(`\`, `\\`, mark, `\`+mark, "\n", `\n`, "\r", `\r`).Replace(text) + mark

@@ -66,15 +66,15 @@ func Certificates(t *Tree) (violations []Violation) {
 		if f.Test || f.Path == currentFile || within(f.Dir, certifiers...) {
 			continue
 		}
-		besideError := map[ast.Expr]bool{}
+		returnedWithError := map[ast.Expr]bool{}
 		ast.Inspect(f.AST, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.ReturnStmt:
 				for _, r := range n.Results[:max(0, len(n.Results)-1)] {
-					besideError[r] = true
+					returnedWithError[r] = true
 				}
 			case *ast.CompositeLit:
-				if f.isMeta(n.Type, "Current") && (len(n.Elts) > 0 || !besideError[n]) {
+				if f.isMeta(n.Type, "Current") && (len(n.Elts) > 0 || !returnedWithError[n]) {
 					violations = append(violations, t.violation(n.Pos(), "builds a meta.Current: get one from broker/metadata"))
 				}
 			case ast.Expr:

@@ -44,7 +44,7 @@ func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (violations []Violat
 					continue
 				}
 				vars[name.Name] = true
-				if len(spec.Values) == 0 && !embedded(g, spec) {
+				if len(spec.Values) == 0 && !hasEmbedDirective(g, spec) {
 					violations = append(violations, t.violation(name.Pos(), "package variable %s has no initializer: move mutable state into a struct", name.Name))
 				}
 				if usesSyncTypes(spec) {
@@ -56,7 +56,7 @@ func (t *Tree) checkVarDecls(f *File, vars map[string]bool) (violations []Violat
 	return violations
 }
 
-func embedded(g *ast.GenDecl, spec *ast.ValueSpec) bool {
+func hasEmbedDirective(g *ast.GenDecl, spec *ast.ValueSpec) bool {
 	for _, doc := range []*ast.CommentGroup{g.Doc, spec.Doc} {
 		if doc == nil {
 			continue

@@ -42,12 +42,12 @@ func Nearest(unknown string, known []string) string {
 	return cmp.Or(nearest, containing)
 }
 
-// keyBytesCompared bounds the work of Edits for long input that cannot be a name.
-const keyBytesCompared = 128
+// maxComparedBytes bounds the work of Edits for long input that cannot be a name.
+const maxComparedBytes = 128
 
 // Edits returns the Levenshtein distance between a and b, in bytes.
 func Edits(a, b string) int {
-	a, b = a[:min(len(a), keyBytesCompared)], b[:min(len(b), keyBytesCompared)]
+	a, b = a[:min(len(a), maxComparedBytes)], b[:min(len(b), maxComparedBytes)]
 	row := make([]int, len(b)+1) // distances from the current prefix of a to every prefix of b
 	for j := range row {
 		row[j] = j
