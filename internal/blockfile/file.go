@@ -20,7 +20,7 @@ type File struct {
 	mu            sync.Mutex
 	file          *os.File // does not change while a block is in use
 	used          []uint64 // a bit for each block; the last word is not zero
-	firstFreeWord int      // no earlier word of used has a free block
+	firstFreeWord int      // the words of used before this index have no free block
 	blocks        int      // the file's size
 }
 

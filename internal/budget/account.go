@@ -15,7 +15,7 @@ type Account struct {
 	used, limit atomic.Int64
 	waiting     atomic.Int32 // the length of waiters
 	pressure    chan struct{}
-	fullSince   atomic.Pointer[time.Time] // when it filled, or last released bytes while full; nil below the limit
+	fullSince   atomic.Pointer[time.Time] // when the account filled, or last released bytes while full; nil below the limit
 
 	mu      sync.Mutex
 	waiters list.List // of *waiter, in the order of arrival
@@ -73,8 +73,8 @@ func (a *Account) Waiting() int {
 // Full reports whether Reserve would wait.
 func (a *Account) Full() bool { return a.Used() >= a.Limit() || a.Waiting() > 0 }
 
-// UnderPressure reports whether three quarters of the limit are in use. A holder that can free memory
-// by itself begins then, so that the account seldom fills.
+// UnderPressure reports whether three quarters of the limit are in use. A holder that can free memory by
+// itself starts doing so at that point, so that the account seldom fills.
 func (a *Account) UnderPressure() bool { return a.Used() > a.Limit()/4*3 }
 
 // Pressure returns a channel, for one receiver, that is signaled by a reservation under pressure.

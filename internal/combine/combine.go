@@ -80,7 +80,7 @@ func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *call[Key, In, Ou
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	at := slices.Index(c.waiting, w)
-	if at < 0 { // it got its turn meanwhile, and has to pass it on
+	if at < 0 { // the call got its turn meanwhile, so it must run and then pass the turn on
 		return nil
 	}
 	c.waiting = slices.Delete(c.waiting, at, at+1)

@@ -1,8 +1,8 @@
 // Package descriptors divides the process's limit of file descriptors among their users.
 //
-// Clients may use all descriptors but a reserve. Open stream files, HTTP connections and links each get a
-// bounded part of that reserve. The rest is for users that cannot wait or be refused: the Raft log,
-// segments, snapshots and connections between nodes.
+// Client connections may use all descriptors except a reserve. Open stream files, HTTP connections and links
+// each get a bounded part of that reserve. The rest of it is for components that cannot wait or be refused:
+// the Raft log, segments, snapshots and connections between nodes.
 //
 // A new descriptor gets the lowest free number, so its number shows how many are in use.
 package descriptors

@@ -52,7 +52,7 @@ type parser struct {
 	text string
 	pos  int
 
-	countedPos, lineBreaks int // text[:counted] contains breaks line breaks
+	countedPos, lineBreaks int // text[:countedPos] contains lineBreaks line breaks
 }
 
 func (p *parser) syntaxError(err error) error {

@@ -90,7 +90,7 @@ func (m *Map[K, V]) Set(key K, value V) {
 	m.n++
 	if len(b) == blockMax {
 		keep := blockMax / 2
-		if at == blockMax { // rising keys fill their blocks
+		if at == blockMax { // for ascending keys, leave the block full
 			keep = blockMax
 		}
 		upper := append(make([]entry[K, V], 0, blockMax), b[keep:]...)
@@ -153,13 +153,13 @@ func (m *Map[K, V]) shrink(block int) {
 	} else {
 		m.blocks = slices.Delete(m.blocks, block, block+1)
 	}
-	if len(m.blocks) == blockMax/2 { // the list may once have been long
+	if len(m.blocks) == blockMax/2 { // free the capacity of a list that was once long
 		m.blocks = slices.Clone(m.blocks)
 	}
 }
 
-// Ascend calls f with the entries at or after from, in order, until f returns false. f may change
-// the map: the next call is for the lowest key after its own.
+// Ascend calls f with the entries at or after from, in order, until f returns false. f may change the map;
+// iteration then continues with the lowest key above the one just visited.
 func (m *Map[K, V]) Ascend(from K, f func(K, V) bool) {
 	if m.n == 0 {
 		return

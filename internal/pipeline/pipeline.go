@@ -1,16 +1,18 @@
-// Package pipeline decides how many requests a sender keeps in flight on a slow path.
+// Package pipeline decides how many requests a sender keeps in flight to one destination.
 //
-// Responses are slow either because the nodes are busy, or because the network or a disk has a high
-// latency. Busy nodes need few, large requests. A high latency needs many, or each request first waits for
-// the response to the previous one. The fastest response tells the two apart, because load does not raise it.
+// Responses are slow either because the nodes are busy, or because the network or a disk has a high latency.
+// Busy nodes need few, large requests. With a high latency, many requests must be in flight, or each would
+// first wait for the response to the previous one. The fastest response observed tells the two cases apart,
+// because load does not raise it.
 package pipeline
 
 import "time"
 
 const (
-	// DepthMax is the largest depth. A request then waits for an eighth of a round trip, on average.
+	// DepthMax is the largest number of requests in flight. A request then waits, on average, an eighth of a
+	// round trip before it is sent.
 	DepthMax = 8
-	// Slow is the latency from which a path is slow.
+	// Slow is the latency at or above which a path counts as slow.
 	Slow = 4 * time.Millisecond
 )
 
@@ -27,7 +29,7 @@ func (p *Path) Observe(latency time.Duration) {
 	}
 }
 
-// Depth returns how many requests may be in flight: DepthMax on a slow path, and otherwise usual.
+// Depth returns how many requests may be in flight: DepthMax on a slow path, and the argument otherwise.
 func (p *Path) Depth(usual int) int {
 	if p.fastest >= Slow {
 		return DepthMax

@@ -3,13 +3,13 @@ package recent
 
 import "time"
 
-// Map keeps each entry for at least ttl, unless it is full, and for at most twice that. Create it with New.
-// It is not safe for concurrent use.
+// Map keeps each entry for at least ttl, unless the map is full, and for at most twice ttl. Create it with
+// New. It is not safe for concurrent use.
 type Map[K comparable, V any] struct {
 	maxEntries int
 	ttl        time.Duration
-	// Put writes to current. When that is half of maxEntries or ttl old, it replaces previous, so expiry
-	// needs no scan.
+	// Put writes to current. When current holds half of maxEntries or is ttl old, it replaces previous, so
+	// expiry needs no scan.
 	current, previous map[K]V
 	rotateAt          time.Time // when current is ttl old
 }

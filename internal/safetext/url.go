@@ -12,8 +12,9 @@ const mask = "xxxxx"
 const secretName = `(?i:[\w.-]*(?:password|passwd|pwd|secret|token|api[_-]?key))`
 
 var (
-	// A URL in a text ends at white space or a quote, so a match never leaves a JSON string. A password
-	// extends to the last @ before that, because people do not escape the characters in theirs.
+	// A URL in a text ends at white space or a quote, so a match never extends past the end of a JSON string.
+	// The password extends to the last @ in the URL, because users often do not escape special characters in
+	// passwords.
 	userInfo    = regexp.MustCompile(`(:\\?/\\?/[^\s"\\:/]*:)(?:[^\s"\\]|\\.)*@`)
 	querySecret = regexp.MustCompile(`((?:[?&]|\\u0026)` + secretName + `=)(?:[^\s"\\&]|\\[^"u])+`)
 	secretKey   = regexp.MustCompile(`^` + secretName + `$`)

@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// This file enforces that no irreversible action is based on stale metadata, in the two cases that the
-// compiler cannot check: the construction of a meta.Current, and primitives in packages that do not import
-// that type.
+// This file enforces that no irreversible action is based on stale metadata. The meta.Current type lets the
+// compiler check most of that. Two cases remain: the construction of a meta.Current, and calls of primitives,
+// which are irreversible methods in packages that do not import that type.
 
 const metaPackage = module + "/fsm/meta"
 

@@ -6,7 +6,7 @@ package timeslice
 
 import "runtime"
 
-// sliceBytes take about 0.1 ms to copy to a socket.
+// sliceBytes is the amount of data that takes about 0.1 ms to copy to a socket.
 const sliceBytes = 128 << 10
 
 // Counter belongs to one goroutine. The zero value is ready for use.

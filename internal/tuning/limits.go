@@ -7,17 +7,18 @@ import (
 	"math/rand/v2"
 )
 
-// Limits are sizes that a test lowers, so that little traffic reaches the code that handles their overflow. A
-// field that is 0, or above its production value, has the production value, which is a constant in the
-// package that enforces the limit.
+// Limits are sizes that a test lowers, so that a small amount of traffic exercises the code that handles
+// their overflow. If a field is 0 or above its production value, the production value applies. That value is
+// a constant in the package that enforces the limit.
 //
 // All nodes of a cluster must have the same Limits, also after a restart: they shape the entries of the
-// replicated logs, and a leader relies on the windows of its predecessors.
+// replicated logs, and a leader relies on the deduplication windows of its predecessors.
 //
 // Only WithdrawnMax and RefusedMax change which messages reach which queues.
 type Limits struct {
-	// MetaSnapshotEntries and QueueSnapshotEntries are how many applied entries cause a snapshot of
-	// the metadata and of a queue group. In production bytes and time decide. Minimum: 1.
+	// MetaSnapshotEntries and QueueSnapshotEntries are how many applied entries cause a snapshot of the
+	// metadata and of a queue group. In production, snapshots are triggered by bytes and time instead.
+	// Minimum: 1.
 	MetaSnapshotEntries, QueueSnapshotEntries int
 	// MetaTrailingEntries and QueueTrailingEntries are how many entries a snapshot leaves in the
 	// log. A follower that is further behind needs the snapshot. Minimum: 1.
@@ -54,18 +55,19 @@ type Limits struct {
 	// socket. Minimum: 1.
 	LinkMessages int
 
-	// WithdrawnMax is how many messages may be leaving a queue by its leader's decision. While that
-	// many are, reject-publish-dlx refuses without a dead letter. Blocked dead letters beyond it count
-	// towards the length limit of a queue that refuses publishes. Minimum: 1.
+	// WithdrawnMax is how many messages a leader may be removing from a queue at one time on its own
+	// initiative. At that limit, reject-publish-dlx refuses a message without dead-lettering it. Blocked dead
+	// letters beyond the limit count towards the length limit of a queue that refuses publishes. Minimum: 1.
 	WithdrawnMax int
-	// RefusedMax is how many dead letters of one queue wait for space in a full queue, and 32 times
-	// as many of one group. Further ones are dropped unless the strategy is at-least-once. Minimum: 1.
+	// RefusedMax is how many dead letters of one queue may wait for space in a full queue. The limit for a
+	// whole group is 32 times that. Further dead letters are dropped unless the strategy is at-least-once.
+	// Minimum: 1.
 	RefusedMax int
 	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
 	// by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
-	// KeysRemembered is how many handovers without a ticket a queue remembers of one group: copies,
-	// and all handovers below feature level 9. Minimum: 8.
+	// KeysRemembered is how many handovers from one group a queue remembers in order to discard duplicates.
+	// It applies to copies, and to all handovers below feature level 9. Minimum: 8.
 	KeysRemembered int
 
 	// RegroupPageBytes is how much of a queue is copied to its new group at once. Minimum: 1.
