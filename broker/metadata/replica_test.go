@@ -84,10 +84,10 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 }
 
 // submitProposals submits count requests with each operations apiece.
-func (m *Replica) submitProposals(lane peer.Lane, count, each int) {
+func (m *Replica) submitProposals(lane peer.Lane, count, opsPerRequest int) {
 	for i := range count {
 		var ops []meta.Op
-		for j := range each {
+		for j := range opsPerRequest {
 			ops = append(ops, meta.SettingPut{Name: fmt.Sprint(i, j), Value: "x"})
 		}
 		m.propose(peer.Request{Lane: lane, From: "a", ID: uint64(i)}, meta.AppendOps(nil, ops...))
@@ -179,9 +179,9 @@ func TestBatchSplitAtOpsMax(t *testing.T) {
 func TestBatchSplitAtSizeLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
-		const count, each = 100, 100 << 10
+		const count, valueBytes = 100, 100 << 10
 		for i := range count {
-			op := meta.SettingPut{Name: fmt.Sprint(i), Value: strings.Repeat("x", each)}
+			op := meta.SettingPut{Name: fmt.Sprint(i), Value: strings.Repeat("x", valueBytes)}
 			m.propose(peer.Request{Lane: lane, From: "a", ID: uint64(i)}, meta.AppendOps(nil, op))
 		}
 		synctest.Wait()

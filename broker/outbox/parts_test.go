@@ -42,9 +42,9 @@ func (g *fakeGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}
 }
 
-func (g *fakeGroup) next() (body string) { return string(rune('a' + g.tags%26)) }
+func (g *fakeGroup) nextLetter() (body string) { return string(rune('a' + g.tags%26)) }
 
-func (g *fakeGroup) content(n int) mq.Content { return newContent(strings.Repeat(g.next(), n)) }
+func (g *fakeGroup) content(n int) mq.Content { return newContent(strings.Repeat(g.nextLetter(), n)) }
 
 // Send runs with the outbox's lock held.
 func (g *fakeGroup) Send(_ mq.NodeID, frame []byte) bool {
@@ -257,11 +257,11 @@ func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
 }
 
 func TestCanceledLargeMessageIsDropped(t *testing.T) {
-	for taken := range 3 {
+	for appliedParts := range 3 {
 		g := newFakeGroup(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := g.publish(ctx, 5*PartBytes)
-		for range taken {
+		for range appliedParts {
 			g.applyNext(false, false)
 		}
 		next := g.publish(t.Context(), 5*PartBytes)
@@ -301,8 +301,8 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	g, t0 := newFakeGroup(t), time.Now()
 	g.b.Leaderless("node")
 	a := g.publish(t.Context(), 5*PartBytes)
-	letters := newConfirmRecorder()
-	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: letters, NoDeadline: true}); err != nil {
+	deadLetterAcks := newConfirmRecorder()
+	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: deadLetterAcks, NoDeadline: true}); err != nil {
 		t.Fatal(err)
 	}
 	g.b.checkDeadlines(t0)
@@ -323,8 +323,8 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	}
 	g.applyAll()
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed})
-	if letters.count() != 1 || len(g.enqueued) != 2 {
-		t.Errorf("%d dead letter outcomes, %d messages", letters.count(), len(g.enqueued))
+	if deadLetterAcks.count() != 1 || len(g.enqueued) != 2 {
+		t.Errorf("%d dead letter outcomes, %d messages", deadLetterAcks.count(), len(g.enqueued))
 	}
 	g.checkDrained()
 	g.b.checkDeadlines(t0.Add(time.Hour))

@@ -15,30 +15,30 @@ func TestAwaitPublishes(t *testing.T) {
 	b.Lead("node", 1)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // a call that would block fails immediately
-	wantWait := func(what string, wait bool, sent int) {
+	check := func(what string, wantBlock bool, wantSent int) {
 		t.Helper()
-		if err := b.AwaitPublishes(ended); (err != nil) != wait || lane.Sent != sent {
+		if err := b.AwaitPublishes(ended); (err != nil) != wantBlock || lane.Sent != wantSent {
 			t.Fatalf("%s: %v, %d batches sent", what, err, lane.Sent)
 		}
 	}
 	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
-	wantWait("nothing", false, 0)
+	check("nothing", false, 0)
 	b.Settle(1, 1, 1, Waiter{})
-	wantWait("a settlement", false, 1)
+	check("a settlement", false, 1)
 	if err := b.Enqueue(t.Context(), &to, Waiter{}); err != nil {
 		t.Fatal(err)
 	}
-	wantWait("a message", true, 2)
+	check("a message", true, 2)
 	b.Result(1, queue.Applied, nil)
-	wantWait("a message, settlement committed", true, 2)
+	check("a message, settlement committed", true, 2)
 	b.Result(2, queue.Applied, nil)
-	wantWait("all committed", false, 2)
+	check("all committed", false, 2)
 	for i := range maxBatchesInFlight {
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{})
-		wantWait("settlements", false, 3+i)
+		check("settlements", false, 3+i)
 	}
 	b.Settle(1, 1, 1, Waiter{})
-	wantWait("more than may be in flight", true, 2+maxBatchesInFlight)
+	check("more than may be in flight", true, 2+maxBatchesInFlight)
 	b.Result(3, queue.Applied, nil) // sends the last settlement
-	wantWait("below the limit again", false, 3+maxBatchesInFlight)
+	check("below the limit again", false, 3+maxBatchesInFlight)
 }

@@ -37,8 +37,8 @@ func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	lane.peers.SetLeader(1, lane.Self(), 1)
 	h := New(lane.peers, metadata.New(lane.peers, metadata.Options{NowMs: now, Log: log}), Options{NowMs: now, Log: log})
 	s := &Session{home: h, consumers: map[mq.ConsumerID]*consumer{}}
-	found := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}
-	_, err := s.attach(t.Context(), &consumer{session: s, queue: found, sink: &recallSink{}})
+	staleQueue := &meta.Queue{ID: 1, VHost: "/", Name: "q", Group: 1}
+	_, err := s.attach(t.Context(), &consumer{session: s, queue: staleQueue, sink: &recallSink{}})
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || e.Code != mq.NotFound {
 		t.Errorf("attach = %v, want NotFound", err)
 	}

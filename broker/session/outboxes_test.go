@@ -25,7 +25,7 @@ func TestOutboxNeedsAnIncarnation(t *testing.T) {
 }
 
 // Such an outbox would never be closed, and a dead letter in it would wait forever.
-func TestOutboxNotCreatedForIncarnationThatEndsMeanwhile(t *testing.T) {
+func TestOutboxOpenFailsIfIncarnationEndsConcurrently(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(peertest.Isolated{}, func(mq.GroupID) bool { return false })
 	m := metadata.New(peers, metadata.Options{NowMs: now, Log: log, Changed: func([]meta.Change) {}})

@@ -16,7 +16,7 @@ func (silentLane) Send(mq.NodeID, []byte) bool { return true }
 
 func TestSettlePacingTimesOut(t *testing.T) {
 	const n = 2 * maxReturnsPerFrame
-	for verdict, slice := range map[mq.Verdict]int{mq.Discard: maxRangeLength, mq.Requeue: maxReturnsPerFrame, mq.Ack: n} {
+	for verdict, perStep := range map[mq.Verdict]int{mq.Discard: maxRangeLength, mq.Requeue: maxReturnsPerFrame, mq.Ack: n} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHome(silentLane{}, Rules{})
 			h.Begin(1, 1)
@@ -30,7 +30,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 				held = append(held, mq.Held{Consumer: c.id, Group: q.Group, Queue: q.ID, Seq: seq + 1})
 			}
 			go s.Settle(t.Context(), mq.Settlement{Verdict: verdict, Held: held})
-			for want := n - slice; want >= 0; want -= slice {
+			for want := n - perStep; want >= 0; want -= perStep {
 				synctest.Wait()
 				if _, left := c.prepareResume(); len(left) != want {
 					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)

@@ -152,7 +152,7 @@ func TestRights(t *testing.T) {
 		{"jim", "q", "", ""},
 	} {
 		got := ""
-		new(Operator).Rights(s.View(), tt.user, "/", tt.name, tt.key, func(does, _ string, granted bool) { got += fmt.Sprintf("%s=%t ", does, granted) })
+		new(Operator).Rights(s.View(), tt.user, "/", tt.name, tt.key, func(permission, _ string, granted bool) { got += fmt.Sprintf("%s=%t ", permission, granted) })
 		if got != tt.want {
 			t.Errorf("%s at %q: %s, want %s", tt.user, tt.name, got, tt.want)
 		}

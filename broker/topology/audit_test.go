@@ -120,7 +120,7 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "http"})
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	policy := meta.Policy{VHost: "/", Name: "p", Pattern: "x", ApplyTo: "all", Definition: mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "expires", Value: int64(7)}}}
-	same := []meta.Op{
+	ops := []meta.Op{
 		meta.VHostPut{Name: "v", Tags: []string{"a"}},
 		meta.UserPut{Name: "jim", PasswordHash: "x", Tags: []string{"management"}},
 		meta.UserPassword{Name: "jim", PasswordHash: "y"},
@@ -138,15 +138,15 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 		meta.UserDelete{Name: "jim"},
 		meta.VHostDelete{Name: "v"},
 	}
-	for _, op := range same {
+	for _, op := range ops {
 		before := len(f.audits())
-		for _, again := range []bool{false, true} {
+		for _, isRepeat := range []bool{false, true} {
 			changed, err := operator.Administer(ctx, op)
-			if err != nil || again && changed {
+			if err != nil || isRepeat && changed {
 				t.Fatalf("%+v: %v %v", op, changed, err)
 			}
 			if n := len(f.audits()); n != before+1 {
-				t.Errorf("%+v, again %v: %d changes are audited", op, again, n-before)
+				t.Errorf("%+v, again %v: %d changes are audited", op, isRepeat, n-before)
 			}
 		}
 	}

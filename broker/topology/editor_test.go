@@ -483,7 +483,7 @@ func TestClosedConnectionDoesNotLockQueue(t *testing.T) {
 // A lagging node must not treat a remotely deleted object as existing, or a redeclaration would silently do
 // nothing.
 func TestRedeclareAfterRemoteDeletion(t *testing.T) {
-	behind := func() *fixture {
+	newLaggingFixture := func() *fixture {
 		f := newFixture(t)
 		f.populate()
 		f.catalog.staleView = f.catalog.state.View()
@@ -496,17 +496,17 @@ func TestRedeclareAfterRemoteDeletion(t *testing.T) {
 		}
 		return f
 	}
-	f := behind()
+	f := newLaggingFixture()
 	f.mustChange(mq.ExchangeDeclare{Name: "h", Type: "headers", Durable: true})
 	if f.catalog.state.View().Exchange("/", "h") == nil {
 		t.Error("declared exchange does not exist")
 	}
-	f = behind()
+	f = newLaggingFixture()
 	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
 	if f.catalog.state.View().BindingCount() == 0 {
 		t.Error("binding was not recreated")
 	}
-	_, err := behind().Change(t.Context(), mq.ExchangeDeclare{Name: "h", Passive: true})
+	_, err := newLaggingFixture().Change(t.Context(), mq.ExchangeDeclare{Name: "h", Passive: true})
 	checkErrorText(t, err, "NOT_FOUND - no exchange 'h' in vhost '/'")
 }
 

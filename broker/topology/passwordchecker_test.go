@@ -177,17 +177,17 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	b.put("ann", slowHash("a"))
 	b.apply(meta.PasswordRotate{Name: "ann", PasswordHash: slowHash("b").Hash, Algorithm: meta.HashPBKDF2, UntilMs: 100})
 	for _, c := range []struct {
-		nowMs       int64
-		user        string
-		password    string
-		ok          bool
-		slow, again int
+		nowMs                      int64
+		user                       string
+		password                   string
+		ok                         bool
+		wantSlow, wantSlowOnRepeat int
 	}{
 		{99, "ann", "b", true, 1, 0}, {99, "ann", "a", true, 2, 0}, {99, "ann", "c", false, 2, 0}, {99, "nobody", "c", false, 2, 0},
 		{100, "ann", "b", true, 1, 0}, {100, "ann", "a", false, 2, 0},
 	} {
 		b.nowMs = c.nowMs
-		for _, want := range []int{c.slow, c.again} {
+		for _, want := range []int{c.wantSlow, c.wantSlowOnRepeat} {
 			if ok, slow := b.try(c.user, c.password); ok != c.ok || slow != want {
 				t.Errorf("%+v: %v after %d slow comparisons, want %d", c, ok, slow, want)
 			}

@@ -21,7 +21,7 @@ func (p racingPlacer) GroupFor(string, string, mq.Table) mq.GroupID {
 
 // Older nodes cannot read the condition. Without it, a partition remains, because it may already have messages.
 func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
-	for level, added := range map[int]bool{meta.LevelFreeNames - 1: true, meta.LevelFreeNames: false} {
+	for level, wantPartition := range map[int]bool{meta.LevelFreeNames - 1: true, meta.LevelFreeNames: false} {
 		f := newFixture(t)
 		_, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 			meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}})
@@ -33,7 +33,7 @@ func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
 			Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}},
 		})
 		checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
-		if got := f.catalog.View().Queue("/", "s-0") != nil; got != added {
+		if got := f.catalog.View().Queue("/", "s-0") != nil; got != wantPartition {
 			t.Errorf("at level %d the partition exists: %v", level, got)
 		}
 	}
@@ -91,8 +91,8 @@ func newSuperStream(t *testing.T, level int) (f *fixture, create func()) {
 	}
 }
 
-// deleteLate deletes the super stream s, and calls race before the deletion is committed.
-func deleteLate(t *testing.T, f *fixture, race func()) error {
+// deleteWithRace deletes the super stream s, and calls race before the deletion is committed.
+func deleteWithRace(t *testing.T, f *fixture, race func()) error {
 	_, err := New(&racingCatalog{f.catalog, race}, f.queues, firstGroup{}, f.identity, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
 	return err
 }
@@ -107,7 +107,7 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 		if c.hadQueue {
 			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
 		}
-		refusal := deleteLate(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
+		refusal := deleteWithRace(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
 		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || refusal == nil {
 			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, refusal, names, err)
 		}
@@ -117,7 +117,7 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 func TestRejectedDeleteKeepsPartitions(t *testing.T) {
 	f, create := newSuperStream(t, meta.LevelFreeNames)
 	create()
-	err := deleteLate(t, f, func() { f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"}) })
+	err := deleteWithRace(t, f, func() { f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"}) })
 	if kept := f.catalog.View().Queue("/", "s-0") != nil; kept != (err != nil) {
 		t.Fatalf("the deletion returned %v, and s-0 exists: %v", err, kept)
 	}

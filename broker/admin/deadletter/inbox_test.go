@@ -19,15 +19,15 @@ import (
 
 // fakeQueues serves three queues from memory: the dead-letter destinations "dead" and "silent", and "other".
 type fakeQueues struct {
-	view *meta.View
-	old  bool // ignores Query.Stored
+	view        *meta.View
+	isOldLeader bool // ignores Query.Stored
 
-	mu       sync.Mutex
-	messages map[string][]browse.Message
-	last     mq.Seq
-	read     int    // messages whose content was requested
-	listed   int    // messages whose position was requested
-	body     uint64 // bytes of bodies that were requested
+	mu        sync.Mutex
+	messages  map[string][]browse.Message
+	last      mq.Seq
+	read      int    // messages whose content was requested
+	listed    int    // messages whose position was requested
+	bodyBytes uint64 // bytes of bodies that were requested
 }
 
 func newFakeQueues(t *testing.T) *fakeQueues {
@@ -80,10 +80,10 @@ func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Que
 		all, page.Next = all[:query.Count], all[query.Count].Seq
 	}
 	for _, m := range all {
-		m.DeadLetter = query.Stored && !l.old
+		m.DeadLetter = query.Stored && !l.isOldLeader
 		page.Messages = append(page.Messages, m)
 	}
-	l.body += query.BodyBytes * uint64(len(all))
+	l.bodyBytes += query.BodyBytes * uint64(len(all))
 	if query.Bare {
 		l.listed += len(all)
 	} else {
@@ -93,7 +93,7 @@ func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Que
 }
 
 func (l *fakeQueues) scan(t *testing.T, in *Inbox, names ...string) []Report {
-	l.read, l.listed, l.body = 0, 0, 0
+	l.read, l.listed, l.bodyBytes = 0, 0, 0
 	var queues []*meta.Queue
 	for _, name := range names {
 		queues = append(queues, l.view.Queue("/", name))
@@ -122,8 +122,8 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 		l.add("dead", "a", "expired", 5)
 		l.add("dead", "a", "rejected", 2500)
 		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
-		if l.body != 2*samplesMax*sampleBytes {
-			t.Errorf("%d bytes of bodies were requested, more than the samples need", l.body)
+		if l.bodyBytes != 2*samplesMax*sampleBytes {
+			t.Errorf("%d bytes of bodies were requested, more than the samples need", l.bodyBytes)
 		}
 
 		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
@@ -197,7 +197,7 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
-		l.old = true
+		l.isOldLeader = true
 		l.add("dead", "a", "rejected", 2)
 		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {
 			t.Errorf("report %+v", r)

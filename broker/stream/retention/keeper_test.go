@@ -13,20 +13,20 @@ import (
 
 // fixture is a group with one stream, whose segments have one message each. It implements Group and Metadata.
 type fixture struct {
-	t        *testing.T
-	keeper   Keeper
-	metadata *meta.State
-	streams  *stream.State
-	id       mq.QueueID
-	index    uint64
-	nowMs    int64
-	follows  bool
-	requests int          // for a Current
-	confirm  func() error // runs during such a request
+	t            *testing.T
+	keeper       Keeper
+	metadata     *meta.State
+	streams      *stream.State
+	id           mq.QueueID
+	index        uint64
+	nowMs        int64
+	isFollower   bool
+	currentCalls int          // for a Current
+	onCurrent    func() error // runs during such a request
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, metadata: meta.New(), streams: stream.New(), confirm: func() error { return nil }}
+	f := &fixture{t: t, metadata: meta.New(), streams: stream.New(), onCurrent: func() error { return nil }}
 	f.keeper = Keeper{id: mq.FirstStreamGroup, group: f, meta: f, nowMs: func() int64 { return f.nowMs }, log: slog.Default()}
 	f.change(meta.VHostPut{Name: "/"})
 	f.change(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n"}})
@@ -72,7 +72,7 @@ func (f *fixture) wantFirst(want uint64) {
 	}
 }
 
-func (f *fixture) Leads() bool                                    { return !f.follows }
+func (f *fixture) Leads() bool                                    { return !f.isFollower }
 func (f *fixture) Inspect(id mq.QueueID, do func(*stream.Stream)) { do(f.streams.Stream(id)) }
 func (f *fixture) Sealed() <-chan struct{}                        { return nil }
 func (f *fixture) AwaitSent(context.Context) error                { return nil }
@@ -83,8 +83,8 @@ func (f *fixture) Send(id mq.QueueID, command mq.Content) error {
 }
 
 func (f *fixture) Current(context.Context) (meta.Current, error) {
-	f.requests++
-	err := f.confirm()
+	f.currentCalls++
+	err := f.onCurrent()
 	return meta.Certify(f.View()), err
 }
 
@@ -92,10 +92,10 @@ func TestTrimsToTheSizeLimit(t *testing.T) {
 	f := newFixture(t)
 	f.publish(5)
 	s := f.streams.Stream(f.id).Segments()
-	three := s[2].Bytes + s[3].Bytes + s[4].Bytes
-	f.setPolicy("max-length-bytes", three)
+	lastThreeBytes := s[2].Bytes + s[3].Bytes + s[4].Bytes
+	f.setPolicy("max-length-bytes", lastThreeBytes)
 	f.wantFirst(2)
-	f.setPolicy("max-length-bytes", three-1)
+	f.setPolicy("max-length-bytes", lastThreeBytes-1)
 	f.wantFirst(3)
 	f.setPolicy("max-length-bytes", int64(0))
 	f.wantFirst(4)
@@ -110,22 +110,22 @@ func TestTrimsByAge(t *testing.T) {
 	f.wantFirst(4)
 }
 
-func TestTrimsOnlyByConfirmedSettings(t *testing.T) {
+func TestTrimRequiresCurrentMetadata(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-age", "1s")
 	f.publish(5)
-	f.confirm = func() error { return errors.New("no metadata leader") }
+	f.onCurrent = func() error { return errors.New("no metadata leader") }
 	f.wantFirst(0)
-	f.confirm = func() error { f.change(meta.PolicyClear{VHost: "/", Name: "p"}); return nil }
+	f.onCurrent = func() error { f.change(meta.PolicyClear{VHost: "/", Name: "p"}); return nil }
 	f.wantFirst(0)
 }
 
 // The policy may have been removed before these messages were published.
-func TestKeepsSegmentsThatAreSealedDuringTheConfirmation(t *testing.T) {
+func TestTrimKeepsSegmentsSealedDuringMetadataRequest(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-length-bytes", int64(0))
 	f.publish(3)
-	f.confirm = func() error { f.publish(3); return nil }
+	f.onCurrent = func() error { f.publish(3); return nil }
 	f.wantFirst(2)
 }
 
@@ -142,11 +142,11 @@ func TestNoMetadataRequestWithoutWork(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-age", "1h")
 	f.publish(3)
-	f.requests = 0
+	f.currentCalls = 0
 	f.check()
-	f.follows, f.nowMs = true, 1e9
+	f.isFollower, f.nowMs = true, 1e9
 	f.check()
-	if f.requests != 0 {
-		t.Errorf("%d requests to the metadata leader", f.requests)
+	if f.currentCalls != 0 {
+		t.Errorf("%d requests to the metadata leader", f.currentCalls)
 	}
 }

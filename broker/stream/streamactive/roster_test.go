@@ -46,7 +46,7 @@ func TestNewLeaderKeepsTheActiveConsumer(t *testing.T) {
 	}
 }
 
-func TestStoppingConsumerHoldsBackItsSuccessor(t *testing.T) {
+func TestStoppingConsumerDelaysSuccessor(t *testing.T) {
 	r := newRoster(2, time.Now())
 	submit(r, "c", 0)
 	submit(r, "b", 0, consumer(2, stopping))
@@ -59,7 +59,7 @@ func TestStoppingConsumerHoldsBackItsSuccessor(t *testing.T) {
 }
 
 // Another leader may have chosen a successor since the lease ended.
-func TestLateRenewalStartsNoTurn(t *testing.T) {
+func TestLateRenewalDoesNotActivateConsumer(t *testing.T) {
 	m := &member{Consumer: *consumer(1, waiting), reported: active, turns: make(chan context.Context, 1), client: NewClient(nil, nil)}
 	defer m.client.Close()
 	m.applyLocked(verdict{rank: 1, granted: true}, time.Now().Add(time.Hour))

@@ -69,7 +69,7 @@ func saturate() {
 	busy.Wait()
 }
 
-func TestContentionNeedsEntriesAndWaits(t *testing.T) {
+func TestContentionRequiresAppliedEntries(t *testing.T) {
 	var applied atomic.Uint64
 	contended := Contention(applied.Load)
 	contended()

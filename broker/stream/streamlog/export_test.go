@@ -32,7 +32,7 @@ func (r *replica) importAll(x *Export) {
 
 func TestExportSurvivesRetentionAndClose(t *testing.T) {
 	from, to := open(t, vfs.NewMem()), open(t, vfs.NewMem())
-	from.segmentBytes(1)
+	from.setSegmentBytes(1)
 	from.publish(8)
 	from.command(stream.Trim(3))
 	x := from.Export()
@@ -52,10 +52,10 @@ func TestExportSurvivesRetentionAndClose(t *testing.T) {
 
 // A publisher has its confirm before the Write.
 func TestExportAwaitsWriteOrDeletion(t *testing.T) {
-	for streams, deleted := range [][]mq.QueueID{{testStream}, nil} {
+	for wantStreams, deleted := range [][]mq.QueueID{{testStream}, nil} {
 		synctest.Test(t, func(t *testing.T) {
 			r := open(t, vfs.NewMem())
-			r.applyOnly(0, r.message(0))
+			r.applyWithoutWrite(0, r.message(0))
 			x, done := r.Export(), make(chan error, 1)
 			defer x.Release()
 			go func() { done <- x.Await(t.Context()) }()
@@ -65,8 +65,8 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 			}
 			r.Apply(stream.LogEntry{Term: 1, Index: 2}, &queue.Effects{Deleted: deleted})
 			r.Write()
-			if err := <-done; err != nil || len(x.Streams) != streams {
-				t.Errorf("%d streams, want %d; %v", len(x.Streams), streams, err)
+			if err := <-done; err != nil || len(x.Streams) != wantStreams {
+				t.Errorf("%d streams, want %d; %v", len(x.Streams), wantStreams, err)
 			}
 		})
 	}
@@ -75,7 +75,7 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 // A backup can take hours, in which a stream with a size limit must not fill the disk.
 func TestExportDoesNotPinLaterSegments(t *testing.T) {
 	r := open(t, vfs.NewMem())
-	r.segmentBytes(1)
+	r.setSegmentBytes(1)
 	r.publish(2)
 	x := r.Export()
 	defer x.Release()

@@ -20,7 +20,7 @@ func (r *replica) run(store *snapshot.Store) {
 	for r.index < entries {
 		switch r.index {
 		case 0:
-			r.segmentBytes(300)
+			r.setSegmentBytes(300)
 		case 11, 17:
 			r.command(stream.Trim(r.index - 8))
 		default:
@@ -52,7 +52,7 @@ func (r *replica) snapshot(store *snapshot.Store) {
 }
 
 // start restores the newest snapshot, or with older the oldest, as a node does when the newest is damaged.
-func start(t *testing.T, fs *vfs.Mem, older bool) (*replica, *snapshot.Store) {
+func start(t *testing.T, fs *vfs.Mem, useOldest bool) (*replica, *snapshot.Store) {
 	r := open(t, fs)
 	store, err := snapshot.Open(fs, "/group/snapshots", 2, slog.New(slog.DiscardHandler))
 	r.must(err)
@@ -61,7 +61,7 @@ func start(t *testing.T, fs *vfs.Mem, older bool) (*replica, *snapshot.Store) {
 	if len(all) == 0 {
 		return r, store
 	}
-	if older {
+	if useOldest {
 		all = all[len(all)-1:]
 	}
 	in, err := store.LocalOpen(all[0].ID)
@@ -83,15 +83,15 @@ func TestPowerCutLosesNoData(t *testing.T) {
 	if err := fs.MkdirAll("/group"); err != nil || fs.SyncDir("/") != nil {
 		t.Fatal(err)
 	}
-	var cuts []*vfs.Mem
+	var crashStates []*vfs.Mem
 	fs.Inject(func(vfs.Op, string) error {
-		cuts = append(cuts, fs.CrashTorn(random))
+		crashStates = append(crashStates, fs.CrashTorn(random))
 		return nil
 	})
 	original, store := start(t, fs, false)
 	original.run(store)
 	fs.Inject(nil)
-	for i, cut := range cuts {
+	for i, cut := range crashStates {
 		r, store := start(t, cut, i%3 == 0)
 		if err := r.checkAll(); err != nil {
 			t.Fatalf("cut %d, at the snapshot of entry %d: %v", i, r.index, err)
@@ -101,5 +101,5 @@ func TestPowerCutLosesNoData(t *testing.T) {
 			t.Fatalf("cut %d, after the replay: %v", i, err)
 		}
 	}
-	t.Logf("%d power cuts", len(cuts))
+	t.Logf("%d power cuts", len(crashStates))
 }

@@ -42,17 +42,17 @@ func open(t *testing.T, fs *vfs.Mem) *replica {
 	return x
 }
 
-func (r *replica) applyOnly(flags uint8, c mq.Content) {
+func (r *replica) applyWithoutWrite(flags uint8, c mq.Content) {
 	r.index++
 	r.Apply(stream.LogEntry{Term: 1, Index: r.index, NowMs: 10 * int64(r.index)}, &queue.Effects{Streamed: []queue.Enqueued{{Queue: testStream, Flags: flags, Content: c}}})
 }
 
 func (r *replica) command(c mq.Content) {
-	r.applyOnly(queue.StreamCommand, c)
+	r.applyWithoutWrite(queue.StreamCommand, c)
 	r.Write()
 }
 
-func (r *replica) segmentBytes(n int64) {
+func (r *replica) setSegmentBytes(n int64) {
 	r.command(stream.Configure(stream.Config{SegmentBytes: n, FilterBytes: 16}))
 }
 
@@ -62,7 +62,7 @@ func (r *replica) message(offset uint64) mq.Content {
 
 func (r *replica) publish(n int) {
 	for range n {
-		r.applyOnly(0, r.message(r.Stats(testStream).Next))
+		r.applyWithoutWrite(0, r.message(r.Stats(testStream).Next))
 		r.Write()
 	}
 }
@@ -99,7 +99,7 @@ func (r *replica) checkAll() error {
 func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.padding = 100 << 10
-	r.segmentBytes(2500 << 10) // three marks
+	r.setSegmentBytes(2500 << 10) // three marks
 	r.publish(60)
 	for offset := range uint64(60) {
 		timeMs := 10 * int64(offset+2)
@@ -116,7 +116,7 @@ func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
 
 func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
 	r := open(t, vfs.NewMem())
-	r.segmentBytes(1)
+	r.setSegmentBytes(1)
 	r.publish(5)
 	at, _, _ := r.Seek(t.Context(), testStream, Target{})
 	r.command(stream.Trim(3))
@@ -131,9 +131,9 @@ func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
 func TestSeekWaitsForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := open(t, vfs.NewMem())
-		r.segmentBytes(1)
+		r.setSegmentBytes(1)
 		r.publish(1)
-		r.applyOnly(0, r.message(1)) // seals the first segment, whose footer is not written yet
+		r.applyWithoutWrite(0, r.message(1)) // seals the first segment, whose footer is not written yet
 		var found atomic.Int32
 		for offset := range uint64(2) {
 			go func() {

@@ -101,7 +101,7 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 // Allocations and comparisons are measured instead of time, which depends on the machine.
 func TestChangeCostIndependentOfSize(t *testing.T) {
 	const bindings, runs = 10_000, 20
-	one := func(kind string, i int) Binding[int] {
+	nthBinding := func(kind string, i int) Binding[int] {
 		b := Binding[int]{Key: fmt.Sprintf("device.%d.state", i), Dest: i, To: fmt.Sprint("queue ", i)}
 		switch kind {
 		case "headers":
@@ -111,7 +111,7 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 		}
 		return b
 	}
-	for _, same := range []bool{false, true} {
+	for _, sharedKey := range []bool{false, true} {
 		for _, kind := range kinds {
 			compared := 0
 			m, err := New(kind, nil, func(a, b int) int { compared++; return cmp.Compare(a, b) })
@@ -120,9 +120,9 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 			}
 			var all []Binding[int]
 			for i := range bindings + 1 {
-				all = append(all, one(kind, i))
-				if same {
-					all[i].Key = one(kind, 1).Key // many queues with one key
+				all = append(all, nthBinding(kind, i))
+				if sharedKey {
+					all[i].Key = nthBinding(kind, 1).Key // many queues with one key
 				}
 			}
 			m = m.Change(changes(true, all[:bindings]...))
@@ -135,7 +135,7 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 			}
 			runtime.ReadMemStats(&after)
 			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || compared/(4*runs) > 200 {
-				t.Errorf("%s, one key %v: a change takes %d bytes and %d comparisons", kind, same, bytes, compared/(4*runs))
+				t.Errorf("%s, one key %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, compared/(4*runs))
 			}
 		}
 	}

@@ -59,22 +59,22 @@ func TestConsistentHashMinimalDisruption(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 20), 2, 12).Draw(r, "weights")
 		all := weighted(weights...)
-		gone := rapid.IntRange(0, len(all)-1).Draw(r, "gone")
-		fewer := slices.Delete(slices.Clone(all), gone, gone+1)
+		removed := rapid.IntRange(0, len(all)-1).Draw(r, "gone")
+		fewer := slices.Delete(slices.Clone(all), removed, removed+1)
 		with, without := routeKeys(t, "x-consistent-hash", all), routeKeys(t, "x-consistent-hash", fewer)
 		moved, total := 0, 0
 		for key, d := range with {
 			switch {
-			case d == gone:
+			case d == removed:
 				moved++
 			case without[key] != d:
-				r.Fatalf("%q moved from %d to %d, and %d was gone", key, d, without[key], gone)
+				r.Fatalf("%q moved from %d to %d, and %d was gone", key, d, without[key], removed)
 			}
 		}
 		for _, w := range weights {
 			total += w
 		}
-		share := float64(weights[gone]) / float64(total)
+		share := float64(weights[removed]) / float64(total)
 		if got := float64(moved) / numKeys; math.Abs(got-share) > 0.15*share+0.01 {
 			r.Fatalf("%v of the keys moved, the share is %v", got, share)
 		}

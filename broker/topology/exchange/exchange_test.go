@@ -108,8 +108,8 @@ func TestUnknownTypeDoesNotCompile(t *testing.T) {
 // results.
 func TestTopicMatchesWords(t *testing.T) {
 	tests := []struct {
-		pattern string
-		yes, no []string
+		pattern               string
+		matching, nonMatching []string
 	}{
 		{"*.stock.#", []string{"usd.stock", "eur.stock.db"}, []string{"stock.nasdaq", "stock"}},
 		{"*.orange.*", []string{"quick.orange.rabbit", "lazy.orange.elephant"}, []string{"quick.orange.new.rabbit", "orange", "lazy.brown.fox"}},
@@ -135,12 +135,12 @@ func TestTopicMatchesWords(t *testing.T) {
 		{"a.*b", []string{"a.*b"}, []string{"a.xb"}},
 	}
 	for _, test := range tests {
-		for _, key := range test.yes {
+		for _, key := range test.matching {
 			if got := match(t, "topic", keys(test.pattern), key, nil); len(got) != 1 {
 				t.Errorf("%q does not match %q", test.pattern, key)
 			}
 		}
-		for _, key := range test.no {
+		for _, key := range test.nonMatching {
 			if got := match(t, "topic", keys(test.pattern), key, nil); len(got) != 0 {
 				t.Errorf("%q matches %q", test.pattern, key)
 			}
@@ -148,17 +148,17 @@ func TestTopicMatchesWords(t *testing.T) {
 	}
 }
 
-// naive is the reference implementation of RabbitMQ's topic matching.
-func naive(pattern, words []string) bool {
+// naiveMatch is the reference implementation of RabbitMQ's topic matching.
+func naiveMatch(pattern, words []string) bool {
 	switch {
 	case len(pattern) == 0:
 		return len(words) == 0
 	case pattern[0] == "#":
-		return naive(pattern[1:], words) || len(words) > 0 && naive(pattern, words[1:])
+		return naiveMatch(pattern[1:], words) || len(words) > 0 && naiveMatch(pattern, words[1:])
 	case len(words) == 0:
 		return false
 	}
-	return (pattern[0] == "*" || pattern[0] == words[0]) && naive(pattern[1:], words[1:])
+	return (pattern[0] == "*" || pattern[0] == words[0]) && naiveMatch(pattern[1:], words[1:])
 }
 
 func split(key string) []string {
@@ -188,7 +188,7 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 		key := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", ""}), from, to).Draw(t, "key"), ".")
 		want := []int{}
 		for i := range bindings {
-			if naive(split(bindings[i].Key), split(key)) {
+			if naiveMatch(split(bindings[i].Key), split(key)) {
 				want = append(want, i)
 			}
 		}
@@ -204,7 +204,7 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 }
 
 // A backtracking matcher would take exponential time.
-func TestTopicWithManyHashesIsQuick(t *testing.T) {
+func TestTopicMatchDoesNotBacktrack(t *testing.T) {
 	pattern := strings.Repeat("#.a.*.", 30) + "b"
 	key := strings.TrimSuffix(strings.Repeat("a.", 127), ".")
 	if got := match(t, "topic", keys(pattern), key, nil); len(got) != 0 {
@@ -286,7 +286,7 @@ func fillerHeaders() (t mq.Table) {
 	return t
 }
 
-func TestHeadersOfAMessageWithoutTable(t *testing.T) {
+func TestHeadersMatchMessageWithoutHeaders(t *testing.T) {
 	got := match(t, "headers", []Binding[int]{{Args: nil, Dest: 3}, {Args: table("a", "1"), Dest: 4}}, "", nil)
 	if !slices.Equal(got, []int{3}) {
 		t.Errorf("got %v", got)
@@ -362,7 +362,7 @@ func FuzzTopic(f *testing.F) {
 		}
 		got := false
 		compile(t, "topic", nil, keys(pattern)).Match(&message{keys: []string{key}}, func(int) { got = true })
-		if want := naive(split(pattern), split(key)); got != want {
+		if want := naiveMatch(split(pattern), split(key)); got != want {
 			t.Errorf("%q against %q: got %v, want %v", pattern, key, got, want)
 		}
 	})

@@ -26,8 +26,8 @@ func overlapping() map[string]struct {
 		all[name] = f
 	}
 	long := "x.y" + strings.Repeat(".a", 120) // contains x and y, but never in a matching position
-	// anyOrA is one of the 2^n patterns of n words that are '*' or 'a'.
-	anyOrA := func(i, n int) string {
+	// starOrA is one of the 2^n patterns of n words that are '*' or 'a'.
+	starOrA := func(i, n int) string {
 		words := make([]string, n)
 		for w := range words {
 			words[w] = []string{"a", "*"}[i>>w&1]
@@ -37,11 +37,11 @@ func overlapping() map[string]struct {
 	add("stars around hashes", long, func(i int) string {
 		return strings.Repeat("*.", i/2%100) + "#." + strings.Repeat("*.", 1+i/200) + "#." + []string{"x", "y"}[i%2]
 	})
-	add("each word or any", long, func(i int) string { return anyOrA(i, 14) + ".#.x" })
-	add("each word or any, anywhere", long, func(i int) string { return "#." + anyOrA(i, 14) + ".x" })
-	add("each word or any, at the end", long, func(i int) string { return "#." + anyOrA(i, 14) })
-	add("each word or any, and one too many", "b"+strings.Repeat(".a", 120)+".x", func(i int) string { return "#." + anyOrA(i, 14) + ".x.*" })
-	add("each word or any, and one too many for a short key", strings.Repeat("a.", 60)+"x", func(i int) string { return "#." + anyOrA(i, 14) + ".x.*" })
+	add("each word or any", long, func(i int) string { return starOrA(i, 14) + ".#.x" })
+	add("each word or any, anywhere", long, func(i int) string { return "#." + starOrA(i, 14) + ".x" })
+	add("each word or any, at the end", long, func(i int) string { return "#." + starOrA(i, 14) })
+	add("each word or any, and one too many", "b"+strings.Repeat(".a", 120)+".x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
+	add("each word or any, and one too many for a short key", strings.Repeat("a.", 60)+"x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
 	numbers := make([]string, 90)
 	for i := range numbers {
 		numbers[i] = fmt.Sprint(i)

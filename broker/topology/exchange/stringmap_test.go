@@ -14,21 +14,21 @@ func TestStringMapCollisions(t *testing.T) {
 	for _, key := range []string{"a", "b", "c"} {
 		x.buckets.Put(e, maphash.String(x.seed, key), all)
 	}
-	has := func(key string, want int) {
+	checkGet := func(key string, want int) {
 		t.Helper()
 		if got, ok := x.get([]byte(key)); got != want || ok != (want != 0) {
 			t.Errorf("%s: got %d, want %d", key, got, want)
 		}
 	}
-	has("a", 1)
-	has("b", 2)
-	has("c", 3)
+	checkGet("a", 1)
+	checkGet("b", 2)
+	checkGet("c", 3)
 	x.put(e, "b", 4)
-	has("b", 4)
+	checkGet("b", 4)
 	x.delete(e, "c")
-	has("c", 0)
+	checkGet("c", 0)
 	x.delete(e, "b")
-	has("b", 0)
+	checkGet("b", 0)
 	if left, _ := x.buckets.Get(maphash.String(x.seed, "b")); left == nil || left.key != "a" || left.next == nil || left.next.key != "c" {
 		t.Errorf("colliding entries were lost: %v", left)
 	}
