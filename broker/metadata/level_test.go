@@ -10,7 +10,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// Both entries arrive in one batch: the level is not in the View yet.
+// An entry that raises the level and an entry that this build cannot decode arrive in one batch. The node
+// must report the unsupported level, although the published View does not have it yet.
 func TestUnsupportedLevelIsFatal(t *testing.T) {
 	var fatalMsg string
 	defer func() {

@@ -83,7 +83,7 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	return m, log, lane
 }
 
-// submitProposals submits count requests with each operations apiece.
+// submitProposals submits count requests, each with opsPerRequest operations.
 func (m *Replica) submitProposals(lane peer.Lane, count, opsPerRequest int) {
 	for i := range count {
 		var ops []meta.Op
@@ -111,7 +111,7 @@ func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 7, 1)
 		if n := len(log.waiting); n != maxEntriesInFlight {
-			t.Fatalf("%d entries are in flight", n)
+			t.Fatalf("%d entries are in flight, want maxEntriesInFlight", n)
 		}
 		for index, want := range []int{1, 7} {
 			if got := m.commit(t, log, uint64(index+1)); got != want {
@@ -189,7 +189,7 @@ func TestBatchSplitAtSizeLimit(t *testing.T) {
 		for done := 0; done < count; {
 			e := <-log.waiting
 			if len(e.entry) > 2<<20 {
-				t.Errorf("an entry has %d bytes", len(e.entry))
+				t.Errorf("entry has %d bytes, want at most 2 MiB", len(e.entry))
 			}
 			log.waiting <- e
 			index++

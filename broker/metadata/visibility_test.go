@@ -15,7 +15,8 @@ type pairLane struct{ recordingLane }
 
 func (*pairLane) Peers() []mq.NodeID { return []mq.NodeID{"b"} }
 
-// A reconnected node has a large backlog, and reports its progress repeatedly.
+// A reconnected node with a large backlog reports its progress repeatedly. Changes must not wait for it again
+// until it has caught up.
 func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisibility(&pairLane{}, meta.New().View(), slog.New(slog.DiscardHandler))
@@ -28,12 +29,12 @@ func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 			return time.Since(start)
 		}
 		if took := wait(100); took != VisibleWait {
-			t.Fatalf("the first change took %v", took)
+			t.Fatalf("the first change took %v, want VisibleWait", took)
 		}
 		for index := range uint64(10) {
 			v.recordApplied("b", 50+index, 1)
 			if took := wait(101 + index); took > 0 {
-				t.Fatalf("change %d took %v", 101+index, took)
+				t.Fatalf("change %d took %v, want no wait for the lagging node", 101+index, took)
 			}
 		}
 		v.recordApplied("b", 100, 1) // reaches the index at which it was excluded

@@ -33,12 +33,12 @@ func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 	g.b.Lead("node", 2)
 	for len(g.frames) > 0 {
 		if n := len(g.frames[0]); n > 2*batchBytes+bodyBytes {
-			t.Fatalf("a frame has %d bytes", n)
+			t.Fatalf("frame of %d bytes exceeds the size limit", n)
 		}
 		g.applyNext(false, false)
 	}
 	if !slices.Equal(g.enqueued, want) || g.acks.count() != messages {
-		t.Errorf("%d of %d messages entered, or out of order; %d results", len(g.enqueued), messages, g.acks.count())
+		t.Errorf("enqueued %d of %d messages with %d results; want all, in order", len(g.enqueued), messages, g.acks.count())
 	}
 	g.checkDrained()
 }
@@ -66,7 +66,7 @@ func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 		defer b.End(mq.Gone)
 		fill(t, b, Waiter{})
 		if b.PendingBytes() > limit/10 {
-			t.Errorf("the outbox took %d bytes", b.PendingBytes())
+			t.Errorf("outbox accepted %d bytes, want at most a tenth of the limit", b.PendingBytes())
 		}
 	})
 }
@@ -81,17 +81,17 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 			b.memory.Account, all = account, append(all, b)
 			fill(t, b, Waiter{})
 			if b.PendingBytes() < guaranteedBytes {
-				t.Errorf("group %d took only %d bytes beside stalled groups", g+1, b.PendingBytes())
+				t.Errorf("group %d accepted %d bytes while other groups were stalled, want at least guaranteedBytes", g+1, b.PendingBytes())
 			}
 		}
 		if used := account.Used(); used < limit || used > limit+groups*(guaranteedBytes+8<<10) {
-			t.Errorf("%d bytes are reserved", used)
+			t.Errorf("%d bytes are reserved, want the limit plus at most each group's guaranteed bytes", used)
 		}
 		for _, b := range all {
 			b.End(mq.Gone)
 		}
 		if used := account.Used(); used != 0 {
-			t.Errorf("%d bytes stay reserved", used)
+			t.Errorf("%d bytes are reserved after End, want 0", used)
 		}
 	})
 }
@@ -140,7 +140,7 @@ func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if n := b.finishUnconfirmed(ctx); n != 1 || acks.count() != 1 || acks.outcome(1) != mq.Rejected {
-			t.Errorf("%d abandoned, %d outcomes", n, acks.count())
+			t.Errorf("%d abandoned, %d outcomes; want only the unconfirmed message rejected", n, acks.count())
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestAwaitIgnoresLaterMessages(t *testing.T) {
 				}
 				synctest.Wait()
 				if len(done) == 0 {
-					t.Error("the wait lasts as long as further messages arrive")
+					t.Error("the call is still waiting for messages that were added after it began")
 				}
 			})
 		})

@@ -47,6 +47,7 @@ func newContent(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 
+// formatOutcomes returns one character per outcome: + for Confirmed, - for Refused and ! for Rejected.
 func formatOutcomes(os []mq.Outcome) string {
 	var b strings.Builder
 	for _, o := range os {

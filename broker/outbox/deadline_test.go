@@ -41,22 +41,22 @@ func TestCheckpointsBoundedDuringOutage(t *testing.T) {
 		g.b.Flush()
 		g.b.checkDeadlines(t0.Add(time.Duration(i) * peer.DeadlineCheckInterval))
 		if n := len(g.b.checkpoints); n > int(peer.ResponseTimeout/peer.DeadlineCheckInterval)+1 {
-			t.Fatalf("%d checkpoints", n)
+			t.Fatalf("%d checkpoints, more than one timeout needs", n)
 		}
 	}
 	if n := g.acks.count(); n < 90 {
-		t.Errorf("%d of 100 timed out", n)
+		t.Errorf("%d of 100 messages timed out, want at least 90", n)
 	}
 	g.b.End(mq.Rejected)
 	if n := g.acks.count(); n != 100 {
-		t.Errorf("%d of 100 have an outcome", n)
+		t.Errorf("%d of 100 messages have an outcome after End, want all", n)
 	}
 	if err := g.b.Enqueue(t.Context(), g.message(1), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
-		t.Errorf("got %v", err)
+		t.Errorf("Enqueue after End = %v, want ErrGroupGone", err)
 	}
 }
 
-// Otherwise a leader that keeps reporting the same gap would block publishers forever.
+// If a repeated gap counted as progress, a leader that keeps reporting it would block publishers forever.
 func TestRepeatedGapDoesNotResetDeadline(t *testing.T) {
 	g, t0 := newFakeGroup(t), time.Now()
 	g.put(1)
@@ -80,7 +80,7 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 	for i := range 2 + peer.ResponseTimeout/peer.DeadlineCheckInterval {
 		g.b.checkDeadlines(t0.Add(i * peer.DeadlineCheckInterval))
 		g.b.Settle(1, mq.Seq(i+1), mq.Seq(i+1), Waiter{})
-		g.b.SendAll() // settlements are sent without it
+		g.b.SendAll() // sends the settlement without the late message
 	}
 	if got := g.acks.outcome(late); got != mq.Rejected {
 		t.Errorf("last outcome = %v, want Rejected (%d outcomes)", got, g.acks.count())
@@ -103,7 +103,7 @@ func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
 			}
 		}
 		if took := time.Since(begin); took > peer.ResponseTimeout+2*peer.DeadlineCheckInterval {
-			t.Errorf("it took %v", took)
+			t.Errorf("Enqueue calls took %v to fail, want about one timeout in total", took)
 		}
 		ctx, stop := context.WithTimeout(t.Context(), time.Hour)
 		defer stop()

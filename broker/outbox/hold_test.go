@@ -33,7 +33,7 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 		kept := 0
 		b.EachHeldSettlement(func(q mq.QueueID, s *Settled) { kept += int(s.Last-s.First) + 1 })
 		if kept != 3 || b.PendingBytes() != before {
-			t.Errorf("%d settled messages are kept, %d bytes were sent", kept, b.PendingBytes()-before)
+			t.Errorf("%d settlements were buffered and %d bytes sent, want 3 and 0", kept, b.PendingBytes()-before)
 		}
 		b.Release(7, 2) // a different attempt
 		synctest.Wait()

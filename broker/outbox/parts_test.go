@@ -114,7 +114,7 @@ func (g *fakeGroup) checkDrained() {
 	defer g.b.mu.Unlock()
 	b := g.b
 	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 || b.large.unsentBytes != 0 || b.large.inFlight != 0 || len(b.large.waiting) != 0 {
-		g.t.Errorf("left: %d bytes, %d busy, %d batches; parts queue: %d messages, %d bytes, %d parts",
+		g.t.Errorf("outbox not drained: %d bytes, %d message batches, %d batches in the window; parts queue: %d messages, %d bytes, %d parts",
 			b.pendingBytes, b.messageBatches, len(b.window), len(b.large.waiting), b.large.unsentBytes, b.large.inFlight)
 	}
 }
@@ -135,7 +135,7 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g := newFakeGroup(t)
 	big := g.put(20 * PartBytes)
 	if n := len(g.frames); n != maxPartsInFlight {
-		t.Fatalf("%d parts are in flight", n)
+		t.Fatalf("%d parts are in flight, want maxPartsInFlight", n)
 	}
 	small := g.put(1)
 	g.b.Flush()
@@ -148,11 +148,11 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed})
 	for len(g.frames) > 0 {
 		if n := g.b.large.inFlight; n > maxPartsInFlight {
-			t.Fatalf("%d parts are in flight", n)
+			t.Fatalf("%d parts are in flight, want at most maxPartsInFlight", n)
 		}
 		for _, f := range g.frames {
 			if len(f) > PartBytes+200 {
-				t.Fatalf("a frame of %d bytes", len(f))
+				t.Fatalf("frame has %d bytes, want about one part at most", len(f))
 			}
 		}
 		g.applyNext(false, false)
@@ -267,7 +267,7 @@ func TestCanceledLargeMessageIsDropped(t *testing.T) {
 		next := g.publish(t.Context(), 5*PartBytes)
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
-			t.Fatalf("got %v", err)
+			t.Fatalf("Enqueue = %v, want context.Canceled", err)
 		}
 		g.applyAll()
 		if err := <-next; err != nil {
@@ -293,7 +293,7 @@ func TestEndNotifiesQueuedLargeMessages(t *testing.T) {
 	}
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Gone, 1: mq.Gone, 2: mq.Gone})
 	if err := g.b.Enqueue(t.Context(), g.message(2*PartBytes), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
-		t.Errorf("got %v", err)
+		t.Errorf("Enqueue after End = %v, want ErrGroupGone", err)
 	}
 }
 
@@ -324,7 +324,7 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	g.applyAll()
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected, 1: mq.Confirmed})
 	if deadLetterAcks.count() != 1 || len(g.enqueued) != 2 {
-		t.Errorf("%d dead letter outcomes, %d messages", deadLetterAcks.count(), len(g.enqueued))
+		t.Errorf("%d dead letter outcomes and %d enqueued messages, want 1 and 2", deadLetterAcks.count(), len(g.enqueued))
 	}
 	g.checkDrained()
 	g.b.checkDeadlines(t0.Add(time.Hour))

@@ -28,7 +28,7 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	lane.Sent = 0
 	b.Result(2, queue.Applied, []queue.Span{{First: 1, Last: 1}})
 	if acks.count() != 0 || lane.Sent != 1 {
-		t.Fatalf("%d confirms, and the first batch was resent %d times", acks.count(), lane.Sent)
+		t.Fatalf("%d confirms, and the first batch was resent %d times; want 0 and 1", acks.count(), lane.Sent)
 	}
 	b.Result(3, queue.Duplicate, nil)
 	b.Result(2, queue.Duplicate, nil)
@@ -39,7 +39,7 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 		got = append(got, acks.outcome(tag))
 	}
 	if formatOutcomes(got) != "-++-++" || lane.Sent != 1 {
-		t.Fatalf("got %s; sent %d", formatOutcomes(got), lane.Sent)
+		t.Fatalf("outcomes = %s with %d frames sent, want -++-++ with 1", formatOutcomes(got), lane.Sent)
 	}
 }
 
@@ -66,12 +66,12 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 		}
 	}
 	if withMessages != maxBatchesInFlight || len(b.window) != n || len(b.settles) > 0 {
-		t.Fatalf("%d batches with messages of %d", withMessages, len(b.window))
+		t.Fatalf("%d of %d batches in flight have messages, want maxBatchesInFlight", withMessages, len(b.window))
 	}
 	waited := make(chan error, 1)
 	go func() { waited <- b.AwaitResults(t.Context()) }()
 	for seq := uint64(1); seq <= n+1; seq++ {
-		testwait.For(t, "the batch", func() bool {
+		testwait.For(t, "the batch to be sent", func() bool {
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			return b.next > seq
@@ -79,14 +79,14 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 		b.Result(seq, queue.Applied, nil)
 	}
 	if err := <-waited; err != nil || acks.count() != 2*n {
-		t.Fatalf("%v, %d outcomes of %d", err, acks.count(), 2*n)
+		t.Fatalf("AwaitResults = %v with %d outcomes, want nil with %d", err, acks.count(), 2*n)
 	}
 	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 {
 		t.Fatalf("%d bytes pending, %d message batches, %d in the window", b.pendingBytes, b.messageBatches, len(b.window))
 	}
 }
 
-// Although buffers are reused, each message gets exactly one outcome, and it is its own.
+// Although buffers are reused, each message gets exactly one outcome, and never that of another message.
 func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))

@@ -18,27 +18,27 @@ func TestAwaitPublishes(t *testing.T) {
 	check := func(what string, wantBlock bool, wantSent int) {
 		t.Helper()
 		if err := b.AwaitPublishes(ended); (err != nil) != wantBlock || lane.Sent != wantSent {
-			t.Fatalf("%s: %v, %d batches sent", what, err, lane.Sent)
+			t.Fatalf("%s: AwaitPublishes = %v with %d batches sent", what, err, lane.Sent)
 		}
 	}
 	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
-	check("nothing", false, 0)
+	check("empty outbox", false, 0)
 	b.Settle(1, 1, 1, Waiter{})
-	check("a settlement", false, 1)
+	check("only a settlement is pending", false, 1)
 	if err := b.Enqueue(t.Context(), &to, Waiter{}); err != nil {
 		t.Fatal(err)
 	}
-	check("a message", true, 2)
+	check("a message is pending", true, 2)
 	b.Result(1, queue.Applied, nil)
-	check("a message, settlement committed", true, 2)
+	check("the settlement is committed but the message is pending", true, 2)
 	b.Result(2, queue.Applied, nil)
-	check("all committed", false, 2)
+	check("all batches are committed", false, 2)
 	for i := range maxBatchesInFlight {
 		b.Settle(1, mq.Seq(i), mq.Seq(i), Waiter{})
-		check("settlements", false, 3+i)
+		check("settlements within the in-flight limit", false, 3+i)
 	}
 	b.Settle(1, 1, 1, Waiter{})
-	check("more than may be in flight", true, 2+maxBatchesInFlight)
+	check("a settlement exceeds the in-flight limit", true, 2+maxBatchesInFlight)
 	b.Result(3, queue.Applied, nil) // sends the last settlement
 	check("below the limit again", false, 3+maxBatchesInFlight)
 }

@@ -38,7 +38,7 @@ func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 	} {
 		got, err := l.piece(x.by, x.number, x.from, x.bytes)
 		if (err == nil) != x.ok {
-			t.Errorf("%s: %v", x.name, err)
+			t.Errorf("%s: error = %v, want success = %v", x.name, err, x.ok)
 		} else if x.ok && !bytes.Equal(got, c.Body()[x.from:x.from+x.bytes]) {
 			t.Errorf("%s: wrong piece content", x.name)
 		}
@@ -63,7 +63,7 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 		number := l.Lend("node2", largeContent())
 		x.end(l, number)
 		if _, err := l.piece("node2", number, 0, 1); (err == nil) != x.wantOpen {
-			t.Errorf("%s: %v", x.name, err)
+			t.Errorf("%s: error = %v, want loan open = %v", x.name, err, x.wantOpen)
 		}
 		if left := len(l.loans) == 1; left != x.wantOpen {
 			t.Errorf("%s: loan open = %v", x.name, left)
@@ -90,7 +90,7 @@ func TestBodyRoundTrip(t *testing.T) {
 	}
 	for n := range f {
 		if m := ReadBody("node1", new(fields.Read(f[:n:n]))); m != nil {
-			t.Errorf("got %+v of %d bytes", m, n)
+			t.Errorf("ReadBody = %+v for a frame truncated to %d bytes, want nil", m, n)
 		}
 	}
 	for name, f := range map[string][]byte{

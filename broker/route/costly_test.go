@@ -30,7 +30,7 @@ func TestCostlyMatchIsCached(t *testing.T) {
 			var got []string
 			r.matchKeys(&walk{keys: [][]byte{[]byte("a"), []byte("bcd")}}, func(b *meta.Binding) { got = append(got, b.Key) })
 			if !slices.Equal(got, []string{"a", "bcd"}) {
-				t.Fatalf("got %v", got)
+				t.Fatalf("matched keys = %v, want [a bcd]", got)
 			}
 		}
 		if slow.calls["a"] != want || slow.calls["bcd"] != want {
@@ -45,6 +45,6 @@ func TestCostlyMatchCacheIsBounded(t *testing.T) {
 		l.store([]byte(fmt.Sprint(i)), make([]*meta.Binding, maxCostlyCacheSize/10))
 	}
 	if n := len(l.entries); n > 10 || !l.lookup([]byte("99"), func(*meta.Binding) {}) {
-		t.Errorf("%d keys are cached", n)
+		t.Errorf("%d keys are cached, want at most 10 including the latest", n)
 	}
 }

@@ -213,7 +213,8 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 	}
 }
 
-// The exchange changes concurrently, and other publishers use newer bindings.
+// Each publisher must route by the bindings of its own View, while the exchange changes concurrently and
+// other publishers use newer Views.
 func TestRouteUsesCallersView(t *testing.T) {
 	r := newFixture(t)
 	r.bindMany("fanout", 100)
@@ -263,7 +264,7 @@ func TestExchangeCycleVisitedOnce(t *testing.T) {
 	}
 	r.apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "g", Destination: "q"}})
 	if got := r.route(r.state.View(), nil); len(got) != 1 || len(got[0].Queues) != 1 {
-		t.Errorf("got %+v", got)
+		t.Errorf("targets = %+v, want one queue", got)
 	}
 }
 

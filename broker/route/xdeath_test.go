@@ -83,7 +83,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "second queue comes first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: byBroker,
+			name: "death in a second queue is listed first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: byBroker,
 			content: content("dlx", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
@@ -92,7 +92,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "the same death again counts and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: byBroker,
+			name: "repeated death increments its count and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: byBroker,
 			content: content("back", "k2", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death",
 				[]any{deathEntry(1, "expired", "r", "dlx", "k"), deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key: "k2", keys: []string{"k2"},
@@ -102,7 +102,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "another reason in the same queue is another death", queue: deadLetterQueue("q"), why: address.TimedOut, flags: byBroker,
+			name: "different reason in the same queue adds an entry", queue: deadLetterQueue("q"), why: address.TimedOut, flags: byBroker,
 			content: content("x", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
@@ -127,7 +127,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 				t.Fatal("malformed content")
 			}
 			if b, x, k := string(got.content.Body()), string(got.content.Exchange()), string(got.content.RoutingKey()); b != "body" || x != "dlx" || k != c.key {
-				t.Errorf("%q to %q by %q, want it by %q", b, x, k, c.key)
+				t.Errorf("body %q, exchange %q, key %q; want body, dlx and %q", b, x, k, c.key)
 			}
 			var keys []string
 			for _, k := range got.keys {
@@ -156,18 +156,18 @@ func TestIsCycle(t *testing.T) {
 		deaths []any
 		want   bool
 	}{
-		{"a queue that it did not die in", []any{deathEntry(1, "expired", "r", "x")}, false},
-		{"expired there last", []any{deathEntry(1, "expired", "q", "x")}, true},
-		{"too many there last", []any{deathEntry(1, "maxlen", "q", "x")}, true},
-		{"rejected there last", []any{deathEntry(1, "rejected", "q", "x")}, false},
-		{"expired there, then elsewhere", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "expired", "q", "x")}, true},
-		{"expired there, then rejected elsewhere", []any{deathEntry(1, "rejected", "r", "x"), deathEntry(1, "expired", "q", "x")}, false},
-		{"rejected before it came there", []any{deathEntry(1, "expired", "q", "x"), deathEntry(1, "rejected", "r", "x")}, true},
-		{"rejected there, then expired elsewhere", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "rejected", "q", "x")}, false},
+		{"died only in another queue", []any{deathEntry(1, "expired", "r", "x")}, false},
+		{"last expired in q", []any{deathEntry(1, "expired", "q", "x")}, true},
+		{"last dropped by q's length limit", []any{deathEntry(1, "maxlen", "q", "x")}, true},
+		{"last rejected in q", []any{deathEntry(1, "rejected", "q", "x")}, false},
+		{"expired in q, then in another queue", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "expired", "q", "x")}, true},
+		{"expired in q, then rejected in another queue", []any{deathEntry(1, "rejected", "r", "x"), deathEntry(1, "expired", "q", "x")}, false},
+		{"rejected in another queue, then expired in q", []any{deathEntry(1, "expired", "q", "x"), deathEntry(1, "rejected", "r", "x")}, true},
+		{"rejected in q, then expired in another queue", []any{deathEntry(1, "expired", "r", "x"), deathEntry(1, "rejected", "q", "x")}, false},
 		{"no deaths", nil, false},
 	} {
 		if got := isCycle(c.deaths, "q"); got != c.want {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: isCycle = %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -175,6 +175,6 @@ func TestIsCycle(t *testing.T) {
 func TestDeadLetterKeepsExplicitPriorityZero(t *testing.T) {
 	b := republished{flags: queue.Persistent | queue.ExplicitPriority}
 	if m := b.outgoing(0); m.Flags&queue.ExplicitPriority == 0 {
-		t.Error("StatesPriority flag was lost")
+		t.Error("ExplicitPriority flag was lost")
 	}
 }

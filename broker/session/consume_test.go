@@ -28,7 +28,8 @@ func (l *okLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// This node applies a queue's deletion before the leader does, just after the client looked the queue up.
+// The client looks up a queue, and this node then applies the queue's deletion before the leader does. The
+// attach must fail although the leader accepts it.
 func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	lane := &okLane{}

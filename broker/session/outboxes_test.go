@@ -24,7 +24,8 @@ func TestOutboxNeedsAnIncarnation(t *testing.T) {
 	}
 }
 
-// Such an outbox would never be closed, and a dead letter in it would wait forever.
+// An outbox for the group of an ended incarnation would never be closed, and a dead letter in it would wait
+// forever.
 func TestOutboxOpenFailsIfIncarnationEndsConcurrently(t *testing.T) {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(peertest.Isolated{}, func(mq.GroupID) bool { return false })

@@ -59,7 +59,7 @@ func TestChannelCountReleasedOnceOnRemove(t *testing.T) {
 	ending.CloseChannel()
 	for key, want := range map[scope]int64{{}: 1, {vhost: "/"}: 1, {user: "other"}: 0, {channels: true}: 3, {user: "guest", channels: true}: 3} {
 		if got := h.sessions.count(key); got != want {
-			t.Errorf("%+v: %d, want %d", key, got, want)
+			t.Errorf("count(%+v) = %d, want %d", key, got, want)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 			for want := n - perStep; want >= 0; want -= perStep {
 				synctest.Wait()
 				if _, left := c.prepareResume(); len(left) != want {
-					t.Errorf("verdict %v: %d messages are not sent, want %d", verdict, len(left), want)
+					t.Errorf("verdict %v: %d messages are still unsettled, want %d", verdict, len(left), want)
 				}
 				time.Sleep(paceTimeout)
 			}

@@ -56,14 +56,14 @@ func TestPatternsMatchAsInRabbitMQ(t *testing.T) {
 	}{
 		{".*", "", true}, {".*", "x", true},
 		{"", "", true}, {"", "x", false}, {"^$", "x", false},
-		{"b", "abc", true}, // anywhere
+		{"b", "abc", true}, // a pattern matches anywhere in the name
 		{"^b", "abc", false}, {"^(a|b)-.*", "b-1", true},
 		{"(?=a)", "a", false}, // an invalid pattern grants nothing
 	} {
 		p := newPattern(c.pattern)
 		for range 2 { // uncached, then cached
 			if got := p.matches(c.name); got != c.want {
-				t.Errorf("%q on %q: got %v", c.pattern, c.name, got)
+				t.Errorf("pattern %q matches %q = %v, want %v", c.pattern, c.name, got, c.want)
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func TestPatternCacheIsBounded(t *testing.T) {
 		p.matches(fmt.Sprint("a", i))
 	}
 	if n := len(p.cache); n > maxCachedMatches {
-		t.Errorf("%d names cached", n)
+		t.Errorf("%d names cached, want at most maxCachedMatches", n)
 	}
 }
 
@@ -127,10 +127,10 @@ func TestPublishCheckAllocatesNothing(t *testing.T) {
 	v := f.catalog.View()
 	if n := testing.AllocsPerRun(100, func() {
 		if a.AllowPublish(v, "write-x") != nil {
-			t.Error("refused")
+			t.Error("AllowPublish refused a permitted exchange")
 		}
 	}); n != 0 {
-		t.Errorf("%.0f allocations", n)
+		t.Errorf("AllowPublish allocates %.0f times, want 0", n)
 	}
 }
 

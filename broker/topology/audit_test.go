@@ -55,7 +55,7 @@ func TestAuditRecordsAuthor(t *testing.T) {
 	}
 	for s := range f.catalog.View().Settings() {
 		if _, global := meta.GlobalParameterName(s.Name); global || meta.IsLimits(s.Name) {
-			t.Errorf("setting %q shows up elsewhere", s.Name)
+			t.Errorf("setting %q is listed as a global parameter or limit", s.Name)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestMaintenanceRequiresUnambiguousNodeName(t *testing.T) {
 	for _, on := range []bool{true, true, false, false} {
 		err := operator.SetMaintenance(t.Context(), "one", on)
 		if v := f.catalog.View(); err != nil || v.InMaintenance("a") != on || v.InMaintenance("b") {
-			t.Errorf("set to %v: got %v, %v, and %v for another node", on, err, v.InMaintenance("a"), v.InMaintenance("b"))
+			t.Errorf("SetMaintenance(%v) = %v; in maintenance: node a %v, node b %v", on, err, v.InMaintenance("a"), v.InMaintenance("b"))
 		}
 	}
 }
@@ -143,10 +143,10 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 		for _, isRepeat := range []bool{false, true} {
 			changed, err := operator.Administer(ctx, op)
 			if err != nil || isRepeat && changed {
-				t.Fatalf("%+v: %v %v", op, changed, err)
+				t.Fatalf("Administer(%+v) = %v, %v", op, changed, err)
 			}
 			if n := len(f.audits()); n != before+1 {
-				t.Errorf("%+v, again %v: %d changes are audited", op, isRepeat, n-before)
+				t.Errorf("%+v, repeated = %v: %d audit records, want 1", op, isRepeat, n-before)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func TestAuditsAreBounded(t *testing.T) {
 	}
 	got := f.catalog.View().Audits()
 	if len(got) != meta.AuditsKept || got[0].Name != fmt.Sprint("x", meta.AuditsKept+19) {
-		t.Fatalf("%d are kept, the latest of %s", len(got), got[0].Name)
+		t.Fatalf("%d audit records are kept and the latest is for %s; want AuditsKept and the last exchange", len(got), got[0].Name)
 	}
 }
 

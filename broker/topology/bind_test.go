@@ -143,7 +143,7 @@ func TestAutoDeleteCascadesThroughExchangeBindings(t *testing.T) {
 	if !exists("a") || !exists("b") {
 		t.Fatal("an exchange that has bindings is gone")
 	}
-	f.mustChange(mq.ExchangeDelete{Name: "c"}) // b's last destination, and then a's
+	f.mustChange(mq.ExchangeDelete{Name: "c"}) // b loses its last binding and is deleted, and then so is a
 	if exists("a") || exists("b") {
 		t.Error("an exchange without bindings is still there")
 	}

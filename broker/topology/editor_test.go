@@ -21,7 +21,7 @@ type fakeCatalog struct {
 	staleView      *meta.View
 	stale          int // number of upcoming proposals that are applied as stale
 	reads, entries int
-	events         []mq.Event // of Note
+	events         []mq.Event // recorded by Note
 }
 
 func (c *fakeCatalog) Note(e mq.Event) { c.events = append(c.events, e) }
@@ -364,7 +364,7 @@ func TestQueuePlacement(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := f.editorFor("guest", 1).Readable(t.Context(), "exclusive"); err == nil {
-		t.Error("a connection of the same number on another node uses an exclusive queue")
+		t.Error("a connection with the same number on another node could use the exclusive queue")
 	}
 }
 
@@ -388,7 +388,7 @@ func TestRedeclareReturnsCountsWithoutCommit(t *testing.T) {
 	f.mustChange(mq.QueueUnbind{Queue: "q", Exchange: "e", RoutingKey: "other"})
 	f.mustChange(mq.QueueUnbind{Queue: "nope", Exchange: "nope"})
 	if f.catalog.entries != 0 {
-		t.Errorf("%d entries were committed", f.catalog.entries)
+		t.Errorf("%d entries were committed, want 0", f.catalog.entries)
 	}
 }
 
@@ -396,19 +396,19 @@ func TestDeleteMissingObjectSucceeds(t *testing.T) {
 	f := newFixture(t)
 	f.populate()
 	if r := f.mustChange(mq.QueueDelete{Name: "nope", IfEmpty: true}); r.Messages != 0 {
-		t.Errorf("got %+v", r)
+		t.Errorf("reply = %+v, want 0 messages", r)
 	}
 	f.mustChange(mq.ExchangeDelete{Name: "nope", IfUnused: true})
 	if r := f.mustChange(mq.QueueDelete{Name: "busy"}); r.Messages != 7 {
-		t.Errorf("got %+v", r)
+		t.Errorf("reply = %+v, want 7 messages", r)
 	}
 	if r := f.mustChange(mq.QueuePurge{Name: "q"}); r.Messages != 0 {
-		t.Errorf("got %+v", r)
+		t.Errorf("reply = %+v, want 0 messages", r)
 	}
 	f.queues.err = errors.New("no leader")
 	f.mustChange(mq.QueueDelete{Name: "q"})
 	if v := f.catalog.View(); v.Queue("/", "q") != nil || v.BindingCount() != 0 {
-		t.Error("a queue without a leader cannot be deleted")
+		t.Error("a queue without a leader was not deleted")
 	}
 }
 
@@ -440,7 +440,7 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 	_, err := f.Readable(t.Context(), "never")
 	checkErrorText(t, err, "NOT_FOUND - no queue 'never' in vhost '/'")
 	if f.catalog.reads != 1 {
-		t.Errorf("the leader was asked %d times", f.catalog.reads)
+		t.Errorf("ReadIndex was called %d times, want 1", f.catalog.reads)
 	}
 }
 
@@ -521,7 +521,7 @@ func TestStaleProposalsRetried(t *testing.T) {
 	_, err := f.Change(t.Context(), mq.QueueDeclare{Name: "r", Durable: true})
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Code != mq.InternalError || e.Hard() {
-		t.Errorf("got %v", err)
+		t.Errorf("Change = %v, want a channel-level internal error", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestSlowHashesAndRotationRequireLevel(t *testing.T) {
 func TestUnknownHashAlgorithmRejected(t *testing.T) {
 	o := Operator{Catalog: newFixture(t).catalog}
 	if err := o.CheckChange(meta.UserPut{Name: "ann", PasswordHash: "aGFzaA==", Algorithm: "bcrypt"}); err == nil || !strings.Contains(err.Error(), "'bcrypt'; the supported algorithms are rabbit_") {
-		t.Errorf("got %v", err)
+		t.Errorf("CheckChange = %v, want an error that lists the supported algorithms", err)
 	}
 	if err := o.CheckChange(meta.UserPut{Name: "ann", Algorithm: "bcrypt"}); err != nil {
 		t.Errorf("user without a password: %v", err)
@@ -71,7 +71,7 @@ func TestLoginFailsIfPasswordChangesDuringCheck(t *testing.T) {
 		ctx := hookContext{t.Context(), func() { do(change) }}
 		_, err := Login(ctx, f.catalog, NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
 		if (err == nil) != (name == "nothing changed") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Login error = %v", name, err)
 		}
 	}
 }

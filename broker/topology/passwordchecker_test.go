@@ -75,19 +75,19 @@ func TestFailedCheckCostIndependentOfUser(t *testing.T) {
 	all := []string{"quick", "none", "nobody"}
 	for _, user := range all {
 		if ok, slow := b.try(user, "wrong"); ok || slow != 0 {
-			t.Errorf("without slow hashes, %s: %v after %d slow comparisons", user, ok, slow)
+			t.Errorf("without slow hashes, %s: accepted = %v after %d slow comparisons", user, ok, slow)
 		}
 	}
 	b.put("slow", slowHash("a"))
 	for i, want := range []int{1, 0} { // the second attempt is cached
 		for _, user := range append(all, "slow") {
 			if ok, slow := b.try(user, "wrong"); ok || slow != want {
-				t.Errorf("attempt %d, %s: %v after %d slow comparisons, want %d", i+1, user, ok, slow, want)
+				t.Errorf("attempt %d, %s: accepted = %v after %d slow comparisons, want %d", i+1, user, ok, slow, want)
 			}
 		}
 	}
 	if ok, slow := b.try("quick", "a"); !ok || slow != 0 {
-		t.Errorf("the right password of a quick hash: %v after %d slow comparisons", ok, slow)
+		t.Errorf("correct password with a fast hash: accepted = %v after %d slow comparisons", ok, slow)
 	}
 }
 
@@ -96,12 +96,12 @@ func TestCachedResultInvalidAfterPasswordChange(t *testing.T) {
 	b.put("ann", slowHash("a"))
 	for _, want := range []int{1, 0, 0} {
 		if ok, slow := b.try("ann", "a"); !ok || slow != want {
-			t.Errorf("%v after %d slow comparisons, want %d", ok, slow, want)
+			t.Errorf("accepted = %v after %d slow comparisons, want %d", ok, slow, want)
 		}
 	}
 	b.apply(meta.UserTags{Name: "ann", Tags: []string{"management"}})
 	if ok, slow := b.try("ann", "a"); !ok || slow != 0 {
-		t.Errorf("after other tags: %v after %d slow comparisons", ok, slow)
+		t.Errorf("after a change of tags: accepted = %v after %d slow comparisons", ok, slow)
 	}
 	b.put("ann", slowHash("b"))
 	if ok, _ := b.try("ann", "a"); ok {
@@ -115,7 +115,7 @@ func TestCachedResultInvalidAfterPasswordChange(t *testing.T) {
 		t.Error("a deleted user can log in")
 	}
 	if ok, _ := b.try("bob", "b"); ok {
-		t.Error("another user may log in")
+		t.Error("an unknown user can log in")
 	}
 }
 
@@ -133,7 +133,7 @@ func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	b.try("bob", "b")
 	b.onSlowCompare = func() {
 		if n := len(b.slots); n != 1 {
-			t.Errorf("%d slots are taken", n)
+			t.Errorf("%d slots are taken during a comparison, want 1", n)
 		}
 	}
 	for range cap(b.slots) {
@@ -142,7 +142,7 @@ func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if p, err := b.Check(ctx, meta.Certify(b.state.View()), "ann", "a"); err == nil {
-		t.Errorf("with all slots taken: %+v", p)
+		t.Errorf("Check with all slots taken = %+v, want an error", p)
 	}
 	if ok, _ := b.try("bob", "b"); !ok {
 		t.Error("cached password was not accepted while all slots were taken")
@@ -189,7 +189,7 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 		b.nowMs = c.nowMs
 		for _, want := range []int{c.wantSlow, c.wantSlowOnRepeat} {
 			if ok, slow := b.try(c.user, c.password); ok != c.ok || slow != want {
-				t.Errorf("%+v: %v after %d slow comparisons, want %d", c, ok, slow, want)
+				t.Errorf("%+v: accepted = %v after %d slow comparisons, want %d", c, ok, slow, want)
 			}
 		}
 	}

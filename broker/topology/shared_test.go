@@ -105,7 +105,7 @@ func TestQueuedDeclarationHonorsDeadline(t *testing.T) {
 			select {
 			case err := <-done:
 				if !errors.Is(err, context.DeadlineExceeded) {
-					t.Errorf("got %v, want the deadline", err)
+					t.Errorf("got %v, want context.DeadlineExceeded", err)
 				}
 			case <-time.After(2 * time.Second):
 				t.Error("the declaration still waits after its deadline")

@@ -47,9 +47,9 @@ func TestSplitBatchesKeepsVHostPoliciesTogether(t *testing.T) {
 		ops  []meta.Op
 		want []int
 	}{
-		"two vhosts":             {slices.Concat(policies("a", 600), policies("b", 600)), []int{600, 600}},
-		"after a default policy": {slices.Concat(policies("new", 1), policies("a", 998), policies("b", 2), policies("new", 1)), []int{999, 3}},
-		"too many":               {slices.Concat(policies("a", 1), policies("b", 1500)), []int{1, 1000, 500}},
+		"two vhosts":                        {slices.Concat(policies("a", 600), policies("b", 600)), []int{600, 600}},
+		"after a default policy":            {slices.Concat(policies("new", 1), policies("a", 998), policies("b", 2), policies("new", 1)), []int{999, 3}},
+		"more policies than fit in a batch": {slices.Concat(policies("a", 1), policies("b", 1500)), []int{1, 1000, 500}},
 	} {
 		var got []int
 		for batch := range splitBatches(c.ops) {

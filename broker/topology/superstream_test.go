@@ -9,7 +9,8 @@ import (
 	"warren/mq"
 )
 
-// racingPlacer calls race while a creation places its partitions, after it has found its names free.
+// racingPlacer calls race while the creation of a super stream places its partitions, which is after the
+// check that the names are free.
 type racingPlacer struct{ race func() }
 
 func (racingPlacer) PrepareStreams(context.Context) error { return nil }
@@ -19,7 +20,8 @@ func (p racingPlacer) GroupFor(string, string, mq.Table) mq.GroupID {
 	return mq.FirstStreamGroup
 }
 
-// Older nodes cannot read the condition. Without it, a partition remains, because it may already have messages.
+// Below meta.LevelFreeNames the creation cannot be conditional on its names being free. A creation that loses
+// a race then leaves its partition behind, because the partition may already have messages.
 func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
 	for level, wantPartition := range map[int]bool{meta.LevelFreeNames - 1: true, meta.LevelFreeNames: false} {
 		f := newFixture(t)
@@ -54,7 +56,7 @@ func TestRejectedSuperStreamDoesNotAdoptStream(t *testing.T) {
 			}
 		}).Change(t.Context(), mq.SuperStreamDeclare{Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: args})
 		if err == nil {
-			t.Fatal("the creation succeeded")
+			t.Fatal("creating the super stream succeeded, want an error")
 		}
 		_, _ = editor(nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
 		if f.catalog.View().Queue("/", "s-0") == nil {

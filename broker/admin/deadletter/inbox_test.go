@@ -17,7 +17,8 @@ import (
 	"warren/mq/format"
 )
 
-// fakeQueues serves three queues from memory: the dead-letter destinations "dead" and "silent", and "other".
+// fakeQueues serves three queues from memory. "dead" and "silent" are dead-letter destinations, and "other"
+// is not. Browsing "silent" blocks until the context ends.
 type fakeQueues struct {
 	view        *meta.View
 	isOldLeader bool // ignores Query.Stored
@@ -200,7 +201,7 @@ func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
 		l.isOldLeader = true
 		l.add("dead", "a", "rejected", 2)
 		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {
-			t.Errorf("report %+v", r)
+			t.Errorf("report = %+v, want no groups and 2 unverified messages", r)
 		}
 	})
 }

@@ -37,10 +37,10 @@ func TestDigestsAddEvictsOldest(t *testing.T) {
 		m.Add(Digest{i, i})
 	}
 	if n := len(m.All); n != maxDigests || m.All[0].Index != 100-maxDigests || m.All[n-1].Index != 99 {
-		t.Errorf("got %v", m.All)
+		t.Errorf("digests = %v, want the latest maxDigests", m.All)
 	}
 	if got := testing.AllocsPerRun(100, func() { m.Add(Digest{1, 1}) }); got > 0 {
-		t.Errorf("%v allocations", got)
+		t.Errorf("Add allocates %v times, want 0", got)
 	}
 }
 
@@ -59,24 +59,24 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 		mismatches int
 		localWrong bool
 	}{
-		"all agree":                  {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
-		"two others agree":           {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"the leader is wrong":        {State{Digests: at(1, 2), Leads: 5, Led: 5}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"another one is wrong":       {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {7, at(1, 2)}}, 3, 1, false},
-		"all differ":                 {State{Digests: at(1)}, others{"a": {0, at(2)}, "b": {7, at(3)}}, 3, 2, false},
-		"the third does not respond": {State{Digests: at(1)}, others{"a": {7, at(2)}}, 3, 1, false},
-		"the third is behind":        {State{Digests: at(1, 2)}, others{"a": {7, at(1, 3)}, "b": {0, at(1)}}, 3, 1, false},
-		"nothing in common":          {State{Digests: at(1)}, others{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
-		"the follower of two":        {State{Digests: at(1)}, others{"a": {7, at(2)}}, 2, 1, true},
-		"the leader of two":          {State{Digests: at(1), Leads: 7, Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"two without a leader":       {State{Digests: at(1), Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"two, led a later term":      {State{Digests: at(1), Led: 8}, others{"a": {7, at(2)}}, 2, 1, false},
-		"two, led an earlier term":   {State{Digests: at(1), Led: 6}, others{"a": {7, at(2)}}, 2, 1, true},
-		"two of four are too few":    {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
+		"all agree":                               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
+		"two others agree":                        {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
+		"local leader is outvoted":                {State{Digests: at(1, 2), Leads: 5, Led: 5}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
+		"a remote replica is wrong":               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {7, at(1, 2)}}, 3, 1, false},
+		"all differ":                              {State{Digests: at(1)}, others{"a": {0, at(2)}, "b": {7, at(3)}}, 3, 2, false},
+		"third replica does not respond":          {State{Digests: at(1)}, others{"a": {7, at(2)}}, 3, 1, false},
+		"third replica is behind":                 {State{Digests: at(1, 2)}, others{"a": {7, at(1, 3)}, "b": {0, at(1)}}, 3, 1, false},
+		"no common index":                         {State{Digests: at(1)}, others{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
+		"two replicas, local is follower":         {State{Digests: at(1)}, others{"a": {7, at(2)}}, 2, 1, true},
+		"two replicas, local is leader":           {State{Digests: at(1), Leads: 7, Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
+		"two replicas, no leader":                 {State{Digests: at(1), Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
+		"two replicas, local led a later term":    {State{Digests: at(1), Led: 8}, others{"a": {7, at(2)}}, 2, 1, false},
+		"two replicas, local led an earlier term": {State{Digests: at(1), Led: 6}, others{"a": {7, at(2)}}, 2, 1, true},
+		"two of four replicas are no majority":    {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
 	} {
 		got := compare(c.own, c.others, c.replicas)
 		if len(got) != c.mismatches || slices.ContainsFunc(got, func(d mismatch) bool { return d.localWrong }) != c.localWrong {
-			t.Errorf("%s: got %+v", name, got)
+			t.Errorf("%s: compare = %+v, want %d mismatches and localWrong = %v", name, got, c.mismatches, c.localWrong)
 		}
 	}
 }

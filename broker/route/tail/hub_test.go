@@ -73,15 +73,15 @@ func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
 	for _, headers := range []mq.Table{nil, {{Key: "BCC", Value: []any{"secret"}}}, {{Key: "secret", Value: strings.Repeat("h", propertiesBytesMax)}}} {
 		m := entry("k", strings.Repeat("b", 1<<20), headers)
 		r.hub.Enqueued(m)
-		clear(m[0].Content) // as a pool reuses it
+		clear(m[0].Content) // simulates the reuse of a pooled buffer
 	}
 	b := r.read()
 	if len(b.Messages) != 3 {
-		t.Fatalf("%d messages", len(b.Messages))
+		t.Fatalf("read %d messages, want 3", len(b.Messages))
 	}
 	for i, m := range b.Messages {
 		if string(m.Content.Body()) != strings.Repeat("b", BodyBytesMax) || m.BodyBytes != 1<<20 || cap(m.Content) > 2*BodyBytesMax {
-			t.Errorf("message %d: %d of %d bytes, in %d", i, len(m.Content.Body()), m.BodyBytes, cap(m.Content))
+			t.Errorf("message %d: kept %d of %d body bytes with capacity %d, want a copy of BodyBytesMax", i, len(m.Content.Body()), m.BodyBytes, cap(m.Content))
 		}
 		if bytes.Contains(m.Content, []byte("secret")) || m.NoProperties != (i == 2) {
 			t.Errorf("message %d has the properties %.40q", i, m.Content.Properties())
@@ -123,7 +123,7 @@ func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
 	refused[0].Buried = true
 	r.hub.Enqueued(append(other, refused...))
 	if b := r.read(); len(b.Messages) != 0 {
-		t.Errorf("shown: %+v", b.Messages)
+		t.Errorf("read %+v, want no messages", b.Messages)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestTapsAreLimitedPerUserAndNode(t *testing.T) {
 		}
 	}
 	if len(h.taps) != tapsMax || opened["0"] != tapsPerUserMax {
-		t.Errorf("opened %v", opened)
+		t.Errorf("taps opened per user = %v, want them capped per user and per node", opened)
 	}
 }
 

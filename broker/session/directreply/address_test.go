@@ -13,7 +13,7 @@ func FuzzReplyNameIsReadAsItWasWritten(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string) {
 		if a, ok := parseAddress(name); ok {
 			if again, ok := parseAddress(a.String()); !ok || again != a {
-				t.Errorf("%q: %+v and %+v", name, a, again)
+				t.Errorf("%q parses as %+v, but after a round trip as %+v", name, a, again)
 			}
 		}
 	})
@@ -22,6 +22,6 @@ func FuzzReplyNameIsReadAsItWasWritten(f *testing.F) {
 func TestIsReplyDoesNotAllocate(t *testing.T) {
 	c := mq.NewContent("", "some-queue-with-a-name-of-some-length", []byte{0, 0}, 0)
 	if n := testing.AllocsPerRun(100, func() { IsReply(c, nil) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("IsReply allocates %v times, want 0", n)
 	}
 }

@@ -21,8 +21,8 @@ type fixture struct {
 	index        uint64
 	nowMs        int64
 	isFollower   bool
-	currentCalls int          // for a Current
-	onCurrent    func() error // runs during such a request
+	currentCalls int
+	onCurrent    func() error // runs during each call of Current
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -54,7 +54,7 @@ func (f *fixture) entry() stream.LogEntry {
 	return stream.LogEntry{Term: 1, Index: f.index, NowMs: f.nowMs}
 }
 
-// publish appends messages, one a second.
+// publish appends count messages, one second apart.
 func (f *fixture) publish(count int) {
 	for range count {
 		f.streams.Add(f.entry(), f.id, append(mq.ContentIn(nil, "", "", nil), "body"...), new(stream.Effects))
@@ -120,7 +120,8 @@ func TestTrimRequiresCurrentMetadata(t *testing.T) {
 	f.wantFirst(0)
 }
 
-// The policy may have been removed before these messages were published.
+// Segments that are sealed while the Keeper waits for current metadata must be kept, because the policy may
+// have been removed before their messages were published.
 func TestTrimKeepsSegmentsSealedDuringMetadataRequest(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-length-bytes", int64(0))
@@ -134,7 +135,7 @@ func TestConfiguresByPolicy(t *testing.T) {
 	f.setPolicy("stream-filter-size-bytes", int64(32))
 	f.check()
 	if f.streams.Stream(f.id).Config() != (stream.Config{SegmentBytes: 1, FilterBytes: 32}) {
-		t.Errorf("got %+v", f.streams.Stream(f.id).Config())
+		t.Errorf("config = %+v, want the policy's filter size", f.streams.Stream(f.id).Config())
 	}
 }
 
@@ -147,6 +148,6 @@ func TestNoMetadataRequestWithoutWork(t *testing.T) {
 	f.isFollower, f.nowMs = true, 1e9
 	f.check()
 	if f.currentCalls != 0 {
-		t.Errorf("%d requests to the metadata leader", f.currentCalls)
+		t.Errorf("%d requests to the metadata leader, want 0", f.currentCalls)
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"warren/mq"
 )
 
-// submit reports one consumer for a node of the cluster a, b, c, some time after the term began.
+// submit sends r a report from one node of the cluster a, b, c, at the given time after the term began.
+// granted is the verdict for the report's first consumer.
 func submit(r *roster, from mq.NodeID, after time.Duration, c ...*Consumer) (granted bool, wake []mq.NodeID) {
 	r.leaseHolders = []mq.NodeID{"a", "b", "c"}
 	verdicts, wake := r.receive(from, c, r.began.Add(after), func(mq.NodeID) bool { return false })
@@ -30,7 +31,7 @@ func TestNewLeaderWaitsForUnknownLeases(t *testing.T) {
 		t.Error("granted while node c may hold a lease")
 	}
 	if granted, _ := submit(r, "a", leaseWithMargin+1, consumer(1, waiting)); !granted {
-		t.Error("not granted after all earlier leases")
+		t.Error("not granted after all earlier leases have expired")
 	}
 }
 
@@ -42,7 +43,7 @@ func TestNewLeaderKeepsTheActiveConsumer(t *testing.T) {
 	first, _ := submit(r, "a", 0, consumer(1, waiting))
 	late, _ := submit(r, "b", 0, consumer(2, active))
 	if !early || first || !late {
-		t.Errorf("the active consumer was granted %v and %v, and the first one %v", early, late, first)
+		t.Errorf("active consumer granted = %v, then %v; waiting consumer granted = %v; want true, true, false", early, late, first)
 	}
 }
 
@@ -58,12 +59,13 @@ func TestStoppingConsumerDelaysSuccessor(t *testing.T) {
 	}
 }
 
-// Another leader may have chosen a successor since the lease ended.
+// A renewal that arrives after the lease has expired must not activate the consumer, because another leader
+// may have chosen a successor meanwhile.
 func TestLateRenewalDoesNotActivateConsumer(t *testing.T) {
 	m := &member{Consumer: *consumer(1, waiting), reported: active, turns: make(chan context.Context, 1), client: NewClient(nil, nil)}
 	defer m.client.Close()
 	m.applyLocked(verdict{rank: 1, granted: true}, time.Now().Add(time.Hour))
 	if m.Active() {
-		t.Error("the consumer is active")
+		t.Error("the consumer became active after a late renewal")
 	}
 }

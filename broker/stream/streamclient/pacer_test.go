@@ -12,7 +12,7 @@ import (
 // unpacedRate is the rate of the tests' reader when it does not wait.
 const unpacedRate = 1 << 30
 
-// read reads for a time, and returns the bytes per second.
+// read simulates a paced reader for the given duration, and returns its rate in bytes per second.
 func read(p *Pacer, duration time.Duration) float64 {
 	const size = 256 << 10
 	start, bytes := time.Now(), 0

@@ -19,11 +19,11 @@ func TestRequeueInReverseIsLinear(t *testing.T) {
 			}
 			for offset := uint64(0); offset < uint64(n); offset += 2 {
 				if l.nextDue() != offset || !l.advanceTo(offset) || !l.deliver(offset) {
-					t.Fatalf("offset %d is not redelivered in its turn", offset)
+					t.Fatalf("offset %d was not redelivered in order", offset)
 				}
 			}
 			if l.unsettled.Len() != n || l.floor() != 0 || l.nextDue() != uint64(n) {
-				t.Fatalf("%d are unsettled from %d, and %d is due", l.unsettled.Len(), l.floor(), l.nextDue())
+				t.Fatalf("unsettled = %d, floor = %d, next due = %d; want all unsettled from offset 0", l.unsettled.Len(), l.floor(), l.nextDue())
 			}
 		}
 	})

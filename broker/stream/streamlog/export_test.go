@@ -46,11 +46,12 @@ func TestExportSurvivesRetentionAndClose(t *testing.T) {
 	to.importAll(x)
 	to.publish(1)
 	if s, err := to.Stats(testStream), to.checkAll(); s.First != 3 || s.Next != 9 || err != nil {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("imported stream has stats %+v and check error %v, want offsets 3 to 9", s, err)
 	}
 }
 
-// A publisher has its confirm before the Write.
+// A publisher gets its confirm before Write runs, so Await must wait until the message is written or its
+// stream is deleted.
 func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 	for wantStreams, deleted := range [][]mq.QueueID{{testStream}, nil} {
 		synctest.Test(t, func(t *testing.T) {
@@ -72,7 +73,8 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 	}
 }
 
-// A backup can take hours, in which a stream with a size limit must not fill the disk.
+// A backup can take hours. Meanwhile retention must keep removing newer segments, or a stream with a size
+// limit could fill the disk.
 func TestExportDoesNotPinLaterSegments(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.setSegmentBytes(1)

@@ -51,7 +51,8 @@ func (r *replica) snapshot(store *snapshot.Store) {
 	r.must(sink.Close())
 }
 
-// start restores the newest snapshot, or with older the oldest, as a node does when the newest is damaged.
+// start opens a replica and restores its newest snapshot. With useOldest it restores the oldest, as a node
+// does when the newest is damaged.
 func start(t *testing.T, fs *vfs.Mem, useOldest bool) (*replica, *snapshot.Store) {
 	r := open(t, fs)
 	store, err := snapshot.Open(fs, "/group/snapshots", 2, slog.New(slog.DiscardHandler))

@@ -82,7 +82,7 @@ func (r *replica) checkAll() error {
 				}
 				for offset, e := range c.Entries() {
 					if offset != next || string(e.Data()) != string(r.message(next)) {
-						return fmt.Errorf("offset %d in place of %d", offset, next)
+						return fmt.Errorf("read offset %d, want %d with its message", offset, next)
 					}
 					next++
 				}
@@ -99,7 +99,7 @@ func (r *replica) checkAll() error {
 func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
 	r := open(t, vfs.NewMem())
 	r.padding = 100 << 10
-	r.setSegmentBytes(2500 << 10) // three marks
+	r.setSegmentBytes(2500 << 10) // large enough for three index marks per segment
 	r.publish(60)
 	for offset := range uint64(60) {
 		timeMs := 10 * int64(offset+2)
@@ -124,7 +124,7 @@ func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, h, err := r.Seek(t.Context(), testStream, Target{}); err != nil || h.First != 3 || r.damage != nil {
-		t.Errorf("offset %d, %v, damage %v", h.First, err, r.damage)
+		t.Errorf("Seek found offset %d, error %v, damage %v; want offset 3", h.First, err, r.damage)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestSeekWaitsForWrite(t *testing.T) {
 		r.Write()
 		synctest.Wait()
 		if early != 0 || found.Load() != 2 || r.damage != nil {
-			t.Errorf("%d found before the write, %d after; damage %v", early, found.Load(), r.damage)
+			t.Errorf("%d seeks returned before the write and %d after, want 0 and 2; damage %v", early, found.Load(), r.damage)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestCanceledSeekLeavesNoWaiter(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, _, err := r.Seek(ctx, testStream, Target{}); !errors.Is(err, context.DeadlineExceeded) || len(r.waits) > 0 {
-			t.Errorf("%v, %d waits", err, len(r.waits))
+			t.Errorf("Seek = %v with %d waiters left, want a timeout and none", err, len(r.waits))
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.Verify(at.Segment); err == nil || !errors.Is(r.damage, chunk.ErrDamaged) {
-		t.Errorf("%v, damage %v", err, r.damage)
+		t.Errorf("Verify = %v, damage = %v; want both to report the corruption", err, r.damage)
 	}
 }
 
@@ -228,6 +228,6 @@ func TestCapturePinsFilesUntilRelease(t *testing.T) {
 	}
 	c.Release()
 	if names, _ := r.fs.List(r.folder.Path("")); len(names) > 0 || r.fs.OpenFiles() > 0 {
-		t.Errorf("files %q, %d open", names, r.fs.OpenFiles())
+		t.Errorf("after Release, files %q remain and %d are open; want none", names, r.fs.OpenFiles())
 	}
 }

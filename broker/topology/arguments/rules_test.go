@@ -48,7 +48,7 @@ func TestRetryDelayGrowsWithFailures(t *testing.T) {
 		}
 		r := RulesOf(&meta.Queue{Args: a}).Retry
 		if got := r.DelayMs(c.failed, true); got != c.want {
-			t.Errorf("%+v: %d", c, got)
+			t.Errorf("%+v: DelayMs = %d", c, got)
 		}
 	}
 }

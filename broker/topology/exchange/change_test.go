@@ -68,13 +68,13 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 		var before []earlier
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
 			var added, removed []Binding[int]
-			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, next), 0, -1, rapid.ID).Draw(t, "gone") {
+			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, next), 0, -1, rapid.ID).Draw(t, "removed") {
 				if b, ok := bindings[dest]; ok {
 					removed = append(removed, b)
 					delete(bindings, dest)
 				}
 			}
-			for range rapid.IntRange(0, 80).Draw(t, "come") {
+			for range rapid.IntRange(0, 80).Draw(t, "added") {
 				bindings[next] = drawBinding(t, kind, next)
 				added = append(added, bindings[next])
 				next++
@@ -135,7 +135,7 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 			}
 			runtime.ReadMemStats(&after)
 			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || compared/(4*runs) > 200 {
-				t.Errorf("%s, one key %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, compared/(4*runs))
+				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, compared/(4*runs))
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 		for i, w := range weights {
 			want := float64(numKeys*w) / float64(total)
 			if got := float64(count[i]); math.Abs(got-want) > 0.15*want {
-				t.Errorf("weights %v: destination %d got %v of %d, its share is %v", weights, i, got, numKeys, want)
+				t.Errorf("weights %v: destination %d got %v of %d keys, want about %v", weights, i, got, numKeys, want)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func TestConsistentHashMinimalDisruption(t *testing.T) {
 			case d == removed:
 				moved++
 			case without[key] != d:
-				r.Fatalf("%q moved from %d to %d, and %d was gone", key, d, without[key], removed)
+				r.Fatalf("%q moved from %d to %d, although only destination %d was removed", key, d, without[key], removed)
 			}
 		}
 		for _, w := range weights {
@@ -76,7 +76,7 @@ func TestConsistentHashMinimalDisruption(t *testing.T) {
 		}
 		share := float64(weights[removed]) / float64(total)
 		if got := float64(moved) / numKeys; math.Abs(got-share) > 0.15*share+0.01 {
-			r.Fatalf("%v of the keys moved, the share is %v", got, share)
+			r.Fatalf("%v of the keys moved, want about %v", got, share)
 		}
 	})
 }
@@ -100,7 +100,7 @@ func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
 func TestHashesNeverChange(t *testing.T) {
 	for s, want := range map[string]uint64{"": 0xf52a15e9a9b5e89b, "order.eu.1": 0x3629f83a08bc8aad} {
 		if got := hash(s); got != want {
-			t.Errorf("%q: %#x, was %#x", s, got, want)
+			t.Errorf("hash(%q) = %#x, want %#x", s, got, want)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestConsistentHashUsesLargestWeightPerDestination(t *testing.T) {
 		count[d]++
 	}
 	if len(count) != 2 || count[2] < numKeys*70/100 || count[2] > numKeys*80/100 {
-		t.Errorf("got %v", count)
+		t.Errorf("keys per binding = %v, want about 75%% for binding 2", count)
 	}
 }
 
@@ -135,15 +135,15 @@ func TestConsistentHashInput(t *testing.T) {
 		{"a header", header, message{headers: table("user", "x")}, message{headers: table("user", "y")}, false},
 		{"the header and not the key", header, message{keys: []string{"k"}, headers: table("user", "x")}, message{headers: table("user", "x")}, true},
 		{"a number of any width", header, message{headers: table("user", int8(7))}, message{headers: table("user", int64(7))}, true},
-		{"other numbers", header, message{headers: table("user", int8(7))}, message{headers: table("user", int8(8))}, false},
+		{"different numbers", header, message{headers: table("user", int8(7))}, message{headers: table("user", int8(8))}, false},
 		{"bytes as a string", header, message{headers: table("user", []byte("x"))}, message{headers: table("user", "x")}, true},
-		{"a header that is not there", header, message{}, message{headers: table("other", "x")}, true},
+		{"a missing header", header, message{}, message{headers: table("other", "x")}, true},
 		{"a table", header, message{headers: table("user", table("a", "b"))}, message{headers: table("user", table("a", "c"))}, false},
 		{"a property", property, message{properties: map[string]string{"message_id": "x"}}, message{properties: map[string]string{"message_id": "y"}}, false},
-		{"a property that is not there", property, message{}, message{properties: map[string]string{"timestamp": "1"}}, true},
+		{"a missing property", property, message{}, message{properties: map[string]string{"timestamp": "1"}}, true},
 	} {
 		if got := pick(c.args, c.a) == pick(c.args, c.b); got != c.same {
-			t.Errorf("%s: same destination is %v", c.name, got)
+			t.Errorf("%s: same destination = %v, want %v", c.name, got, c.same)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestModulusHashCountsEveryBinding(t *testing.T) {
 		count[d]++
 	}
 	if count[0] < numKeys*28/100 || count[0] > numKeys*38/100 {
-		t.Errorf("got %v", count)
+		t.Errorf("keys per binding = %v, want about a third for binding 0", count)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestModulusHashCountsEveryKey(t *testing.T) {
 		x.Match(&message{keys: []string{"same", strconv.Itoa(i)}}, func(d int) { to[d] = true })
 	}
 	if len(to) < 2 {
-		t.Error("the second key does not count")
+		t.Error("the second key does not affect the destination")
 	}
 }
 

@@ -100,7 +100,7 @@ func TestFanoutIgnoresTheKey(t *testing.T) {
 
 func TestUnknownTypeDoesNotCompile(t *testing.T) {
 	if _, err := New("x-none", nil, cmp.Compare[int]); err == nil {
-		t.Error("no error")
+		t.Error("New accepted an unknown exchange type")
 	}
 }
 
@@ -231,37 +231,37 @@ func TestHeadersMatch(t *testing.T) {
 		want    bool
 	}{
 		{"all is the default", table("a", "1", "b", "2"), table("a", "1", "b", "2", "c", "3"), true},
-		{"all needs each", table("x-match", "all", "a", "1", "b", "2"), table("a", "1"), false},
-		{"all needs each value", table("x-match", "all", "a", "1"), table("a", "2"), false},
+		{"all requires every header", table("x-match", "all", "a", "1", "b", "2"), table("a", "1"), false},
+		{"all requires equal values", table("x-match", "all", "a", "1"), table("a", "2"), false},
 		{"all without conditions matches", nil, table("a", "1"), true},
 		{"all without conditions matches a message without headers", table("x-match", "all"), nil, true},
-		{"any needs one", table("x-match", "any", "a", "1", "b", "2"), table("b", "2"), true},
-		{"any needs one value", table("x-match", "any", "a", "1", "b", "2"), table("a", "2", "b", "1"), false},
+		{"any accepts one matching header", table("x-match", "any", "a", "1", "b", "2"), table("b", "2"), true},
+		{"any requires an equal value", table("x-match", "any", "a", "1", "b", "2"), table("a", "2", "b", "1"), false},
 		{"any without conditions matches nothing", table("x-match", "any"), table("a", "1"), false},
 		{"x- keys do not count for all", table("x-match", "all", "x-a", "1", "b", "2"), table("b", "2"), true},
 		{"x- keys do not count for any", table("x-match", "any", "x-a", "1"), table("x-a", "1"), false},
 		{"x- keys count for all-with-x", table("x-match", "all-with-x", "x-a", "1", "b", "2"), table("b", "2"), false},
 		{"x- keys count for any-with-x", table("x-match", "any-with-x", "x-a", "1"), table("x-a", "1"), true},
 		{"x-match itself never counts", table("x-match", "any-with-x"), table("x-match", "any-with-x"), false},
-		{"no value asks for presence", table("a", nil), table("a", "whatever"), true},
-		{"no value needs presence", table("a", nil), table("b", "1"), false},
-		{"no value counts for any", table("x-match", "any", "a", nil), table("a", false), true},
-		{"a value does not match no value", table("a", "1"), table("a", nil), false},
+		{"a nil condition matches any value", table("a", nil), table("a", "whatever"), true},
+		{"a nil condition requires the header", table("a", nil), table("b", "1"), false},
+		{"a nil condition can satisfy any", table("x-match", "any", "a", nil), table("a", false), true},
+		{"a condition with a value does not match a nil header", table("a", "1"), table("a", nil), false},
 		{"keys are case-sensitive", table("A", "1"), table("a", "1"), false},
-		{"the first of equal headers counts", table("a", "1"), table("a", "2", "a", "1"), false},
+		{"the first of duplicate headers is used", table("a", "1"), table("a", "2", "a", "1"), false},
 		{"an unknown x-match is all", table("x-match", "some", "a", "1", "b", "2"), table("a", "1"), false},
-		{"whole numbers of any width are equal", table("a", int8(5)), table("a", uint64(5)), true},
-		{"whole numbers with other values differ", table("a", int64(-1)), table("a", uint64(math.MaxUint64)), false},
+		{"integers of any width are equal", table("a", int8(5)), table("a", uint64(5)), true},
+		{"integers with different values differ", table("a", int64(-1)), table("a", uint64(math.MaxUint64)), false},
 		{"large unsigned numbers are equal", table("a", uint64(math.MaxUint64)), table("a", uint64(math.MaxUint64)), true},
-		{"a whole float is not the number", table("a", int32(2)), table("a", 2.0), false},
+		{"a float does not equal an integer", table("a", int32(2)), table("a", 2.0), false},
 		{"a float of either width", table("a", float32(0.5)), table("a", 0.5), true},
-		{"a number is not its digits", table("a", int32(5)), table("a", "5"), false},
+		{"an integer does not equal a string", table("a", int32(5)), table("a", "5"), false},
 		{"a number is not a boolean", table("a", int32(1)), table("a", true), false},
 		{"booleans", table("a", true), table("a", true), true},
 		{"bytes and string", table("a", []byte("x")), table("a", "x"), true},
 		{"string and bytes", table("a", "x"), table("a", []byte("x")), true},
 		{"times", table("a", time.Unix(5, 0)), table("a", time.Unix(5, 0).UTC()), true},
-		{"other times", table("a", time.Unix(5, 0)), table("a", time.Unix(6, 0)), false},
+		{"different times", table("a", time.Unix(5, 0)), table("a", time.Unix(6, 0)), false},
 		{"decimals", table("a", mq.Decimal{Scale: 2, Value: 314}), table("a", mq.Decimal{Scale: 2, Value: 314}), true},
 		{"tables in any order", table("a", table("b", int8(1), "c", "2")), table("a", table("c", "2", "b", int64(1))), true},
 		{"tables that differ", table("a", table("b", "1")), table("a", table("b", "2")), false},
@@ -289,7 +289,7 @@ func fillerHeaders() (t mq.Table) {
 func TestHeadersMatchMessageWithoutHeaders(t *testing.T) {
 	got := match(t, "headers", []Binding[int]{{Args: nil, Dest: 3}, {Args: table("a", "1"), Dest: 4}}, "", nil)
 	if !slices.Equal(got, []int{3}) {
-		t.Errorf("got %v", got)
+		t.Errorf("destinations = %v, want [3]", got)
 	}
 }
 

@@ -26,7 +26,7 @@ func overlapping() map[string]struct {
 		all[name] = f
 	}
 	long := "x.y" + strings.Repeat(".a", 120) // contains x and y, but never in a matching position
-	// starOrA is one of the 2^n patterns of n words that are '*' or 'a'.
+	// starOrA returns the i-th of the 2^n patterns whose n words are each '*' or 'a'.
 	starOrA := func(i, n int) string {
 		words := make([]string, n)
 		for w := range words {
@@ -37,21 +37,21 @@ func overlapping() map[string]struct {
 	add("stars around hashes", long, func(i int) string {
 		return strings.Repeat("*.", i/2%100) + "#." + strings.Repeat("*.", 1+i/200) + "#." + []string{"x", "y"}[i%2]
 	})
-	add("each word or any", long, func(i int) string { return starOrA(i, 14) + ".#.x" })
-	add("each word or any, anywhere", long, func(i int) string { return "#." + starOrA(i, 14) + ".x" })
-	add("each word or any, at the end", long, func(i int) string { return "#." + starOrA(i, 14) })
-	add("each word or any, and one too many", "b"+strings.Repeat(".a", 120)+".x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
-	add("each word or any, and one too many for a short key", strings.Repeat("a.", 60)+"x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
+	add("a or star words, then a hash", long, func(i int) string { return starOrA(i, 14) + ".#.x" })
+	add("a or star words between a hash and a literal", long, func(i int) string { return "#." + starOrA(i, 14) + ".x" })
+	add("a or star words at the end", long, func(i int) string { return "#." + starOrA(i, 14) })
+	add("pattern needs one more word than a long key has", "b"+strings.Repeat(".a", 120)+".x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
+	add("pattern needs one more word than a short key has", strings.Repeat("a.", 60)+"x", func(i int) string { return "#." + starOrA(i, 14) + ".x.*" })
 	numbers := make([]string, 90)
 	for i := range numbers {
 		numbers[i] = fmt.Sprint(i)
 	}
-	add("any of many words", strings.Join(numbers, "."), func(i int) string { return fmt.Sprintf("#.%d.#.%d.*", i/90%90, i%90) + strings.Repeat(".*", i/8100) })
+	add("pairs from many distinct words", strings.Join(numbers, "."), func(i int) string { return fmt.Sprintf("#.%d.#.%d.*", i/90%90, i%90) + strings.Repeat(".*", i/8100) })
 	add("all words differ", "w0.w1.w2.w3.w4.w5.w6.w7.w8.w9", func(i int) string { return fmt.Sprintf("#.w%d.#.w%d", i/100, i%100) })
 	return all
 }
 
-// BenchmarkOverlap measures the time, which depends on the machine.
+// The test counts visited nodes, because the time depends on the machine. BenchmarkOverlap measures the time.
 func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 	for name, f := range overlapping() {
 		visited := compile(t, "topic", nil, keys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})
