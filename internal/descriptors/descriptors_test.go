@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestBoundedUsersLeaveThirdOfReserve(t *testing.T) {
+func TestThirdOfReserveStaysFree(t *testing.T) {
 	const httpPorts = 4 // management and metrics, each with and without TLS
 	for _, l := range []Limit{64, 256, 1024, 4096, 65536, 1 << 20, math.MaxInt32} {
 		reserve := l.reserve()
