@@ -15,7 +15,7 @@ func TestThirdOfReserveStaysFree(t *testing.T) {
 		}
 		taken := links + uint64(l.StreamFiles()+httpPorts*l.HTTPConnections())
 		if l.StreamFiles() < 1 || l.HTTPConnections() < 1 || taken > reserve/3*2 {
-			t.Errorf("limit %d: %d stream files and %d HTTP connections; %d of %d are taken", l, l.StreamFiles(), l.HTTPConnections(), taken, reserve)
+			t.Errorf("limit %d: %d stream files and %d HTTP connections; they and links use %d of %d reserved descriptors", l, l.StreamFiles(), l.HTTPConnections(), taken, reserve)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestMapMatchesBuiltinMap(t *testing.T) {
 			case op < 99:
 				_, had := want[key]
 				if delete(want, key); m.Delete(key) != had {
-					t.Fatalf("seed %d: Delete(%d) is not %v", seed, key, had)
+					t.Fatalf("seed %d: Delete(%d) did not return %v", seed, key, had)
 				}
 			default:
 				last, before := key+r.IntN(300), len(want)
@@ -35,10 +35,10 @@ func TestMapMatchesBuiltinMap(t *testing.T) {
 			key = r.IntN(keys)
 			value, ok := m.Get(key)
 			if wantValue, wantOK := want[key]; value != wantValue || ok != wantOK || m.Len() != len(want) {
-				t.Fatalf("seed %d: Get(%d) = %d, %v of %d; want %d, %v of %d", seed, key, value, ok, m.Len(), wantValue, wantOK, len(want))
+				t.Fatalf("seed %d: Get(%d) = %d, %v with Len %d; want %d, %v with Len %d", seed, key, value, ok, m.Len(), wantValue, wantOK, len(want))
 			}
 			if step%500 == 0 && !slices.Equal(m.Keys(), slices.Sorted(maps.Keys(want))) {
-				t.Fatalf("seed %d: keys are %v", seed, m.Keys())
+				t.Fatalf("seed %d: Keys = %v, which differs from the built-in map", seed, m.Keys())
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func TestAscendContinuesAfterDeletions(t *testing.T) {
 		return true
 	})
 	if next != n {
-		t.Errorf("stopped before %d", next)
+		t.Errorf("Ascend stopped early, before key %d", next)
 	}
 	if maxBlocks := 1 + 4*m.Len()/blockMax; len(m.blocks) > maxBlocks {
 		t.Errorf("%d entries take %d blocks, want at most %d", m.Len(), len(m.blocks), maxBlocks)

@@ -14,7 +14,7 @@ func TestEntriesExpire(t *testing.T) {
 		for _, wait := range []time.Duration{0, time.Minute - time.Second} {
 			time.Sleep(wait)
 			if v, ok := m.Get("a"); v != 2 || !ok {
-				t.Errorf("after %v: %d, %v", wait, v, ok)
+				t.Errorf("after %v: Get = %d, %v; want 2, true", wait, v, ok)
 			}
 		}
 		time.Sleep(time.Minute + 2*time.Second)

@@ -34,7 +34,7 @@ func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 
 func TestValidateNamesInvalidField(t *testing.T) {
 	if err := (Limits{KeysRemembered: 7}).Validate(); err == nil || !strings.Contains(err.Error(), "KeysRemembered") {
-		t.Errorf("got %v", err)
+		t.Errorf("Validate = %v, want an error that names KeysRemembered", err)
 	}
 }
 
