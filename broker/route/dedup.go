@@ -58,9 +58,10 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	if x != nil && (x.Why == address.Moved || q.Role == meta.ClientQueue && len(windows) > 0 && w.diedIn(q)) {
 		windows = nil
 	}
-	// A queue releases a message's key once the message's handover is in the log. Below feature level 9 the
-	// log has no handovers, so the original may still hold the key when a dead letter or moved message
-	// returns to the queue. The queue's own window is skipped for those.
+	// The queue's own window never applies to a dead letter, whose original may still be in the queue that it
+	// returns to. A queue releases a message's key once the message's handover is in the log. Below feature
+	// level 9 the log has no handovers, so the window is also skipped for a message that is moved to its own
+	// queue.
 	if !queueDedups || len(w.deaths) > 0 || x != nil && x.Why == address.Moved && x.Source == q.ID && w.view.Level() < meta.LevelHandovers {
 		return windows
 	}
