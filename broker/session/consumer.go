@@ -23,7 +23,7 @@ type consumer struct {
 	sink              mq.Sink       // nil for the pseudo-consumer of basic.get
 	stream            *streamReader // nil unless its queue is a stream
 	groupID           atomic.Uint64 // its queue's group; changes with tracker.resuming held
-	queueArrivalIndex atomic.Uint64 // the metadata index at which the queue entered its group; changes with groupID
+	queueArrivalIndex atomic.Uint64 // the metadata index of the queue's last relocation, or 0; changes with groupID
 
 	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
 	retryingSettings  atomic.Bool   // its settings are being sent in the background
