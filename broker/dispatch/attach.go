@@ -19,14 +19,14 @@ func (q *Queue) Attach(c Consumer) error {
 	}
 	i = q.ensureHolder(c.Key)
 	h := &q.holders[i]
-	if h.queued {
+	if h.inRing {
 		q.dequeue(i)
 	}
 	if h.attached {
 		q.removeFromTotals(i)
 	} else {
-		q.ages++
-		h.age, h.attached = q.ages, true
+		q.lastAge++
+		h.age, h.attached = q.lastAge, true
 		q.attached++
 		q.nDetached -= h.held
 	}
@@ -45,9 +45,9 @@ func (q *Queue) SetPrefetch(k Key, prefetch uint32) {
 		return
 	}
 	h := &q.holders[i]
-	q.wanted -= h.maxHeld()
+	q.totalMaxHeld -= h.maxHeld()
 	h.Prefetch = prefetch
-	q.wanted += h.maxHeld()
+	q.totalMaxHeld += h.maxHeld()
 	q.updateRing(i)
 }
 
@@ -88,7 +88,7 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 // detachHolder stops deliveries to holder i, which keeps its messages.
 func (q *Queue) detachHolder(i int32) {
 	h := &q.holders[i]
-	if h.queued {
+	if h.inRing {
 		q.dequeue(i)
 	}
 	if h.attached {
@@ -104,7 +104,7 @@ func (q *Queue) detachHolder(i int32) {
 // addToTotals adds an attached consumer to the queue's sums and indexes.
 func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
-	q.wanted += h.maxHeld()
+	q.totalMaxHeld += h.maxHeld()
 	if h.Exclusive {
 		q.exclusive = i
 	}
@@ -116,7 +116,7 @@ func (q *Queue) addToTotals(i int32) {
 // removeFromTotals undoes addToTotals.
 func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
-	q.wanted -= h.maxHeld()
+	q.totalMaxHeld -= h.maxHeld()
 	if q.exclusive == i {
 		q.exclusive = noHolder
 	}
@@ -195,7 +195,7 @@ func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].bytes -= bytes
-		q.holders[i].withheld = LinkBytes - linkBytes
+		q.holders[i].withheldBytes = LinkBytes - linkBytes
 		q.updateRing(i)
 	}
 }
@@ -238,5 +238,5 @@ func (q *Queue) WantReserve() mq.Seq {
 	if q.ranks.isSorted() {
 		from = q.ranks.last + 1
 	}
-	return from + mq.Seq(min(max(reserveMin, 4*q.wanted), q.reserveMax))
+	return from + mq.Seq(min(max(reserveMin, 4*q.totalMaxHeld), q.reserveMax))
 }

@@ -60,30 +60,30 @@ func (l Latest) supersedes(other Latest) bool {
 // Otherwise its entry is free.
 type holder struct {
 	Consumer
-	attached  bool
-	suspended bool
-	throttled bool
-	served    bool   // has received a delivery from this leader
-	age       uint64 // attach order
-	latest    mq.Seq // see Queue.latestOf
-	earlier   Latest // see Queue.WasServed
-	held      int    // number of messages checked out to it
-	unsettled int    // held messages that count against its prefetch
-	messages  int    // link credit
-	bytes     int
-	withheld  int // part of bytes that it may not use; see Queue.Sent
+	attached       bool
+	suspended      bool
+	throttled      bool
+	served         bool   // has received a delivery from this leader
+	age            uint64 // attach order
+	latest         mq.Seq // see Queue.latestOf
+	previousLatest Latest // see Queue.WasServed
+	held           int    // number of messages checked out to it
+	unsettled      int    // held messages that count against its prefetch
+	messages       int    // link credit
+	bytes          int
+	withheldBytes  int // part of bytes that it may not use; see Queue.Sent
 
-	list    heldList
-	counted int // its part of Queue.credit
+	list          heldList
+	countedCredit int // its part of Queue.credit
 
-	queued     bool // in the ring of its level
+	inRing     bool // in the ring of its level
 	prev, next int32
 }
 
 func (h *holder) canReceive() bool { return !h.throttled && h.hasCredit() }
 
 func (h *holder) hasCredit() bool {
-	return h.attached && !h.suspended && h.messages > 0 && h.bytes > h.withheld && h.Prefetch != mq.NoCredit &&
+	return h.attached && !h.suspended && h.messages > 0 && h.bytes > h.withheldBytes && h.Prefetch != mq.NoCredit &&
 		(h.Prefetch == 0 || h.NoAck || h.unsettled < int(h.Prefetch))
 }
 
@@ -128,14 +128,14 @@ func (q *Queue) findLevel(priority int32) (at int, found bool) {
 func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
 	if !h.canReceive() {
-		if h.queued {
+		if h.inRing {
 			q.dequeue(i)
 		}
 		return
 	}
 	credit := h.credit()
-	q.credit, h.counted = q.credit+credit-h.counted, credit
-	if h.queued {
+	q.credit, h.countedCredit = q.credit+credit-h.countedCredit, credit
+	if h.inRing {
 		return
 	}
 	if at, found := q.findLevel(h.Priority); !found {
@@ -146,7 +146,7 @@ func (q *Queue) updateRing(i int32) {
 		h.next, h.prev = first, q.holders[first].prev
 		q.holders[h.prev].next, q.holders[h.next].prev = i, i
 	}
-	h.queued = true
+	h.inRing = true
 }
 
 func (q *Queue) dequeue(i int32) {
@@ -159,8 +159,8 @@ func (q *Queue) dequeue(i int32) {
 			q.levels[at].first = h.next
 		}
 	}
-	q.credit -= h.counted
-	h.queued, h.counted = false, 0
+	q.credit -= h.countedCredit
+	h.inRing, h.countedCredit = false, 0
 }
 
 // nextHolder returns the holder that gets the next message, or noHolder.
@@ -172,7 +172,7 @@ func (q *Queue) nextHolder() int32 {
 		// Deliver nothing while another attached consumer holds messages, so a switch to a higher priority
 		// waits until the previous consumer has settled or returned them. Cancelled consumers do not delay
 		// the switch.
-		if a := q.active; a != noHolder && q.holders[a].queued && q.holders[a].held == q.held-q.nDetached {
+		if a := q.active; a != noHolder && q.holders[a].inRing && q.holders[a].held == q.held-q.nDetached {
 			return a
 		}
 		return noHolder

@@ -12,13 +12,13 @@ import (
 // call starts the recording of checkout times, and messages that are already checked out count from then.
 func (q *Queue) SetTime(now uint32) {
 	q.now = max(q.now, now)
-	if q.since != nil {
+	if q.checkoutTimes != nil {
 		return
 	}
-	q.since = &outstanding{}
+	q.checkoutTimes = &outstanding{}
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s >= holderBase {
-			q.since.set(seq, slot(q.now))
+			q.checkoutTimes.set(seq, slot(q.now))
 		}
 		return true
 	})
@@ -27,8 +27,8 @@ func (q *Queue) SetTime(now uint32) {
 // RequeueTimedOut requeues messages held for longer than their consumer's Timeout and calls each for them. It
 // skips settling messages, and those of suspended incarnations, which cannot be notified. It returns the time
 // of the next call, or false if none is needed.
-func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool) {
-	if q.since == nil {
+func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, pending bool) {
+	if q.checkoutTimes == nil {
 		return 0, false
 	}
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
@@ -38,12 +38,12 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 		}
 		h := &q.holders[i]
 		// Add one, because the checkout may have been at the end of a time unit.
-		due := uint64(q.since.get(seq)) + uint64(h.Timeout) + 1
+		due := uint64(q.checkoutTimes.get(seq)) + uint64(h.Timeout) + 1
 		switch {
 		case due > uint64(q.now):
-			next, waits = minDeadline(next, waits, due)
+			next, pending = minDeadline(next, pending, due)
 		case h.suspended:
-			next, waits = minDeadline(next, waits, uint64(q.now)+1)
+			next, pending = minDeadline(next, pending, uint64(q.now)+1)
 		default:
 			k := h.Key // requeueing its last seq may free the holder
 			q.requeueHeld(seq, s)
@@ -51,25 +51,25 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, waits bool
 		}
 		return true
 	})
-	return next, waits
+	return next, pending
 }
 
 // minDeadline returns the earlier of next and due. next is valid only if waits is set.
-func minDeadline(next uint32, waits bool, due uint64) (uint32, bool) {
-	if d := uint32(min(due, math.MaxUint32)); !waits || d < next {
+func minDeadline(next uint32, hasNext bool, due uint64) (uint32, bool) {
+	if d := uint32(min(due, math.MaxUint32)); !hasNext || d < next {
 		return d, true
 	}
 	return next, true
 }
 
 func (q *Queue) recordCheckoutTime(seq mq.Seq) {
-	if q.since != nil {
-		q.since.set(seq, slot(q.now))
+	if q.checkoutTimes != nil {
+		q.checkoutTimes.set(seq, slot(q.now))
 	}
 }
 
 func (q *Queue) clearCheckoutTime(seq mq.Seq) {
-	if q.since != nil {
-		q.since.set(seq, none)
+	if q.checkoutTimes != nil {
+		q.checkoutTimes.set(seq, none)
 	}
 }

@@ -62,7 +62,7 @@ func TestNoCheckoutTimesBeforeSetTime(t *testing.T) {
 	q, l := New(false), messages(10)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
-	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("unexpected requeue") }); waits || q.since != nil {
+	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("unexpected requeue") }); waits || q.checkoutTimes != nil {
 		t.Error("checkout times recorded before SetTime")
 	}
 }

@@ -335,8 +335,8 @@ func (m *model) check(t *rapid.T) {
 	for k := range m.consumers {
 		holders[k] = true
 	}
-	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.heaped {
-		t.Fatalf("%d holders, want %d; %d returned, in heaps %d", len(m.q.byKey), len(holders), m.q.nReturned, m.q.heaped)
+	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.nHeapEntries {
+		t.Fatalf("%d holders, want %d; %d returned, in heaps %d", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
 	}
 	if first, any := m.ready(); any && m.q.ranks.isSorted() && first > m.q.WantReserve() {
 		t.Fatalf("%d comes next, and the mark is wanted at %d", first, m.q.WantReserve())

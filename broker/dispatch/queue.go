@@ -28,37 +28,37 @@ type Queue struct {
 	linkMessages int    // a consumer's initial link credit
 	reserveMax   uint64 // upper bound on how far WantReserve is ahead
 
-	singleActive bool
-	cursor       mq.Seq // all fresh (never handed out) seqs are at or after it
-	opened       mq.Seq // an earlier leader may have handed out seqs up to this one
-	handed       mq.Seq // highest seq checked out to a client
-	out          outstanding
-	returns      returns      // for a ranked queue, only those of the default rank
-	ranks        *ranks       // nil if all messages are of one priority
-	heaped       int          // total length of the returns heaps
-	nReturned    int          // outstanding and ready again
-	nDeferred    int          // outstanding as deferred
-	held         int          // outstanding and checked out
-	nSettling    int          // held seqs that are settling or withdrawn
-	nDetached    int          // held seqs whose holder is not an attached consumer
-	since        *outstanding // checkout times; nil until SetTime is called
-	now          uint32       // see SetTime
+	singleActive       bool
+	cursor             mq.Seq // all fresh (never handed out) seqs are at or after it
+	inheritedHighWater mq.Seq // an earlier leader may have handed out seqs up to this one
+	highestHandedOut   mq.Seq // highest seq checked out to a client
+	out                outstanding
+	returns            returns      // for a ranked queue, only those of the default rank
+	ranks              *ranks       // nil if all messages are of one priority
+	nHeapEntries       int          // total length of the returns heaps
+	nReturned          int          // outstanding and ready again
+	nDeferred          int          // outstanding as deferred
+	held               int          // outstanding and checked out
+	nSettling          int          // held seqs that are settling or withdrawn
+	nDetached          int          // held seqs whose holder is not an attached consumer
+	checkoutTimes      *outstanding // checkout times; nil until SetTime is called
+	now                uint32       // see SetTime
 
-	byKey     map[Key]int32 // never ranged over
-	holders   []holder
-	free      []int32     // unused indexes in holders
-	levels    []level     // highest priority first
-	credit    int         // total credit of the consumers in rings
-	exclusive int32       // the exclusive consumer, or noHolder
-	standby   standbyList // empty unless singleActive
-	attached  int
-	wanted    uint64 // sum of maxHeld over the attached consumers
-	ages      uint64
-	active    int32
-	fetched   mq.Seq // see latestOf
-	suspended []mq.IncarnationID
-	throttled []int32 // indexes in holders
-	waiting   waitAverage
+	byKey        map[Key]int32 // never ranged over
+	holders      []holder
+	free         []int32     // unused indexes in holders
+	levels       []level     // highest priority first
+	credit       int         // total credit of the consumers in rings
+	exclusive    int32       // the exclusive consumer, or noHolder
+	standby      standbyList // empty unless singleActive
+	attached     int
+	totalMaxHeld uint64 // sum of maxHeld over the attached consumers
+	lastAge      uint64
+	active       int32
+	latestGet    mq.Seq // see latestOf
+	suspended    []mq.IncarnationID
+	throttled    []int32 // indexes in holders
+	waiting      waitAverage
 }
 
 // New returns a new leader's Queue for messages without priorities.
@@ -74,11 +74,13 @@ func (q *Queue) Tune(l *tuning.Limits) {
 
 // OpenAt records that an earlier leader may have handed out every seq up to hw. These are flagged as
 // redelivered.
-func (q *Queue) OpenAt(hw mq.Seq) { q.opened = max(q.opened, hw) }
+func (q *Queue) OpenAt(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
 
 // HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
 // delivered high-water mark.
-func (q *Queue) HandedOut(limit mq.Seq) mq.Seq { return min(limit, max(q.opened, q.handed)) }
+func (q *Queue) HandedOut(limit mq.Seq) mq.Seq {
+	return min(limit, max(q.inheritedHighWater, q.highestHandedOut))
+}
 
 // Next checks out the lowest ready seq of the first non-empty rank. Consumers of the highest priority with
 // credit are served round-robin. No fresh seq above limit, the delivered high-water mark, is picked. If
@@ -96,7 +98,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h.served = true
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
-	if h.queued { // it can still receive: move it to the end of its ring
+	if h.inRing { // it can still receive: move it to the end of its ring
 		at, _ := q.findLevel(h.Priority)
 		q.levels[at].first = h.next
 	}
@@ -129,7 +131,7 @@ func (q *Queue) latestOf(i int32) *mq.Seq {
 	if h := &q.holders[i]; h.age > 0 {
 		return &h.latest
 	}
-	return &q.fetched
+	return &q.latestGet
 }
 
 // pick removes the first ready seq from the ready set.
@@ -149,7 +151,7 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 		return 0, false, false
 	}
 	q.cursor = fresh + 1
-	return fresh, fresh <= q.opened, true
+	return fresh, fresh <= q.inheritedHighWater, true
 }
 
 // firstFresh returns the lowest ready seq that was never outstanding. It moves the cursor there, so that
@@ -175,7 +177,7 @@ func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered,
 		return 0, false, false
 	}
 	h.pop()
-	q.heaped--
+	q.nHeapEntries--
 	q.nReturned--
 	return seq, redelivered, true
 }
@@ -192,7 +194,7 @@ func (q *Queue) trimReturns(h *returns, live Live) {
 			q.nReturned--
 		}
 		h.pop()
-		q.heaped--
+		q.nHeapEntries--
 	}
 }
 
@@ -213,7 +215,7 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 		q.nDetached++
 	}
 	if !h.isLeader() {
-		q.handed = max(q.handed, seq)
+		q.highestHandedOut = max(q.highestHandedOut, seq)
 	}
 	q.out.set(seq, s)
 	q.recordCheckoutTime(seq)
@@ -259,12 +261,12 @@ func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 func (q *Queue) makeReady(seq mq.Seq, as slot) {
 	q.out.set(seq, as)
 	q.nReturned++
-	if q.heaped > 64 && q.heaped > 2*q.nReturned {
+	if q.nHeapEntries > 64 && q.nHeapEntries > 2*q.nReturned {
 		q.rebuildReturns()
 		return
 	}
 	q.heapFor(seq).push(seq)
-	q.heaped++
+	q.nHeapEntries++
 }
 
 // uncountUnheld removes a slot that is not held from the counters, before its state changes.
@@ -279,13 +281,13 @@ func (q *Queue) uncountUnheld(s slot) {
 
 // rebuildReturns rebuilds the heaps. It is called when most of their entries are stale.
 func (q *Queue) rebuildReturns() {
-	q.returns, q.heaped = q.returns[:0], 0
+	q.returns, q.nHeapEntries = q.returns[:0], 0
 	q.ranks.clearReturns()
 	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s.ready() {
 			h := q.heapFor(seq)
 			*h = append(*h, seq) // an ascending slice is a valid heap
-			q.heaped++
+			q.nHeapEntries++
 		}
 		return true
 	})
@@ -399,8 +401,8 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 	if !known || q.active == noHolder {
 		return
 	}
-	q.holders[i].earlier = latest
-	if !latest.Before(q.holders[q.active].earlier) {
+	q.holders[i].previousLatest = latest
+	if !latest.Before(q.holders[q.active].previousLatest) {
 		q.restoreActive(k)
 	}
 }
@@ -414,10 +416,10 @@ func (q *Queue) restoreActive(k Key) {
 		return
 	}
 	h, active := &q.holders[i], &q.holders[q.active]
-	if !h.attached || active.served || h.Priority < active.Priority || active.earlier.supersedes(h.earlier) {
+	if !h.attached || active.served || h.Priority < active.Priority || active.previousLatest.supersedes(h.previousLatest) {
 		return
 	}
-	if active.held == 0 || h.earlier.supersedes(active.earlier) {
+	if active.held == 0 || h.previousLatest.supersedes(active.previousLatest) {
 		q.active = i
 	}
 }
@@ -488,7 +490,7 @@ func (q *Queue) DeliveryState(seq mq.Seq) (held, leaving, redelivered bool) {
 	i, held := s.held()
 	switch {
 	case !held:
-		return false, false, s == returned || s == deferred || s == none && seq <= q.opened
+		return false, false, s == returned || s == deferred || s == none && seq <= q.inheritedHighWater
 	case q.holders[i].isLeader():
 		return true, true, true
 	}

@@ -231,7 +231,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 		return 0, false, false
 	default:
 		q.ranks.by[rank].fresh.advance()
-		redelivered = seq <= q.opened
+		redelivered = seq <= q.inheritedHighWater
 	}
 	q.ranks.unsort(&q.cursor)
 	return seq, redelivered, ok

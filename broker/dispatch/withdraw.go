@@ -46,17 +46,17 @@ func (q *Queue) Expire(seq mq.Seq) { q.withdraw(seq, expiredKey()) }
 
 func (q *Queue) withdraw(seq mq.Seq, k Key) {
 	s := q.out.get(seq)
-	before := s == returned || s == deferred || s == none && seq <= q.opened
+	redelivered := s == returned || s == deferred || s == none && seq <= q.inheritedHighWater
 	if by, held := s.held(); held {
 		if q.holders[by].isLeader() {
 			return
 		}
 		q.checkIn(seq, s)
-		before = true
+		redelivered = true
 	} else {
 		q.uncountUnheld(s)
 	}
-	q.checkOut(seq, q.ensureHolder(k), true, before)
+	q.checkOut(seq, q.ensureHolder(k), true, redelivered)
 }
 
 // WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls each for them.

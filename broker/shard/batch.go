@@ -18,11 +18,11 @@ type intake struct {
 	origins map[uint32]mq.NodeID // by the node numbers in batches
 	// senders are the incarnations in the nodes' batches, for connections that are still up. A node
 	// that was cut off for long has a later incarnation than its batches.
-	senders map[mq.NodeID]mq.IncarnationID
-	results map[mq.NodeID][]byte         // gathered during one Apply
-	blocked int                          // number of queues that a conditional deletion blocks
-	waiting map[mq.NodeID][]blockedBatch // in order
-	early   []batch                      // wait until the leader opens, in order
+	senders    map[mq.NodeID]mq.IncarnationID
+	results    map[mq.NodeID][]byte         // gathered during one Apply
+	blocked    int                          // number of queues that a conditional deletion blocks
+	waiting    map[mq.NodeID][]blockedBatch // in order
+	beforeOpen []batch                      // wait until the leader opens, in order
 }
 
 func newIntake() *intake {
@@ -270,7 +270,7 @@ func (in *intake) mayContinueMessage(view *meta.View, number uint32, incarnation
 // announcement: a node would respond with a report that omits the deliveries in transit, and these would
 // be delivered twice.
 func (in *intake) requestResend() {
-	in.early = nil
+	in.beforeOpen = nil
 	in.l.lengths.releaseAllAdmissions()
 	for _, p := range append(in.lane.Peers(), in.lane.Self()) {
 		f := fields.AppendUint([]byte{peer.FrameResend}, uint64(in.group))
@@ -320,12 +320,12 @@ func (in *intake) sendResults() {
 // deferUntilOpen defers a refusable batch, and later batches of its node, until the nodes have resumed.
 // The nodes' outboxes bound their number.
 func (in *intake) deferUntilOpen(x batch) bool {
-	same := func(y batch) bool { return y.Origin.Node == x.Origin.Node }
-	if in.l.opened || !x.refusable && !slices.ContainsFunc(in.early, same) {
+	fromSameNode := func(y batch) bool { return y.Origin.Node == x.Origin.Node }
+	if in.l.opened || !x.refusable && !slices.ContainsFunc(in.beforeOpen, fromSameNode) {
 		return false
 	}
-	if !slices.ContainsFunc(in.early, func(y batch) bool { return y.Origin == x.Origin }) {
-		in.early = append(in.early, x)
+	if !slices.ContainsFunc(in.beforeOpen, func(y batch) bool { return y.Origin == x.Origin }) {
+		in.beforeOpen = append(in.beforeOpen, x)
 	}
 	return true
 }
@@ -361,7 +361,7 @@ func (in *intake) deferForLimits(from mq.NodeID, x *batch, refusing map[*ledQueu
 			if rec := in.residentQueue(in.host.View(), q.id); rec != nil && rec != q.rec { // QueuesChanged comes after the View
 				in.l.policies.adopt(q, rec)
 			}
-		case in.l.policies.late:
+		case in.l.policies.timedOut:
 			x.unconfirmed = true
 		default:
 			in.waiting[from] = append(in.waiting[from], blockedBatch{x.Origin, x.Ops})
@@ -381,10 +381,10 @@ func (in *intake) lastWaiting() map[mq.NodeID]queue.Origin {
 	return last
 }
 
-// proposeEarly proposes the batches that have waited for the leader to open.
-func (in *intake) proposeEarly() {
-	for _, x := range in.early {
+// proposeDeferredUntilOpen proposes the batches that have waited for the leader to open.
+func (in *intake) proposeDeferredUntilOpen() {
+	for _, x := range in.beforeOpen {
 		in.propose(x)
 	}
-	in.early = nil
+	in.beforeOpen = nil
 }

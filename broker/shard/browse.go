@@ -309,8 +309,8 @@ func (c *core) respondLarge(a peer.Request, b []byte) {
 		return
 	}
 	content := append(mq.NewContent("", "", nil, len(b)), b...)
-	lent := peer.Body{Number: c.lent.Lend(a.From, content), Head: content.Head(), BodyBytes: len(b)}
+	lent := peer.Body{Number: c.lentBodies.Lend(a.From, content), Head: content.Head(), BodyBytes: len(b)}
 	if !a.OK(lent.Append([]byte{peer.GotLent})) {
-		c.lent.Release(a.From, lent.Number)
+		c.lentBodies.Release(a.From, lent.Number)
 	}
 }

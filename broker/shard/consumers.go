@@ -27,7 +27,7 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 			return
 		}
 		k := dispatch.Key{Incarnation: incarnation, Consumer: c}
-		cs.l.arrivals.creditLate(id, k, messages, bytes)
+		cs.l.arrivals.applyCreditToDeferred(id, k, messages, bytes)
 		if q := cs.l.queues[id]; q != nil {
 			q.addCredit(k, messages, bytes)
 			cs.l.touch(q)
@@ -41,7 +41,7 @@ func (cs *consumers) attach(q *ledQueue, c dispatch.Consumer) error {
 	err := q.d.Attach(c)
 	q.deletion.consumerEnded, q.idle.hadConsumer = q.deletion.consumerEnded && err != nil, q.idle.hadConsumer || err == nil
 	if err == nil {
-		q.deletion.lastUse = consumed
+		q.deletion.lastUse = useConsume
 		cs.l.timeouts.noteTimeout(q, c.Timeout)
 	}
 	return err
@@ -60,7 +60,7 @@ func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
 	if q := cs.l.queues[id]; q != nil {
 		q.resize(at.Key, mq.NoCredit)
 	}
-	cs.l.arrivals.pauseLate(at.Key)
+	cs.l.arrivals.pauseInDeferred(at.Key)
 }
 
 func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
@@ -117,7 +117,7 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	q.forgetRefused(k)
 	existed := q.d.Detach(k, requeue)
 	// A consumer that is unknown here has ended under an earlier leader, or before its node resumed.
-	if existed || attached && q.deletion.lastUse.endsWithConsumer(late) {
+	if existed || attached && q.deletion.lastUse.allowsAutoDelete(late) {
 		q.noteConsumerEnd(endedAt)
 	}
 	cs.l.deletions.checkUnused(q)
@@ -162,13 +162,13 @@ func (cs *consumers) attachRefused(q *ledQueue) {
 
 // reconcile matches a queue to a node's report. Unnamed consumers are detached, unlisted messages are
 // requeued, and listed messages stay checked out.
-func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, named map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
+func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, reported map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
 	st := cs.state.Queue(q.id)
 	for _, k := range q.d.Keys(incarnation) {
 		if k == settledHolderKey(incarnation) {
 			continue // its settlements are not committed yet
 		}
-		if !named[k] {
+		if !reported[k] {
 			q.d.Detach(k, false)
 		}
 		q.d.Reconcile(k, held[k.Consumer].Seqs)

@@ -81,14 +81,14 @@ func (ts *timeouts) arm(q *ledQueue, units uint32) {
 func (ts *timeouts) requeueTimedOut(q *ledQueue) {
 	now := ts.clock()
 	q.d.SetTime(now)
-	var taken map[dispatch.Key][]mq.Seq
+	var timedOut map[dispatch.Key][]mq.Seq
 	next, waits := q.d.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
-		if taken == nil {
-			taken = map[dispatch.Key][]mq.Seq{}
+		if timedOut == nil {
+			timedOut = map[dispatch.Key][]mq.Seq{}
 		}
-		taken[k] = append(taken[k], seq)
+		timedOut[k] = append(timedOut[k], seq)
 	})
-	for k, seqs := range taken {
+	for k, seqs := range timedOut {
 		ts.stats.Returned += uint64(len(seqs))
 		ts.stats.Recalled += uint64(len(seqs))
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,

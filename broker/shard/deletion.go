@@ -29,7 +29,7 @@ type queueDeletion struct {
 	begun         bool   // the queue is being deleted, so it accepts no consumer, get or declare
 	consumerEnded bool   // a consumer has ended since the last one was attached
 	endedAt       uint64 // the metadata index at the latest end of a consumer
-	overdue       bool   // its auto-deletion has failed, and is repeated unless a client declares it
+	retryPending  bool   // its auto-deletion has failed, and is repeated unless a client declares it
 	lastUse       lastUse
 }
 
@@ -38,14 +38,14 @@ type lastUse uint8
 
 const (
 	useUnknown lastUse = iota
-	consumed           // a consumer was attached
-	declared           // it was declared while it had no consumer
+	useConsume         // a consumer was attached
+	useDeclare         // it was declared while it had no consumer
 )
 
-// endsWithConsumer reports whether the end of a consumer that the leader does not have can cause an
+// allowsAutoDelete reports whether the end of a consumer that the leader does not have can cause an
 // auto-deletion. Declares below meta.LevelRedeclare are not in the log, so before a late request an
 // earlier leader may have taken one, and confirmed messages after it.
-func (u lastUse) endsWithConsumer(late bool) bool { return u == consumed || u == useUnknown && !late }
+func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
 
 // conditionalDelete is a conditional deletion in progress.
 type conditionalDelete struct {
@@ -121,7 +121,7 @@ func (ds *deletions) deleteQueue(q *ledQueue, timeout time.Duration, stillValid 
 		defer ds.mu.Unlock()
 		rec := ds.residentQueue(c.View(), q.id)
 		return rec != nil && ds.l.serves(q) && ds.log.Lease() && !ds.l.relocations.isAway(q.id) &&
-			!ds.l.exits.isThrottled(q) && !q.exits.unread && stillValid(c.View(), rec)
+			!ds.l.exits.isThrottled(q) && !q.exits.headOnDisk && stillValid(c.View(), rec)
 	}
 	ds.l.waiters.beforeDeletion(q, func() { ds.host.Delete(q.id, timeout, confirm, done) }, func() { go done(false, nil) })
 }
@@ -192,11 +192,11 @@ func (ds *deletions) checkUnused(q *ledQueue) {
 const unusedRetry = time.Second
 
 // finishUnused handles the outcome of deleteUnused. With again, the auto-deletion is repeated.
-func (ds *deletions) finishUnused(q *ledQueue, again bool) {
+func (ds *deletions) finishUnused(q *ledQueue, retry bool) {
 	ds.endDeletion(q)
 	ds.l.dispatch()
-	q.deletion.overdue = again
-	if again {
+	q.deletion.retryPending = retry
+	if retry {
 		ds.l.after(unusedRetry, func() { ds.retryUnused(q) })
 	}
 }
@@ -204,7 +204,7 @@ func (ds *deletions) finishUnused(q *ledQueue, again bool) {
 // retryUnused repeats an auto-deletion, unless the queue has a consumer or was declared since. For the
 // client that declared it, it is a new queue that has had no consumer. A passive declare makes no queue.
 func (ds *deletions) retryUnused(q *ledQueue) {
-	if ds.l.serves(q) && q.deletion.overdue && q.d.Consumers() == 0 {
+	if ds.l.serves(q) && q.deletion.retryPending && q.d.Consumers() == 0 {
 		q.deletion.consumerEnded = true
 		ds.checkUnused(q)
 		ds.l.dispatch()
@@ -224,7 +224,7 @@ func (ds *deletions) queueDeleted(rec *meta.Queue) {
 		q = ds.l.ensureQueue(rec)
 	}
 	if q != nil {
-		ds.withdrawLast(q, rec)
+		ds.withdrawRemainingDeadLetters(q, rec)
 		ds.l.exits.decideBy(rec, q, ^uint64(0))
 		ds.l.exits.commit(q)
 	}
@@ -238,12 +238,12 @@ func (ds *deletions) queueDeleted(rec *meta.Queue) {
 	}
 }
 
-// withdrawLast withdraws the dead letters that waited at the head of a deleted queue because it
+// withdrawRemainingDeadLetters withdraws the dead letters that waited at the head of a deleted queue because it
 // was throttled.
-func (ds *deletions) withdrawLast(q *ledQueue, rec *meta.Queue) {
+func (ds *deletions) withdrawRemainingDeadLetters(q *ledQueue, rec *meta.Queue) {
 	ds.l.policies.adopt(q, rec)
 	if st := ds.state.Queue(q.id); st != nil && q.rules.DeadLetter && ds.l.opened && !ds.l.relocations.isInTransit(q.id) {
-		q.exits.final = true
+		q.exits.queueDeleted = true
 		ds.l.expiries.removeHeads(q, st, ds.nowMs())
 	}
 }
@@ -281,8 +281,8 @@ func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	}
 }
 
-// removeLate calls removeLeftovers for the queues that an entry has added to.
-func (ds *deletions) removeLate(fx *queue.Effects) {
+// removeLeftoversOfEntry calls removeLeftovers for the queues that an entry has added to.
+func (ds *deletions) removeLeftoversOfEntry(fx *queue.Effects) {
 	var ids []mq.QueueID
 	note := func(id mq.QueueID) {
 		if ds.l.queues[id] == nil && (len(ids) == 0 || ids[len(ids)-1] != id) {
@@ -343,11 +343,11 @@ func (ds *deletions) sweep(view *meta.View) {
 // deleteUnused deletes an unused queue, which cannot be used until the outcome is known. due reports
 // whether the reason holds by a current record.
 func (ds *deletions) deleteUnused(q *ledQueue, due func(*meta.Queue) bool) {
-	left := q.deletion.consumerEnded
+	consumerEnded := q.deletion.consumerEnded
 	q.deletion.consumerEnded, q.deletion.begun = false, true
 	ds.l.requests.retryGets(q.id, nil)
 	stillValid := func(v *meta.View, rec *meta.Queue) bool { return due(rec) && ds.hasNoConsumers(v, q) }
 	ds.deleteQueue(q, peer.ChangeWait, stillValid, func(gone bool, _ error) {
-		ds.l.ifLeading(func() { ds.finishUnused(q, left && !gone) })
+		ds.l.ifLeading(func() { ds.finishUnused(q, consumerEnded && !gone) })
 	})
 }

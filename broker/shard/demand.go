@@ -20,8 +20,8 @@ type demands struct{ featureBase }
 // demandWatch is a CallDemand that waits until the demand differs from the one that its sender knows.
 type demandWatch struct {
 	peer.Request
-	known bool
-	timer *time.Timer
+	lastDemand bool
+	timer      *time.Timer
 }
 
 func (ds *demands) stop() { ds.l.eachQueue(ds.forget) }
@@ -35,7 +35,7 @@ func (*demands) forget(q *ledQueue) {
 }
 
 func (ds *demands) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	w := &demandWatch{Request: a, known: p.Bool()}
+	w := &demandWatch{Request: a, lastDemand: p.Bool()}
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -57,13 +57,13 @@ func (ds *demands) notify(q *ledQueue) {
 	if len(q.watches) == 0 {
 		return
 	}
-	priority, able := q.d.NextPriority()
-	demand := able && priority >= 0 && ds.l.stat(q.id).Ready == 0
+	priority, hasCredit := q.d.NextPriority()
+	demand := hasCredit && priority >= 0 && ds.l.stat(q.id).Ready == 0
 	q.watches = slices.DeleteFunc(q.watches, func(w *demandWatch) bool {
-		if w.known != demand {
+		if w.lastDemand != demand {
 			w.timer.Stop()
 			w.OK(nil)
 		}
-		return w.known != demand
+		return w.lastDemand != demand
 	})
 }

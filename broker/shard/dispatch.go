@@ -224,7 +224,7 @@ func mustExist(rec segment.Record, ok bool) segment.Record {
 // deliver sends one message to its consumer's node. It keeps no reference to c.
 func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	out, bytes := dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), 0
-	if dv.isLent(c, out.node) {
+	if dv.sendsByReference(c, out.node) {
 		bytes = dv.sendLent(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
 		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, seq, redelivered, c))
@@ -247,9 +247,9 @@ func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = fields.AppendBool(f, redelivered)
-	lent := peer.Body{Number: dv.lent.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
+	lent := peer.Body{Number: dv.lentBodies.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
 	if !dv.lane.Send(out.node, lent.Append(f)) {
-		dv.lent.Release(out.node, lent.Number)
+		dv.lentBodies.Release(out.node, lent.Number)
 	}
 	return len(head) + bodyBytes
 }
@@ -325,7 +325,7 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 // respondToGet responds with a message, or with a reference to its body.
 func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
-	if dv.isLent(c, a.From) {
+	if dv.sendsByReference(c, a.From) {
 		kind, content = peer.GotLent, dv.prepareContent(q, seq, redelivered, c.Head())
 	} else {
 		content = dv.prepareContent(q, seq, redelivered, c)
@@ -340,9 +340,9 @@ func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, rede
 		to.Sent(1, len(content))
 		return
 	}
-	lent := peer.Body{Number: dv.lent.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
+	lent := peer.Body{Number: dv.lentBodies.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
 	if !a.OK(lent.Append(b)) {
-		dv.lent.Release(a.From, lent.Number)
+		dv.lentBodies.Release(a.From, lent.Number)
 	}
 }
 
@@ -367,8 +367,8 @@ func (dv *deliveries) advanceHighWater(q *ledQueue, st *queue.Queue) {
 // lendAbove returns the size of the largest message that is sent in one frame.
 func (c *core) lendAbove() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
-// isLent reports whether a node gets a reference to a message's body instead of the body.
-func (c *core) isLent(m mq.Content, to mq.NodeID) bool {
+// sendsByReference reports whether a node gets a reference to a message's body instead of the body.
+func (c *core) sendsByReference(m mq.Content, to mq.NodeID) bool {
 	return len(m) > c.lendAbove() && c.canLend(to)
 }
 

@@ -32,22 +32,22 @@ type exits struct {
 	logLines removalLog
 }
 
-// exit is a withdrawn message that awaits a decision.
-type exit struct {
-	seq       mq.Seq
-	why       address.Reason
-	limit     bool   // it leaves only if a limit of the queue holds
-	requested uint64 // policies.requested at its withdrawal
+// pendingExit is a withdrawn message that awaits a decision.
+type pendingExit struct {
+	seq                mq.Seq
+	why                address.Reason
+	overLimit          bool   // it leaves only if a limit of the queue holds
+	confirmationsBegun uint64 // policies.requested at its withdrawal
 }
 
 // queueExits are the messages that are leaving one queue.
 type queueExits struct {
-	undecided []exit // in the order of withdrawal
-	limits    int    // how many of them have limit set
-	confirmed bool   // the rules were confirmed for this one dispatch; see awaitsRules
-	removed   []removal
-	unread    bool // a head is on disk, and may be due to be dead-lettered
-	final     bool // the queue is deleted, so no message can wait at its head
+	undecided    []pendingExit // in the order of withdrawal
+	nOverLimit   int           // how many of them have limit set
+	confirmed    bool          // the rules were confirmed for this one dispatch; see awaitsRules
+	removed      []removal
+	headOnDisk   bool // a head is on disk, and may be due to be dead-lettered
+	queueDeleted bool // the queue is deleted, so no message can wait at its head
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.
@@ -58,29 +58,29 @@ type removal struct {
 
 // withdraw withdraws a message that leaves its queue under any policy. The caller ends with commit.
 func (xs *exits) withdraw(q *ledQueue, seq mq.Seq, why address.Reason) {
-	xs.add(q, exit{seq: seq, why: why})
+	xs.add(q, pendingExit{seq: seq, why: why})
 }
 
 // withdrawOverLimit is withdraw for a message that is over the length limit or the delivery limit.
 func (xs *exits) withdrawOverLimit(q *ledQueue, seq mq.Seq, why address.Reason) {
-	q.exits.limits++
-	xs.add(q, exit{seq: seq, why: why, limit: true})
+	q.exits.nOverLimit++
+	xs.add(q, pendingExit{seq: seq, why: why, overLimit: true})
 }
 
-func (xs *exits) add(q *ledQueue, x exit) {
+func (xs *exits) add(q *ledQueue, x pendingExit) {
 	if x.why == address.TimedOut && q.rules.DeadLetter {
 		q.d.Expire(x.seq)
 	} else {
 		q.d.Withdraw(x.seq)
 	}
-	x.requested = xs.l.policies.requested
+	x.confirmationsBegun = xs.l.policies.confirmationsBegun
 	q.exits.undecided = append(q.exits.undecided, x)
 }
 
 // isThrottled reports whether a queue has reached its limit of withdrawn messages.
 func (xs *exits) isThrottled(q *ledQueue) bool {
 	n, most := q.d.Withdrawn(), xs.withdrawnMax()
-	return n >= most && !q.exits.final && n-xs.l.sender.Blocked(q.id) >= most
+	return n >= most && !q.exits.queueDeleted && n-xs.l.sender.Blocked(q.id) >= most
 }
 
 // remove records a removal that needs no policy: of a message that was delivered without ack, or that an
@@ -154,10 +154,10 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 		}
 		letters = nil
 	}
-	for ; len(e.undecided) > 0 && e.undecided[0].requested < confirmation; e.undecided = e.undecided[1:] {
+	for ; len(e.undecided) > 0 && e.undecided[0].confirmationsBegun < confirmation; e.undecided = e.undecided[1:] {
 		x := e.undecided[0]
-		if x.limit {
-			e.limits--
+		if x.overLimit {
+			e.nOverLimit--
 		}
 		if st == nil || !st.Live(x.seq) { // a late acknowledgement has removed it
 			continue
@@ -194,15 +194,15 @@ func removalReason(why address.Reason) mq.Removal {
 }
 
 // revoke restores the messages that were withdrawn for a limit, if stays returns true for them.
-func (xs *exits) revoke(q *ledQueue, stays func(x exit) bool) {
+func (xs *exits) revoke(q *ledQueue, stays func(x pendingExit) bool) {
 	e := &q.exits
 	kept := e.undecided[:0]
 	for _, x := range e.undecided {
-		if !x.limit || !stays(x) {
+		if !x.overLimit || !stays(x) {
 			kept = append(kept, x)
 			continue
 		}
-		e.limits--
+		e.nOverLimit--
 		if x.why == address.DeliveryLimit {
 			xs.l.returns.restore(q, x.seq)
 		} else {
@@ -213,11 +213,11 @@ func (xs *exits) revoke(q *ledQueue, stays func(x exit) bool) {
 	e.undecided = kept
 }
 
-// dropLimit forgets that a message is withdrawn for a limit, and reports whether it was.
-func (e *queueExits) dropLimit(seq mq.Seq) bool {
-	i := slices.IndexFunc(e.undecided, func(x exit) bool { return x.seq == seq && x.limit })
+// cancelOverLimit forgets that a message is withdrawn for a limit, and reports whether it was.
+func (e *queueExits) cancelOverLimit(seq mq.Seq) bool {
+	i := slices.IndexFunc(e.undecided, func(x pendingExit) bool { return x.seq == seq && x.overLimit })
 	if i >= 0 {
-		e.undecided, e.limits = slices.Delete(e.undecided, i, i+1), e.limits-1
+		e.undecided, e.nOverLimit = slices.Delete(e.undecided, i, i+1), e.nOverLimit-1
 	}
 	return i >= 0
 }
@@ -225,7 +225,7 @@ func (e *queueExits) dropLimit(seq mq.Seq) bool {
 // applyRejected handles a committed reject. It overrides any reversible withdrawal (a pending return or a
 // limit), because the log records no second reject of the message.
 func (xs *exits) applyRejected(q *ledQueue, seq mq.Seq) {
-	if !q.returning.remove(seq) && q.d.IsWithdrawn(seq) && !q.exits.dropLimit(seq) {
+	if !q.returning.remove(seq) && q.d.IsWithdrawn(seq) && !q.exits.cancelOverLimit(seq) {
 		return
 	}
 	xs.withdraw(q, seq, address.Rejected)
@@ -251,9 +251,9 @@ const removalLogEvery = time.Minute
 // removalLog bounds the log lines about removals that no consumer requested. The first is logged at once,
 // and later ones are summed up.
 type removalLog [len(mq.Removals{})]struct {
-	running bool
-	count   uint64
-	queue   *meta.Queue // the last one of them; nil if it is not known
+	timerSet bool
+	count    uint64
+	queue    *meta.Queue // the last one of them; nil if it is not known
 }
 
 func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
@@ -266,11 +266,11 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 	if q != nil {
 		line.queue = q
 	}
-	if line.running {
+	if line.timerSet {
 		return
 	}
-	line.running = line.count > 0
-	if !line.running {
+	line.timerSet = line.count > 0
+	if !line.timerSet {
 		return
 	}
 	log, attrs := xs.slog.Info, []any{"reason", why.String(), "messages", line.count}
@@ -283,7 +283,7 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 	log("messages removed without being consumed", attrs...)
 	line.count, line.queue = 0, nil
 	xs.l.after(removalLogEvery, func() {
-		line.running = false
+		line.timerSet = false
 		xs.logRemoval(nil, why, 0)
 	})
 }

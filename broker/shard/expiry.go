@@ -30,11 +30,11 @@ type expiries struct {
 }
 
 type queueExpiry struct {
-	possible bool  // false only if no message in the queue has an expiry
-	headMs   int64 // when the head expires, if it is watched
-	retryMs  int64 // when the first delayed retry is due
-	dueMs    int64 // the earlier of the two, while the queue is in the heap
-	index    int   // its position in the heap
+	mayExpire bool  // false only if no message in the queue has an expiry
+	headMs    int64 // when the head expires, if it is watched
+	retryMs   int64 // when the first delayed retry is due
+	dueMs     int64 // the earlier of the two, while the queue is in the heap
+	index     int   // its position in the heap
 }
 
 // expired reports whether the next message must not be delivered.
@@ -58,9 +58,9 @@ func (ex *expiries) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
 // removeHeads withdraws expired heads and messages over the length limit, and watches the remaining heads.
 // It runs after the deliveries.
 func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
-	q.exits.unread = false
+	q.exits.headOnDisk = false
 	over := ex.l.lengths.excess(q, st)
-	if !q.expiry.possible && !over.any() {
+	if !q.expiry.mayExpire && !over.any() {
 		return
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
@@ -77,13 +77,13 @@ func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
 // and returns the earliest expiry of the remaining heads; 0 if none expires.
 func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliverable bool, over *excess) (soonestMs int64) {
 	ready := false
-	for rank := 0; q.expiry.possible; {
+	for rank := 0; q.expiry.mayExpire; {
 		if ex.l.exits.isThrottled(q) {
 			return 0 // their removal touches the queue
 		}
 		seq, at, ok := q.d.FirstFrom(st, rank)
 		if !ok {
-			q.expiry.possible = ready || st.Count() > 0
+			q.expiry.mayExpire = ready || st.Count() > 0
 			break
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
@@ -94,7 +94,7 @@ func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliv
 			continue
 		}
 		// An unknown expiry is on disk. Loading it touches the queue.
-		q.exits.unread = q.exits.unread || !known && q.rules.DeadLetter
+		q.exits.headOnDisk = q.exits.headOnDisk || !known && q.rules.DeadLetter
 		if known && expiryMs > 0 && (soonestMs == 0 || expiryMs < soonestMs) {
 			soonestMs = expiryMs
 		}

@@ -129,7 +129,7 @@ type ledQueue struct {
 	mark      queueMark         // deliveries
 	turns     windowTurns       // deliveries
 	timeout   queueTimeout      // timeouts
-	returning returning         // returns
+	returning pendingReturns    // returns
 	retries   *delayedRetries   // retries; nil until a message is delayed
 	exits     queueExits        // exits
 	expiry    queueExpiry       // expiries
@@ -150,7 +150,7 @@ func (s *Replica) Lead(term uint64) {
 	defer s.mu.Unlock()
 	s.stepDownLocked()
 	l := newLeader(&s.core, term)
-	s.lead, s.led = l, term
+	s.lead, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
 	go l.proposer.Run() // ends at Stop; the log bounds a Propose that is in progress
@@ -260,7 +260,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 	l.lengths.trackSizes(q)
 	st := l.state.Queue(rec.ID)
 	if st != nil {
-		q.expiry.possible = st.Count() > 0 // no message has been examined
+		q.expiry.mayExpire = st.Count() > 0 // no message has been examined
 		l.deliveries.rankAll(q, st)
 		// Messages that an earlier leader may have delivered are flagged as redelivered. The mark can be beyond
 		// the last message, and that leader cannot have delivered later ones.
@@ -343,7 +343,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for _, id := range fx.Deleted {
 		l.forgetQueue(id)
 	}
-	l.deletions.removeLate(fx)
+	l.deletions.removeLeftoversOfEntry(fx)
 }
 
 // applyEnqueued handles a message that has entered a queue.
@@ -354,7 +354,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	}
 	q.stats.Publish++
 	if m.ExpiryMs != 0 {
-		q.expiry.possible = true
+		q.expiry.mayExpire = true
 	}
 	if q.rules.Priorities.Max > 0 {
 		q.d.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
@@ -405,8 +405,8 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 	}
 	expiryMs, known := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
 	// With priorities there are other heads than the lowest seq.
-	heads := l.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
-	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || heads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
+	hasSeveralHeads := l.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
+	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
 		l.touch(l.ensureQueue(rec))
 	}
 }

@@ -12,14 +12,14 @@ import (
 // lengthLimits enforces max-length and max-length-bytes, by dropping heads or refusing publishes.
 type lengthLimits struct {
 	featureBase
-	admissions uint64                     // number of the latest
-	admitted   map[queue.Origin]admission // into queues that refuse, and not applied yet
+	lastAdmission uint64                     // number of the latest
+	admitted      map[queue.Origin]admission // into queues that refuse, and not applied yet
 }
 
 type queueLength struct {
-	sizes    *bodySizes // nil if the queue has no limit in bytes
-	admitted admitted   // and not applied yet; kept only if the queue refuses
-	capacity capacity   // scratch of decideRefusals
+	sizes    *bodySizes     // nil if the queue has no limit in bytes
+	admitted admittedCounts // and not applied yet; kept only if the queue refuses
+	capacity capacity       // scratch of decideRefusals
 }
 
 // BodySense selects the data that leaders need about messages on disk.
@@ -93,7 +93,7 @@ func (ll *lengthLimits) excess(q *ledQueue, st *queue.Queue) (e excess) {
 	if w := q.length.sizes; w != nil && w.Known && w.Total > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
-	if e.any() && ll.l.policies.late {
+	if e.any() && ll.l.policies.timedOut {
 		ll.l.policies.confirm(q) // the queue stays over its limit until that is known to hold
 		return excess{}
 	}
@@ -111,11 +111,11 @@ func (q *ledQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.s
 
 // capacity is how much a refusing queue can still take.
 type capacity struct {
-	batch           uint64   // the admission for which it was computed
-	limits          limits   // in force for that admission
-	messages, bytes int64    // until it is full; bytes are not counted without a limit
-	credit          int64    // messages that go straight to consumers
-	taken           admitted // by this batch
+	batch           uint64         // the admission for which it was computed
+	limits          limits         // in force for that admission
+	messages, bytes int64          // until it is full; bytes are not counted without a limit
+	credit          int64          // messages that go straight to consumers
+	taken           admittedCounts // by this batch
 }
 
 // limits are the rules by which a queue refuses. A negative number means no limit.
@@ -138,12 +138,12 @@ func (q *ledQueue) declaredLimits() limits {
 
 // admission is the capacity that a batch takes. A batch that is resent can be in several entries in flight.
 type admission struct {
-	queues []admitted // as decided for the latest copy
-	copies int        // that are proposed and have no result yet
+	queues         []admittedCounts // as decided for the latest copy
+	proposedCopies int              // that are proposed and have no result yet
 }
 
-// admitted counts the messages that one batch puts into one queue.
-type admitted struct {
+// admittedCounts counts the messages that one batch puts into one queue.
+type admittedCounts struct {
 	id                            mq.QueueID
 	messages, bytes, deadLettered int64
 }
@@ -154,10 +154,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	if ll.state.Seen(o) {
 		return nil // a duplicate, which gets the recorded result
 	}
-	a := admission{copies: ll.admitted[o].copies + 1}
+	a := admission{proposedCopies: ll.admitted[o].proposedCopies + 1}
 	ll.releaseAdmission(o) // a duplicate that was not applied
-	ll.admissions++
-	var into []*ledQueue
+	ll.lastAdmission++
+	var affected []*ledQueue
 	message := uint32(0)
 	// The batch has been checked: there is no error.
 	_ = queue.CheckOps(b.Ops, func(op queue.Op) {
@@ -174,9 +174,9 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				continue
 			}
 			r := &q.length.capacity
-			if r.batch != ll.admissions {
+			if r.batch != ll.lastAdmission {
 				*r = ll.capacityOf(q, b.unconfirmed)
-				into = append(into, q)
+				affected = append(affected, q)
 			}
 			if r.take(op.BodyBytes()) {
 				continue
@@ -195,7 +195,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 		}
 		message++
 	})
-	for _, q := range into {
+	for _, q := range affected {
 		q.length.admitted.add(&q.length.capacity.taken, 1)
 		a.queues = append(a.queues, q.length.capacity.taken)
 		ll.admitted[o] = a
@@ -222,7 +222,7 @@ func (ll *lengthLimits) isCapacityUnknown(q *ledQueue) bool {
 
 // capacityOf returns the capacity available to a batch.
 func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
-	r := capacity{batch: ll.admissions, limits: limitsOf(q.rules), credit: int64(q.d.Credit()), taken: admitted{id: q.id}}
+	r := capacity{batch: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(q.d.Credit()), taken: admittedCounts{id: q.id}}
 	if unconfirmed {
 		r.limits = q.declaredLimits()
 	}
@@ -239,8 +239,8 @@ func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	}
 	// Blocked dead letters do not throttle their queue. Beyond WithdrawnMax they take its capacity, or it
 	// would grow without a bound. Their sizes are not summed, so all checked-out bytes count.
-	if stuck := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); stuck > 0 {
-		r.messages, r.credit = r.limits.messages-waiting-ready-stuck, 0
+	if excessBlocked := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); excessBlocked > 0 {
+		r.messages, r.credit = r.limits.messages-waiting-ready-excessBlocked, 0
 		if q.length.sizes != nil {
 			r.bytes -= q.length.sizes.Held
 		}
@@ -272,7 +272,7 @@ func (ll *lengthLimits) canDeadLetterRefused(q *ledQueue) bool {
 	return q.length.capacity.limits.deadLetter && int64(q.d.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.taken.deadLettered < int64(ll.withdrawnMax())
 }
 
-func (a *admitted) add(b *admitted, sign int64) {
+func (a *admittedCounts) add(b *admittedCounts, sign int64) {
 	a.messages += sign * b.messages
 	a.bytes += sign * b.bytes
 	a.deadLettered += sign * b.deadLettered
@@ -280,8 +280,8 @@ func (a *admitted) add(b *admitted, sign int64) {
 
 // applyResult ends the admission of a batch, unless the log has skipped this copy and may apply a later one.
 func (ll *lengthLimits) applyResult(r *queue.Result) {
-	if a := ll.admitted[r.Origin]; r.Code == queue.Gap && a.copies > 1 {
-		a.copies--
+	if a := ll.admitted[r.Origin]; r.Code == queue.Gap && a.proposedCopies > 1 {
+		a.proposedCopies--
 		ll.admitted[r.Origin] = a
 		return
 	}

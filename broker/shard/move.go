@@ -103,18 +103,18 @@ func (mv *moves) withdraw(q *ledQueue, job *moveJob, deletes bool) (free []mq.Se
 	for i, seq := range job.seqs {
 		at := messageKey{q.id, seq}
 		x := mv.l.sender.Lookup(q.id, seq)
-		leaves := !deletes && x != nil && x.Why == address.Moved && mv.waiting[at] == nil
+		alreadyMoving := !deletes && x != nil && x.Why == address.Moved && mv.waiting[at] == nil
 		switch {
 		case st == nil || !st.Live(seq):
 			job.set(i, peer.MessageGone)
 			continue
-		case q.d.Held(seq) && !leaves:
+		case q.d.Held(seq) && !alreadyMoving:
 			job.set(i, peer.MessageHeld)
 			continue
-		case leaves && x.Blocked(): // the sender reports that only once
+		case alreadyMoving && x.Blocked(): // the sender reports that only once
 			job.set(i, peer.MessageWaits)
 			continue
-		case !leaves:
+		case !alreadyMoving:
 			q.d.Withdraw(seq)
 			free = append(free, seq)
 		}

@@ -16,10 +16,10 @@ import (
 // no lease on the metadata. One confirmation is open at a time.
 type policies struct {
 	featureBase
-	requested uint64             // how many confirmations have begun
-	late      bool               // the open one is older than confirmTimeout
-	cancel    context.CancelFunc // of the open one; nil if none is
-	waiting   map[*ledQueue]bool
+	confirmationsBegun uint64             // how many confirmations have begun
+	timedOut           bool               // the open one is older than confirmTimeout
+	cancel             context.CancelFunc // of the open one; nil if none is
+	waiting            map[*ledQueue]bool
 	// covered is, for each node, the last batch that had arrived before the latest completed confirmation began.
 	covered map[mq.NodeID]queue.Origin
 }
@@ -55,7 +55,7 @@ func (ps *policies) queueChanged(rec *meta.Queue) {
 func (ps *policies) adopt(q *ledQueue, rec *meta.Queue) {
 	old := q.rules
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
-	ps.l.exits.revoke(q, func(x exit) bool {
+	ps.l.exits.revoke(q, func(x pendingExit) bool {
 		if st := ps.state.Queue(q.id); x.why == address.DeliveryLimit {
 			return st == nil || !q.rules.Exhausted(st.Note(x.seq).Failed)
 		}
@@ -88,7 +88,7 @@ func (ps *policies) awaitsRules(q *ledQueue) bool {
 	e := &q.exits
 	confirmed := e.confirmed
 	e.confirmed = false
-	return e.limits > 0 && !confirmed && !ps.late
+	return e.nOverLimit > 0 && !confirmed && !ps.timedOut
 }
 
 // confirm dispatches a queue again with metadata that are current after this call.
@@ -98,12 +98,12 @@ func (ps *policies) confirm(q *ledQueue) {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ps.requested, ps.cancel = ps.requested+1, cancel
-	go ps.requestCurrent(ctx, ps.requested) // runs without mu; ends with its response, or at stop
+	ps.confirmationsBegun, ps.cancel = ps.confirmationsBegun+1, cancel
+	go ps.requestCurrent(ctx, ps.confirmationsBegun) // runs without mu; ends with its response, or at stop
 }
 
 func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
-	late := ps.l.after(confirmTimeout, func() { ps.markLate(confirmation) })
+	late := ps.l.after(confirmTimeout, func() { ps.markTimedOut(confirmation) })
 	defer late.Stop()
 	var covered map[mq.NodeID]queue.Origin
 	ps.l.ifLeading(func() { covered = ps.l.intake.lastWaiting() })
@@ -124,7 +124,7 @@ func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
 func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, covered map[mq.NodeID]queue.Origin) {
 	ps.stop()
 	waiting := ps.waiting
-	ps.waiting, ps.cancel, ps.late, ps.covered = map[*ledQueue]bool{}, nil, false, covered
+	ps.waiting, ps.cancel, ps.timedOut, ps.covered = map[*ledQueue]bool{}, nil, false, covered
 	for q := range waiting {
 		if ps.l.queues[q.id] == q {
 			ps.l.exits.decide(now, q, confirmation)
@@ -136,16 +136,16 @@ func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, cov
 	ps.l.dispatch()
 }
 
-// markLate ends the waits for a confirmation, if it is still open.
-func (ps *policies) markLate(confirmation uint64) {
-	if ps.requested != confirmation || ps.cancel == nil {
+// markTimedOut ends the waits for a confirmation, if it is still open.
+func (ps *policies) markTimedOut(confirmation uint64) {
+	if ps.confirmationsBegun != confirmation || ps.cancel == nil {
 		return
 	}
-	ps.late = true
+	ps.timedOut = true
 	ps.slog.Warn("cannot confirm that the metadata is current; dropping and dead-lettering of messages are paused", "queues", len(ps.waiting))
 	for q := range ps.waiting {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.revoke(q, func(x exit) bool { return x.why == address.MaxLength })
+			ps.l.exits.revoke(q, func(x pendingExit) bool { return x.why == address.MaxLength })
 			ps.l.touch(q)
 		}
 	}

@@ -71,7 +71,7 @@ type statistics struct {
 	vhosts       map[string]Depth          // the same, for each vhost that has messages
 	unackedBytes uint64                    // over counted
 	view         *meta.View                // from which the next two are computed
-	led          uint64                    // number of clients' queues
+	clientQueues uint64                    // number of clients' queues
 	internal     []mq.QueueID              // exchanges' queues
 	heads        heads
 }
@@ -184,8 +184,8 @@ func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Samp
 func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for ; len(s.former.left) > 0 && len(all) < max; s.former.left = s.former.left[1:] {
-		id := s.former.left[0]
+	for ; len(s.former.unreported) > 0 && len(all) < max; s.former.unreported = s.former.unreported[1:] {
+		id := s.former.unreported[0]
 		if was, ok := s.former.of[id]; ok {
 			x := QueueStats{ID: id, Messages: was.stats}
 			if was.reported {
@@ -347,10 +347,10 @@ func (s *Replica) Load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
 
 func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
 	if sc.view != v {
-		sc.view, sc.led, sc.internal = v, 0, sc.internal[:0]
+		sc.view, sc.clientQueues, sc.internal = v, 0, sc.internal[:0]
 		for q := range v.QueuesOf(sc.group) {
 			if q.Role == meta.ClientQueue {
-				sc.led++
+				sc.clientQueues++
 			} else {
 				sc.internal = append(sc.internal, q.ID)
 			}
@@ -363,7 +363,7 @@ func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint6
 		all, _, _ := sc.bodies.Weight(uint64(id))
 		bodies -= all
 	}
-	return sc.led, held, uint64(max(0, bodies))
+	return sc.clientQueues, held, uint64(max(0, bodies))
 }
 
 // eachUnsampled reports the changes of depth that the sums do not have yet.
@@ -389,8 +389,8 @@ func (s *Replica) VHostDepths(add func(vhost string, more Depth)) {
 // formerQueues keeps the counters of queues that this node has led. A queue's total is the sum over all
 // nodes.
 type formerQueues struct {
-	of   map[mq.QueueID]formerQueue
-	left []mq.QueueID // ChangedQueues has yet to return them
+	of         map[mq.QueueID]formerQueue
+	unreported []mq.QueueID // ChangedQueues has yet to return them
 }
 
 type formerQueue struct {
@@ -408,7 +408,7 @@ func (f *formerQueues) save(queues map[mq.QueueID]*ledQueue) {
 			f.of = map[mq.QueueID]formerQueue{}
 		}
 		f.of[id] = formerQueue{q.stats, q.sampling.reported}
-		f.left = append(f.left, id)
+		f.unreported = append(f.unreported, id)
 	}
 }
 

@@ -219,7 +219,7 @@ func (rl *relocations) canLeave(id mq.QueueID) bool {
 	}
 	q := rl.l.queues[id]
 	st := rl.state.Queue(id)
-	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.of.Len() == 0 && !q.deletion.begun)
+	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.bySeq.Len() == 0 && !q.deletion.begun)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
@@ -409,7 +409,7 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 }
 
 // endLostDepartures takes mu, and removes the old copies of such queues. An Expect empties a copy and
-// gives it an attempt, so that it is a stray, which removeLate removes.
+// gives it an attempt, so that it is a stray, which removeLeftoversOfEntry removes.
 //
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
 // makes the live queue look like such a copy. A later move to this group has a higher attempt than the one

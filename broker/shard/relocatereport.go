@@ -18,15 +18,15 @@ import (
 // arrivals collects the nodes' reports for queues that have moved to this group.
 type arrivals struct {
 	featureBase
-	known   map[mq.NodeID]uint64              // the metadata index of a node's full report; 0 while it is suspended
-	resumed map[mq.NodeID]uint64              // counts the changes of known
-	waits   map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
-	settled map[mq.QueueID][]earlySettlement  // in queues that have arrived before the View shows it
-	late    []*queueReport                    // of such queues
+	reportIndex      map[mq.NodeID]uint64              // the metadata index of a node's full report; 0 while it is suspended
+	reportGeneration map[mq.NodeID]uint64              // counts the changes of known
+	waits            map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
+	earlySettlements map[mq.QueueID][]earlySettlement  // in queues that have arrived before the View shows it
+	deferredReports  []*queueReport                    // of such queues
 }
 
 func newArrivals() *arrivals {
-	return &arrivals{known: map[mq.NodeID]uint64{}, resumed: map[mq.NodeID]uint64{}, waits: map[mq.QueueID]map[mq.NodeID]bool{}, settled: map[mq.QueueID][]earlySettlement{}}
+	return &arrivals{reportIndex: map[mq.NodeID]uint64{}, reportGeneration: map[mq.NodeID]uint64{}, waits: map[mq.QueueID]map[mq.NodeID]bool{}, earlySettlements: map[mq.QueueID][]earlySettlement{}}
 }
 
 // isAwaited reports whether a moved queue waits for reports.
@@ -52,8 +52,8 @@ func (ar *arrivals) awaitReports(q *ledQueue) {
 			ar.awaitNode(q, n.ID)
 		}
 	}
-	early := ar.settled[q.id]
-	delete(ar.settled, q.id)
+	early := ar.earlySettlements[q.id]
+	delete(ar.earlySettlements, q.id)
 	for _, x := range early {
 		ar.l.intake.beginSettlement(x.from, x.op, x.incarnation)
 	}
@@ -78,7 +78,7 @@ func (ar *arrivals) arrivedAt(q *ledQueue) uint64 {
 
 // awaitNode makes a queue wait for a node's report, if that is due.
 func (ar *arrivals) awaitNode(q *ledQueue, node mq.NodeID) {
-	if ar.known[node] >= ar.arrivedAt(q) {
+	if ar.reportIndex[node] >= ar.arrivedAt(q) {
 		return
 	}
 	waits := ar.waits[q.id]
@@ -99,7 +99,7 @@ func (ar *arrivals) awaitNode(q *ledQueue, node mq.NodeID) {
 // recheckAwaited ends a queue's wait for the nodes that were awaited only because its arrival was unknown.
 func (ar *arrivals) recheckAwaited(q *ledQueue) {
 	for node := range ar.waits[q.id] {
-		if ar.known[node] >= ar.arrivedAt(q) {
+		if ar.reportIndex[node] >= ar.arrivedAt(q) {
 			ar.markReported(q.id, node)
 			ar.l.touch(q)
 		}
@@ -124,8 +124,8 @@ func (ar *arrivals) endWait(id mq.QueueID) {
 
 // resetNode records that a node will send a new full report.
 func (ar *arrivals) resetNode(node mq.NodeID) {
-	ar.resumed[node]++
-	ar.known[node] = 0
+	ar.reportGeneration[node]++
+	ar.reportIndex[node] = 0
 }
 
 // watchDisconnected stops waiting for a node's reports if it stays unreachable.
@@ -144,8 +144,8 @@ func (ar *arrivals) watchDisconnected(node mq.NodeID) {
 
 // markAllReported records a node's full report at a metadata index, or the loss of the node.
 func (ar *arrivals) markAllReported(node mq.NodeID, index uint64) {
-	ar.resumed[node]++
-	ar.known[node] = index
+	ar.reportGeneration[node]++
+	ar.reportIndex[node] = index
 	for id := range ar.waits {
 		ar.markReported(id, node)
 		ar.l.touchID(id)
@@ -160,7 +160,7 @@ type queueReport struct {
 	consumers   []peer.Attachment
 	held        []peer.Unacked
 	returns     []movedReturn
-	after       uint64 // arrivals.resumed of the node when the report arrived
+	generation  uint64 // arrivals.resumed of the node when the report arrived
 }
 
 // movedReturn holds messages that a consumer returned while its queue moved, and the kind of return.
@@ -183,9 +183,9 @@ func parseReturns(p *fields.Reader) (all []movedReturn) {
 	return all
 }
 
-// returnLate removes returned messages from the deferred reports. The node does not return them twice.
-func (ar *arrivals) returnLate(incarnation mq.IncarnationID, u *peer.Unacked) {
-	for _, x := range ar.late {
+// applyReturnToDeferred removes returned messages from the deferred reports. The node does not return them twice.
+func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.Unacked) {
+	for _, x := range ar.deferredReports {
 		if x.incarnation != incarnation || x.queue != u.Queue {
 			continue
 		}
@@ -197,9 +197,9 @@ func (ar *arrivals) returnLate(incarnation mq.IncarnationID, u *peer.Unacked) {
 	}
 }
 
-// creditLate applies link credit to the deferred reports. The node does not send it twice.
-func (ar *arrivals) creditLate(id mq.QueueID, k dispatch.Key, messages, bytes int) {
-	for _, x := range ar.late {
+// applyCreditToDeferred applies link credit to the deferred reports. The node does not send it twice.
+func (ar *arrivals) applyCreditToDeferred(id mq.QueueID, k dispatch.Key, messages, bytes int) {
+	for _, x := range ar.deferredReports {
 		if x.incarnation != k.Incarnation || x.queue != id {
 			continue
 		}
@@ -226,38 +226,38 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 		return
 	}
 	s.withTerm(term, func(l *leader) {
-		x.after = l.arrivals.resumed[from]
+		x.generation = l.arrivals.reportGeneration[from]
 		l.arrivals.applyReport(&x)
 	})
 }
 
 // applyReport applies a report, or defers it until the View has its queue.
 func (ar *arrivals) applyReport(x *queueReport) {
-	if ar.l.resumes.homes[x.from] != x.incarnation || ar.resumed[x.from] != x.after {
+	if ar.l.resumes.homes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
 		return // a full report replaces it
 	}
 	v := ar.host.View()
 	rec := ar.residentQueue(v, x.queue)
 	if rec == nil {
 		if ar.hasArrivedUnseen(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
-			ar.late = append(ar.late, x)
+			ar.deferredReports = append(ar.deferredReports, x)
 			ar.l.after(aheadPoll, func() {
-				ar.late = slices.DeleteFunc(ar.late, func(y *queueReport) bool { return y == x })
+				ar.deferredReports = slices.DeleteFunc(ar.deferredReports, func(y *queueReport) bool { return y == x })
 				ar.applyReport(x)
 			})
 		}
 		return
 	}
-	q, named, holds := ar.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
+	q, reported, holds := ar.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
 	for _, a := range x.consumers {
 		a.Incarnation = x.incarnation
-		named[a.Key] = true
+		reported[a.Key] = true
 		ar.l.consumers.reattach(q, &a, x.from)
 	}
 	for _, h := range x.held {
 		holds[h.Consumer] = h
 	}
-	ar.l.consumers.reconcile(q, x.incarnation, named, holds)
+	ar.l.consumers.reconcile(q, x.incarnation, reported, holds)
 	if st := ar.state.Queue(q.id); st != nil {
 		for _, r := range x.returns { // before any dispatch, so they keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
@@ -272,12 +272,12 @@ func (ar *arrivals) applyReport(x *queueReport) {
 }
 
 func (ar *arrivals) keepSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
-	ar.settled[op.Queue] = append(ar.settled[op.Queue], earlySettlement{from, op, incarnation})
+	ar.earlySettlements[op.Queue] = append(ar.earlySettlements[op.Queue], earlySettlement{from, op, incarnation})
 }
 
-// pauseLate stops the deliveries to a consumer in the reports that are not processed yet.
-func (ar *arrivals) pauseLate(k dispatch.Key) {
-	for _, x := range ar.late {
+// pauseInDeferred stops the deliveries to a consumer in the reports that are not processed yet.
+func (ar *arrivals) pauseInDeferred(k dispatch.Key) {
+	for _, x := range ar.deferredReports {
 		for i := range x.consumers {
 			if c := &x.consumers[i]; x.incarnation == k.Incarnation && c.Key.Consumer == k.Consumer {
 				c.Prefetch = mq.NoCredit

@@ -148,11 +148,11 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 func TestReturnUpdatesDeferredReport(t *testing.T) {
 	x := &queueReport{incarnation: 1, queue: 5, held: []peer.Unacked{{Queue: 5, Consumer: 2, Seqs: []mq.Seq{3, 4, 5}}}}
 	r := newArrivals()
-	r.late = []*queueReport{x}
-	r.returnLate(1, &peer.Unacked{Queue: 5, Consumer: 2, Seqs: []mq.Seq{4}})
-	r.returnLate(2, &peer.Unacked{Queue: 5, Consumer: 2, Seqs: []mq.Seq{3}})
-	r.returnLate(1, &peer.Unacked{Queue: 6, Consumer: 2, Seqs: []mq.Seq{3}})
-	r.returnLate(1, &peer.Unacked{Queue: 5, Consumer: 3, Seqs: []mq.Seq{3}})
+	r.deferredReports = []*queueReport{x}
+	r.applyReturnToDeferred(1, &peer.Unacked{Queue: 5, Consumer: 2, Seqs: []mq.Seq{4}})
+	r.applyReturnToDeferred(2, &peer.Unacked{Queue: 5, Consumer: 2, Seqs: []mq.Seq{3}})
+	r.applyReturnToDeferred(1, &peer.Unacked{Queue: 6, Consumer: 2, Seqs: []mq.Seq{3}})
+	r.applyReturnToDeferred(1, &peer.Unacked{Queue: 5, Consumer: 3, Seqs: []mq.Seq{3}})
 	if got := x.held[0].Seqs; !slices.Equal(got, []mq.Seq{3, 5}) {
 		t.Fatalf("held = %v, want [3 5]", got)
 	}

@@ -111,9 +111,9 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		q := l.ensureQueue(rec)
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
 		if passive := p.More() && p.Bool(); !passive {
-			q.deletion.consumerEnded, q.deletion.overdue = false, false // for this client it is a new queue: no earlier auto-deletion may follow
+			q.deletion.consumerEnded, q.deletion.retryPending = false, false // for this client it is a new queue: no earlier auto-deletion may follow
 			if q.d.Consumers() == 0 {
-				q.deletion.lastUse = declared
+				q.deletion.lastUse = useDeclare
 			}
 		}
 		l.queueTTL.restart(q)

@@ -121,21 +121,21 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	}
 	rs.registerIncarnation(from, incarnation)
 	rs.reportIndex[from] = reportIndex
-	named := map[dispatch.Key]bool{}
+	reported := map[dispatch.Key]bool{}
 	for _, a := range consumers {
 		rec := rs.residentQueue(view, a.Queue)
 		if rec == nil {
 			continue // deleted or moved: its node learns that from its own metadata
 		}
 		a.Incarnation = incarnation
-		named[a.Key] = true
+		reported[a.Key] = true
 		rs.l.consumers.reattach(rs.l.ensureQueue(rec), &a, from)
 	}
 	holding := rs.groupHeld(view, held)
 	for id, q := range rs.l.queues {
 		rs.l.requests.retryGets(id, sentBy(from)) // before reconciling: the report cannot list a message that a get takes later
 		if incarnation != 0 {
-			rs.l.consumers.reconcile(q, incarnation, named, holding[id])
+			rs.l.consumers.reconcile(q, incarnation, reported, holding[id])
 		}
 		rs.l.arrivals.awaitNode(q, from)
 		rs.l.deletions.checkUnused(q)
@@ -380,7 +380,7 @@ func (rs *resumes) openIfResumed() {
 		rs.l.touch(q)
 		rs.l.deletions.checkUnused(q)
 	}
-	rs.l.intake.proposeEarly()
+	rs.l.intake.proposeDeferredUntilOpen()
 	rs.l.dispatch()
 }
 

@@ -31,12 +31,12 @@ const returnsBatchMax = 1 << 14
 // returns requeues the messages that consumers return, and counts their delivery attempts.
 type returns struct{ featureBase }
 
-// returning are the messages of a queue whose counts are proposed and not committed.
-type returning struct {
-	of        ordered.Map[mq.Seq, pendingReturn]
-	undelayed ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
-	open      ordered.Map[uint64, int]      // how many are left of each proposal
-	proposed  uint64                        // number of the last proposal
+// pendingReturns are the messages of a queue whose counts are proposed and not committed.
+type pendingReturns struct {
+	bySeq               ordered.Map[mq.Seq, pendingReturn]
+	undelayed           ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
+	remainingByProposal ordered.Map[uint64, int]      // how many are left of each proposal
+	proposed            uint64                        // number of the last proposal
 	// unchecked is set until the messages that an earlier leader counted are compared with the delivery limit.
 	unchecked bool
 }
@@ -48,37 +48,37 @@ type pendingReturn struct {
 }
 
 // add notes the messages of one proposal.
-func (r *returning) add(returned []queue.Returned) {
+func (r *pendingReturns) add(returned []queue.Returned) {
 	r.proposed++
 	for _, x := range returned {
 		r.remove(x.Seq)
-		r.of.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.proposed})
+		r.bySeq.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.proposed})
 		if x.DueMs == 0 {
 			r.undelayed.Set(x.Seq, struct{}{})
 		}
 	}
-	r.open.Set(r.proposed, len(returned))
+	r.remainingByProposal.Set(r.proposed, len(returned))
 }
 
 // remove forgets a message whose return is committed, or that is gone. It reports whether it had it.
-func (r *returning) remove(seq mq.Seq) bool {
-	x, ok := r.of.Get(seq)
+func (r *pendingReturns) remove(seq mq.Seq) bool {
+	x, ok := r.bySeq.Get(seq)
 	if !ok {
 		return false
 	}
-	r.of.Delete(seq)
+	r.bySeq.Delete(seq)
 	r.undelayed.Delete(seq)
-	if left, _ := r.open.Get(x.proposal); left > 1 {
-		r.open.Set(x.proposal, left-1)
+	if left, _ := r.remainingByProposal.Get(x.proposal); left > 1 {
+		r.remainingByProposal.Set(x.proposal, left-1)
 	} else {
-		r.open.Delete(x.proposal)
+		r.remainingByProposal.Delete(x.proposal)
 	}
 	return true
 }
 
 // awaits reports whether a proposal up to a number is not committed.
-func (r *returning) awaits(proposal uint64) bool {
-	oldest, _, ok := r.open.First()
+func (r *pendingReturns) awaits(proposal uint64) bool {
+	oldest, _, ok := r.remainingByProposal.First()
 	return ok && oldest <= proposal
 }
 
@@ -158,7 +158,7 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 	if q == nil {
 		return
 	}
-	want, waits := q.returning.of.Get(r.Seq)
+	want, waits := q.returning.bySeq.Get(r.Seq)
 	if !waits || r.Acquired < want.acquired || r.Failed < want.failed {
 		return
 	}
@@ -182,7 +182,7 @@ func (rt *returns) restore(q *ledQueue, seq mq.Seq) {
 
 // forgetReturns forgets returns of messages that are gone.
 func (q *ledQueue) forgetReturns(first, last mq.Seq) {
-	q.returning.of.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.returning.remove(seq) })
+	q.returning.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.returning.remove(seq) })
 }
 
 // inherit continues an earlier leader's work on refused, counted and delayed messages. The delivery limit
@@ -219,7 +219,7 @@ func (s *Replica) Returned(kind byte, p *fields.Reader) {
 
 func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []peer.Unacked) {
 	for _, h := range held {
-		rt.l.arrivals.returnLate(incarnation, &h)
+		rt.l.arrivals.applyReturnToDeferred(incarnation, &h)
 		q := rt.l.queues[h.Queue]
 		if q == nil {
 			continue
@@ -257,8 +257,8 @@ func (rt *returns) handleReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []m
 // when the delay is over, and cannot expire earlier.
 
 const (
-	// waitsSlack is how many stale items the heap may have before they can cause a compaction.
-	waitsSlack = 64
+	// retryHeapSlack is how many stale items the heap may have before they can cause a compaction.
+	retryHeapSlack = 64
 )
 
 // retries delays the messages that consumers return.
@@ -266,8 +266,8 @@ type retries struct{ featureBase }
 
 // delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
 type delayedRetries struct {
-	due    delayHeap
-	unread bool // an earlier leader's are not in it yet
+	due            delayHeap
+	inheritPending bool // an earlier leader's are not in it yet
 }
 
 // delayRetry delays a withdrawn message.
@@ -297,7 +297,7 @@ func (re *retries) applyRestored(r *queue.Restored) {
 func (q *ledQueue) inheritRetries(st *queue.Queue) {
 	st.EachDue(func(mq.Seq, int64) {
 		if q.retries == nil {
-			q.retries = &delayedRetries{unread: true}
+			q.retries = &delayedRetries{inheritPending: true}
 		}
 	})
 }
@@ -305,23 +305,23 @@ func (q *ledQueue) inheritRetries(st *queue.Queue) {
 // releaseDue makes the due messages ready, and watches the next one.
 func (re *retries) releaseDue(q *ledQueue, st *queue.Queue) {
 	w, nowMs := q.retries, re.nowMs()
-	if w.unread {
-		w.unread = false
+	if w.inheritPending {
+		w.inheritPending = false
 		st.EachDue(func(seq mq.Seq, dueMs int64) {
 			if dueMs > nowMs && !q.d.Held(seq) && !q.d.IsDeferred(seq) {
 				q.delayRetry(seq, dueMs)
 			}
 		})
 	}
-	w.compact(q, st, waitsSlack)
+	w.compact(q, st, retryHeapSlack)
 	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // the timer continues at once
 		next := w.due[0]
-		over := next.isStale(q, st)
-		if !over && next.dueMs > nowMs {
+		stale := next.isStale(q, st)
+		if !stale && next.dueMs > nowMs {
 			break
 		}
 		heap.Pop(&w.due)
-		if !over {
+		if !stale {
 			q.d.Restore(next.seq)
 		}
 	}

@@ -44,12 +44,12 @@ type Replica struct {
 	tails  *tail.Hub
 
 	// Guarded by mu.
-	applied uint64
-	staging staging
-	lead    *leader    // nil while another node leads
-	led     uint64     // the latest term that this node led in
-	marked  mq.QueueID // the latest addition to prioritized, which the next message probably repeats
-	digests consistency.Digests
+	applied         uint64
+	staging         staging
+	lead            *leader    // nil while another node leads
+	lastLedTerm     uint64     // the latest term that this node led in
+	lastPrioritized mq.QueueID // the latest addition to prioritized, which the next message probably repeats
+	digests         consistency.Digests
 
 	// Owned by Apply.
 	entry     peer.LogEntry // the entry being applied
@@ -62,19 +62,19 @@ type Replica struct {
 // a callback of one term cannot reach the leader of another. Its methods require mu, unless they
 // use only the fields above it.
 type core struct {
-	group    mq.GroupID
-	lane     peer.Lane
-	host     Host
-	slog     *slog.Logger
-	nowMs    func() int64
-	limits   tuning.Limits
-	budget   *budget.Budget     // the node's
-	transit  *handover.Transit  // the node's
-	lent     *peer.Bodies       // the node's
-	flow     *peer.Flow         // the node's
-	buffers  *buffer.Pool       // the node's
-	streams  *streamlog.Replica // nil unless this is a stream group
-	browsers chan struct{}      // a semaphore for the browse requests that are reading messages
+	group      mq.GroupID
+	lane       peer.Lane
+	host       Host
+	slog       *slog.Logger
+	nowMs      func() int64
+	limits     tuning.Limits
+	budget     *budget.Budget     // the node's
+	transit    *handover.Transit  // the node's
+	lentBodies *peer.Bodies       // the node's
+	flow       *peer.Flow         // the node's
+	buffers    *buffer.Pool       // the node's
+	streams    *streamlog.Replica // nil unless this is a stream group
+	browsers   chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
 	log    peer.GroupLog
@@ -114,7 +114,7 @@ type Options struct {
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{turns: o.Staging}, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lent: o.Lent, flow: o.Flow, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browsers: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritized: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.fx.Flush = s.newBodies(), s.flushEffectsLocked
@@ -187,7 +187,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 func (s *Replica) applyEffectsLocked() {
 	// The node that proposed an entry feeds it to the tails, even if it has stepped down since. A tail
 	// therefore gets each message once across a leader change, and none from a replay of the log.
-	if s.entry.Term == s.led && s.tails.Active() {
+	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
 		s.tails.Enqueued(s.fx.Enqueued)
 	}
 	s.storeBodiesLocked()
@@ -278,7 +278,7 @@ func (s *Replica) storeBodiesLocked() {
 		s.bodies.DropQueue(uint64(q))
 		delete(s.prioritized, q)
 		delete(s.former.of, q)
-		s.marked = 0
+		s.lastPrioritized = 0
 	}
 }
 
@@ -298,8 +298,8 @@ func (s *Replica) storeMessagesLocked(all []queue.Enqueued) {
 		for ; len(all) > 0 && isSameMessage(m, &all[0]); all = all[1:] {
 			id := all[0].Queue
 			s.targets = append(s.targets, segment.Target{Queue: uint64(id), Seq: uint64(all[0].Seq)})
-			if queue.HasPriority(m.Flags, m.Priority) && id != s.marked {
-				s.prioritized[id], s.marked = true, id
+			if queue.HasPriority(m.Flags, m.Priority) && id != s.lastPrioritized {
+				s.prioritized[id], s.lastPrioritized = true, id
 			}
 		}
 		s.bodies.PutAll(from, s.targets, segment.Record{Flags: m.Flags, Priority: m.Priority, ExpiryMs: m.ExpiryMs, Body: m.Content})

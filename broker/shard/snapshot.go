@@ -18,8 +18,8 @@ import (
 	"warren/storage/segment"
 )
 
-// captured is a snapshot of a Replica that has not been written yet.
-type captured struct {
+// capturedSnapshot is a snapshot of a Replica that has not been written yet.
+type capturedSnapshot struct {
 	snapshot.Capture
 	shard *Replica
 }
@@ -55,7 +55,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if s.streams != nil {
 		return s.captureStreamsLocked()
 	}
-	return &captured{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritized)), Bodies: s.bodies.View()}, s}, nil
+	return &capturedSnapshot{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritized)), Bodies: s.bodies.View()}, s}, nil
 }
 
 // Capture captures the queues for a backup. Only a leader with a lease serves it, because it has all
@@ -82,9 +82,9 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	}), nil
 }
 
-// refuseDamaged refuses the snapshot of a damaged replica: the previous snapshot, and the log after it,
+// checkUndamaged refuses the snapshot of a damaged replica: the previous snapshot, and the log after it,
 // may still have the lost data.
-func (s *Replica) refuseDamaged() error {
+func (s *Replica) checkUndamaged() error {
 	if err := s.Damaged(); err != nil {
 		return fmt.Errorf("this replica is damaged: %w", err)
 	}
@@ -92,8 +92,8 @@ func (s *Replica) refuseDamaged() error {
 }
 
 // WriteTo writes the captured state, in the background.
-func (c *captured) WriteTo(w io.Writer) (n int64, err error) {
-	if err := c.shard.refuseDamaged(); err != nil {
+func (c *capturedSnapshot) WriteTo(w io.Writer) (n int64, err error) {
+	if err := c.shard.checkUndamaged(); err != nil {
 		return 0, err
 	}
 	n, err = c.Write(w, c.shard.folder != nil)
@@ -106,7 +106,7 @@ func (c *captured) WriteTo(w io.Writer) (n int64, err error) {
 }
 
 // Release implements peer.Snapshot.
-func (c *captured) Release() { c.Bodies.Release() }
+func (c *capturedSnapshot) Release() { c.Bodies.Release() }
 
 // Restore replaces the shard's state by a snapshot. Only a follower is restored, but
 // the Follow of a deposed leader may not have come yet.
@@ -128,7 +128,7 @@ func (s *Replica) Restore(r io.Reader) error {
 		return err
 	}
 	s.bodies.Close()
-	s.bodies, s.prioritized, s.marked = in.Bodies, in.Prioritized, 0
+	s.bodies, s.prioritized, s.lastPrioritized = in.Bodies, in.Prioritized, 0
 	s.installLocked(in.State)
 	return nil
 }
@@ -156,7 +156,7 @@ func (s *Replica) takeDigestLocked(index uint64) {
 func (s *Replica) Consistency() consistency.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := consistency.State{Led: s.led}
+	st := consistency.State{Led: s.lastLedTerm}
 	if s.lead != nil {
 		st.Leads = s.lead.term
 	}

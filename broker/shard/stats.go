@@ -149,7 +149,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 		return st
 	}
 	st = Status{
-		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.resumes.homes)), HeldBack: len(l.intake.early), Admitted: len(l.lengths.admitted),
+		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.resumes.homes)), HeldBack: len(l.intake.beforeOpen), Admitted: len(l.lengths.admitted),
 		Blocked: l.intake.blocked,
 	}
 	st.Gathered, st.Urgent, st.GatheredBytes = l.proposer.Backlog()
@@ -158,7 +158,7 @@ func (s *Replica) Status(id mq.QueueID) (st Status) {
 	}
 	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
 	if q := l.queues[id]; q != nil {
-		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), q.returning.of.Len()
+		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), q.returning.bySeq.Len()
 		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.expiry.retryMs, q.idle.endMs(s.nowMs)
 	}
 	return st

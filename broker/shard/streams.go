@@ -89,7 +89,7 @@ func (s *Replica) captureStreamsLocked() (peer.LogSnapshot, error) {
 
 // WriteTo implements peer.Snapshot.
 func (c *capturedStreams) WriteTo(w io.Writer) (int64, error) {
-	if err := c.shard.refuseDamaged(); err != nil {
+	if err := c.shard.checkUndamaged(); err != nil {
 		return 0, err
 	}
 	return snapshot.WriteStreams(w, c.state, c.streams)

@@ -17,17 +17,17 @@ func (ws *waiters) stop() { ws.l.eachQueue(ws.forget) }
 // waiter is a request, or a deletion by the leader, that must not overtake work which a client sees as
 // done and the leader has not finished. It waits for each of these in turn:
 type waiter struct {
-	settling bool   // the commit of the settlements that have arrived
-	returns  uint64 // the commit of the proposals of returns up to this one
-	dispatch bool   // the dispatch that is due, and then
-	reserved mq.Seq // the commit of this delivered high-water mark
-	exits    bool   // the decisions on the messages that are withdrawn by then
-	decided  bool   // those decisions, even if the metadata cannot be confirmed for long
-	record   bool   // the commit of the handovers that these begin
+	awaitSettlements     bool   // the commit of the settlements that have arrived
+	awaitReturnsUpTo     uint64 // the commit of the proposals of returns up to this one
+	awaitDispatch        bool   // the dispatch that is due, and then
+	awaitHighWater       mq.Seq // the commit of this delivered high-water mark
+	awaitExits           bool   // the decisions on the messages that are withdrawn by then
+	ignoreConfirmTimeout bool   // those decisions, even if the metadata cannot be confirmed for long
+	awaitHandoverCommit  bool   // the commit of the handovers that these begin
 
-	committing bool // its barrier is in flight
-	deciding   bool // it has reached the exits; requested is policies.requested at that time
-	requested  uint64
+	committing         bool // its barrier is in flight
+	reachedExits       bool // it has reached the exits; requested is policies.requested at that time
+	confirmationsBegun uint64
 
 	proceed func()
 	cancel  func() // called instead when the queue or the leadership ends
@@ -38,17 +38,17 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 	var w waiter
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
-		w.returns, w.exits = q.returning.proposed, true
+		w.awaitReturnsUpTo, w.awaitExits = q.returning.proposed, true
 		if kind == peer.CallStat {
 			// After a deletion, a later leader could not address the queue's dead letters. An older build omits
 			// whether one follows.
 			p := fields.Read(body)
 			declares := p.More() && p.Bool()
-			w.record, w.decided = !declares, p.More() && p.Bool()
+			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, p.More() && p.Bool()
 		}
-		w.settling = w.record && q.d.Leaving() > 0 // rejects may be among them
+		w.awaitSettlements = w.awaitHandoverCommit && q.d.Leaving() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response comes behind the deliveries that consumers have credit for
-		w.dispatch = true
+		w.awaitDispatch = true
 	default:
 		return false
 	}
@@ -65,7 +65,7 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 // has every handover. If the decisions are overdue it calls cancel: publishes may be waiting for the
 // outcome. Both run with mu held.
 func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
-	w := &waiter{settling: q.d.Leaving() > 0, returns: q.returning.proposed, exits: true, record: true, cancel: cancel}
+	w := &waiter{awaitSettlements: q.d.Leaving() > 0, awaitReturnsUpTo: q.returning.proposed, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
 		if w.undecided(q) {
 			cancel()
@@ -83,38 +83,38 @@ func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
 // undecided reports whether a message that was withdrawn before the waiter reached its exits stage still
 // awaits a decision.
 func (w *waiter) undecided(q *ledQueue) bool {
-	return len(q.exits.undecided) > 0 && q.exits.undecided[0].requested <= w.requested
+	return len(q.exits.undecided) > 0 && q.exits.undecided[0].confirmationsBegun <= w.confirmationsBegun
 }
 
 // mustWait advances a waiter, and reports whether it still waits. The end of each wait touches the queue.
 func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
-	if w.settling {
-		w.settling = false
+	if w.awaitSettlements {
+		w.awaitSettlements = false
 		ws.awaitBarrier(q, w)
 	}
-	if w.dispatch {
+	if w.awaitDispatch {
 		if q.dirty || ws.l.arrivals.isAwaited(q.id) { // it waits for resumes, or for a lease
 			return true
 		}
-		w.dispatch = false
+		w.awaitDispatch = false
 		if st := ws.state.Queue(q.id); st != nil && !ws.l.relocations.isInTransit(q.id) {
-			w.reserved = min(q.mark.proposed, st.Last())
+			w.awaitHighWater = min(q.mark.proposed, st.Last())
 		}
 	}
-	if st := ws.state.Queue(q.id); w.committing || q.returning.awaits(w.returns) || st != nil && st.HighWater() < w.reserved {
+	if st := ws.state.Queue(q.id); w.committing || q.returning.awaits(w.awaitReturnsUpTo) || st != nil && st.HighWater() < w.awaitHighWater {
 		return true
 	}
 	if ws.l.isPurging(q) {
 		return true
 	}
-	if !w.deciding {
-		w.deciding, w.requested = true, ws.l.policies.requested
+	if !w.reachedExits {
+		w.reachedExits, w.confirmationsBegun = true, ws.l.policies.confirmationsBegun
 	}
-	if w.exits && w.undecided(q) && (w.decided || !ws.l.policies.late) {
+	if w.awaitExits && w.undecided(q) && (w.ignoreConfirmTimeout || !ws.l.policies.timedOut) {
 		return true
 	}
-	if w.record && ws.l.sender.Unrecorded(q.id) {
-		w.record = false
+	if w.awaitHandoverCommit && ws.l.sender.Unrecorded(q.id) {
+		w.awaitHandoverCommit = false
 		ws.awaitBarrier(q, w)
 	}
 	return w.committing

@@ -54,10 +54,10 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 		s.blocked++
 	}
 	if !x.begun {
-		if s.unbegun == nil {
-			s.unbegun = map[mq.Seq]struct{}{}
+		if s.uncommittedBundled == nil {
+			s.uncommittedBundled = map[mq.Seq]struct{}{}
 		}
-		s.unbegun[x.Seq] = struct{}{}
+		s.uncommittedBundled[x.Seq] = struct{}{}
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
 	if b.blocked {
 		s.blocked--
 	}
-	_, unbegun := s.unbegun[seq]
+	_, unbegun := s.uncommittedBundled[seq]
 	s.noteBegun(seq)
 	if c.isLive(b.Source, seq) {
 		x = &Transfer{Handover: b.Handover, Recorded: true, begun: !unbegun, order: b.order, blocked: b.blocked}
@@ -94,7 +94,7 @@ func (c *Sender) unbundleFirst(pq *pendingQueue) {
 	var first []*Transfer
 	for len(b.seqs) > 0 && len(first) < unbundleMax {
 		if x := c.unbundle(b); x != nil {
-			x.near = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(first) > 0 && isNear(x.Seq, first[len(first)-1].Seq)
+			x.nearPrevious = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(first) > 0 && isNear(x.Seq, first[len(first)-1].Seq)
 			first = append(first, x)
 		}
 	}

@@ -70,7 +70,7 @@ func (c *Sender) handleResult(x *Transfer, a result) {
 	case mq.Refused:
 		c.handleRefusal(x)
 	default: // a node has ended
-		x.unsure, x.unconfirmed = true, slices.Concat(x.unconfirmed, x.Owed)
+		x.maybeReceived, x.unconfirmed = true, slices.Concat(x.unconfirmed, x.Owed)
 		c.parkForRetry(x)
 	}
 }
@@ -79,32 +79,32 @@ func (c *Sender) handleResult(x *Transfer, a result) {
 func (c *Sender) handleRefusal(x *Transfer) {
 	x.refusals++
 	x.unconfirmed = slices.DeleteFunc(slices.Clone(x.unconfirmed), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
-	c.markUnsureIfDeadLettered(x)
+	c.markIfMaybeDeadLettered(x)
 	switch {
 	case x.To != nil && x.refusals < moveRefusals:
 		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
 	case x.Why == address.Copied && x.partial:
 		c.end(x, Arrived) // copied to the queues that had capacity
-	case x.Why == address.Copied, x.Why == address.Moved && !x.partial && !x.unsure:
+	case x.Why == address.Copied, x.Why == address.Moved && !x.partial && !x.maybeReceived:
 		// A deposed leader's parcel can arrive as long as its node lives, so a message that may still be in
 		// transit is not restored.
 		c.end(x, Refused)
-	case !x.droppable(), x.lossy:
+	case !x.droppable(), x.countedRefused:
 		c.parkForRetry(x)
-	case (c.sourceOf(x.Source).lossy >= c.limits.refused || c.lossy >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
+	case (c.sourceOf(x.Source).countedRefused >= c.limits.refused || c.nCountedRefused >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
 		c.end(x, Refused)
 	default:
-		c.update(x, func() { x.lossy = true })
-		c.lossy++
+		c.update(x, func() { x.countedRefused = true })
+		c.nCountedRefused++
 		c.parkForRetry(x)
 	}
 }
 
-// markUnsureIfDeadLettered marks a move as unsure if a destination has reject-publish-dlx: a refusal may have
+// markIfMaybeDeadLettered marks a move as unsure if a destination has reject-publish-dlx: a refusal may have
 // dead-lettered the message, which only the next attempt reveals. A policy can change during an attempt, so
 // this is called both at its start and at its refusal.
-func (c *Sender) markUnsureIfDeadLettered(x *Transfer) {
-	x.unsure = x.unsure || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
+func (c *Sender) markIfMaybeDeadLettered(x *Transfer) {
+	x.maybeReceived = x.maybeReceived || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
 }
 
 // deadLettersRefused reports whether a queue dead-letters the messages that it refuses.
@@ -129,7 +129,7 @@ func (c *Sender) handleUnroutable(x *Transfer, wait bool, index uint64) {
 func (c *Sender) end(x *Transfer, how Outcome) {
 	if x.Why != address.Copied {
 		x.ended = true
-		c.ended++
+		c.nEnded++
 	}
 	if x.retryQueue != nil {
 		c.release(x.retryQueue, 2)

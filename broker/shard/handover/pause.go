@@ -12,9 +12,9 @@ import (
 
 // pause describes why a list is paused.
 type pause struct {
-	targets []route.Target // of its first transfer
-	grows   bool           // the copies of that message are much larger than the original
-	blocked int            // how many entries of the list are marked as blocked
+	targets     []route.Target // of its first transfer
+	growsMemory bool           // the copies of that message are much larger than the original
+	blocked     int            // how many entries of the list are marked as blocked
 }
 
 // pauseFor returns the pause that a routed job needs, or nil.
@@ -25,7 +25,7 @@ func (c *Sender) pauseFor(j *job) *pause {
 			queues += len(to.Queues)
 		}
 	}
-	p := pause{targets: j.parcel.Targets, grows: queues*len(j.parcel.Content) > len(j.Content)+len(j.Content)/4}
+	p := pause{targets: j.parcel.Targets, growsMemory: queues*len(j.parcel.Content) > len(j.Content)+len(j.Content)/4}
 	if !c.mustWait(&p) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (c *Sender) mustWait(p *pause) bool {
 		}
 		// Within one node's memory, the waiting messages may be the cause of the alarm. They proceed if that
 		// uses little more memory than it frees, or else once consumers have emptied the destinations.
-		return to.Group != c.group || p.grows && slices.ContainsFunc(to.Queues, c.hasMessages)
+		return to.Group != c.group || p.growsMemory && slices.ContainsFunc(to.Queues, c.hasMessages)
 	})
 }
 
@@ -57,7 +57,7 @@ func (c *Sender) hasMessages(id mq.QueueID) bool {
 func (c *Sender) putBack(transfers []*Transfer, p *pause) {
 	for _, x := range transfers {
 		c.clearInFlight(x)
-		x.awaited = false
+		x.chunkRequested = false
 	}
 	pq := c.pending.ensure(transfers[0].Source)
 	c.dropReads(pq)

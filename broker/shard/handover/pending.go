@@ -56,8 +56,8 @@ type messageRead struct {
 func (ls *pending) add(x *Transfer) {
 	before := cmp.Or(ls.lastOf(x.Source), ls.last)
 	pq := ls.ensure(x.Source)
-	x.near = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
-	x.awaited = false
+	x.nearPrevious = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
+	x.chunkRequested = false
 	pq.transfers, ls.last = append(pq.transfers, x), x
 	if len(pq.transfers) == 1 || pq.pause != nil {
 		ls.schedule(pq.id)
@@ -242,8 +242,8 @@ func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok,
 		c.dropRead(pq, x.Seq)
 		return r, false, false
 	}
-	if x.near && !x.awaited && pq.reads[x.Seq] == nil {
-		x.awaited = true
+	if x.nearPrevious && !x.chunkRequested && pq.reads[x.Seq] == nil {
+		x.chunkRequested = true
 		c.bodies.ResidentOrPrefetch(id, seq) // Loaded schedules the list
 	} else {
 		c.readAhead(pq)
@@ -255,7 +255,7 @@ func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok,
 // chunk was evicted. The first message is always requested unless the account is full.
 func (c *Sender) readAhead(pq *pendingQueue) {
 	for i, x := range pq.transfers[:min(len(pq.transfers), readAheadMessages)] {
-		if i > 0 && (x.isBundle() || x.near && !pq.transfers[0].awaited || c.pending.bytes >= readAheadBytes) {
+		if i > 0 && (x.isBundle() || x.nearPrevious && !pq.transfers[0].chunkRequested || c.pending.bytes >= readAheadBytes) {
 			return
 		}
 		bytes, away := c.bodies.PagedOutSize(uint64(x.Source), uint64(x.Seq))

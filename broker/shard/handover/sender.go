@@ -116,20 +116,20 @@ type Sender struct {
 	kick    chan struct{}      // cap 1: there is work
 	stop    context.CancelFunc // nil until the goroutine is needed
 
-	stopped       bool
-	added         uint64 // number of transfers added so far
-	sources       map[mq.QueueID]*source
-	pending       pending
-	tickets       *ticketIndex
-	transfers     int // number in sources, excluding bundles
-	paused        []*pendingQueue
-	retryQueues   map[string]*retryQueue
-	refusing      map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
-	parked        int                        // transfers in retry queues that must not be dropped, excluding bundles
-	parkedPartial int                        // those of parked that have reached some of their destinations
-	ready         []*Transfer                // routed, and not sent yet
-	ended         int                        // transfers whose outcome is not committed
-	lossy         int                        // transfers that count towards RefusedOfGroupMax
+	stopped         bool
+	added           uint64 // number of transfers added so far
+	sources         map[mq.QueueID]*source
+	pending         pending
+	tickets         *ticketIndex
+	transfers       int // number in sources, excluding bundles
+	paused          []*pendingQueue
+	retryQueues     map[string]*retryQueue
+	refusing        map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
+	parked          int                        // transfers in retry queues that must not be dropped, excluding bundles
+	parkedPartial   int                        // those of parked that have reached some of their destinations
+	ready           []*Transfer                // routed, and not sent yet
+	nEnded          int                        // transfers whose outcome is not committed
+	nCountedRefused int                        // transfers that count towards RefusedOfGroupMax
 
 	inFlight map[uint64]*Transfer // by tag
 	bytes    int                  // total size of inFlight
@@ -171,7 +171,7 @@ func (c *Sender) Stop() {
 
 // Backlog returns the number of queues with pending transfers, and of ended transfers whose outcome is not
 // committed.
-func (c *Sender) Backlog() (queues, ended int) { return len(c.pending.lists), c.ended }
+func (c *Sender) Backlog() (queues, ended int) { return len(c.pending.lists), c.nEnded }
 
 // wake starts or signals the Sender's goroutine. The caller holds the Shard's lock.
 func (c *Sender) wake() {
@@ -248,7 +248,7 @@ func (c *Sender) hasCapacity() bool {
 	if c.isCongested() {
 		limit = min(limit, inFlightCongested)
 	}
-	if len(c.inFlight)+c.ended >= limit || c.bytes >= inFlightBytesMax {
+	if len(c.inFlight)+c.nEnded >= limit || c.bytes >= inFlightBytesMax {
 		return false
 	}
 	if c.lastTag-c.oldest < uint64(c.limits.remembered/2) {
@@ -277,7 +277,7 @@ func (c *Sender) markInFlight(x *Transfer, r segment.Record) job {
 	x.leavePending()
 	x.reserved = transitBytes(len(x.Content))
 	c.charge(x, x.reserved)
-	return job{transfer: x, Handover: x.Handover, fixed: x.partial || len(x.unconfirmed) > 0 && x.droppable()}
+	return job{transfer: x, Handover: x.Handover, noReroute: x.partial || len(x.unconfirmed) > 0 && x.droppable()}
 }
 
 // clearInFlight undoes markInFlight.
@@ -292,12 +292,12 @@ func (c *Sender) clearInFlight(x *Transfer) {
 type job struct {
 	transfer *Transfer
 	route.Handover
-	// fixed prevents rerouting when the destinations are deleted, because one of them has or may have
+	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. That is unknown for a deleted queue, so a transfer that must not be dropped risks
 	// a duplicate.
-	fixed  bool
-	parcel route.Parcel
-	wait   bool // it is unroutable and must not be dropped
+	noReroute bool
+	parcel    route.Parcel
+	wait      bool // it is unroutable and must not be dropped
 }
 
 // route routes a batch and proposes the new routes.
@@ -382,7 +382,7 @@ func (c *Sender) pack(now meta.Current, j *job) {
 		}
 		return len(j.parcel.Targets) > 0
 	}
-	if tryRoute() || j.fixed {
+	if tryRoute() || j.noReroute {
 		return
 	}
 	if j.Owed != nil { // all of its queues are deleted
@@ -452,7 +452,7 @@ func (c *Sender) sendReady() {
 		for _, x := range c.ready {
 			if !x.gone {
 				x.refusable = x.refusable || x.parcel.Refusable()
-				c.markUnsureIfDeadLettered(x)
+				c.markIfMaybeDeadLettered(x)
 				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 				if unresponsive, _ := c.transit.stallStatus(x.parcel.Targets); unresponsive {

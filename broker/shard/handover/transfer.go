@@ -22,17 +22,17 @@ type Transfer struct {
 	Recorded bool
 	Ticket   queue.Ticket // 0 until its route is committed
 
-	order    uint64 // start order
-	begun    bool   // its Begin is committed
-	near     bool   // its seq is close to that of its predecessor in the pending list
-	awaited  bool   // its message's chunk was requested since it entered that list
-	partial  bool   // some destinations have the message
-	unsure   bool   // destinations may have the message without this leader knowing
-	refusals int    // by full queues
-	blocked  bool   // it has been parked
-	lossy    bool   // it counts towards RefusedMax
-	ended    bool   // its Outcome was reported to the Shard
-	gone     bool   // the handover is over; all lists skip the transfer
+	order          uint64 // start order
+	begun          bool   // its Begin is committed
+	nearPrevious   bool   // its seq is close to that of its predecessor in the pending list
+	chunkRequested bool   // its message's chunk was requested since it entered that list
+	partial        bool   // some destinations have the message
+	maybeReceived  bool   // destinations may have the message without this leader knowing
+	refusals       int    // by full queues
+	blocked        bool   // it has been parked
+	countedRefused bool   // it counts towards RefusedMax
+	ended          bool   // its Outcome was reported to the Shard
+	gone           bool   // the handover is over; all lists skip the transfer
 
 	// refusable is set if any attempt went to a queue that could refuse it.
 	refusable bool
@@ -72,13 +72,13 @@ const (
 
 // source holds the transfers of one queue, except copies, whose messages stay.
 type source struct {
-	transfers  map[mq.Seq]*Transfer
-	bundles    map[*Transfer]struct{}
-	unbegun    map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
-	unrecorded int                 // transfers whose Begin is proposed and not committed
-	volatile   int                 // transfers that are not Recorded
-	blocked    int
-	lossy      int
+	transfers          map[mq.Seq]*Transfer
+	bundles            map[*Transfer]struct{}
+	uncommittedBundled map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
+	uncommitted        int                 // transfers whose Begin is proposed and not committed
+	volatile           int                 // transfers that are not Recorded
+	blocked            int
+	countedRefused     int
 }
 
 // Send begins the handover of seqs, which must be ascending and withdrawn from consumers. If record is set,
@@ -94,7 +94,7 @@ func (c *Sender) Send(id mq.QueueID, to *address.Address, seqs []mq.Seq, record 
 
 // Resend continues a move that an earlier leader logged below feature level 9.
 func (c *Sender) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
-	c.add(&Transfer{Handover: route.Handover{Address: to, Source: id, Seq: seq}, unsure: true})
+	c.add(&Transfer{Handover: route.Handover{Address: to, Source: id, Seq: seq}, maybeReceived: true})
 }
 
 // Inherit continues the handovers of earlier leaders, in order. It must be called before Send, because the
@@ -130,7 +130,7 @@ func (c *Sender) Inherit(state *queue.State) error {
 		c.tickets.add(h.Ticket, last.Owed)
 		c.add(&Transfer{
 			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
-			Recorded: true, Ticket: h.Ticket, begun: true, unsure: h.Ticket != 0, unconfirmed: last.Owed,
+			Recorded: true, Ticket: h.Ticket, begun: true, maybeReceived: h.Ticket != 0, unconfirmed: last.Owed,
 		})
 	}
 	return nil
@@ -191,9 +191,9 @@ func (c *Sender) dropIfDrained(id mq.QueueID) {
 
 // noteBegun records that a bundled transfer no longer waits for its Begin.
 func (s *source) noteBegun(seq mq.Seq) {
-	delete(s.unbegun, seq)
-	if len(s.unbegun) == 0 {
-		s.unbegun = nil // a map keeps its largest size
+	delete(s.uncommittedBundled, seq)
+	if len(s.uncommittedBundled) == 0 {
+		s.uncommittedBundled = nil // a map keeps its largest size
 	}
 }
 
@@ -203,13 +203,13 @@ func (s *source) count(x *Transfer, sign int) {
 	case !x.Recorded:
 		s.volatile += sign
 	case !x.begun:
-		s.unrecorded += sign
+		s.uncommitted += sign
 	}
 	if x.blocked {
 		s.blocked += sign * max(1, len(x.seqs))
 	}
-	if x.lossy {
-		s.lossy += sign
+	if x.countedRefused {
+		s.countedRefused += sign
 	}
 }
 
@@ -256,7 +256,7 @@ func (c *Sender) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
 func (c *Sender) Unrecorded(id mq.QueueID) bool {
-	return c.sourceOf(id).unrecorded+len(c.sourceOf(id).unbegun) > 0
+	return c.sourceOf(id).uncommitted+len(c.sourceOf(id).uncommittedBundled) > 0
 }
 
 // Volatile reports whether a queue has handovers that are in this leader's memory only.
@@ -296,7 +296,7 @@ func (c *Sender) Settled(id mq.QueueID, first, last mq.Seq) {
 		c.wake()
 	}
 	if s := c.sources[id]; s != nil {
-		eachInRange(s.unbegun, first, last, s.noteBegun)
+		eachInRange(s.uncommittedBundled, first, last, s.noteBegun)
 		eachInRange(s.transfers, first, last, func(seq mq.Seq) { c.removeTransfer(s.transfers[seq]) })
 	}
 }
@@ -322,10 +322,10 @@ func (c *Sender) removeTransfer(x *Transfer) {
 	x.gone = true
 	c.tickets.remove(x.Ticket, x.Owed)
 	if x.ended {
-		c.ended--
+		c.nEnded--
 	}
-	if x.lossy {
-		c.lossy--
+	if x.countedRefused {
+		c.nCountedRefused--
 	}
 	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
 		c.clearInFlight(x)
