@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// capture captures a group that this node leads.
+// capture takes a backup capture of a group. It fails unless this node leads the group.
 func (b *Broker) capture(g mq.GroupID) (*backup.Capture, error) {
 	s := b.Shard(g)
 	if s == nil {

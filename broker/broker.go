@@ -82,7 +82,7 @@ type Options struct {
 	VHosts topology.VHostDefaults
 	Level  int            // 0 means the newest; a lower level emulates an older build
 	Fatal  func(error)    // terminates the process after an unrecoverable error
-	Note   func(mq.Event) // if set, is called with each requested change and its requester
+	Note   func(mq.Event) // Note, if set, is called with each requested change and its requester
 	// Watcher, if set, receives the changes of the metadata.
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream; see session.Options.

@@ -17,8 +17,9 @@ type churn struct {
 	arrivedMs map[mq.QueueID]int64
 }
 
-// record counts the changes of a metadata entry. Every node applies each entry, and again after a restart.
-// Only the metadata leader counts, so that the sum over all nodes includes each queue once.
+// record counts the queue creations and deletions in a metadata entry. Every node applies each entry, and
+// applies it again after a restart. Only the metadata leader counts them, so that the sum over all nodes
+// includes each queue once.
 func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,9 +50,9 @@ func (c *churn) counts() (created, deleted uint64) {
 	return c.created, c.deleted
 }
 
-// IdleSinceMs returns the time of the last activity of a queue that this node leads, or 0 if that was less
-// than quiet ago. It is never earlier than the start of this node's leadership, so it never overstates the
-// idle time.
+// IdleSinceMs returns the time of the last activity of a queue that this node leads, or 0 if the queue has
+// been idle for less than the duration quiet. The result is never earlier than the start of this node's
+// leadership, so it never overstates the idle time.
 func (b *Broker) IdleSinceMs(q *shard.QueueStats, quiet time.Duration) int64 {
 	b.churn.mu.Lock()
 	arrivedMs, known := b.churn.arrivedMs[q.ID]

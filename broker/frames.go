@@ -29,8 +29,8 @@ func (b *Broker) PeerDown(id mq.NodeID) {
 	b.peers.Lent.ReleaseAll(id) // last, when no local shard sends to that node any more
 }
 
-// AwaitLoans waits until other nodes have fetched the bodies lent by this node, or ctx ends. A body delivered
-// without ack has no other copy.
+// AwaitLoans waits until ctx ends or other nodes have fetched all lent bodies: the large bodies for which
+// this node sent only a reference. If such a message was delivered without ack, this node has its only copy.
 func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 
 // Frame handles one frame from a node. Calls for one node are serialized.

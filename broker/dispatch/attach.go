@@ -64,9 +64,9 @@ func (q *Queue) otherIsExclusive(k Key) bool {
 	return q.exclusive != noHolder && q.holders[q.exclusive].Key != k
 }
 
-// Detach removes a consumer and reports whether it was attached. With requeue, its messages become ready,
-// except those that are settling: an ack sent before the channel closed must count. All other messages stay
-// checked out to k until they are settled or returned.
+// Detach removes a consumer and reports whether it was attached. If requeue is set, the consumer's messages
+// become ready, except those with an uncommitted settlement, because an ack sent before the channel closed
+// must take effect. Messages that are not requeued stay checked out to k until they are settled or returned.
 func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -135,8 +135,8 @@ func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 	q.electActive()
 }
 
-// RenameIncarnation transfers all state of an incarnation to another one of the same node, which must have
-// none.
+// RenameIncarnation transfers all state of incarnation from to incarnation to of the same node. The queue
+// must have no state for to.
 func (q *Queue) RenameIncarnation(from, to mq.IncarnationID) {
 	for _, k := range q.Keys(from) {
 		i := q.byKey[k]
@@ -179,8 +179,9 @@ func (q *Queue) AddLinkCredit(k Key, messages, bytes int) {
 	}
 }
 
-// DeductUnread reduces a consumer's link credit by what its node still buffers for the client. That credit
-// returns through AddLinkCredit. The result may be negative, because leaders of older builds grant more.
+// DeductUnread reduces a consumer's link credit by the deliveries that its node still buffers for the client.
+// AddLinkCredit restores that credit later. The credit may become negative, because leaders of older builds
+// grant more credit.
 func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		q.holders[i].messages -= messages

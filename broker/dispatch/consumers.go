@@ -34,10 +34,11 @@ type Consumer struct {
 // enough, because requeues and priorities reorder messages.
 type Latest struct {
 	Arrived uint64 // metadata index at which the queue was placed in its group
-	Term    uint64 // of the leader that sent it
-	Seq     mq.Seq // the highest from that leader; 0 before the first delivery
-	// Lapsed is set if the incarnation of the consumer's node has ended since. Only then can the same leader
-	// have served another consumer of equal priority later, possibly with the same messages.
+	Term    uint64 // Raft term of the leader that sent the delivery
+	Seq     mq.Seq // highest seq delivered by that leader; 0 before the first delivery
+	// Lapsed is set if the incarnation of the consumer's node has ended since the delivery. Only in that case
+	// can the same leader have served another consumer of equal priority later, possibly with the same
+	// messages.
 	Lapsed bool
 }
 
@@ -56,8 +57,8 @@ func (l Latest) supersedes(other Latest) bool {
 	return c > 0 || c == 0 && !l.Lapsed && other.Lapsed
 }
 
-// holder is an attached consumer, or a detached consumer or basic.get session that still holds messages.
-// Otherwise its entry is free.
+// holder is an attached consumer, or a detached consumer or basic.get session that still holds messages. An
+// entry of Queue.holders that is neither is free for reuse.
 type holder struct {
 	Consumer
 	attached       bool
@@ -66,7 +67,7 @@ type holder struct {
 	served         bool   // has received a delivery from this leader
 	age            uint64 // attach order
 	latest         mq.Seq // see Queue.latestOf
-	previousLatest Latest // see Queue.WasServed
+	previousLatest Latest // its latest delivery under earlier leaders; see Queue.WasServed
 	held           int    // number of messages checked out to it
 	unsettled      int    // held messages that count against its prefetch
 	messages       int    // link credit

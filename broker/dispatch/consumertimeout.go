@@ -24,9 +24,10 @@ func (q *Queue) SetTime(now uint32) {
 	})
 }
 
-// RequeueTimedOut requeues messages held for longer than their consumer's Timeout and calls each for them. It
-// skips settling messages, and those of suspended incarnations, which cannot be notified. It returns the time
-// of the next call, or false if none is needed.
+// RequeueTimedOut requeues the messages held for longer than their consumer's Timeout and calls the function
+// each for every one. It skips messages with an uncommitted settlement, and those of suspended incarnations,
+// which cannot be notified. It returns the time at which it must be called again; pending is false if no
+// further call is needed.
 func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, pending bool) {
 	if q.checkoutTimes == nil {
 		return 0, false
@@ -54,7 +55,7 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, pending bo
 	return next, pending
 }
 
-// minDeadline returns the earlier of next and due. next is valid only if waits is set.
+// minDeadline returns the earlier of next and due. next is valid only if hasNext is set.
 func minDeadline(next uint32, hasNext bool, due uint64) (uint32, bool) {
 	if d := uint32(min(due, math.MaxUint32)); !hasNext || d < next {
 		return d, true

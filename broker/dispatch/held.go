@@ -16,8 +16,8 @@ type heldList struct {
 	head int // the seqs before it were checked in
 }
 
-// checkIn records that seq was checked in and held others remain. Most seqs are checked in oldest first,
-// which needs no compaction.
+// checkIn records that seq was checked in; held is the number of seqs that the holder still has. Most seqs
+// are checked in oldest first, which needs no compaction.
 func (l *heldList) checkIn(seq mq.Seq, held int) {
 	switch {
 	case held > 0:

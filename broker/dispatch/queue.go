@@ -19,8 +19,8 @@ type Live interface {
 
 // Queue tracks the ready and checked-out messages of one queue. It is not safe for concurrent use.
 //
-// A seq is ready if it is at or after cursor and not outstanding, or outstanding and requeued. While a ranked
-// queue is sorted, the ranks track the first kind instead of the cursor.
+// A seq is ready if it is fresh (at or after cursor, and not in out) or if out marks it as requeued. While a
+// priority queue is sorted by rank (see ranks.go), ranks tracks the fresh seqs instead of cursor.
 type Queue struct {
 	// OnHold, if not nil, is called when a seq is checked out or checked in.
 	OnHold func(seq mq.Seq, held bool)
@@ -55,7 +55,7 @@ type Queue struct {
 	totalMaxHeld uint64 // sum of maxHeld over the attached consumers
 	lastAge      uint64
 	active       int32
-	latestGet    mq.Seq // see latestOf
+	latestGet    mq.Seq // highest seq delivered by basic.get; see latestOf
 	suspended    []mq.IncarnationID
 	throttled    []int32 // indexes in holders
 	waiting      waitAverage
@@ -118,7 +118,8 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 }
 
 // recordDelivery records that holder i gets seq. It reports whether seq was returned unsent and the holder
-// got a later one meanwhile. It must then be flagged, because only a redelivery may be out of order.
+// has received a later seq meanwhile. In that case seq must be flagged as redelivered, because only a
+// redelivery may arrive out of order.
 func (q *Queue) recordDelivery(i int32, seq mq.Seq) bool {
 	latest := q.latestOf(i)
 	*latest = max(*latest, seq)
@@ -168,8 +169,8 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	return seq, ok
 }
 
-// pickReturned pops the top of a heap, which must be ready. A seq that was withdrawn and kept may never have
-// been delivered, so it is subject to limit like a fresh one.
+// pickReturned pops the top of a heap, which must be ready. A seq that Keep requeued may never have been
+// delivered, so it is subject to limit like a fresh seq.
 func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
 	redelivered = q.out.get(seq) != unsent
@@ -346,8 +347,8 @@ func (q *Queue) Return(k Key, seqs []mq.Seq) {
 	}
 }
 
-// Unsent is like Return, for messages that never reached k's client. Those not delivered before are not
-// flagged as redelivered, except to a client that gets a later message first.
+// Unsent is like Return, for messages that never reached k's client. A message that was not delivered before
+// is not flagged as redelivered, unless it goes to a client that has already received a later message.
 func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -407,9 +408,10 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 	}
 }
 
-// restoreActive makes k the single active consumer, as under the previous leader, unless this leader has
-// served another one. A consumer that holds messages was probably the active one, but a former one may still
-// hold messages that its successor also received.
+// restoreActive makes k the single active consumer, as it was under the previous leader, unless this leader
+// has already delivered to the current active consumer. A consumer that holds messages was probably the
+// active one. However, a formerly active consumer may still hold messages that its successor also received,
+// so the latest deliveries are compared too.
 func (q *Queue) restoreActive(k Key) {
 	i, known := q.byKey[k]
 	if !known || q.active == noHolder {

@@ -17,7 +17,7 @@ const (
 // differ in rank.
 type spans struct {
 	blocks [][]span // a block is empty only if it is the only one
-	head   int      // in the first block
+	head   int      // index of the first span in the first block
 }
 
 // push adds a span at the end.

@@ -59,7 +59,8 @@ func (q *Queue) withdraw(seq mq.Seq, k Key) {
 	q.checkOut(seq, q.ensureHolder(k), true, redelivered)
 }
 
-// WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls each for them.
+// WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls the function each for
+// every one.
 func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -75,7 +76,7 @@ func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	}
 }
 
-// WithdrawAll withdraws all seqs that k holds and has not settled, and calls each for them.
+// WithdrawAll withdraws all seqs that k holds and has not settled, and calls the function each for every one.
 func (q *Queue) WithdrawAll(k Key, each func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {

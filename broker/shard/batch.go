@@ -16,21 +16,22 @@ import (
 type intake struct {
 	featureBase
 	origins map[uint32]mq.NodeID // by the node numbers in batches
-	// senders are the incarnations in the nodes' batches, for connections that are still up. A node
-	// that was cut off for long has a later incarnation than its batches.
+	// senders holds, for each connected node, the incarnation in its latest batch. A node that was
+	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders    map[mq.NodeID]mq.IncarnationID
 	results    map[mq.NodeID][]byte         // gathered during one Apply
 	blocked    int                          // number of queues that a conditional deletion blocks
-	waiting    map[mq.NodeID][]blockedBatch // in order
-	beforeOpen []batch                      // wait until the leader opens, in order
+	waiting    map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
+	beforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
 }
 
 func newIntake() *intake {
 	return &intake{origins: map[uint32]mq.NodeID{}, senders: map[mq.NodeID]mq.IncarnationID{}, results: map[mq.NodeID][]byte{}, waiting: map[mq.NodeID][]blockedBatch{}}
 }
 
-// Batch receives one batch of an outbox, and owns frame, which p reads. Settlements return their credit at
-// once. A batch for another term is dropped: its sender resends it to the new leader.
+// Batch receives one batch from a node's outbox and takes ownership of frame, which p reads. Settlements in
+// the batch free their prefetch credit before they are committed. A batch for another term is dropped; its
+// sender resends it to the new leader.
 func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 	term := p.Uint()
 	node := p.Uint()
@@ -61,7 +62,8 @@ func (in *intake) receive(from mq.NodeID, x batch) {
 	o := x.Origin
 	in.senders[from] = o.Incarnation
 	if in.deferIfBlocked(from, o, x.Ops) {
-		// The node's next report omits the messages that it has settled.
+		// Begin the settlements although the batch waits, because the node's next resume omits the messages
+		// that it has settled.
 		_ = queue.CheckOps(x.Ops, func(op queue.Op) { // admit reports errors
 			if op.Kind == queue.Settle {
 				in.beginSettlement(from, op, o.Incarnation)
@@ -92,7 +94,7 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 			x.Idle = false
 			for _, id := range op.Queues {
 				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLateForLink(&op, id)
-				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // the wait for the reports of a moved queue begins with its ledQueue
+				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
 					refusing[q] = true
 				}
 			}
@@ -100,8 +102,8 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 	})
 	if err != nil {
 		in.slog.Error("rejected a batch that cannot be applied", "peer", from, "seq", o.Seq, "err", err)
-		// In a stream group the number stays unused until the node has dropped its later batches too:
-		// their publishing IDs would make the repetition of this one look like a duplicate.
+		// In a stream group, the batch number stays unused until the node has dropped its later batches too.
+		// Otherwise their publishing IDs would make the resent messages of this batch look like duplicates.
 		if !in.reportUnreadable(from, o) || in.group.Streams() {
 			return
 		}
@@ -124,10 +126,11 @@ func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
 	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
 }
 
-// beginSettlement returns the credit for a range whose settlement is not committed yet. An earlier
-// leader's deliveries count as checked out until the commit, or they would be delivered again. Only live
-// messages in the range count. A message that another node holds is not marked: the sender may crash
-// before the commit, and the end of its incarnation frees only its own messages.
+// beginSettlement frees the prefetch credit for a range of messages whose settlement is not committed yet.
+// Messages that an earlier leader delivered are checked out until the commit, so that they are not delivered
+// again. Only live messages in the range are affected. A message that another node holds is not marked as
+// settling: the sender may crash before the commit, and the end of its incarnation requeues only the sender's
+// own messages.
 func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
 	st := in.state.Queue(op.Queue)
 	q := in.l.queues[op.Queue]
@@ -223,8 +226,8 @@ func (in *intake) block(q *ledQueue) {
 	in.blocked++
 }
 
-// unblock ends block; the caller dispatches. If the queue is gone, removeLeftovers drops the deferred
-// messages.
+// unblock reverses block. The caller must call dispatch afterwards. If the queue was deleted, removeLeftovers
+// drops the messages of the deferred batches.
 func (in *intake) unblock(q *ledQueue) {
 	if !q.blocked {
 		return
@@ -246,16 +249,16 @@ func (in *intake) admitWaiting() {
 	for node, batches := range waiting {
 		for _, b := range batches {
 			if !in.anyBlocked() || !in.deferBatch(node, b.origin, b.ops) {
-				in.admit(node, batch{Part: proposer.Part{Origin: b.origin, Ops: b.ops, Idle: true}}) // an urgent one has already waited longer than an idle part does
+				in.admit(node, batch{Part: proposer.Part{Origin: b.origin, Ops: b.ops, Idle: true}}) // an urgent batch has already waited longer than an idle one would, so it is marked idle
 			}
 		}
 	}
 }
 
 // mayContinueMessage reports whether a node may still send the rest of a large message that an ended
-// incarnation began. A node that was cut off has a new incarnation, and continues its batches under the
-// old one. After each reconnection or change of leader it resends its unanswered batches before it
-// resumes, and an incomplete message always has some.
+// incarnation began. A node that was partitioned has a new incarnation, but continues its batches under the
+// old one. After each reconnection or change of leader, the node resends its unanswered batches before it
+// resumes, and an incomplete message always has unanswered batches.
 func (in *intake) mayContinueMessage(view *meta.View, number uint32, incarnation mq.IncarnationID) bool {
 	nodes := view.Nodes()
 	i := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.Number == number })
@@ -266,9 +269,9 @@ func (in *intake) mayContinueMessage(view *meta.View, number uint32, incarnation
 	return !resumed || in.senders[nodes[i].ID] == incarnation
 }
 
-// requestResend makes every node resend its unanswered batches after a failed proposal. It is not an
-// announcement: a node would respond with a report that omits the deliveries in transit, and these would
-// be delivered twice.
+// requestResend makes every node resend its unanswered batches after a failed proposal. It does not announce
+// the leader again, because a node would respond with a resume that omits the deliveries in transit, and
+// those would be delivered twice.
 func (in *intake) requestResend() {
 	in.beforeOpen = nil
 	in.l.lengths.releaseAllAdmissions()
@@ -330,7 +333,8 @@ func (in *intake) deferUntilOpen(x batch) bool {
 	return true
 }
 
-// propose proposes a batch, unless a duplicate is queued: a slow node resends once for each request.
+// propose proposes a batch, unless a copy of it is already queued. Copies occur because a slow node resends
+// its batches once for each resend request.
 func (in *intake) propose(x batch) {
 	if in.l.proposer.Has(x.Origin) {
 		return
@@ -347,9 +351,10 @@ func (in *intake) propose(x batch) {
 	in.l.proposer.Add(x.Part)
 }
 
-// deferForLimits defers a batch until the policies by which its queues may refuse it are confirmed, and
-// reports whether it does. A refusal cannot be undone: it dead-letters the message, or makes its source
-// drop it. If the confirmation is late, the batch proceeds, and no policy refuses its messages.
+// deferForLimits defers a batch until the policies under which its queues may refuse messages are confirmed
+// as current, and reports whether it deferred the batch. A refusal cannot be undone: it dead-letters the
+// message, or makes the message's source drop it. If the confirmation times out, the batch proceeds, and no
+// policy refuses its messages.
 func (in *intake) deferForLimits(from mq.NodeID, x *batch, refusing map[*ledQueue]bool) bool {
 	for q := range refusing {
 		if limitsOf(q.rules) == q.declaredLimits() {
@@ -358,7 +363,7 @@ func (in *intake) deferForLimits(from mq.NodeID, x *batch, refusing map[*ledQueu
 		last := in.l.policies.covered[from]
 		switch _, held := in.host.Held(); {
 		case held, last.Incarnation == x.Origin.Incarnation && last.Seq >= x.Origin.Seq:
-			if rec := in.residentQueue(in.host.View(), q.id); rec != nil && rec != q.rec { // QueuesChanged comes after the View
+			if rec := in.residentQueue(in.host.View(), q.id); rec != nil && rec != q.rec { // the View is updated before QueuesChanged is called
 				in.l.policies.adopt(q, rec)
 			}
 		case in.l.policies.timedOut:

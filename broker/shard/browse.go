@@ -17,7 +17,7 @@ import (
 // lock, one chunk of bodies at a time. Loading, searching and encoding run without the lock. Nothing is
 // checked out, and bodies from disk do not evict those that consumers need.
 
-// Bounds of one response. The requester continues where it ended.
+// Limits on one response. The requester continues from the position where the response ended.
 const (
 	browsersMax = 2 // concurrent requests of a group; others are retried
 	browseTime  = 100 * time.Millisecond
@@ -35,7 +35,7 @@ func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) 
 	select {
 	case l.browsers <- struct{}{}:
 		b := &browser{l: l, request: a, id: rec.ID, query: query, began: time.Now()}
-		go b.serve() // ends with its bounds
+		go b.serve() // returns when the response reaches a limit
 	default:
 		a.TryAgain()
 	}
@@ -160,8 +160,8 @@ func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []
 	return chunk, []browse.Message{describeMessage(st, q, seq)}, true
 }
 
-// failUnreadable responds that a message cannot be read. While the term lasts, the cause is damage, not
-// the closing of files.
+// failUnreadable responds that a message cannot be read. If the term has ended, the files may simply have
+// been closed; otherwise the replica is marked as damaged.
 func (b *browser) failUnreadable(err error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
@@ -302,7 +302,8 @@ func (b *browser) nextPosition() mq.Seq {
 	return b.query.From
 }
 
-// respondLarge responds with bytes, and lends them like a message body if they exceed one frame.
+// respondLarge responds with b. If b exceeds one frame, the response holds only a reference, and the
+// requester fetches b like a large message body.
 func (c *core) respondLarge(a peer.Request, b []byte) {
 	if len(b) <= c.lendAbove() || !c.canLend(a.From) {
 		a.OK(append([]byte{peer.GotWhole}, b...))

@@ -47,9 +47,10 @@ func (cs *consumers) attach(q *ledQueue, c dispatch.Consumer) error {
 	return err
 }
 
-// pause stops the deliveries to a consumer if a CallAttach requests it, wherever the leader keeps the
-// consumer and even if the request has to be repeated. The consumer's node may stop waiting for the
-// response, and a message that is sent without ack after that is lost.
+// pause stops the deliveries to a consumer if a CallAttach sets its prefetch to mq.NoCredit. It applies to
+// attached and refused consumers and to those in deferred reports, even if the request itself must be
+// retried. The reason is that the consumer's node may stop waiting for the response, and a message sent
+// without ack after that would be lost.
 func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(&p)
@@ -72,7 +73,7 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		return
 	}
 	if cs.l.resumes.homes[a.From] != incarnation || !cs.l.opened {
-		a.TryAgain() // a report is in transit: this node's would omit the consumer, and another's may have an exclusive one
+		a.TryAgain() // a resume is in transit: the requester's would omit this consumer, and another node's may contain an exclusive one
 		return
 	}
 	at.Incarnation = incarnation
@@ -98,7 +99,7 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	requeue, attached := p.Bool(), p.Bool()
 	failed := !p.More() || p.Bool() // an older build omits it
 	late := p.More() && p.Bool()
-	endedAt := cs.host.View().Index() // unless the request has it
+	endedAt := cs.host.View().Index() // default for requests that omit the index
 	if p.More() {
 		endedAt = p.Uint()
 	}
@@ -107,7 +108,7 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 		return
 	}
 	if rec.AutoDelete && !cs.l.opened {
-		a.TryAgain() // not known yet whether it was the last one
+		a.TryAgain() // the leader does not know yet whether this was the last consumer
 		return
 	}
 	q := cs.l.ensureQueue(rec)
@@ -130,9 +131,10 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	cs.l.dispatch()
 }
 
-// reattach adds a consumer from a node's report. Its unread deliveries take link credit, or a client that
-// does not read would get as many again under each leader. If an exclusive consumer came while the node
-// was unreachable, the reported one waits until that has left.
+// reattach adds a consumer from a node's report. The deliveries that its client has not read are deducted
+// from its link credit; otherwise a client that does not read would get a full credit of messages from each
+// new leader. If an exclusive consumer attached while the node was unreachable, the reported consumer is
+// refused and waits until the exclusive one has left.
 func (cs *consumers) reattach(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
 	q.forgetRefused(a.Key)
 	if err := cs.attach(q, a.Consumer); err != nil {
@@ -146,8 +148,8 @@ func (cs *consumers) reattach(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
 	}
 }
 
-// attachRefused attaches the refused consumers once the queue has no other. One whose node is unreachable
-// is attached too: it is suspended, and counts as a consumer until its incarnation ends.
+// attachRefused attaches the refused consumers once the queue has no other consumer. This includes a consumer
+// whose node is unreachable: it is suspended, and counts as a consumer until its incarnation ends.
 func (cs *consumers) attachRefused(q *ledQueue) {
 	if q.d.Consumers() > 0 {
 		return
@@ -160,8 +162,8 @@ func (cs *consumers) attachRefused(q *ledQueue) {
 	}
 }
 
-// reconcile matches a queue to a node's report. Unnamed consumers are detached, unlisted messages are
-// requeued, and listed messages stay checked out.
+// reconcile makes a queue's state match a node's report. It detaches the consumers that are not in reported,
+// requeues the messages that are not in held, and keeps those in held checked out.
 func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, reported map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
 	st := cs.state.Queue(q.id)
 	for _, k := range q.d.Keys(incarnation) {
@@ -176,7 +178,7 @@ func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, report
 	if st != nil {
 		for consumer, h := range held {
 			k := dispatch.Key{Incarnation: incarnation, Consumer: consumer}
-			cs.l.timeouts.noteTimeout(q, h.Timeout) // first, so that the claims count from now
+			cs.l.timeouts.noteTimeout(q, h.Timeout) // before Claim, so that the timeout of the claimed messages starts now
 			q.d.Claim(k, h.Seqs, st)
 			if h.Timeout > 0 {
 				q.d.SetTimeout(k, h.Timeout)

@@ -26,7 +26,7 @@ const (
 type timeouts struct{ featureBase }
 
 type queueTimeout struct {
-	shortest uint32      // of the queue's consumers; 0 if none has a timeout
+	shortest uint32      // shortest timeout of the queue's consumers; 0 if none has a timeout
 	timer    *time.Timer // set while such a consumer may hold a message
 }
 
@@ -37,7 +37,7 @@ func (ts *timeouts) clock() uint32 {
 	return uint32(min(1+time.Since(ts.l.began)/peer.TimeoutUnit, math.MaxUint32))
 }
 
-// noteTimeout records a consumer's timeout, unless it is 0. The caller touches the queue.
+// noteTimeout records a consumer's timeout, unless it is 0. The caller must mark the queue for dispatch.
 func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
 	if timeout == 0 {
 		return
@@ -45,7 +45,7 @@ func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
 	q.d.SetTime(ts.clock())
 	if q.timeout.shortest == 0 || timeout < q.timeout.shortest {
 		q.timeout.shortest = timeout
-		ts.forget(q) // it may be due sooner
+		ts.forget(q) // stop the timer, because the next timeout may be due sooner
 	}
 }
 
@@ -65,7 +65,8 @@ func (ts *timeouts) watch(q *ledQueue) {
 	}
 }
 
-// arm sets a queue's timer. The delay is at most the shortest timeout, which the next delivery may have.
+// arm sets a queue's timer. The delay is capped at the shortest timeout, because the next delivery may go to
+// the consumer with that timeout.
 func (ts *timeouts) arm(q *ledQueue, units uint32) {
 	units = min(units, q.timeout.shortest+1)
 	wait := max(time.Duration(units)*peer.TimeoutUnit, min(time.Duration(q.timeout.shortest)*peer.TimeoutUnit/timeoutScanDivisor, timeoutScanMax))

@@ -12,14 +12,14 @@ import (
 	"warren/mq"
 )
 
-// For queue.delete with if-unused or if-empty, the leader blocks everything that could falsify the
-// condition: consumers, gets and declares are retried, and batches for the queue wait. It commits an empty
-// entry behind all admitted batches, checks the condition, and deletes the queue from the metadata. The
-// block ends with the outcome, or with the term. The next leader admits new messages, and these are
-// deleted with the queue if the deletion had been sent.
+// For queue.delete with if-unused or if-empty, the leader blocks everything that could falsify the condition:
+// consumes, gets and declares must be retried, and batches for the queue wait. It then commits an empty entry
+// behind all admitted batches, checks the condition, and deletes the queue from the metadata. The block lasts
+// until the outcome is known or the term ends. The next leader admits new messages; if the deletion had
+// already been sent to the metadata leader, they are deleted with the queue.
 
-// deleteWait is how long a queue is blocked for the metadata. After that the client gets a timeout, and
-// the outcome is unknown.
+// deleteWait is how long a queue stays blocked while its deletion from the metadata is pending. After that
+// the client gets a timeout, and the outcome is unknown.
 const deleteWait = 5 * time.Second
 
 // deletions deletes queues on a condition or when they are unused, and removes their messages.
@@ -42,9 +42,9 @@ const (
 	useDeclare         // it was declared while it had no consumer
 )
 
-// allowsAutoDelete reports whether the end of a consumer that the leader does not have can cause an
-// auto-deletion. Declares below meta.LevelRedeclare are not in the log, so before a late request an
-// earlier leader may have taken one, and confirmed messages after it.
+// allowsAutoDelete reports whether the end of a consumer that is unknown to this leader may trigger an
+// auto-deletion. Below meta.LevelRedeclare, declares are not logged. If the detach request is late, an
+// earlier leader may therefore have accepted a declare, and confirmed messages, since the consumer ended.
 func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
 
 // conditionalDelete is a conditional deletion in progress.
@@ -89,7 +89,7 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 	switch {
 	case r.ifUnused && st.Consumers > 0:
 		return r.q.rec.InUse()
-	case r.ifEmpty && (st.Ready > 0 || r.q.d.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // no client holds the others either
+	case r.ifEmpty && (st.Ready > 0 || r.q.d.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
 		return r.q.rec.NotEmpty()
 	}
 	return nil
@@ -131,8 +131,8 @@ func (ds *deletions) hasNoConsumers(v *meta.View, q *ledQueue) bool {
 	return q.d.Consumers() == 0 && ds.l.resumes.knowsAllConsumers(v, q)
 }
 
-// finishDelete takes mu, and responds to a conditional deletion. It does so even after the term, or the
-// next leader would check the queue again during its deletion.
+// finishDelete takes mu and responds to a conditional deletion. It responds even if the term has ended;
+// otherwise the next leader would check the conditions again while the queue is being deleted.
 func (ds *deletions) finishDelete(r *conditionalDelete, gone bool, err error) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -163,20 +163,20 @@ func (ds *deletions) endDeletion(q *ledQueue) {
 	}
 }
 
-// noteConsumerEnd records that a consumer has ended when its node had this metadata index.
+// noteConsumerEnd records that a consumer has ended. at is the metadata index of its node at that time.
 func (q *ledQueue) noteConsumerEnd(at uint64) {
 	q.deletion.consumerEnded, q.deletion.endedAt = true, max(q.deletion.endedAt, at)
 }
 
-// endedSinceDeclare reports whether a consumer has ended after the last declare of a queue. For the
-// client that declared it, it is a new queue, which no earlier consumer's end deletes. A node
-// whose metadata lag reports too low an index, which can only keep the queue.
+// endedSinceDeclare reports whether a consumer has ended after the last declare of a queue. The declaring
+// client regards the queue as new, so the end of an earlier consumer must not delete it. A node whose
+// metadata lag behind reports too low an index, which can only prevent a deletion.
 func (q *ledQueue) endedSinceDeclare(rec *meta.Queue) bool {
 	return rec != nil && q.deletion.endedAt >= rec.Redeclared
 }
 
-// checkUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported
-// theirs. It also restarts x-expires.
+// checkUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported their
+// consumers. It also restarts the x-expires timer.
 func (ds *deletions) checkUnused(q *ledQueue) {
 	ds.l.consumers.attachRefused(q)
 	if v := ds.host.View(); q.rec.AutoDelete && q.deletion.consumerEnded && !q.deletion.begun && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
@@ -191,7 +191,7 @@ func (ds *deletions) checkUnused(q *ledQueue) {
 // unusedRetry is the delay before a failed auto-deletion is repeated.
 const unusedRetry = time.Second
 
-// finishUnused handles the outcome of deleteUnused. With again, the auto-deletion is repeated.
+// finishUnused handles the outcome of deleteUnused. If retry is set, the auto-deletion is repeated later.
 func (ds *deletions) finishUnused(q *ledQueue, retry bool) {
 	ds.endDeletion(q)
 	ds.l.dispatch()
@@ -201,8 +201,9 @@ func (ds *deletions) finishUnused(q *ledQueue, retry bool) {
 	}
 }
 
-// retryUnused repeats an auto-deletion, unless the queue has a consumer or was declared since. For the
-// client that declared it, it is a new queue that has had no consumer. A passive declare makes no queue.
+// retryUnused repeats an auto-deletion, unless the queue has a consumer or was declared since the failed
+// attempt. The declaring client regards it as a new queue that has never had a consumer. A passive declare
+// does not count.
 func (ds *deletions) retryUnused(q *ledQueue) {
 	if ds.l.serves(q) && q.deletion.retryPending && q.d.Consumers() == 0 {
 		q.deletion.consumerEnded = true
@@ -211,8 +212,8 @@ func (ds *deletions) retryUnused(q *ledQueue) {
 	}
 }
 
-// QueueDeleted handles the deletion of a queue from the metadata. That holds for any View, since ids are
-// not reused, and no policy can follow rec, the queue's last record.
+// QueueDeleted handles the deletion of a queue from the metadata. It needs no Current: queue ids are not
+// reused, so a deletion is final, and rec, the queue's last record, has its final policy.
 func (s *Replica) QueueDeleted(rec *meta.Queue) {
 	s.withLeader(func(l *leader) { l.deletions.queueDeleted(rec) })
 }
@@ -249,13 +250,14 @@ func (ds *deletions) withdrawRemainingDeadLetters(q *ledQueue, rec *meta.Queue) 
 }
 
 // removeQueue removes the messages of a deleted queue, except those in a handover; it is called again when
-// these end. The log keeps them if it has their handovers. Otherwise the whole queue waits.
+// the handovers end. If the handovers are in the log, the state keeps just their messages. If they exist only
+// in this leader's memory, the removal of the whole queue waits for them.
 func (ds *deletions) removeQueue(id mq.QueueID) {
 	ds.l.canRecord() // so that the messages are counted
 	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
 	switch {
 	case ds.l.sender.Volatile(id):
-	case ds.l.sender.Unrecorded(id): // the log may refuse their entry, and take a later one
+	case ds.l.sender.Unrecorded(id): // wait for their commit, because the log may reject their entry and accept a later one
 		ds.l.proposer.Add(proposer.Part{Own: true, Applied: remove})
 	default:
 		remove()
@@ -328,7 +330,7 @@ func (ds *deletions) sweep(view *meta.View) {
 	for _, id := range ds.state.Queues() {
 		if ds.isStray(view, id) {
 			ds.removeStray(id)
-		} else if q := ds.l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // or QueueDeleted follows
+		} else if q := ds.l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // with undecided messages, QueueDeleted removes the queue instead
 			ds.l.forgetQueue(id)
 			ds.removeQueue(id)
 		}
@@ -340,8 +342,8 @@ func (ds *deletions) sweep(view *meta.View) {
 	})
 }
 
-// deleteUnused deletes an unused queue, which cannot be used until the outcome is known. due reports
-// whether the reason holds by a current record.
+// deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. due reports
+// whether the reason for the deletion still holds for the queue's current record.
 func (ds *deletions) deleteUnused(q *ledQueue, due func(*meta.Queue) bool) {
 	consumerEnded := q.deletion.consumerEnded
 	q.deletion.consumerEnded, q.deletion.begun = false, true

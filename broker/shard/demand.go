@@ -17,7 +17,8 @@ const demandWait = time.Minute
 // causes no demand in its upstream queue.
 type demands struct{ featureBase }
 
-// demandWatch is a CallDemand that waits until the demand differs from the one that its sender knows.
+// demandWatch is a CallDemand that waits until the queue's demand differs from lastDemand, the value that the
+// requester last saw.
 type demandWatch struct {
 	peer.Request
 	lastDemand bool
@@ -52,7 +53,8 @@ func (ds *demands) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	ds.l.dispatch()
 }
 
-// notify responds to the watches that are out of date. It follows the dispatch of a queue.
+// notify responds to the watches whose lastDemand is out of date. It is called after each dispatch of a
+// queue.
 func (ds *demands) notify(q *ledQueue) {
 	if len(q.watches) == 0 {
 		return

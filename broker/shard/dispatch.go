@@ -364,7 +364,8 @@ func (dv *deliveries) advanceHighWater(q *ledQueue, st *queue.Queue) {
 	}
 }
 
-// lendAbove returns the size of the largest message that is sent in one frame.
+// lendAbove returns the size of the largest message that is sent in one frame. The body of a larger message
+// is lent: the receiving node gets a reference and fetches the body.
 func (c *core) lendAbove() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
 // sendsByReference reports whether a node gets a reference to a message's body instead of the body.

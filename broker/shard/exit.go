@@ -13,14 +13,14 @@ import (
 )
 
 // A message that is rejected, expires or exceeds a limit leaves its queue in two steps. First the leader
-// withdraws it from consumers, using rules that may be stale; that can be undone. Then it decides, using
-// metadata that were current after the withdrawal, whether the limit still holds and whether the message is
-// dropped or dead-lettered. Only the decision is logged, and it lists the messages. So a policy that was
-// removed before a message was published never applies to it, however late the decision commits. Under a
-// lease both steps happen at once.
+// withdraws it from consumers, using rules that may be stale; this step can be undone. Then the leader
+// decides, using metadata that were current after the withdrawal, whether the limit still applies and whether
+// the message is dropped or dead-lettered. Only the decision is logged, and it lists the messages. As a
+// result, a policy that was removed before a message was published never applies to that message, however
+// late the decision commits. While the node holds a lease on the metadata, both steps happen at once.
 
-// WithdrawnMax is how many messages of a queue may be withdrawn by the leader's decision, apart from those
-// that wait for a blocked destination. The next ones wait at the head.
+// WithdrawnMax is how many messages of a queue the leader may have withdrawn at once, not counting those that
+// wait for a blocked destination. Further messages stay at the head of the queue until the count falls.
 const WithdrawnMax = 4096
 
 // withdrawnMax is WithdrawnMax, or a lower limit.
@@ -36,14 +36,14 @@ type exits struct {
 type pendingExit struct {
 	seq                mq.Seq
 	why                address.Reason
-	overLimit          bool   // it leaves only if a limit of the queue holds
-	confirmationsBegun uint64 // policies.requested at its withdrawal
+	overLimit          bool   // the message leaves only if the queue's limit still applies
+	confirmationsBegun uint64 // policies.confirmationsBegun when the message was withdrawn
 }
 
 // queueExits are the messages that are leaving one queue.
 type queueExits struct {
 	undecided    []pendingExit // in the order of withdrawal
-	nOverLimit   int           // how many of them have limit set
+	nOverLimit   int           // number of undecided entries with overLimit set
 	confirmed    bool          // the rules were confirmed for this one dispatch; see awaitsRules
 	removed      []removal
 	headOnDisk   bool // a head is on disk, and may be due to be dead-lettered
@@ -56,7 +56,8 @@ type removal struct {
 	why         mq.Removal
 }
 
-// withdraw withdraws a message that leaves its queue under any policy. The caller ends with commit.
+// withdraw withdraws a message that leaves its queue under any policy. The caller must call commit
+// afterwards.
 func (xs *exits) withdraw(q *ledQueue, seq mq.Seq, why address.Reason) {
 	xs.add(q, pendingExit{seq: seq, why: why})
 }
@@ -83,8 +84,8 @@ func (xs *exits) isThrottled(q *ledQueue) bool {
 	return n >= most && !q.exits.queueDeleted && n-xs.l.sender.Blocked(q.id) >= most
 }
 
-// remove records a removal that needs no policy: of a message that was delivered without ack, or that an
-// operator deletes. The caller ends with exits.commit.
+// remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
+// by an operator. The caller must call exits.commit afterwards.
 func (q *ledQueue) remove(seq mq.Seq, why mq.Removal) {
 	q.exits.removed = addRemoval(q.exits.removed, seq, why)
 }
@@ -129,13 +130,14 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: true})
 }
 
-// decide decides on the messages that were withdrawn before the given confirmation began. c is its result.
+// decide drops or dead-letters the messages that were withdrawn before the metadata confirmation with the
+// given number began. c is the result of that confirmation.
 func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
 	v := c.View()
 	if now := xs.host.View(); now.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
 		v = now
 	}
-	if rec := xs.residentQueue(v, q.id); rec != nil { // or QueueDeleted follows, with the last record
+	if rec := xs.residentQueue(v, q.id); rec != nil { // otherwise QueueDeleted decides, using the queue's last record
 		xs.decideBy(rec, q, confirmation)
 	}
 }
@@ -213,7 +215,8 @@ func (xs *exits) revoke(q *ledQueue, stays func(x pendingExit) bool) {
 	e.undecided = kept
 }
 
-// cancelOverLimit forgets that a message is withdrawn for a limit, and reports whether it was.
+// cancelOverLimit removes the pending exit of a message that was withdrawn for a limit, and reports whether
+// there was one.
 func (e *queueExits) cancelOverLimit(seq mq.Seq) bool {
 	i := slices.IndexFunc(e.undecided, func(x pendingExit) bool { return x.seq == seq && x.overLimit })
 	if i >= 0 {
@@ -232,8 +235,9 @@ func (xs *exits) applyRejected(q *ledQueue, seq mq.Seq) {
 	xs.l.touch(q)
 }
 
-// canRecord reports whether the log may have the operations of feature level 9: reasons of removals,
-// and handovers. A log in this node's memory has no reader of another build.
+// canRecord reports whether the log may contain the operations of feature level 9: removal reasons and
+// handovers. An in-memory log always may, because no node of another build reads it. The first time that the
+// result is true, canRecord also proposes to start counting removals.
 func (l *leader) canRecord() bool {
 	if !l.recording {
 		_, local := l.group.Local()
@@ -253,7 +257,7 @@ const removalLogEvery = time.Minute
 type removalLog [len(mq.Removals{})]struct {
 	timerSet bool
 	count    uint64
-	queue    *meta.Queue // the last one of them; nil if it is not known
+	queue    *meta.Queue // the queue of the latest removal; nil if it is not known
 }
 
 func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
@@ -295,8 +299,8 @@ func (xs *exits) withdrawRefused(q *ledQueue, seq mq.Seq) {
 	}
 }
 
-// applyRemoved counts and logs committed removals. QueueDeleted and handovers.Ended log theirs: the
-// queue's name may be gone by the commit.
+// applyRemoved counts and logs committed removals. QueueDeleted and handovers.Ended log their own removals,
+// because the queue's name may no longer be known at the commit.
 func (xs *exits) applyRemoved(r queue.Removed) {
 	xs.stats.Removed[r.Why] += r.Count
 	if r.Why == mq.Acknowledged || r.Why == mq.QueueDeleted || r.Why == mq.Undelivered {

@@ -45,7 +45,8 @@ func expired(expiryMs, nowMs int64, redelivered bool) bool {
 	return expiryMs != 0 && expiryMs <= nowMs
 }
 
-// expire withdraws an expired message that was picked for k. In a throttled queue it returns to the head.
+// expire withdraws an expired message that was picked for k. If the queue is throttled, it requeues the
+// message instead and returns false.
 func (ex *expiries) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
 	if ex.l.exits.isThrottled(q) {
 		q.d.Return(k, []mq.Seq{seq})
@@ -79,7 +80,7 @@ func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliv
 	ready := false
 	for rank := 0; q.expiry.mayExpire; {
 		if ex.l.exits.isThrottled(q) {
-			return 0 // their removal touches the queue
+			return 0 // the queue is dispatched again when its withdrawn messages are removed
 		}
 		seq, at, ok := q.d.FirstFrom(st, rank)
 		if !ok {
@@ -93,7 +94,7 @@ func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliv
 			rank = at
 			continue
 		}
-		// An unknown expiry is on disk. Loading it touches the queue.
+		// If the expiry is unknown, the message is on disk. The queue is dispatched again when it is loaded.
 		q.exits.headOnDisk = q.exits.headOnDisk || !known && q.rules.DeadLetter
 		if known && expiryMs > 0 && (soonestMs == 0 || expiryMs < soonestMs) {
 			soonestMs = expiryMs
@@ -151,7 +152,7 @@ func (ex *expiries) stop() {
 func (ex *expiries) touchDue() {
 	now := ex.nowMs()
 	ex.armedMs = 0
-	for work := 0; work < expiryBatchMax && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // the timer continues at once
+	for work := 0; work < expiryBatchMax && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // if work remains, the timer fires again at once
 		q := ex.heads[0]
 		if st := ex.state.Queue(q.id); st != nil {
 			work += int(min(st.Count(), WithdrawnMax))

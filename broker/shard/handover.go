@@ -70,7 +70,7 @@ func (hs *handovers) Blocked(x *handover.Transfer) {
 	if x.Why == address.Moved {
 		hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
 	}
-	hs.l.touchID(x.Source) // it may have been throttled
+	hs.l.touchID(x.Source) // the source queue may have been throttled
 }
 
 // Drained implements handover.Shard.
@@ -100,13 +100,14 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 	case q != nil:
 		hs.l.exits.applyRejected(q, h.Seq)
 	default:
-		if rec := hs.residentQueue(hs.host.View(), h.Queue); rec != nil { // or QueuesCreated finds it
+		if rec := hs.residentQueue(hs.host.View(), h.Queue); rec != nil { // otherwise QueuesCreated activates the queue later
 			hs.l.touch(hs.l.ensureQueue(rec))
 		}
 	}
 }
 
-// withdrawLeaving withdraws the messages of a queue that were leaving it before this leader knew it.
+// withdrawLeaving withdraws the messages whose handover or rejection began before this leader created the
+// queue's state.
 func (hs *handovers) withdrawLeaving(q *ledQueue, st *queue.Queue) {
 	for seq, why := range hs.l.sender.Leaving(q.id) {
 		if why == address.TimedOut {

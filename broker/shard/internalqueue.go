@@ -58,7 +58,7 @@ const (
 
 // delaySchedule orders the messages of a delayed exchange by due time, at 16 bytes each.
 type delaySchedule struct {
-	heap   delayHeap // only a list until sorted
+	heap   delayHeap // unordered until sorted is set
 	known  bool      // it includes all messages that were present when the term began
 	sorted bool
 }
@@ -129,7 +129,7 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 	}
 	d := q.delays
 	if !d.known {
-		return // the end of the scan touches the queue
+		return // the queue is dispatched again when the scan ends
 	}
 	if !d.sorted {
 		heap.Init(&d.heap)
@@ -144,7 +144,7 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 		case next.dueMs > now:
 			iq.l.expiries.watchHead(q, next.dueMs)
 			return
-		case iq.l.exits.isThrottled(q): // the removal of earlier ones touches the queue
+		case iq.l.exits.isThrottled(q): // the queue is dispatched again when earlier messages are removed
 			iq.l.expiries.watchHead(q, 0)
 			return
 		default:
@@ -155,7 +155,7 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 	iq.l.expiries.watchHead(q, 0)
 }
 
-// release hands over a message whose delay is over. No policy affects that.
+// release hands over a message whose delay is over. No policy affects the handover.
 func (iq *internalQueues) release(q *ledQueue, seq mq.Seq) {
 	q.d.Withdraw(seq)
 	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.canRecord())
@@ -237,8 +237,8 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 	iq.l.dispatch()
 }
 
-// sendDelayed serves CallSendDelayed: it releases a message early. If the term ends before the log has
-// that, the delay continues.
+// sendDelayed serves CallSendDelayed: it releases a message early. If the term ends before the release is
+// committed, the delay continues.
 func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	seq := mq.Seq(p.Uint())
 	if p.Err() != nil {
@@ -257,8 +257,8 @@ func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields
 	}
 }
 
-// cancelDelayed serves CallCancelDelayed, and responds after the commit of the removal. A repeated request
-// finds that the message does not wait.
+// cancelDelayed serves CallCancelDelayed, and responds after the removal is committed. A repeated request
+// gets the response that the message is not waiting.
 func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	seq := mq.Seq(p.Uint())
 	st := iq.state.Queue(rec.ID)
@@ -295,8 +295,8 @@ const (
 	historyBytesMax = 16 << 20
 )
 
-// trimHistory drops the messages beyond an exchange's history length. That is an argument, which no policy
-// changes, so every View that has the queue gives the same length.
+// trimHistory drops the messages beyond an exchange's history length. The length is an exchange argument,
+// which no policy changes, so every View that has the queue gives the same length.
 func (iq *internalQueues) trimHistory(q *ledQueue, st *queue.Queue) {
 	keep := int64(arguments.HistoryDefault)
 	if x := iq.host.View().Exchange(q.rec.VHost, q.rec.Name); x != nil {
@@ -355,8 +355,8 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 // listingsMax bounds a queue's requests that wait for bodies from disk.
 const listingsMax = 16
 
-// list serves a request about messages that may be on disk. step responds, or advances as far as
-// it can and returns false.
+// list serves a request about messages that may be on disk. step either responds and returns true, or
+// advances as far as it can and returns false, in which case the next dispatch calls it again.
 func (iq *internalQueues) list(q *ledQueue, a peer.Request, step func() bool) {
 	switch {
 	case step():

@@ -67,7 +67,8 @@ type feature interface {
 	forget(q *ledQueue)
 }
 
-// featureBase connects a feature to its leader. Its stop and forget suit state that needs no clean-up.
+// featureBase connects a feature to its leader. Its stop and forget do nothing, which suffices for features
+// that need no clean-up.
 type featureBase struct {
 	*core
 	l *leader
@@ -114,7 +115,8 @@ func newLeader(c *core, term uint64) *leader {
 	return l
 }
 
-// ledQueue is a leader's state of one queue. The fields after dirty belong to the named features.
+// ledQueue is a leader's state of one queue. Each field after dirty belongs to the feature named in its
+// comment.
 type ledQueue struct {
 	id    mq.QueueID
 	rec   *meta.Queue
@@ -153,7 +155,7 @@ func (s *Replica) Lead(term uint64) {
 	s.lead, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
-	go l.proposer.Run() // ends at Stop; the log bounds a Propose that is in progress
+	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
 	l.handovers.start()
 	l.resumes.start()
 	s.slog.Debug("serving as leader", "term", term, "entries", s.applied)
@@ -221,7 +223,7 @@ func (s *Replica) PeerDown(id mq.NodeID) {
 	})
 }
 
-// touchID is touch for a queue that the leader may not have.
+// touchID marks a queue for the next dispatch, if the leader has state for it.
 func (l *leader) touchID(id mq.QueueID) {
 	if q := l.queues[id]; q != nil {
 		l.touch(q)
@@ -260,10 +262,11 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 	l.lengths.trackSizes(q)
 	st := l.state.Queue(rec.ID)
 	if st != nil {
-		q.expiry.mayExpire = st.Count() > 0 // no message has been examined
+		q.expiry.mayExpire = st.Count() > 0 // assumed until the messages have been examined
 		l.deliveries.rankAll(q, st)
-		// Messages that an earlier leader may have delivered are flagged as redelivered. The mark can be beyond
-		// the last message, and that leader cannot have delivered later ones.
+		// Messages that an earlier leader may have delivered are flagged as redelivered. The high-water mark
+		// can be beyond the last message, but that leader cannot have delivered messages that did not exist
+		// yet.
 		q.d.OpenAt(min(st.HighWater(), st.Last()))
 		q.mark.proposed = st.HighWater()
 	}
@@ -393,7 +396,7 @@ func (l *leader) findActiveQueues() {
 	}
 }
 
-// activateQueue touches a queue that has an expiring head, a limit, counted messages or handovers.
+// activateQueue marks a queue for dispatch if it has an expiring head, a limit, delivery counts or handovers.
 func (l *leader) activateQueue(rec *meta.Queue) {
 	st := l.state.Queue(rec.ID)
 	if st == nil || l.queues[rec.ID] != nil {
@@ -404,16 +407,16 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 		return
 	}
 	expiryMs, known := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
-	// With priorities there are other heads than the lowest seq.
+	// A priority queue has one head per priority, not only the lowest seq.
 	hasSeveralHeads := l.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
 	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
 		l.touch(l.ensureQueue(rec))
 	}
 }
 
-// QueuesCreated handles new queues in the metadata. Some need work without a client: those that expire,
-// and after a restart of all nodes those that are full. A group may have a leader before its node has the
-// metadata again.
+// QueuesCreated handles new queues in the metadata. Some need work even if no client uses them: queues with
+// x-expires and, after a restart of all nodes, queues that already hold messages. The latter case arises
+// because a group may elect a leader before that node has loaded the metadata again.
 func (s *Replica) QueuesCreated(recs []*meta.Queue) {
 	s.withLeader(func(l *leader) {
 		view := l.host.View()

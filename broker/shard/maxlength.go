@@ -12,17 +12,18 @@ import (
 // lengthLimits enforces max-length and max-length-bytes, by dropping heads or refusing publishes.
 type lengthLimits struct {
 	featureBase
-	lastAdmission uint64                     // number of the latest
-	admitted      map[queue.Origin]admission // into queues that refuse, and not applied yet
+	lastAdmission uint64                     // number of the latest admission
+	admitted      map[queue.Origin]admission // unapplied batches with messages for queues that may refuse them
 }
 
 type queueLength struct {
 	sizes    *bodySizes     // nil if the queue has no limit in bytes
-	admitted admittedCounts // and not applied yet; kept only if the queue refuses
-	capacity capacity       // scratch of decideRefusals
+	admitted admittedCounts // messages admitted and not applied yet; kept only if the queue refuses publishes
+	capacity capacity       // scratch space for decideRefusals
 }
 
-// BodySense selects the data that leaders need about messages on disk.
+// BodySense returns the index options that record what leaders need to know about messages on disk: the body
+// size and whether the message has a priority.
 func BodySense() segment.IndexOptions {
 	return segment.IndexOptions{Weigh: bodySize32, Flags: queue.ExplicitPriority}
 }
@@ -94,7 +95,7 @@ func (ll *lengthLimits) excess(q *ledQueue, st *queue.Queue) (e excess) {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
 	if e.any() && ll.l.policies.timedOut {
-		ll.l.policies.confirm(q) // the queue stays over its limit until that is known to hold
+		ll.l.policies.confirm(q) // nothing is dropped until the limit is confirmed as current
 		return excess{}
 	}
 	return e
@@ -112,10 +113,10 @@ func (q *ledQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.s
 // capacity is how much a refusing queue can still take.
 type capacity struct {
 	batch           uint64         // the admission for which it was computed
-	limits          limits         // in force for that admission
-	messages, bytes int64          // until it is full; bytes are not counted without a limit
+	limits          limits         // the limits in force for that admission
+	messages, bytes int64          // remaining until the queue is full; bytes is ignored without a byte limit
 	credit          int64          // messages that go straight to consumers
-	taken           admittedCounts // by this batch
+	taken           admittedCounts // capacity used by this batch
 }
 
 // limits are the rules by which a queue refuses. A negative number means no limit.
@@ -138,8 +139,8 @@ func (q *ledQueue) declaredLimits() limits {
 
 // admission is the capacity that a batch takes. A batch that is resent can be in several entries in flight.
 type admission struct {
-	queues         []admittedCounts // as decided for the latest copy
-	proposedCopies int              // that are proposed and have no result yet
+	queues         []admittedCounts // per queue, as decided for the latest copy of the batch
+	proposedCopies int              // copies of the batch that are proposed and have no result yet
 }
 
 // admittedCounts counts the messages that one batch puts into one queue.
@@ -181,8 +182,8 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			if r.take(op.BodyBytes()) {
 				continue
 			}
-			// The queue already has a handover that is resent after an unknown outcome. A refusal would make its
-			// source resend it forever, or keep it.
+			// A handover is resent after an unknown outcome, so the queue may already have this message.
+			// Refusing it would make its source resend it forever, or keep it.
 			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
@@ -214,8 +215,8 @@ func (ll *lengthLimits) refusingQueue(id mq.QueueID, flags uint8) *ledQueue {
 	return nil
 }
 
-// isCapacityUnknown reports whether a refusing queue has moved here, and some node has not reported which
-// of its messages clients hold. Those take no capacity.
+// isCapacityUnknown reports whether a queue that refuses publishes has moved to this group, and some node has
+// not yet reported which of its messages clients hold. Held messages do not count against the limit.
 func (ll *lengthLimits) isCapacityUnknown(q *ledQueue) bool {
 	return q.rules.Refuse && ll.l.arrivals.isAwaited(q.id)
 }
@@ -230,15 +231,16 @@ func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	if st := ll.state.Queue(q.id); st != nil {
 		ready += int64(st.Count())
 	}
-	waiting := int64(q.d.Deferred()) // they take capacity, and no consumer could take them
+	waiting := int64(q.d.Deferred()) // delayed messages count against the limit, and no consumer can take them
 	ready -= waiting
 	r.messages = r.limits.messages - waiting - max(0, ready-r.credit)
 	r.credit = max(0, r.credit-ready)
 	if r.limits.bytes >= 0 {
 		r.bytes = r.limits.bytes - q.readyBytes() - q.length.admitted.bytes
 	}
-	// Blocked dead letters do not throttle their queue. Beyond WithdrawnMax they take its capacity, or it
-	// would grow without a bound. Their sizes are not summed, so all checked-out bytes count.
+	// Blocked dead letters do not throttle their queue. Those beyond WithdrawnMax therefore count against its
+	// limit; otherwise the queue would grow without bound. Their sizes are not tracked separately, so the
+	// bytes of all checked-out messages count.
 	if excessBlocked := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); excessBlocked > 0 {
 		r.messages, r.credit = r.limits.messages-waiting-ready-excessBlocked, 0
 		if q.length.sizes != nil {

@@ -11,8 +11,9 @@ import (
 	"warren/mq"
 )
 
-// A node can lead a group before it knows all of its queues, after a restart or a hang. So a queue that is
-// not in its View is deleted or not known yet; the id distinguishes the two.
+// After a restart or a hang, a node can lead a group before it knows all of the group's queues. A queue that
+// is missing from its View is therefore either deleted or not known yet. The queue's id, which encodes the
+// metadata index of its declaration, distinguishes the two cases.
 
 // aheadPoll is how often a leader checks whether its View has caught up with another node's.
 const aheadPoll = 10 * time.Millisecond
@@ -34,10 +35,11 @@ type metadataLag struct {
 	resignAt time.Time // the earliest time of the next leadership transfer
 }
 
-// aheadNode marks a node that has referred to a queue unknown here, until the leader is next announced to it.
-type aheadNode struct{ index uint64 } // of the View that knows all queues it has named
+// aheadNode marks a node that has referred to a queue unknown here. The mark lasts until the leader is next
+// announced to that node.
+type aheadNode struct{ index uint64 } // index of a View that has all queues the node referred to
 
-// noteAhead marks a node as ahead if it has named a queue that v is too old for.
+// noteAhead marks a node as ahead if it has referred to a queue that v is too old to contain.
 func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 	index := meta.DeclaredAt(id)
 	if ml.hasArrivedUnseen(v, id) {
@@ -52,10 +54,10 @@ func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 	ml.ahead[from].index = max(ml.ahead[from].index, index)
 }
 
-// deferResume discards the report of a node that is ahead. If it were applied, its consumers would be
-// dropped as those of a deleted queue, and its settled messages delivered again. If it were kept, it could
-// overtake a later report. When the View has caught up, the leader is announced again, and the node sends
-// a new report. It is suspended until then.
+// deferResume discards the resume of a node whose metadata are ahead. If the resume were applied, its
+// consumers would be dropped as those of a deleted queue, and the node's settled messages would be delivered
+// again. If it were kept, it could overtake a later resume. When the View has caught up, the leader is
+// announced again, and the node sends a new resume. The node is suspended until then.
 func (ml *metadataLag) deferResume(from mq.NodeID) {
 	ml.l.resumes.suspend(from)
 	a := ml.ahead[from]

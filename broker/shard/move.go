@@ -35,9 +35,9 @@ const (
 type moves struct {
 	featureBase
 	active   map[uint64]*moveJob     // by the id that the requester chose
-	finished []*moveJob              // the latest, at most concurrentMovesMax: a response can be lost
-	waiting  map[messageKey]*moveJob // for a message that leaves
-	outcomes map[messageKey]byte     // of messages that stay, until that is committed
+	finished []*moveJob              // the latest concurrentMovesMax jobs, kept in case a response is lost
+	waiting  map[messageKey]*moveJob // the job that waits for each withdrawn message
+	outcomes map[messageKey]byte     // outcomes of cancelled moves, until the cancellation is committed
 }
 
 // moveJob is the progress of one request.
@@ -158,7 +158,7 @@ func (mv *moves) applyMoving(m *queue.Moving) {
 	if m.To == nil {
 		mv.l.sender.Settled(m.Queue, m.Seq, m.Seq)
 		mv.applyCancelled(m.Queue, m.Seq)
-	} else if q := mv.l.queues[m.Queue]; q != nil { // or inherit finds it
+	} else if q := mv.l.queues[m.Queue]; q != nil { // otherwise inherit finds the move later
 		mv.l.sender.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
 	}
 }
@@ -196,8 +196,8 @@ func moveOutcome(how handover.Outcome) byte {
 	}[how]
 }
 
-// proposeCancel cancels a message's move. It also raises the high-water mark, because the message may be
-// delivered before the next leader knows.
+// proposeCancel cancels a message's move. It also raises the delivered high-water mark to the message's seq,
+// because the message may be delivered afterwards and the next leader must then flag it as redelivered.
 func (mv *moves) proposeCancel(x *handover.Transfer, how handover.Outcome) {
 	seqs := []mq.Seq{x.Seq}
 	mv.outcomes[messageKey{x.Source, x.Seq}] = moveOutcome(how)

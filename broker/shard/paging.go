@@ -7,8 +7,8 @@ import (
 	"warren/storage/segment"
 )
 
-// The bodies of a deep queue are on disk, and no code waits for the disk with mu held. Code that needs
-// such a body requests it and returns. The queue is touched when the body is in memory.
+// The bodies of a deep queue are on disk, and no code waits for the disk with mu held. Code that needs such a
+// body requests it and returns. The queue is dispatched again when the body is in memory.
 
 // bodyOwner adapts a Replica to segment.Owner.
 type bodyOwner struct{ s *Replica }
@@ -91,8 +91,8 @@ func (c *core) isHeadInMemory(q *ledQueue, st *queue.Queue) bool {
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 
-// scanBodies calls visit for every message of a queue, and then sets known. If some are on disk, it
-// finishes later and then touches the queue.
+// scanBodies calls visit for every message of a queue, and then sets *known. If some messages are on disk,
+// the scan finishes in the background and then dispatches the queue.
 func (l *leader) scanBodies(q *ledQueue, visit func(mq.Seq, *segment.Record), known *bool) {
 	atOnce := true
 	l.bodies.Scan(uint64(q.id),

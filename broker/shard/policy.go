@@ -12,20 +12,21 @@ import (
 	"warren/mq"
 )
 
-// policies applies changed policies to queues, and confirms that they are current when the node has
-// no lease on the metadata. One confirmation is open at a time.
+// policies applies changed policies to queues. When the node has no lease on the metadata, it asks the
+// metadata leader to confirm that the policies are current. At most one such confirmation is in progress.
 type policies struct {
 	featureBase
 	confirmationsBegun uint64             // how many confirmations have begun
-	timedOut           bool               // the open one is older than confirmTimeout
-	cancel             context.CancelFunc // of the open one; nil if none is
+	timedOut           bool               // the confirmation in progress is older than confirmTimeout
+	cancel             context.CancelFunc // cancels the confirmation in progress; nil if there is none
 	waiting            map[*ledQueue]bool
 	// covered is, for each node, the last batch that had arrived before the latest completed confirmation began.
 	covered map[mq.NodeID]queue.Origin
 }
 
-// QueuesChanged applies changed policies to queues and their messages at once. A message keeps the TTL
-// that it got during routing, as in RabbitMQ. A consumer's node sends its changed timeout.
+// QueuesChanged applies changed policies to queues and their messages at once. A message keeps the TTL that
+// it got during routing, as in RabbitMQ. A changed consumer timeout is not applied here: the consumer's node
+// sends it.
 func (s *Replica) QueuesChanged(recs []*meta.Queue) {
 	s.withLeader(func(l *leader) { // a later leader reads the records when it needs them
 		for _, rec := range recs {
@@ -81,9 +82,10 @@ func (ps *policies) stop() {
 	}
 }
 
-// awaitsRules reports whether a queue's deliveries are paused: messages that are withdrawn for a limit may
-// be restored, and must not be overtaken. Each confirmation allows one dispatch, or a queue that overflows
-// faster than the metadata leader responds would never be read.
+// awaitsRules reports whether a queue's deliveries are paused until its rules are confirmed. They are paused
+// because messages that are withdrawn for a limit may be restored, and later messages must not overtake them.
+// Each confirmation allows one dispatch; otherwise a queue that overflows faster than the metadata leader
+// responds would never deliver.
 func (ps *policies) awaitsRules(q *ledQueue) bool {
 	e := &q.exits
 	confirmed := e.confirmed
@@ -136,7 +138,7 @@ func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, cov
 	ps.l.dispatch()
 }
 
-// markTimedOut ends the waits for a confirmation, if it is still open.
+// markTimedOut lets deliveries and batches proceed without a confirmation, if it is still in progress.
 func (ps *policies) markTimedOut(confirmation uint64) {
 	if ps.confirmationsBegun != confirmation || ps.cancel == nil {
 		return

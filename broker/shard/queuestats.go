@@ -20,19 +20,19 @@ type QueueStats struct {
 	Consumers      uint32
 	Messages       mq.MessageStats // while this node led
 	Before         Sample          // the last sample of ChangedQueues, or the state when the term began
-	Counted        bool            // the next two are known: see statistics.addRemovals
+	Counted        bool            // Removed and Present are valid; see statistics.addRemovals
 	Removed        mq.Removals     // replicated, so not only while this node led
 	Present        uint64          // Ready, Unacked, and the messages whose removal is not committed yet
 
-	// The rest is known if the node leads. ChangedQueues omits it.
+	// The remaining fields are valid only if Led is set. ChangedQueues omits them.
 	Bytes       QueueBytes
 	Since       time.Time // when the node began to lead
 	Memory      uint64    // bytes on this node: messages in memory, their index, and the leader's records
 	Utilisation float64   // see dispatch.Queue.Utilisation
 	Head        Head
-	Oldest      Oldest // if the queue has messages
-	Changed     bool   // since ChangedQueues returned it
-	ChangedMs   int64  // when that was, on the wall clock; 0 if never
+	Oldest      Oldest // valid only if the queue has messages
+	Changed     bool   // the queue has changed since ChangedQueues last returned it
+	ChangedMs   int64  // wall clock time at which ChangedQueues last returned it; 0 if never
 }
 
 // Sample holds the values of a queue that are recorded over time.
@@ -43,7 +43,7 @@ type Sample struct {
 
 // Head is the timestamp property of the oldest message of a queue.
 type Head struct {
-	Known, Stamped bool // it is not known until a message on disk has been read
+	Known, Stamped bool // Known is false until a message on disk has been read; Stamped is set if it has a timestamp
 	Timestamp      int64
 }
 
@@ -58,7 +58,7 @@ type QueueBytes struct {
 	Ready, Unacked   uint64
 	InMemory         uint64
 	MessagesInMemory uint64
-	UnackedInMemory  uint64 // of these messages
+	UnackedInMemory  uint64 // unacknowledged part of MessagesInMemory
 }
 
 // statistics tracks the queues that have changed since the last sample, and the totals of all
@@ -67,12 +67,12 @@ type statistics struct {
 	featureBase
 	changed      []*ledQueue
 	counted      map[mq.QueueID]queueCount // the last sample of each queue that has messages or has been used
-	sum          Depth                     // over counted
+	sum          Depth                     // total depth of the queues in counted
 	vhosts       map[string]Depth          // the same, for each vhost that has messages
-	unackedBytes uint64                    // over counted
-	view         *meta.View                // from which the next two are computed
+	unackedBytes uint64                    // total for the queues in counted
+	view         *meta.View                // the View from which clientQueues and internal were computed
 	clientQueues uint64                    // number of clients' queues
-	internal     []mq.QueueID              // exchanges' queues
+	internal     []mq.QueueID              // the internal queues of exchanges
 	heads        heads
 }
 
@@ -165,7 +165,7 @@ func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Samp
 	for _, q := range sc.changed[:n] {
 		q.sampling.changed = false
 		if sc.l.queues[q.id] != q {
-			continue // deleted: forgetQueue has counted it out
+			continue // deleted; forgetQueue has removed it from the totals
 		}
 		st := sc.l.stat(q.id)
 		before, now := sc.counted[q.id].sample(q), Depth{st.Ready, st.Unacked}
@@ -390,7 +390,7 @@ func (s *Replica) VHostDepths(add func(vhost string, more Depth)) {
 // nodes.
 type formerQueues struct {
 	of         map[mq.QueueID]formerQueue
-	unreported []mq.QueueID // ChangedQueues has yet to return them
+	unreported []mq.QueueID // queues that ChangedQueues has not returned since the term ended
 }
 
 type formerQueue struct {

@@ -30,10 +30,10 @@ func (*queueTTL) forget(q *ledQueue) { q.idle.stop() }
 
 // idleTime is the time that a queue with x-expires has left.
 type idleTime struct {
-	end         time.Time // zero while the time does not run
+	end         time.Time // zero while the timer is stopped
 	timer       *time.Timer
-	hadConsumer bool // since the time began
-	migrating   bool // when the time began
+	hadConsumer bool // the queue has had a consumer since the timer started
+	migrating   bool // the queue was being migrated when the timer started
 }
 
 func (t *idleTime) isRunning() bool { return !t.end.IsZero() }
@@ -70,8 +70,8 @@ func (qt *queueTTL) expireAfter(q *ledQueue, d time.Duration) {
 	}
 }
 
-// expireQueue deletes a queue whose time is over. If it has consumers, the end of the last restarts the
-// time.
+// expireQueue deletes a queue whose x-expires period has elapsed. If the queue has consumers, it is kept, and
+// the period restarts when the last consumer ends.
 func (qt *queueTTL) expireQueue(q *ledQueue) {
 	if !q.idle.isRunning() || time.Now().Before(q.idle.end) {
 		return // stopped or restarted
@@ -91,14 +91,14 @@ func (qt *queueTTL) expireQueue(q *ledQueue) {
 	}
 }
 
-// isMigrating reports whether a queue has a migration link, so that its consumers may be on the other
-// broker. Package migration names that parameter.
+// isMigrating reports whether a queue has a migration link, in which case its consumers may be on the other
+// broker. The parameter name must match the one that package migration uses.
 func isMigrating(v *meta.View, q *meta.Queue) bool {
 	sum := sha256.Sum256([]byte(q.Name))
 	return v.Parameter(q.VHost, "migration", "queue-"+hex.EncodeToString(sum[:12])) != nil
 }
 
-// startAll starts the idle time of queues that this leader has not touched.
+// startAll starts the timers of the queues with x-expires for which this leader has no state yet.
 func (qt *queueTTL) startAll() {
 	for rec := range qt.host.View().QueuesOf(qt.group) {
 		if arguments.Expires(rec) >= 0 {

@@ -40,8 +40,8 @@ var (
 type relocations struct {
 	featureBase
 	leaving map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
-	// fenced are the queues that are away, or about to be, and may stay. Batches for them wait, because the
-	// log would refuse them.
+	// fenced holds the queues that are away (their departure is logged) or about to be, and whose move may
+	// still be cancelled. Batches for them wait, because the log would refuse them.
 	fenced map[mq.QueueID]bool
 }
 
@@ -59,9 +59,10 @@ func (s *Replica) Leads() bool {
 	return s.lead != nil && s.lead.opened
 }
 
-// residentQueue returns the record of a queue that lives in this group, as far as is known here. A queue
-// that is being copied here does not, also if an old View has it here from an earlier stay: a ledQueue of
-// that partial copy would outlive the arrival, with a reservation that the log ignored.
+// residentQueue returns the record of a queue that is in this group according to v, or nil. It returns nil
+// for a queue that is still being copied here, even if an old View shows it in this group from before an
+// earlier move. Otherwise a ledQueue for the partial copy would outlive the arrival, with a high-water mark
+// reservation that the log ignored.
 func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
 	if rec == nil || rec.Group != c.group || st != nil && st.Arriving() {
@@ -161,8 +162,8 @@ func (rl *relocations) unpause(id mq.QueueID) {
 	}
 }
 
-// Leave commits the departure of a paused queue, and returns its state for a queue.Arrive. After an error
-// the queue may be away or not: the metadata decide.
+// Leave commits the departure of a paused queue, and returns its state for a queue.Arrive step. After an
+// error it is unknown whether the departure was committed; the metadata determine where the queue ends up.
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
 		done, err := (<-chan []byte)(nil), ErrNotLeader
@@ -232,7 +233,8 @@ func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader
 	}
 	r.Done = true
 	rl.l.requests.add(id, stepRequest, request{Request: a, detail: r})
-	// Expect is last: it deletes the remains of an earlier stay.
+	// An Expect step must be last in its entry, because it deletes what remains from the queue's earlier time
+	// in this group.
 	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.Expect})
 }
 
@@ -258,7 +260,7 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 		if !r.Done {
 			rl.reopen(r.Queue)
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.Away() {
-			rl.fenced[r.Queue] = true // the Back of an earlier attempt may have opened it
+			rl.fenced[r.Queue] = true // the Back step of an earlier attempt may have removed the fence
 		}
 		if done := rl.leaving[r.Queue]; done != nil {
 			select {
@@ -338,8 +340,8 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 	}
 }
 
-// assignedQueue returns the record of a queue that the metadata have in this group after the last attempt
-// that the state knows, and otherwise nil.
+// assignedQueue returns a queue's record if the View assigns the queue to this group and includes the last
+// move attempt that the replicated state knows. Otherwise it returns nil.
 func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 	v, st := c.host.View(), c.state.Queue(id)
 	rec := v.QueueByID(id)
@@ -349,12 +351,14 @@ func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 	return rec
 }
 
-// endLostArrival ends the arrival of a queue with the messages that were copied, if the rest can never
-// come: warren recover has kept the end of the move in the metadata, and not in this group's log.
+// endLostArrival completes the arrival of a queue with the messages copied so far, if the rest can never
+// arrive. That happens when "warren recover" has kept the end of the move in the metadata, but not in this
+// group's log.
 //
-// This is safe on any leader, however old its state. When the attempt began the queue was in another
-// group, and the metadata assign it to this one only after an Arrive of that attempt or a later one is
-// committed here. Unless a recovery has lost that entry, it precedes this one, which then changes nothing.
+// This is safe on any leader, however old its state. When the attempt began, the queue was in another group,
+// and the metadata assign it to this group only after an Arrive step of that attempt or a later one is
+// committed here. Unless a recovery has lost that step, it precedes the step proposed here, which then
+// changes nothing.
 func (rl *relocations) endLostArrival(id mq.QueueID) {
 	rec, st := rl.assignedQueue(id), rl.state.Queue(id)
 	if rec == nil || !st.Arriving() {
@@ -364,8 +368,8 @@ func (rl *relocations) endLostArrival(id mq.QueueID) {
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Arrive, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
 }
 
-// livesElsewhere reports whether it is certain that a queue of the state lives in another group: the View
-// has the end of the queue's last attempt to come or go. An older View proves nothing.
+// livesElsewhere reports whether a queue in the replicated state is certainly in another group. That requires
+// a View that includes the end of the queue's last move attempt into or out of this group.
 func (c *core) livesElsewhere(v *meta.View, id mq.QueueID) bool {
 	rec, attempt := v.QueueByID(id), c.state.Queue(id).Attempt()
 	if rec == nil || rec.Group == c.group || attempt == 0 || v.Index() < meta.AttemptedAt(attempt) {
@@ -408,12 +412,13 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 	return ids
 }
 
-// endLostDepartures takes mu, and removes the old copies of such queues. An Expect empties a copy and
-// gives it an attempt, so that it is a stray, which removeLeftoversOfEntry removes.
+// endLostDepartures takes mu, and removes the old copies of the queues that findLostDepartures lists. An
+// Expect step empties a copy and gives it an attempt number. The copy then looks like the result of a
+// cancelled move (see isStray), and removeLeftoversOfEntry removes it.
 //
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
-// makes the live queue look like such a copy. A later move to this group has a higher attempt than the one
-// used here, so these steps either precede its Expect or change nothing.
+// makes the live queue look like such a copy. A later move to this group has a higher attempt number than the
+// one used here, so these steps either precede its Expect step or change nothing.
 func (rl *relocations) endLostDepartures() {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()

@@ -12,17 +12,18 @@ import (
 	"warren/mq"
 )
 
-// After a queue has come from another group, each node reports its consumers of that queue and the
-// messages that they hold. The queue delivers nothing until all nodes have, or ResumeWait is over.
+// After a queue has moved here from another group, each node reports its consumers of that queue and the
+// messages that they hold. The queue delivers nothing until all nodes have reported or ResumeWait has
+// elapsed. A "full report" is a node's resume, which covers all queues of the group.
 
 // arrivals collects the nodes' reports for queues that have moved to this group.
 type arrivals struct {
 	featureBase
 	reportIndex      map[mq.NodeID]uint64              // the metadata index of a node's full report; 0 while it is suspended
-	reportGeneration map[mq.NodeID]uint64              // counts the changes of known
+	reportGeneration map[mq.NodeID]uint64              // incremented whenever the node's reportIndex changes
 	waits            map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
-	earlySettlements map[mq.QueueID][]earlySettlement  // in queues that have arrived before the View shows it
-	deferredReports  []*queueReport                    // of such queues
+	earlySettlements map[mq.QueueID][]earlySettlement  // for queues that have arrived but are not in the View yet
+	deferredReports  []*queueReport                    // reports on queues that are not in the View yet
 }
 
 func newArrivals() *arrivals {
@@ -62,8 +63,9 @@ func (ar *arrivals) awaitReports(q *ledQueue) {
 // unknownArrival is later than any index that a node reports, unless the node is lost.
 const unknownArrival = ^uint64(0) - 1
 
-// arrivedAt returns the metadata index at which a queue came to this group, or 0 if it has always been here.
-// A View older than the queue's last attempt proves nothing: it may have the queue here from an earlier stay.
+// arrivedAt returns the metadata index at which a queue moved to this group, or 0 if it has always been here.
+// If the View is older than the queue's last move attempt, it returns unknownArrival, because that View may
+// show the queue here from before an earlier move.
 func (ar *arrivals) arrivedAt(q *ledQueue) uint64 {
 	st := ar.state.Queue(q.id)
 	if st == nil || st.Attempt() == 0 {
@@ -76,7 +78,7 @@ func (ar *arrivals) arrivedAt(q *ledQueue) uint64 {
 	return cmp.Or(ar.residentQueue(v, q.id), q.rec).Arrived
 }
 
-// awaitNode makes a queue wait for a node's report, if that is due.
+// awaitNode makes a queue wait for a node's report, unless the node's full report already covers the queue.
 func (ar *arrivals) awaitNode(q *ledQueue, node mq.NodeID) {
 	if ar.reportIndex[node] >= ar.arrivedAt(q) {
 		return
@@ -160,7 +162,7 @@ type queueReport struct {
 	consumers   []peer.Attachment
 	held        []peer.Unacked
 	returns     []movedReturn
-	generation  uint64 // arrivals.resumed of the node when the report arrived
+	generation  uint64 // the node's arrivals.reportGeneration when the report arrived
 }
 
 // movedReturn holds messages that a consumer returned while its queue moved, and the kind of return.
@@ -183,7 +185,8 @@ func parseReturns(p *fields.Reader) (all []movedReturn) {
 	return all
 }
 
-// applyReturnToDeferred removes returned messages from the deferred reports. The node does not return them twice.
+// applyReturnToDeferred removes returned messages from the deferred reports, because the node will not return
+// them again.
 func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.Unacked) {
 	for _, x := range ar.deferredReports {
 		if x.incarnation != incarnation || x.queue != u.Queue {
@@ -197,7 +200,7 @@ func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.
 	}
 }
 
-// applyCreditToDeferred applies link credit to the deferred reports. The node does not send it twice.
+// applyCreditToDeferred applies link credit to the deferred reports, because the node will not send it again.
 func (ar *arrivals) applyCreditToDeferred(id mq.QueueID, k dispatch.Key, messages, bytes int) {
 	for _, x := range ar.deferredReports {
 		if x.incarnation != k.Incarnation || x.queue != id {

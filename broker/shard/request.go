@@ -30,7 +30,7 @@ func (l *leader) receiveRequest(a peer.Request, kind byte, p *fields.Reader) {
 	if q := l.queues[id]; q == nil || !l.waiters.postpone(q, a, kind, p.Rest()) {
 		l.serveRequest(a, kind, id, p)
 	} else {
-		l.dispatch() // the request may wait for that
+		l.dispatch() // the postponed request may be waiting for a dispatch
 	}
 }
 
@@ -104,14 +104,14 @@ func (l *leader) isUpToDate() bool { return l.opened && l.log.Lease() }
 // serveStat responds with the counts of a queue.
 func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	if q := l.queues[rec.ID]; q != nil && q.deletion.begun {
-		a.TryAgain() // until it is deleted: then a declare makes a new one
+		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
 		return
 	}
-	if p.More() && p.Bool() { // a declare is a use, also while it has to wait
+	if p.More() && p.Bool() { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
 		if passive := p.More() && p.Bool(); !passive {
-			q.deletion.consumerEnded, q.deletion.retryPending = false, false // for this client it is a new queue: no earlier auto-deletion may follow
+			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
 			if q.d.Consumers() == 0 {
 				q.deletion.lastUse = useDeclare
 			}
@@ -123,7 +123,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		return
 	}
 	st := l.stat(rec.ID)
-	if l.streams != nil { // only here: statistics must not take a stream's length for a backlog
+	if l.streams != nil { // done only here, because statistics must not count a stream's length as a backlog
 		stats := l.streams.Stats(rec.ID)
 		st.Ready = stats.Next - stats.First
 	}
@@ -147,8 +147,9 @@ func (l *leader) servePurge(a peer.Request, rec *meta.Queue) {
 	l.proposer.Propose(ops)
 }
 
-// isPurging reports whether a purge of a queue is proposed and not committed. Until then no message
-// is checked out or withdrawn: the purge spares only those that were when it was proposed.
+// isPurging reports whether a purge of a queue is proposed and not committed. During that time no message may
+// be checked out or withdrawn, because the purge keeps only the messages that were checked out when it was
+// proposed.
 func (l *leader) isPurging(q *ledQueue) bool {
 	return slices.ContainsFunc(l.requests.of(q.id, purgeRequest), func(r request) bool { return r.key == q.purge })
 }
@@ -172,8 +173,8 @@ type request struct {
 	peer.Request
 	key      uint64
 	detail   any
-	consumer dispatch.Key // of a get
-	noAck    bool         // of a get
+	consumer dispatch.Key // set only for a basic.get
+	noAck    bool         // set only for a basic.get
 }
 
 // requestTable holds a leader's waiting requests by queue and kind, in the order of arrival.
@@ -236,8 +237,8 @@ func (t requestTable) failAll() {
 	}
 }
 
-// failQueue fails the requests that need a queue which is gone. The other kinds wait for a commit
-// or for the metadata, and get their responses from there.
+// failQueue fails the requests that need a queue that no longer exists. Requests of the other kinds wait for
+// a commit or a metadata change, and are answered when it happens.
 func (t requestTable) failQueue(rec *meta.Queue) {
 	noQueue := func(a peer.Request) { a.Fail(meta.NoQueue(rec.VHost, rec.Name)) }
 	noExchange := func(a peer.Request) { a.Fail(meta.NoExchange(rec.VHost, rec.Name)) }

@@ -11,15 +11,15 @@ import (
 	"warren/mq"
 )
 
-// A new leader delivers nothing until it knows which messages clients hold, or it would deliver these to
-// others. It waits for a report from every node that can send one.
+// A new leader delivers nothing until it knows which messages clients hold; otherwise it would deliver those
+// messages to other consumers. It waits for a report (a resume) from every node that can send one.
 
 const (
 	// ResumeWait is how long a new leader waits for the nodes' reports before it redelivers unclaimed
 	// messages.
 	ResumeWait = 2 * time.Second
-	// lostWait is how long a leader waits for a disconnected node. It suffices to relay around a broken link,
-	// and is over by the end of an election that a hung node causes.
+	// lostWait is how long a leader waits for a disconnected node. It is long enough to relay traffic around
+	// a broken connection, and short enough to have elapsed by the end of an election caused by a hung node.
 	lostWait = 400 * time.Millisecond
 	// nextIncarnationWait is how long a node may take to report under its next incarnation.
 	nextIncarnationWait = 10 * time.Second
@@ -31,9 +31,9 @@ const (
 type resumes struct {
 	featureBase
 	awaiting map[mq.NodeID]bool // nodes that have not resumed yet
-	deadline time.Time          // of their reports
-	// announced are the nodes to which this leader was announced over their present connection. A second
-	// announcement would do harm: the node's report would omit the deliveries that are in transit.
+	deadline time.Time          // when the leader stops waiting for them
+	// announced holds the nodes to which this leader was announced over their current connection. The leader
+	// must not be announced twice, because the node's second report would omit the deliveries in transit.
 	announced   map[mq.NodeID]bool
 	homes       map[mq.NodeID]mq.IncarnationID // nodes that have resumed, with their incarnations
 	nodeOf      map[mq.IncarnationID]mq.NodeID // the destinations of deliveries
@@ -57,7 +57,7 @@ func (rs *resumes) start() {
 		rs.connect(node)
 	}
 	view := rs.host.View()
-	for _, n := range view.Nodes() { // the clients of a node that was disconnected a moment ago continue
+	for _, n := range view.Nodes() { // also await a node that disconnected a moment ago, because its clients are still running
 		if _, running := view.Incarnation(n.ID); running && !rs.isNodeLost(n.ID) {
 			rs.awaiting[n.ID] = true
 		}
@@ -145,7 +145,8 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	rs.l.dispatch()
 }
 
-// hasEnded reports whether an incarnation has ended. One that is newer than the View may be a node's next.
+// hasEnded reports whether an incarnation has ended. An incarnation that is newer than the View has not: it
+// may be a node's next one.
 func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
 	_, alive := v.IncarnationNode(incarnation)
 	return !alive && uint64(incarnation) <= v.Index()
@@ -166,9 +167,9 @@ func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueI
 	return holding
 }
 
-// awaitNextIncarnation handles a live node whose incarnation has ended, because it was unreachable for
-// long. Its clients keep their messages until it reports under the next one. It is suspended, since that
-// report might omit deliveries in transit.
+// awaitNextIncarnation handles a live node whose incarnation has ended because the node was unreachable for
+// too long. Its clients keep their messages until it reports under its next incarnation. The node is
+// suspended meanwhile, because that report might omit deliveries in transit.
 func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
 	rs.suspend(node)
 	until := time.Now().Add(nextIncarnationWait)
@@ -179,7 +180,8 @@ func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
 	rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, until) })
 }
 
-// checkNextIncarnation ends that wait when the node is lost, or takes too long.
+// checkNextIncarnation ends the wait begun by awaitNextIncarnation if the node is lost or the deadline has
+// passed.
 func (rs *resumes) checkNextIncarnation(node mq.NodeID, until time.Time) {
 	if rs.renewing[node] != until {
 		return
@@ -236,9 +238,9 @@ func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 	}
 }
 
-// registerIncarnation records a node's incarnation, and drops an earlier one that has ended with its
-// process. A node that has none yet reports 0. That is not registered: withdrawn messages are held under
-// 0, and would be requeued when the node gets an incarnation.
+// registerIncarnation records a node's incarnation, and drops an earlier one that ended with its process. A
+// node that has no incarnation yet reports 0. Incarnation 0 gets no entry in nodeOf, because withdrawn
+// messages are held under 0 and would be requeued when the node gets an incarnation.
 func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.IncarnationID) {
 	_, renewing := rs.renewing[from]
 	delete(rs.renewing, from)
@@ -301,9 +303,9 @@ func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {
 	rs.l.dispatch()
 }
 
-// knowsAllConsumers reports whether every node has reported its consumers of a queue. Dispatch stops
-// waiting for a silent node, and a deletion must not. A node that reported all its consumers before it
-// knew that the queue had moved here reports those of that queue separately.
+// knowsAllConsumers reports whether every node has reported its consumers of a queue. Dispatch stops waiting
+// for an unresponsive node, but a deletion must keep waiting. If a node sent its resume before it knew that
+// the queue had moved here, it reports the consumers of that queue separately.
 func (rs *resumes) knowsAllConsumers(v *meta.View, q *ledQueue) bool {
 	rec := rs.residentQueue(v, q.id)
 	if rec == nil || !rs.l.opened || len(rs.renewing) > 0 {
@@ -350,8 +352,8 @@ func (rs *resumes) stopAwaitingLost() {
 	rs.openIfResumed()
 }
 
-// checkDeadline starts dispatch without the reports that are overdue. It waits for a node that is ahead:
-// that node has responded, and its messages must not be redelivered.
+// checkDeadline starts dispatch without the reports that are overdue. It keeps waiting for a node whose
+// metadata are ahead of the leader's: that node has responded, and its messages must not be redelivered.
 func (rs *resumes) checkDeadline() {
 	if rs.l.opened {
 		return

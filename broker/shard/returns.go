@@ -31,11 +31,11 @@ const returnsBatchMax = 1 << 14
 // returns requeues the messages that consumers return, and counts their delivery attempts.
 type returns struct{ featureBase }
 
-// pendingReturns are the messages of a queue whose counts are proposed and not committed.
+// pendingReturns holds the returned messages of a queue whose counts are proposed and not committed.
 type pendingReturns struct {
 	bySeq               ordered.Map[mq.Seq, pendingReturn]
 	undelayed           ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
-	remainingByProposal ordered.Map[uint64, int]      // how many are left of each proposal
+	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
 	proposed            uint64                        // number of the last proposal
 	// unchecked is set until the messages that an earlier leader counted are compared with the delivery limit.
 	unchecked bool
@@ -60,7 +60,8 @@ func (r *pendingReturns) add(returned []queue.Returned) {
 	r.remainingByProposal.Set(r.proposed, len(returned))
 }
 
-// remove forgets a message whose return is committed, or that is gone. It reports whether it had it.
+// remove forgets a message whose return is committed, or that was removed. It reports whether the message was
+// pending.
 func (r *pendingReturns) remove(seq mq.Seq) bool {
 	x, ok := r.bySeq.Get(seq)
 	if !ok {
@@ -76,20 +77,21 @@ func (r *pendingReturns) remove(seq mq.Seq) bool {
 	return true
 }
 
-// awaits reports whether a proposal up to a number is not committed.
+// awaits reports whether any proposal up to the given number is still uncommitted.
 func (r *pendingReturns) awaits(proposal uint64) bool {
 	oldest, _, ok := r.remainingByProposal.First()
 	return ok && oldest <= proposal
 }
 
-// awaitsReturn reports whether the next message of the queue may be one whose return is not
-// committed. The commit touches the queue.
+// awaitsReturn reports whether the next message of the queue may be one whose return is not committed. The
+// queue is dispatched again after the commit.
 func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
 	first, _, ok := q.returning.undelayed.First()
 	return ok && !q.d.NextIsBefore(st, first)
 }
 
-// requeue makes those of seqs that k holds ready again, and counts the attempts if the queue does.
+// requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, it proposes
+// the new counts first.
 func (rt *returns) requeue(q *ledQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
 	if !q.rules.Counts() || rt.l.relocations.isAway(q.id) {
 		q.d.Return(k, seqs)
@@ -105,7 +107,8 @@ func (rt *returns) countConsumer(q *ledQueue, k dispatch.Key, failed bool) {
 	}
 }
 
-// countIncarnation is countConsumer for an incarnation. The end of a node is no failure of its clients.
+// countIncarnation calls countConsumer for each consumer of an incarnation. The end of a node does not count
+// as a failed attempt.
 func (rt *returns) countIncarnation(q *ledQueue, incarnation mq.IncarnationID) {
 	if !q.rules.Counts() {
 		return
@@ -118,7 +121,7 @@ func (rt *returns) countIncarnation(q *ledQueue, incarnation mq.IncarnationID) {
 // proposeCounts withdraws messages and proposes their counts.
 func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each func(mq.Seq))) {
 	st := rt.state.Queue(q.id)
-	if st == nil || rt.l.relocations.isAway(q.id) { // the log takes no counts, so the messages are requeued without
+	if st == nil || rt.l.relocations.isAway(q.id) { // the log accepts no counts for a queue that is away, so the messages are requeued uncounted
 		return
 	}
 	var returned []queue.Returned
@@ -163,7 +166,7 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 		return
 	}
 	q.returning.remove(r.Seq)
-	if q.rules.Exhausted(r.Failed) { // a policy's limit may have gone meanwhile
+	if q.rules.Exhausted(r.Failed) { // reversible, because the policy with the limit may have been removed meanwhile
 		rt.l.exits.withdrawOverLimit(q, r.Seq, address.DeliveryLimit)
 	} else {
 		rt.restore(q, r.Seq)
@@ -208,7 +211,8 @@ func (rt *returns) checkDeliveryLimit(q *ledQueue, st *queue.Queue) {
 	})
 }
 
-// Returned requeues unsettled messages. FrameFail counts failed attempts, and FrameReject removes them.
+// Returned handles a frame of messages that consumers return. They are requeued, except for FrameReject,
+// which removes them. FrameFail also counts a failed attempt.
 func (s *Replica) Returned(kind byte, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	held := peer.ReadUnacked(p)
@@ -240,7 +244,7 @@ func (rt *returns) handleReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []m
 	switch kind {
 	case peer.FrameReject:
 		q.d.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
-	case peer.FrameUnsent: // no attempt, so there is none to count
+	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
 		q.d.Unsent(k, seqs)
 		rt.stats.Returned += uint64(len(seqs))
 	default:
@@ -267,7 +271,7 @@ type retries struct{ featureBase }
 // delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
 type delayedRetries struct {
 	due            delayHeap
-	inheritPending bool // an earlier leader's are not in it yet
+	inheritPending bool // the messages that an earlier leader delayed are not in due yet
 }
 
 // delayRetry delays a withdrawn message.
@@ -279,8 +283,9 @@ func (q *ledQueue) delayRetry(seq mq.Seq, dueMs int64) {
 	heap.Push(&q.retries.due, delayed{dueMs, seq})
 }
 
-// applyRestored handles a message that was restored from a backup. The state has its history for later
-// leaders. This one flags it as redelivered if it may be, and continues its delay.
+// applyRestored handles a message that was restored from a backup. Later leaders find its delivery history in
+// the replicated state. This leader flags it as redelivered if it may have been delivered, and continues its
+// delay.
 func (re *retries) applyRestored(r *queue.Restored) {
 	q, st := re.l.queues[r.Queue], re.state.Queue(r.Queue)
 	if q == nil || st == nil || !st.Live(r.Seq) {
@@ -314,7 +319,7 @@ func (re *retries) releaseDue(q *ledQueue, st *queue.Queue) {
 		})
 	}
 	w.compact(q, st, retryHeapSlack)
-	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // the timer continues at once
+	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // if more are due, the timer fires again at once
 		next := w.due[0]
 		stale := next.isStale(q, st)
 		if !stale && next.dueMs > nowMs {
@@ -338,7 +343,8 @@ func (d delayed) isStale(q *ledQueue, st *queue.Queue) bool {
 	return !q.d.IsDeferred(d.seq) || st.Due(d.seq) != d.dueMs
 }
 
-// compact removes stale items if the heap is larger than slack and they are most of it, or if slack is 0.
+// compact removes stale items from the heap. If slack is positive, it does so only when the heap has more
+// than slack items and most of them are stale.
 func (w *delayedRetries) compact(q *ledQueue, st *queue.Queue, slack int) {
 	if n, wait := len(w.due), q.d.Deferred(); n == wait || slack > 0 && (n <= slack || n <= 2*wait) {
 		return

@@ -26,9 +26,11 @@ import (
 // Host gives a shard access to the metadata.
 type Host interface {
 	handover.Node
-	// Held returns current metadata if that needs no request. Must not block.
+	// Held returns the current metadata if they are available without a request to the metadata leader. It
+	// must not block.
 	Held() (meta.Current, bool)
-	// ForDownstream masks the blind keys of a message; see route.Router.ForDownstream. Must not block.
+	// ForDownstream masks the BCC routing keys of a message; see route.Router.ForDownstream. It must not
+	// block.
 	ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content
 	// Delete deletes a queue on every node if confirm returns true. It calls done with the outcome, or with
 	// an error after timeout at the latest. Must not block.
@@ -53,14 +55,14 @@ type Replica struct {
 
 	// Owned by Apply.
 	entry     peer.LogEntry // the entry being applied
-	batchTerm uint64        // of the last entry of its batch
+	batchTerm uint64        // term of the last entry in the batch being applied
 	fx        queue.Effects
 	targets   []segment.Target
 }
 
-// core is the part of a Replica that its leaders share with it. It has no reference to a leader, so
-// a callback of one term cannot reach the leader of another. Its methods require mu, unless they
-// use only the fields above it.
+// core is the part of a Replica that its leaders share with it. It has no reference to a leader, so a
+// callback of one term cannot reach the leader of another. Its methods require mu, unless they use only the
+// fields declared above mu.
 type core struct {
 	group      mq.GroupID
 	lane       peer.Lane
@@ -68,11 +70,11 @@ type core struct {
 	slog       *slog.Logger
 	nowMs      func() int64
 	limits     tuning.Limits
-	budget     *budget.Budget     // the node's
-	transit    *handover.Transit  // the node's
-	lentBodies *peer.Bodies       // the node's
-	flow       *peer.Flow         // the node's
-	buffers    *buffer.Pool       // the node's
+	budget     *budget.Budget     // shared by the node's shards
+	transit    *handover.Transit  // shared by the node's shards
+	lentBodies *peer.Bodies       // shared by the node's shards
+	flow       *peer.Flow         // shared by the node's shards
+	buffers    *buffer.Pool       // shared by the node's shards
 	streams    *streamlog.Replica // nil unless this is a stream group
 	browsers   chan struct{}      // a semaphore for the browse requests that are reading messages
 
@@ -95,18 +97,18 @@ type Options struct {
 	Lane    peer.Lane
 	Host    Host
 	NowMs   func() int64 // wall clock in milliseconds
-	Lent    *peer.Bodies // the node's
-	Flow    *peer.Flow   // the node's
-	Buffers *buffer.Pool // the lane's; nil disables buffer reuse
+	Lent    *peer.Bodies // shared by the node's shards
+	Flow    *peer.Flow   // shared by the node's shards
+	Buffers *buffer.Pool // shared with Lane; nil disables buffer reuse
 	// Folder is where bodies are paged out to; with nil they stay in memory.
 	Folder *segment.Folder
 	// Streams is set for a stream group. The shard closes it.
 	Streams *streamlog.Replica
-	Tails   *tail.Hub // the node's; may be nil
+	Tails   *tail.Hub // shared by the node's shards; may be nil
 	Log     *slog.Logger
 	Limits  tuning.Limits
-	Budget  *budget.Budget    // the node's
-	Transit *handover.Transit // the node's; may be nil
+	Budget  *budget.Budget    // shared by the node's shards
+	Transit *handover.Transit // shared by the node's shards; may be nil
 	// Staging limits the large messages that the node's followers assemble at once. It may be nil.
 	Staging *budget.Account
 }
@@ -133,7 +135,7 @@ func (s *Replica) StartLocal(term uint64) {
 	s.Lead(term)
 }
 
-// Start gives the shard its log. Entries may be applied before it.
+// Start gives the shard its log. Apply may be called before Start.
 func (s *Replica) Start(log peer.GroupLog) {
 	s.mu.Lock()
 	s.log = log
@@ -228,9 +230,10 @@ func (s *Replica) respondLocked() {
 }
 
 // lockForTerm takes mu for a state change committed by the leader of term, and first ends this node's
-// leadership of any earlier term. Raft may call Follow only after that change, and a stale leader would treat
-// each effect as the commit of its own proposal: it would send a dead letter by its own route under its
-// successor's ticket. No leadership of a later term can begin meanwhile, because it waits for this change.
+// leadership of any earlier term. Raft may call Follow only after that change, and until then a stale leader
+// would treat each effect as the commit of its own proposal. For example, it would send a dead letter to the
+// queues that it chose itself, but with the ticket that the new leader's route was given. No leadership of a
+// later term can begin meanwhile, because it waits for this change.
 func (s *Replica) lockForTerm(term uint64) {
 	for s.mu.Lock(); s.lead != nil && s.lead.term < term; s.mu.Lock() {
 		s.mu.Unlock()
@@ -269,7 +272,8 @@ func (s *Replica) storeBodiesLocked() {
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
 	}
 	for _, r := range s.fx.Relocations {
-		// The store keeps an empty queue's last chunk for its next message, and this group gets none.
+		// The store keeps an empty queue's last chunk for the next message. A queue that has left this group
+		// gets no more messages here, so drop the chunk.
 		if q := s.state.Queue(r.Queue); q != nil && q.Away() && q.Count() == 0 {
 			s.bodies.DropQueue(uint64(r.Queue))
 		}
@@ -282,7 +286,8 @@ func (s *Replica) storeBodiesLocked() {
 	}
 }
 
-// storeMessagesLocked stores the bodies of messages. Neighbours that are one message in several queues share it.
+// storeMessagesLocked stores the bodies of messages. Consecutive elements of all that are the same message,
+// routed to several queues, share one body.
 func (s *Replica) storeMessagesLocked(all []queue.Enqueued) {
 	e := &s.entry
 	entry := segment.Source{Memory: e.Memory, Bytes: cap(e.Data), ID: e.Index}
@@ -330,7 +335,7 @@ func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 // Lease always holds: no other node can lead a local log.
 func (l *localLog) Lease() bool { return true }
 
-// TransferTo fails, for the same reason.
+// TransferTo always fails, because no other node can lead a local log.
 func (l *localLog) TransferTo(context.Context, string) error {
 	return errors.New("this log is in the memory of one node")
 }

@@ -82,8 +82,8 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	}), nil
 }
 
-// checkUndamaged refuses the snapshot of a damaged replica: the previous snapshot, and the log after it,
-// may still have the lost data.
+// checkUndamaged returns an error if the replica is damaged. Such a replica must not write a snapshot,
+// because the previous snapshot and the log after it may still have the lost data.
 func (s *Replica) checkUndamaged() error {
 	if err := s.Damaged(); err != nil {
 		return fmt.Errorf("this replica is damaged: %w", err)
@@ -108,8 +108,8 @@ func (c *capturedSnapshot) WriteTo(w io.Writer) (n int64, err error) {
 // Release implements peer.Snapshot.
 func (c *capturedSnapshot) Release() { c.Bodies.Release() }
 
-// Restore replaces the shard's state by a snapshot. Only a follower is restored, but
-// the Follow of a deposed leader may not have come yet.
+// Restore replaces the shard's state with a snapshot. Only a follower is restored, but Follow may not have
+// been called yet on a deposed leader, so Restore ends any leadership first.
 func (s *Replica) Restore(r io.Reader) error {
 	in := snapshot.Reader{Folder: s.folder, Owner: bodyOwner{s}, NewBodies: s.newBodies}
 	if err := in.ReadState(r); err != nil {

@@ -9,10 +9,11 @@ import (
 	"warren/internal/budget"
 )
 
-// A large message arrives in parts, which each replica assembles in memory. Its publisher sends it to one
-// group at a time, but replicas that replay their logs would all hold theirs at once. So a follower first
-// reserves a turn. It never waits while it holds parts, and a turn expires, because the remaining parts may
-// never arrive.
+// A large message arrives in parts, which each replica assembles in memory. A publisher sends such a message
+// to one group at a time, but a node whose replicas replay their logs could assemble one in every group at
+// once. To limit that memory, a follower first reserves the message's size in a node-wide account; the
+// reservation is called a turn. A follower never waits for a turn while it holds parts. A turn expires,
+// because the remaining parts may never arrive.
 const (
 	stagingTurn = 2 * time.Second
 	// stagingWaitMax bounds the wait for a turn, which delays a new leader and Close.
@@ -21,12 +22,13 @@ const (
 
 // staging is a replica's memory for incomplete large messages. mu guards it.
 type staging struct {
-	turns   *budget.Account // the node's; may be nil
-	counted int64           // in the budget
+	turns   *budget.Account // shared by the node's shards; may be nil
+	counted int64           // bytes charged to the node's memory budget
 	endTurn func()          // nil without a turn
 }
 
-// awaitStagingTurnLocked waits without mu if an entry begins a large message, and other groups hold too many.
+// awaitStagingTurnLocked takes a turn if entry begins a large message. If other groups hold too much of the
+// account, it releases mu while it waits.
 func (s *Replica) awaitStagingTurnLocked(entry []byte) {
 	if s.staging.turns == nil || s.lead != nil || s.streams != nil || s.staging.counted > 0 {
 		return
@@ -50,7 +52,7 @@ func (s *Replica) awaitStagingTurnLocked(entry []byte) {
 	s.staging.endTurn = func() { timer.Stop(); release() }
 }
 
-// countStagedLocked sets the bytes of the incomplete messages. With none, it ends the replica's turn.
+// countStagedLocked records the total size of the incomplete messages. If it is 0, the replica's turn ends.
 func (s *Replica) countStagedLocked(bytes int64) {
 	st := &s.staging
 	if bytes != st.counted {

@@ -13,10 +13,10 @@ import (
 type Stats struct {
 	Enqueued, Delivered, Redelivered, Settled, Returned, Expired uint64
 	Overflowed                                                   uint64         // removed from a full queue
-	Refused                                                      uint64         // by a full queue; counted per queue
-	DeadLettered                                                 uint64         // accepted by their destinations
+	Refused                                                      uint64         // refused by a full queue; counted once per queue
+	DeadLettered                                                 uint64         // dead letters accepted by their destinations
 	LettersDropped                                               uint64         // dead letters that no queue took
-	Recalled                                                     uint64         // deliveries, for consumer timeouts
+	Recalled                                                     uint64         // deliveries requeued after a consumer timeout
 	Deduplicated                                                 uint64         // duplicates dropped; counted per queue
 	Removed                                                      mq.Removals    // by reason, from feature level 9 on
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
@@ -58,7 +58,7 @@ func (a *Stats) countLetter(to *address.Address) {
 // stat returns the counts of a queue.
 func (l *leader) stat(id mq.QueueID) peer.QueueStat { return l.countMessages(id, l.queues[id]) }
 
-// countMessages returns the counts of a queue, whose ledQueue led may be nil.
+// countMessages returns the counts of a queue. led is the leader's state of the queue, or nil.
 func (c *core) countMessages(id mq.QueueID, led *ledQueue) (st peer.QueueStat) {
 	if q := c.state.Queue(id); q != nil {
 		st.Ready = q.Count()

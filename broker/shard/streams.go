@@ -37,9 +37,10 @@ func (s *Replica) applyStreamsLocked(e *peer.LogEntry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
 }
 
-// appendStreamDeletions appends a deletion of each deleted stream that a checked batch adds to. Such a
-// batch begins the stream again at offset 0, and a node with old metadata would deliver its messages under
-// offsets that others have had. A deletion in the same entry removes them before they can be read.
+// appendStreamDeletions appends a delete operation for each deleted stream to which the validated batch ops
+// adds messages. Such a batch would recreate the stream at offset 0, and a node with old metadata would
+// deliver the new messages under offsets that earlier messages had. A deletion in the same entry removes them
+// before they can be read.
 func appendStreamDeletions(dst []byte, view *meta.View, ops []byte) []byte {
 	var seen []mq.QueueID
 	_ = queue.CheckOps(ops, func(op queue.Op) {

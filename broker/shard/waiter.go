@@ -14,19 +14,20 @@ type waiters struct{ featureBase }
 
 func (ws *waiters) stop() { ws.l.eachQueue(ws.forget) }
 
-// waiter is a request, or a deletion by the leader, that must not overtake work which a client sees as
-// done and the leader has not finished. It waits for each of these in turn:
+// waiter is a request, or a deletion by the leader, that must not overtake work that a client regards as done
+// but the leader has not finished. The first group of fields selects what it waits for, in order.
 type waiter struct {
 	awaitSettlements     bool   // the commit of the settlements that have arrived
-	awaitReturnsUpTo     uint64 // the commit of the proposals of returns up to this one
-	awaitDispatch        bool   // the dispatch that is due, and then
+	awaitReturnsUpTo     uint64 // the commit of all return proposals up to this number
+	awaitDispatch        bool   // the pending dispatch of the queue
 	awaitHighWater       mq.Seq // the commit of this delivered high-water mark
-	awaitExits           bool   // the decisions on the messages that are withdrawn by then
-	ignoreConfirmTimeout bool   // those decisions, even if the metadata cannot be confirmed for long
-	awaitHandoverCommit  bool   // the commit of the handovers that these begin
+	awaitExits           bool   // the decisions to drop or dead-letter the messages withdrawn so far
+	ignoreConfirmTimeout bool   // keep waiting for those decisions even if the metadata confirmation times out
+	awaitHandoverCommit  bool   // the commit of the handovers that those decisions begin
 
-	committing         bool // its barrier is in flight
-	reachedExits       bool // it has reached the exits; requested is policies.requested at that time
+	committing   bool // its barrier is in flight
+	reachedExits bool // it has reached the awaitExits stage
+	// confirmationsBegun is the value of policies.confirmationsBegun when reachedExits was set.
 	confirmationsBegun uint64
 
 	proceed func()
@@ -40,14 +41,15 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
 		w.awaitReturnsUpTo, w.awaitExits = q.returning.proposed, true
 		if kind == peer.CallStat {
-			// After a deletion, a later leader could not address the queue's dead letters. An older build omits
-			// whether one follows.
+			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their
+			// handovers must be committed first. An older build omits the flag that tells whether a deletion
+			// follows.
 			p := fields.Read(body)
 			declares := p.More() && p.Bool()
 			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, p.More() && p.Bool()
 		}
 		w.awaitSettlements = w.awaitHandoverCommit && q.d.Leaving() > 0 // rejects may be among them
-	case peer.CallBarrier: // its response comes behind the deliveries that consumers have credit for
+	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
 		w.awaitDispatch = true
 	default:
 		return false
@@ -61,9 +63,9 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 	return true
 }
 
-// beforeDeletion calls proceed once every reject that has arrived for a queue is decided on, and the log
-// has every handover. If the decisions are overdue it calls cancel: publishes may be waiting for the
-// outcome. Both run with mu held.
+// beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and
+// every handover is in the log. If those decisions time out, it calls cancel instead, because publishes may
+// be waiting for the outcome of the deletion. Both functions run with mu held.
 func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
 	w := &waiter{awaitSettlements: q.d.Leaving() > 0, awaitReturnsUpTo: q.returning.proposed, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
@@ -80,13 +82,14 @@ func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
 	}
 }
 
-// undecided reports whether a message that was withdrawn before the waiter reached its exits stage still
+// undecided reports whether a message that was withdrawn before the waiter reached the awaitExits stage still
 // awaits a decision.
 func (w *waiter) undecided(q *ledQueue) bool {
 	return len(q.exits.undecided) > 0 && q.exits.undecided[0].confirmationsBegun <= w.confirmationsBegun
 }
 
-// mustWait advances a waiter, and reports whether it still waits. The end of each wait touches the queue.
+// mustWait advances a waiter, and reports whether it still has to wait. The queue is dispatched again
+// whenever one of the awaited events occurs.
 func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
 	if w.awaitSettlements {
 		w.awaitSettlements = false

@@ -9,8 +9,8 @@ import (
 // turnBytes is how much a queue may send in one turn while other queues wait for the same window.
 const turnBytes = 64 << 10
 
-// windowTurns holds, for each window that a queue has found closed, the bytes left in its turn or
-// awaitingTurn.
+// windowTurns tracks a queue's turns at the flow-control windows that it has found full. The value is the
+// number of bytes left in the turn, or awaitingTurn.
 type windowTurns map[*peer.Window]int
 
 const awaitingTurn = -1
@@ -36,8 +36,8 @@ func (dv *deliveries) throttleNextConsumer(q *ledQueue, st *queue.Queue) bool {
 }
 
 // admitHead reports whether the queue's next message may be sent to a node now. If not, the queue is
-// dispatched again at its turn. A message on disk counts as small until it is in memory, so that it is
-// not read before the node takes messages.
+// dispatched again when its turn comes. A message on disk is treated as small until it is in memory, so that
+// it is not read from disk before the node's window has space.
 func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bool {
 	seq, ok := q.d.First(st)
 	if !ok {

@@ -7,10 +7,11 @@ import (
 	"warren/mq"
 )
 
-// A routed transfer has a ticket and so cannot be bundled. Once a group has many parked transfers, further
-// ones for the same queues therefore get no route. They wait in bundles in the retry queue's backlog, behind
-// its parked transfers, and are routed again on release. That also delays them for their other destinations,
-// so a transfer with other destinations goes to a backlog only when memory requires it.
+// A transfer that has been routed has a ticket, and a transfer with a ticket cannot be bundled (see
+// bundle.go). Therefore, once a group has many parked transfers, further transfers to the same queues are not
+// given a route. They wait in bundles in the retry queue's backlog, behind its parked transfers, and are
+// routed again when they are released. This also delays them for their other destinations, so a transfer with
+// other destinations goes to a backlog only when memory requires it.
 
 const (
 	// backlogBundleMax is the size at which a backlog bundle is closed, so that sources are served fairly.

@@ -100,9 +100,9 @@ func (c *Sender) handleRefusal(x *Transfer) {
 	}
 }
 
-// markIfMaybeDeadLettered marks a move as unsure if a destination has reject-publish-dlx: a refusal may have
-// dead-lettered the message, which only the next attempt reveals. A policy can change during an attempt, so
-// this is called both at its start and at its refusal.
+// markIfMaybeDeadLettered sets maybeReceived for a move if a destination has reject-publish-dlx: a refusal
+// may have dead-lettered the message, which only the next attempt reveals. A policy can change during an
+// attempt, so this is called both when the attempt starts and when it is refused.
 func (c *Sender) markIfMaybeDeadLettered(x *Transfer) {
 	x.maybeReceived = x.maybeReceived || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
 }

@@ -12,7 +12,7 @@ import (
 
 // pause describes why a list is paused.
 type pause struct {
-	targets     []route.Target // of its first transfer
+	targets     []route.Target // destinations of the list's first transfer
 	growsMemory bool           // the copies of that message are much larger than the original
 	blocked     int            // how many entries of the list are marked as blocked
 }
@@ -40,8 +40,9 @@ func (c *Sender) mustWait(p *pause) bool {
 		if _, inMemory := to.Group.Local(); !inMemory || c.transit.LowOnMemory == nil || !c.transit.LowOnMemory(to.Group) {
 			return false
 		}
-		// Within one node's memory, the waiting messages may be the cause of the alarm. They proceed if that
-		// uses little more memory than it frees, or else once consumers have emptied the destinations.
+		// If source and destination are in the same node's memory, the waiting messages may themselves be the
+		// cause of the alarm. They proceed if the handover uses little more memory than it frees. Otherwise
+		// they wait until consumers have emptied the destinations.
 		return to.Group != c.group || p.growsMemory && slices.ContainsFunc(to.Queues, c.hasMessages)
 	})
 }

@@ -28,7 +28,7 @@ const (
 type pending struct {
 	lists   map[mq.QueueID]*pendingQueue // no list is empty
 	turns   []*pendingQueue              // lists to serve, in order
-	starved []*pendingQueue              // lists that wait for the account
+	starved []*pendingQueue              // lists that wait for free space in the memory account (Transit.Account)
 	bytes   int                          // approximate size of the individual reads
 	last    *Transfer                    // most recently added
 }
@@ -41,7 +41,8 @@ type pendingQueue struct {
 	scheduled   bool   // in pending.turns or pending.starved
 	neededBytes int    // size of the reservation that failed
 	pause       *pause // nil unless it is paused
-	// reads hold a part of the account, so a list drops them before it waits for the account or is paused.
+	// reads are the list's read-ahead messages. They are charged to the memory account, so a list drops them
+	// before it waits for the account or is paused.
 	reads map[mq.Seq]*messageRead
 }
 
@@ -95,8 +96,8 @@ func (ls *pending) schedule(id mq.QueueID) {
 	}
 }
 
-// settled schedules a list whose first message is among the removed first..last, because a read of that
-// message would never complete. It reports whether it did.
+// settled schedules a queue's list if its first message is among the removed seqs first..last, because a read
+// of that message would never complete. It reports whether it scheduled the list.
 func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
 	pq := ls.lists[id]
 	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {
@@ -180,7 +181,7 @@ func (c *Sender) takeFrom(pq *pendingQueue, batch []job) []job {
 		r, ok, wait := c.messageOf(pq, x)
 		switch {
 		case pq.neededBytes > 0 && n > 0:
-			c.pending.schedule(pq.id) // so that it waits behind the others
+			c.pending.schedule(pq.id) // the list waits behind the other lists
 		case pq.neededBytes > 0:
 			pq.scheduled, c.pending.starved = true, append(c.pending.starved, pq)
 		}

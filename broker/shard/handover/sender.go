@@ -240,9 +240,9 @@ func (c *Sender) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 
 // hasCapacity reports whether one more transfer may be in flight.
 //
-// A queue deduplicates only the last route.DeadLettersRemembered transfers that have no ticket. So those that
-// a later leader may resend (in flight or ended) are limited to a quarter of that, and none stays in flight
-// while half that many are sent after it.
+// A destination queue deduplicates only the last route.DeadLettersRemembered transfers that have no ticket.
+// To stay within that window, the transfers that a later leader may resend (those in flight or ended) are
+// limited to a quarter of it, and no transfer stays in flight while half a window of later transfers is sent.
 func (c *Sender) hasCapacity() bool {
 	limit := c.limits.inFlight
 	if c.isCongested() {
@@ -293,8 +293,8 @@ type job struct {
 	transfer *Transfer
 	route.Handover
 	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
-	// received the message. That is unknown for a deleted queue, so a transfer that must not be dropped risks
-	// a duplicate.
+	// received the message. Whether a deleted queue received it is unknown, so a transfer that must not be
+	// dropped is rerouted at the risk of a duplicate.
 	noReroute bool
 	parcel    route.Parcel
 	wait      bool // it is unroutable and must not be dropped
@@ -471,12 +471,12 @@ func (c *Sender) sendReady() {
 	}
 }
 
-// receipt returns the identity by which destinations deduplicate a transfer.
+// receipt returns the identity by which destinations deduplicate a transfer, or nil if none is needed.
 //
-// An in-memory group never has a second leader, so it resends only to a queue that refused the transfer. That
-// queue may have dead-lettered it (reject-publish-dlx) and must not accept it again, even if its limit has
-// been removed. Other queues need not track every incarnation of every node, and older builds do not read
-// receipts.
+// An in-memory group never has a second leader, so it resends a transfer only to a queue that refused it.
+// That queue may have dead-lettered the message (reject-publish-dlx) and must not accept it again, even if
+// its limit has been removed. Other transfers from an in-memory group get no receipt, so that their
+// destinations need not track every incarnation of every node. Older builds do not read receipts.
 func (c *Sender) receipt(x *Transfer) *queue.Receipt {
 	_, local := c.group.Local()
 	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {

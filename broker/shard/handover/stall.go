@@ -2,10 +2,11 @@ package handover
 
 import "time"
 
-// Transfers to a group without a leader wait in this node's outbox, which keeps their order. So that they do
-// not block all other transfers, they stop counting against the in-flight limit and the account, and have a
-// separate node-wide limit. Beyond it, their lists are paused. Transfers without a ticket still count as in
-// flight; see Sender.hasCapacity.
+// Transfers to a group without a leader wait in this node's outbox, which keeps their order. To keep them
+// from blocking all other transfers, they are marked as stalled: they stop counting against the in-flight
+// limit and the memory account, and count against a separate node-wide limit. When that limit is reached,
+// their pending lists are paused. Transfers without a ticket still count as in flight; see
+// Sender.hasCapacity.
 
 const (
 	// stallAfter is how long a transfer may be unconfirmed before it is stalled. It exceeds the duration of a
@@ -25,9 +26,9 @@ type stalls struct {
 type stalled struct {
 	transfer *Transfer
 	bytes    int
-	// overdue is set if the transfer was unconfirmed for stallAfter. Others are stalled only because they
-	// follow an overdue one. They do not mark their group as unresponsive, since under steady load one is
-	// always unconfirmed.
+	// overdue is set if the transfer was unconfirmed for stallAfter. Other transfers are stalled only because
+	// they follow an overdue one. Those do not mark their group as unresponsive, because under steady load
+	// some transfer is always unconfirmed, and the mark would never be cleared.
 	overdue bool
 }
 

@@ -8,12 +8,13 @@ import (
 	"warren/mq"
 )
 
-// ticketIndex holds, for each destination queue, the tickets that the queue may still receive. It provides
-// queue.Identity.After, by which the queue marks the tickets in between as done.
+// ticketIndex holds, for each destination queue, the open tickets: those of the transfers that the queue may
+// still receive. Each transfer is sent with the preceding open ticket (queue.Identity.After), and the queue
+// marks the tickets between the two as done.
 //
-// That is safe because a ticket is added when its route is applied, before any later ticket exists. It is
+// This is safe because a ticket is added when its route is applied, before any later ticket exists. It is
 // removed only when the queue has the message, the queue is deleted, or a committed entry has ended the
-// handover. No later leader needs to deliver it after that.
+// handover. No later leader needs to deliver the message after that.
 type ticketIndex struct {
 	open cow.Set[openTicket]
 	edit cow.Edit // the set is never copied

@@ -28,7 +28,7 @@ type Transfer struct {
 	chunkRequested bool   // its message's chunk was requested since it entered that list
 	partial        bool   // some destinations have the message
 	maybeReceived  bool   // destinations may have the message without this leader knowing
-	refusals       int    // by full queues
+	refusals       int    // number of times that a full queue refused it
 	blocked        bool   // it has been parked
 	countedRefused bool   // it counts towards RefusedMax
 	ended          bool   // its Outcome was reported to the Shard
@@ -70,7 +70,8 @@ const (
 	Missing                   // the message left its queue before it could be copied
 )
 
-// source holds the transfers of one queue, except copies, whose messages stay.
+// source holds the transfers of one source queue. Copies are excluded, because their messages stay in the
+// queue.
 type source struct {
 	transfers          map[mq.Seq]*Transfer
 	bundles            map[*Transfer]struct{}

@@ -158,7 +158,8 @@ func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
 	return err
 }
 
-// readBody stores one body if the state has its message: a capture may have bodies that were just settled.
+// readBody reads one body, and stores it only if its message is live, because a snapshot may contain the
+// bodies of messages that were just settled.
 func (r *Reader) readBody(q uint64) error {
 	seq, seqErr := binary.ReadUvarint(r.in)
 	flags, flagsErr := r.in.ReadByte()

@@ -156,7 +156,7 @@ func (h *history) compact(q *queue.Queue, nowMs int64) {
 	h.spans = slices.Delete(h.spans, best+1, best+2)
 }
 
-// merge joins two neighbours. Their lines differ most from the joined line where they meet.
+// merge joins two adjacent spans. The interpolation error that this adds is largest where the two spans meet.
 func merge(a, b *span) span {
 	m := span{first: a.first, last: b.last, fromMs: a.fromMs, toMs: b.toMs}
 	m.errorMs = max(a.errorMs+distance(m.interpolate(a.last), a.toMs), b.errorMs+distance(m.interpolate(b.first), b.fromMs))
