@@ -168,10 +168,10 @@ func TestRefusedWithoutConfirmIsDropped(t *testing.T) {
 		s.mustPublish(t, "q", "m", nil, 0)
 	}
 	if n := s.ready(t, "q"); n != 1 {
-		t.Fatalf("%d ready", n)
+		t.Fatalf("%d messages ready, want 1", n)
 	}
 	if n := h.nodes[0].Shard(1).Stats().Refused; n != 4 {
-		t.Fatalf("%d refused", n)
+		t.Fatalf("%d messages refused, want 4", n)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestRejectPublishDLX(t *testing.T) {
 		return err == nil && st == peer.QueueStat{Ready: 2}
 	})
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "0" {
-		t.Fatalf("got %q", d.Content.Body())
+		t.Fatalf("body = %q, want %q", d.Content.Body(), "0")
 	}
 }
 
@@ -271,7 +271,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
 		got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2), acks.of(3)})
 		if got != "+---" {
-			t.Fatalf("restored=%v: got %s", restored, got)
+			t.Fatalf("restored=%v: outcomes = %s, want +---", restored, got)
 		}
 	}
 }
@@ -396,10 +396,10 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 			got = append(got, acks.of(tag))
 		}
 		if outcomeString(got) != "+++---" {
-			t.Errorf("got %s", outcomeString(got))
+			t.Errorf("outcomes = %s, want +++---", outcomeString(got))
 		}
 		if left := shard.Status(0).Admitted; left != 0 {
-			t.Errorf("%d admissions are left", left)
+			t.Errorf("%d admissions are left, want 0", left)
 		}
 	}
 }

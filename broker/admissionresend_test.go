@@ -58,7 +58,7 @@ func TestLengthLimitHoldsDuringResend(t *testing.T) {
 			}
 			advanceTime(time.Second)
 			if left := h.nodes[0].Shard(1).Status(0).Admitted; left != 0 {
-				t.Errorf("%d admissions are left", left)
+				t.Errorf("%d admissions are left, want 0", left)
 			}
 		})
 	}

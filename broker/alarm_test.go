@@ -197,7 +197,7 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		select {
 		case <-waits:
 		case o := <-outcome:
-			t.Fatalf("outcome %v", o)
+			t.Fatalf("publish returned %v during the alarm, want it to block", o)
 		}
 		n.SetAlarm("")
 		if o := <-outcome; o != mq.Pending {

@@ -63,7 +63,7 @@ func TestAllocationsPerMessage(t *testing.T) {
 		round()
 	}
 	if n := testing.AllocsPerRun(300, round); n > 38 { // 30, or 34 with the race detector, under which pools drop items
-		t.Errorf("%v allocations for %d messages", n, batch)
+		t.Errorf("%v allocations for %d messages, want at most 38", n, batch)
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -137,7 +137,7 @@ func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
 			synctest.Wait()
 		}
 		if n := h.logLength(h.group("q")) - before; n > rounds+1 { // the first mark
-			t.Errorf("%d entries for %d batches", n, rounds)
+			t.Errorf("%d log entries for %d batches, want at most one more entry than batches", n, rounds)
 		}
 	})
 }

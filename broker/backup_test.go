@@ -113,7 +113,7 @@ func TestBackupSurvivesReconnectButNotRestart(t *testing.T) {
 	h.nodes[0].captures.Close() // simulate a restart
 	err := r.Each(t.Context(), func(mq.QueueID, *mq.Stored) error { return nil })
 	if e := (*mq.Error)(nil); !errors.As(err, &e) || !strings.Contains(e.Text, "run the backup again") {
-		t.Errorf("got %v", err)
+		t.Errorf("err = %v, want advice to run the backup again", err)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	})
 	all := h.nodes[1].readAll(t, h.nodes[1].mustCapture(t), "q")
 	if len(all) != 3 || all[0].Failed != 1 || all[0].DueMs == 0 || all[1].Acquired != 1 || all[1].DueMs != 0 {
-		t.Fatalf("got %+v", all)
+		t.Fatalf("backup = %+v, want 3 messages: the first failed once and delayed, the second acquired once", all)
 	}
 
 	s.mustDeclare(t, mq.QueueDeclare{Name: "back", Durable: true, Args: args(arguments.RetryType, "failed", arguments.RetryMin, hourMs, arguments.RetryMax, hourMs, "x-delivery-limit", int32(5), "x-max-length", int32(2), "x-overflow", "reject-publish")})
@@ -157,7 +157,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	}
 	b, c := other.mustGet(t, "back"), other.mustGet(t, "back")
 	if string(b.Content.Body()) != "b" || !b.Redelivered || string(c.Content.Body()) != "c" {
-		t.Errorf("got %q, redelivered %v, then %q", b.Content.Body(), b.Redelivered, c.Content.Body())
+		t.Errorf("got %q (redelivered=%v), then %q; want b redelivered, then c", b.Content.Body(), b.Redelivered, c.Content.Body())
 	}
 	wantCounts(t, b, -1, 1)
 }
@@ -170,7 +170,7 @@ func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
 		n.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		content := mq.NewContent("", "q", format.AppendProperties(nil, withHeaders("BCC", keyList("secret"))), 0)
 		if entered, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); entered != 1 || err != nil {
-			t.Fatalf("level %d: %d messages entered, %v", level, entered, err)
+			t.Fatalf("level %d: Restore = %d, %v, want 1, nil", level, entered, err)
 		}
 		stored := n.readAll(t, n.mustCapture(t), "q")
 		if len(stored) != 1 || strings.Contains(string(stored[0].Content), "secret") != kept {

@@ -95,7 +95,7 @@ func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 		late.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
 		time.AfterFunc(time.Second, catchUp)
 		if n, err := late.Restore(t.Context(), q, 7, all); err == nil {
-			t.Errorf("success with %d of %d messages", n, filledCount)
+			t.Errorf("Restore succeeded with %d of %d messages, want an error", n, filledCount)
 		}
 		catchUp()
 		for _, want := range []int{filledCount, 0} {

@@ -27,7 +27,7 @@ func TestPublishAndConsumeAcrossNodes(t *testing.T) {
 					testwait.For(t, "confirm", func() bool { return acks.of(7) == mq.Confirmed })
 					d := in.all()[0]
 					if string(d.Content.Body()) != "hello" || d.Redelivered {
-						t.Fatalf("got %q, redelivered=%v", d.Content.Body(), d.Redelivered)
+						t.Fatalf("got %q, redelivered=%v; want hello, not redelivered", d.Content.Body(), d.Redelivered)
 					}
 					con.settle(t, mq.Ack, d)
 					testwait.For(t, "empty queue", func() bool {
@@ -232,7 +232,7 @@ func TestSessionCloseRequeuesUnacked(t *testing.T) {
 	testwait.For(t, "five redeliveries", func() bool { return len(in.all()) == 5 })
 	for i, d := range in.all() {
 		if string(d.Content.Body()) != strconv.Itoa(i) || !d.Redelivered {
-			t.Fatalf("delivery %d is %q, redelivered=%v", i, d.Content.Body(), d.Redelivered)
+			t.Fatalf("delivery %d is %q, redelivered=%v; want a redelivery in the original order", i, d.Content.Body(), d.Redelivered)
 		}
 	}
 }
@@ -276,7 +276,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 	s.settle(t, mq.Requeue, d)
 	again, ok, err := s.Get(t.Context(), "q", true) // the requeue precedes it
 	if err != nil || !ok || string(again.Content.Body()) != "0" {
-		t.Fatalf("got %v, %v", ok, err)
+		t.Fatalf("Get = %v, %v, want message 0", ok, err)
 	}
 }
 

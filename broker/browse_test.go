@@ -56,7 +56,7 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 			wantRange(t, name, browsedNumbers(t, all), 0, count-1)
 			newest := n.browseAll(t, name, browse.Query{Count: 700, BodyBytes: 10, Newest: true})
 			if len(newest) != count {
-				t.Fatalf("%s: %d messages from the end", name, len(newest))
+				t.Fatalf("%s: %d messages from the end, want %v", name, len(newest), count)
 			}
 			for i := range newest {
 				if newest[i].Seq != all[count-1-i].Seq {
@@ -66,7 +66,7 @@ func TestBrowseInOrderFromAnyNode(t *testing.T) {
 		}
 	}
 	if m := h.nodes[1].browseAll(t, "durable", browse.Query{Count: 1, Skip: 1234, From: 0, BodyBytes: 5, Newest: false})[0]; string(m.Content.Body()) != "1234 " || m.BodyBytes < 200 {
-		t.Errorf("%q of %d bytes", m.Content.Body(), m.BodyBytes)
+		t.Errorf("body = %q of %d bytes, want the start of message 1234", m.Content.Body(), m.BodyBytes)
 	}
 }
 
@@ -78,10 +78,10 @@ func TestBrowseDoesNotPageIn(t *testing.T) {
 	h.awaitPageOut(t, 1)
 	before := h.nodes[0].pager.Stats()
 	if n := len(h.nodes[0].browseAll(t, "q", browse.Query{Count: 500})); n != 10_000 {
-		t.Fatalf("%d messages", n)
+		t.Fatalf("%d messages, want 10000", n)
 	}
 	if after := h.nodes[0].pager.Stats(); after.ChunksIn != before.ChunksIn || after.ChunksOut != before.ChunksOut || after.HotBytes != before.HotBytes {
-		t.Errorf("%+v before, %+v after", before, after)
+		t.Errorf("browsing changed the pager statistics from %+v to %+v", before, after)
 	}
 }
 
@@ -158,7 +158,7 @@ func TestBrowseLargeBody(t *testing.T) {
 	for _, n := range h.nodes {
 		all := n.browseAll(t, "q", browse.Query{Count: 1, BodyBytes: 1 << 30})
 		if len(all) != 1 || string(all[0].Content.Body()) != body {
-			t.Fatalf("%d messages", len(all))
+			t.Fatalf("browsed %d messages, want 1 with the complete body", len(all))
 		}
 		testwait.For(t, "all loans to end", func() bool { return h.nodes[0].Broker.peers.Lent.Count()+h.nodes[1].Broker.peers.Lent.Count() == 0 })
 	}

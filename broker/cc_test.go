@@ -38,22 +38,22 @@ func TestCCAndBCCRouting(t *testing.T) {
 				for _, q := range []string{"to", "cc", "bcc"} {
 					got, content := s.drain(t, q)
 					if !slices.Equal(got, []string{"hello"}) {
-						t.Fatalf("%s has %q", q, got)
+						t.Fatalf("queue %s has %q, want [hello]", q, got)
 					}
 					headers, err := format.Decode(content)
 					if _, there := headers.Headers.Get("BCC"); err != nil || there {
-						t.Errorf("%s sees BCC: %+v, %v", q, headers, err)
+						t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, headers, err)
 					}
 					if _, there := headers.Headers.Get("CC"); !there || string(content.RoutingKey()) != "to" {
 						t.Errorf("%s: CC is gone, or the key is %q", q, content.RoutingKey())
 					}
 				}
 				if got, _ := s.drain(t, "none"); got != nil {
-					t.Errorf("none has %q", got)
+					t.Errorf("the unrouted queue has %q, want nothing", got)
 				}
 				testMessage{exchange: kind, key: "to"}.mustPublish(t, s, "alone")
 				if got, _ := s.drain(t, "to"); !slices.Equal(got, []string{"alone"}) {
-					t.Errorf("to has %q", got)
+					t.Errorf("the primary queue has %q, want [alone]", got)
 				}
 				if got, _ := s.drain(t, "cc"); got != nil {
 					t.Errorf("cc of a message without CC has %q", got)
@@ -78,7 +78,7 @@ func TestCCDoesNotFanOutSingleQueueExchanges(t *testing.T) {
 			total += len(got)
 		}
 		if total != 1 {
-			t.Errorf("%s: %d copies", kind, total)
+			t.Errorf("%s: %d copies, want 1", kind, total)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestDelayedMessageRoutedToCC(t *testing.T) {
 		testwait.For(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
 		p, err := format.Decode(last)
 		if _, there := p.Headers.Get("BCC"); err != nil || there {
-			t.Errorf("%s sees BCC: %+v, %v", q, p.Headers, err)
+			t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, p.Headers, err)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 		copied, _ := s.drain(t, "cc")
 		blind, _ := s.drain(t, "bcc")
 		if want := 1; replaced && len(copied) != 0 || !replaced && len(copied) != want || len(blind) != 0 {
-			t.Errorf("replaced %v: %d copies, %d blind ones", replaced, len(copied), len(blind))
+			t.Errorf("key replaced=%v: wrong number of dead letters: %d by CC, %d by BCC", replaced, len(copied), len(blind))
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestConditionalDelete(t *testing.T) {
 		testwait.For(t, "requeue", func() bool { return s.ready(t, "q") == 1 })
 		r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfUnused: true})
 		if err != nil || r.Messages != 1 || !h.isGone("q") {
-			t.Fatalf("got %+v, %v", r, err)
+			t.Fatalf("delete = %+v, %v, want the queue deleted with 1 message", r, err)
 		}
 		if r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil || r.Messages != 0 {
 			t.Errorf("missing queue: got %+v, %v", r, err)
@@ -102,7 +102,7 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	}
 	testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
 	if n := other.ready(t, "other"); n != 1 {
-		t.Errorf("%d messages in the other queue", n)
+		t.Errorf("%d messages in the other queue, want 1", n)
 	}
 	for _, n := range h.nodes {
 		testwait.For(t, "the removal of the late message", func() bool {
@@ -154,7 +154,7 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	wantCode(t, <-done, mq.PreconditionFailed, "not empty")
 	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
 	if n := s.ready(t, "q"); n != 1 {
-		t.Errorf("%d messages", n)
+		t.Errorf("%d messages ready, want 1", n)
 	}
 }
 

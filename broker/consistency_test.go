@@ -94,7 +94,7 @@ func TestDivergedReplicaDetected(t *testing.T) {
 			h.compare(t)
 			h.wantDamaged(t, 1, c.damaged...)
 			if n := h.nodes[c.damaged[0]]; n.Mismatches() == 0 || n.Compared(1) != 2000 {
-				t.Errorf("compared up to %d, %d mismatches", n.Compared(1), n.Mismatches())
+				t.Errorf("compared up to index %d with %d mismatches, want 2000 and a mismatch", n.Compared(1), n.Mismatches())
 			}
 
 			// A damaged replica is not compared again until it is restored.
@@ -102,7 +102,7 @@ func TestDivergedReplicaDetected(t *testing.T) {
 			h.commitUntil(t, 1, 3000, 5)
 			h.compare(t)
 			if got := h.nodes[2%c.nodes].Mismatches(); got != before {
-				t.Errorf("%d more mismatches", got-before)
+				t.Errorf("%d further mismatches, want none", got-before)
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	h.compare(t)
 	h.wantDamaged(t, 1)
 	if got := h.nodes[1].Compared(1); got != 2000 {
-		t.Errorf("compared up to %d", got)
+		t.Errorf("compared up to index %d, want 2000", got)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestDivergedMetadataDetected(t *testing.T) {
 	h.compare(t)
 	h.wantDamaged(t, mq.MetadataGroup)
 	if got := h.nodes[2].Compared(mq.MetadataGroup); got != 1000 {
-		t.Errorf("compared up to %d", got)
+		t.Errorf("compared up to index %d, want 1000", got)
 	}
 	// Node 2 applies a different entry than the others.
 	l := h.groups[mq.MetadataGroup]
@@ -198,10 +198,10 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1), 1), version), 0)
 	}
 	if r, err := call(peer.CallDigests, want(queue.DigestVersion)); err != nil || len(r) == 0 {
-		t.Errorf("the same version: %v, %v", r, err)
+		t.Errorf("request with the same digest version = %v, %v, want digests", r, err)
 	}
 	if r, err := call(peer.CallDigests, want(queue.DigestVersion+1)); err != nil || len(r) != 0 {
-		t.Errorf("another version: %v, %v", r, err)
+		t.Errorf("request with another digest version = %v, %v, want no digests", r, err)
 	}
 	if _, err := call(peer.CallDigests, []byte{9}); err == nil {
 		t.Error("a malformed request succeeded")
@@ -219,7 +219,7 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	cancel()
 	h.nodes[0].Compare(ctx) // no response arrives in time
 	if got := h.nodes[0].Compared(1); got != 0 {
-		t.Errorf("compared up to %d", got)
+		t.Errorf("compared up to index %d, want 0", got)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				testwait.For(t, "delivery to the other", func() bool { return len(other.all()) == 1 })
 				d := other.all()[0]
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
-					t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
+					t.Errorf("got %q, redelivered=%v; want m, redelivered", d.Content.Body(), d.Redelivered)
 				}
 				testwait.For(t, "the recall", func() bool { return len(stuck.recalled()) == 1 })
 				if got := stuck.recalled()[0]; got != d.Seq {
@@ -112,7 +112,7 @@ func TestSettledDeliveryNotRecalled(t *testing.T) {
 		testwait.For(t, "three deliveries of the unsettled message", func() bool { return len(in.all()) == 4 })
 		for _, d := range in.all()[2:] {
 			if string(d.Content.Body()) != "held" || !d.Redelivered {
-				t.Errorf("got %q, redelivered: %v", d.Content.Body(), d.Redelivered)
+				t.Errorf("got %q, redelivered=%v; want held, redelivered", d.Content.Body(), d.Redelivered)
 			}
 		}
 		if len(untimed.recalled()) != 0 {
@@ -138,7 +138,7 @@ func TestConsumerTimeoutAfterLeaderChange(t *testing.T) {
 		}
 		testwait.For(t, "all redeliveries", func() bool { return len(in.recalled()) >= 5 && len(in.all()) >= 10 })
 		if got := h.nodes[2].Shard(1).Stats().Returned; got < 5 {
-			t.Errorf("the new leader returned %d", got)
+			t.Errorf("the new leader requeued %d messages, want at least 5", got)
 		}
 	})
 }

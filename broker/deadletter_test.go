@@ -93,7 +93,7 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 		for i := range 6 {
 			d := s.mustGet(t, "dead")
 			if string(d.Content.Body()) != strconv.Itoa(i) || string(d.Content.Exchange()) != "dlx" || string(d.Content.RoutingKey()) != "q" || d.Redelivered {
-				t.Fatalf("got %q from %q by %q, redelivered=%v", d.Content.Body(), d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
+				t.Fatalf("unexpected dead letter %q with exchange %q, routing key %q, redelivered=%v", d.Content.Body(), d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 			}
 			wantDeath(t, d, "q", address.Rejected, 1)
 		}
@@ -136,7 +136,7 @@ func TestTransientQueueDeadLetters(t *testing.T) {
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
 	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.RoutingKey()) != "dead" || string(d.Content.Exchange()) != "" {
-		t.Fatalf("came from %q by %q", d.Content.Exchange(), d.Content.RoutingKey())
+		t.Fatalf("exchange = %q, routing key = %q, want the default exchange and key dead", d.Content.Exchange(), d.Content.RoutingKey())
 	}
 }
 
@@ -195,7 +195,7 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	testwait.For(t, "redelivery", func() bool { return len(in.all()) == 3 })
 	again := in.all()[2]
 	if string(again.Content.Body()) != "m" || !again.Redelivered {
-		t.Fatalf("got %q, redelivered=%v", again.Content.Body(), again.Redelivered)
+		t.Fatalf("got %q, redelivered=%v; want m, redelivered", again.Content.Body(), again.Redelivered)
 	}
 	s.settle(t, mq.Discard, again)
 	h.setLeader(2, h.nodes[2])
@@ -372,7 +372,7 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 	s.publishTo(t, "", "q", "next", -1)
 	testwait.For(t, "delivery to the next", func() bool { return len(second.all()) == 1 })
 	if b := second.all()[0].Content.Body(); string(b) != "next" {
-		t.Fatalf("got %q", b)
+		t.Fatalf("body = %q, want %q", b, "next")
 	}
 }
 
@@ -402,6 +402,6 @@ func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 		return err == nil && st.Ready == 0 && st.Unacked == 0
 	})
 	if got := s.getAll(t, "dead"); len(got) != 1 {
-		t.Errorf("dead letters are %q", got)
+		t.Errorf("dead letters = %q, want exactly one", got)
 	}
 }

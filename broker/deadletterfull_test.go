@@ -50,7 +50,7 @@ func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
 	s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
 	h.awaitEmpty(t, "q")
 	if u, tt := s.ready(t, "u"), s.ready(t, "t"); u != 1 || tt != 0 {
-		t.Errorf("%d in u and %d in t", u, tt)
+		t.Errorf("queue u has %d messages and queue t has %d, want 1 and 0", u, tt)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestLongChainOfDedupExchanges(t *testing.T) {
 		s.publishWith(t, "x0", "", "m", args(format.DedupHeader, "a"))
 	}
 	if got := s.ready(t, "q"); got != 1 {
-		t.Errorf("%d messages", got)
+		t.Errorf("%d messages ready, want 1", got)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 		s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
 		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 		if n := shard.Stats().LettersDropped; n != 0 {
-			t.Errorf("no %s: %d dropped", missing, n)
+			t.Errorf("missing %s: %d dead letters dropped, want 0", missing, n)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	s.publishTo(t, "", "other", "of the other queue", 1)
 	testwait.For(t, "the other queue's dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "of the other queue" {
-		t.Errorf("got %q", d.Content.Body())
+		t.Errorf("body = %q, want %q", d.Content.Body(), "of the other queue")
 	}
 }
 

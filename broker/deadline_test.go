@@ -29,7 +29,7 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 		<-time.After(2*peer.DeadlineCheckInterval + time.Second)
 		for tag := uint64(2); tag <= 5; tag++ {
 			if got := acks.of(tag); got != mq.Rejected {
-				t.Errorf("%d: got %v", tag, got)
+				t.Errorf("tag %d: outcome = %v, want Rejected", tag, got)
 			}
 		}
 		if n := acks.count(); n != 5 {
@@ -40,7 +40,7 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 		s.mustPublish(t, "q", "after", acks, 7)
 		testwait.For(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
 		if n := s.ready(t, "q"); n != 7 { // Rejected only means that the outcome is unknown
-			t.Errorf("%d messages", n)
+			t.Errorf("%d messages ready, want 7", n)
 		}
 	})
 }
@@ -66,7 +66,7 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 		testwait.For(t, "the first group", func() bool { return a.ready(t, "one") == 1 })
 		<-time.After(peer.ResponseTimeout + 2*peer.DeadlineCheckInterval)
 		if got := acks.of(1); got != mq.Rejected {
-			t.Fatalf("got %v", got)
+			t.Fatalf("outcome = %v, want Rejected", got)
 		}
 		h.setLeader(2, h.nodes[1])
 		testwait.For(t, "the second group", func() bool { return a.ready(t, "two") == 1 })
@@ -87,7 +87,7 @@ func TestDeadLettersHaveNoDeadline(t *testing.T) {
 		h.setLeader(2, h.nodes[1])
 		testwait.For(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
 		if n := h.nodes[1].Shard(2).Stats().Enqueued; n != 1 {
-			t.Errorf("arrived %d times", n)
+			t.Errorf("the dead letter arrived %d times, want once", n)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func TestDeposedMetadataLeaderCannotDecide(t *testing.T) {
 		}
 		decide := func(meta.Current) ([]meta.Op, error) { return []meta.Op{meta.UserDelete{Name: "guest"}}, nil }
 		if err := old.meta.Decide(t.Context(), decide); err != nil || next.View().User("guest") == nil {
-			t.Errorf("a follower has decided: %v", err)
+			t.Errorf("Decide on a follower = %v, want nil and no change", err)
 		}
 		if err := next.meta.Decide(t.Context(), decide); err != nil || next.View().User("guest") != nil {
 			t.Errorf("the leader's decision was not committed: %v", err)
@@ -54,7 +54,7 @@ func TestNodeStartingDuringRemovalStaysRemoved(t *testing.T) {
 				propose(gone, meta.NodePut{ID: gone.id, Name: "back"}, meta.IncarnationBegin{Node: gone.id})
 				requests.Wait()
 				if v := leader.View(); !v.IsForgotten(gone.id) || v.NodeByID(gone.id) != nil {
-					t.Errorf("forgotten: %v, member: %v", v.IsForgotten(gone.id), v.NodeByID(gone.id))
+					t.Errorf("forgotten = %v, member = %v, want true and nil", v.IsForgotten(gone.id), v.NodeByID(gone.id))
 				}
 			})
 		})

@@ -29,7 +29,7 @@ func TestDedupExchange(t *testing.T) {
 	}
 	for _, q := range []string{"a", "b"} { // y, 1 and "1" have evicted x when it is published last
 		if got := s.getAll(t, q); !slices.Equal(got, []string{"0", "2", "3", "4", "5", "6", "7"}) {
-			t.Errorf("%s has %q", q, got)
+			t.Errorf("queue %s has %q, want 0 and 2 to 7", q, got)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestDedupExchangeTTL(t *testing.T) {
 	})
 	s.publishWith(t, "once", "", "again", args(format.DedupHeader, "b"))
 	if n := s.ready(t, "q"); n != 3 {
-		t.Errorf("%d messages", n)
+		t.Errorf("%d messages ready, want 3", n)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestDedupQueue(t *testing.T) {
 			s.publishWith(t, "", "q", body, nil)
 		}
 		if n := s.ready(t, "q"); n != 4 {
-			t.Fatalf("durable=%v: %d messages", durable, n)
+			t.Fatalf("durable=%v: %d messages ready, want 4", durable, n)
 		}
 		d := s.mustGet(t, "q")
 		s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
@@ -91,7 +91,7 @@ func TestRedeclaredDedupExchangeHasEmptyCache(t *testing.T) {
 		s.mustChange(t, mq.ExchangeDelete{Name: "once"})
 	}
 	if n := s.ready(t, "q"); n != 2 {
-		t.Errorf("%d messages", n)
+		t.Errorf("%d messages ready, want 2", n)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestDedupArgumentValidation(t *testing.T) {
 	for _, op := range ops {
 		_, err := s.Change(t.Context(), op)
 		if e, ok := err.(*mq.Error); !ok || e.Code != mq.PreconditionFailed {
-			t.Errorf("%+v: %v", op, err)
+			t.Errorf("%+v: err = %v, want PRECONDITION_FAILED", op, err)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 		s.mustGet(t, "q")
 		s.wantKeyed(t, "m", mq.Confirmed)
 		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"m"}) {
-			t.Errorf("q has %q", got)
+			t.Errorf("queue q has %q, want [m]", got)
 		}
 		s.wantReady(t, "dead", 1)
 	})

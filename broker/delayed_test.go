@@ -197,7 +197,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 	}
 	next, err := h.nodes[2].NextDue(t.Context(), "/", "later")
 	if err != nil || len(next) != 1000 {
-		t.Fatalf("%d are listed, %v", len(next), err)
+		t.Fatalf("listed %d messages, err = %v, want 1000", len(next), err)
 	}
 	if !slices.IsSortedFunc(next, func(a, b queueclient.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
 		t.Fatal("not sorted by due time")
@@ -209,7 +209,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 	}
 	testwait.For(t, "the message to arrive", func() bool { return s.ready(t, "q") == 1 })
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
-		t.Errorf("%q arrived", got)
+		t.Errorf("queue has %q, want [0]", got)
 	}
 	testwait.For(t, "the message to leave the list", func() bool {
 		left, err := h.nodes[0].NextDue(t.Context(), "/", "later")
@@ -243,7 +243,7 @@ func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
 	s.publishWith(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
 	testwait.For(t, "the red one", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
-		t.Errorf("got %q of %q", d.Content.Body(), d.Content.Exchange())
+		t.Errorf("got %q from exchange %q, want red from front", d.Content.Body(), d.Content.Exchange())
 	}
 }
 
@@ -273,7 +273,7 @@ func TestDelayedExchangeArgumentValidation(t *testing.T) {
 	for _, a := range []mq.Table{nil, args(arguments.DelayedType, int32(1)), args(arguments.DelayedType, "none"), args(arguments.DelayedType, arguments.DelayedExchange)} {
 		_, err := s.Change(t.Context(), mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Args: a})
 		if e, ok := err.(*mq.Error); !ok || e.Code != mq.PreconditionFailed {
-			t.Errorf("with %v: %v", a, err)
+			t.Errorf("arguments %v: err = %v, want PRECONDITION_FAILED", a, err)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	d := s.get(t)
 	if string(d.Content.Body()) != "good" {
-		t.Fatalf("got %q", d.Content.Body())
+		t.Fatalf("body = %q, want %q", d.Content.Body(), "good")
 	}
 	wantCounts(t, d, -1, -1)
 	s.settle(t, mq.Ack, d)
@@ -122,7 +122,7 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.entries) - before; n != 0 {
-		t.Errorf("%d entries", n)
+		t.Errorf("%d new log entries, want 0", n)
 	}
 }
 

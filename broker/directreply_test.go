@@ -64,17 +64,17 @@ func TestRepliesReachTheRequesterFromEveryNode(t *testing.T) {
 	_, name := h.nodes[1].open(t).mustReplies(t, in)
 	for _, n := range h.nodes {
 		if o := n.open(t).reply(t, name, string(n.id), true); o != mq.Confirmed {
-			t.Fatalf("got %v from %s", o, n.id)
+			t.Fatalf("outcome = %v on node %s, want Confirmed", o, n.id)
 		}
 	}
 	testwait.For(t, "replies", func() bool { return len(in.all()) == 3 })
 	for _, d := range in.all() {
 		if d.Redelivered || string(d.Content.RoutingKey()) != name || len(d.Content.Exchange()) > 0 {
-			t.Errorf("got %+v", d)
+			t.Errorf("reply = %+v, want a first delivery with the reply name as its routing key", d)
 		}
 	}
 	if n := len(h.groups[1].entries); n > 0 {
-		t.Errorf("%d entries in a log", n)
+		t.Errorf("%d log entries, want none", n)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestDeclareReplyNameChecksRequester(t *testing.T) {
 		for _, passive := range []bool{true, false} {
 			r, err := n.open(t).Change(t.Context(), mq.QueueDeclare{Name: name, Passive: passive})
 			if want := (mq.Reply{Queue: name, Consumers: 1}); err != nil || r != want {
-				t.Errorf("got %+v, %v on %s", r, err, n.id)
+				t.Errorf("declare = %+v, %v on node %s, want the reply name with 1 consumer", r, err, n.id)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func TestDeclareReplyNameChecksRequester(t *testing.T) {
 	}
 	r, err := req.Change(t.Context(), mq.QueueDeclare{Name: "amq.rabbitmq.reply-to"})
 	if err != nil || r.Consumers != 1 {
-		t.Errorf("got %+v, %v", r, err)
+		t.Errorf("declare = %+v, %v, want 1 consumer", r, err)
 	}
 }
 
@@ -116,17 +116,17 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 		}
 		for _, n := range h.nodes {
 			if o := n.open(t).reply(t, name, "late", true); o != mq.Confirmed { // its node is up
-				t.Errorf("%s: got %v", what, o)
+				t.Errorf("%s: outcome = %v, want Confirmed", what, o)
 			}
 		}
 		h.nodes[1].drainInbox()
 		h.nodes[0].drainInbox()
 		if got := in.all(); len(got) > 0 {
-			t.Errorf("%s: got %d replies", what, len(got))
+			t.Errorf("%s: got %d replies, want none", what, len(got))
 		}
 	}
 	if n := h.nodes[0].Home.Stats().Requesters; n > 0 {
-		t.Errorf("%d are left", n)
+		t.Errorf("%d requesters remain, want none", n)
 	}
 }
 
@@ -139,13 +139,13 @@ func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 	h.administer(meta.PermissionSet{User: "guest", VHost: "other", Configure: ".*", Write: ".*", Read: ".*"})
 	h.nodes[0].openAs(t, "guest", "other").reply(t, name, "from another vhost", false)
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("got %d", len(got))
+		t.Errorf("got %d replies, want none", len(got))
 	}
 	elsewhere := corruptReplyName(t, name, 3) // last byte of the node number
 	for _, nowhere := range []string{replyNames + "x", name + "x", name[:len(name)-1], elsewhere, strings.Repeat("\n", 3) + name[:len(name)-3]} {
 		p := &mq.Publish{Content: mq.NewContent("", nowhere, []byte{0, 0}, 0), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), p); err != nil || o != mq.Unroutable {
-			t.Errorf("%q: got %v, %v", nowhere, o, err)
+			t.Errorf("publish to %q = %v, %v, want Unroutable", nowhere, o, err)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	cancel()
 	_, err := s.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", name, []byte{0, 0}, 1), 'y'), ExpirationMs: -1})
 	if !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("err = %v, want context.Canceled", err)
 	}
 	done := make(chan struct{})
 	go func() { s.reply(t, name, "last", false); close(done) }()
@@ -235,11 +235,11 @@ func TestMalformedRepliesIgnored(t *testing.T) {
 	h.nodes[1].Frame("node1", []byte{peer.FrameDirectTaken, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	h.nodes[1].Frame("node1", []byte{peer.FrameDirectTaken})
 	if got := in.all(); len(got) != 1 {
-		t.Fatalf("got %d", len(got))
+		t.Fatalf("got %d replies, want 1", len(got))
 	}
 	h.nodes[1].Frame("node1", whole)
 	if got := in.all(); len(got) != 2 {
-		t.Errorf("got %d", len(got))
+		t.Errorf("got %d replies, want 2", len(got))
 	}
 }
 
@@ -252,20 +252,20 @@ func TestReplyNamesInCC(t *testing.T) {
 	s.mustDeclare(t, durable)
 	copies := withHeaders("CC", keyList(second, first, second, replyNames+"nobody"))
 	if o := (testMessage{key: "nowhere", properties: copies}).mustPublish(t, s, "a"); o != mq.Confirmed {
-		t.Errorf("got %v", o)
+		t.Errorf("outcome = %v, want Confirmed", o)
 	}
 	if o := (testMessage{key: first, properties: copies}).mustPublish(t, s, "b"); o != mq.Confirmed {
-		t.Errorf("got %v", o)
+		t.Errorf("outcome = %v, want Confirmed", o)
 	}
 	if o := (testMessage{key: "q", properties: copies}).mustPublish(t, s, "c"); o != mq.Pending { // the queue stores it too
-		t.Errorf("got %v", o)
+		t.Errorf("outcome = %v, want Pending", o)
 	}
 	if o := (testMessage{exchange: "amq.direct", key: first}).mustPublish(t, s, "d"); o != mq.Unroutable {
-		t.Errorf("got %v", o)
+		t.Errorf("outcome = %v, want Unroutable", o)
 	}
 	testwait.For(t, "replies", func() bool { return len(one.all()) == 3 && len(two.all()) == 3 })
 	if n := s.ready(t, "q"); n != 1 {
-		t.Errorf("%d messages in the queue", n)
+		t.Errorf("%d messages in the queue, want 1", n)
 	}
 }
 

@@ -57,7 +57,7 @@ func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 				p.mustPublish(t, "q", "late", acks, 1)
 				advanceTime(time.Minute)
 				if acks.of(1) != mq.Confirmed {
-					t.Fatalf("the publish ended with %v", acks.of(1))
+					t.Fatalf("the publish ended with %v, want Confirmed", acks.of(1))
 				}
 				p.wantReady(t, "q", 1)
 			})

@@ -82,7 +82,7 @@ func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
 				for i := range 40 {
 					key := strconv.Itoa(i)
 					if o := (testMessage{exchange: "e", key: key}).mustPublish(t, from, key); o != mq.Pending {
-						t.Fatalf("key %s: %v", key, o)
+						t.Fatalf("key %s: %v, want Pending", key, o)
 					}
 				}
 			}
@@ -91,7 +91,7 @@ func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
 				got, _ := s.drain(t, "q"+strconv.Itoa(i))
 				slices.Sort(got)
 				if len(got) == 0 || len(got)%3 != 0 || len(slices.Compact(slices.Clone(got))) != len(got)/3 {
-					t.Errorf("q%d has %v", i, got)
+					t.Errorf("queue q%d has %v, want three copies of each of its keys", i, got)
 				}
 				total += len(got)
 			}
@@ -138,7 +138,7 @@ func TestKeyIndependentRoutesNotCached(t *testing.T) {
 			a, _ := s.drain(t, "a")
 			b, _ := s.drain(t, "b")
 			if len(a)+len(b) != 60 || len(a) == 0 || len(b) == 0 {
-				t.Errorf("%d and %d of 60", len(a), len(b))
+				t.Errorf("the queues have %d and %d messages, want 60 in total and some in each", len(a), len(b))
 			}
 		})
 	}
@@ -157,11 +157,11 @@ func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 			testMessage{exchange: "e", key: "whatever"}.mustPublish(t, s[i], "")
 		}
 		if got, _ := s[i].drain(t, "mem"+strconv.Itoa(i)); len(got) != 10 {
-			t.Errorf("node %d: %d of 10", i+1, len(got))
+			t.Errorf("node %d: the local queue has %d messages, want 10", i+1, len(got))
 		}
 	}
 	if o := (testMessage{exchange: "e"}).mustPublish(t, s[2], ""); o != mq.Unroutable {
-		t.Errorf("without a local queue: %v", o)
+		t.Errorf("without a local queue: outcome = %v, want Unroutable", o)
 	}
 }
 
@@ -185,6 +185,6 @@ func TestLocalRandomFallsBackToReplicatedQueue(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	h.nodes[0].drainInbox()
 	if o := (testMessage{exchange: "e"}).mustPublish(t, near, ""); o != mq.Pending {
-		t.Errorf("after the leader moved away: %v", o)
+		t.Errorf("after the leader moved away: %v, want Pending", o)
 	}
 }

@@ -71,7 +71,7 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 				}
 				testwait.For(t, "empty queue", func() bool { return s.ready(t, "q") == 0 })
 				if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
-					t.Fatalf("got %q, %v", d.Content.Body(), err)
+					t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
 				}
 			})
 		}
@@ -200,6 +200,6 @@ func TestManyExpireAtOnce(t *testing.T) {
 	s.publishTo(t, "", "q", "stays", -1)
 	testwait.For(t, "one left", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "stays" {
-		t.Fatalf("got %q", d.Content.Body())
+		t.Fatalf("body = %q, want %q", d.Content.Body(), "stays")
 	}
 }

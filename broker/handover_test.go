@@ -115,7 +115,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				}
 				h.setLeader(2, h.nodes[1])
 				if got := other.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
-					t.Errorf("%d of %d dead letters, or in another order", len(got), n)
+					t.Errorf("got %d dead letters, want %d in the original order", len(got), n)
 				}
 				if h.nodes[0].state(t, g).Queue(id) != nil {
 					t.Error("the deleted queue is still in its group")
@@ -205,7 +205,7 @@ func TestLeaderlessGroupBlocksOnlyItsDeadLetters(t *testing.T) {
 		s.publishTo(t, "", "q", "last", -1)
 		advanceTime(time.Second)
 		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, append(want, "last")) {
-			t.Errorf("%d of %d dead letters, or in another order", len(got), n+1)
+			t.Errorf("got %d dead letters, want %d in the original order", len(got), n+1)
 		}
 	})
 }

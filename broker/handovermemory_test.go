@@ -23,7 +23,7 @@ func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *tes
 		advanceTime(10 * time.Second)
 		for _, n := range h.nodes {
 			if used := n.transit.Account.Used(); used != 0 {
-				t.Errorf("%s still reserves %d bytes for handovers", n.id, used)
+				t.Errorf("%s still reserves %d bytes for handovers, want 0", n.id, used)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestLeaderlessDestinationBoundsMemory(t *testing.T) {
 		}
 		h.setLeader(2, h.nodes[1])
 		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
-			t.Errorf("%d of %d dead letters, or in another order", len(got), n)
+			t.Errorf("got %d dead letters, want %d in the original order", len(got), n)
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestHandoversWaitForBudget(t *testing.T) {
 			n.transit.Account.Release(1 << 30)
 		}
 		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
-			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
+			t.Errorf("got %d dead letters, want %d in the original order", len(got), len(want))
 		}
 	})
 }
@@ -146,7 +146,7 @@ func TestDeadLettersToTransientQueueWaitForMemoryAlarm(t *testing.T) {
 		s.wantReady(t, "dead", 0)
 		h.nodes[1].SetAlarm("low on disk")
 		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
-			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
+			t.Errorf("got %d dead letters, want %d in the original order", len(got), len(want))
 		}
 	})
 }
@@ -159,7 +159,7 @@ func TestLocalDeadLettersProceedDuringMemoryAlarm(t *testing.T) {
 		h.nodes[1].SetAlarm("low on memory")
 		advanceTime(2 * time.Minute)
 		if got := s.getUntilIdle(t, "dead"); !slices.Equal(got, want) {
-			t.Errorf("%d of %d dead letters, or in another order", len(got), len(want))
+			t.Errorf("got %d dead letters, want %d in the original order", len(got), len(want))
 		}
 	})
 }

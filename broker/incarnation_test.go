@@ -114,7 +114,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 		s.publishTo(t, "", "short", "second", -1)
 		testwait.For(t, "both", func() bool { return s.ready(t, "dead") == 2 })
 		if got := s.getAll(t, "dead"); got[0] != "first" {
-			t.Errorf("got %q", got)
+			t.Errorf("dead letters = %q, want the message named first at the head", got)
 		}
 	})
 }
@@ -133,7 +133,7 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 		lead.open(t).publishTo(t, "", "q", "m", -1)
 		<-time.After(500 * time.Millisecond)
 		if got := in.all(); len(got) > 0 {
-			t.Errorf("got %q", got[0].Content.Body())
+			t.Errorf("got %q, want no delivery", got[0].Content.Body())
 		}
 		testwait.For(t, "the delivery in the next incarnation", func() bool { return len(in.all()) == 1 && !in.all()[0].Redelivered })
 	})

@@ -192,7 +192,7 @@ func TestLargeMessageSentInSmallFrames(t *testing.T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if longest > peer.PieceBytes+100 {
-		t.Errorf("a frame of %d bytes", longest)
+		t.Errorf("longest frame has %d bytes, want about peer.PieceBytes at most", longest)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestLargeMessageNotCopiedForLocalConsumer(t *testing.T) {
 		s.settle(t, mq.Fail, first)
 		again := wantNames(t, in, "m", "m")[1]
 		if same := &first.Content[0] == &again.Content[0]; same != (queue == "q") || !again.Redelivered {
-			t.Errorf("%s: the same bytes: %v", queue, same)
+			t.Errorf("queue %s: both deliveries share memory = %v, want true only for q", queue, same)
 		}
 		if queue == "counted" {
 			wantCounts(t, again, 1, 1)
@@ -494,7 +494,7 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	p.publishTo(t, "", "single", "2", -1)
 	home.awaitWaiting(t, id, 2)
 	if got := other.all(); len(got) > 0 {
-		t.Fatalf("the other one got %v", names(got))
+		t.Fatalf("the standby consumer got %v, want nothing", names(got))
 	}
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
@@ -503,7 +503,7 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	unblock()
 	h.wantNoLoans(t)
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("both got %v", names(got))
+		t.Errorf("the cancelled consumer also got %v", names(got))
 	}
 }
 
@@ -530,7 +530,7 @@ func TestLargeGetRetried(t *testing.T) {
 			unblock()
 			d := <-got
 			if n := names([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
-				t.Errorf("got %v, redelivered: %v", n, d.Redelivered)
+				t.Errorf("got %v, redelivered=%v; want m, redelivered", n, d.Redelivered)
 			}
 			s.settle(t, mq.Ack, d)
 			testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
@@ -592,7 +592,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	unblock()
 	wantNames(t, in, "2")
 	if n := home.Stats().RepliesDropped; n != 1 {
-		t.Errorf("%d are counted as dropped", n)
+		t.Errorf("%d are counted as dropped, want 1", n)
 	}
 	if n := home.Home.Stats().Replies; n != 1 {
 		t.Errorf("Replies = %d, want 1", n)
@@ -643,7 +643,7 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 		}
 	}
 	if n := len(in.all()); n > 2 {
-		t.Errorf("got %d", n)
+		t.Errorf("got %d deliveries, want at most 2", n)
 	}
 	home.open(t).publishTo(t, "", "q", lentBody("m"), -1)
 	wantNames(t, in, "1", "2", "m")

@@ -37,7 +37,7 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 	h.awaitLevels(t)
 	first, old := h.nodes[0], h.nodes[2]
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Fatalf("with an older member: %v", ops)
+		t.Fatalf("RaiseLevel with an older member = %v, want nil", ops)
 	}
 	h.crash(old)
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
@@ -49,11 +49,11 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 	h.raiseLevel(t)
 	for _, n := range h.nodes[:2] {
 		if got := n.View().Level(); got != meta.LevelNewest {
-			t.Errorf("level %d at %s", got, n.id)
+			t.Errorf("level = %d on node %s, want the newest", got, n.id)
 		}
 	}
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Errorf("raised again: %v", ops)
+		t.Errorf("second RaiseLevel = %v, want nil", ops)
 	}
 	if ops := h.nodes[1].Metadata().RaiseLevel(); ops != nil {
 		t.Errorf("raised by a node that does not lead: %v", ops)
@@ -71,7 +71,7 @@ func TestNodeBelowClusterLevelExits(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := ended.Load(); got != c.want {
-			t.Errorf("cluster level %d: Fatal called = %v", c.level, got)
+			t.Errorf("cluster level %d: Fatal called = %v, want %v", c.level, got, c.want)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
 	if version := h.nodes[1].rawState(t, h.nodes[1].View().Queue("/", "dead").Group)[0]; version > 4 {
-		t.Errorf("the state needs version %d", version)
+		t.Errorf("state format version = %d, want at most 4", version)
 	}
 }
 

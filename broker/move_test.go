@@ -170,11 +170,11 @@ func TestRefusedMoveKeepsMessages(t *testing.T) {
 	p := h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "full"}})
 	wantMoved(t, p, move.Done, 3, 7)
 	if !strings.Contains(p.Reason, "full") {
-		t.Errorf("reason %q", p.Reason)
+		t.Errorf("reason = %q, want it to mention a full queue", p.Reason)
 	}
 	for _, to := range []browse.Destination{{Queue: "full"}, {Queue: "gone"}, {Exchange: "unbound"}, {Exchange: "gone"}} {
 		if p := h.nodes[1].runMove(t, "from", move.Order{To: to}); p.State != move.Failed || p.Moved != 0 || p.Stayed != 7 || p.Reason == "" {
-			t.Errorf("to %+v: %+v", to, p)
+			t.Errorf("move to %+v = %+v, want a failure that leaves all 7 messages", to, p)
 		}
 	}
 	in := newInbox()
@@ -209,7 +209,7 @@ func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 				t.Errorf("Taken = %d, want 1", p.Taken)
 			}
 			if a, b, from := s.ready(t, "a"), s.ready(t, "b"), s.ready(t, "from"); a != 35 || b != 2 || from != 26 {
-				t.Errorf("%d in a, %d in b, %d are left", a, b, from)
+				t.Errorf("a, b and the source have %d, %d and %d messages, want 35, 2 and 26", a, b, from)
 			}
 		})
 	}
@@ -242,7 +242,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	}
 	testwait.For(t, "some to arrive", func() bool { return s.ready(t, "to") >= 50 })
 	if took := time.Since(began); took < 200*time.Millisecond {
-		t.Errorf("50 messages in %v, at 100 a second", took)
+		t.Errorf("moved 50 messages in %v, faster than the limit of 100 per second", took)
 	}
 	if !m.Cancel(number) || m.Cancel(number+1) {
 		t.Error("Cancel must succeed for this move and fail for an unknown one")
@@ -258,7 +258,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	}
 	testwait.For(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
 	if to := s.ready(t, "to"); uint64(to) != p.Moved {
-		t.Errorf("%d have moved meanwhile", uint64(to)-p.Moved)
+		t.Errorf("%d messages moved during the alarm, want 0", uint64(to)-p.Moved)
 	}
 	h.nodes[0].SetAlarm("")
 	testwait.For(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
@@ -268,7 +268,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		}
 	}
 	if _, err := m.Begin(&order); err != move.ErrTooMany {
-		t.Errorf("a fifth move at once: %v", err)
+		t.Errorf("fifth concurrent move: err = %v, want ErrTooMany", err)
 	}
 }
 
@@ -306,7 +306,7 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 		testwait.For(t, "the first copies", func() bool { return s.ready(t, "to") > before })
 		s.mustChange(t, mq.QueuePurge{Name: "from"})
 		if p := h.nodes[0].awaitMove(t, number); p.State != move.Done {
-			t.Fatalf("%+v", p)
+			t.Fatalf("progress = %+v, want state Done", p)
 		}
 	}
 }
@@ -321,12 +321,12 @@ func TestMoveRejectsOverlongDestination(t *testing.T) {
 	for _, to := range []browse.Destination{{Queue: long}, {Exchange: long}, {Exchange: "amq.direct", Key: long}} {
 		for _, copied := range []bool{false, true} {
 			if got, err := h.nodes[1].Relocate(t.Context(), q, false, copied, to, []mq.Seq{1}); err == nil {
-				t.Errorf("copied: %v: %+v", copied, got)
+				t.Errorf("copy=%v: got %+v, want an error", copied, got)
 			}
 		}
 	}
 	if n := s.ready(t, "from"); n != 1 {
-		t.Errorf("%d are left", n)
+		t.Errorf("%d messages ready, want 1", n)
 	}
 }
 
@@ -354,7 +354,7 @@ func TestRefusedCopyFinishes(t *testing.T) {
 		}
 		p := h.nodes[1].awaitMove(t, number)
 		if p.Stayed != 1 || !strings.Contains(p.Reason, "full") {
-			t.Errorf("%+v", p)
+			t.Errorf("progress = %+v, want 1 message refused by a full queue", p)
 		}
 	})
 }
@@ -442,7 +442,7 @@ func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	queues := []*meta.Queue{v.Queue("/", "dead")}
 	r := h.nodes[1].Inbox().Scan(t.Context(), queues, address.DeadLetterTargets(v, slices.Values(queues)))[0]
 	if !r.Complete || len(r.Groups) != 2 || r.Groups[0].Count != 2 || r.Groups[1].Reason != "expired" || r.Unverified != 1 {
-		t.Fatalf("report %+v", r)
+		t.Fatalf("unexpected scan report %+v", r)
 	}
 	reject("later")
 	retry := move.Order{Origin: true, DeadLetters: &r.Groups[0].DeadLetters}

@@ -128,11 +128,11 @@ func TestGetAndPurgePagedMessages(t *testing.T) {
 	wantRange(t, "got", numbers(t, got), 0, 4)
 	purged, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 	if err != nil || purged.Messages != 4995 {
-		t.Fatalf("%d purged, %v", purged.Messages, err)
+		t.Fatalf("purge = %d, %v, want 4995, nil", purged.Messages, err)
 	}
 	s.settle(t, mq.Requeue, got...)
 	if n := s.ready(t, "q"); n != 5 {
-		t.Errorf("%d are left", n)
+		t.Errorf("%d messages ready, want 5", n)
 	}
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
@@ -214,10 +214,10 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h.awaitLeaders(t)
 	testwait.For(t, "the due message", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
-		t.Errorf("got %q", d.Content.Body())
+		t.Errorf("body = %q, want %q", d.Content.Body(), "soon")
 	}
 	if waiting := h.listDelayed(t); len(waiting) != 300 || waiting[7].BodyBytes != 1 || waiting[299].RoutingKey != "k" {
-		t.Errorf("%d messages wait", len(waiting))
+		t.Errorf("%d delayed messages listed, want 300 with their sizes and keys", len(waiting))
 	}
 	s.mustChange(t, mq.QueueDeclare{Name: "new", Durable: true}, mq.QueueBind{Queue: "new", Exchange: "news"})
 	var want []string

@@ -86,7 +86,7 @@ func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 		bodies := []string{"a", strings.Repeat("b", largeBody), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
 		for _, p := range []*client{s, other} { // for one of them, the queue may be elsewhere
 			if got := outcomeString(p.publishAll(t, "", "q", bodies...)); got != "++++++" {
-				t.Fatalf("durable=%v: %s", durable, got)
+				t.Fatalf("durable=%v: outcomes = %s, want ++++++", durable, got)
 			}
 			for i, want := range bodies {
 				d := s.mustGet(t, "q")
@@ -108,7 +108,7 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 			"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		big := strings.Repeat("b", 3*outbox.PartBytes)
 		if got := outcomeString(s.publishAll(t, "", "q", big, big, "c", strings.Repeat("d", outbox.PartBytes-1), "e")); got != "+-++-" {
-			t.Fatalf("%s: got %s", overflow, got)
+			t.Fatalf("%s: outcomes = %s, want +-++-", overflow, got)
 		}
 		if overflow == "reject-publish-dlx" {
 			testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
@@ -142,10 +142,10 @@ func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", strings.Repeat("b", largeBody), -1) // in one batch
 	if got := len(s.mustGet(t, "q").Content.Body()); got != largeBody {
-		t.Errorf("got %d bytes", got)
+		t.Errorf("got %d bytes, want %v", got, largeBody)
 	}
 	if version := h.nodes[1].rawState(t, 1)[0]; version > 1 {
-		t.Errorf("the state needs version %d", version)
+		t.Errorf("state format version = %d, want at most 1", version)
 	}
 	p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), make([]byte, outbox.WholeBytesMax)...), ExpirationMs: -1}
 	const want = "message size 32505856 is larger than configured max size 32505856"
@@ -155,7 +155,7 @@ func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 	} {
 		var e *mq.Error
 		if err := publish(); !errors.As(err, &e) || e.Code != mq.PreconditionFailed || !strings.Contains(e.Error(), want) {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: err = %v, want the message size error", name, err)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	h.nodes[0].Sweep() // the node may still return
 	h.commitSome(t)
 	if n := staged(h.nodes[1]); n != 1 {
-		t.Fatalf("%d messages are in parts", n)
+		t.Fatalf("%d incomplete messages are staged, want 1", n)
 	}
 	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		t.Fatal(err)
@@ -231,7 +231,7 @@ func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 			<-published
 			testwait.For(t, "a confirm", func() bool { return acks.of(tag) != mq.Pending })
 			if got := acks.of(tag); got != mq.Confirmed {
-				t.Errorf("message %d has outcome %v", tag, got)
+				t.Errorf("message %d has outcome %v, want Confirmed", tag, got)
 			}
 		}
 	})

@@ -111,7 +111,7 @@ func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
 	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "graves") == 1 })
 	s.publishTo(t, "amq.direct", "nowhere", "y", -1)
 	if d := s.mustGet(t, "lost"); string(d.Content.Body()) != "y" {
-		t.Errorf("got %q by the alternate exchange", d.Content.Body())
+		t.Errorf("got %q by the alternate exchange, want %q", d.Content.Body(), "y")
 	}
 }
 
@@ -123,13 +123,13 @@ func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
 	h.administer(policyOf("q", "message-ttl", int64(1)))
 	s.publishTo(t, "", "q", "under", -1)
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
-		t.Fatalf("got %q first", d.Content.Body())
+		t.Fatalf("body = %q, want %q", d.Content.Body(), "before")
 	}
 	testwait.For(t, "the other to expire", func() bool { return s.ready(t, "q") == 0 })
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	s.publishTo(t, "", "q", "after", -1)
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
-		t.Errorf("got %q", d.Content.Body())
+		t.Errorf("body = %q, want %q", d.Content.Body(), "after")
 	}
 }
 
@@ -169,7 +169,7 @@ func TestPolicyRejectPublish(t *testing.T) {
 		testwait.For(t, "an outcome", func() bool { return c.count() == i+1 })
 	}
 	if c.of(2) != mq.Confirmed || c.of(3) != mq.Refused || c.of(4) != mq.Refused {
-		t.Errorf("outcomes are %v %v %v %v", c.of(1), c.of(2), c.of(3), c.of(4))
+		t.Errorf("outcomes = %v %v %v %v, want the second confirmed and the last two refused", c.of(1), c.of(2), c.of(3), c.of(4))
 	}
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "0" {
 		t.Errorf("head = %q, want 0", d.Content.Body())
@@ -210,7 +210,7 @@ func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	commit()
 	testwait.For(t, "the message to be ready", func() bool { return s.ready(t, "q") == 1 })
 	if st := h.nodes[0].Shard(1).Status(d.Queue); st.Withdrawn != 0 {
-		t.Errorf("%d are withdrawn", st.Withdrawn)
+		t.Errorf("%d are withdrawn, want 0", st.Withdrawn)
 	}
 }
 

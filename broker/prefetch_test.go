@@ -21,7 +21,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 		t.Helper()
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == n })
 		if st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil || st.Unacked != uint64(n) && n < 8 {
-			t.Fatalf("got %+v, %v", st, err)
+			t.Fatalf("unexpected number of unacked messages: Stat = %+v, %v", st, err)
 		}
 	}
 	got(3)
@@ -33,7 +33,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(in.all()); n != 5 {
-		t.Fatalf("got %d with two of two unsettled", n)
+		t.Fatalf("got %d deliveries although the prefetch of 2 is used up", n)
 	}
 	s.settle(t, mq.Ack, in.all()[3])
 	testwait.For(t, "one more", func() bool { return len(in.all()) == 6 })

@@ -85,13 +85,13 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	testwait.For(t, "three deliveries", func() bool { return len(in.all()) == 3 })
 	first := in.all()
 	if bodies(first) != "312" {
-		t.Fatalf("got %s", bodies(first))
+		t.Fatalf("delivery order = %s, want 312", bodies(first))
 	}
 	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // adjacent seqs are requeued together
 	testwait.For(t, "three more", func() bool { return len(in.all()) == 6 })
 	again := in.all()[3:]
 	if bodies(again) != "312" {
-		t.Errorf("got %s again", bodies(again))
+		t.Errorf("redelivery order = %s, want 312", bodies(again))
 	}
 	for _, d := range again {
 		if !d.Redelivered {
@@ -101,7 +101,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	s.settle(t, mq.Ack, again...)
 	testwait.For(t, "the last", func() bool { return len(in.all()) == 7 })
 	if d := in.all()[6]; string(d.Content.Body()) != "0" || d.Redelivered {
-		t.Errorf("got %s, redelivered: %v", d.Content.Body(), d.Redelivered)
+		t.Errorf("got %s, redelivered=%v; want 0, not redelivered", d.Content.Body(), d.Redelivered)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "2" || !d.Redelivered {
-		t.Errorf("got %s, redelivered: %v", d.Content.Body(), d.Redelivered)
+		t.Errorf("got %s, redelivered=%v; want 2, redelivered", d.Content.Body(), d.Redelivered)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestIdleSinceNotBeforeLastUse(t *testing.T) {
 	}
 	s.publishStamped(t, "q", 1)
 	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got != 0 {
-		t.Errorf("idle since %d right after a publish", got)
+		t.Errorf("idle since %d right after a publish, want 0", got)
 	}
 	usedMs := b.nowMs()
 	sample()

@@ -61,7 +61,7 @@ func TestChangedQueues(t *testing.T) {
 	testwait.For(t, "the ack to be counted", func() bool {
 		for _, q := range leader.ChangedQueues(100) {
 			if name := h.nodes[0].View().QueueByID(q.ID).Name; name != "busy" {
-				t.Fatalf("'%s' has changed", name)
+				t.Fatalf("ChangedQueues returned the idle queue %q", name)
 			}
 			last = q
 		}
@@ -71,7 +71,7 @@ func TestChangedQueues(t *testing.T) {
 		t.Fatalf("got %+v, want %+v", last.Messages, want)
 	}
 	if again := leader.ChangedQueues(100); len(again) != 0 {
-		t.Fatalf("returned again: %+v", again)
+		t.Fatalf("second ChangedQueues = %+v, want none", again)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestQueueBytes(t *testing.T) {
 		leader.ChangedQueues(100)
 	}
 	if _, _, bytes := leader.Load(v); bytes != 13 {
-		t.Errorf("%d bytes in all queues", bytes)
+		t.Errorf("%d bytes in all queues, want 13", bytes)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	id := h.nodes[0].View().Queue("/", "q").ID
 	h.setLeader(1, next)
 	if busy := old.Shard(1).Busy(); len(busy) != 1 {
-		t.Fatalf("%v have counts", busy)
+		t.Fatalf("Busy = %v, want one queue", busy)
 	}
 	catchUp := h.lag(1, old)
 	defer catchUp()
@@ -124,6 +124,6 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	h.restore(1, old, next)
 	old.Sweep()
 	if busy := old.Shard(1).Busy(); len(busy) != 0 {
-		t.Errorf("%v still have counts", busy)
+		t.Errorf("Busy = %v after the deletion, want none", busy)
 	}
 }

@@ -102,7 +102,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	lead.drainInbox()
 	home.drainInbox()
 	if got := in.all(); len(got) != 1 {
-		t.Fatalf("delivered %d times", len(got))
+		t.Fatalf("delivered %d times, want 1", len(got))
 	}
 }
 
@@ -478,7 +478,7 @@ func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 			}
 			advanceTime(time.Minute)
 			if exists := h.nodes[0].View().Queue("/", "q") != nil; exists != failover {
-				t.Errorf("declared again before a failover: %v, exists: %v", failover, exists)
+				t.Errorf("declared again before a failover: %v, exists: %v, want %v", failover, exists, failover)
 			}
 		})
 	}

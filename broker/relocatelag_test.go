@@ -40,7 +40,7 @@ func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
 	d.Name, d.Durable = "q", true
 	s.mustDeclare(t, d)
 	if g := h.group("q"); g != 1 {
-		t.Fatalf("the queue is in group %d", g)
+		t.Fatalf("the queue is in group %d, want 1", g)
 	}
 	for i := range filledCount {
 		s.publishTo(t, "", "q", fmt.Sprint(i), -1)

@@ -106,7 +106,7 @@ func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
 		catchUp()
 		h.runMaintenance(t)
 		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "new" {
-			t.Errorf("the queue has %q", d.Content.Body())
+			t.Errorf("the queue has %q, want %q", d.Content.Body(), "new")
 		}
 	})
 }

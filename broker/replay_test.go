@@ -46,7 +46,7 @@ func TestHistoryDefaultLength(t *testing.T) {
 	}
 	s.mustChange(t, mq.QueueDeclare{Name: "q"}, mq.QueueBind{Queue: "q", Exchange: "news"})
 	if got := s.getAll(t, "q"); len(got) != 20 || got[0] != "5" {
-		t.Errorf("got %q", got)
+		t.Errorf("history = %q, want 20 messages starting at 5", got)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestHistoryThroughExchangeBinding(t *testing.T) {
 	s.publishWith(t, "news", "other", "no", nil)
 	s.mustChange(t, mq.ExchangeBind{Source: "news", Destination: "x"})
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"yes"}) {
-		t.Errorf("got %q", got)
+		t.Errorf("history = %q, want [yes]", got)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestHistoryOnlyMessageIsUnroutable(t *testing.T) {
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange})
 	content := mq.NewContent("news", "k", []byte{0, 0}, 0)
 	if o, err := s.Publish(t.Context(), &mq.Publish{Content: content, Mandatory: true, ExpirationMs: -1, Confirm: newConfirms()}); err != nil || o != mq.Unroutable {
-		t.Errorf("got %v, %v", o, err)
+		t.Errorf("Publish = %v, %v, want Unroutable", o, err)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestHistorySurvivesLeaderChange(t *testing.T) {
 	s.publishWith(t, "news", "k", "5", nil)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "news"})
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
-		t.Errorf("got %q", got)
+		t.Errorf("history = %q, want [4 5]", got)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestHistoryArgumentValidation(t *testing.T) {
 	for _, v := range []any{int32(0), int32(-1), "20"} {
 		_, err := s.Change(t.Context(), mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Args: args(arguments.HistoryLength, v)})
 		if e, ok := err.(*mq.Error); !ok || e.Code != mq.PreconditionFailed {
-			t.Errorf("with %v: %v", v, err)
+			t.Errorf("argument %v: err = %v, want PRECONDITION_FAILED", v, err)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (n *testNode) awaitDelayed(t *testing.T, want int) {
 func (s *client) wantNone(t *testing.T) {
 	t.Helper()
 	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
-		t.Fatalf("got %q, %v", d.Content.Body(), err)
+		t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestDelayedRetryTypes(t *testing.T) {
 					s.wantNone(t)
 					st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 					if err != nil || st.Ready != 0 || st.Unacked != 1 {
-						t.Errorf("%+v, %v", st, err)
+						t.Errorf("Stat = %+v, %v, want 0 ready and 1 unacked", st, err)
 					}
 				})
 			}
@@ -116,7 +116,7 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, a)
 		if d := s.get(t); string(d.Content.Body()) != "b" {
-			t.Fatalf("got %q while a waits", d.Content.Body())
+			t.Fatalf("got %q while message a is delayed, want b", d.Content.Body())
 		}
 		testwait.For(t, "a to be ready", func() bool { return s.ready(t, "q") == 2 })
 		if took := time.Since(begun); took < delay {
@@ -124,7 +124,7 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		}
 		d := s.get(t)
 		if string(d.Content.Body()) != "a" || !d.Redelivered {
-			t.Fatalf("got %q, redelivered %v", d.Content.Body(), d.Redelivered)
+			t.Fatalf("got %q, redelivered=%v; want a, redelivered", d.Content.Body(), d.Redelivered)
 		}
 		wantCounts(t, d, 1, 1)
 	})
@@ -163,7 +163,7 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 		}
 		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 		if took := time.Since(begun); took < delay || took > 3*delay {
-			t.Errorf("delayed for %v", took)
+			t.Errorf("delayed for %v, want one to three times the configured delay", took)
 		}
 		wantCounts(t, in.all()[0], 1, 1)
 	})
@@ -185,7 +185,7 @@ func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	testwait.For(t, "dispatch", func() bool { st := behind.Status(d.Queue); return st.Open && st.Known })
 	if st := behind.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
-		t.Fatalf("%+v, %d wait", st, h.nodes[1].delayedCount())
+		t.Fatalf("Stat = %+v with %d delayed messages, want 1 unacked and none delayed", st, h.nodes[1].delayedCount())
 	}
 	s.settle(t, mq.Ack, d)
 	h.awaitQEmpty(t)
@@ -219,7 +219,7 @@ func TestPurgeRemovesDelayedRetries(t *testing.T) {
 	s.publishTo(t, "", "q", "ready", -1)
 	r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 	if err != nil || r.Messages != 128+1 {
-		t.Fatalf("purged %d, %v", r.Messages, err)
+		t.Fatalf("purge = %d, %v, want 129, nil", r.Messages, err)
 	}
 	h.awaitQEmpty(t)
 	shard := h.nodes[0].Shard(1)
@@ -242,7 +242,7 @@ func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
 			s.mustPublish(t, "q", "2", acks, 1)
 			testwait.For(t, "an outcome", func() bool { return acks.count() == 1 })
 			if got := acks.of(1); got != want {
-				t.Errorf("%s, %s: %v", overflow, limit, got)
+				t.Errorf("%s, %s: %v, want %v", overflow, limit, got, want)
 			}
 			testwait.For(t, "the newer message to be removed", func() bool {
 				st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID)
@@ -290,7 +290,7 @@ func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	h.nodes[0].awaitDelayed(t, 1)
 	if n := len(in.all()); n != 1 {
-		t.Errorf("delivered %d times", n)
+		t.Errorf("delivered %d times, want 1", n)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestRouteCacheKeyIsUnambiguous(t *testing.T) {
 		testMessage{exchange: "x\x00a", key: "b\x00c"}.mustPublish(t, s, "second")
 		for _, queue := range []string{"first", "second"} {
 			if got, _ := s.drain(t, queue); !slices.Equal(got, []string{queue}) {
-				t.Errorf("%s has %q", queue, got)
+				t.Errorf("queue %s has %q, want only its own message", queue, got)
 			}
 		}
 		_, err := testMessage{exchange: "x\x00a\x00b", key: "c"}.publish(t, s, "third")

@@ -49,7 +49,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 				t.Errorf("the second got %s, want %s", got, c.want)
 			}
 			if n := len(first.all()); n != 2 {
-				t.Errorf("the first had %d deliveries", n)
+				t.Errorf("the first consumer had %d deliveries, want 2", n)
 			}
 		})
 	}

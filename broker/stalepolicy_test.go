@@ -61,7 +61,7 @@ func TestStaleLeaderIgnoresClearedLengthLimit(t *testing.T) {
 				}
 				advanceTime(lag + time.Second)
 				if got := s.getAll(t, "q"); !slices.Equal(got, want[1:]) {
-					t.Errorf("%s, %v behind: the queue has %q", limit, lag, got)
+					t.Errorf("limit %s, metadata lag %v: the queue has %q, want all remaining messages", limit, lag, got)
 				}
 			})
 		}
@@ -81,7 +81,7 @@ func TestLengthLimitAppliedAfterConfirmation(t *testing.T) {
 		catchUp()
 		advanceTime(time.Second)
 		if got := s.getAll(t, "q"); !slices.Equal(got, want[95:]) {
-			t.Errorf("the queue has %q", got)
+			t.Errorf("the queue has %q, want only the newest messages", got)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestStaleLeaderIgnoresClearedDeliveryLimit(t *testing.T) {
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
 		time.AfterFunc(100*time.Millisecond, catchUp)
 		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0", "1"}) {
-			t.Errorf("the queue has %q", got)
+			t.Errorf("the queue has %q, want [0 1]", got)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func testDropCounters(t *testing.T) {
 	testwait.For(t, "dropped replies", func() bool { return n.Stats().RepliesDropped == 2 })
 	got := n.Stats().Shards
 	if got.Deduplicated != 2 || got.Refused != 1 || got.Recalled == 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("stats = %+v, want 2 deduplicated, 1 refused and some recalled", got)
 	}
 }
 
@@ -69,6 +69,6 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	s.settle(t, mq.Ack, in.all()...)
 	testwait.For(t, "the third", func() bool { return len(in.all()) == 3 })
 	if st := n.Shard(1).Stat(n.View().Queue("/", "q").ID); st.Ready != 0 || st.Unacked != 1 {
-		t.Errorf("got %+v", st)
+		t.Errorf("Stat = %+v, want 0 ready and 1 unacked", st)
 	}
 }

@@ -58,7 +58,7 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 		s.Resize(t.Context(), id, 3, 0)
 		got = wantStreamed(t, in, 1, 2, 3, 1, 4)
 		if c := h.nodes[1].consumer(t, id); c == nil || c.Unacked != 3 {
-			t.Errorf("listed as %+v", c)
+			t.Errorf("consumer = %+v, want 3 unacked", c)
 		}
 		if err := s.Pause(t.Context(), id); err != nil {
 			t.Fatal(err)

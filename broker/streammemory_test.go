@@ -40,7 +40,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		if used := account.Used(); used != 0 {
-			t.Errorf("idle readers reserve %d bytes", used)
+			t.Errorf("idle readers reserve %d bytes, want 0", used)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestCursorWaitsForBudget(t *testing.T) {
 		}
 		c.Close()
 		if account.Used() != 0 {
-			t.Errorf("a closed cursor reserves %d bytes", account.Used())
+			t.Errorf("a closed cursor reserves %d bytes, want 0", account.Used())
 		}
 	})
 }

@@ -48,11 +48,11 @@ func TestTunedPartSize(t *testing.T) {
 		longest := h.longestFrame(func() {
 			s.publishTo(t, "", "q", body, -1)
 			if got := string(s.mustGet(t, "q").Content.Body()); got != body {
-				t.Errorf("got %q", got)
+				t.Errorf("body = %q, want %q", got, body)
 			}
 		})
 		if longest > 400 {
-			t.Errorf("a frame has %d bytes", longest)
+			t.Errorf("longest frame has %d bytes, want at most 400", longest)
 		}
 	})
 }

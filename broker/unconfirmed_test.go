@@ -56,7 +56,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 		h.reconnect(h.nodes[1], h.nodes[2])
 		testwait.For(t, "outcomes", func() bool { return p.count() == len(want) })
 		if got := h.nodes[0].open(t).getAll(t, "q"); !slices.Equal(got, want) || p.holds.Load() != 0 {
-			t.Errorf("stored %v; %d holds remain", got, p.holds.Load())
+			t.Errorf("queue has %v and %d holds remain, want all messages and no holds", got, p.holds.Load())
 		}
 	})
 }
@@ -68,7 +68,7 @@ func TestGetDoesNotOvertakeHeldPublishes(t *testing.T) {
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
 		if got := s.getAll(t, "q"); !slices.Equal(got, want) {
-			t.Errorf("got %v", got)
+			t.Errorf("queue has %v, want all messages in publish order", got)
 		}
 	})
 }
@@ -92,7 +92,7 @@ func TestStopRejectsHeldPublishes(t *testing.T) {
 		defer cancel()
 		h.nodes[2].FinishPublishes(ctx)
 		if p.of(0) != mq.Rejected || p.of(1) != mq.Rejected {
-			t.Errorf("outcomes %v and %v", p.of(0), p.of(1))
+			t.Errorf("outcomes = %v and %v, want both Rejected", p.of(0), p.of(1))
 		}
 	})
 }

@@ -58,13 +58,13 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		testwait.For(t, "outcomes", func() bool { return acks.count() == 4 })
 		for tag, want := range map[uint64]mq.Outcome{1: mq.Confirmed, 2: mq.Confirmed, 3: mq.Rejected, 4: mq.Confirmed} {
 			if got := acks.of(tag); got != want {
-				t.Errorf("tag %d has outcome %v", tag, got)
+				t.Errorf("tag %d has outcome %v, want %v", tag, got, want)
 			}
 		}
 		for i, body := range []string{"a", "b", "d"} {
 			testwait.For(t, body, func() bool { return len(in.all()) > i })
 			if got := string(in.all()[i].Content.Body()); got != body {
-				t.Fatalf("delivery %d is %s", i, got)
+				t.Fatalf("delivery %d is %s, want %v", i, got, body)
 			}
 			if i > 0 {
 				s.settle(t, mq.Ack, in.all()[i])

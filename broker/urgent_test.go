@@ -29,7 +29,7 @@ func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 		t.Fatalf("no message while the ack is not committed: %v, %v", ok, err)
 	}
 	if string(second.Content.Body()) != "b" || second.Redelivered || second.Remaining != 1 {
-		t.Errorf("got %q, redelivered %v, and %d remain", second.Content.Body(), second.Redelivered, second.Remaining)
+		t.Errorf("got %q, redelivered=%v, %d remaining; want b, false, 1", second.Content.Body(), second.Redelivered, second.Remaining)
 	}
 	unblock()
 	s.settle(t, mq.Ack, second, s.mustGet(t, "q"))

@@ -29,23 +29,23 @@ func TestVHostDefaults(t *testing.T) {
 	}
 	v := n.View()
 	if got := v.VHost("qa1").DefaultQueueType; got != "quorum" {
-		t.Errorf("queue type %q", got)
+		t.Errorf("queue type %q, want %q", got, "quorum")
 	}
 	if most, ok := v.VHostQueues("qa1"); !ok || most != 1 {
 		t.Errorf("%d queues (%v), want 1", most, ok)
 	}
 	if u := v.User("tester"); u == nil || u.PasswordHash != "first" || !slices.Equal(u.Tags, []string{"monitoring"}) || v.User("worker") != nil {
-		t.Errorf("user %+v, %+v", u, v.User("worker"))
+		t.Errorf("users = %+v and %+v, want tester with its default settings and no worker", u, v.User("worker"))
 	}
 	if p := v.Permission("tester", "qa1"); p == nil || p.Configure != "^t" {
-		t.Errorf("permission %+v", p)
+		t.Errorf("permission = %+v, want the configure pattern ^t", p)
 	}
 
 	s := n.openAs(t, "tester", "qa1")
 	s.mustDeclare(t, mq.QueueDeclare{Name: "t", Durable: true})
 	q := n.View().Queue("qa1", "t")
 	if kind, _ := q.Args.String("x-queue-type"); kind != "quorum" {
-		t.Errorf("a queue without a type has type %q", kind)
+		t.Errorf("a queue without a type has type %q, want %q", kind, "quorum")
 	}
 	if n, _ := q.Effective().Int("x-max-length"); n != 5 {
 		t.Errorf("max-length from the operator policy = %d, want 5", n)

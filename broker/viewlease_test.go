@@ -94,10 +94,10 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 			}
 			catchUp()
 			if o := x.outcome(t); o != mq.Confirmed {
-				t.Errorf("outcome %v", o)
+				t.Errorf("outcome = %v, want Confirmed", o)
 			}
 			if n := elsewhere.ready(t, "new"); n != 1 {
-				t.Errorf("%d messages in the queue", n)
+				t.Errorf("%d messages in the queue, want 1", n)
 			}
 		})
 	}
@@ -121,7 +121,7 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 		if took := time.Since(began); took > metadata.ViewLeaseTerm {
-			t.Errorf("declared after %v", took)
+			t.Errorf("declare took %v, want at most ViewLeaseTerm", took)
 		}
 		began = time.Now()
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "newer", Durable: true})
@@ -160,11 +160,11 @@ func TestNoWaitForLeaseOfCrashedNode(t *testing.T) {
 		began := time.Now()
 		s.publishTo(t, "", "old", "m", -1)
 		if took := time.Since(began); took > metadata.VisiblePollInterval {
-			t.Errorf("published after %v", took)
+			t.Errorf("publish took %v, want at most VisiblePollInterval", took)
 		}
 		s.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if took := time.Since(began); took > 2*metadata.VisiblePollInterval {
-			t.Errorf("declared after %v", took)
+			t.Errorf("declare took %v, want at most twice VisiblePollInterval", took)
 		}
 	})
 }
@@ -182,11 +182,11 @@ func TestMinorityPublishesNacked(t *testing.T) {
 		began := time.Now()
 		for i := range 3 {
 			if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Rejected && !(i == 0 && o == mq.Pending) {
-				t.Errorf("message %d: outcome %v", i, o)
+				t.Errorf("message %d: outcome = %v, want Rejected", i, o)
 			}
 		}
 		if took := time.Since(began); took < peer.ResponseTimeout-metadata.ViewLeaseTerm || took > peer.ResponseTimeout+2*peer.DeadlineCheckInterval {
-			t.Errorf("nacked after %v", took)
+			t.Errorf("nacked after %v, want about ResponseTimeout", took)
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
@@ -211,7 +211,7 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 		h.reconnect(h.nodes[0], h.nodes[1])
 		time.Sleep(15 * time.Second)
 		if got := s.getAll(t, "dead"); !slices.Equal(got, want) {
-			t.Errorf("got %v", got)
+			t.Errorf("dead letters = %v, want them in publish order", got)
 		}
 	})
 }
@@ -257,7 +257,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 			for _, mandatory := range []bool{false, true} {
 				p := &mq.Publish{Content: mq.NewContent("", "nowhere", []byte{0, 0}, 0), ExpirationMs: -1, Mandatory: mandatory, Prompt: true}
 				if o := publish(p); o != mq.Unroutable {
-					t.Fatalf("outcome %v", o)
+					t.Fatalf("outcome = %v, want Unroutable", o)
 				}
 			}
 		}
@@ -275,7 +275,7 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 			t.Errorf("outcome of a prompt publish without a lease = %v, want Postponed", o)
 		}
 		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != rest+1 {
-			t.Errorf("outcome %v after %d requests", o, calls()-rest)
+			t.Errorf("outcome = %v after %d lease requests, want Confirmed after 1", o, calls()-rest)
 		}
 	})
 }
@@ -329,10 +329,10 @@ func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 			for range 10 {
 				began := time.Now()
 				if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed {
-					t.Errorf("responses %v late: outcome %v", late, o)
+					t.Errorf("response delay %v: outcome = %v, want Confirmed", late, o)
 				}
 				if took := time.Since(began); took > 2*late+peer.CallRetryMin {
-					t.Errorf("responses %v late: confirmed after %v", late, took)
+					t.Errorf("response delay %v: confirm took too long: %v", late, took)
 				}
 			}
 		})
@@ -425,7 +425,7 @@ func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
 		began := time.Now()
 		second.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
 		if took := time.Since(began); took > 0 {
-			t.Errorf("the declare took %v", took)
+			t.Errorf("the declare took %v, want no wait", took)
 		}
 		<-done
 	})

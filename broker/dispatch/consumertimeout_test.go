@@ -48,7 +48,7 @@ func TestTimeoutDeferredWhileSuspended(t *testing.T) {
 	q.Suspend(1, true)
 	q.SetTime(50)
 	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("requeued while suspended") }); !waits || next != 51 {
-		t.Errorf("next at %d, %v", next, waits)
+		t.Errorf("RequeueTimedOut = %d, %v, want 51, true", next, waits)
 	}
 	q.Suspend(1, false)
 	n := 0

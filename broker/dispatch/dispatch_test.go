@@ -149,7 +149,7 @@ func TestReturnedRedeliveredInOrder(t *testing.T) {
 	again := drain(q, l, noLimit)
 	wantSeqs(t, "returned and then fresh", again, 2, 6, 7)
 	if !again[0].redelivered || again[1].redelivered {
-		t.Errorf("got %v", again)
+		t.Errorf("deliveries = %v, want only the first redelivered", again)
 	}
 }
 
@@ -199,19 +199,19 @@ func TestReserveFollowsTheFirstFreshMessage(t *testing.T) {
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1000})
 	drain(q, l, 0)
 	if got := q.WantReserve(); got != 90+4000 {
-		t.Errorf("got %d", got)
+		t.Errorf("WantReserve = %d, want 90+4000", got)
 	}
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 10})
 	if got := q.WantReserve(); got != 90+1024 {
-		t.Errorf("with a small prefetch: got %d", got)
+		t.Errorf("with a small prefetch: WantReserve = %d, want 90+1024", got)
 	}
 	attach(t, q, Consumer{Key: key(1, 2), Prefetch: math.MaxInt32})
 	if got := q.WantReserve(); got != 90+reserveMax {
-		t.Errorf("with a huge prefetch: got %d", got)
+		t.Errorf("with a huge prefetch: WantReserve = %d, want 90+reserveMax", got)
 	}
 	q.DropIncarnation(1)
 	if got := q.WantReserve(); got != 90+1024 {
-		t.Errorf("without consumers: got %d", got)
+		t.Errorf("without consumers: WantReserve = %d, want 90+1024", got)
 	}
 }
 
@@ -281,7 +281,7 @@ func TestExclusive(t *testing.T) {
 		t.Errorf("exclusive Attach to a queue in use = %v, want ErrExclusive", err)
 	}
 	if q.Consumers() != 1 {
-		t.Errorf("%d consumers", q.Consumers())
+		t.Errorf("%d consumers, want 1", q.Consumers())
 	}
 }
 
@@ -300,7 +300,7 @@ func TestSuspendStopsDeliveries(t *testing.T) {
 	wantSeqs(t, "other incarnation", drain(q, l, noLimit), 2)
 	q.Suspend(1, false)
 	if got := drain(q, l, noLimit); len(got) != 8 {
-		t.Errorf("afterwards: %v", got)
+		t.Errorf("deliveries after the suspension = %v, want 8", got)
 	}
 }
 
@@ -314,7 +314,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 		wantSeqs(t, step, all, want...)
 		for _, g := range all {
 			if g.k != k {
-				t.Errorf("%s: %v got %d", step, g.k, g.seq)
+				t.Errorf("%s: wrong consumer %v got seq %d", step, g.k, g.seq)
 			}
 		}
 	}
@@ -356,7 +356,7 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 	q.Detach(b, true)
 	for _, g := range drain(q, l, noLimit) {
 		if g.k != a || g.seq != 2 {
-			t.Errorf("%v got %d", g.k, g.seq)
+			t.Errorf("consumer %v got seq %d, want consumer a and seq 2", g.k, g.seq)
 		}
 	}
 }
@@ -367,13 +367,13 @@ func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 	q.OpenAt(10)
 	attach(t, q, Consumer{Key: b}, Consumer{Key: a}) // b's node was first to resume
 	if n := q.Claim(a, []mq.Seq{1, 2}, l); n != 2 {
-		t.Fatalf("claimed %d", n)
+		t.Fatalf("Claim = %d, want 2", n)
 	}
 	if k, _ := q.Active(); k != a {
 		t.Fatalf("active is %v, want the previously active consumer", k)
 	}
 	if seq, k, _, redelivered, ok := q.Next(l, 10); !ok || seq != 3 || k != a || !redelivered {
-		t.Errorf("got %d for %v", seq, k)
+		t.Errorf("Next = seq %d for %v, want seq 3 redelivered to consumer a", seq, k)
 	}
 }
 
@@ -398,10 +398,10 @@ func TestClaim(t *testing.T) {
 	attach(t, q, Consumer{Key: b})
 	for _, g := range drain(q, l, noLimit) {
 		if g.redelivered != (g.seq <= 12) {
-			t.Errorf("%d: redelivered is %v", g.seq, g.redelivered)
+			t.Errorf("seq %d: redelivered = %v, want true only up to seq 12", g.seq, g.redelivered)
 		}
 		if g.seq == 3 || g.k != b {
-			t.Errorf("got %v", g)
+			t.Errorf("delivery = %v, want a seq other than 3, for consumer b", g)
 		}
 	}
 	if q.Unacked() != 19 {
@@ -419,7 +419,7 @@ func TestReturnedClaimIsRedelivered(t *testing.T) {
 	wantSeqs(t, "each once, in order", all, 1, 2, 3, 4, 5)
 	for _, g := range all {
 		if g.redelivered != (g.seq == 4) {
-			t.Errorf("got %v", g)
+			t.Errorf("delivery = %v, want only seq 4 redelivered", g)
 		}
 	}
 }
@@ -454,7 +454,7 @@ func TestReturnsHeapDropsSettled(t *testing.T) {
 	}
 	q.AddLinkCredit(k, 100, 0)
 	if got := len(drain(q, l, noLimit)); got != 10 {
-		t.Errorf("got %d", got)
+		t.Errorf("got %d deliveries, want 10", got)
 	}
 }
 
@@ -466,7 +466,7 @@ func TestReconcileRequeuesLostDeliveries(t *testing.T) {
 	q.Settling(2)
 	q.Reconcile(k, []mq.Seq{5, 3})
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{2, 3, 5}) {
-		t.Errorf("still checked out: %v", got)
+		t.Errorf("HeldSeqs = %v, want [2 3 5]", got)
 	}
 	wantSeqs(t, "lost deliveries", drain(q, l, noLimit), 1, 4, 6)
 	q.Reconcile(k, nil)
@@ -478,7 +478,7 @@ func TestGetHoldsUnderItsKey(t *testing.T) {
 	k := key(1, 0)
 	for want := mq.Seq(1); want <= 3; want++ {
 		if seq, redelivered, ok := q.Take(l, noLimit, k, want == 2); !ok || seq != want || redelivered {
-			t.Errorf("got %d %v %v", seq, redelivered, ok)
+			t.Errorf("Take = %d, %v, %v, want the next seq, not redelivered", seq, redelivered, ok)
 		}
 	}
 	if _, _, ok := q.Take(l, noLimit, k, false); ok || q.Consumers() != 0 || len(q.Keys(1)) != 1 {
@@ -505,14 +505,14 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 		}
 	}
 	if len(q.out.ring) > slotsMax || q.out.old.Len() > 64 {
-		t.Errorf("ring %d, list %d", len(q.out.ring), q.out.old.Len())
+		t.Errorf("table grew too large: %d ring slots, %d evicted seqs", len(q.out.ring), q.out.old.Len())
 	}
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{1, 2, mq.Seq(n)}) {
 		t.Errorf("held = %v, want the first two and the last", got)
 	}
 	q.Settled(1, mq.Seq(n))
 	if q.Unacked() != 0 || len(q.out.ring) > slotsKept {
-		t.Errorf("%d checked out, ring %d", q.Unacked(), len(q.out.ring))
+		t.Errorf("%d seqs checked out and %d ring slots, want 0 and at most slotsKept", q.Unacked(), len(q.out.ring))
 	}
 }
 
@@ -529,7 +529,7 @@ func TestNextDoesNotAllocate(t *testing.T) {
 			step()
 		}
 		if got := testing.AllocsPerRun(10_000, step); got != 0 {
-			t.Errorf("%d consumers: %v allocations", consumers, got)
+			t.Errorf("%d consumers: %v allocations, want 0", consumers, got)
 		}
 	}
 }

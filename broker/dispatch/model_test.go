@@ -213,7 +213,7 @@ func (m *model) next(t *rapid.T, limit mq.Seq) {
 func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool) {
 	overtaken := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handed)))
 	if want := overtaken || !m.unsent[seq] && (m.handed[seq] || seq <= m.opened); redelivered != want {
-		t.Fatalf("%d: redelivered is %v", seq, redelivered)
+		t.Fatalf("seq %d: redelivered = %v, but the model disagrees", seq, redelivered)
 	}
 	if !redelivered && !m.unsent[seq] {
 		if m.fresh[seq] || seq < m.highest && m.ranks == 1 {
@@ -320,7 +320,7 @@ func (m *model) check(t *rapid.T) {
 	}
 	if a, ok := m.q.Active(); m.single {
 		if ok != (len(m.consumers) > 0) {
-			t.Fatalf("active: %v of %d", ok, len(m.consumers))
+			t.Fatalf("Active reports %v with %d consumers", ok, len(m.consumers))
 		}
 		for _, c := range m.consumers {
 			if c.Priority > m.consumers[a].Priority {
@@ -490,7 +490,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"detach": func(t *rapid.T) {
 				k, requeue := k.Draw(t, "key"), rapid.Bool().Draw(t, "requeue")
 				if got, want := m.q.Detach(k, requeue), m.consumers[k] != nil; got != want {
-					t.Fatalf("Detach = %v", got)
+					t.Fatalf("Detach = %v, but the model disagrees", got)
 				}
 				delete(m.consumers, k)
 				if requeue {
@@ -522,7 +522,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 				next, waits := m.q.RequeueTimedOut(func(k Key, seq mq.Seq) {
 					if holders[seq] != k {
-						t.Fatalf("%d was requeued from %v", seq, k)
+						t.Fatalf("seq %d was requeued from the wrong holder %v", seq, k)
 					}
 					got = append(got, seq)
 				})
@@ -719,7 +719,7 @@ func TestOutstandingMatchesMap(t *testing.T) {
 			t.Fatalf("walked %v, want %v", got, all)
 		}
 		if len(o.ring) > slotsMax {
-			t.Fatalf("ring of %d", len(o.ring))
+			t.Fatalf("ring has %d slots, want at most slotsMax", len(o.ring))
 		}
 	})
 }

@@ -84,13 +84,13 @@ func TestReturnKeepsPositionInRank(t *testing.T) {
 	again := drain(r.Queue, r.live, noLimit)
 	wantSeqs(t, "higher priority, then returned", again, 7, 2, 4)
 	if again[0].redelivered || !again[1].redelivered || !again[2].redelivered {
-		t.Errorf("got %v", again)
+		t.Errorf("deliveries = %v, want all but the first redelivered", again)
 	}
 	r.live.settle(r.Queue, 7, 2, 4)
 	rest := drain(r.Queue, r.live, noLimit)
 	wantSeqs(t, "the rest", rest, 6, 1, 3)
 	if rest[0].redelivered || !rest[1].redelivered || rest[2].redelivered {
-		t.Errorf("got %v", rest)
+		t.Errorf("deliveries = %v, want only the second redelivered", rest)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestNewLeaderFlagsRedeliveredUpToMark(t *testing.T) {
 	attach(t, r.Queue, Consumer{Key: key(1, 1)})
 	for _, g := range drain(r.Queue, r.live, noLimit) {
 		if g.redelivered != (g.seq <= 3) {
-			t.Errorf("%d: redelivered is %v", g.seq, g.redelivered)
+			t.Errorf("seq %d: redelivered = %v, want true only up to seq 3", g.seq, g.redelivered)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestClaimKeepsRank(t *testing.T) {
 	a, b := key(1, 1), key(2, 1)
 	attach(t, r.Queue, Consumer{Key: a}, Consumer{Key: b})
 	if n := r.Claim(a, []mq.Seq{4, 5, 1, 99}, r.live); n != 3 {
-		t.Fatalf("claimed %d", n)
+		t.Fatalf("Claim = %d, want 3", n)
 	}
 	wantSeqs(t, "the others", drain(r.Queue, r.live, noLimit), 2, 3)
 	r.Reconcile(a, []mq.Seq{5})
@@ -144,16 +144,16 @@ func TestFirstFrom(t *testing.T) {
 		}
 	}
 	if got := heads(); !slices.Equal(got, []mq.Seq{2, 1, 4}) {
-		t.Errorf("got %v", got)
+		t.Errorf("heads = %v, want [2 1 4]", got)
 	}
 	r.Withdraw(2)
 	r.Withdraw(4)
 	if got := heads(); !slices.Equal(got, []mq.Seq{5, 1}) {
-		t.Errorf("got %v", got)
+		t.Errorf("heads = %v, want [5 1]", got)
 	}
 	r.Withdraw(5)
 	if got := heads(); !slices.Equal(got, []mq.Seq{1}) || r.ranks.isSorted() {
-		t.Errorf("got %v, sorted: %v", got, r.ranks.isSorted())
+		t.Errorf("heads = %v, sorted = %v, want [1], false", got, r.ranks.isSorted())
 	}
 }
 
@@ -182,7 +182,7 @@ func TestTrimDropsPurgedSpans(t *testing.T) {
 
 func TestSpanMemoryPerMessage(t *testing.T) {
 	if unsafe.Sizeof(span{}) != 16 {
-		t.Errorf("a span has %d bytes", unsafe.Sizeof(span{}))
+		t.Errorf("a span has %d bytes, want 16", unsafe.Sizeof(span{}))
 	}
 	r := newRanked()
 	const n = 30_000
@@ -230,7 +230,7 @@ func TestRankedNextDoesNotAllocate(t *testing.T) {
 		step()
 	}
 	if got := testing.AllocsPerRun(10_000, step); got != 0 {
-		t.Errorf("%v allocations", got)
+		t.Errorf("%v allocations, want 0", got)
 	}
 }
 
@@ -267,7 +267,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 		}
 		for seq := mq.Seq(1); seq <= r.live.last; seq++ {
 			if consumed[seq] != 1 {
-				t.Fatalf("%d was consumed %d times", seq, consumed[seq])
+				t.Fatalf("%d was consumed %d times, want 1", seq, consumed[seq])
 			}
 		}
 	})

@@ -6,7 +6,7 @@ func TestUtilisation(t *testing.T) {
 	q := New(false)
 	q.Dispatched(1000, 3)
 	if got := q.Utilisation(2000); got != 0 {
-		t.Errorf("%v without consumers", got)
+		t.Errorf("Utilisation = %v without consumers, want 0", got)
 	}
 	q.attached = 1 // and without credit
 	if got := q.Utilisation(1000 + halfLifeMs); got != 0.5 {

@@ -49,7 +49,7 @@ func TestWithdrawnNotDelivered(t *testing.T) {
 	}
 	l.settle(q, 1, 2, 3)
 	if q.Withdrawn() != 0 || q.Unacked() != 1 {
-		t.Fatalf("%d withdrawn of %d", q.Withdrawn(), q.Unacked())
+		t.Fatalf("Withdrawn = %d, Unacked = %d, want 0, 1", q.Withdrawn(), q.Unacked())
 	}
 }
 
@@ -87,16 +87,16 @@ func TestRestoreKeepsPosition(t *testing.T) {
 	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { back = append(back, seq) })
 	q.WithdrawAll(key(9, 9), func(mq.Seq) { t.Error("callback called for an unknown key") })
 	if !slices.Equal(back, []mq.Seq{1, 3}) || q.Withdrawn() != 2 {
-		t.Fatalf("withdrew %v: 2 is settled already", back)
+		t.Fatalf("withdrew %v, want [1 3] because 2 is settling", back)
 	}
 	for _, seq := range []mq.Seq{3, 1, 1, 2, 4} {
 		q.Restore(seq)
 	}
 	if seq, ok := q.First(l); seq != 1 || !ok || q.Withdrawn() != 0 || !q.Held(2) {
-		t.Fatalf("%d comes first, %d are withdrawn", seq, q.Withdrawn())
+		t.Fatalf("First = %d, Withdrawn = %d, want 1, 0", seq, q.Withdrawn())
 	}
 	if got := drain(q, l, noLimit); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || got[1].seq != 3 {
-		t.Errorf("got %v", got)
+		t.Errorf("deliveries = %v, want 3, starting with seq 1 redelivered and seq 3", got)
 	}
 }
 
@@ -136,10 +136,10 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 		t.Fatalf("handed out %v, want 2 and 3", got)
 	}
 	if held := q.HeldSeqs(); !slices.Equal(held, []mq.Seq{2, 3}) || q.Unacked() != 2 || q.Deferred() != 1 || q.Held(1) {
-		t.Fatalf("%v of %d checked out, %d deferred", held, q.Unacked(), q.Deferred())
+		t.Fatalf("HeldSeqs = %v, Unacked = %d, Deferred = %d, want [2 3], 2, 1", held, q.Unacked(), q.Deferred())
 	}
 	if seq, ok := q.First(l); ok {
-		t.Fatalf("%d is at the head", seq)
+		t.Fatalf("First = %d, want no ready message", seq)
 	}
 	q.DropIncarnation(1)
 	q.Restore(1)
@@ -187,7 +187,7 @@ func TestKeepUndoesWithdraw(t *testing.T) {
 	attach(t, q, Consumer{Key: key(1, 2)})
 	got := drain(q, l, noLimit)
 	if len(got) != 4 {
-		t.Fatalf("handed out %v", got)
+		t.Fatalf("deliveries = %v, want 4", got)
 	}
 	for i, d := range got {
 		if d.seq != mq.Seq(i+1) || d.redelivered != (i == 0) {

@@ -53,6 +53,6 @@ func TestHeldCountsCheckedOutMessages(t *testing.T) {
 	w.Hold(2, false)
 	held(0)
 	if len(w.blocks) != 0 {
-		t.Errorf("%d blocks are left", len(w.blocks))
+		t.Errorf("%d blocks are left, want 0", len(w.blocks))
 	}
 }

@@ -21,7 +21,7 @@ func TestSnapshotRejectsCorruptState(t *testing.T) {
 	*(*uint64)(unsafe.Pointer(count.UnsafeAddr())) ^= 1 << 9 // simulate a bit flip
 	s.mu.Unlock()
 	if _, err := s.Snapshot(); err == nil || s.Damaged() == nil {
-		t.Errorf("snapshot: %v, damage: %v", err, s.Damaged())
+		t.Errorf("Snapshot error = %v, Damaged = %v, want both set", err, s.Damaged())
 	}
 }
 

@@ -175,7 +175,7 @@ func TestLinkedSnapshotRoundTrip(t *testing.T) {
 		t.Error("the state differs")
 	}
 	if !again.prioritized[2] || again.prioritized[1] {
-		t.Errorf("queues with priorities: %v", again.prioritized)
+		t.Errorf("prioritized = %v, want queue 2 and not queue 1", again.prioritized)
 	}
 	again.batches = r.batches
 	again.enqueue(1, 2501, 2600)
@@ -294,7 +294,7 @@ func TestInlineSnapshotRoundTrip(t *testing.T) {
 	defer snap.Release()
 	var b bytes.Buffer
 	if _, err := snap.WriteTo(&b); err != nil || b.Bytes()[0] != snapformat.VersionInline {
-		t.Fatalf("version %d, %v", b.Bytes()[0], err)
+		t.Fatalf("format version = %d, err = %v, want the inline version", b.Bytes()[0], err)
 	}
 	other := newBareShard(t, vfs.NewMem(), "/data/2")
 	if err := other.Restore(&b); err != nil {
@@ -314,7 +314,7 @@ func TestCorruptSegmentMarksReplicaDamaged(t *testing.T) {
 	id := r.save(t)
 	files, err := r.snapshots.Files(id)
 	if err != nil || len(files) == 0 {
-		t.Fatalf("files %v, %v", files, err)
+		t.Fatalf("snapshot files = %v, %v, want at least one", files, err)
 	}
 	f, err := r.fs.Edit(path.Join(r.dir, "snapshots", id, files[0].Name))
 	if err != nil {
@@ -334,14 +334,14 @@ func TestCorruptSegmentMarksReplicaDamaged(t *testing.T) {
 	}
 	for _, line := range strings.Split(again.content(t), "\n") {
 		if !want[line] {
-			t.Fatalf("served %q", line)
+			t.Fatalf("the shard returned the corrupt message %q", line)
 		}
 	}
 	if err := again.Damaged(); !errors.Is(err, segment.ErrDamaged) {
-		t.Errorf("damaged: %v", err)
+		t.Errorf("Damaged = %v, want ErrDamaged", err)
 	}
 	if _, err := again.Snapshot(); !errors.Is(err, segment.ErrDamaged) {
-		t.Errorf("a damaged replica takes a snapshot: %v", err)
+		t.Errorf("Snapshot of a damaged replica = %v, want ErrDamaged", err)
 	}
 }
 
@@ -386,7 +386,7 @@ func TestFailedRestoreLeavesShardUnchanged(t *testing.T) {
 		fs.Inject(nil)
 		in.Close()
 		if !errors.Is(err, syscall.ENOSPC) {
-			t.Fatalf("%s fails: %v", op, err)
+			t.Fatalf("with a failing %s: err = %v, want ENOSPC", op, err)
 		}
 		if r.content(t) != want || !bytes.Equal(r.state.AppendTo(nil), state) || r.Damaged() != nil {
 			t.Fatalf("shard changed after a failed %s: %v", op, r.Damaged())

@@ -125,7 +125,7 @@ func TestDueRetriesReleasedInBatches(t *testing.T) {
 		})
 		time.Sleep(expiryWaitMax + time.Millisecond) // the timer does not notice the jump of the clock
 		if delayed := s.Status(q.id).Delayed; delayed != 0 {
-			t.Errorf("%d messages are still delayed", delayed)
+			t.Errorf("%d messages are still delayed, want 0", delayed)
 		}
 	})
 }
