@@ -105,7 +105,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 			t.Errorf("a message of %d bytes was overwritten", len(body))
 		}
 	}
-	if _, name := s.mustReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
+	if _, name := s.mustConsumeReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
 		t.Error("Copied = true for a direct reply")
 	}
 	h.administer(meta.TracingSet{VHost: "/", On: true})

@@ -168,7 +168,7 @@ func TestRepliesBehindLargeReplyWaitForReader(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newLendingCluster(t, 2)
 				s, in := h.nodes[1].open(t), newInbox()
-				id, address := s.mustReplies(t, in)
+				id, address := s.mustConsumeReplies(t, in)
 				p := h.nodes[from].open(t)
 				p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
 				p.reply(t, address, "2", true)
@@ -184,7 +184,7 @@ func TestRepliesToStalledRequesterDropped(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLendingCluster(t, 2)
 		s, in := h.nodes[1].open(t), newInbox()
-		id, address := s.mustReplies(t, in)
+		id, address := s.mustConsumeReplies(t, in)
 		p := h.nodes[0].open(t)
 		p.reply(t, address, "1 "+strings.Repeat("x", 9<<20), true)
 		p.reply(t, address, lentBody("2"), true)

@@ -15,9 +15,9 @@ import (
 	"warren/mq/format"
 )
 
-// fullBehindFilter declares the full queue "q" behind the deduplicating exchange "once". The queues
+// declareFullQueueBehindDedup declares the full queue "q" behind the deduplicating exchange "once". The queues
 // "near", in the group of "q", and "far" are behind it, too. Dead letters go to "dead".
-func (h *testCluster) fullBehindFilter(t *testing.T, durable bool, more ...any) *client {
+func (h *testCluster) declareFullQueueBehindDedup(t *testing.T, durable bool, more ...any) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
@@ -31,8 +31,8 @@ func (h *testCluster) fullBehindFilter(t *testing.T, durable bool, more ...any) 
 	return s
 }
 
-// wantKeyed publishes a message with the deduplication key "k" to "once", and checks its outcome.
-func (s *client) wantKeyed(t *testing.T, body string, want mq.Outcome) {
+// publishWithDedupKey publishes a message with the deduplication key "k" to "once", and checks its outcome.
+func (s *client) publishWithDedupKey(t *testing.T, body string, want mq.Outcome) {
 	t.Helper()
 	acks := newConfirms()
 	properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: args(format.DedupHeader, "k")})
@@ -61,9 +61,9 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 		} {
 			t.Run(overflow+", "+name, func(t *testing.T) {
 				atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-					s := h.fullBehindFilter(t, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.filters)
+					s := h.declareFullQueueBehindDedup(t, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.filters)
 					body := "m" + strings.Repeat(".", c.bytes)
-					s.wantKeyed(t, body, mq.Refused)
+					s.publishWithDedupKey(t, body, mq.Refused)
 					if overflow == "reject-publish-dlx" {
 						testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
 					}
@@ -71,10 +71,10 @@ func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 						h.setLeader(h.group("q"), h.nodes[2])
 					}
 					s.mustGet(t, "q")
-					s.wantKeyed(t, body, mq.Confirmed)
+					s.publishWithDedupKey(t, body, mq.Confirmed)
 					s.wantReady(t, "q", 1)
 					s.mustGet(t, "q")
-					s.wantKeyed(t, "duplicate", mq.Confirmed)
+					s.publishWithDedupKey(t, "duplicate", mq.Confirmed)
 					s.wantReady(t, "q", 0)
 					for _, q := range []string{"near", "far"} {
 						if got := s.getAll(t, q); !slices.Equal(got, []string{body}) {
@@ -94,10 +94,10 @@ func TestRefusedKeyReleasedOnlyAtFeatureLevel(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 				h.awaitLeaders(t)
-				s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
-				s.wantKeyed(t, "m", mq.Refused)
+				s := h.declareFullQueueBehindDedup(t, true, "x-overflow", "reject-publish-dlx")
+				s.publishWithDedupKey(t, "m", mq.Refused)
 				s.mustGet(t, "q")
-				s.wantKeyed(t, "m", mq.Confirmed)
+				s.publishWithDedupKey(t, "m", mq.Confirmed)
 				s.wantReady(t, "q", want)
 			})
 		})
@@ -106,7 +106,7 @@ func TestRefusedKeyReleasedOnlyAtFeatureLevel(t *testing.T) {
 
 func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.fullBehindFilter(t, true, "x-overflow", "reject-publish-dlx")
+		s := h.declareFullQueueBehindDedup(t, true, "x-overflow", "reject-publish-dlx")
 		s.mustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: args("x-dead-letter-exchange", "once")})
 		s.publishWith(t, "", "source", "letter", args(format.DedupHeader, "k"))
 		s.settle(t, mq.Discard, s.mustGet(t, "source"))
@@ -115,7 +115,7 @@ func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 			return err == nil && st == peer.QueueStat{} && s.ready(t, "dead") > 0
 		})
 		s.mustGet(t, "q")
-		s.wantKeyed(t, "m", mq.Confirmed)
+		s.publishWithDedupKey(t, "m", mq.Confirmed)
 		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"m"}) {
 			t.Errorf("queue q has %q, want [m]", got)
 		}

@@ -16,7 +16,7 @@ import (
 	"warren/mq"
 )
 
-func (s *client) mustReplies(t *testing.T, to mq.Sink) (mq.ConsumerID, string) {
+func (s *client) mustConsumeReplies(t *testing.T, to mq.Sink) (mq.ConsumerID, string) {
 	t.Helper()
 	id, name, err := s.Replies(to)
 	if err != nil {
@@ -61,7 +61,7 @@ func wantCode(t *testing.T, err error, code mq.Code, text string) {
 func TestRepliesReachTheRequesterFromEveryNode(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	in := newInbox()
-	_, name := h.nodes[1].open(t).mustReplies(t, in)
+	_, name := h.nodes[1].open(t).mustConsumeReplies(t, in)
 	for _, n := range h.nodes {
 		if o := n.open(t).reply(t, name, string(n.id), true); o != mq.Confirmed {
 			t.Fatalf("outcome = %v on node %s, want Confirmed", o, n.id)
@@ -81,7 +81,7 @@ func TestRepliesReachTheRequesterFromEveryNode(t *testing.T) {
 func TestDeclareReplyNameChecksRequester(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	req := h.nodes[0].open(t)
-	id, name := req.mustReplies(t, newInbox())
+	id, name := req.mustConsumeReplies(t, newInbox())
 	for _, n := range h.nodes {
 		for _, passive := range []bool{true, false} {
 			r, err := n.open(t).Change(t.Context(), mq.QueueDeclare{Name: name, Passive: passive})
@@ -110,7 +110,7 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 		"close":  func(s *client, _ mq.ConsumerID) error { return s.Close() },
 	} {
 		req, in := h.nodes[0].open(t), newInbox()
-		id, name := req.mustReplies(t, in)
+		id, name := req.mustConsumeReplies(t, in)
 		if err := end(req, id); err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +133,7 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
-	_, name := s.mustReplies(t, in)
+	_, name := s.mustConsumeReplies(t, in)
 	s.reply(t, corruptReplyName(t, name, 12), "guessed", false) // offset of the key
 	h.administer(meta.VHostPut{Name: "other"})
 	h.administer(meta.PermissionSet{User: "guest", VHost: "other", Configure: ".*", Write: ".*", Read: ".*"})
@@ -153,7 +153,7 @@ func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 func TestReplyNamesAreNotQueues(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	_, name := s.mustReplies(t, newInbox())
+	_, name := s.mustConsumeReplies(t, newInbox())
 	ctx := t.Context()
 	_, err := s.Change(ctx, mq.QueueBind{Queue: name, Exchange: "amq.direct"})
 	wantCode(t, err, mq.AccessRefused, "cannot bind or unbind to a volatile (direct reply-to) queue")
@@ -181,7 +181,7 @@ func TestReplyNamesAreNotQueues(t *testing.T) {
 func TestRepliesBeyondLinkCreditGoToTheConnection(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, in := h.nodes[0].open(t), newInbox()
-	_, name := s.mustReplies(t, in)
+	_, name := s.mustConsumeReplies(t, in)
 	const replies = dispatch.LinkMessages + 10
 	for range replies {
 		s.reply(t, name, "x", false)
@@ -195,7 +195,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s, in := h.nodes[0].open(t), newInbox()
 	requester := h.nodes[1].open(t)
-	id, name := requester.mustReplies(t, in)
+	id, name := requester.mustConsumeReplies(t, in)
 	resume := h.nodes[1].pause()
 	defer resume()
 	big := strings.Repeat("x", 1<<20)
@@ -226,7 +226,7 @@ func TestRepliesToSlowNodeBlockPublisher(t *testing.T) {
 func TestMalformedRepliesIgnored(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	in := newInbox()
-	_, name := h.nodes[1].open(t).mustReplies(t, in)
+	_, name := h.nodes[1].open(t).mustConsumeReplies(t, in)
 	whole := h.captureFrame(peer.FrameDirect, func() { h.nodes[0].open(t).reply(t, name, "x", false) })
 	h.nodes[1].drainInbox()
 	for n := range whole[:len(whole)-1] {
@@ -246,8 +246,8 @@ func TestMalformedRepliesIgnored(t *testing.T) {
 func TestReplyNamesInCC(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	one, two := newInbox(), newInbox()
-	_, first := h.nodes[0].open(t).mustReplies(t, one)
-	_, second := h.nodes[0].open(t).mustReplies(t, two)
+	_, first := h.nodes[0].open(t).mustConsumeReplies(t, one)
+	_, second := h.nodes[0].open(t).mustConsumeReplies(t, two)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durable)
 	copies := withHeaders("CC", keyList(second, first, second, replyNames+"nobody"))
@@ -273,7 +273,7 @@ func TestUnreadRepliesDoNotAffectOtherRequesters(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, body := h.nodes[0].open(t), make([]byte, 8<<20)
 	for range 20 {
-		_, name := s.mustReplies(t, discardingSink{})
+		_, name := s.mustConsumeReplies(t, discardingSink{})
 		content := append(mq.NewContent("", name, []byte{0, 0}, len(body)), body...)
 		for range 3 {
 			if _, err := s.Publish(t.Context(), &mq.Publish{Content: content, ExpirationMs: -1}); err != nil {
@@ -301,10 +301,10 @@ func withStalledLender(t *testing.T, test func(t *testing.T, home, lender *testN
 	})
 }
 
-// awaitingFetch starts a requester whose first reply, "lent", has to be fetched from lender.
-func (s *client) awaitingFetch(t *testing.T, lender *testNode, to mq.Sink) (mq.ConsumerID, string) {
+// startRequesterAwaitingFetch starts a requester whose first reply, "lent", has to be fetched from lender.
+func (s *client) startRequesterAwaitingFetch(t *testing.T, lender *testNode, to mq.Sink) (mq.ConsumerID, string) {
 	t.Helper()
-	id, name := s.mustReplies(t, to)
+	id, name := s.mustConsumeReplies(t, to)
 	lender.open(t).reply(t, name, lentBody("lent"), false)
 	synctest.Wait()
 	return id, name
@@ -315,7 +315,7 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 		s, body, before := home.open(t), strings.Repeat("x", 64<<10), liveHeap()
 		const requesters = 3
 		for range requesters {
-			_, name := s.awaitingFetch(t, lender, discardingSink{})
+			_, name := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
 			for range 500 {
 				s.reply(t, name, body, false)
 			}
@@ -344,11 +344,11 @@ func TestFullReplyBacklogDoesNotAffectOtherRequesters(t *testing.T) {
 	for _, size := range []int{64 << 10, 8 << 20} {
 		withStalledLender(t, func(t *testing.T, home, lender *testNode, unblock func()) {
 			s, in := home.open(t), newInbox()
-			_, stalled := s.awaitingFetch(t, lender, discardingSink{})
+			_, stalled := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
 			for range 16 << 20 / size {
 				s.reply(t, stalled, strings.Repeat("x", size), false)
 			}
-			_, healthy := s.awaitingFetch(t, lender, in)
+			_, healthy := s.startRequesterAwaitingFetch(t, lender, in)
 			s.reply(t, healthy, "1", false)
 			s.reply(t, healthy, mibBody("2"), false)
 			unblock()
@@ -361,7 +361,7 @@ func TestReplyBacklogSpaceReleased(t *testing.T) {
 	withStalledLender(t, func(t *testing.T, home, lender *testNode, unblock func()) {
 		s, body := home.open(t), strings.Repeat("x", 8<<20)
 		for round := range 6 {
-			id, name := s.awaitingFetch(t, lender, discardingSink{})
+			id, name := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
 			dropped := home.Stats().RepliesDropped
 			s.reply(t, name, body, false)
 			if home.Stats().RepliesDropped != dropped {

@@ -43,7 +43,7 @@ func (f *mixedHandovers) body() string {
 	return f.sent[len(f.sent)-1] + strings.Repeat(" ", size)
 }
 
-func trimmed(bodies []string) []string {
+func trimBodies(bodies []string) []string {
 	for i := range bodies {
 		bodies[i] = strings.TrimSpace(bodies[i])
 	}
@@ -168,9 +168,9 @@ func TestHandoversArriveOnceWithMixedFaults(t *testing.T) {
 					f.fault()
 				}
 				advanceTime(time.Minute)
-				parked := trimmed(f.s.getAll(t, "parked"))
-				wantSame(t, append(trimmed(append(f.s.getUntilIdle(t, "a"), f.s.getUntilIdle(t, "b")...)), append(f.taken, parked...)...), f.sent)
-				wantSame(t, append(trimmed(f.s.getAll(t, "all")), parked...), f.sent)
+				parked := trimBodies(f.s.getAll(t, "parked"))
+				wantSame(t, append(trimBodies(append(f.s.getUntilIdle(t, "a"), f.s.getUntilIdle(t, "b")...)), append(f.taken, parked...)...), f.sent)
+				wantSame(t, append(trimBodies(f.s.getAll(t, "all")), parked...), f.sent)
 				for _, n := range h.nodes {
 					n.Sweep()
 				}

@@ -202,7 +202,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	s, in := home.open(t), newInbox()
 	s.mustDeclare(t, durable)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	_, name := s.mustReplies(t, in)
+	_, name := s.mustConsumeReplies(t, in)
 	h.mu.Lock()
 	h.onFrame = func(_, to mq.NodeID, frame []byte) {
 		if to == home.id && (frame[0] == peer.FrameBodyRef || frame[0] == peer.FrameDirectBodyRef) {
@@ -563,7 +563,7 @@ func TestCancelledLargeGetRequeues(t *testing.T) {
 func TestLargeReplyFetched(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	in := newInbox()
-	_, name := h.nodes[1].open(t).mustReplies(t, in)
+	_, name := h.nodes[1].open(t).mustConsumeReplies(t, in)
 	p := h.nodes[0].open(t)
 	p.reply(t, name, lentBody("1"), true)
 	p.reply(t, name, "2", true)
@@ -583,7 +583,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	from, home := h.nodes[0], h.nodes[1]
 	in := newInbox()
-	_, name := home.open(t).mustReplies(t, in)
+	_, name := home.open(t).mustConsumeReplies(t, in)
 	unblock := home.holdFetches(t, from)
 	from.open(t).reply(t, name, lentBody("1"), true)
 	testwait.For(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
@@ -604,7 +604,7 @@ func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 	from, home := h.nodes[0], h.nodes[1]
 	for _, reading := range []bool{true, false} {
 		s, in := home.open(t), newInbox()
-		id, name := s.mustReplies(t, in)
+		id, name := s.mustConsumeReplies(t, in)
 		unblock := home.holdFetches(t, from)
 		p := from.open(t)
 		if reading {
@@ -633,7 +633,7 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	home, in := h.nodes[1], newInbox()
 	home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	_, name := home.open(t).mustReplies(t, in)
+	_, name := home.open(t).mustConsumeReplies(t, in)
 	p := h.nodes[0].open(t)
 	lent := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantNames(t, in, "1") })
 	reply := h.captureFrame(peer.FrameDirectBodyRef, func() { p.reply(t, name, lentBody("2"), false); wantNames(t, in, "1", "2") })

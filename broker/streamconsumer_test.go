@@ -27,8 +27,8 @@ func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*c
 	return s, s.mustConsume(h.t, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: prefetch, Args: args}, in), in
 }
 
-// wantStreamed waits until the consumer is idle, and checks the offsets of all its deliveries.
-func wantStreamed(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
+// wantDeliveredOffsets waits until the consumer is idle, and checks the offsets of all its deliveries.
+func wantDeliveredOffsets(t *testing.T, in *inbox, want ...int64) []mq.Delivery {
 	t.Helper()
 	time.Sleep(5 * time.Second)
 	var got []int64
@@ -46,17 +46,17 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 9, 1)
 		s, id, in := h.consume(1, 2, mq.Field{Key: mq.StreamOffsetHeader, Value: int32(1)})
-		got := wantStreamed(t, in, 1, 2)
+		got := wantDeliveredOffsets(t, in, 1, 2)
 		s.settle(t, mq.Requeue, got[1])
 		s.settle(t, mq.Requeue, got[1])
-		got = wantStreamed(t, in, 1, 2, 3)
+		got = wantDeliveredOffsets(t, in, 1, 2, 3)
 		s.settle(t, mq.Unsent, got[0])
-		got = wantStreamed(t, in, 1, 2, 3, 1)
+		got = wantDeliveredOffsets(t, in, 1, 2, 3, 1)
 		if got[3].Redelivered {
 			t.Error("a message that the client never had is marked as redelivered")
 		}
 		s.Resize(t.Context(), id, 3, 0)
-		got = wantStreamed(t, in, 1, 2, 3, 1, 4)
+		got = wantDeliveredOffsets(t, in, 1, 2, 3, 1, 4)
 		if c := h.nodes[1].consumer(t, id); c == nil || c.Unacked != 3 {
 			t.Errorf("consumer = %+v, want 3 unacked", c)
 		}
@@ -64,7 +64,7 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.settle(t, mq.Ack, got[2:]...)
-		wantStreamed(t, in, 1, 2, 3, 1, 4)
+		wantDeliveredOffsets(t, in, 1, 2, 3, 1, 4)
 	})
 }
 
@@ -72,9 +72,9 @@ func TestStreamLinkCredit(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 4, dispatch.LinkBytes/2)
 		s, id, in := h.consume(1, 100, offsetFirst)
-		got := wantStreamed(t, in, 0, 1)
+		got := wantDeliveredOffsets(t, in, 0, 1)
 		s.Drained(id, 1, len(got[0].Content))
-		wantStreamed(t, in, 0, 1, 2)
+		wantDeliveredOffsets(t, in, 0, 1, 2)
 	})
 }
 
@@ -90,7 +90,7 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 		h.add(0, 3, 1)
 		h.add(3, 1, 200<<10)
 		s, _, in := h.consume(0, 1, offsetFirst)
-		got, before := wantStreamed(t, in, 0), liveBytes()
+		got, before := wantDeliveredOffsets(t, in, 0), liveBytes()
 		for range 64 {
 			h.consume(0, 1, offsetFirst)
 		}
@@ -99,7 +99,7 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 			t.Errorf("the consumers keep %d KiB", grown>>10)
 		}
 		s.settle(t, mq.Ack, got[0])
-		wantStreamed(t, in, 0, 1)
+		wantDeliveredOffsets(t, in, 0, 1)
 	})
 }
 
@@ -111,19 +111,19 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		h.add(2, 5, 1)
 
 		s, _, in := h.consume(2, 3, tracking, offsetFirst)
-		got := wantStreamed(t, in, 2, 3, 4)
+		got := wantDeliveredOffsets(t, in, 2, 3, 4)
 		s.settle(t, mq.Discard, got[0])
 		s.settle(t, mq.Ack, got[2])
-		wantStreamed(t, in, 2, 3, 4, 5, 6)
+		wantDeliveredOffsets(t, in, 2, 3, 4, 5, 6)
 		s.settle(t, mq.Fail, got[1])
-		got = wantStreamed(t, in, 2, 3, 4, 5, 6, 3)
+		got = wantDeliveredOffsets(t, in, 2, 3, 4, 5, 6, 3)
 		if !got[5].Redelivered {
 			t.Error("the redelivery is not flagged")
 		}
 		h.crash(h.nodes[2])
 
 		s, id, in := h.consume(1, 9, tracking)
-		got = wantStreamed(t, in, 3, 4, 5, 6)
+		got = wantDeliveredOffsets(t, in, 3, 4, 5, 6)
 		h.setCommitDelay(mq.FirstStreamGroup, 100*time.Millisecond)
 		s.settle(t, mq.Ack, got[0])
 		s.settle(t, mq.Ack, got[1])
@@ -133,7 +133,7 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, _, in = h.consume(0, 9, tracking)
-		wantStreamed(t, in, 5, 6)
+		wantDeliveredOffsets(t, in, 5, 6)
 	})
 }
 
@@ -153,11 +153,11 @@ func TestStreamConsumersWithoutLeader(t *testing.T) {
 		h.setLeader(1, h.nodes[1])
 		h.crash(h.nodes[0])
 		_, _, during := h.consume(2, 9, offsetFirst)
-		wantStreamed(t, during, 0)
+		wantDeliveredOffsets(t, during, 0)
 
 		h.setLeader(mq.FirstStreamGroup, h.nodes[2])
 		s.mustPublish(t, "s", "m", nil, 0)
-		wantStreamed(t, before, 0, 1)
+		wantDeliveredOffsets(t, before, 0, 1)
 		wantConsumers(2)
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -223,11 +223,11 @@ func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 					t.Fatal("the consumer started without storing its offset")
 				}
 				s, _, in := h.consume(2, 9, tracking, offsetFirst)
-				wantStreamed(t, in, 0, 1, 2)
+				wantDeliveredOffsets(t, in, 0, 1, 2)
 				h.deliverLateCommands()
 				s.Close()
 				_, _, in = h.consume(2, 9, tracking, offsetFirst)
-				wantStreamed(t, in, 0, 1, 2)
+				wantDeliveredOffsets(t, in, 0, 1, 2)
 			})
 		})
 	}
@@ -238,7 +238,7 @@ func TestLateStoreDoesNotUndoReset(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
 		s, _, in := h.consume(1, 9, tracking, offsetFirst)
-		got := wantStreamed(t, in, 0, 1, 2)
+		got := wantDeliveredOffsets(t, in, 0, 1, 2)
 		h.mu.Lock()
 		h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
 			return from == h.nodes[1].id && frame[0] == peer.FrameBatch
@@ -250,7 +250,7 @@ func TestLateStoreDoesNotUndoReset(t *testing.T) {
 
 		h.deliverLateCommands()
 		_, _, in = h.consume(1, 9, tracking)
-		wantStreamed(t, in, 0, 1, 2)
+		wantDeliveredOffsets(t, in, 0, 1, 2)
 	})
 }
 
@@ -258,13 +258,13 @@ func TestRunningConsumerStoresAfterResetAndSuccessor(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
 		s, _, in := h.consume(1, 9, tracking, offsetFirst)
-		got := wantStreamed(t, in, 0, 1, 2)
+		got := wantDeliveredOffsets(t, in, 0, 1, 2)
 		h.resetOffset()
 		for i, left := range [][]int64{{1, 2}, {2}} {
 			s.settle(t, mq.Ack, got[i])
 			time.Sleep(time.Second) // the store is refused first, and its repetition may wait for the leader's pace
 			successor, _, in := h.consume(2, 9, tracking)
-			wantStreamed(t, in, left...)
+			wantDeliveredOffsets(t, in, left...)
 			successor.Close()
 		}
 	})

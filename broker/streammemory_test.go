@@ -58,7 +58,7 @@ func TestChunksLargerThanBudgetAreDelivered(t *testing.T) {
 			all = append(all, in)
 		}
 		for _, in := range all {
-			wantStreamed(t, in, 0, 1, 2)
+			wantDeliveredOffsets(t, in, 0, 1, 2)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
 			t.Errorf("the first reader lost its chunk within 5 ms: the second has %d messages", got)
 		}
 		time.Sleep(time.Second)
-		wantStreamed(t, second, 0)
+		wantDeliveredOffsets(t, second, 0)
 	})
 }
 

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// ranked is a queue of several ranks with its content.
-type ranked struct {
+// rankedQueue is a queue of several ranks with its content.
+type rankedQueue struct {
 	*Queue
 	live *liveSet
 	rank []uint8 // by seq
@@ -21,14 +21,14 @@ type ranked struct {
 
 // newRanked returns a queue with messages of the given ranks, starting at seq 1. It has ten ranks; 5 is the
 // default.
-func newRanked(ranks ...uint8) *ranked {
-	r := &ranked{live: messages(0), rank: []uint8{0}}
+func newRanked(ranks ...uint8) *rankedQueue {
+	r := &rankedQueue{live: messages(0), rank: []uint8{0}}
 	r.Queue = NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
 	r.publish(ranks...)
 	return r
 }
 
-func (r *ranked) publish(ranks ...uint8) {
+func (r *rankedQueue) publish(ranks ...uint8) {
 	for _, rank := range ranks {
 		r.live.last++
 		r.rank = append(r.rank, rank)
