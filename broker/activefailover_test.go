@@ -8,11 +8,12 @@ import (
 	"warren/mq"
 )
 
-// A consumer without ack holds nothing, though its client may still be reading earlier messages.
+// A no-ack consumer holds no messages, although its client may still be reading earlier deliveries. It must
+// stay the active consumer nevertheless.
 func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
-			time.AfterFunc(10*time.Millisecond, h.nodes[2].pause()) // its node resumes last
+			time.AfterFunc(10*time.Millisecond, h.nodes[2].pause()) // the active consumer's node resumes last
 			h.setLeader(1, h.nodes[1])
 		},
 		"move": func(t *testing.T, h *testCluster) { h.relocateWithLag(t, h.nodes[2], 2)() },
@@ -71,7 +72,8 @@ func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 	}
 }
 
-// The active consumer's only delivery has a seq no higher than the former consumer's last.
+// The active consumer stays active even if its only delivery has a seq no higher than the last delivery to
+// the formerly active consumer.
 func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	for name, change := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
@@ -103,7 +105,8 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	}
 }
 
-// One leader serves both consumers, and the active one has received only a redelivery from the former one.
+// One leader has served both consumers, and the active one has received only a redelivery of a message that
+// the formerly active one held.
 func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, lost, active := h.nodes[0].open(t), h.nodes[2], newInbox()
@@ -126,7 +129,7 @@ func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	})
 }
 
-// The former consumer never settled a message that its successor also received.
+// The formerly active consumer never settled a message that its successor also received.
 func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, active := h.nodes[1].open(t), newInbox()

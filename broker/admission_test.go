@@ -57,9 +57,9 @@ func TestRejectPublishLimits(t *testing.T) {
 		want   string
 	}{
 		{"messages", args("x-max-length", int32(3)), "a b c d e", "+++--"},
-		{"bytes of bodies", args("x-max-length-bytes", int32(4)), "aa bbb cc d", "+-+-"},
-		{"exactly the bytes", args("x-max-length-bytes", int32(4)), "aaaa b", "+-"},
-		{"the lower of both", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "a b c", "++-"},
+		{"byte limit", args("x-max-length-bytes", int32(4)), "aa bbb cc d", "+-+-"},
+		{"message equals the byte limit", args("x-max-length-bytes", int32(4)), "aaaa b", "+-"},
+		{"lower of both limits applies", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "a b c", "++-"},
 		{"zero limit", args("x-max-length", int32(0)), "a b", "--"},
 		{"message exceeds the limit", args("x-max-length-bytes", int32(2)), "aaa bb", "-+"},
 		{"no limit", args(), "a b c", "+++"},
@@ -106,7 +106,7 @@ func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 		}
 		s.settle(t, mq.Requeue, d)
 		testwait.For(t, "the requeue", func() bool { return s.ready(t, "q") == 3 })
-		// No confirmed message is dropped, so two must be removed before one fits.
+		// No confirmed message is dropped, so two messages must be removed before a new one fits.
 		if got := outcomeString(s.publishAll(t, "", "q", "5")); got != "-" {
 			t.Fatal(got)
 		}
@@ -203,7 +203,7 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	withDeadLetters(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
 	s := h.nodes[2].open(t)
-	h.removeLeader(2) // no dead letter arrives
+	h.removeLeader(2) // no dead letter can arrive
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
 		t.Fatal(got)
 	}
@@ -237,14 +237,14 @@ func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 	}
 }
 
-// The first response is lost with the leader. The next leader must give the same one.
+// The results of a batch are lost with the leader. The next leader must return the same results.
 func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
 		s.declareRejectPublish(t, "x-max-length", int32(2))
 		s.publishTo(t, "", "q", "first", -1)
-		resume := h.nodes[2].pause() // it receives no results
+		resume := h.nodes[2].pause() // the publisher's node receives no results
 		defer resume()
 		acks := newConfirms()
 		for i := range 4 { // as one batch
@@ -292,7 +292,7 @@ func TestAdmissionWaitsForResumes(t *testing.T) {
 		s.mustPublish(t, "q", "m", acks, uint64(i))
 	}
 	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "the batches", func() bool {
+	testwait.For(t, "the leader to receive the batches", func() bool {
 		st := shard.Status(0)
 		return st.HeldBack > 0 || st.Open
 	})

@@ -29,8 +29,9 @@ func (h *testCluster) delayFrames(d time.Duration) {
 	}
 }
 
-// After a failed proposal the log skips the batches that were in transit. Their second copies are in flight
-// when those results arrive, and still need their capacity.
+// After a failed proposal, the log skips the batches that were in transit, and their nodes resend them. The
+// resent copies are in flight when the results of the skipped copies arrive, and must still count against the
+// limit.
 func TestLengthLimitHoldsDuringResend(t *testing.T) {
 	const messages, failing = 120, 27
 	for limit := 26; limit < 56; limit += 4 {

@@ -133,7 +133,8 @@ func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	}
 }
 
-// interruptedLane calls inside before it sends its first frame, so another frame can overtake that one.
+// interruptedLane calls its inside function before it sends its first frame, so that another frame can
+// overtake the first.
 type interruptedLane struct {
 	peertest.Counting
 	begun  atomic.Bool
@@ -177,7 +178,8 @@ func TestNewestAlarmSentLast(t *testing.T) {
 	}
 }
 
-// Otherwise a client that closes its connection meanwhile would see a clean close.
+// A publish that an alarm blocks must not be postponed. Otherwise a client that closes its connection during
+// the alarm would see a clean close.
 func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)

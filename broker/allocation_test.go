@@ -136,7 +136,7 @@ func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
 			s.Drained(id, batch, batch*len(content))
 			synctest.Wait()
 		}
-		if n := h.logLength(h.group("q")) - before; n > rounds+1 { // the first mark
+		if n := h.logLength(h.group("q")) - before; n > rounds+1 { // the extra entry is the first high-water mark
 			t.Errorf("%d log entries for %d batches, want at most one more entry than batches", n, rounds)
 		}
 	})

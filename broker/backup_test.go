@@ -65,7 +65,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 	g := h.nodes[0].View().Queue("/", "q").Group
 	s.publishTo(t, "", "q", "3001 later", -1)
 	s.mustChange(t, mq.QueuePurge{Name: "q"})
-	h.setLeader(g, h.nodes[1]) // it was node 1 or 2
+	h.setLeader(g, h.nodes[1]) // the previous leader was node 1 or 2
 	h.setLeader(g, h.nodes[2])
 	all := h.nodes[2].readAll(t, r, "q")
 	wantRange(t, "q", storedNumbers(t, all), 1, count)
@@ -127,7 +127,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	}
 	s.settle(t, mq.Fail, s.get(t)) // message a is delayed
 	s.settle(t, mq.Requeue, s.get(t))
-	testwait.For(t, "a to wait", func() bool { // on any leader
+	testwait.For(t, "message a to be delayed", func() bool { // on any leader
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 2
 	})

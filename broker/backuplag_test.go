@@ -62,8 +62,8 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 	})
 }
 
-// The groups act on the end of a move once it is committed. A node's lease covers it only when it
-// is acknowledged.
+// The groups act on the end of a relocation as soon as it is committed. A node's lease guarantees that its
+// View has the change only once the change is acknowledged.
 func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})

@@ -11,7 +11,7 @@ func TestConsumerTimeoutAppliesAfterCancel(t *testing.T) {
 	for name, then := range map[string]func(t *testing.T, h *testCluster){
 		"under the same leader": func(*testing.T, *testCluster) {},
 		"after a failover":      func(_ *testing.T, h *testCluster) { h.setLeader(1, h.nodes[1]) },
-		"after a move":          func(t *testing.T, h *testCluster) { <-h.startRelocation(t, h.nodes[0], 2) },
+		"after a relocation":    func(t *testing.T, h *testCluster) { <-h.startRelocation(t, h.nodes[0], 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {

@@ -147,7 +147,8 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 	}
 }
 
-// RabbitMQ's order: permission, exchange, internal, expiration, CC, user-id.
+// The checks run in RabbitMQ's order: permission, exchange existence, internal exchange, expiration, CC,
+// user-id.
 func TestPublishCheckOrder(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]

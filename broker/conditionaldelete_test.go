@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// metadataStall blocks metadata proposals until release is called. They then fail while failing is set.
+// metadataStall blocks metadata proposals until release is called. After the release, proposals fail while
+// failing is set.
 type metadataStall struct {
 	reached <-chan struct{}
 	release func()

@@ -73,11 +73,11 @@ func TestDivergedReplicaDetected(t *testing.T) {
 		nodes, flipped int
 		damaged        []int
 	}{
-		"a follower of three": {3, 1, []int{1}},
-		"the leader of three": {3, 0, []int{0}},
-		"the follower of two": {2, 1, []int{1}},
+		"three replicas, follower diverges": {3, 1, []int{1}},
+		"three replicas, leader diverges":   {3, 0, []int{0}},
+		"two replicas, follower diverges":   {2, 1, []int{1}},
 		// With two replicas there is no majority, so the follower is marked as damaged.
-		"the leader of two": {2, 0, []int{1}},
+		"two replicas, leader diverges": {2, 0, []int{1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newCluster(t, c.nodes, 1)
@@ -213,7 +213,7 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 		}
 	}
 	h.mu.Lock()
-	h.dropFrame = func(_, _ mq.NodeID, f []byte) bool { return f[0] == peer.FrameCall } // or a response may beat the cancellation
+	h.dropFrame = func(_, _ mq.NodeID, f []byte) bool { return f[0] == peer.FrameCall } // otherwise a response may arrive before the cancellation
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -154,7 +154,7 @@ func TestTimedOutResizeReachesLeader(t *testing.T) {
 	})
 }
 
-// readReplies returns the link credit for a requester's replies, starting at the nth.
+// readReplies returns link credit to the broker for a requester's replies, starting at the nth.
 func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
 	for synctest.Wait(); n < len(in.all()); n++ {
 		s.Drained(id, 1, len(in.all()[n].Content))
@@ -163,7 +163,7 @@ func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
 }
 
 func TestRepliesBehindLargeReplyWaitForReader(t *testing.T) {
-	for name, from := range map[string]int{"another node": 0, "its own node": 1} {
+	for name, from := range map[string]int{"another node": 0, "same node": 1} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newLendingCluster(t, 2)

@@ -59,7 +59,7 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				testwait.For(t, "delivery", func() bool { return len(stuck.all()) == 1 })
 				other := newInbox()
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 5}, other)
-				testwait.For(t, "delivery to the other", func() bool { return len(other.all()) == 1 })
+				testwait.For(t, "delivery to the other consumer", func() bool { return len(other.all()) == 1 })
 				d := other.all()[0]
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
 					t.Errorf("got %q, redelivered=%v; want m, redelivered", d.Content.Body(), d.Redelivered)
@@ -153,7 +153,7 @@ func TestAckCrossingRecallCounts(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.publishTo(t, "", "q", "m", -1)
 		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-		resume := h.nodes[1].pause() // it does not receive the recall
+		resume := h.nodes[1].pause() // the consumer's node does not receive the recall
 		defer resume()
 		testwait.For(t, "the leader's recall", func() bool { return h.nodes[0].Shard(1).Stats().Returned > 0 })
 		s.settle(t, mq.Ack, in.all()[0])
@@ -220,7 +220,7 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 			t.Fatal(err)
 		}
 		testwait.For(t, "the first recall", func() bool { return len(stuck.recalled()) == 1 })
-		h.setLeader(1, h.nodes[2]) // it learns the timeout from the resume
+		h.setLeader(1, h.nodes[2]) // the new leader learns the timeout from the resume
 		testwait.For(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
 		if len(own.recalled()) > 0 {
 			t.Error("recalled from a consumer with its own timeout")

@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// withDeadLetters declares "q" in group 1 and "dead" in group 2, to which the
-// dead letters of q go through the exchange "dlx".
+// withDeadLetters declares "q" in group 1 and "dead" in group 2. The dead letters of "q" go to "dead" through
+// the exchange "dlx".
 func withDeadLetters(t *testing.T, h *testCluster, more ...any) {
 	t.Helper()
 	h.awaitLeaders(t)
@@ -370,7 +370,7 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishTo(t, "", "q", "next", -1)
-	testwait.For(t, "delivery to the next", func() bool { return len(second.all()) == 1 })
+	testwait.For(t, "delivery to the next consumer", func() bool { return len(second.all()) == 1 })
 	if b := second.all()[0].Content.Body(); string(b) != "next" {
 		t.Fatalf("body = %q, want %q", b, "next")
 	}

@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// withFullDeadLetters is withDeadLetters where "dead" takes limit messages and
-// refuses more, and "copy" takes all.
+// withFullDeadLetters is like withDeadLetters, but "dead" refuses messages beyond limit, and a second
+// destination, "copy", has no limit.
 func withFullDeadLetters(t *testing.T, h *testCluster, limit int32) *client {
 	t.Helper()
 	h.awaitLeaders(t)
@@ -120,7 +120,7 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "dead"}); err != nil {
 		t.Fatal(err)
 	}
-	// All remaining destinations have them.
+	// Every destination that still exists has the dead letters, so the originals are removed.
 	testwait.For(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
 	if got := s.ready(t, "copy"); got != n {
 		t.Errorf("%d copies, want %d", got, n)

@@ -164,7 +164,7 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.setLeader(1, h.nodes[1])
-	s.publishTo(t, "", "q", "next", -1) // its delivery shows that the new leader has opened
+	s.publishTo(t, "", "q", "next", -1) // its delivery shows that the new leader has started dispatching
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
 	s.settle(t, mq.Ack, d)
 	h.awaitEmpty(t, "q")

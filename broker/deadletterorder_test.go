@@ -81,7 +81,7 @@ func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 }
 
 func TestDeadLetterOrderAcrossFailover(t *testing.T) {
-	for commits := 1; commits <= 4; commits++ { // the rejects, then the stages of the handovers
+	for commits := 1; commits <= 4; commits++ { // fail over after the commit of the rejects, and after each stage of the handovers
 		t.Run(fmt.Sprint(commits, " entries"), func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 				withDeadLetters(t, h)

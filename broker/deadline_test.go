@@ -36,7 +36,7 @@ func TestPublishWithoutLeaderTimesOut(t *testing.T) {
 			t.Fatalf("%d outcomes before the last publish's deadline, want 5", n)
 		}
 		h.setLeader(1, h.nodes[2])
-		testwait.For(t, "the last one's confirm", func() bool { return acks.of(6) == mq.Confirmed })
+		testwait.For(t, "the confirm of the last publish", func() bool { return acks.of(6) == mq.Confirmed })
 		s.mustPublish(t, "q", "after", acks, 7)
 		testwait.For(t, "the next confirm", func() bool { return acks.of(7) == mq.Confirmed })
 		if n := s.ready(t, "q"); n != 7 { // Rejected only means that the outcome is unknown
@@ -63,13 +63,13 @@ func TestMessageForTwoGroupsIsRejectedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.Flush()
-		testwait.For(t, "the first group", func() bool { return a.ready(t, "one") == 1 })
+		testwait.For(t, "the message in the first group", func() bool { return a.ready(t, "one") == 1 })
 		<-time.After(peer.ResponseTimeout + 2*peer.DeadlineCheckInterval)
 		if got := acks.of(1); got != mq.Rejected {
 			t.Fatalf("outcome = %v, want Rejected", got)
 		}
 		h.setLeader(2, h.nodes[1])
-		testwait.For(t, "the second group", func() bool { return a.ready(t, "two") == 1 })
+		testwait.For(t, "the message in the second group", func() bool { return a.ready(t, "two") == 1 })
 	})
 }
 
@@ -85,7 +85,7 @@ func TestDeadLettersHaveNoDeadline(t *testing.T) {
 		s.settle(t, mq.Discard, in.all()...)
 		<-time.After(10 * peer.ResponseTimeout)
 		h.setLeader(2, h.nodes[1])
-		testwait.For(t, "arrival", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "the dead letter to arrive", func() bool { return s.ready(t, "dead") == 1 })
 		if n := h.nodes[1].Shard(2).Stats().Enqueued; n != 1 {
 			t.Errorf("the dead letter arrived %d times, want once", n)
 		}

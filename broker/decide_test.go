@@ -32,7 +32,8 @@ func TestDeposedMetadataLeaderCannotDecide(t *testing.T) {
 	})
 }
 
-// A node that starts registers itself. The leader has not applied its removal when that request arrives.
+// A starting node registers itself. Its request arrives before the metadata leader has applied the node's
+// removal.
 func TestNodeStartingDuringRemovalStaysRemoved(t *testing.T) {
 	for name, entriesBefore := range map[string]int{"in the next entry": 0, "in the same entry": 1} {
 		t.Run(name, func(t *testing.T) {

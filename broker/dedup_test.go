@@ -27,7 +27,7 @@ func TestDedupExchange(t *testing.T) {
 			h.setLeader(1, h.nodes[1])
 		}
 	}
-	for _, q := range []string{"a", "b"} { // y, 1 and "1" have evicted x when it is published last
+	for _, q := range []string{"a", "b"} { // the keys y, 1 and "1" have evicted x from the cache before x is published again
 		if got := s.getAll(t, q); !slices.Equal(got, []string{"0", "2", "3", "4", "5", "6", "7"}) {
 			t.Errorf("queue %s has %q, want 0 and 2 to 7", q, got)
 		}
@@ -111,7 +111,7 @@ func TestDedupArgumentValidation(t *testing.T) {
 }
 
 func TestDedupExchangeBypassedByOtherRoute(t *testing.T) {
-	for _, around := range []string{"aaaa", "zzzz"} { // before and after the filter in the order of bindings
+	for _, around := range []string{"aaaa", "zzzz"} { // the bypass sorts before and after the deduplicating exchange in the bindings
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
 			s.mustChange(t, mq.ExchangeDeclare{Name: "in", Type: "fanout"}, mq.ExchangeDeclare{Name: around, Type: "fanout"},

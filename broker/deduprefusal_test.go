@@ -15,8 +15,9 @@ import (
 	"warren/mq/format"
 )
 
-// declareFullQueueBehindDedup declares the full queue "q" behind the deduplicating exchange "once". The queues
-// "near", in the group of "q", and "far" are behind it, too. Dead letters go to "dead".
+// declareFullQueueBehindDedup declares the full queue "q" and binds it to the deduplicating exchange "once".
+// It also binds the queue "near", which is in the group of "q", and the queue "far". Dead letters go to
+// "dead".
 func (h *testCluster) declareFullQueueBehindDedup(t *testing.T, durable bool, more ...any) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)

@@ -42,8 +42,8 @@ func (s *client) mustChange(t *testing.T, ops ...mq.Op) {
 	}
 }
 
-// withDelays declares "later", a delayed direct exchange in group 1, to which
-// "q" in group 2 is bound by "k".
+// withDelays declares the delayed direct exchange "later" in group 1, and binds the queue "q" in group 2 to
+// it with the key "k".
 func withDelays(t *testing.T, h *testCluster) {
 	t.Helper()
 	h.awaitLeaders(t)
@@ -148,7 +148,7 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 		if g == mq.MetadataGroup {
 			continue
 		}
-		testwait.For(t, "an open leader", func() bool {
+		testwait.For(t, "the leader to start dispatching", func() bool {
 			return h.nodes[1].Shard(g).Status(0).Open
 		})
 	}
@@ -241,7 +241,7 @@ func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
 		mq.QueueBind{Exchange: "later still", Queue: "q", RoutingKey: "a.*"})
 	s.publishWith(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
 	s.publishWith(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
-	testwait.For(t, "the red one", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message with color=red", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
 		t.Errorf("got %q from exchange %q, want red from front", d.Content.Body(), d.Content.Exchange())
 	}

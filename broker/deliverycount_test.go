@@ -109,7 +109,7 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 	s.mustDeclare(t, durable)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Requeue, s.get(t))
-	d := s.get(t) // the mark is reserved by now
+	d := s.get(t) // the delivered high-water mark is reserved at this point
 	l := h.groups[1]
 	l.mu.Lock()
 	before := len(l.entries)
@@ -127,10 +127,10 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 }
 
 func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
-	failed := map[string]int64{"its connection": 1, "its node": -1}
+	failed := map[string]int64{"connection": 1, "node": -1}
 	for name, end := range map[string]func(h *testCluster, s *client){
-		"its connection": func(_ *testCluster, s *client) { _ = s.Close() },
-		"its node": func(h *testCluster, _ *client) {
+		"connection": func(_ *testCluster, s *client) { _ = s.Close() },
+		"node": func(h *testCluster, _ *client) {
 			h.crash(h.nodes[2])
 			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 				t.Error(err)
@@ -147,7 +147,7 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 		}
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		end(h, con)
-		testwait.For(t, "the requeue after the end of "+name, func() bool { return s.ready(t, "q") == 3 })
+		testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.ready(t, "q") == 3 })
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), failed[name], 1)
 		wantCounts(t, s.get(t), -1, -1)
@@ -186,7 +186,7 @@ func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Fail, s.get(t))
 	q := h.nodes[0].View().Queue("/", "q").ID
-	testwait.For(t, "the count", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
+	testwait.For(t, "the failure count to commit", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	h.setLeader(1, h.nodes[1])
@@ -244,7 +244,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 			failed, _ := countsOf(t, ds[settled])
 			failed = max(failed, 0)
 			if failed > limit || failed < last[body] {
-				t.Fatalf("%s is delivered though it failed %d times, and %d before", body, failed, last[body])
+				t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, last[body])
 			}
 			last[body] = failed
 			times[body]++

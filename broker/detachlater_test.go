@@ -9,7 +9,8 @@ import (
 	"warren/mq"
 )
 
-// The new group's leader learns of the move late, and refuses to detach until then.
+// The leader of the queue's new group learns of the relocation late, and refuses to detach the consumer until
+// then.
 func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
@@ -27,7 +28,7 @@ func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if s.Cancel(ctx, id) == nil {
-			t.Fatal("the leader has responded")
+			t.Fatal("the request succeeded, want a timeout")
 		}
 		advanceTime(4 * peer.ChangeWait)
 		catchUp()

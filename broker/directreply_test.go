@@ -292,7 +292,8 @@ type discardingSink struct{}
 func (discardingSink) Deliver(mq.Delivery) {}
 func (discardingSink) Cancelled(error)     {}
 
-// withStalledLender runs a test in which home has the smallest budget, and cannot fetch from lender.
+// withStalledLender runs a test in which the node home has the smallest memory budget, and cannot fetch large
+// bodies from the node lender.
 func withStalledLender(t *testing.T, test func(t *testing.T, home, lender *testNode, unblock func())) {
 	runSimulated(t, func(t *testing.T) {
 		h := buildCluster(t, 2, 1, 0, func(_ int, o *Options) { o.Budget = budget.New(0) }).withNewestLevel(t)
@@ -320,7 +321,8 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 				s.reply(t, name, body, false)
 			}
 		}
-		// The bodies that are being fetched take about one more share, on both nodes together.
+		// The bodies that are being fetched use about one more backlog's worth of memory, summed over both
+		// nodes.
 		if grown, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); grown > limit {
 			t.Errorf("heap grew by %d KiB, want at most %d", grown>>10, limit>>10)
 		}

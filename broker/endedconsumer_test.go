@@ -12,13 +12,14 @@ import (
 
 // Tests of consumers that end while their queue's leader serves no requests for it.
 
-// stallMove begins to move "q" from group 1 to group 2. The queue answers no request until cancel.
+// stallMove begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue answers no
+// request until the returned function cancels the relocation.
 func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
 	ended := h.startRelocation(t, h.nodes[0], 2)
 	arrive := <-held
-	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // its leader
+	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // node 0 leads the queue's group
 	return func() {
 		catchUp()
 		if q := h.nodes[0].View().Queue("/", "q"); q.Leaving != nil {
@@ -31,7 +32,7 @@ func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
 	}
 }
 
-// closeConnection does what a connection does at its end.
+// closeConnection pauses the consumer and closes the session, as a closing connection does.
 func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
@@ -40,8 +41,8 @@ func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
 
 func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 	for name, stall := range map[string]func(t *testing.T, h *testCluster) (unblock func()){
-		"the move is given up":      func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
-		"the next leader is behind": func(t *testing.T, h *testCluster) func() { return h.relocateWithLag(t, h.nodes[1], 2) },
+		"relocation cancelled":          func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
+		"new leader has stale metadata": func(t *testing.T, h *testCluster) func() { return h.relocateWithLag(t, h.nodes[1], 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {

@@ -7,7 +7,8 @@ import (
 	"warren/mq"
 )
 
-// The transient queue is deleted with its node; the durable queue has the message.
+// A message goes to a transient and a durable queue. The transient queue is deleted when its node crashes,
+// and the durable queue has the message, so the publish is confirmed.
 func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	h.awaitLeaders(t)

@@ -148,7 +148,7 @@ func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := []*client{h.nodes[0].open(t), h.nodes[1].open(t), h.nodes[2].open(t)}
 	s[0].mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"})
-	for i := range 2 { // the third node has none
+	for i := range 2 { // the third node has no local queue
 		name := "mem" + strconv.Itoa(i)
 		s[i].mustChange(t, mq.QueueDeclare{Name: name, Exclusive: true}, mq.QueueBind{Queue: name, Exchange: "e"})
 	}

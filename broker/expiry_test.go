@@ -123,7 +123,7 @@ func TestZeroTTLDeliveredToWaitingConsumer(t *testing.T) {
 	testwait.For(t, "two deliveries", func() bool { return len(in.all()) == 2 })
 	testwait.For(t, "two expiries", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 })
 	s.settle(t, mq.Requeue, in.all()...)
-	testwait.For(t, "requeued ones to expire", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 4 })
+	testwait.For(t, "the requeued messages to expire", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 4 })
 	if n := len(in.all()); n != 2 {
 		t.Fatalf("%d deliveries, want 2", n)
 	}
@@ -178,7 +178,7 @@ func TestTTLIsPerQueue(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for range 2 { // the second by the cached route
+	for range 2 { // the second publish uses the cached route
 		s.publishTo(t, "amq.fanout", "", "m", -1)
 	}
 	testwait.For(t, "expiry", func() bool { return s.ready(t, "short") == 0 })
@@ -198,7 +198,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 		}
 	}
 	s.publishTo(t, "", "q", "stays", -1)
-	testwait.For(t, "one left", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "all but one message to expire", func() bool { return s.ready(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "stays" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "stays")
 	}

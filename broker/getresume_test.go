@@ -43,8 +43,8 @@ func getAsync(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	return c
 }
 
-// holdGet holds back the basic.get that begin starts on this node, until send is called. By then the
-// metadata leader has confirmed the permission, so the node can be paused.
+// holdGet holds back the basic.get that begin starts on this node, until send is called. When holdGet
+// returns, the metadata leader has confirmed the permission, so the node can be paused.
 func (n *testNode) holdGet(begin func()) (send func()) {
 	h, held := n.cluster, make(chan func(), 1)
 	h.mu.Lock()
@@ -133,7 +133,7 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		s.mustPublish(t, "busy", "y", nil, 0)
 		testwait.For(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
-		testwait.For(t, "the mark", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
+		testwait.For(t, "the high-water mark to commit", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
 		unblock()
 		<-got
 		other.wantNoDuplicate(t, "q", home, lead)
@@ -159,10 +159,10 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 		st := shard.Status(0)
 		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.id)
 	}
-	testwait.For(t, "both batches", both)
+	testwait.For(t, "both batches to be blocked", both)
 	h.disconnect(lead, home)
 	h.reconnect(lead, home)
-	testwait.For(t, "both batches once more", both)
+	testwait.For(t, "both batches to be blocked again", both)
 	other.wantNoDuplicate(t, "q", home, lead)
 	m.release()
 	if err := <-done; err != nil {
@@ -190,7 +190,7 @@ func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
 		}
 		h.mu.Unlock()
 		if _, _, err := s.Get(shortContext(t), "q", false); err == nil {
-			t.Fatal("the response has arrived")
+			t.Fatal("the get succeeded, want no response")
 		}
 		h.setLeader(1, h.nodes[0])
 		s.mustGet(t, "q")

@@ -248,7 +248,8 @@ func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 	})
 }
 
-// warren recover takes a group back to the state of a survivor that was behind, in a much later term.
+// "warren recover" resets a group to the state of a surviving replica that was behind, and continues in a
+// much later term.
 func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(1))
@@ -290,7 +291,8 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 }
 
 // moveToExchangeAcrossFailover moves 100 messages to the exchange "x", which routes to the queues "a" and
-// "b". The leader gets no confirms, and loses its leadership after the changes in meanwhile.
+// "b". The source leader receives no confirms. It loses its leadership after the operations in meanwhile have
+// been applied.
 func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, meanwhile ...mq.Op) {
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
@@ -465,7 +467,7 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		id := h.nodes[0].View().Queue("/", "q").ID
-		advanceTime(time.Minute) // it waits for capacity
+		advanceTime(time.Minute) // the dead letter waits for capacity
 		h.administer(meta.VHostDelete{Name: "/"})
 		h.administer(meta.VHostPut{Name: "/"})
 		h.administer(meta.PermissionSet{User: "guest", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
@@ -479,7 +481,7 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 	})
 }
 
-// A queue takes the dead letter while another refuses it. Only the former leader knows that.
+// One destination accepts the dead letter while another refuses it. Only the former leader knows this.
 func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	for strategy, copies := range map[string]int{"at-most-once": 0, "at-least-once": 1} {
 		t.Run(strategy, func(t *testing.T) {
@@ -502,7 +504,8 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	}
 }
 
-// The route's only queue has refused the new leader, which therefore knows that no queue has the dead letter.
+// The only destination has refused the dead letter from the new leader, which therefore knows that no queue
+// has it.
 func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)

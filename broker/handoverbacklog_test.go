@@ -27,7 +27,7 @@ func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 				_, all := s.holdAll(t, "q", 10)
 				h.setCommitDelay(1, 20*time.Millisecond)
 				s.settle(t, mq.Discard, all...)
-				advanceTime(time.Millisecond) // the leader has them
+				advanceTime(time.Millisecond) // the rejects reach the leader
 				other.mustChange(t, then)
 				wantSame(t, s.getUntilIdle(t, "dead"), want)
 			})
@@ -59,7 +59,8 @@ func TestDeadLetterBacklogOutlivesQueue(t *testing.T) {
 	}
 }
 
-// withSlowDisks runs a test on nodes that keep few bodies in memory, and need time for each read.
+// withSlowDisks runs a test on nodes that keep few bodies in memory, and on which each disk read takes the
+// given time.
 func withSlowDisks(t *testing.T, read time.Duration, test func(t *testing.T, h *testCluster)) {
 	runSimulated(t, func(t *testing.T) {
 		h := newPagingCluster(t, 3, 1, tinyMemory).withNewestLevel(t)
@@ -92,7 +93,8 @@ func TestExpiredOnDiskDeadLetteredBeforeQueueExpires(t *testing.T) {
 	})
 }
 
-// The message is being read from disk, so only its Begin is in flight when the queue is deleted.
+// The message is still being read from disk when the queue is deleted, so only the Begin operation of its
+// handover has been proposed.
 func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 	withSlowDisks(t, time.Second, func(t *testing.T, h *testCluster) {
 		const n = 5000
@@ -120,7 +122,7 @@ func (h *testCluster) refuseProposal(g mq.GroupID, after int) {
 	l.refuse = func() bool { after--; return after == -1 }
 }
 
-// The log refuses one entry, and takes the next one, which was proposed before the refusal.
+// The log rejects one entry and accepts the next, which was proposed before the rejection.
 func TestHandoverContinuesAfterFailedProposal(t *testing.T) {
 	for refused := range 4 {
 		withSlowDisks(t, time.Millisecond, func(t *testing.T, h *testCluster) {

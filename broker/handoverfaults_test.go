@@ -17,7 +17,7 @@ type faultyHandovers struct {
 	h     *testCluster
 	s     *client
 	sent  []string
-	taken []string // from "a" and "b"
+	taken []string // bodies consumed from "a" and "b"
 }
 
 func (f *faultyHandovers) declare() {
@@ -43,7 +43,7 @@ func (f *faultyHandovers) step() {
 		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
 	case 4:
 		f.taken = append(f.taken, f.s.getAll(t, []string{"a", "b"}[f.IntN(2)])...)
-		advanceTime(time.Second) // until their removal is committed, a failover would deliver them again
+		advanceTime(time.Second) // until the messages' removal is committed, a failover would deliver them again
 	case 5, 6:
 		h.setLeader(g, n)
 	case 7: // the outcome of some proposals is unknown to their leader
@@ -57,7 +57,7 @@ func (f *faultyHandovers) step() {
 			h.setLeader(g, n)
 		}
 	case 9:
-		_ = h.relocateQueue(t, n, []string{"q", "a", "all"}[f.IntN(3)], g) // a queue with waiting dead letters stays
+		_ = h.relocateQueue(t, n, []string{"q", "a", "all"}[f.IntN(3)], g) // fails for a queue with waiting dead letters
 	case 10:
 		advanceTime(time.Duration(f.IntN(3000)) * time.Millisecond)
 	case 11:

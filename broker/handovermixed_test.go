@@ -14,18 +14,19 @@ import (
 	"warren/mq"
 )
 
-// mixedHandovers sends messages from "q" to "all" and to one of "a" and "b", which are often full:
-// as dead letters, after a delay, and by moves. Each seed has other features and faults.
+// mixedHandovers hands over messages from "q" as dead letters, as delayed messages and by moves. Each message
+// goes to "all" and to either "a" or "b", which are often full. Each seed selects different features and
+// faults.
 type mixedHandovers struct {
 	*testing.T
 	*rand.Rand
 	h         *testCluster
 	s         *client
-	arguments mq.Table // of "q"
+	arguments mq.Table // arguments of "q"
 	transient bool
 	large     bool
 	sent      []string
-	taken     []string // from "a" and "b"
+	taken     []string // bodies consumed from "a" and "b"
 }
 
 func (f *mixedHandovers) oneIn(n int) bool { return f.IntN(n) == 0 }

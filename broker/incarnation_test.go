@@ -112,14 +112,15 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.publishTo(t, "", "short", "second", -1)
-		testwait.For(t, "both", func() bool { return s.ready(t, "dead") == 2 })
+		testwait.For(t, "both dead letters", func() bool { return s.ready(t, "dead") == 2 })
 		if got := s.getAll(t, "dead"); got[0] != "first" {
 			t.Errorf("dead letters = %q, want the message named first at the head", got)
 		}
 	})
 }
 
-// Such deliveries would be requeued when its next incarnation begins, without its clients knowing.
+// Deliveries to an ended incarnation would be requeued when the node's next incarnation begins, without its
+// clients knowing.
 func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
@@ -140,7 +141,8 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 }
 
 // partitionAndHeal isolates two of five nodes until their incarnations have ended, and then reconnects them.
-// One leads a queue and the other consumes from it. copies is a consumer on the majority side.
+// One of the two leads a queue and the other consumes from it. copies is the inbox of a consumer on the
+// majority side, which receives any redelivery.
 func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, copies *inbox) {
 	h = newCluster(t, 5, 1)
 	a, d, e := h.nodes[0], h.nodes[3], h.nodes[4]

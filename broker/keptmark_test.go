@@ -7,7 +7,8 @@ import (
 	"warren/mq"
 )
 
-// The leader withdraws the head for a length limit, cannot confirm the limit, and keeps the message.
+// The leader withdraws the head for a length limit, cannot confirm that the limit is current, and therefore
+// puts the message back.
 func TestKeptMessageWaitsForHighWaterMark(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.clearPolicyWithLag(t, "max-length", int64(5))
@@ -20,7 +21,7 @@ func TestKeptMessageWaitsForHighWaterMark(t *testing.T) {
 			defer l.mu.Unlock()
 			l.refuse = refuse
 		}
-		commits(func() bool { return true }) // the leader ends before it has committed the mark
+		commits(func() bool { return true }) // the leader steps down before it has committed the high-water mark
 		first, in := h.nodes[0].open(t), newInbox()
 		first.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		advanceTime(time.Millisecond)

@@ -18,8 +18,8 @@ func shortContext(t *testing.T) context.Context {
 
 func TestNoAckGetTimeoutLosesNothing(t *testing.T) {
 	for name, stall := range map[string]func(t *testing.T, h *testCluster){
-		"it waits for a commit": func(t *testing.T, h *testCluster) { time.AfterFunc(10*time.Second, h.delayCommit(t, 1)) },
-		"the response is late":  func(_ *testing.T, h *testCluster) { time.AfterFunc(1100*time.Millisecond, h.nodes[1].pause()) },
+		"slow commit":   func(t *testing.T, h *testCluster) { time.AfterFunc(10*time.Second, h.delayCommit(t, 1)) },
+		"late response": func(_ *testing.T, h *testCluster) { time.AfterFunc(1100*time.Millisecond, h.nodes[1].pause()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -42,11 +42,11 @@ func TestNoAckConsumeTimeoutLosesNothing(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p := h.declareFilled(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[1])
-		p.settle(t, mq.Requeue, p.mustGet(t, "q")) // the delivered mark is committed
+		p.settle(t, mq.Requeue, p.mustGet(t, "q")) // commits the delivered high-water mark
 		advanceTime(time.Second)
 		time.AfterFunc(1100*time.Millisecond, h.nodes[1].pause())
 		if _, err := p.Consume(shortContext(t), mq.ConsumeSpec{Queue: "q", NoAck: true}, newInbox()); err == nil {
-			t.Fatal("the leader has responded")
+			t.Fatal("Consume succeeded, want a timeout")
 		}
 		advanceTime(time.Minute)
 		p.wantReady(t, "q", filledCount)
@@ -59,7 +59,7 @@ func TestNoAckGetFetchesBodyAfterTimeout(t *testing.T) {
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		time.AfterFunc(1100*time.Millisecond, home.holdFetches(t, lead))
 		if _, ok, err := home.open(t).Get(shortContext(t), "q", true); !ok {
-			t.Errorf("the message has left its queue, and did not arrive: %v", err)
+			t.Errorf("the message was removed from its queue but not received: %v", err)
 		}
 	})
 }

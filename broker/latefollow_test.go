@@ -45,7 +45,8 @@ func (s *client) rejectUnroutable(t *testing.T, name string) {
 	advanceTime(10 * time.Millisecond)
 }
 
-// The former leader has proposed a route, and the log has that of its successor.
+// The former leader has proposed a route for a dead letter, but the log contains the route that the new
+// leader chose.
 func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
@@ -63,7 +64,8 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 	})
 }
 
-// The former leader has no route for the first dead letter, so it does not know that the queue has yet to take it.
+// The former leader has no route for the first dead letter, so it does not know that the destination has not
+// received that one yet.
 func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, old, next := h.nodes[0].open(t), h.nodes[0], h.nodes[2]

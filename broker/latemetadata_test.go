@@ -85,7 +85,7 @@ func TestLeaderWithStuckMetadataResigns(t *testing.T) {
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "new"}, newInbox())
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "old"}, in)
-		for i, most := range []time.Duration{shard.BehindMax, 0} { // the second time it is known to be stuck
+		for i, most := range []time.Duration{shard.BehindMax, 0} { // the second time, the node already knows that its metadata are stuck
 			h.setLeader(1, stuck)
 			began := time.Now()
 			s.publishTo(t, "", "old", "m", -1)

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// The reject crosses the consumer timeout. The message is over the length limit by then, which the
-// leader cannot confirm.
+// The reject is in transit when the consumer timeout requeues the message. The requeued message is then
+// withdrawn for the length limit, which the leader cannot confirm as current.
 func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, consumer, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
@@ -34,7 +34,8 @@ func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 	})
 }
 
-// The acknowledgement crosses the consumer timeout, and its node crashes before it is committed.
+// The ack is in transit when the consumer timeout requeues the message, and the consumer's node crashes
+// before the ack is committed.
 func TestLostLateAckDoesNotBlockRequeue(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, late, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()

@@ -21,8 +21,8 @@ func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 	}
 }
 
-// depose makes old the leader of group 1 and then replaces it by the first node. old learns of that a second
-// later.
+// depose makes old the leader of group 1 and then replaces it with the first node. old learns of the change
+// one second later.
 func (h *testCluster) depose(old *testNode) {
 	h.setLeader(1, old)
 	advanceTime(time.Second)
@@ -71,7 +71,8 @@ func TestDeposedLeaderServesNoCounts(t *testing.T) {
 	}
 }
 
-// The leader serves the count before a deletion, and fails before it learns of the deletion.
+// The leader responds with the message count that precedes a deletion, and fails before it learns of the
+// deletion.
 func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 	for name, meanwhile := range map[string]func(h *testCluster){
 		"the leader cannot confirm the policies": func(*testCluster) { advanceTime(2 * time.Second) },

@@ -12,7 +12,8 @@ import (
 	"warren/mq"
 )
 
-// deletesQueue matches a request to the metadata leader that deletes a queue by its leader's decision.
+// deletesQueue reports whether a request to the metadata leader is a queue leader's request to delete a
+// queue.
 func deletesQueue(p *fields.Reader) bool {
 	p.Uint() // the group
 	ops, err := meta.ParseOps(p.Rest())
@@ -43,7 +44,7 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		held := h.delayCall(peer.CallDetach, anyCall)
 		go func() { _ = former.Close() }()
-		<-held // it is lost, and repeated to the next leader
+		<-held // the request is lost, and resent to the next leader
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
 		h.setLeader(1, h.nodes[1])
@@ -75,7 +76,8 @@ func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
 	})
 }
 
-// The former leader has confirmed the deletion, and reaches the metadata leader only after the failover.
+// The former leader has decided on the deletion, but its request reaches the metadata leader only after the
+// failover.
 func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 	for name, lost := range map[string]bool{"request delayed": false, "request lost and repeated": true} {
 		t.Run(name, func(t *testing.T) {
@@ -162,8 +164,8 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	}
 }
 
-// The request that refuses a late delivery lacks the consumer's end index, so it must not replace the request
-// that has it.
+// The request that refuses a late delivery does not carry the metadata index at which the consumer ended. It
+// must therefore not replace the detach request, which does.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}

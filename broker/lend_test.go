@@ -15,15 +15,15 @@ import (
 	"warren/mq"
 )
 
-// newLendingCluster returns a cluster at a feature level that lends large bodies. Its first node leads the
-// queue "q".
+// newLendingCluster returns a cluster at a feature level that lends large bodies: the leader sends a
+// reference, and the consumer's node fetches the body. The first node leads the queue "q".
 func newLendingCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	for _, n := range h.nodes {
-		testwait.For(t, "the level", func() bool { return n.View().Level() >= meta.LevelParts })
+		testwait.For(t, "the feature level to rise", func() bool { return n.View().Level() >= meta.LevelParts })
 	}
 	h.nodes[0].open(t).mustDeclare(t, durable)
 	return h
@@ -206,7 +206,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	h.mu.Lock()
 	h.onFrame = func(_, to mq.NodeID, frame []byte) {
 		if to == home.id && (frame[0] == peer.FrameBodyRef || frame[0] == peer.FrameDirectBodyRef) {
-			t.Error("a frame that an older build does not know")
+			t.Error("sent a frame type that an older build does not know")
 		}
 	}
 	h.mu.Unlock()
@@ -454,7 +454,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	home.awaitWaiting(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
 	wantNames(t, other, "1")
-	testwait.For(t, "the wait to end", func() bool { return lead.loanCount() == 0 })
+	testwait.For(t, "the loan to be released", func() bool { return lead.loanCount() == 0 })
 	unblock()
 	p.settle(t, mq.Ack, other.all()...)
 	p.publishTo(t, "", "q", "2", -1)
@@ -471,12 +471,12 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 	for i := range 12 {
 		p.publishTo(t, "", "q", mibBody(string(rune('A'+i))), -1)
 	}
-	home.awaitWaiting(t, id, 8) // 8 MiB, and a little more with the heads
+	home.awaitWaiting(t, id, 8) // 8 MiB of bodies, plus their headers
 	if n := lead.loanCount(); n != 8 {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
 	unblock()
-	testwait.For(t, "the window", func() bool { return len(in.all()) == 8 })
+	testwait.For(t, "the deliveries within the link credit", func() bool { return len(in.all()) == 8 })
 	s.Drained(id, 8, 8*len(in.all()[0].Content))
 	testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 12 })
 }
@@ -586,7 +586,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	_, name := home.open(t).mustConsumeReplies(t, in)
 	unblock := home.holdFetches(t, from)
 	from.open(t).reply(t, name, lentBody("1"), true)
-	testwait.For(t, "the first", func() bool { return home.Home.Stats().Replies == 1 })
+	testwait.For(t, "the first reply", func() bool { return home.Home.Stats().Replies == 1 })
 	home.open(t).reply(t, name, "2", true)
 	from.peers.Lent.ReleaseAll(home.id)
 	unblock()

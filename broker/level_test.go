@@ -41,7 +41,7 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 	}
 	h.crash(old)
 	if ops := first.Metadata().RaiseLevel(); ops != nil {
-		t.Fatalf("with an older member that may come back: %v", ops)
+		t.Fatalf("RaiseLevel with an older member that may return = %v, want nil", ops)
 	}
 	if _, err := first.Propose(t.Context(), meta.NodeRemove{ID: old.id}); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 		t.Errorf("second RaiseLevel = %v, want nil", ops)
 	}
 	if ops := h.nodes[1].Metadata().RaiseLevel(); ops != nil {
-		t.Errorf("raised by a node that does not lead: %v", ops)
+		t.Errorf("RaiseLevel on a follower = %v, want nil", ops)
 	}
 }
 
@@ -94,8 +94,8 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 	}
 }
 
-// The first leader's dead letter is delayed until the second leader has sent more than the queue remembers.
-// Handovers with tickets are tested in handover_test.go.
+// The first leader's dead letter is delayed until the second leader has sent more dead letters than the
+// destination remembers for deduplication. Handovers with tickets are tested in handover_test.go.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
 	withDeadLetters(t, h)

@@ -13,12 +13,12 @@ func TestDropHead(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		args mq.Table
-		want string // bodies that are left of "0".."9"
+		want string // the bodies that remain after publishing "0".."9"
 	}{
 		{"messages", args("x-max-length", int32(3)), "789"},
 		{"messages, explicit drop-head", args("x-max-length", int32(3), "x-overflow", "drop-head"), "789"},
-		{"bytes of bodies alone", args("x-max-length-bytes", int32(4)), "6789"},
-		{"the lower of both", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "89"},
+		{"byte limit counts only bodies", args("x-max-length-bytes", int32(4)), "6789"},
+		{"lower of both limits applies", args("x-max-length-bytes", int32(4), "x-max-length", int32(2)), "89"},
 		{"zero limit", args("x-max-length", int32(0)), ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -94,5 +94,6 @@ func TestDropHeadSparesDeliverableMessages(t *testing.T) {
 	testwait.For(t, "all deliveries", func() bool { return len(in.all()) == n })
 }
 
-// belowLinkCredit is less than a consumer's link credit, and more than a leader's first reservation.
+// belowLinkCredit is a message count below a consumer's link credit, and above the first high-water mark that
+// a leader reserves.
 const belowLinkCredit = 1900

@@ -22,7 +22,8 @@ func (s *client) fill(t *testing.T, queue string, count int, body string) {
 	testwait.For(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// returnCredit returns the link credit for all deliveries after the first done, step messages at a time.
+// returnCredit returns link credit to the broker for the deliveries from index done on, step messages at a
+// time. Its result is the new value of done.
 func (s *client) returnCredit(in *inbox, done, step int) (now int) {
 	for all := in.all(); done < len(all); {
 		n, bytes := min(step, len(all)-done), 0
@@ -65,7 +66,7 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 					now := s.returnCredit(in, done, c.credit/4)
 					<-time.After(time.Second)
 					if waiting := len(in.all()) - now; waiting > c.credit || waiting == 0 && now < c.all {
-						t.Fatalf("%s, no ack %v: of %d messages that it has not read, %d wait", c.name, noAck, c.all-now, waiting)
+						t.Fatalf("%s, no ack %v: the client has %d messages left to read, and %d are buffered", c.name, noAck, c.all-now, waiting)
 					}
 					done = now
 				}
@@ -117,7 +118,7 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
 		s, in := h.nodes[2].open(t), newInbox()
-		owner := h.nodes[0].open(t) // it leads group 1
+		owner := h.nodes[0].open(t) // this node leads group 1
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		const all = dispatch.LinkMessages + 100

@@ -21,7 +21,8 @@ func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	return s, in
 }
 
-// A broken link is soon replaced by a relay, so the clients behind it keep their messages.
+// A broken connection between two nodes is soon replaced by a relay through a third, so the clients of the
+// disconnected node keep their messages.
 func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	for _, c := range []struct {
 		when   string
@@ -125,7 +126,7 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "m", -1)
 		id := lead.View().Queue("/", "q").ID
-		testwait.For(t, "the leader to settle it", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
+		testwait.For(t, "the leader to settle the message", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
 		h.setLeader(1, next)
 		testwait.For(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == next.id })
 		h.mu.Lock()

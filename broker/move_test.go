@@ -123,7 +123,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	s.publishBacklog(t, "from", 100)
 	// The messages arrive, and their leader crashes before it gets the results.
 	h.mu.Lock()
-	first := true // its result makes the leader send the rest
+	first := true // the first batch's result makes the leader send the rest
 	h.dropFrame = func(_, at mq.NodeID, frame []byte) bool {
 		p := fields.Read(frame)
 		if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
@@ -240,7 +240,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "some to arrive", func() bool { return s.ready(t, "to") >= 50 })
+	testwait.For(t, "some messages to arrive", func() bool { return s.ready(t, "to") >= 50 })
 	if took := time.Since(began); took < 200*time.Millisecond {
 		t.Errorf("moved 50 messages in %v, faster than the limit of 100 per second", took)
 	}
@@ -359,7 +359,7 @@ func TestRefusedCopyFinishes(t *testing.T) {
 	})
 }
 
-// One of its two destinations has the message, so it waits for capacity in the other.
+// One of the message's two destinations has it already, so the move waits for capacity in the other.
 func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// A node's lane to itself is a queue like any other, and the metadata can overtake it.
+// A node's lane to itself queues frames like any other lane, so a metadata change can overtake them.
 func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h, other, lead := newLendingPair(t, 2)

@@ -57,7 +57,8 @@ func wantRange(t *testing.T, what string, got []int, first, last int) {
 	}
 }
 
-// awaitPageOut waits until a queue's messages are on every node's disk.
+// awaitPageOut waits until every node has paged out at least one chunk and its bodies in memory are within
+// the budget. It checks only node-wide pager statistics, not those of group g or of any queue.
 func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -68,8 +69,8 @@ func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	}
 }
 
-// takeAll consumes a queue without acks until count messages have come, as a
-// client that reads its socket does.
+// takeAll consumes from a queue without acks until count messages have arrived. It returns link credit as a
+// client that reads its socket would.
 func (s *client) takeAll(t *testing.T, queue string, count int) []mq.Delivery {
 	t.Helper()
 	in := newInbox()
@@ -162,7 +163,7 @@ func TestLengthLimitsWithPagedMessages(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: a})
 		s.publishBacklog(t, "q", 3000)
-		s.publishBacklog(t, "free", 3000) // drives the others to disk
+		s.publishBacklog(t, "free", 3000) // forces the other messages out to disk
 		h.awaitPageOut(t, 1)
 		h.setLeader(1, h.nodes[2])
 		s.publishBacklog(t, "q", 10)
@@ -241,7 +242,7 @@ func TestCorruptBodyNeverDelivered(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	testwait.For(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
-	before := in.all() // more may come yet
+	before := in.all() // more deliveries may still arrive
 	wantRange(t, "delivered before", numbers(t, before), 0, len(before)-1)
 	h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
 	testwait.For(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })

@@ -20,7 +20,7 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	for _, n := range h.nodes {
-		testwait.For(t, "the level", func() bool { return n.View().Level() == meta.LevelNewest })
+		testwait.For(t, "the feature level to rise", func() bool { return n.View().Level() == meta.LevelNewest })
 	}
 	return h
 }
@@ -51,7 +51,7 @@ func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, durable)
-	const bodyBytes = 15*outbox.PartBytes + 1000 // more than five entries hold, however they are filled
+	const bodyBytes = 15*outbox.PartBytes + 1000 // too large for five entries, however the parts are packed
 	for entries := range 5 {
 		stopped, unblock := h.refuseAfter(1, entries)
 		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
@@ -84,7 +84,7 @@ func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 		s, other := h.nodes[1].open(t), h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable})
 		bodies := []string{"a", strings.Repeat("b", largeBody), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
-		for _, p := range []*client{s, other} { // for one of them, the queue may be elsewhere
+		for _, p := range []*client{s, other} { // the queue may be on another node for one of these clients
 			if got := outcomeString(p.publishAll(t, "", "q", bodies...)); got != "++++++" {
 				t.Fatalf("durable=%v: outcomes = %s, want ++++++", durable, got)
 			}
@@ -171,7 +171,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	go func() {
 		defer close(published)
 		p := &mq.Publish{Content: stored(strings.Repeat("b", largeBody)), ExpirationMs: -1}
-		_, _ = s.Publish(ctx, p) // it fails
+		_, _ = s.Publish(ctx, p) // the publish is expected to fail
 	}()
 	<-stopped
 	incarnation, _ := h.nodes[0].View().Incarnation(home.id)

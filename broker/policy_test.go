@@ -40,7 +40,7 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 					s.publishTo(t, "", q, strconv.Itoa(i), -1)
 				}
 			}
-			h.setLeader(1, h.nodes[2]) // has touched neither queue
+			h.setLeader(1, h.nodes[2]) // this node has not used either queue
 			h.administer(c.definition)
 			testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
 			if n := s.ready(t, "other"); n != 10 {
@@ -125,7 +125,7 @@ func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "before")
 	}
-	testwait.For(t, "the other to expire", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	s.publishTo(t, "", "q", "after", -1)
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
@@ -194,8 +194,8 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	testwait.For(t, "the message to be dropped", func() bool { return s.ready(t, "q") == 0 })
 }
 
-// A return that is proposed under a policy and applied after its removal must not be dropped by a limit of
-// -1.
+// A return is proposed under a policy with a delivery limit, and applied after the policy is removed. The
+// limit is then -1, meaning none, and must not cause the message to be dropped.
 func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -304,7 +304,7 @@ func TestUnroutableDeadLettersFollowCorrectedPolicy(t *testing.T) {
 			s.mustPublish(t, "q", "m", acks, uint64(i+1))
 		}
 		replica, id := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-		testwait.For(t, "all to expire", func() bool { return replica.Status(id).Withdrawn == shard.WithdrawnMax })
+		testwait.For(t, "all messages to expire", func() bool { return replica.Status(id).Withdrawn == shard.WithdrawnMax })
 		h.administer(policyOf("^q$", "dead-letter-exchange", "", "dead-letter-routing-key", "dead", "dead-letter-strategy", "at-least-once"))
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)

@@ -36,10 +36,10 @@ func TestResizeLiveConsumer(t *testing.T) {
 		t.Fatalf("got %d deliveries although the prefetch of 2 is used up", n)
 	}
 	s.settle(t, mq.Ack, in.all()[3])
-	testwait.For(t, "one more", func() bool { return len(in.all()) == 6 })
+	testwait.For(t, "the sixth delivery", func() bool { return len(in.all()) == 6 })
 	h.setLeader(1, h.nodes[2]) // the resume carries the current prefetch
 	s.settle(t, mq.Ack, in.all()[4])
-	testwait.For(t, "one more", func() bool { return len(in.all()) == 7 })
+	testwait.For(t, "the seventh delivery", func() bool { return len(in.all()) == 7 })
 	s.Resize(t.Context(), id, 0, 0)
 	testwait.For(t, "all", func() bool { return len(in.all()) == 20 })
 }

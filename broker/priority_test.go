@@ -41,7 +41,7 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		declare mq.QueueDeclare
-		want    string // of "a" 1, "b" none, "c" 9, "d" 0, "e" 2, "f" 9
+		want    string // delivery order; the priorities are a=1, b=none, c=9, d=0, e=2, f=9
 	}{
 		{"durable", mq.QueueDeclare{Durable: true, Args: args("x-max-priority", int32(9))}, "cfeabd"},
 		{"transient", mq.QueueDeclare{Args: args("x-max-priority", int32(9))}, "cfeabd"},
@@ -88,7 +88,7 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 		t.Fatalf("delivery order = %s, want 312", bodies(first))
 	}
 	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // adjacent seqs are requeued together
-	testwait.For(t, "three more", func() bool { return len(in.all()) == 6 })
+	testwait.For(t, "three redeliveries", func() bool { return len(in.all()) == 6 })
 	again := in.all()[3:]
 	if bodies(again) != "312" {
 		t.Errorf("redelivery order = %s, want 312", bodies(again))
@@ -99,13 +99,14 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, again...)
-	testwait.For(t, "the last", func() bool { return len(in.all()) == 7 })
+	testwait.For(t, "the last delivery", func() bool { return len(in.all()) == 7 })
 	if d := in.all()[6]; string(d.Content.Body()) != "0" || d.Redelivered {
 		t.Errorf("got %s, redelivered=%v; want 0, not redelivered", d.Content.Body(), d.Redelivered)
 	}
 }
 
-// A follower restored from a snapshot must behave as a leader like one that applied every entry.
+// When it becomes the leader, a follower restored from a snapshot must behave like a replica that applied
+// every entry.
 func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
@@ -149,7 +150,7 @@ func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
 	h.setLeader(1, h.nodes[2])
-	h.crash(h.nodes[1]) // with its client
+	h.crash(h.nodes[1]) // its client is lost too
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +168,7 @@ func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
 	s.publishPriority(t, "q", "c", 3, 30)
 	s.publishPriority(t, "q", "d", -1, 3600_000)
 	s.publishPriority(t, "q", "e", 1, 30)
-	h.setLeader(1, h.nodes[2]) // it has not used the queue
+	h.setLeader(1, h.nodes[2]) // this node has not used the queue
 	testwait.For(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
 	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("remaining = %s, want ad", got)

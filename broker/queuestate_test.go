@@ -41,7 +41,7 @@ func TestHeadTimestampIncludesUnacked(t *testing.T) {
 	s.settle(t, mq.Ack, first)
 	testwait.For(t, "the second message to be the head", func() bool { return statsOf(b, "q").Head.Timestamp == 2000 })
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
-	testwait.For(t, "no head", func() bool { return statsOf(b, "q").Head == shard.Head{Known: true} })
+	testwait.For(t, "the head timestamp to be cleared", func() bool { return statsOf(b, "q").Head == shard.Head{Known: true} })
 }
 
 func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {

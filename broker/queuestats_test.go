@@ -18,7 +18,7 @@ func (h *testCluster) checkLoad(t *testing.T) {
 			continue
 		}
 		for _, s := range n.allShards() {
-			testwait.For(t, "the sums to be right", func() bool {
+			testwait.For(t, "the sums to match the queues", func() bool {
 				v := n.View()
 				queues, held, _ := s.Load(v)
 				if _, leads := s.Leading(); !leads {
@@ -51,7 +51,7 @@ func TestChangedQueues(t *testing.T) {
 	done := newConfirms()
 	s.mustPublish(t, "busy", "a", done, 1)
 	s.mustPublish(t, "busy", "b", done, 2)
-	testwait.For(t, "both to be confirmed", func() bool { return done.count() == 2 })
+	testwait.For(t, "both confirms", func() bool { return done.count() == 2 })
 	if d, ok, err := s.Get(t.Context(), "busy", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	} else {
@@ -84,7 +84,7 @@ func TestQueueBytes(t *testing.T) {
 	for i, body := range []string{"four", "eight888", "1"} {
 		s.mustPublish(t, "q", body, done, uint64(i+1))
 	}
-	testwait.For(t, "all to be confirmed", func() bool { return done.count() == 3 })
+	testwait.For(t, "all confirms", func() bool { return done.count() == 3 })
 	if _, ok, err := s.Get(t.Context(), "q", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
@@ -120,7 +120,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	catchUp := h.lag(1, old)
 	defer catchUp()
 	s.mustChange(t, mq.QueueDelete{Name: "q"})
-	testwait.For(t, "the group to delete it", func() bool { return next.state(t, 1).Queue(id) == nil })
+	testwait.For(t, "the group to delete the queue", func() bool { return next.state(t, 1).Queue(id) == nil })
 	h.restore(1, old, next)
 	old.Sweep()
 	if busy := old.Shard(1).Busy(); len(busy) != 0 {

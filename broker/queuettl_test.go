@@ -120,7 +120,7 @@ func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
 	testwait.For(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
 	before := h.expiresAtMs(t, "q")
 	now := time.Now().UnixMilli()
-	testwait.For(t, "a millisecond", func() bool { return time.Now().UnixMilli() > now })
+	testwait.For(t, "the clock to advance", func() bool { return time.Now().UnixMilli() > now })
 	h.setLeader(1, h.nodes[1])
 	testwait.For(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
 	testwait.For(t, "the short-lived queue to expire", func() bool { return h.isGone("short") })

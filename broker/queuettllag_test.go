@@ -13,7 +13,7 @@ import (
 
 func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		// It never had a consumer, so auto-delete must not take over from the expiry.
+		// The queue never had a consumer, so auto-delete must not delete it either.
 		s, late := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
 		h.administer(policyOf("^q$", "expires", int64(2000)))
 		catchUp := h.lag(mq.MetadataGroup, late)
@@ -55,7 +55,7 @@ func TestQueueTTLIgnoresWallClockJumps(t *testing.T) {
 			h.awaitLeaders(t)
 			s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
 			s.mustDeclare(t, mq.QueueDeclare{Name: "ttl", Durable: true, Args: args("x-message-ttl", int32(1000))})
-			s.publishTo(t, "", "ttl", "m", -1) // the leader looks at the clock when it expires
+			s.publishTo(t, "", "ttl", "m", -1) // the message's expiry makes the leader read the clock
 			offsetMs.Store(jump.Milliseconds())
 			<-time.After(58 * time.Second)
 			if h.isGone("q") {

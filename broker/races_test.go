@@ -63,7 +63,7 @@ func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- s.Cancel(t.Context(), id) }()
 	testwait.For(t, "the cancel", func() bool { return h.nodes[1].consumer(t, id) == nil })
-	h.setLeader(1, h.nodes[2]) // it never learns of the consumer
+	h.setLeader(1, h.nodes[2]) // the new leader never learns of the consumer
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	held := home.pause()
 	h.setLeader(1, lead)
 	lead.drainInbox()
-	lead.drainInbox() // its own resume
+	lead.drainInbox() // handles the leader's own resume
 	resume := lead.pause()
 	lead.PeerUp(home.id)
 	held()
@@ -122,7 +122,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 	// Fill the node's pipeline, so that the ack is queued.
 	blocked, release := h.stall(1)
 	pub := h.nodes[1].open(t)
-	for range 3 { // one more than are in flight at once
+	for range 3 { // one more batch than can be in flight at once
 		pub.mustPublish(t, "busy", "x", nil, 0)
 	}
 	<-blocked
@@ -136,7 +136,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 		return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID) == peer.QueueStat{Consumers: 1}
 	})
 	if got := again.all(); len(got) != 0 {
-		t.Fatal("acked, and redelivered")
+		t.Fatal("an acked message was redelivered")
 	}
 }
 
@@ -414,7 +414,7 @@ func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 		s.mustDeclare(t, d)
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		h.disconnect(h.nodes[1], h.nodes[2])
-		h.setLeader(1, h.nodes[1]) // it does not know whether the third node has consumers
+		h.setLeader(1, h.nodes[1]) // the new leader does not know whether the third node has consumers
 		advanceTime(5 * time.Second)
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -468,7 +468,7 @@ func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 			_ = former.Close() // times out, and continues in the background
 			held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
 			h.reconnect(h.nodes[0], h.nodes[2])
-			<-held // it is lost, and repeated
+			<-held // the request is lost, and resent
 			if failover {
 				if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
 					t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)

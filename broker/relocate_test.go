@@ -57,16 +57,16 @@ type workload struct {
 	stop chan struct{}
 	work sync.WaitGroup
 
-	begun, done atomic.Int64 // messages that were published, and settled
+	begun, done atomic.Int64 // numbers of messages published and settled
 
 	mu      sync.Mutex
 	sent    int
 	refused int
 	settled map[string]bool
 	seen    map[string]bool
-	seqs    map[string]map[int]mq.Seq // of the messages of each publisher
+	seqs    map[string]map[int]mq.Seq // seqs of each publisher's messages
 	faults  []string
-	ended   int // publishers
+	ended   int // number of publishers that have ended
 }
 
 func startQueueWorkload(t *testing.T, h *testCluster) *workload {
@@ -101,7 +101,7 @@ func (w *workload) publish(c *client, name string) {
 			w.begun.Add(1)
 			c.mustPublish(w.t, "q", fmt.Sprintf("%s/%d", name, n), acks, uint64(n+1))
 			if n%10 == 9 {
-				testwait.For(w.t, "consumers to follow", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
+				testwait.For(w.t, "the consumers to catch up", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
 			}
 		}
 	})
@@ -475,7 +475,7 @@ func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
 	}
 	rest := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, rest)
-	testwait.For(t, "the others", func() bool { return len(rest.all()) == 9 })
+	testwait.For(t, "the remaining messages", func() bool { return len(rest.all()) == 9 })
 	for _, d := range rest.all() {
 		if d.Redelivered {
 			t.Errorf("message %s was never delivered, and is flagged as redelivered", d.Content.Body())

@@ -20,7 +20,8 @@ import (
 // filledCount is how many messages declareFilled publishes.
 const filledCount = 20
 
-// atOldestAndNewestLevel runs a test at the level of the oldest release that a node may meet, and at the newest.
+// atOldestAndNewestLevel runs a test at the feature level of the oldest release that can share a cluster with
+// this build, and at the newest level.
 func atOldestAndNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
 	for _, level := range []int{meta.LevelShortLeases, meta.LevelNewest} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
@@ -48,8 +49,9 @@ func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
 	return s
 }
 
-// delayCall holds back the next request between nodes that matches; p reads on from its group. The
-// channel then gets a function that delivers the request.
+// delayCall holds back the next request of the given kind for which matches returns true. matches gets a
+// reader positioned at the request's group. The returned channel then receives a function that delivers the
+// request.
 func (h *testCluster) delayCall(kind byte, matches func(p *fields.Reader) bool) <-chan func() {
 	held := make(chan func(), 1)
 	h.mu.Lock()
@@ -66,7 +68,7 @@ func (h *testCluster) delayCall(kind byte, matches func(p *fields.Reader) bool) 
 	return held
 }
 
-// delayStep is delayCall for a step in the group that a queue moves to.
+// delayStep calls delayCall for a relocation step that is sent to the destination group.
 func (h *testCluster) delayStep(step queue.Step) <-chan func() {
 	return h.delayCall(peer.CallStep, func(p *fields.Reader) bool {
 		_, _ = p.Uint(), p.Uint() // group and queue
@@ -81,7 +83,8 @@ func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID)
 	return ended
 }
 
-// relocateWithLag moves "q". One node learns that the move has ended only at catchUp.
+// relocateWithLag relocates "q". The node late learns that the relocation has ended only when catchUp is
+// called.
 func (h *testCluster) relocateWithLag(t *testing.T, late *testNode, to mq.GroupID) (catchUp func()) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
@@ -157,7 +160,7 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 func TestRelocateBackWithStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
-		catchUp := h.relocateWithLag(t, h.nodes[1], 2) // it leads group 2
+		catchUp := h.relocateWithLag(t, h.nodes[1], 2) // this node leads group 2
 		back := h.startRelocation(t, h.nodes[0], 1)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
@@ -220,7 +223,8 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 }
 
 func TestDeleteAtEveryRelocationStep(t *testing.T) {
-	// Each stop makes a relocation block, and returns a function that waits until it has.
+	// Each stop function makes a relocation block at one step, and returns a function that waits until it has
+	// blocked.
 	type stop func(h *testCluster) (reached func() (unblock func()))
 	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
 		return func(h *testCluster) func() func() {
@@ -290,7 +294,7 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 	})
 }
 
-// The leader of the first group has not learned that the queue has left when its copy comes back.
+// The queue is relocated back before the leader of its first group has learned that it left.
 func TestQueueReturnsToStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
@@ -316,8 +320,8 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 	})
 }
 
-// The new leader has restarted with metadata from the queue's first stay in its group. Those of the
-// consumer's node are from its stay in the other group.
+// The queue has been relocated to another group and back. The new leader has restarted with metadata from
+// before the first relocation. The consumer's node has metadata from between the two.
 func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, leader, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]

@@ -9,10 +9,10 @@ import (
 	"warren/mq"
 )
 
-// Each case delivers a message that is ahead of the oldest one which was never delivered.
+// Each case delivers a message whose seq is higher than that of the oldest undelivered message.
 func TestRelocationKeepsHighWaterMark(t *testing.T) {
 	for name, deliver := range map[string]func(t *testing.T, h *testCluster, s *client) mq.Delivery{
-		"of a higher priority": func(t *testing.T, _ *testCluster, s *client) mq.Delivery {
+		"higher-priority message": func(t *testing.T, _ *testCluster, s *client) mq.Delivery {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
 			s.publishPriority(t, "q", "usual", -1, -1)
 			s.publishPriority(t, "q", "urgent", 5, -1)
@@ -20,7 +20,7 @@ func TestRelocationKeepsHighWaterMark(t *testing.T) {
 			s.settle(t, mq.Requeue, s.mustGet(t, "q"))
 			return d
 		},
-		"that an operator could not move": func(t *testing.T, h *testCluster, s *client) mq.Delivery {
+		"message whose move failed": func(t *testing.T, h *testCluster, s *client) mq.Delivery {
 			s.mustChange(t, durable, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 			s.publishNumbers(t, "q", 1)
 			if p := h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}}); p.Stayed != 1 {

@@ -32,8 +32,8 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 }
 
 // duringRelocation runs a test for a relocation that succeeds, one that is cancelled, and one that a failover
-// ends. The queue "q" counts deliveries and has the messages 1 to 4. After hold, s's node holds back its
-// operations for "q". finish ends the relocation.
+// ends. The queue "q" counts deliveries and has the messages 1 to 4. After the test calls hold, the client's
+// node holds back its operations for "q". finish ends the relocation.
 func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
 	for _, name := range []string{"moves", "stays", "failover"} {
 		t.Run(name, func(t *testing.T) {
@@ -64,7 +64,7 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 						h.pauseAfter(peer.FrameRelocated, h.nodes[2])
 						arrive()
 						time.Sleep(time.Second)
-						catchUp() // s's node learns of the end last
+						catchUp() // the client's node is the last to learn that the relocation has ended
 						if err := <-ended; (err == nil) != (name == "moves") {
 							t.Errorf("the move ended with %v", err)
 						}
@@ -123,7 +123,8 @@ func TestSuccessorGetsReturnsFromRelocation(t *testing.T) {
 	})
 }
 
-// A node's View has the end of a move a moment before the node has sent the settlements that it kept.
+// A node's View shows the end of a relocation shortly before the node sends the settlements that it held
+// back.
 func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)})
@@ -179,7 +180,7 @@ func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 		h.declareFilled(t, mq.QueueDeclare{})
 		s := h.nodes[2].open(t)
 		first := s.mustGet(t, "q")
-		held := h.delayStep(queue.Arrive) // and never delivered
+		held := h.delayStep(queue.Arrive) // the step is never delivered
 		ended := h.startRelocation(t, h.nodes[0], 2)
 		<-held
 		s.settle(t, mq.Ack, first)

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// loseArrival gives "q" the state that warren recover can leave: the metadata have the end of its move to
-// group 2, and that group's log has its messages but not the last step.
+// loseArrival puts "q" in a state that "warren recover" can produce: the metadata show that its relocation to
+// group 2 has completed, and that group's log has the messages but not the final Arrive step.
 func (h *testCluster) loseArrival(t *testing.T) {
 	t.Helper()
 	held := h.delayStep(queue.Arrive)
@@ -51,8 +51,8 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 	})
 }
 
-// loseMove gives "q" the state that warren recover can leave: the metadata have a move, and neither group's
-// log has a step of it.
+// loseMove puts "q" in a state that "warren recover" can produce: the metadata show a relocation, but neither
+// group's log has any of its steps.
 func (h *testCluster) loseMove(t *testing.T, to mq.GroupID) mq.QueueID {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", "q").ID
@@ -93,7 +93,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 	}
 }
 
-// To a leader with old metadata, the queue's only copy looks like an old one.
+// To a leader with stale metadata, the queue's only copy looks like one left behind by a relocation.
 func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]

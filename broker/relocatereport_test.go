@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// Requests for a queue that has moved, to a leader that has not used the queue yet.
+// Tests of requests for a relocated queue that reach a leader which has not used the queue yet.
 
 func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
@@ -29,7 +29,8 @@ func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 	})
 }
 
-// The report of the consumer's node waits for the leader's metadata, which arrive as a snapshot.
+// The leader defers the report from the consumer's node until it has newer metadata, which arrive as a
+// snapshot.
 func TestResizeDoesNotOvertakeReport(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		leader, home, in := h.nodes[1], h.nodes[2].open(t), newInbox()
@@ -57,7 +58,8 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 	})
 }
 
-// Unacknowledged messages take no capacity.
+// Unacknowledged messages do not count against the length limit, so the leader needs the nodes' reports
+// before it admits a publish.
 func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)
@@ -106,7 +108,8 @@ func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 	}
 }
 
-// The leader ignores the resume of an ended incarnation, so that resume ends no wait.
+// The leader ignores a resume from an ended incarnation, so that resume does not end the wait for the node's
+// report.
 func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.moveWithHeldMessage(t)

@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// No publish has started the counting when the purge or the deletion arrives.
+// A group starts to count removals at its first publish after the upgrade. Here a purge or a deletion comes
+// first, and must be counted too.
 func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 	for why, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
 		t.Run(why.String(), func(t *testing.T) {

@@ -44,7 +44,7 @@ func (s *client) wantNone(t *testing.T) {
 func TestDelayedRetryTypes(t *testing.T) {
 	for _, c := range []struct {
 		kind            string
-		rejected, other bool // whether they are delayed
+		rejected, other bool // whether rejected messages, and messages returned in other ways, are delayed
 	}{{"all", true, true}, {"failed", true, false}, {"returned", false, true}, {"disabled", false, false}} {
 		for _, durable := range []bool{true, false} {
 			for name, end := range map[string]func(*client, mq.Delivery){
@@ -118,7 +118,7 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		if d := s.get(t); string(d.Content.Body()) != "b" {
 			t.Fatalf("got %q while message a is delayed, want b", d.Content.Body())
 		}
-		testwait.For(t, "a to be ready", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "message a to be ready", func() bool { return s.ready(t, "q") == 2 })
 		if took := time.Since(begun); took < delay {
 			t.Errorf("delayed for only %v", took)
 		}
@@ -172,7 +172,7 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 // By the new leader's clock the message is not due, but a client holds it.
 func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	h := buildCluster(t, 3, 1, 0, func(i int, o *Options) {
-		if i == 1 { // its clock is slow
+		if i == 1 { // this node's clock is slow
 			o.NowMs = func() int64 { return time.Now().UnixMilli() - int64(hourMs) }
 		}
 	})
@@ -320,7 +320,7 @@ func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 	}
 	in, settled := newInbox(), 0
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 200}, in)
-	testwait.For(t, "all to wait", func() bool {
+	testwait.For(t, "all messages to be delayed", func() bool {
 		ds := in.all()
 		s.settle(t, mq.Fail, ds[settled:]...)
 		s.Drained(id, len(ds)-settled, len(ds)-settled)
@@ -328,7 +328,7 @@ func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 		return h.nodes[0].delayedCount() == n
 	})
 	s.publishTo(t, "", "q", "new", -1)
-	testwait.For(t, "the new one", func() bool { return len(in.all()) == n+1 })
+	testwait.For(t, "the new message", func() bool { return len(in.all()) == n+1 })
 }
 
 func TestDelayedRetryUnderRandomFaults(t *testing.T) {

@@ -27,7 +27,8 @@ func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (unblock func()) {
 	return unblock
 }
 
-// countingQueue declares q with a delivery limit and the messages 1 to 4, for a client of a follower.
+// countingQueue declares "q" with a delivery limit and publishes the messages 1 to 4. It returns the cluster
+// and a client on a follower.
 func countingQueue(t *testing.T, more ...any) (*testCluster, *client) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
@@ -116,8 +117,8 @@ func TestRequestSeesEarlierRequeue(t *testing.T) {
 
 func TestSuccessorGetsCrashedConsumersMessagesFirst(t *testing.T) {
 	for name, crash := range map[string]func(t *testing.T, h *testCluster, s *client){
-		"its connection": func(_ *testing.T, _ *testCluster, s *client) { _ = s.Close() },
-		"its node": func(t *testing.T, h *testCluster, s *client) {
+		"connection closes": func(_ *testing.T, _ *testCluster, s *client) { _ = s.Close() },
+		"node crashes": func(t *testing.T, h *testCluster, s *client) {
 			h.crash(s.node)
 			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 				t.Error(err)

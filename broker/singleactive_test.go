@@ -14,8 +14,8 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		verdict mq.Verdict
-		changes bool   // of the leader
-		want    string // what the second gets
+		changes bool   // whether the leader changes
+		want    string // the bodies that the second consumer receives
 	}{
 		{"acked", mq.Ack, false, "23"},
 		{"requeued", mq.Requeue, false, "12"},
@@ -41,10 +41,10 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 			s.settle(t, mq.Ack, held[0]) // frees a credit that must not be used
 			h.awaitUnacked(t, "q", 1)
 			if n, m := len(first.all()), len(second.all()); n != 2 || m != 0 {
-				t.Fatalf("the first had %d deliveries, and the second %d", n, m)
+				t.Fatalf("the first consumer had %d deliveries, and the second had %d", n, m)
 			}
 			s.settle(t, c.verdict, held[1])
-			testwait.For(t, "deliveries to the second", func() bool { return len(second.all()) == 2 })
+			testwait.For(t, "deliveries to the second consumer", func() bool { return len(second.all()) == 2 })
 			if got := bodies(second.all()); got != c.want {
 				t.Errorf("the second got %s, want %s", got, c.want)
 			}

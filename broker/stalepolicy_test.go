@@ -111,7 +111,7 @@ func TestStaleLeaderIgnoresClearedDeadLetterPolicy(t *testing.T) {
 	})
 }
 
-// The node that is behind is the consumer's home, the leader, or both.
+// The node with stale metadata is the consumer's home, the leader, or both.
 func TestStaleNodeHonoursNewDeadLetterPolicy(t *testing.T) {
 	for _, c := range []struct{ home, leader int }{{1, 0}, {0, 1}, {1, 1}} {
 		atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -166,7 +166,8 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 	}
 }
 
-// The leader of "q" confirms the policies after lag. Its arguments refuse the third message, its policy the second.
+// The leader of "q" can confirm its policies only after lag. The queue's arguments refuse the third message,
+// and its policy, once confirmed, refuses the second.
 func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
 	for lag, taken := range map[time.Duration]int{100 * time.Millisecond: 1, time.Minute: 2} {
 		atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {

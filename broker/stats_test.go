@@ -67,7 +67,7 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	h.groups[1].refuse = func() bool { return true }
 	h.groups[1].mu.Unlock()
 	s.settle(t, mq.Ack, in.all()...)
-	testwait.For(t, "the third", func() bool { return len(in.all()) == 3 })
+	testwait.For(t, "the third delivery", func() bool { return len(in.all()) == 3 })
 	if st := n.Shard(1).Stat(n.View().Queue("/", "q").ID); st.Ready != 0 || st.Unacked != 1 {
 		t.Errorf("Stat = %+v, want 0 ready and 1 unacked", st)
 	}

@@ -203,7 +203,7 @@ func TestResolveStartOnLaggingReplica(t *testing.T) {
 func TestCursorSkipsTrimmedData(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for _, n := range h.nodes {
-			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
+			n.stopKeeper(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
 		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(4) {
@@ -260,7 +260,8 @@ func TestAppendBlocksOnAlarmAndFailsPermanently(t *testing.T) {
 	})
 }
 
-// If a later ID were stored, the publisher's repetition of the lost one would be confirmed and dropped.
+// If a later publishing ID were stored after a publish was lost, the publisher's retry of the lost one would
+// be confirmed but dropped as a duplicate.
 func TestNoPublishStoredAfterLostPublish(t *testing.T) {
 	for name, size := range map[string]int{"whole": 1, "in parts": 600 << 10} {
 		t.Run(name, func(t *testing.T) {

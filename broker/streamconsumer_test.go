@@ -107,7 +107,7 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, 1)
 		s, _, _ := h.consume(1, 3, tracking)
-		s.Close() // without a delivery: the start must have been stored
+		s.Close() // no delivery was made, so the start offset must have been stored
 		h.add(2, 5, 1)
 
 		s, _, in := h.consume(2, 3, tracking, offsetFirst)
@@ -199,8 +199,9 @@ func TestRefusedStreamConsumers(t *testing.T) {
 	})
 }
 
-// A node keeps the start of a failed consumer for as long as it cannot reach the leader. That start must
-// not raise the offset of a later consumer, which may have begun before it.
+// While a node cannot reach the leader, it keeps the command that stores a failed consumer's start offset.
+// When that command arrives, it must not raise the offset of a later consumer, which may have started at a
+// lower one.
 func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 	for name, passed := range map[string]int{"first batch": 0, "second batch": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -233,7 +234,8 @@ func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 	}
 }
 
-// A node also keeps the last store of a stopped consumer. That store must not undo an operator's reset.
+// A node also keeps the last offset update of a stopped consumer. When that update arrives late, it must not
+// undo an operator's reset.
 func TestLateStoreDoesNotUndoReset(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 3, 1)
@@ -262,7 +264,7 @@ func TestRunningConsumerStoresAfterResetAndSuccessor(t *testing.T) {
 		h.resetOffset()
 		for i, left := range [][]int64{{1, 2}, {2}} {
 			s.settle(t, mq.Ack, got[i])
-			time.Sleep(time.Second) // the store is refused first, and its repetition may wait for the leader's pace
+			time.Sleep(time.Second) // the first offset update is refused, and the leader may delay the retry
 			successor, _, in := h.consume(2, 9, tracking)
 			wantDeliveredOffsets(t, in, left...)
 			successor.Close()
@@ -282,7 +284,7 @@ func (h *streamCluster) resetOffset() {
 	}
 }
 
-// deliverLateCommands ends the loss of frames, and waits until a new leader has the second node's commands.
+// deliverLateCommands stops dropping frames, and waits until a new leader has the second node's commands.
 func (h *streamCluster) deliverLateCommands() {
 	h.t.Helper()
 	h.mu.Lock()

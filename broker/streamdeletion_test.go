@@ -9,10 +9,10 @@ import (
 	"warren/mq"
 )
 
-// Messages that arrive after a deletion begin the stream again at offset 0. A reader on a node that has
-// not learnt of the deletion must not get them for the offsets that it has had, or has yet to read.
+// Messages that arrive after a deletion recreate the stream at offset 0. A reader on a node that has not
+// learned of the deletion must not receive them in place of the original messages at those offsets.
 func TestLateMessagesDoNotReuseDeletedStreamOffsets(t *testing.T) {
-	t.Run("the leader knows", func(t *testing.T) { checkLateMessages(t, false) })
+	t.Run("leader knows of the deletion", func(t *testing.T) { checkLateMessages(t, false) })
 	t.Run("a new leader has old metadata", func(t *testing.T) { checkLateMessages(t, true) })
 }
 

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// A large import is committed in steps, and can fail after any of them. If one ended between two policies,
+// A large import is committed in steps, and can fail after any of them. If a step ended between two policies,
 // a limit would apply without the policy that exempts a stream from it.
 func TestPartialImportDoesNotTrimStream(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {

@@ -10,7 +10,8 @@ import (
 	"warren/mq"
 )
 
-// withSmallStreamReads runs a test with the smallest budget, and the account of the first node.
+// withSmallStreamReads runs a test on nodes with the smallest memory budget, and passes it the first node's
+// account for stream reads.
 func withSmallStreamReads(t *testing.T, test func(*testing.T, *streamCluster, *budget.Account)) {
 	withTunedStreamCluster(t, func(_ int, o *Options) { o.Budget = budget.New(0) }, func(t *testing.T, h *streamCluster) {
 		test(t, h, h.nodes[0].Streams.Account)
@@ -100,7 +101,7 @@ func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
 }
 
 func TestReaderEvictionByAckDelay(t *testing.T) {
-	const messages, messageBytes = 50, 4 << 10 // one chunk, with a grace of about 4 ms
+	const messages, messageBytes = 50, 4 << 10 // one chunk, which a reader may keep for about 4 ms
 	for _, c := range []struct {
 		name    string
 		delay   time.Duration // before each ack

@@ -11,10 +11,10 @@ import (
 	"warren/mq"
 )
 
-// pacedBytes is the size of these tests' messages. Each is a chunk, and takes two full reads.
+// pacedBytes is the message size in these tests. Each message is one chunk, and takes two full reads.
 const pacedBytes = 512 << 10
 
-// contend makes a node limit its readers of old data to the least rate.
+// contend simulates contention, so that a node limits its readers of old data to the minimum rate.
 func (h *streamCluster) contend(node int) {
 	pacer := streamclient.NewPacer(func() bool { return true })
 	pacer.Charge(0)
@@ -42,7 +42,7 @@ func TestLaggingReaderNotPaced(t *testing.T) {
 		c := h.cursor(1, fromFirst)
 		wantOffsets(t, c, 0, 3)
 		h.add(4, 6, pacedBytes)
-		wantOffsets(t, h.cursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // the replica has them
+		wantOffsets(t, h.cursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // waits until the replica has the messages
 		began := time.Now()
 		wantOffsets(t, c, 3, 8)
 		if time.Since(began) > 0 {
@@ -56,7 +56,7 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 12
 		for _, n := range h.nodes {
-			n.stopKeeper(mq.FirstStreamGroup) // it would restore the declared segment size
+			n.stopKeeper(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
 		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(messages) {
@@ -80,7 +80,7 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 func TestNewestChunkIsNotPaced(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 1, 4*pacedBytes)
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // the replica has it
+		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // waits until the replica has the message
 		h.contend(1)
 		c, began := h.cursor(1, fromFirst), time.Now()
 		wantOffsets(t, c, 0, 1)
@@ -90,11 +90,12 @@ func TestNewestChunkIsNotPaced(t *testing.T) {
 	})
 }
 
-// A reader that is cancelled while it waits has been charged, but does not serve its delay.
+// A reader that is cancelled while it waits has been charged for its read, but does not wait out the delay.
+// That charge must not stall other readers.
 func TestCancelledReadersDoNotStallOthers(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.add(0, 2, pacedBytes)
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 2) // the replica has them
+		wantOffsets(t, h.cursor(1, fromFirst), 0, 2) // waits until the replica has the messages
 		h.contend(1)
 		for range 600 {
 			c := h.cursor(1, fromFirst)

@@ -13,7 +13,7 @@ import (
 	"warren/mq/format"
 )
 
-// tailOf opens a tap on every node. The function that it returns lists their new messages, sorted.
+// tailOf opens a tap on every node. The returned function lists the taps' new messages, sorted.
 func (h *testCluster) tailOf(t *testing.T, s tail.Subject) func() []string {
 	tokens := make([]uint64, len(h.nodes))
 	read := func() (all []string) {
@@ -88,7 +88,7 @@ func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
 			s.Flush()
 		}
 		time.Sleep(2 * time.Second)
-		wantTail(t, outer, "0 routed", "1 routed", "2 alternate", "3 unroutable") // the second has a cached route
+		wantTail(t, outer, "0 routed", "1 routed", "2 alternate", "3 unroutable") // the second message uses a cached route
 		wantTail(t, inner, "0 routed", "1 routed", "2 routed", "3 unroutable", "4 unroutable")
 		wantTail(t, later, "5 delayed", "5 routed")
 		wantTail(t, queue, "0 enqueued", "1 enqueued", "2 enqueued", "5 enqueued")

@@ -95,7 +95,7 @@ func TestTunedRefusedMax(t *testing.T) {
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full")})
 		s.publishBacklog(t, "q", 10)
 		q := h.nodes[0].View().Queue("/", "q")
-		testwait.For(t, "two to be left", func() bool { return h.nodes[0].state(t, q.Group).Queue(q.ID).Count() == 2 })
+		testwait.For(t, "two messages to remain", func() bool { return h.nodes[0].state(t, q.Group).Queue(q.ID).Count() == 2 })
 	})
 }
 

@@ -13,7 +13,8 @@ import (
 	"warren/mq"
 )
 
-// heldPublisher is a publisher without confirms.
+// heldPublisher is a publisher without confirms. It counts the periods in which the broker holds its
+// publishes back.
 type heldPublisher struct {
 	*confirms
 	holds atomic.Int32
@@ -47,7 +48,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		s, p, want := publishInMinority(t, h, "", 40)
-		_ = s.Close() // it cannot reach the metadata
+		_ = s.Close() // Close fails, because the node cannot reach the metadata leader
 		<-time.After(3 * peer.ResponseTimeout)
 		if p.holds.Load() != 1 || p.count() != 0 {
 			t.Fatalf("in the outage: %d holds, %d outcomes", p.holds.Load(), p.count())

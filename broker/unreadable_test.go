@@ -48,7 +48,7 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		s.mustPublish(t, "q", "b", acks, 2) // in flight before it
 		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
-		testwait.For(t, "c to be sent", func() bool {
+		testwait.For(t, "message c to be sent", func() bool {
 			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // flushes the queued operations
 			return err != nil
 		})

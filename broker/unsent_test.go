@@ -27,7 +27,7 @@ func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	for _, step := range []struct {
 		redelivered bool
-		acquired    int64 // how often a client had it before
+		acquired    int64 // how often a client acquired the message before
 		then        mq.Verdict
 	}{{false, -1, mq.Unsent}, {false, -1, mq.Unsent}, {false, -1, mq.Requeue}, {true, 1, mq.Unsent}, {true, 1, mq.Ack}} {
 		d := s.get(t)
@@ -58,11 +58,11 @@ func TestChannelCreditLimitsDeliveries(t *testing.T) {
 		want             int
 	}{
 		{"unlimited", false, 0, 0, 9},
-		{"less than the prefetch", false, 4, 3, 3},
-		{"more than the prefetch", false, 4, 5, 4},
+		{"credit below the prefetch", false, 4, 3, 3},
+		{"credit above the prefetch", false, 4, 5, 4},
 		{"without a prefetch", false, 0, 3, 3},
 		{"none", false, 4, mq.NoCredit, 0},
-		{"none, with an older leader", true, 0, mq.NoCredit, 1},
+		{"no credit, with an older leader", true, 0, mq.NoCredit, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := newUnsentCluster(t, c.older)

@@ -17,8 +17,8 @@ import (
 	"warren/mq"
 )
 
-// newLeasedCluster returns a cluster whose nodes route under leases. The first node leads the metadata, the
-// second group 1.
+// newLeasedCluster returns a cluster whose nodes route messages under View leases. The first node leads the
+// metadata group, and the second leads group 1.
 func newLeasedCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	h := newCluster(t, n, 1)
@@ -202,7 +202,7 @@ func TestDeadLetterOrderWithoutLease(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		var want []string
-		for i := range 100 { // they expire before the lease wait times out, after that, and under the next lease
+		for i := range 100 { // messages expire before the wait for a lease times out, after it has timed out, and under the next lease
 			want = append(want, strconv.Itoa(i))
 			s.publishTo(t, "", "q", want[i], int64(5000+370*i))
 		}
@@ -390,7 +390,7 @@ func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		first, second, third := h.nodes[0].open(t), h.nodes[1].open(t), h.nodes[2].open(t)
 		first.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
-		third.publishTo(t, "", "old", "m", -1) // from now on it has a lease
+		third.publishTo(t, "", "old", "m", -1) // gives this node a lease
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 		done := make(chan struct{})
 		go func() {
@@ -466,7 +466,8 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 	}
 }
 
-// A lease covers the changes that were acknowledged, and a queue's leader acts on a deletion before that.
+// A lease covers only acknowledged changes, but a queue's leader acts on a deletion before it is
+// acknowledged.
 func TestDeclareUnderLeaseDuringDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// smallWindowBytes is the window of a node with a small account.
+// smallWindowBytes is the flow-control window of a node with a small memory account for deliveries.
 const smallWindowBytes = 1 << 20
 
 // limitDeliveries gives all nodes a small account for deliveries. Test sinks do not reserve from it.
@@ -124,7 +124,7 @@ func TestOlderNodeKeepsWindowOpen(t *testing.T) {
 		h.mu.Lock()
 		h.alterFrame = func(_, _ mq.NodeID, frame []byte) []byte {
 			if kind := len(frame) - 2; frame[0] == peer.FrameCall && frame[kind] == peer.CallWindow && frame[kind+1] == 0 {
-				frame[kind] = 0xff // which no build knows
+				frame[kind] = 0xff // a request kind that no build knows
 			}
 			return frame
 		}
@@ -140,7 +140,7 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 		h.limitDeliveries()
 		h.nodes[1].peers.Flow.SpooledBytes = func() int64 { return 1 << 30 }
 		s := h.nodes[1].open(t)
-		s.consumeBacklogs(t, 1, 30, 50_000) // the leader learns of it from a response
+		s.consumeBacklogs(t, 1, 30, 50_000) // the leader learns of the spooling from a response
 		s.mustDeclare(t, durable)
 		s.fill(t, "q", 100, strings.Repeat("m", 50_000))
 		in := newInbox()

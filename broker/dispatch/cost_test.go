@@ -133,10 +133,10 @@ func TestAttachingAndDetachingIsLinear(t *testing.T) {
 
 func TestDeliveryCostIndependentOfIdleConsumers(t *testing.T) {
 	for name, other := range map[string]func(i int) Consumer{
-		"of higher priorities without credit": func(i int) Consumer {
+		"higher priorities without credit": func(i int) Consumer {
 			return Consumer{Key: key(2, i), Priority: int32(i + 1), Prefetch: mq.NoCredit}
 		},
-		"of lower priorities": func(i int) Consumer { return Consumer{Key: key(2, i), Priority: int32(-i - 1)} },
+		"lower priorities": func(i int) Consumer { return Consumer{Key: key(2, i), Priority: int32(-i - 1)} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 3200, func(n int) func() {

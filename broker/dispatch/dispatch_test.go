@@ -176,18 +176,18 @@ func TestDetachRequeue(t *testing.T) {
 		t.Errorf("%d checked out, %d consumers, %d keys are left", q.Unacked(), q.Consumers(), len(q.byKey))
 	}
 	attach(t, q, Consumer{Key: key(2, 1)})
-	wantSeqs(t, "all that is left", drain(q, l, noLimit), 2, 3, 4, 5, 6)
+	wantSeqs(t, "remaining messages", drain(q, l, noLimit), 2, 3, 4, 5, 6)
 }
 
 func TestNoFreshDeliveryAboveLimit(t *testing.T) {
 	q, l := New(false), messages(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
-	wantSeqs(t, "to the limit", drain(q, l, 4), 1, 2, 3, 4)
+	wantSeqs(t, "up to the limit", drain(q, l, 4), 1, 2, 3, 4)
 	q.Return(k, []mq.Seq{2})
-	wantSeqs(t, "a returned one", drain(q, l, 4), 2)
+	wantSeqs(t, "returned message", drain(q, l, 4), 2)
 	if _, _, ok := q.Take(l, 4, k, false); ok {
-		t.Error("basic.get passes the limit")
+		t.Error("Take returned a seq above the limit")
 	}
 }
 
@@ -228,7 +228,7 @@ func TestLinkCredit(t *testing.T) {
 	q.Sent(k, LinkBytes+100, LinkBytes)
 	wantSeqs(t, "no bytes left", drain(q, l, noLimit))
 	q.AddLinkCredit(k, 0, 100)
-	wantSeqs(t, "still none", drain(q, l, noLimit))
+	wantSeqs(t, "still no byte credit", drain(q, l, noLimit))
 	q.AddLinkCredit(k, 0, 1)
 	if n := len(drain(q, l, noLimit)); n != 5 {
 		t.Errorf("got %d messages, want 5", n)
@@ -243,7 +243,7 @@ func TestLinkCredit(t *testing.T) {
 		t.Errorf("got %d messages after a resume", n)
 	}
 	if _, _, ok := q.Take(messages(3*LinkMessages+1), noLimit, key(1, 0), false); !ok {
-		t.Error("basic.get needs no credit")
+		t.Error("Take failed, although it needs no credit")
 	}
 }
 
@@ -347,7 +347,7 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 	q, l := New(true), messages(6)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 1})
-	wantSeqs(t, "the only one", drain(q, l, noLimit), 1)
+	wantSeqs(t, "only consumer", drain(q, l, noLimit), 1)
 	attach(t, q, Consumer{Key: b, Priority: 1})
 	if k, _ := q.Active(); k != b {
 		t.Fatalf("active is %v, want the higher priority", k)
@@ -392,7 +392,7 @@ func TestClaim(t *testing.T) {
 	if n := q.Claim(a, []mq.Seq{5, 2}, l); n != 2 {
 		t.Errorf("again: %d, want 2", n)
 	}
-	wantSeqs(t, "the rest of its prefetch", drain(q, l, 12), 1, 4)
+	wantSeqs(t, "remaining prefetch credit", drain(q, l, 12), 1, 4)
 	q.Return(b, []mq.Seq{6})
 	q.Detach(a, true)
 	attach(t, q, Consumer{Key: b})
@@ -434,7 +434,7 @@ func TestDetachKeepsSettlingMessages(t *testing.T) {
 	wantSeqs(t, "unacked only", drain(q, l, noLimit), 1, 3)
 	q.DropIncarnation(1)
 	attach(t, q, Consumer{Key: key(2, 1)})
-	wantSeqs(t, "when its session ends the ack may be lost", drain(q, l, noLimit), 1, 2, 3)
+	wantSeqs(t, "settling message requeued when its incarnation ends", drain(q, l, noLimit), 1, 2, 3)
 }
 
 func TestReturnsHeapDropsSettled(t *testing.T) {

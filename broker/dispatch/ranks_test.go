@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// rankedQueue is a queue of several ranks with its content.
+// rankedQueue is a priority queue together with its messages.
 type rankedQueue struct {
 	*Queue
 	live *liveSet
@@ -44,8 +44,8 @@ func TestOrderByRankThenSeq(t *testing.T) {
 	}{
 		{"default rank only", []uint8{5, 5, 5}, []mq.Seq{1, 2, 3}},
 		{"no default rank", []uint8{9, 0, 9, 0}, []mq.Seq{2, 4, 1, 3}},
-		{"one of high priority", []uint8{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
-		{"one of low priority", []uint8{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
+		{"one high-priority message", []uint8{5, 5, 1, 5}, []mq.Seq{3, 1, 2, 4}},
+		{"one low-priority message", []uint8{5, 7, 5, 5}, []mq.Seq{1, 3, 4, 2}},
 		{"all mixed", []uint8{3, 5, 2, 5, 2, 9}, []mq.Seq{3, 5, 1, 2, 4, 6}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

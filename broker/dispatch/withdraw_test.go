@@ -31,15 +31,15 @@ func TestFirstPeeksHead(t *testing.T) {
 
 func TestWithdrawnNotDelivered(t *testing.T) {
 	q, l := New(false), messages(4)
-	q.Withdraw(1) // fresh
+	q.Withdraw(1) // a fresh message
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
-	drain(q, l, noLimit) // 2 and 3
+	drain(q, l, noLimit) // delivers 2 and 3
 	q.Return(key(1, 1), []mq.Seq{2})
-	q.Withdraw(2) // returned
+	q.Withdraw(2) // a returned message
 	var held []mq.Seq
 	q.WithdrawFrom(key(1, 1), []mq.Seq{2, 3, 4}, func(seq mq.Seq) { held = append(held, seq) })
 	if !slices.Equal(held, []mq.Seq{3}) || q.Withdrawn() != 3 || q.Unacked() != 3 {
-		t.Fatalf("withdrew %v of the consumer's, %d in all of %d checked out", held, q.Withdrawn(), q.Unacked())
+		t.Fatalf("withdrew %v from the consumer; Withdrawn = %d, Unacked = %d", held, q.Withdrawn(), q.Unacked())
 	}
 	q.DropIncarnation(1)
 	q.Claim(key(2, 1), []mq.Seq{1, 2, 3}, l)
@@ -81,7 +81,7 @@ func TestSingleActiveIgnoresWithdrawn(t *testing.T) {
 func TestRestoreKeepsPosition(t *testing.T) {
 	q, l := New(false), messages(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 3})
-	drain(q, l, noLimit) // 1 to 3
+	drain(q, l, noLimit) // delivers 1 to 3
 	q.Settling(2)
 	var back []mq.Seq
 	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { back = append(back, seq) })
@@ -117,7 +117,7 @@ func TestCredit(t *testing.T) {
 				break
 			}
 			if now := q.Credit(); now != got-1 {
-				t.Errorf("single=%v: after one of %d there is credit for %d", single, got, now)
+				t.Errorf("single=%v: credit went from %d to %d after one delivery", single, got, now)
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func TestDeferSkipsHeldMessages(t *testing.T) {
 func TestKeepUndoesWithdraw(t *testing.T) {
 	q, l := New(false), messages(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
-	drain(q, l, noLimit) // 1
+	drain(q, l, noLimit) // delivers 1
 	for seq := range mq.Seq(4) {
 		q.Withdraw(seq + 1)
 		if held, leaving, _ := q.DeliveryState(seq + 1); !held || !leaving {
@@ -182,7 +182,7 @@ func TestKeepUndoesWithdraw(t *testing.T) {
 		q.Keep(seq)
 	}
 	if _, _, again := q.DeliveryState(1); !again || q.Withdrawn() != 0 {
-		t.Errorf("%d are withdrawn, and the first one had been handed out: %v", q.Withdrawn(), again)
+		t.Errorf("Withdrawn = %d, first message redelivered = %v", q.Withdrawn(), again)
 	}
 	attach(t, q, Consumer{Key: key(1, 2)})
 	got := drain(q, l, noLimit)

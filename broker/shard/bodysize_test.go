@@ -39,7 +39,7 @@ func TestHeldCountsCheckedOutMessages(t *testing.T) {
 		}
 	}
 	w.Hold(1, true)
-	held(0) // its size is not known yet
+	held(0) // the message's size is not known yet
 	w.Add(1, 10)
 	w.Add(2, 20)
 	held(10)
@@ -48,7 +48,7 @@ func TestHeldCountsCheckedOutMessages(t *testing.T) {
 	held(30)
 	w.Hold(1, false)
 	held(20)
-	w.Remove(1, 2) // settled, and then checked in
+	w.Remove(1, 2) // the messages are settled first, and checked in afterwards
 	held(0)
 	w.Hold(2, false)
 	held(0)

@@ -9,8 +9,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// watchApply applies entries to a shard with little memory. It returns the most memory that bodies took, and
-// the most messages whose effects were held at once.
+// watchApply applies entries to a shard with little memory. It returns the peak memory used by bodies, and
+// the peak number of messages in the pending effects.
 func watchApply(r *bareShard, entries []peer.LogEntry) (bodies int64, effects int) {
 	flush := r.fx.Flush
 	r.fx.Flush = func() {

@@ -53,7 +53,8 @@ type currentHost struct {
 func (h currentHost) View() *meta.View           { return h.view }
 func (h currentHost) Held() (meta.Current, bool) { return meta.Certify(h.view), true }
 
-// newFilledLeader returns the leader of some queues, each with n messages of one expiry. It needs simulated time.
+// newFilledLeader starts a leader with the given number of queues, each with n messages that expire at
+// expiryMs. It must run in simulated time.
 func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.Table) (*returnCountingLog, []mq.QueueID) {
 	state := meta.New()
 	changes := []meta.Op{meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}}}

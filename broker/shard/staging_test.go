@@ -21,7 +21,7 @@ func TestStagingLimitSerializesFollowers(t *testing.T) {
 		data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
 		s.Apply([]peer.LogEntry{{Index: seq, Term: 1, Data: data}})
 	}
-	for name, wait := range map[string]time.Duration{"the first is completed": stagingTurn / 2, "the first is abandoned": stagingTurn} {
+	for name, wait := range map[string]time.Duration{"first message completes": stagingTurn / 2, "first message is abandoned": stagingTurn} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := Options{Budget: budget.New(1 << 30), Staging: budget.NewAccount(1000), Log: slog.New(slog.DiscardHandler)}
@@ -37,7 +37,7 @@ func TestStagingLimitSerializesFollowers(t *testing.T) {
 				apply(b, 2, rest)
 				a.Close()
 				if turns, counted := o.Staging.Used(), o.Budget.Account(budget.RaftLog).Used(); turns != 0 || counted != 0 {
-					t.Errorf("%d bytes of turns and %d of the budget are left", turns, counted)
+					t.Errorf("%d bytes remain reserved for staging and %d in the budget, want 0", turns, counted)
 				}
 			})
 		})

@@ -39,7 +39,7 @@ func TestDeletingManyQueuesIsLinear(t *testing.T) {
 			for range n {
 				_, own := p.nextEntry()
 				if len(own) != 1 || p.Has(queue.Origin{}) {
-					t.Fatalf("an entry of %d parts, or a batch is queued", len(own))
+					t.Fatalf("entry has %d parts; want a single part and no queued batch", len(own))
 				}
 				p.finishEntry(own, time.Now(), nil)
 			}
@@ -52,7 +52,8 @@ func newProposer(g mq.GroupID, resend func()) *Proposer {
 	return New(Options{Mu: new(sync.Mutex), Local: local, NowMs: func() int64 { return 0 }, Logger: slog.New(slog.DiscardHandler), Resend: resend})
 }
 
-// pacedProposer returns a Proposer that has just committed an entry of two batches, which took commit.
+// pacedProposer returns a Proposer that has just committed an entry of two batches. commit is the duration of
+// that commit.
 func pacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
 	p := newProposer(g, nil)
 	p.Add(batchOf(1))
@@ -168,7 +169,7 @@ func TestOwnPartDoesNotWait(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true})
 		if entry, _ := p.nextEntry(); entry == nil {
-			t.Fatal("the leader waits for batches")
+			t.Fatal("the leader's own part was delayed to wait for batches")
 		}
 	})
 }
