@@ -28,7 +28,7 @@ func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if s.Cancel(ctx, id) == nil {
-			t.Fatal("the request succeeded, want a timeout")
+			t.Fatal("Cancel succeeded, want a timeout")
 		}
 		advanceTime(4 * peer.ChangeWait)
 		catchUp()

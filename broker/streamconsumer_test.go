@@ -280,7 +280,7 @@ func (h *streamCluster) resetOffset() {
 		h.t.Fatal(err)
 	}
 	if offset, _, err := st.StoredOffset(h.t.Context(), "t"); offset != 0 || err != nil {
-		h.t.Fatalf("got the offset %d, %v", offset, err)
+		h.t.Fatalf("StoredOffset = %d, %v, want 0, nil", offset, err)
 	}
 }
 

@@ -20,7 +20,7 @@ type testReplica struct {
 	t     *testing.T
 	pager *segment.Pager
 	runs  int // number of resets
-	// saved is its latest snapshot. The other field here is the number of entries that the snapshot covers.
+	// saved is the latest snapshot, and entries is the number of log entries that it covers.
 	saved   []byte
 	entries int
 }

@@ -29,7 +29,7 @@ type backlog struct {
 	bundles  []*Transfer             // oldest first
 	open     map[bundleKey]*Transfer // bundles that accept more transfers
 	bundled  int                     // number of transfers in bundles
-	released int
+	released int                     // number of transfers released from the backlog that are still pending
 }
 
 // mustBacklog reports whether a transfer for l's destination must wait in l's backlog.
