@@ -153,7 +153,7 @@ func (s *slot) close() {
 // and then calls onReleased. code is that of the server's channel.close, or 0.
 func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	c := s.conn
-	finish := func(ctx context.Context) error {
+	release := func(ctx context.Context) error {
 		defer onReleased()
 		for _, k := range c.requeueAll(ctx, c.verdictAtClose(code), mq.Unsent, ch) {
 			if err := c.session.Cancel(ctx, k.id); err != nil {
@@ -166,10 +166,10 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	ch.Close()
 	// Neither call can fail, because finish always returns nil.
 	if len(c.out.allConsumers(ch)) > 0 {
-		_ = s.runAsync(finish)
+		_ = s.runAsync(release)
 		return
 	}
-	_ = finish(c.Context())
+	_ = release(c.Context())
 }
 
 // reply sends a method on the channel.

@@ -53,8 +53,8 @@ const (
 	confirmNackSent
 )
 
-// sent returns the state that follows k once the confirm has been sent.
-func (k confirmState) sent() confirmState {
+// afterSend returns the state that follows k once the confirm has been sent.
+func (k confirmState) afterSend() confirmState {
 	switch k {
 	case confirmAck:
 		return confirmAckSent
@@ -135,8 +135,8 @@ func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
 		// A run ends at a tag that was already confirmed with the opposite outcome, because some clients
 		// would apply the "multiple" to that tag too.
 		kind, unsent, last := c.window[c.head], 0, uint64(0)
-		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.sent()) {
-			if c.window[c.head] != kind.sent() {
+		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.afterSend()) {
+			if c.window[c.head] != kind.afterSend() {
 				unsent++
 				last = c.base
 			}
@@ -174,21 +174,21 @@ func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
 		}
 		state := &c.window[c.head+int(tag-c.base)]
 		dst = c.appendConfirm(dst, *state, tag, 1)
-		*state = state.sent()
+		*state = state.afterSend()
 	}
 	c.outOfOrder = c.outOfOrder[:0]
 	return dst
 }
 
 // appendConfirm appends one ack or nack that covers unsent tags, the last of which is tag.
-func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, unsent int) []byte {
+func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, count int) []byte {
 	switch {
-	case unsent == 0:
+	case count == 0:
 		return dst
 	case kind == confirmNack:
-		c.ch.CountConfirms(false, unsent)
-		return wire.AppendNack(dst, c.ch.number, tag, unsent > 1, false)
+		c.ch.CountConfirms(false, count)
+		return wire.AppendNack(dst, c.ch.number, tag, count > 1, false)
 	}
-	c.ch.CountConfirms(true, unsent)
-	return wire.AppendAck(dst, c.ch.number, tag, unsent > 1)
+	c.ch.CountConfirms(true, count)
+	return wire.AppendAck(dst, c.ch.number, tag, count > 1)
 }

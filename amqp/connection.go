@@ -45,9 +45,9 @@ type conn struct {
 	channelMax uint16
 	heartbeat  time.Duration
 
-	slots    map[uint16]*slot
-	slotsMax int   // the number of slots at which those of closed channels are dropped
-	lastSlot *slot // slot of the last frame; consecutive frames usually share a channel
+	slots              map[uint16]*slot
+	slotPruneThreshold int   // the number of slots at which those of closed channels are dropped
+	lastSlot           *slot // slot of the last frame; consecutive frames usually share a channel
 	// batchingSlot is the slot that has batched settlements, if any.
 	batchingSlot *slot
 	// needsQuickAck is set if the last method was a publish to which the server sends no response.
@@ -69,7 +69,7 @@ type capabilities struct {
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {
-	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotsMax: slotsKept}
+	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotPruneThreshold: slotsKept}
 	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.items), base.OutputMemory()}
 	c.onPublishWait = func(reason string) {
 		c.flushPending()

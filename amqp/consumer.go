@@ -15,26 +15,26 @@ import (
 // consumer is the state of one basic.consume, and implements mq.Sink. Unless noted otherwise, its fields are
 // immutable or guarded by the writeQueue's lock.
 type consumer struct {
-	out    *writeQueue
-	ch     *channel
-	tag    string
-	noAck  bool
-	notify bool    // the client understands basic.cancel
-	origin *origin // nil unless its deliveries have identities
+	out                  *writeQueue
+	ch                   *channel
+	tag                  string
+	noAck                bool
+	supportsCancelNotify bool    // the client understands basic.cancel
+	origin               *origin // nil unless its deliveries have identities
 
 	credit credit // limits its unacknowledged deliveries
-	// resizing is a lock that is held during a request to the broker. It is a Go channel, because
+	// resizeLock is a lock that is held during a request to the broker. It is a Go channel, because
 	// waiting for a mutex stops simulated time.
-	resizing     chan struct{}
+	resizeLock   chan struct{}
 	brokerCredit credit // the credit last sent to the broker; guarded by resizing
 	lastTag      uint64 // tag of the last delivery
 
-	id             mq.ConsumerID
-	started        bool          // basic.consume-ok is queued
-	cancelling     bool          // the client is cancelling it, so no basic.cancel is sent
-	ended          bool          // no more deliveries are sent
-	cancelledEarly bool          // Cancelled was called before started was set
-	early          []mq.Delivery // deliveries that arrived before started was set
+	id              mq.ConsumerID
+	started         bool          // basic.consume-ok is queued
+	cancelling      bool          // the client is cancelling it, so no basic.cancel is sent
+	ended           bool          // no more deliveries are sent
+	cancelledEarly  bool          // Cancelled was called before started was set
+	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
 	recalled    []uint64    // sorted tags that the broker recalled, kept until the writer has passed them
 	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
@@ -113,8 +113,8 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 		}
 		spec.Priority = int32(n)
 	}
-	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, notify: s.conn.caps.consumerCancelNotify,
-		origin: s.ch.link.origin, resizing: make(chan struct{}, 1)}
+	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, supportsCancelNotify: s.conn.caps.consumerCancelNotify,
+		origin: s.ch.link.origin, resizeLock: make(chan struct{}, 1)}
 	if !k.noAck {
 		spec.Credit = uint32(s.ch.deliveries.limit) // only the slot's owner changes limit
 	}
@@ -194,7 +194,7 @@ func (s *slot) cancelInBroker(ctx context.Context, k *consumer) error {
 	if err := session.Pause(ctx, k.id); err != nil {
 		return err
 	}
-	s.conn.out.orphanParked(k)
+	s.conn.out.moveParkedToOrphans(k)
 	if err := s.requeueOrphans(); err != nil {
 		return err
 	}

@@ -15,9 +15,9 @@ type deliveryState struct {
 	unacked   frontend.UnackedSet[struct{}]
 	consumers map[string]*consumer // started consumers, by tag
 	// limit is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
-	limit     int
-	changed   chan struct{} // wakes enforceLimit; nil if it is not running
-	throttled bool          // a consumer's credit is below the limit
+	limit       int
+	limiterWake chan struct{} // wakes enforceLimit; nil if it is not running
+	throttled   bool          // a consumer's credit is below the limit
 	// parked holds the deliveries that exceed the limit, oldest first. The consumers' credit bounds its
 	// length.
 	parked      []parkedDelivery
@@ -48,7 +48,7 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 			l.orphans = append(l.orphans, d.Held())
 		}
 	case !c.started: // before basic.consume-ok
-		c.early = append(c.early, *d)
+		c.earlyDeliveries = append(c.earlyDeliveries, *d)
 		o.memory.Add(memoryBytes(d.Content))
 	case l.mustPark(c):
 		o.park(c, d)
@@ -141,11 +141,11 @@ func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, chan
 	}
 	sortByLastDelivery(resized)
 	switch {
-	case l.changed != nil:
+	case l.limiterWake != nil:
 		l.wakeLimiter()
 	case limit > 0:
-		l.changed = make(chan struct{}, 1)
-		changed = l.changed
+		l.limiterWake = make(chan struct{}, 1)
+		changed = l.limiterWake
 	}
 	return resized, changed
 }
@@ -181,12 +181,12 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	drop := func(d *mq.Delivery) bool {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		if found {
-			o.drop(c, d)
+			o.dropUnsent(c, d)
 		}
 		return found
 	}
 	l := &c.ch.deliveries
-	c.early = slices.DeleteFunc(c.early, func(d mq.Delivery) bool { return drop(&d) })
+	c.earlyDeliveries = slices.DeleteFunc(c.earlyDeliveries, func(d mq.Delivery) bool { return drop(&d) })
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
 	l.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalled = append(c.recalled, tag) })
 	slices.Sort(c.recalled)
@@ -213,8 +213,8 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 // releaseMemory releases the memory of a delivery that is no longer early or parked.
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
-// drop returns the link credit of an early or parked delivery that will not be sent. The caller holds the lock.
-func (o *writeQueue) drop(c *consumer, d *mq.Delivery) {
+// dropUnsent returns the link credit of an early or parked delivery that will not be sent. The caller holds the lock.
+func (o *writeQueue) dropUnsent(c *consumer, d *mq.Delivery) {
 	o.add(&item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)
 }
@@ -261,8 +261,8 @@ func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method
 	if ok != nil {
 		o.add(&item{channel: c.ch.number, method: ok, consumer: c})
 	}
-	for i := range c.early {
-		if d := &c.early[i]; l.mustPark(c) {
+	for i := range c.earlyDeliveries {
+		if d := &c.earlyDeliveries[i]; l.mustPark(c) {
 			o.park(c, d)
 		} else {
 			o.queueDelivery(c, d)
@@ -287,7 +287,7 @@ func (o *writeQueue) markCancelling(c *consumer) {
 func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.removeConsumer(c)
 	l := &c.ch.deliveries
-	if l.closed || !c.notify || c.cancelling {
+	if l.closed || !c.supportsCancelNotify || c.cancelling {
 		return
 	}
 	cancel := item{channel: c.ch.number, method: &wire.BasicCancel{ConsumerTag: c.tag, NoWait: true}}
@@ -327,13 +327,13 @@ func (o *writeQueue) removeConsumer(c *consumer) {
 		c.ch.RemoveConsumer(c.id)
 	}
 	c.ended = true
-	for i := range c.early {
+	for i := range c.earlyDeliveries {
 		if !c.noAck {
-			l.orphans = append(l.orphans, c.early[i].Held())
+			l.orphans = append(l.orphans, c.earlyDeliveries[i].Held())
 		}
 	}
 	o.clearEarlyLocked(c)
-	o.orphanParkedLocked(c)
+	o.moveParkedToOrphansLocked(c)
 }
 
 // clearEarly discards the early deliveries of a consumer that failed to start.
@@ -344,20 +344,20 @@ func (o *writeQueue) clearEarly(c *consumer) {
 }
 
 func (o *writeQueue) clearEarlyLocked(c *consumer) {
-	for i := range c.early {
-		o.releaseMemory(&c.early[i])
+	for i := range c.earlyDeliveries {
+		o.releaseMemory(&c.earlyDeliveries[i])
 	}
-	c.early = nil
+	c.earlyDeliveries = nil
 }
 
-// orphanParked turns a consumer's parked deliveries into orphans.
-func (o *writeQueue) orphanParked(c *consumer) {
+// moveParkedToOrphans turns a consumer's parked deliveries into orphans.
+func (o *writeQueue) moveParkedToOrphans(c *consumer) {
 	o.Lock()
 	defer o.Unlock()
-	o.orphanParkedLocked(c)
+	o.moveParkedToOrphansLocked(c)
 }
 
-func (o *writeQueue) orphanParkedLocked(c *consumer) {
+func (o *writeQueue) moveParkedToOrphansLocked(c *consumer) {
 	l := &c.ch.deliveries
 	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool {
 		if p.consumer == c {

@@ -16,11 +16,11 @@ import (
 // consumer's credit is limited to the channel's free capacity.
 
 const (
-	// stalledMax is how long deliveries stay parked while none is released. For a client that settles
+	// parkedStallTimeout is how long deliveries stay parked while none is released. For a client that settles
 	// promptly, it avoids requests to the leaders, which take about as long.
-	stalledMax = 2 * time.Millisecond
-	// parkedMax is how long a delivery stays parked while earlier ones are being released.
-	parkedMax = 200 * time.Millisecond
+	parkedStallTimeout = 2 * time.Millisecond
+	// parkedTimeout is how long a delivery stays parked while earlier ones are being released.
+	parkedTimeout = 200 * time.Millisecond
 )
 
 // resizeTimeout limits how long one consumer's leader can delay the channel's other consumers.
@@ -44,7 +44,7 @@ func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 			cancel()
 		}
 		if next.overdue { // only after the resize, or the leaders would resend the deliveries
-			unsent := c.out.unpark(&ch.deliveries)
+			unsent := c.out.takeParked(&ch.deliveries)
 			if err := c.session.Settle(c.Context(), mq.Settlement{Verdict: mq.Unsent, Held: unsent}); err != nil && c.Context().Err() == nil {
 				c.Log.Warn("failed to requeue deliveries that exceed the channel's prefetch limit", "chan", ch.number, "err", err)
 			}
@@ -61,8 +61,8 @@ func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 
 // resize sends a consumer's credit to the broker if it has changed.
 func (c *conn) resize(ctx context.Context, k *consumer) {
-	k.resizing <- struct{}{} // the latest credit must be sent last
-	defer func() { <-k.resizing }()
+	k.resizeLock <- struct{}{} // the latest credit must be sent last
+	defer func() { <-k.resizeLock }()
 	if want := c.out.creditOf(k); want != k.brokerCredit {
 		k.brokerCredit = want
 		c.session.Resize(ctx, k.id, want.prefetch, want.window)
@@ -82,12 +82,12 @@ func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiter
 	o.Lock()
 	defer o.Unlock()
 	if l.closed || l.limit == 0 {
-		l.changed = nil
+		l.limiterWake = nil
 		return limiterStep{end: true}
 	}
 	if len(l.parked) > 0 {
 		age := now.Sub(l.parked[0].since)
-		if left := min(parkedMax-age, stalledMax-min(age, now.Sub(l.lastRelease))); left > 0 {
+		if left := min(parkedTimeout-age, parkedStallTimeout-min(age, now.Sub(l.lastRelease))); left > 0 {
 			s.wait = time.After(left)
 			return s
 		}
@@ -123,14 +123,14 @@ func sortByLastDelivery(consumers []*consumer) {
 	slices.SortFunc(consumers, func(a, b *consumer) int { return cmp.Compare(a.lastTag, b.lastTag) })
 }
 
-// unpark removes and returns all parked deliveries of a channel.
-func (o *writeQueue) unpark(l *deliveryState) []mq.Held {
+// takeParked removes and returns all parked deliveries of a channel.
+func (o *writeQueue) takeParked(l *deliveryState) []mq.Held {
 	o.Lock()
 	defer o.Unlock()
 	held := make([]mq.Held, len(l.parked))
 	for i, p := range l.parked {
 		held[i] = p.delivery.Held()
-		o.drop(p.consumer, &p.delivery)
+		o.dropUnsent(p.consumer, &p.delivery)
 	}
 	l.parked = nil
 	return held
@@ -144,11 +144,11 @@ func (o *writeQueue) creditOf(k *consumer) credit {
 
 // wakeLimiter makes enforceLimit re-evaluate the state. The caller holds the writeQueue's lock.
 func (l *deliveryState) wakeLimiter() {
-	if l.changed == nil {
+	if l.limiterWake == nil {
 		return
 	}
 	select {
-	case l.changed <- struct{}{}:
+	case l.limiterWake <- struct{}{}:
 	default:
 	}
 }

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// eagerBytes is the most that is allocated for a body when its header arrives. The buffer grows as more
+	// initialBodyBytesMax is the most that is allocated for a body when its header arrives. The buffer grows as more
 	// of the body arrives.
-	eagerBytes = 1 << 20
-	// pooledBytes is the size of the largest message that uses a pooled buffer.
-	pooledBytes = 256 << 10
+	initialBodyBytesMax = 1 << 20
+	// pooledBytesMax is the size of the largest message that uses a pooled buffer.
+	pooledBytesMax = 256 << 10
 	// Once 1/fullAllocDivisor of a message has arrived, memory is allocated for all of it.
 	fullAllocDivisor = 8
 )
@@ -30,13 +30,13 @@ const (
 
 // assembly is a partially received publish. Its method, header and body arrive in separate frames (§4.2.6).
 type assembly struct {
-	stage     assemblyStage
-	mandatory bool
-	names     []byte // exchange, then routing key
-	exchange  int    // length of the exchange in names
-	missing   uint64 // body bytes not yet received
-	publish   mq.Publish
-	pooled    []byte // the content's buffer, if it is from Protocol.contents
+	stage          assemblyStage
+	mandatory      bool
+	names          []byte // exchange, then routing key
+	exchangeLen    int    // length of the exchange in names
+	remainingBytes uint64 // body bytes not yet received
+	publish        mq.Publish
+	pooled         []byte // the content's buffer, if it is from Protocol.contents
 }
 
 // unexpectedFrameError returns the error for a frame that does not continue the publish.
@@ -58,7 +58,7 @@ func (s *slot) publish(payload []byte) error {
 	}
 	a := &s.content
 	a.names = append(append(a.names[:0], m.Exchange...), m.RoutingKey...)
-	a.exchange = len(m.Exchange)
+	a.exchangeLen = len(m.Exchange)
 	a.mandatory = m.Mandatory
 	a.stage = stageHeader
 	return nil
@@ -74,13 +74,13 @@ func (s *slot) handleContentFrame(f wire.Frame) error {
 	case a.stage == stageHeader && f.Type == wire.FrameHeader:
 		return s.handleHeader(f.Payload)
 	case a.stage == stageBody && f.Type == wire.FrameBody:
-		if uint64(len(f.Payload)) > a.missing {
+		if uint64(len(f.Payload)) > a.remainingBytes {
 			return mq.Errorf(mq.FrameError, "content body frame exceeds remaining content size")
 		}
-		a.publish.Content = grow(a.publish.Content, len(f.Payload), a.missing)
+		a.publish.Content = grow(a.publish.Content, len(f.Payload), a.remainingBytes)
 		a.publish.Content = append(a.publish.Content, f.Payload...)
-		a.missing -= uint64(len(f.Payload))
-		if a.missing > 0 {
+		a.remainingBytes -= uint64(len(f.Payload))
+		if a.remainingBytes > 0 {
 			return nil
 		}
 		return s.submitPublish()
@@ -127,9 +127,9 @@ func (s *slot) handleHeader(payload []byte) error {
 	}
 	a.publish = mq.Publish{
 		Mandatory: a.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
-		Content: s.newContent(properties, int(min(bodyBytes, eagerBytes))), Mark: s.takeMark(),
+		Content: s.newContent(properties, int(min(bodyBytes, initialBodyBytesMax))), Mark: s.takeMark(),
 	}
-	a.missing = bodyBytes
+	a.remainingBytes = bodyBytes
 	a.stage = stageBody
 	if bodyBytes == 0 {
 		return s.submitPublish()
@@ -140,9 +140,9 @@ func (s *slot) handleHeader(payload []byte) error {
 // newContent allocates the current message, with capacity for bodyBytes of its body.
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
 	a := &s.content
-	exchange, key := unsafeString(a.names[:a.exchange]), unsafeString(a.names[a.exchange:])
+	exchange, key := unsafeString(a.names[:a.exchangeLen]), unsafeString(a.names[a.exchangeLen:])
 	bytes := mq.HeadBytes(exchange, key, properties) + bodyBytes
-	if a.pooled = nil; s.ch.tx != nil || bytes > pooledBytes { // a transaction keeps its messages
+	if a.pooled = nil; s.ch.tx != nil || bytes > pooledBytesMax { // a transaction keeps its messages
 		return mq.NewContent(exchange, key, properties, bodyBytes)
 	}
 	a.pooled = s.conn.protocol.contents.Get(bytes)

@@ -27,9 +27,9 @@ func (c *conn) reservedBytes(f wire.Frame) int64 {
 // It returns false if the connection ends first. Only the reader calls it.
 func (s *slot) admitFrame(f *wire.Frame) bool {
 	c := s.conn
-	if s.arriving > 0 {
-		if s.arriving -= int64(len(f.Payload)); s.arriving <= 0 || f.Type != wire.FrameBody {
-			s.arriving = 0
+	if s.unreadBodyBytes > 0 {
+		if s.unreadBodyBytes -= int64(len(f.Payload)); s.unreadBodyBytes <= 0 || f.Type != wire.FrameBody {
+			s.unreadBodyBytes = 0
 			c.InputArrived()
 			if c.InputContended() {
 				c.frames.Shrink()
@@ -52,7 +52,7 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 		c.Interrupt()
 		return false
 	}
-	s.arriving = bytes
+	s.unreadBodyBytes = bytes
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reservations = append(s.reservations, r)
@@ -67,9 +67,9 @@ func (s *slot) takeReservation(f wire.Frame) {
 	s.releaseReservation()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reserved = s.reservations[0]
+	s.contentReservation = s.reservations[0]
 	s.reservations = slices.Delete(s.reservations, 0, 1)
 }
 
 // releaseReservation is called when the slot no longer holds the current message.
-func (s *slot) releaseReservation() { s.conn.ReleaseInput(&s.reserved) }
+func (s *slot) releaseReservation() { s.conn.ReleaseInput(&s.contentReservation) }

@@ -40,7 +40,7 @@ func (s *slot) recheckConsumers() error {
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		for _, k := range consumers {
 			if refusal := s.conn.session.CheckConsumer(k.id); refusal != nil {
-				if err := s.revoke(ctx, k, refusal); err != nil {
+				if err := s.revokeConsumer(ctx, k, refusal); err != nil {
 					return err
 				}
 			}
@@ -49,8 +49,8 @@ func (s *slot) recheckConsumers() error {
 	})
 }
 
-// revoke cancels a consumer and notifies its client. The deliveries end even if the queue has no leader.
-func (s *slot) revoke(ctx context.Context, k *consumer, refusal error) error {
+// revokeConsumer cancels a consumer and notifies its client. The deliveries end even if the queue has no leader.
+func (s *slot) revokeConsumer(ctx context.Context, k *consumer, refusal error) error {
 	const action = "basic.consume"
 	c := s.conn
 	e := c.ClientError(refusal, action)
@@ -58,7 +58,7 @@ func (s *slot) revoke(ctx context.Context, k *consumer, refusal error) error {
 	ctx, cancel := s.withSlowTimeout(ctx)
 	defer cancel()
 	pauseErr := c.session.Pause(ctx, k.id)
-	c.out.orphanParked(k)
+	c.out.moveParkedToOrphans(k)
 	requeueErr := s.requeueOrphans()
 	if err := errors.Join(pauseErr, c.session.Cancel(ctx, k.id)); err != nil {
 		c.Log.Warn("failed to cancel a consumer after a secret update", "chan", s.number, "err", err)

@@ -28,14 +28,14 @@ type slot struct {
 	conn   *conn
 	number uint16
 
-	ch       *channel  // nil if the channel is not open
-	closing  bool      // the server sent channel.close and awaits close-ok
-	closedAt time.Time // when the client closed the channel
-	async    bool      // the reader is not the owner
-	content  assembly
-	reserved frontend.Reservation // for content
+	ch                 *channel  // nil if the channel is not open
+	closing            bool      // the server sent channel.close and awaits close-ok
+	closedAt           time.Time // when the client closed the channel
+	async              bool      // the reader is not the owner
+	content            assembly
+	contentReservation frontend.Reservation // for content
 
-	arriving int64 // unread bytes of a reserved body; always owned by the reader
+	unreadBodyBytes int64 // unread bytes of a reserved body; always owned by the reader
 
 	// class and method identify the current method, for error reports.
 	class, method uint16
@@ -69,7 +69,7 @@ func (c *conn) dispatchFrame(f wire.Frame) {
 	if c.batchingSlot != nil && (c.batchingSlot != s || !continuesBatch(f)) {
 		c.flushBatchedSettlements()
 	}
-	if (s.arriving > 0 || f.Type == wire.FrameHeader) && !s.admitFrame(&f) {
+	if (s.unreadBodyBytes > 0 || f.Type == wire.FrameHeader) && !s.admitFrame(&f) {
 		return
 	}
 	if s.busy.Load() && s.deferFrame(f) {
@@ -92,7 +92,7 @@ func (c *conn) slotForFrame(f wire.Frame) *slot {
 		c.fail(notOpenError(f), class, method)
 		return nil
 	}
-	if len(c.slots) >= c.slotsMax {
+	if len(c.slots) >= c.slotPruneThreshold {
 		c.dropClosedSlots()
 	}
 	s := newSlot(c, f.Channel)
@@ -111,7 +111,7 @@ func (c *conn) dropClosedSlots() {
 			delete(c.slots, number)
 		}
 	}
-	c.slotsMax = max(slotsKept, 2*len(c.slots))
+	c.slotPruneThreshold = max(slotsKept, 2*len(c.slots))
 }
 
 // closeGrace is how long frames are ignored after the client's channel.close. The client's threads may not be

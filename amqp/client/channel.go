@@ -26,7 +26,7 @@ type Channel struct {
 	closed         chan struct{}          // receives a value after channel.close-ok
 	consumer       atomic.Pointer[string] // tag of the latest consumer
 	discardContent atomic.Bool            // see DiscardContent
-	incoming       incoming               // owned by the connection's reader
+	incoming       incomingMessage        // owned by the connection's reader
 	identity       [16]byte               // of the next delivery; owned by the connection's reader
 
 	// The lock of the connection's writer guards the rest.
@@ -129,8 +129,8 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 	return zero, err
 }
 
-// do is like call, but discards the response.
-func do[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) error {
+// callDiscardResponse is like call, but discards the response.
+func callDiscardResponse[Response wire.Method](ctx context.Context, ch *Channel, request wire.Method) error {
 	_, err := call[Response](ctx, ch, request)
 	return err
 }

@@ -21,19 +21,19 @@ var ErrClosed = errors.New("the connection or channel is closed")
 
 // Conn is a connection to a broker.
 type Conn struct {
-	nc         net.Conn
-	server     mq.Table
-	extended   bool
-	evidence   bool
-	frameMax   uint32
-	channelMax uint16
-	heartbeat  time.Duration // 0 for none
-	in         *wire.Reader
-	out        *writer
-	flow       *flow
-	run        atomic.Uint64 // of the last call of Deduplicate
-	blocked    atomic.Pointer[string]
-	life       lifetime
+	nc               net.Conn
+	serverProperties mq.Table
+	hasLinkExtension bool
+	acceptsEvidence  bool
+	frameMax         uint32
+	channelMax       uint16
+	heartbeat        time.Duration // 0 for none
+	in               *wire.Reader
+	out              *writer
+	flow             *flow
+	lastRun          atomic.Uint64 // of the last call of Deduplicate
+	blockedReason    atomic.Pointer[string]
+	life             lifetime
 
 	mu          sync.Mutex // guards the next two
 	channels    map[uint16]*Channel
@@ -65,25 +65,25 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 		c.life.end(err)
 		return nil, err
 	}
-	c.extended, c.evidence = hasCapability(c.server, wire.LinkCapability), hasCapability(c.server, wire.EvidenceCapability)
-	c.run.Store(firstRun(config.Serial))
+	c.hasLinkExtension, c.acceptsEvidence = hasCapability(c.serverProperties, wire.LinkCapability), hasCapability(c.serverProperties, wire.EvidenceCapability)
+	c.lastRun.Store(firstRun(config.Serial))
 	go func() { c.life.end(c.read()) }()
 	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2, c.frameMax)) }()
 	return c, nil
 }
 
 // Server returns the server's properties.
-func (c *Conn) Server() mq.Table { return c.server }
+func (c *Conn) Server() mq.Table { return c.serverProperties }
 
 // ClusterName returns the cluster name from the server's properties.
 func (c *Conn) ClusterName() string {
-	name, _ := c.server.String("cluster_name")
+	name, _ := c.serverProperties.String("cluster_name")
 	return name
 }
 
 // Blocked returns the reason why the server blocks publishes, or "" if it does not.
 func (c *Conn) Blocked() string {
-	if reason := c.blocked.Load(); reason != nil {
+	if reason := c.blockedReason.Load(); reason != nil {
 		return *reason
 	}
 	return ""

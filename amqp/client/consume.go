@@ -46,14 +46,14 @@ func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec)
 	if err := checkNames(spec.Args, spec.Queue, tag); err != nil {
 		return err
 	}
-	if err := do[*wire.BasicQosOk](ctx, ch, &wire.BasicQos{PrefetchCount: uint16(min(spec.Prefetch, math.MaxUint16))}); err != nil {
+	if err := callDiscardResponse[*wire.BasicQosOk](ctx, ch, &wire.BasicQos{PrefetchCount: uint16(min(spec.Prefetch, math.MaxUint16))}); err != nil {
 		return err
 	}
 	args := spec.Args
 	if _, set := args.Get("x-priority"); !set && spec.Priority != 0 {
 		args = append(mq.Table{{Key: "x-priority", Value: spec.Priority}}, args...)
 	}
-	if _, set := args.Get("x-consumer-timeout"); !set && ch.conn.extended {
+	if _, set := args.Get("x-consumer-timeout"); !set && ch.conn.hasLinkExtension {
 		args = append(mq.Table{{Key: "x-consumer-timeout", Value: consumerTimeout.Milliseconds()}}, args...)
 	}
 	ok, err := call[*wire.BasicConsumeOk](ctx, ch, &wire.BasicConsume{Queue: spec.Queue, ConsumerTag: tag, NoAck: spec.NoAck, Exclusive: spec.Exclusive, Arguments: args})
@@ -69,7 +69,7 @@ func (ch *Channel) Cancel(ctx context.Context) error {
 	if tag == nil {
 		return ch.Err()
 	}
-	return do[*wire.BasicCancelOk](ctx, ch, &wire.BasicCancel{ConsumerTag: *tag})
+	return callDiscardResponse[*wire.BasicCancelOk](ctx, ch, &wire.BasicCancel{ConsumerTag: *tag})
 }
 
 // Get fetches one message into Deliveries. It returns false if the queue is empty.
@@ -94,10 +94,10 @@ func (ch *Channel) Requeue(tag uint64, multiple bool) {
 
 // SelectTx makes the channel transactional.
 func (ch *Channel) SelectTx(ctx context.Context) error {
-	return do[*wire.TxSelectOk](ctx, ch, &wire.TxSelect{})
+	return callDiscardResponse[*wire.TxSelectOk](ctx, ch, &wire.TxSelect{})
 }
 
 // Commit commits the publishes and acknowledgements since the last Commit.
 func (ch *Channel) Commit(ctx context.Context) error {
-	return do[*wire.TxCommitOk](ctx, ch, &wire.TxCommit{})
+	return callDiscardResponse[*wire.TxCommitOk](ctx, ch, &wire.TxCommit{})
 }

@@ -36,8 +36,8 @@ func (c *Conn) handshake(config Config) error {
 	if err != nil {
 		return err
 	}
-	c.server = start.ServerProperties
-	login, err := config.login(strings.Fields(start.Mechanisms))
+	c.serverProperties = start.ServerProperties
+	login, err := config.buildStartOk(strings.Fields(start.Mechanisms))
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (c *Conn) handshake(config Config) error {
 	return err
 }
 
-func (config Config) login(offered []string) (*wire.ConnectionStartOk, error) {
+func (config Config) buildStartOk(offered []string) (*wire.ConnectionStartOk, error) {
 	wanted := config.Mechanisms
 	if len(wanted) == 0 {
 		wanted = []string{"PLAIN", "AMQPLAIN"}

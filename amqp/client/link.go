@@ -20,10 +20,10 @@ var errNotExtended = errors.New("the peer is not a Warren cluster at feature lev
 const serialShift = 32
 
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
-func (c *Conn) Extended() bool { return c.extended }
+func (c *Conn) Extended() bool { return c.hasLinkExtension }
 
 // AcceptsEvidence reports whether the server accepts Publishing.Evidence.
-func (c *Conn) AcceptsEvidence() bool { return c.evidence }
+func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
 
 // firstRun returns the number from which a connection counts its runs. The random part keeps a host
 // that was restored from a copy, and so repeats its epoch and serials, from continuing an earlier run.
@@ -44,10 +44,10 @@ func hasCapability(server mq.Table, name string) bool {
 
 // RequestIdentities makes the server set Delivery.Identity. It must precede Consume.
 func (ch *Channel) RequestIdentities(ctx context.Context) error {
-	if !ch.conn.extended {
+	if !ch.conn.hasLinkExtension {
 		return errNotExtended
 	}
-	return do[*wire.LinkIdentifyOk](ctx, ch, &wire.LinkIdentify{})
+	return callDiscardResponse[*wire.LinkIdentifyOk](ctx, ch, &wire.LinkIdentify{})
 }
 
 // Window returns the id of a deduplication window for a list of names.
@@ -61,22 +61,22 @@ func Window(names ...string) uint64 {
 // earlier channels. Once it has a message from this channel, it rejects those from older channels, ordered by
 // epoch, then Config.Serial, then call order.
 func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error {
-	if !ch.conn.extended {
+	if !ch.conn.hasLinkExtension {
 		return errNotExtended
 	}
-	return do[*wire.LinkDeduplicateOk](ctx, ch, &wire.LinkDeduplicate{Window: window, Epoch: epoch, Run: ch.conn.run.Add(1), Keys: keys})
+	return callDiscardResponse[*wire.LinkDeduplicateOk](ctx, ch, &wire.LinkDeduplicate{Window: window, Epoch: epoch, Run: ch.conn.lastRun.Add(1), Keys: keys})
 }
 
-func (p *Publishing) marked() bool { return p.Key != [16]byte{} || p.Queue != "" }
+func (p *Publishing) needsMark() bool { return p.Key != [16]byte{} || p.Queue != "" }
 
 // checkMark returns an error for a Key or a Queue that the connection cannot send.
 func (c *Conn) checkMark(p *Publishing) error {
 	switch {
-	case !p.marked():
+	case !p.needsMark():
 		return nil
-	case !c.extended:
+	case !c.hasLinkExtension:
 		return errNotExtended
-	case !c.evidence && p.Evidence.Round != 0:
+	case !c.acceptsEvidence && p.Evidence.Round != 0:
 		return errors.New("the peer does not accept evidence")
 	}
 	return checkNames(nil, p.Queue)
@@ -84,7 +84,7 @@ func (c *Conn) checkMark(p *Publishing) error {
 
 // appendMark appends the frame that precedes the basic.publish of a message with a Key or a Queue.
 func (p *Publishing) appendMark(dst []byte, channel uint16, seq uint64) []byte {
-	if !p.marked() {
+	if !p.needsMark() {
 		return dst
 	}
 	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue, Evidence: p.Evidence})

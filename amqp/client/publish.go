@@ -34,7 +34,7 @@ type Confirm struct {
 
 // SelectConfirms requests a Confirm for each publish. It must precede the first Publish.
 func (ch *Channel) SelectConfirms(ctx context.Context) error {
-	return do[*wire.ConfirmSelectOk](ctx, ch, &wire.ConfirmSelect{})
+	return callDiscardResponse[*wire.ConfirmSelectOk](ctx, ch, &wire.ConfirmSelect{})
 }
 
 // Publish buffers a message and returns its sequence number, which starts at 1. It waits while
@@ -64,9 +64,9 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), p.Content.Properties())
 		switch {
 		case p.Spooled != nil:
-			ch.conn.out.insertLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: p.Spooled})
+			ch.conn.out.addLargeBodyLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: p.Spooled})
 		case size > smallBodyBytes:
-			ch.conn.out.insertLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: bytes.NewReader(body)})
+			ch.conn.out.addLargeBodyLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: bytes.NewReader(body)})
 		default:
 			dst = wire.AppendBody(dst, ch.number, body, ch.conn.frameMax)
 		}

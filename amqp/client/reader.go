@@ -70,9 +70,9 @@ func (c *Conn) receive(f wire.Frame) error {
 	case nil:
 		return protocolError(err)
 	case *wire.ConnectionBlocked:
-		c.blocked.Store(&m.Reason)
+		c.blockedReason.Store(&m.Reason)
 	case *wire.ConnectionUnblocked:
-		c.blocked.Store(nil)
+		c.blockedReason.Store(nil)
 	case *wire.ConnectionCloseOk:
 		return ErrClosed
 	case *wire.ConnectionClose:
@@ -98,15 +98,15 @@ func (ch *Channel) checkReplies(m wire.Method) error {
 	return nil
 }
 
-// incoming is a delivered or returned message whose frames are arriving.
-type incoming struct {
-	isGetOk       bool // it is the response to a basic.get
-	active        bool
-	returned      bool
-	exchange, key string
-	inBody        bool     // the content header has arrived
-	delivery      Delivery // its Content is nil if that is discarded
-	missing       uint64   // bytes of the body
+// incomingMessage is a delivered or returned message whose frames are arriving.
+type incomingMessage struct {
+	isGetOk        bool // it is the response to a basic.get
+	active         bool
+	returned       bool
+	exchange, key  string
+	inBody         bool     // the content header has arrived
+	delivery       Delivery // its Content is nil if that is discarded
+	remainingBytes uint64   // bytes of the body
 }
 
 func (ch *Channel) receive(f wire.Frame) error {
@@ -118,7 +118,7 @@ func (ch *Channel) receive(f wire.Frame) error {
 			return protocolError(err)
 		}
 		in.delivery.Lease.Release() // a method aborts the content before it
-		*in = incoming{}
+		*in = incomingMessage{}
 		ch.receiveMethod(m)
 		return ch.checkReplies(m)
 	case !in.active || (f.Type == wire.FrameHeader) == in.inBody:
@@ -127,7 +127,7 @@ func (ch *Channel) receive(f wire.Frame) error {
 		if err := ch.receiveHeader(f.Payload); err != nil {
 			return err
 		}
-	case uint64(len(f.Payload)) > in.missing:
+	case uint64(len(f.Payload)) > in.remainingBytes:
 		return protocolError("a body is longer than its header says")
 	default:
 		if spooled := in.delivery.Lease.spooled; spooled != nil {
@@ -138,9 +138,9 @@ func (ch *Channel) receive(f wire.Frame) error {
 		} else if in.delivery.Content != nil {
 			in.delivery.Content = append(in.delivery.Content, f.Payload...)
 		}
-		in.missing -= uint64(len(f.Payload))
+		in.remainingBytes -= uint64(len(f.Payload))
 	}
-	if in.missing > 0 {
+	if in.remainingBytes > 0 {
 		return nil
 	}
 	if in.returned {
@@ -151,7 +151,7 @@ func (ch *Channel) receive(f wire.Frame) error {
 	if in.isGetOk {
 		ch.respond(&wire.BasicGetOk{})
 	}
-	*in = incoming{}
+	*in = incomingMessage{}
 	return nil
 }
 
@@ -166,7 +166,7 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 	if size > bodyBytesMax {
 		return protocolError(fmt.Sprintf("a message of %d bytes", size))
 	}
-	in.inBody, in.missing = true, size
+	in.inBody, in.remainingBytes = true, size
 	wanted := func() bool { return !in.returned && !ch.discardContent.Load() }
 	lease, err := ch.conn.flow.admit(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), wanted)
 	if lease != (Lease{}) {
@@ -185,7 +185,7 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
 		ch.incoming.isGetOk = true
 	case *wire.BasicReturn:
-		ch.incoming = incoming{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), returned: true}
+		ch.incoming = incomingMessage{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), returned: true}
 	case *wire.BasicAck:
 		ch.Confirms.put(Confirm{Seq: m.DeliveryTag, Multiple: m.Multiple, Outcome: mq.Confirmed})
 	case *wire.BasicNack:
@@ -212,7 +212,7 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 func (ch *Channel) beginDelivery(tag uint64, redelivered bool, exchange, key []byte) {
 	d := Delivery{Tag: tag, Redelivered: redelivered, Identity: ch.identity}
 	ch.identity = [16]byte{}
-	ch.incoming = incoming{active: true, exchange: string(exchange), key: string(key), delivery: d}
+	ch.incoming = incomingMessage{active: true, exchange: string(exchange), key: string(key), delivery: d}
 }
 
 func (ch *Channel) respond(m wire.Method) {

@@ -81,8 +81,8 @@ func (w *writer) add(frames func(dst []byte) []byte) {
 	w.meter.Add(int64(len(*w.unsent.frames) - len(before)))
 }
 
-// insertLocked adds a large body. Only the function that is passed to add may call it.
-func (w *writer) insertLocked(body largeBody) {
+// addLargeBodyLocked adds a large body. Only the function that is passed to add may call it.
+func (w *writer) addLargeBodyLocked(body largeBody) {
 	w.unsent.bodies = append(w.unsent.bodies, body)
 	w.unsent.bodyBytes += body.size
 }
