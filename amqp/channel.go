@@ -30,9 +30,9 @@ type channel struct {
 	*frontend.Channel
 	number       uint16
 	lastDeclared string    // the queue that an empty name refers to
-	prefetch     uint16    // applies to new consumers
-	confirms     *confirms // nil unless confirm.select
-	tx           *tx       // nil unless tx.select
+	prefetch     uint16    // the prefetch count for new consumers
+	confirms     *confirms // nil until the client sends confirm.select
+	tx           *tx       // nil until the client sends tx.select
 	replies      *consumer // the consumer of direct replies; nil if there is none
 	replyTo      string    // the reply-to address of that consumer
 	settlements  settlementBatch
@@ -150,7 +150,8 @@ func (s *slot) close() {
 }
 
 // releaseChannel removes a channel from the slot, cancels its consumers, requeues its unacknowledged messages
-// and then calls onReleased. code is that of the server's channel.close, or 0.
+// and then calls onReleased. code is the reply code of the server's channel.close, or 0 if the client closed
+// the channel.
 func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	c := s.conn
 	release := func(ctx context.Context) error {
@@ -164,7 +165,7 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	}
 	s.ch = nil
 	ch.Close()
-	// Neither call can fail, because finish always returns nil.
+	// Neither call can fail, because release always returns nil.
 	if len(c.out.allConsumers(ch)) > 0 {
 		_ = s.runAsync(release)
 		return

@@ -22,11 +22,8 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	return nil
 }
 
-// confirms collects the outcomes of a channel's publishes until the writer sends them. The broker's
-// goroutines report outcomes in any order. Tags start at 1 after confirm.select.
-//
-// Consecutive outcomes are sent as one ack or nack with "multiple". Outcomes behind a pending tag are held
-// while the writer is busy, and are sent individually when it has no other work.
+// Consecutive outcomes are sent as one ack or nack with "multiple". An outcome that arrives while an earlier
+// tag is pending is held as long as the writer is busy, and is sent individually when the writer is idle.
 type confirms struct {
 	out *writeQueue
 	ch  *channel
@@ -180,7 +177,7 @@ func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
 	return dst
 }
 
-// appendConfirm appends one ack or nack that covers unsent tags, the last of which is tag.
+// appendConfirm appends one ack or nack that covers count tags, the last of which is tag.
 func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, count int) []byte {
 	switch {
 	case count == 0:

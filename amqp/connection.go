@@ -15,8 +15,8 @@ import (
 	"warren/mq"
 )
 
-// orphanedPublishTimeout is how long a client's publishes may wait for the broker after its socket has
-// failed. Until then the connection keeps its unacknowledged messages from other queues.
+// orphanedPublishTimeout is how long a client's publishes may wait for the broker after the client's socket
+// has failed. The wait is limited because it also delays requeueing the connection's unacknowledged messages.
 const orphanedPublishTimeout = 30 * time.Second
 
 // pauseTimeout is how long a closing connection waits for deliveries to its consumers to stop.
@@ -38,7 +38,7 @@ type conn struct {
 	limiters     sync.WaitGroup // goroutines of channels with a channel-wide prefetch limit
 
 	caps capabilities
-	// properties are the client's, as it sent them.
+	// properties are the client properties from connection.start-ok.
 	properties mq.Table
 
 	frameMax   uint32
@@ -46,7 +46,7 @@ type conn struct {
 	heartbeat  time.Duration
 
 	slots              map[uint16]*slot
-	slotPruneThreshold int   // the number of slots at which those of closed channels are dropped
+	slotPruneThreshold int   // the number of slots at which dropClosedSlots runs
 	lastSlot           *slot // slot of the last frame; consecutive frames usually share a channel
 	// batchingSlot is the slot that has batched settlements, if any.
 	batchingSlot *slot
@@ -56,7 +56,7 @@ type conn struct {
 	openReceived   bool                // the client sent connection.open
 	closedByClient bool                // the client sent connection.close
 	disconnected   bool                // no more frames are expected from the client
-	onPublishWait  func(reason string) // mq.Publish.Waits for the reader's goroutine, allocated once
+	onPublishWait  func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
 
 	readBuffer atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
 	// serverClose is the server's connection.close, or nil. Any goroutine may access it.
@@ -240,14 +240,16 @@ func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	c.InterruptWithTimeout()
 }
 
-// setCloseDeadline limits the time that a client can hold the connection by not reading to CloseTimeout.
+// setCloseDeadline sets a write deadline of CloseTimeout, so that a client cannot keep the connection open by
+// not reading.
 func (c *conn) setCloseDeadline() { c.SetWriteDeadline(time.Now().Add(c.Config.CloseTimeout)) }
 
 // Close implements frontend.Client.
 func (c *conn) Close(reason *mq.Error) { c.closeWithError(reason, 0, 0) }
 
-// drainChannels waits up to CloseTimeout for busy channels to handle the frames received before the close.
-// Publishes without confirms get orphanedPublishTimeout, because the client cannot know to repeat them.
+// drainChannels waits up to CloseTimeout for busy channels to handle the frames received before the close. If
+// a channel is publishing without confirms, it waits up to orphanedPublishTimeout, because the client would
+// not learn that those messages were lost.
 func (c *conn) drainChannels() {
 	defer c.Recover("finish")
 	if c.Context().Err() != nil {
@@ -302,7 +304,8 @@ func (c *conn) releaseSession() {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), pauseTimeout)
 	defer cancel()
-	// Later messages may have reached other consumers, and only a redelivery may come out of order.
+	// Unsent deliveries are also requeued as redeliveries: later messages may have reached other consumers,
+	// and only a redelivered message may arrive out of order.
 	c.requeueAll(ctx, c.verdictAtClose(code), mq.Requeue, channels...)
 	c.CloseSession()
 }
@@ -310,7 +313,7 @@ func (c *conn) releaseSession() {
 // queueFinalMethod queues connection.close or close-ok. The connection's exclusive queues are already
 // deleted, so the client can declare them again on a new connection.
 func (c *conn) queueFinalMethod() {
-	if e := c.Dropped(); e != nil && c.closedByClient { // close-ok would hide the loss
+	if e := c.Dropped(); e != nil && c.closedByClient { // close-ok would hide from the client that publishes were dropped
 		c.closedByClient = false
 		c.serverClose.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
 	}

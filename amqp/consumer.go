@@ -20,13 +20,13 @@ type consumer struct {
 	tag                  string
 	noAck                bool
 	supportsCancelNotify bool    // the client understands basic.cancel
-	origin               *origin // nil unless its deliveries have identities
+	origin               *origin // used to compute message identities for a link; nil unless the link requested them
 
 	credit credit // limits its unacknowledged deliveries
-	// resizeLock is a lock that is held during a request to the broker. It is a Go channel, because
-	// waiting for a mutex stops simulated time.
+	// resizeLock is held while the consumer's credit is sent to the broker. It is a Go channel, because a
+	// goroutine that waits for a mutex keeps the simulated clock of tests from advancing.
 	resizeLock   chan struct{}
-	brokerCredit credit // the credit last sent to the broker; guarded by resizing
+	brokerCredit credit // the credit last sent to the broker; guarded by resizeLock
 	lastTag      uint64 // tag of the last delivery
 
 	id              mq.ConsumerID
@@ -36,7 +36,7 @@ type consumer struct {
 	cancelledEarly  bool          // Cancelled was called before started was set
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
-	recalled    []uint64    // sorted tags that the broker recalled, kept until the writer has passed them
+	recalled    []uint64    // sorted tags of deliveries that the broker recalled, kept until the writer skips them
 	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
 
 	linkCredit frontend.Credit // owned by the writer
@@ -61,9 +61,10 @@ func (c *consumer) Cancelled(error) {
 	}
 }
 
-// qos handles basic.qos. With global, it limits the channel's consumers in total, effective immediately.
-// Without global, it removes that limit and sets the prefetch of each consumer. Unlike in RabbitMQ, this
-// includes existing consumers, which clients that adapt to their load rely on.
+// qos handles basic.qos. With the global flag, it immediately limits the total of the channel's
+// unacknowledged deliveries. Without the flag, it removes that limit and sets the prefetch count of each
+// consumer. Unlike in RabbitMQ, the count also applies to existing consumers, so that clients can adapt it to
+// their load.
 func (s *slot) qos(m *wire.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return mq.Errorf(mq.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
@@ -126,7 +127,7 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	if s.conn.out.consumer(s.ch, k.tag) != nil {
 		return mq.Errorf(mq.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
 	}
-	if k.noAck && s.conn.out.isClosing() { // earlier responses may have been dropped, so none can follow
+	if k.noAck && s.conn.out.isClosing() { // a closing connection drops responses, so consume-ok could not be sent
 		return nil
 	}
 	if queue == replyQueue {
@@ -170,7 +171,7 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 	if k == s.ch.replies {
 		s.ch.replies, s.ch.replyTo = nil, ""
 	}
-	s.conn.out.markCancelling(k) // the cancel may auto-delete its queue
+	s.conn.out.markCancelling(k) // cancelling may auto-delete the queue, which must not trigger a basic.cancel
 	return s.runAsync(func(ctx context.Context) error {
 		if err := s.cancelInBroker(ctx, k); err != nil && !s.conn.out.hasEnded(k) {
 			return err

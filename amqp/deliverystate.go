@@ -194,8 +194,9 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 	o.releaseParked(l)
 }
 
-// isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The client
-// could not settle it, and its redelivery would wait behind it until that timed out too.
+// isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The writer
+// skips such a delivery: the client could not settle it, and the message's redelivery could time out while it
+// waits behind the obsolete copy.
 func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	if !c.anyRecalled.Load() {
 		return false
@@ -210,10 +211,11 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	return found
 }
 
-// releaseMemory releases the memory of a delivery that is no longer early or parked.
+// releaseMemory releases the memory charged for a delivery while it was in earlyDeliveries or parked.
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
-// dropUnsent returns the link credit of an early or parked delivery that will not be sent. The caller holds the lock.
+// dropUnsent discards a held delivery that will not be sent. It queues an item that makes the writer return
+// the delivery's flow-control credit to the broker. The caller holds the lock.
 func (o *writeQueue) dropUnsent(c *consumer, d *mq.Delivery) {
 	o.add(&item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)
@@ -243,8 +245,8 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	return held, unsent
 }
 
-// startConsumer registers a consumer under its tag. It queues ok, unless that is nil, and then the early
-// deliveries.
+// startConsumer registers a consumer under its tag. It queues the response ok, if not nil, and then the
+// deliveries that arrived before the consumer started.
 func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method) {
 	o.Lock()
 	defer o.Unlock()
@@ -350,7 +352,7 @@ func (o *writeQueue) clearEarlyLocked(c *consumer) {
 	c.earlyDeliveries = nil
 }
 
-// moveParkedToOrphans turns a consumer's parked deliveries into orphans.
+// moveParkedToOrphans moves a consumer's parked deliveries to the channel's orphans, to be requeued.
 func (o *writeQueue) moveParkedToOrphans(c *consumer) {
 	o.Lock()
 	defer o.Unlock()

@@ -14,7 +14,7 @@
 //   - The writeQueue's lock guards the queued output, and the consumers and deliveries of all channels.
 //   - confirms.mu guards one channel's publish outcomes.
 //   - slot.mu guards one slot's backlog and memory reservations.
-//   - consumer.resizing serializes credit updates to the broker, and is taken before the writeQueue's lock.
+//   - consumer.resizeLock serializes credit updates to the broker. It is taken before the writeQueue's lock.
 //
 // The three mutexes are never held together.
 //

@@ -13,7 +13,7 @@ type encoder struct {
 	frameMax uint32
 	isLink   bool
 
-	outOfOrder       []*confirms // those that have unsent out-of-order outcomes
+	outOfOrder       []*confirms // the confirm trackers that have unsent out-of-order outcomes
 	encodeOutOfOrder func()      // encodeOutOfOrderConfirms, allocated once
 }
 
@@ -66,7 +66,7 @@ func (w *encoder) encodeItem(it *item) (err error) {
 			err = w.encodeDeliver(it)
 		}
 		w.CountDelivery(&it.consumer.linkCredit, it.link, len(it.content))
-		if it.memory != nil { // buf has a copy
+		if it.memory != nil { // the content has been copied to w.Buf
 			it.memory.Release()
 		}
 	case itemDropped:
@@ -83,7 +83,7 @@ func (w *encoder) encodeItem(it *item) (err error) {
 		if err := w.encodeContent(it); err != nil {
 			return err
 		}
-		if it.tag != 0 { // the return has gone before its ack
+		if it.tag != 0 { // confirm only now, so that basic.return precedes the ack
 			it.confirms.Confirm(it.tag, mq.Confirmed)
 		}
 	case itemConfirms:
@@ -128,7 +128,7 @@ func (w *encoder) encodeContent(it *item) error {
 	return nil
 }
 
-// encodeOutOfOrderConfirms encodes the confirms that were held behind a pending tag.
+// encodeOutOfOrderConfirms encodes the confirms that were delayed because an earlier tag was pending.
 func (w *encoder) encodeOutOfOrderConfirms() {
 	for _, c := range w.outOfOrder {
 		w.AcquireBuffer()

@@ -83,8 +83,9 @@ func (c *conn) send(m wire.Method) error {
 	return err
 }
 
-// refuse ends the handshake with an error, which it sends if the client supports that. As in RabbitMQ, the
-// close names a method only if that is connection.open.
+// refuse ends the handshake with an error. It sends the error in connection.close, unless the error is a
+// refused login and the client lacks the authentication_failure_close capability. As in RabbitMQ, the close
+// identifies the failed method only if that method is connection.open.
 func (c *conn) refuse(e *mq.Error) {
 	var class, method uint16
 	action := mq.ActionLogin
@@ -105,7 +106,8 @@ func (c *conn) refuse(e *mq.Error) {
 	c.awaitClientClose()
 }
 
-// readMethod returns the next method on channel 0. It responds to connection.close and returns an error.
+// readMethod returns the next method on channel 0. If that is connection.close, readMethod sends close-ok and
+// returns an error.
 func (c *conn) readMethod(state string) (wire.Method, error) {
 	for {
 		f, err := c.frames.Next()

@@ -9,15 +9,15 @@ import (
 	"warren/mq"
 )
 
-// A channel-wide limit (basic.qos with global) applies to all consumers of a channel in total, but their
+// A channel-wide limit (basic.qos with global) applies to the total of a channel's consumers, but their
 // queues may have different leaders. Each leader may therefore send a consumer up to the whole limit, and the
-// excess is parked here. A parked delivery is unavailable to all clients, so it stays parked only while this
-// client keeps settling. Otherwise it returns to its position in the queue as unsent, and from then on each
-// consumer's credit is limited to the channel's free capacity.
+// channel parks (holds back) the excess deliveries. A parked delivery is unavailable to all clients, so it
+// stays parked only while this client keeps settling. Otherwise the delivery returns to its position in the
+// queue as unsent, and from then on each consumer's credit is limited to the channel's free capacity.
 
 const (
-	// parkedStallTimeout is how long deliveries stay parked while none is released. For a client that settles
-	// promptly, it avoids requests to the leaders, which take about as long.
+	// parkedStallTimeout is how long deliveries stay parked while none is released. Returning them to their
+	// leaders takes about as long, so the wait saves those requests if the client settles promptly.
 	parkedStallTimeout = 2 * time.Millisecond
 	// parkedTimeout is how long a delivery stays parked while earlier ones are being released.
 	parkedTimeout = 200 * time.Millisecond
@@ -73,7 +73,7 @@ func (c *conn) resize(ctx context.Context, k *consumer) {
 type limiterStep struct {
 	end       bool
 	overdue   bool             // a delivery has been parked for too long
-	consumers []*consumer      // those whose credit changed, least recently served first
+	consumers []*consumer      // the consumers whose credit changed, least recently served first
 	wait      <-chan time.Time // fires when a parked delivery becomes overdue; nil if none is parked
 }
 

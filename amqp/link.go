@@ -15,7 +15,7 @@ import (
 type linkState struct {
 	origin *origin  // nil before link.identify
 	claim  mq.Claim // the fields that link.deduplicate has set
-	mark   *mq.Mark // for the next publish
+	mark   *mq.Mark // the link.mark that applies to the next publish
 }
 
 // origin is a hash of Config.Lineage.
@@ -24,8 +24,9 @@ type origin [16]byte
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // identity returns an id that is the same for each delivery of a message and differs between messages. A
-// queue's id is never reused within a lineage, and its seqs only increase, even when it moves to another
-// group. A restore from an older copy repeats seqs; see mq.Evidence.
+// queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase, even
+// when it moves to another group. Only a restore from an older backup repeats sequence numbers; see
+// mq.Evidence.
 func (o *origin) identity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
 	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(o[:])^uint64(q))
@@ -63,7 +64,8 @@ func (s *slot) handleLinkMethod(m wire.Method) error {
 	return nil
 }
 
-// takeMark returns the mark of the next publish. Each publish of a link has one, which may be empty.
+// takeMark returns and clears the mark of the next publish. On a link's connection the result is never nil: a
+// publish without link.mark gets an empty mark.
 func (s *slot) takeMark() *mq.Mark {
 	mark := s.ch.link.mark
 	s.ch.link.mark = nil
@@ -73,14 +75,14 @@ func (s *slot) takeMark() *mq.Mark {
 	return mark
 }
 
-// takeOffsetName moves the name of a link's offset out of its consumer's arguments.
+// takeOffsetName moves the mq.LinkOffsetArg argument from spec.Args to spec.OffsetName.
 func takeOffsetName(spec *mq.ConsumeSpec) {
 	spec.OffsetName, _ = spec.Args.String(mq.LinkOffsetArg)
 	spec.Args = slices.DeleteFunc(spec.Args, func(f mq.Field) bool { return f.Key == mq.LinkOffsetArg })
 }
 
-// verdictAtClose is frontend.Conn.VerdictAtClose, except that the end of a link's channel is not a
-// failed delivery: the message did not cause it.
+// verdictAtClose returns the verdict for the unacknowledged messages of a closing channel. For a link it is
+// always Requeue, which does not count as a failed delivery, because the messages did not cause the close.
 func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 	if c.isLink() {
 		return mq.Requeue

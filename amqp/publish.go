@@ -211,7 +211,7 @@ func (s *slot) finishPublish(outcome mq.Outcome, err error) error {
 	if p.Copied {
 		c.protocol.contents.Put(s.content.pooled)
 	}
-	*p, s.content.pooled = mq.Publish{}, nil // an idle channel keeps no message alive
+	*p, s.content.pooled = mq.Publish{}, nil // so that an idle channel does not retain the message
 	s.releaseReservation()
 	if err != nil {
 		return err
@@ -221,7 +221,7 @@ func (s *slot) finishPublish(outcome mq.Outcome, err error) error {
 		return nil
 	case mq.Unroutable:
 		if mandatory {
-			c.out.queueReturn(ch, content, tag) // confirms tag once it is written
+			c.out.queueReturn(ch, content, tag) // the writer confirms tag after it writes the return
 			return nil
 		}
 		outcome = mq.Confirmed

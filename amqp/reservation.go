@@ -7,8 +7,9 @@ import (
 	"warren/frontend"
 )
 
-// The reader reserves the memory of a large body at its content header, even if the channel is busy. If
-// channels reserved for themselves, one could wait for memory that only further reads would free.
+// The connection's reader reserves the memory for a large body when it reads the content header, even if the
+// channel is busy. If each channel made its own reservations, a channel could wait for memory that is freed
+// only after the reader has read the rest of another body.
 
 // reservedBytes returns the memory to reserve for a frame: the body size if it is the header of a large body,
 // otherwise 0.
@@ -42,7 +43,7 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 	}
 	r, err := c.ReserveInput(bytes, func() {
 		c.flushPending()
-		f.Payload = slices.Clone(f.Payload) // it would keep the old buffer alive
+		f.Payload = slices.Clone(f.Payload) // copy, so that the payload does not keep the old read buffer alive
 		c.frames.Shrink()
 	})
 	if err != nil {

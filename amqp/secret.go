@@ -13,8 +13,8 @@ import (
 // cannot send it, because wire.Reader rejects unknown types.
 const frameRecheck = 0xFF
 
-// updateSecret handles connection.update-secret. As in RabbitMQ, the response does not wait for the
-// end of the consumers that the new secret does not permit.
+// updateSecret handles connection.update-secret. As in RabbitMQ, it responds without waiting until the
+// consumers that the new secret does not permit have been cancelled.
 func (c *conn) updateSecret(m *wire.ConnectionUpdateSecret) *mq.Error {
 	if err := c.Renew(m.NewSecret); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (s *slot) recheckConsumers() error {
 	})
 }
 
-// revokeConsumer cancels a consumer and notifies its client. The deliveries end even if the queue has no leader.
+// revokeConsumer cancels a consumer and notifies its client. Deliveries stop even if the queue has no leader.
 func (s *slot) revokeConsumer(ctx context.Context, k *consumer, refusal error) error {
 	const action = "basic.consume"
 	c := s.conn

@@ -33,22 +33,22 @@ type slot struct {
 	closedAt           time.Time // when the client closed the channel
 	async              bool      // the reader is not the owner
 	content            assembly
-	contentReservation frontend.Reservation // for content
+	contentReservation frontend.Reservation // the memory reserved for the message in content
 
 	unreadBodyBytes int64 // unread bytes of a reserved body; always owned by the reader
 
 	// class and method identify the current method, for error reports.
 	class, method uint16
 
-	busy atomic.Bool // like async, for the reader; only the reader sets it
+	busy atomic.Bool // the reader's view of async; only the reader sets it to true
 	// publishing is set from the first publish without a confirm until the slot is no longer busy.
 	publishing atomic.Bool
 	mu         sync.Mutex // guards all below
-	notFull    sync.Cond  // on mu: the backlog has shrunk
+	notFull    sync.Cond  // signalled when the backlog shrinks; uses mu
 	// backlog holds copies of frames, and backlogBytes is their total payload size.
 	backlog      []wire.Frame
 	backlogBytes int
-	reservations []frontend.Reservation // of the content headers that are not handled yet
+	reservations []frontend.Reservation // one for each large body whose header is not yet handled
 }
 
 func newSlot(c *conn, number uint16) *slot {
@@ -103,8 +103,8 @@ func (c *conn) slotForFrame(f wire.Frame) *slot {
 // slotsKept is the number of slots that a connection retains even if their channels are closed.
 const slotsKept = 64
 
-// dropClosedSlots removes the slots of channels that closed at least closeGrace ago. A client may never reuse
-// a channel number.
+// dropClosedSlots removes the slots of channels that closed at least closeGrace ago. Otherwise the slots of a
+// client that never reuses channel numbers would accumulate.
 func (c *conn) dropClosedSlots() {
 	for number, s := range c.slots {
 		if !s.busy.Load() && s.ch == nil && !s.closing && s != c.lastSlot && time.Since(s.closedAt) >= closeGrace {
@@ -114,8 +114,8 @@ func (c *conn) dropClosedSlots() {
 	c.slotPruneThreshold = max(slotsKept, 2*len(c.slots))
 }
 
-// closeGrace is how long frames are ignored after the client's channel.close. The client's threads may not be
-// synchronized with each other.
+// closeGrace is how long a channel's frames are ignored after the client's channel.close. Another thread of
+// the client may still be sending on the channel.
 const closeGrace = 200 * time.Millisecond
 
 // rejectUnlessJustClosed returns the error for a frame on a channel that is not open, or nil within

@@ -27,10 +27,10 @@ type Channel struct {
 	consumer       atomic.Pointer[string] // tag of the latest consumer
 	discardContent atomic.Bool            // see DiscardContent
 	incoming       incomingMessage        // owned by the connection's reader
-	identity       [16]byte               // of the next delivery; owned by the connection's reader
+	identity       [16]byte               // the identity of the next delivery; owned by the connection's reader
 
 	// The lock of the connection's writer guards the rest.
-	finished  bool // no frame may follow
+	finished  bool // the channel's last frame has been queued
 	published uint64
 }
 
@@ -70,14 +70,15 @@ func (ch *Channel) Close(ctx context.Context) error {
 	}
 }
 
-// finish ends the channel with its last frame. It returns false if that has already been sent.
+// finish queues the channel's last frame and ends the channel. It returns false if a last frame was already
+// queued.
 func (ch *Channel) finish(reason error, last wire.Method) (first bool) {
 	ch.appendFrames(func(dst []byte) []byte {
 		first, ch.finished = true, true
 		return wire.AppendMethod(dst, ch.number, last)
 	})
 	ch.life.end(reason)
-	ch.Deliveries.close() // first, so that the caller never takes a delivery without content
+	ch.Deliveries.close() // closed before DiscardContent, so that the caller never takes a delivery without content
 	ch.DiscardContent()
 	ch.Confirms.close()
 	return first

@@ -31,11 +31,11 @@ type Conn struct {
 	in               *wire.Reader
 	out              *writer
 	flow             *flow
-	lastRun          atomic.Uint64 // of the last call of Deduplicate
+	lastRun          atomic.Uint64 // the run number that the last call of Deduplicate sent
 	blockedReason    atomic.Pointer[string]
 	life             lifetime
 
-	mu          sync.Mutex // guards the next two
+	mu          sync.Mutex // guards channels and lastChannel
 	channels    map[uint16]*Channel
 	lastChannel uint16
 }

@@ -10,15 +10,16 @@ import (
 	"warren/mq"
 )
 
-// consumerTimeout overrides the timeout of a Warren queue. After a timeout, Warren ignores the
-// acknowledgement without notice and delivers the message again, so a link would forward it twice.
+// consumerTimeout overrides the consumer timeout of a queue on a Warren server. After a timeout, the server
+// silently ignores the acknowledgement and delivers the message again, so a link would forward the message
+// twice.
 const consumerTimeout = 365 * 24 * time.Hour
 
 // Delivery is a message from the channel's consumer. The receiver owns its Content, and must release its Lease.
 type Delivery struct {
 	Tag         uint64
 	Redelivered bool
-	Content     mq.Content // lacks the body if that is Lease.Spooled; nil after DiscardContent
+	Content     mq.Content // has no body if the body is in Lease.Spooled; nil after DiscardContent
 	Lease       Lease
 	Identity    [16]byte // zero without RequestIdentities
 }
@@ -35,7 +36,7 @@ func (d *Delivery) Load() (mq.Content, error) {
 }
 
 // DiscardContent makes further deliveries arrive without Content, so that they do not count against the
-// window.
+// connection's memory limit for deliveries.
 func (ch *Channel) DiscardContent() {
 	ch.discardContent.Store(true)
 	signal(ch.conn.flow.wake)
@@ -63,7 +64,8 @@ func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec)
 	return err
 }
 
-// Cancel ends the latest consumer, unless it has been cancelled. When it returns, the last delivery is in Deliveries.
+// Cancel cancels the most recently started consumer, if it is still active. When Cancel returns, all of that
+// consumer's deliveries have been added to Deliveries.
 func (ch *Channel) Cancel(ctx context.Context) error {
 	tag := ch.consumer.Swap(nil)
 	if tag == nil {

@@ -33,15 +33,16 @@ var errOverrun = errors.New("the server sent more than 1 GiB of messages before 
 // Memory configures where a node's connections store messages. The zero value is unlimited.
 type Memory struct {
 	Account *budget.Account
-	Spool   *Spool // if nil, bodies that do not fit exceed the account
+	Spool   *Spool // if nil, a body that does not fit stays in memory and overdraws Account
 }
 
-// flow bounds the deliveries that a connection's user holds.
+// flow limits the memory of the deliveries that a connection has received and the caller has not released.
 //
-// A connection's window is the free part of the account, so n busy connections get 1/(n+1) of it each. While
-// the window is full, the reader pauses before each delivery, and TCP slows the server down. The reader waits
-// only for its own user, never for another connection, because a body that does not fit in the account goes
-// to the spool. A stalled link therefore cannot block others, and no message has to be requeued.
+// That limit, the window, is the free part of the memory account, so each of n busy connections gets 1/(n+1)
+// of the account. While the window is full, the reader pauses before each delivery, and TCP slows the server
+// down. The reader waits only for its own deliveries to be released, never for those of another connection,
+// because a body that does not fit in the account goes to the spool. A stalled link therefore cannot block
+// other links, and no message has to be requeued.
 type flow struct {
 	Memory
 	fail func(error) // ends the connection
@@ -64,8 +65,8 @@ func (f *flow) window() int64 {
 	return min(max(f.Account.Limit()-f.Account.Used(), windowMin), windowMax)
 }
 
-// transferBytes returns the size of a connection's reads and writes. The buffers at both of its ends grow
-// to that size, so it is small while many links share the account.
+// transferBytes returns the maximum size of one socket read or write. The client's and the server's buffers
+// grow to that size, so the size shrinks when little of the account is free.
 func transferBytes(account *budget.Account) int {
 	return int(min(max((account.Limit()-account.Used())/16, transferBytesMin), transferBytesMax))
 }
@@ -78,7 +79,7 @@ func (f *flow) congested() bool {
 	return f.paused || f.fullLocked()
 }
 
-// readAhead keeps the reader running until the returned function is called.
+// readAhead makes the reader ignore a full window until the returned function is called.
 func (f *flow) readAhead() func() {
 	change := func(by int) {
 		f.mu.Lock()
@@ -119,7 +120,7 @@ func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func(
 func (f *flow) reserveLocked(headBytes, bodyBytes int) Lease {
 	inWindow := f.meter.Bytes() < f.window()
 	l := Lease{flow: f, bytes: deliveryBytes + headBytes + bodyBytes}
-	f.meter.Add(int64(l.bytes)) // before the check, so that two connections cannot count on the same free bytes
+	f.meter.Add(int64(l.bytes)) // charge before checking the limit, so that two connections cannot use the same free bytes
 	if bodyBytes <= smallBodyBytes || f.Spool == nil || inWindow && f.Account.Used() <= f.Account.Limit() {
 		return l
 	}
@@ -144,9 +145,9 @@ func (f *flow) close() {
 	signal(f.wake)
 }
 
-// Lease is the memory and the disk space of one delivery. Its connection reads only a window of deliveries
-// whose leases have not been released. Conn.Close releases them all. The zero value holds nothing.
-// A Lease is not safe for concurrent use, and only one of its copies may be used.
+// Lease is the memory and disk space reserved for one delivery. The connection pauses reading while
+// unreleased leases fill its window. Conn.Close releases all leases. The zero value holds nothing. A Lease is
+// not safe for concurrent use, and only one of its copies may be used.
 type Lease struct {
 	flow    *flow
 	bytes   int
@@ -159,7 +160,7 @@ func (l *Lease) Bytes() int { return l.bytes }
 // Spooled returns the delivery's body if that is on disk, or else nil.
 func (l *Lease) Spooled() *SpooledBody { return l.spooled }
 
-// Grow charges the bytes by which the holder has enlarged the message.
+// Grow adds bytes to the lease after the caller has enlarged the message.
 func (l *Lease) Grow(bytes int) {
 	f := l.flow
 	if f == nil || bytes <= 0 {
@@ -197,8 +198,9 @@ func (l *Lease) Release() {
 
 type behindDeliveriesKey struct{}
 
-// BehindDeliveries returns a context for requests whose responses wait behind the deliveries that precede
-// them. The caller must keep releasing leases meanwhile. Any other request makes the connection read ahead.
+// BehindDeliveries returns a context for requests that respect the window: the response is read only after
+// the preceding deliveries have fit into the window, so the caller must keep releasing leases while it waits.
+// A request with any other context makes the connection read beyond its window.
 func BehindDeliveries(ctx context.Context) context.Context {
 	return context.WithValue(ctx, behindDeliveriesKey{}, true)
 }

@@ -81,7 +81,8 @@ func (config Config) properties() mq.Table {
 	return mq.Table{{Key: "product", Value: "Warren"}, {Key: "connection_name", Value: config.Name}, {Key: "capabilities", Value: capabilities}}
 }
 
-// errNotAMQP quotes none of the peer's bytes, so that a link cannot be used to read other services.
+// errNotAMQP does not include the bytes that the peer sent, so that a link cannot be used to read the
+// responses of other services.
 var errNotAMQP = errors.New("the peer does not speak AMQP 0-9-1: check the port, and whether it needs amqps://")
 
 // roundTrip performs one step of the handshake.
@@ -106,7 +107,8 @@ func roundTrip[Response wire.Method](c *Conn, request []byte) (response Response
 	return response, errNotAMQP
 }
 
-// serverError removes the code's name from the text, because mq.Error adds it.
+// serverError converts the code and text of a server's close to an error. It removes the code's name from the
+// text, because mq.Error adds the name again.
 func serverError(code mq.Code, text string) *mq.Error {
 	e := &mq.Error{Code: code}
 	e.Text = strings.TrimPrefix(text, e.Error())

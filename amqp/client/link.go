@@ -15,8 +15,8 @@ import (
 
 var errNotExtended = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
 
-// serialShift is the position of Config.Serial in a run number. The lower bits count the connection's calls
-// of Deduplicate.
+// A run number identifies one call of Deduplicate. serialShift is the bit position of Config.Serial in it;
+// the lower bits count the connection's calls.
 const serialShift = 32
 
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
@@ -25,8 +25,8 @@ func (c *Conn) Extended() bool { return c.hasLinkExtension }
 // AcceptsEvidence reports whether the server accepts Publishing.Evidence.
 func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
 
-// firstRun returns the number from which a connection counts its runs. The random part keeps a host
-// that was restored from a copy, and so repeats its epoch and serials, from continuing an earlier run.
+// firstRun returns a connection's initial run number. A host that was restored from a backup repeats its
+// epoch and serials, so the lower bits are random to keep it from reusing an earlier run number.
 func firstRun(serial uint64) uint64 {
 	if serial == 0 {
 		return 0
@@ -50,16 +50,17 @@ func (ch *Channel) RequestIdentities(ctx context.Context) error {
 	return callDiscardResponse[*wire.LinkIdentifyOk](ctx, ch, &wire.LinkIdentify{})
 }
 
-// Window returns the id of a deduplication window for a list of names.
+// Window hashes a list of names to the id of a deduplication window, which is a namespace for keys.
 func Window(names ...string) uint64 {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", names))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Deduplicate makes each queue accept at most one message for each Publishing.Key in the user's window. A
-// queue remembers a key until this channel publishes a Number that is higher by keys, and retains the keys of
-// earlier channels. Once it has a message from this channel, it rejects those from older channels, ordered by
-// epoch, then Config.Serial, then call order.
+// Deduplicate makes each queue accept at most one message for each Publishing.Key within the given window of
+// the logged-in user. A queue remembers a message's key until this channel publishes a Number that exceeds
+// the message's Number by keys. The queue also retains the keys that earlier channels published. Once the
+// queue has a message from this channel, it rejects messages from older channels. Channels are ordered by
+// epoch, then by Config.Serial, then by the order of their calls.
 func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error {
 	if !ch.conn.hasLinkExtension {
 		return errNotExtended

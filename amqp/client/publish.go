@@ -13,12 +13,12 @@ const classBasic = 60
 // Publishing is a message to publish to its Content's exchange and routing key.
 type Publishing struct {
 	Content   mq.Content   // must not change after Publish
-	Spooled   *SpooledBody // the body, if Content lacks it
+	Spooled   *SpooledBody // the body, if it is on disk instead of in Content
 	Mandatory bool
 	// The other fields need an Extended connection.
 	Key    [16]byte // see Deduplicate; zero for none
 	Number uint64   // see Deduplicate; 0 for the sequence number of the publish
-	Queue  string   // receives the message without routing, and regardless of CC and BCC
+	Queue  string   // if set, this queue receives the message without routing, and CC and BCC are ignored
 	// Evidence accompanies Key. It requires Conn.AcceptsEvidence.
 	Evidence mq.Evidence
 }

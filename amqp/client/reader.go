@@ -105,8 +105,8 @@ type incomingMessage struct {
 	returned       bool
 	exchange, key  string
 	inBody         bool     // the content header has arrived
-	delivery       Delivery // its Content is nil if that is discarded
-	remainingBytes uint64   // bytes of the body
+	delivery       Delivery // its Content is nil if the content is being discarded
+	remainingBytes uint64   // body bytes not yet received
 }
 
 func (ch *Channel) receive(f wire.Frame) error {
@@ -117,7 +117,7 @@ func (ch *Channel) receive(f wire.Frame) error {
 		if err != nil {
 			return protocolError(err)
 		}
-		in.delivery.Lease.Release() // a method aborts the content before it
+		in.delivery.Lease.Release() // a method frame aborts an incomplete message
 		*in = incomingMessage{}
 		ch.receiveMethod(m)
 		return ch.checkReplies(m)
@@ -131,7 +131,8 @@ func (ch *Channel) receive(f wire.Frame) error {
 		return protocolError("a body is longer than its header says")
 	default:
 		if spooled := in.delivery.Lease.spooled; spooled != nil {
-			// Conn.Close releases the body, and still awaits its response.
+			// errReleased is not fatal: Conn.Close releases the body, but the reader must continue until
+			// close-ok arrives.
 			if err := spooled.append(f.Payload); err != nil && err != errReleased {
 				return err
 			}

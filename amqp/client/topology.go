@@ -27,8 +27,8 @@ func (ch *Channel) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	return mq.Reply{}, ch.changeRouting(ctx, op)
 }
 
-// ChangeNoWait is Change, but does not wait for an exchange's binding or unbinding. If the server
-// refuses one, a later request fails.
+// ChangeNoWait is like Change, but does not wait for the response to an ExchangeBind or ExchangeUnbind. If
+// the server refuses such an operation, a later request fails.
 func (ch *Channel) ChangeNoWait(ctx context.Context, op mq.Op) (err error) {
 	switch o := op.(type) {
 	case mq.ExchangeBind:

@@ -156,7 +156,8 @@ func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration,
 	}
 }
 
-// write sends a batch. If a body cannot be read, the connection ends within that message, so the server discards it.
+// write sends a batch. If a body cannot be read, the connection ends in the middle of that message, so the
+// server discards the message.
 func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
 	if len(b.bodies) == 0 {
 		return writeFrames(to, *b.frames)
@@ -167,7 +168,7 @@ func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
 	out, copied := slices.Grow(*buffer, writeBytes), 0
 	*buffer = out
 	for i, body := range b.bodies {
-		b.bodies[i] = largeBody{} // its lease may end before the batch does
+		b.bodies[i] = largeBody{} // drop the reference, because the body's lease may be released before the batch is written
 		out, copied = append(out, (*b.frames)[copied:body.at]...), body.at
 		for offset := 0; offset < body.size; {
 			if len(out) > writeBytes-smallBodyBytes {
