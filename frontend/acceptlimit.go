@@ -18,12 +18,12 @@ type AcceptLimits struct {
 // acceptLimiter limits client connections before their handshake, by address and by rate. Server.Serve also limits
 // them by the free file descriptors.
 type acceptLimiter struct {
-	mu   sync.Mutex
-	open map[netip.Addr]int // connections
+	mu            sync.Mutex
+	openByAddress map[netip.Addr]int // connections
 	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
 	tokens     float64
-	refilled   time.Time
-	logged     time.Time // the last refusal in the log
+	lastRefill time.Time
+	lastLogged time.Time // the last refusal in the log
 	suppressed int       // refusals since then
 }
 
@@ -34,21 +34,21 @@ const refusalLogInterval = 10 * time.Second
 func (d *acceptLimiter) Acquire(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if limit := l.PerAddress; limit > 0 && d.open[a] >= limit {
+	if limit := l.PerAddress; limit > 0 && d.openByAddress[a] >= limit {
 		return fmt.Sprintf("the client's address already has %d connections (connection_max_per_address)", limit)
 	}
 	if limit := float64(l.PerSecond); limit > 0 {
-		d.tokens = min(limit, d.tokens+limit*now.Sub(d.refilled).Seconds())
-		d.refilled = now
+		d.tokens = min(limit, d.tokens+limit*now.Sub(d.lastRefill).Seconds())
+		d.lastRefill = now
 		if d.tokens < 1 {
 			return fmt.Sprintf("more than %d connections arrived within one second (connection_rate_max)", l.PerSecond)
 		}
 		d.tokens--
 	}
-	if d.open == nil {
-		d.open = map[netip.Addr]int{}
+	if d.openByAddress == nil {
+		d.openByAddress = map[netip.Addr]int{}
 	}
-	d.open[a]++
+	d.openByAddress[a]++
 	return ""
 }
 
@@ -56,8 +56,8 @@ func (d *acceptLimiter) Acquire(a netip.Addr, l AcceptLimits, now time.Time) (re
 func (d *acceptLimiter) Release(a netip.Addr) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.open[a]--; d.open[a] == 0 {
-		delete(d.open, a)
+	if d.openByAddress[a]--; d.openByAddress[a] == 0 {
+		delete(d.openByAddress, a)
 	}
 }
 
@@ -65,12 +65,12 @@ func (d *acceptLimiter) Release(a netip.Addr) {
 func (d *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now.Sub(d.logged) < refusalLogInterval {
+	if now.Sub(d.lastLogged) < refusalLogInterval {
 		d.suppressed++
 		return
 	}
 	log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", d.suppressed)
-	d.logged, d.suppressed = now, 0
+	d.lastLogged, d.suppressed = now, 0
 }
 
 // addressOf returns a peer's address without its port; the zero Addr for a pipe.

@@ -33,8 +33,8 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 	d.Release(ann)
 	d.Release(ann)
 	d.Release(bob)
-	if len(d.open) != 0 {
-		t.Errorf("open = %v after all releases, want none", d.open)
+	if len(d.openByAddress) != 0 {
+		t.Errorf("open = %v after all releases, want none", d.openByAddress)
 	}
 }
 

@@ -23,7 +23,7 @@ type Channel struct {
 	sampled                                 atomic.Bool // by EachTraffic
 	published, confirmed, returned, dropped atomic.Uint64
 	delivered, deliveredNoAck, redelivered  atomic.Uint64
-	got, gotNoAck, getEmpty, acked          atomic.Uint64
+	getManualAck, getNoAck, getEmpty, acked atomic.Uint64
 }
 
 type listedConsumer struct{ tag, queue string }
@@ -64,7 +64,7 @@ func (ch *Channel) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.channels, ch.number)
-	c.unlisted.Add(new(ch.stats()))
+	c.closedChannelStats.Add(new(ch.stats()))
 }
 
 // countClosed counts the end of the channel and of its consumers. It returns false the second time.
@@ -148,40 +148,40 @@ func (ch *Channel) consumerCount() int {
 // CountDelivery counts a message that is sent to a consumer.
 func (ch *Channel) CountDelivery(noAck, redelivered bool) {
 	if noAck {
-		add(1, &ch.deliveredNoAck, &ch.total.deliveredAutoAck)
+		addToBoth(1, &ch.deliveredNoAck, &ch.total.deliveredAutoAck)
 	} else {
-		add(1, &ch.delivered, &ch.total.deliveredManualAck)
+		addToBoth(1, &ch.delivered, &ch.total.deliveredManualAck)
 	}
 	if redelivered {
-		add(1, &ch.redelivered, &ch.total.redelivered)
+		addToBoth(1, &ch.redelivered, &ch.total.redelivered)
 	}
 }
 
 // CountStreamed counts messages that are sent to a reader of a stream, and need no acknowledgement.
-func (ch *Channel) CountStreamed(n int) { add(n, &ch.deliveredNoAck, &ch.total.deliveredAutoAck) }
+func (ch *Channel) CountStreamed(n int) { addToBoth(n, &ch.deliveredNoAck, &ch.total.deliveredAutoAck) }
 
 // CountGet counts a message that Session.Get returned.
 func (ch *Channel) CountGet(noAck, redelivered bool) {
 	if noAck {
-		add(1, &ch.gotNoAck, &ch.total.gotAutoAck)
+		addToBoth(1, &ch.getNoAck, &ch.total.gotAutoAck)
 	} else {
-		add(1, &ch.got, &ch.total.gotManualAck)
+		addToBoth(1, &ch.getManualAck, &ch.total.gotManualAck)
 	}
 	if redelivered {
-		add(1, &ch.redelivered, &ch.total.redelivered)
+		addToBoth(1, &ch.redelivered, &ch.total.redelivered)
 	}
 }
 
 // CountEmptyGet counts a Session.Get on an empty queue.
-func (ch *Channel) CountEmptyGet() { add(1, &ch.getEmpty, &ch.total.getEmpty) }
+func (ch *Channel) CountEmptyGet() { addToBoth(1, &ch.getEmpty, &ch.total.getEmpty) }
 
 // CountReturn counts an unroutable message that is returned to its publisher.
-func (ch *Channel) CountReturn() { add(1, &ch.returned, &ch.total.returned) }
+func (ch *Channel) CountReturn() { addToBoth(1, &ch.returned, &ch.total.returned) }
 
 // CountConfirms counts publishes that are confirmed to the client, or rejected.
 func (ch *Channel) CountConfirms(confirmed bool, n int) {
 	if confirmed {
-		add(n, &ch.confirmed, &ch.total.confirmed)
+		addToBoth(n, &ch.confirmed, &ch.total.confirmed)
 	} else {
 		ch.total.rejected.Add(uint64(n))
 	}
@@ -191,7 +191,7 @@ func (ch *Channel) CountConfirms(confirmed bool, n int) {
 func (ch *Channel) CountSettled(v mq.Verdict, n int) {
 	switch v {
 	case mq.Ack:
-		add(n, &ch.acked, &ch.total.acked)
+		addToBoth(n, &ch.acked, &ch.total.acked)
 	case mq.Requeue, mq.Fail:
 		ch.total.requeued.Add(uint64(n))
 	case mq.Discard:
@@ -202,7 +202,7 @@ func (ch *Channel) CountSettled(v mq.Verdict, n int) {
 // CountError counts an error that closes only the channel.
 func (ch *Channel) CountError() { ch.total.channelErrors.Add(1) }
 
-func add(n int, own, total *atomic.Uint64) {
+func addToBoth(n int, own, total *atomic.Uint64) {
 	own.Add(uint64(n))
 	total.Add(uint64(n))
 }
@@ -211,6 +211,6 @@ func (ch *Channel) stats() mq.MessageStats {
 	return mq.MessageStats{
 		Publish: ch.published.Load(), Confirm: ch.confirmed.Load(), ReturnUnroutable: ch.returned.Load(), DropUnroutable: ch.dropped.Load(),
 		Deliver: ch.delivered.Load(), DeliverNoAck: ch.deliveredNoAck.Load(), Redeliver: ch.redelivered.Load(),
-		Get: ch.got.Load(), GetNoAck: ch.gotNoAck.Load(), GetEmpty: ch.getEmpty.Load(), Ack: ch.acked.Load(),
+		Get: ch.getManualAck.Load(), GetNoAck: ch.getNoAck.Load(), GetEmpty: ch.getEmpty.Load(), Ack: ch.acked.Load(),
 	}
 }

@@ -39,14 +39,14 @@ type Conn struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
-	nc   net.Conn // as accepted
-	in   input
-	out  output
-	sent atomic.Uint64 // bytes
+	nc        net.Conn // as accepted
+	in        input
+	out       output
+	bytesSent atomic.Uint64 // bytes
 
-	publishes    *budget.Account
-	reservations reservations
-	txMemory     txMemory
+	publishAccount *budget.Account
+	reservations   reservations
+	txMemory       txMemory
 
 	// The handshake sets these. They do not change after Start.
 	info        ConnectionInfo
@@ -55,9 +55,9 @@ type Conn struct {
 	refusal     *mq.Error      // the last one that Refuse reported
 	session     BrokerSession
 
-	sessionClosed        sync.Once
-	outsideAdministrator atomic.Bool // see ConnectionInfo
-	sampled              atomic.Bool // by EachTraffic
+	sessionClosed   sync.Once
+	isExternalAdmin atomic.Bool // see ConnectionInfo
+	sampled         atomic.Bool // by EachTraffic
 
 	blockMu   sync.Mutex  // orders the changes of blocked with their notifications
 	blocked   atomic.Bool // alarmed, or holds > 0
@@ -66,11 +66,11 @@ type Conn struct {
 	dropped   atomic.Pointer[mq.Error] // see Dropped
 	onBlocked func(reason string)      // Blocked, allocated once
 
-	mu       sync.Mutex // guards the fields below, and the consumers of each Channel
-	client   Client     // set once, by Start
-	forced   *mq.Error  // why the connection was closed before Start
-	channels map[uint16]*Channel
-	unlisted mq.MessageStats // of closed channels
+	mu                 sync.Mutex // guards the fields below, and the consumers of each Channel
+	client             Client     // set once, by Start
+	earlyCloseReason   *mq.Error  // why the connection was closed before Start
+	channels           map[uint16]*Channel
+	closedChannelStats mq.MessageStats // of closed channels
 }
 
 func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, protocol string, deadline time.Time) *Conn {
@@ -85,7 +85,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 		nc = c.out.spooled
 	}
 	c.in = input{nc: nc, begin: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
-	c.onBlocked, c.publishes = c.Blocked, config.Budget.Account(budget.Publishes)
+	c.onBlocked, c.publishAccount = c.Blocked, config.Budget.Account(budget.Publishes)
 	c.SetWriteDeadline(deadline)
 	return c
 }
@@ -102,7 +102,7 @@ func (c *Conn) Start(client Client, d Details) {
 	for number := range c.channels { // a protocol may open its channel during the handshake
 		c.observeLocked(Activity{Kind: ChannelOpened, Channel: number})
 	}
-	reason := c.forced
+	reason := c.earlyCloseReason
 	if reason != nil {
 		c.in.interrupted.Store(false) // so that the client gets the reason
 	}
@@ -112,7 +112,7 @@ func (c *Conn) Start(client Client, d Details) {
 		reason = c.server.drain.Load()
 	}
 	if reason != nil {
-		c.force(reason)
+		c.forceClose(reason)
 		c.cancel()
 	}
 }
@@ -130,12 +130,12 @@ func (c *Conn) Shutdown() context.Context { return c.shutdown }
 // TLS returns the state of TLS, or nil for a connection without it.
 func (c *Conn) TLS() *tls.ConnectionState { return c.info.TLS }
 
-// force closes the connection on behalf of the broker, the Server or an operator.
-func (c *Conn) force(reason *mq.Error) {
+// forceClose closes the connection on behalf of the broker, the Server or an operator.
+func (c *Conn) forceClose(reason *mq.Error) {
 	c.mu.Lock()
 	client := c.client
 	if client == nil {
-		c.forced = reason
+		c.earlyCloseReason = reason
 		c.cancel()
 		c.Interrupt()
 	}
@@ -200,7 +200,7 @@ func (c *Conn) Recover(goroutine string) {
 	}
 	c.server.count.crashes.Add(1)
 	c.Log.Error("panic in connection", "goroutine", goroutine, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-	c.force(errInternal)
+	c.forceClose(errInternal)
 	c.cancel()
 }
 

@@ -16,13 +16,13 @@ var (
 	errDropAbandoned = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: the connection ended while it waited")
 )
 
-// unconfirmed receives the outcomes of a connection's publishes that the client expects none for.
-type unconfirmed struct{ *Conn }
+// dropReporter receives the outcomes of a connection's publishes that the client expects none for.
+type dropReporter struct{ *Conn }
 
 // Confirm implements mq.Confirmer.
-func (u unconfirmed) Confirm(_ uint64, o mq.Outcome) {
+func (u dropReporter) Confirm(_ uint64, o mq.Outcome) {
 	if reason := u.ReportUnconfirmed(o); reason != nil {
-		u.force(reason)
+		u.forceClose(reason)
 	}
 }
 

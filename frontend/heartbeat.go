@@ -69,7 +69,7 @@ func (m *heartbeatMonitor) check(now time.Time) time.Time {
 	if end := in.begin.Add(time.Duration(since) + m.Timeout); now.Before(end) {
 		return earlier(next, end)
 	}
-	in.wake() // even if data has just arrived, the client was silent for too long
+	in.abortRead() // even if data has just arrived, the client was silent for too long
 	return next
 }
 

@@ -13,38 +13,38 @@ var ErrInterrupted = errors.New("connection is closing")
 
 // input is the state of a connection's reads. Other goroutines use only nc and the atomic fields.
 type input struct {
-	nc          net.Conn
-	received    atomic.Uint64 // bytes
-	interrupted atomic.Bool
-	reading     atomic.Bool // a read waits for the socket
-	resumed     bool        // by ReadFor: interrupted is ignored
+	nc              net.Conn
+	received        atomic.Uint64 // bytes
+	interrupted     atomic.Bool
+	reading         atomic.Bool // a read waits for the socket
+	ignoreInterrupt bool        // by ReadFor: interrupted is ignored
 
-	deadline time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
-	applied  time.Time // the deadline that the socket has
+	deadline       time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
+	socketDeadline time.Time // the deadline that the socket has
 
 	heartbeats   *wheelEntry
 	timeout      time.Duration // Heartbeats.Timeout
 	begin        time.Time
 	readingSince atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none
 
-	quickAck func() // nil if the socket has none
-	small    bool   // the last read was shorter than smallRead
+	quickAck      func() // nil if the socket has none
+	lastReadSmall bool   // the last read was shorter than smallReadBytes
 }
 
-// smallRead is below two segments, which the kernel acknowledges without delay.
-const smallRead = 1024
+// smallReadBytes is below two segments, which the kernel acknowledges without delay.
+const smallReadBytes = 1024
 
 // Read implements io.Reader. It returns os.ErrDeadlineExceeded after the handshake timeout or
 // missed heartbeats.
 func (c *Conn) Read(b []byte) (int, error) {
 	in := &c.in
-	if in.deadline != in.applied {
+	if in.deadline != in.socketDeadline {
 		if err := in.nc.SetReadDeadline(in.deadline); err != nil {
 			return 0, err
 		}
-		in.applied = in.deadline
+		in.socketDeadline = in.deadline
 	}
-	if !in.resumed && in.interrupted.Load() { // checked second, because the new deadline may have replaced that of wake
+	if !in.ignoreInterrupt && in.interrupted.Load() { // checked second, because the new deadline may have replaced that of wake
 		return 0, ErrInterrupted
 	}
 	if in.deadline.IsZero() && in.timeout > 0 {
@@ -57,22 +57,22 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := in.nc.Read(b)
 	in.reading.Store(false)
 	in.readingSince.Store(0)
-	in.small = n < smallRead
+	in.lastReadSmall = n < smallReadBytes
 	c.server.count.bytesReceived.Add(uint64(n))
 	in.received.Add(uint64(n))
-	if n == 0 && err != nil && !in.resumed && in.interrupted.Load() {
+	if n == 0 && err != nil && !in.ignoreInterrupt && in.interrupted.Load() {
 		err = ErrInterrupted
 	}
 	return n, err
 }
 
-// wake makes a Read in progress fail. Its own failure means that the socket is closed, which does the same.
-func (in *input) wake() { _ = in.nc.SetReadDeadline(time.Unix(1, 0)) }
+// abortRead makes a Read in progress fail. Its own failure means that the socket is closed, which does the same.
+func (in *input) abortRead() { _ = in.nc.SetReadDeadline(time.Unix(1, 0)) }
 
 // Interrupt marks the connection as closing. Read fails, and Server.Connections omits the connection.
 func (c *Conn) Interrupt() {
 	if !c.in.interrupted.Swap(true) {
-		c.in.wake()
+		c.in.abortRead()
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *Conn) Closing() bool { return c.in.interrupted.Load() }
 // ReadFor limits reads to d from now, and after Start lets them succeed despite Interrupt. It is for
 // the client's last frame.
 func (c *Conn) ReadFor(d time.Duration) {
-	c.in.resumed, c.in.deadline = c.client != nil, time.Now().Add(d)
+	c.in.ignoreInterrupt, c.in.deadline = c.client != nil, time.Now().Add(d)
 }
 
 // Linger closes the sending side and discards input for up to CloseTimeout. It lets the client read
@@ -99,7 +99,7 @@ func (c *Conn) Linger() {
 // frame that gets no response. The kernel would wait up to 40 ms, and a client that uses Nagle's
 // algorithm (Node's amqplib does) sends nothing meanwhile.
 func (c *Conn) QuickAck() {
-	if c.in.small && c.in.quickAck != nil {
+	if c.in.lastReadSmall && c.in.quickAck != nil {
 		c.in.quickAck()
 	}
 }

@@ -28,7 +28,7 @@ func (c *Conn) VHost() string { return c.info.VHost }
 func (c *Conn) Login(mechanism, user, password string) error {
 	if c.IsPreauthenticated() {
 		u := *c.nc.(Internal).User()
-		c.admit(u, mq.Credentials{Mechanism: mechanism, User: u.Name})
+		c.recordLogin(u, mq.Credentials{Mechanism: mechanism, User: u.Name})
 		return nil
 	}
 	if mechanism == External { // the broker checks no password for it
@@ -77,12 +77,12 @@ func (c *Conn) login(creds mq.Credentials) error {
 	if err != nil {
 		return c.RejectLogin(creds.Mechanism, err)
 	}
-	c.admit(user, creds)
+	c.recordLogin(user, creds)
 	return nil
 }
 
-// admit records a successful login.
-func (c *Conn) admit(user mq.User, creds mq.Credentials) {
+// recordLogin records a successful login.
+func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
 	c.server.count.logins.Add(1)
 	creds.Password = ""
 	c.credentials, c.user, c.info.User = creds, &user, user.Name
@@ -112,7 +112,7 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 	c.info.VHost = vhost
 	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)
 	defer cancel()
-	session, err := c.server.broker.Open(ctx, *c.user, vhost, c.force)
+	session, err := c.server.broker.Open(ctx, *c.user, vhost, c.forceClose)
 	if err != nil {
 		return nil, c.Refuse(err, action)
 	}
@@ -184,7 +184,7 @@ func (c *Conn) renewSession(user *mq.User) *mq.Error {
 }
 
 func (c *Conn) recordTags(user *mq.User) {
-	c.outsideAdministrator.Store(user.Rights != nil && user.Has("administrator"))
+	c.isExternalAdmin.Store(user.Rights != nil && user.Has("administrator"))
 }
 
 // author identifies the client in the audit trail.

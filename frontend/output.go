@@ -16,9 +16,9 @@ import (
 type output struct {
 	spooled *spool.Conn // a layer of the connection
 
-	mu         sync.Mutex    // orders the changes of the socket's deadline with those of timeoutSet
-	timeoutSet atomic.Bool   // InterruptWithTimeout has set the current deadline
-	blocked    time.Duration // in Write since InterruptWithTimeout; the writer owns it
+	mu          sync.Mutex    // orders the changes of the socket's deadline with those of timeoutSet
+	timeoutSet  atomic.Bool   // InterruptWithTimeout has set the current deadline
+	blockedTime time.Duration // in Write since InterruptWithTimeout; the writer owns it
 }
 
 // Write implements io.Writer, for one goroutine at a time.
@@ -28,7 +28,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	}
 	n, err := c.in.nc.Write(b)
 	c.server.count.bytesSent.Add(uint64(n))
-	c.sent.Add(uint64(n))
+	c.bytesSent.Add(uint64(n))
 	return n, err
 }
 
@@ -57,17 +57,17 @@ func (c *Conn) outputProgress() uint64 {
 	if bytes := socket.Acknowledged(rawSocket(c.nc)); bytes > 0 {
 		return bytes
 	}
-	return c.sent.Load() + c.out.spooled.Flushed()
+	return c.bytesSent.Load() + c.out.spooled.Flushed()
 }
 
-func (c *Conn) countBlocked(since time.Time) { c.out.blocked += time.Since(since) }
+func (c *Conn) countBlocked(since time.Time) { c.out.blockedTime += time.Since(since) }
 
 // renewWriteDeadline gives an interrupted connection the rest of its CloseTimeout, from now.
 func (c *Conn) renewWriteDeadline() (now time.Time) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
 	if now = time.Now(); c.out.timeoutSet.Load() {
-		_ = c.in.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blocked)) // the write reports a failure
+		_ = c.in.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blockedTime)) // the write reports a failure
 	}
 	return now
 }

@@ -32,7 +32,7 @@ func (c *Conn) checkSize(bodyBytes uint64) error {
 // Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets p.Waits,
 // that function must call Conn.Blocked.
 func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	if err := ch.receive(p); err != nil {
+	if err := ch.checkAndCount(p); err != nil {
 		return 0, err
 	}
 	return ch.PublishStaged(ctx, p)
@@ -40,7 +40,7 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 
 // Stage counts a message of a transaction, and returns the error that Publish would return.
 func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
-	if err := ch.receive(p); err != nil {
+	if err := ch.checkAndCount(p); err != nil {
 		return err
 	}
 	return ch.conn.session.Check(ctx, p)
@@ -53,7 +53,7 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 		p.Waits = c.onBlocked
 	}
 	if p.Confirm == nil {
-		p.Confirm, p.Unconfirmed = unconfirmed{c}, true
+		p.Confirm, p.Unconfirmed = dropReporter{c}, true
 	}
 	outcome, err := c.session.Publish(ctx, p)
 	if err != nil && p.Unconfirmed && ctx.Err() != nil {
@@ -69,8 +69,8 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 	return outcome, err
 }
 
-// receive checks and counts a message.
-func (ch *Channel) receive(p *mq.Publish) error {
+// checkAndCount checks and counts a message.
+func (ch *Channel) checkAndCount(p *mq.Publish) error {
 	c, bodyBytes := ch.conn, len(p.Content.Body())
 	if err := c.checkSize(uint64(bodyBytes)); err != nil {
 		return err

@@ -98,8 +98,8 @@ func (s *Server) connectionsLocked() []*Conn {
 	return all
 }
 
-// named returns the connections with a name. There can be several behind a proxy.
-func (s *Server) named(name string) []*Conn {
+// connectionsNamed returns the connections with a name. There can be several behind a proxy.
+func (s *Server) connectionsNamed(name string) []*Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.conns[name])
@@ -121,10 +121,10 @@ func (s *Server) Connections() (all []ConnectionInfo) {
 // CloseConnection closes the connection with a name, and reports whether there is one.
 // It does not wait for the client.
 func (s *Server) CloseConnection(name, reason string) (found bool) {
-	for _, c := range s.named(name) {
+	for _, c := range s.connectionsNamed(name) {
 		found = true
 		c.Log.Info("closing connection at an operator's request", "reason", reason, "user", c.User())
-		c.force(&mq.Error{Code: mq.ConnectionForced, Text: reason})
+		c.forceClose(&mq.Error{Code: mq.ConnectionForced, Text: reason})
 	}
 	return found
 }
@@ -193,9 +193,9 @@ func (c *Conn) snapshot() ConnectionInfo {
 	if c.blocked.Load() {
 		info.State = "blocked"
 	}
-	info.OutsideAdministrator = c.outsideAdministrator.Load()
+	info.OutsideAdministrator = c.isExternalAdmin.Load()
 	info.Channels = c.ChannelCount()
-	info.BytesReceived, info.BytesSent = c.in.received.Load(), c.sent.Load()
+	info.BytesReceived, info.BytesSent = c.in.received.Load(), c.bytesSent.Load()
 	return info
 }
 
@@ -203,5 +203,5 @@ func (c *Conn) snapshot() ConnectionInfo {
 func (c *Conn) listChannels() (open []*Channel, closed mq.MessageStats) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.SortedFunc(maps.Values(c.channels), func(a, b *Channel) int { return cmp.Compare(a.number, b.number) }), c.unlisted
+	return slices.SortedFunc(maps.Values(c.channels), func(a, b *Channel) int { return cmp.Compare(a.number, b.number) }), c.closedChannelStats
 }

@@ -14,9 +14,9 @@ const (
 	// ReserveAbove is the size above which an incoming message needs a Reservation. Smaller ones count as
 	// the connection's buffer.
 	ReserveAbove = 16 << 10
-	// spareBytes are for messages of up to spareMessageBytes while the account is full, so that these do
+	// overdraftBytes are for messages of up to overdraftMessageBytesMax while the account is full, so that these do
 	// not wait behind large ones. Together they stay below the account's lowest limit.
-	spareBytes, spareMessageBytes = 2 << 20, 1 << 20
+	overdraftBytes, overdraftMessageBytesMax = 2 << 20, 1 << 20
 	// interleavedBytesMin is the least amount by which interleaved messages may exceed the account.
 	interleavedBytesMin = 32 << 20
 	// contendedReadBytes bounds a read while connections wait. It limits what each has read ahead when it waits too.
@@ -35,19 +35,19 @@ var (
 )
 
 // Reservation is the memory of one incoming message. The zero value holds none.
-type Reservation struct{ bytes, spare int64 }
+type Reservation struct{ bytes, overdraft int64 }
 
 // reservations tracks the memory that a connection has reserved for incoming messages.
 type reservations struct {
-	mu       sync.Mutex
-	held     Reservation // the sum
-	arriving int         // reserved messages that are not read completely
-	timer    *time.Timer // runs checkProgress
-	checking bool        // the timer is set
-	received uint64      // input.received at the last check
-	written  uint64      // Conn.outputProgress at the last check
-	stalled  func() bool // Heartbeats.Stalled; may be nil
-	slow     int         // consecutive checks without progress
+	mu         sync.Mutex
+	held       Reservation // the sum
+	incomplete int         // reserved messages that are not read completely
+	timer      *time.Timer // runs checkProgress
+	checking   bool        // the timer is set
+	received   uint64      // input.received at the last check
+	written    uint64      // Conn.outputProgress at the last check
+	stalled    func() bool // Heartbeats.Stalled; may be nil
+	slowChecks int         // consecutive checks without progress
 }
 
 // ReserveInput reserves memory for a message that is about to be read. If it has to wait, it first calls
@@ -61,8 +61,8 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 	in := &c.reservations
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.held.bytes, in.held.spare = in.held.bytes+r.bytes, in.held.spare+r.spare
-	if in.arriving++; !in.checking {
+	in.held.bytes, in.held.overdraft = in.held.bytes+r.bytes, in.held.overdraft+r.overdraft
+	if in.incomplete++; !in.checking {
 		in.checking, in.received, in.written = true, c.in.received.Load(), c.outputProgress()
 		in.timer = time.AfterFunc(progressInterval, c.checkProgress)
 	}
@@ -70,22 +70,22 @@ func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error)
 }
 
 func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
-	account, spare := c.publishes, c.server.spare
+	account, overdraft := c.publishAccount, c.server.overdraft
 	switch {
 	case account.TryReserve(bytes):
 		return Reservation{bytes: bytes}, nil
-	case c.reservations.arriving > 0: // waiting would stop the reads that free the connection's other reservations
+	case c.reservations.incomplete > 0: // waiting would stop the reads that free the connection's other reservations
 		if account.Used()-account.Limit() >= max(account.Limit(), interleavedBytesMin) {
 			return Reservation{}, errInterleaved
 		}
 		account.Add(bytes)
 		return Reservation{bytes: bytes}, nil
-	case bytes > spareMessageBytes:
+	case bytes > overdraftMessageBytesMax:
 		beforeWait()
 		return Reservation{bytes: bytes}, account.Reserve(c.ctx, bytes)
-	case !spare.TryReserve(bytes):
+	case !overdraft.TryReserve(bytes):
 		beforeWait()
-		if err := spare.Reserve(c.ctx, bytes); err != nil {
+		if err := overdraft.Reserve(c.ctx, bytes); err != nil {
 			return Reservation{}, err
 		}
 	}
@@ -98,7 +98,7 @@ func (c *Conn) InputArrived() {
 	in := &c.reservations
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.arriving, in.slow = in.arriving-1, 0
+	in.incomplete, in.slowChecks = in.incomplete-1, 0
 }
 
 // ReleaseInput releases a reservation, and sets it to zero.
@@ -108,11 +108,11 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 	}
 	in := &c.reservations
 	in.mu.Lock()
-	in.held.bytes, in.held.spare = in.held.bytes-r.bytes, in.held.spare-r.spare
+	in.held.bytes, in.held.overdraft = in.held.bytes-r.bytes, in.held.overdraft-r.overdraft
 	in.mu.Unlock()
-	c.publishes.Release(r.bytes)
-	if r.spare > 0 {
-		c.server.spare.Release(r.spare)
+	c.publishAccount.Release(r.bytes)
+	if r.overdraft > 0 {
+		c.server.overdraft.Release(r.overdraft)
 	}
 	*r = Reservation{}
 }
@@ -122,7 +122,7 @@ func (c *Conn) releaseAllInput() {
 	in := &c.reservations
 	in.mu.Lock()
 	all := in.held
-	if in.arriving = 0; in.timer != nil {
+	if in.incomplete = 0; in.timer != nil {
 		in.timer.Stop()
 	}
 	in.mu.Unlock()
@@ -130,7 +130,9 @@ func (c *Conn) releaseAllInput() {
 }
 
 // InputContended reports whether connections wait in ReserveInput. A protocol then keeps its read buffer small.
-func (c *Conn) InputContended() bool { return c.publishes.Waiting()+c.server.spare.Waiting() > 0 }
+func (c *Conn) InputContended() bool {
+	return c.publishAccount.Waiting()+c.server.overdraft.Waiting() > 0
+}
 
 // checkProgress closes a connection that keeps memory from others for a message that it does not send, or
 // that waits until its client reads.
@@ -138,18 +140,18 @@ func (c *Conn) checkProgress() {
 	in := &c.reservations
 	in.mu.Lock()
 	received, written := c.in.received.Load(), c.outputProgress()
-	sendsSlowly := in.arriving > 0 && c.in.reading.Load() && received-in.received < progressBytes
+	sendsSlowly := in.incomplete > 0 && c.in.reading.Load() && received-in.received < progressBytes
 	readsSlowly := in.held.bytes > 0 && in.stalled != nil && in.stalled() && written-in.written < progressBytes
-	if in.slow++; !sendsSlowly && !readsSlowly || !c.InputContended() {
-		in.slow = 0
+	if in.slowChecks++; !sendsSlowly && !readsSlowly || !c.InputContended() {
+		in.slowChecks = 0
 	}
-	stalled := in.slow >= slowChecksMax
+	stalled := in.slowChecks >= slowChecksMax
 	in.received, in.written = received, written
 	if in.checking = in.held.bytes > 0 && !stalled; in.checking {
 		in.timer.Reset(progressInterval)
 	}
 	in.mu.Unlock()
 	if stalled {
-		c.force(errSlowMessage)
+		c.forceClose(errSlowMessage)
 	}
 }

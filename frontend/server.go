@@ -36,22 +36,22 @@ type Server struct {
 	accepts    acceptLimiter
 	dropLog    dropLog
 	wheel      timerWheel      // runs heartbeats
-	spare      *budget.Account // see spareBytes
+	overdraft  *budget.Account // see overdraftBytes
 	txLoads    *budget.Account // see txLoadBytes
 	txBlocked  *budget.Account // see txBlockedBytes
 	txMetadata atomic.Int64    // bytes; see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 
-	mu    sync.Mutex         // guards the next two
-	conns map[string][]*Conn // past the handshake, by name
-	ended map[string]Traffic // of connections that have ended, by vhost
+	mu            sync.Mutex         // guards the next two
+	conns         map[string][]*Conn // past the handshake, by name
+	closedTraffic map[string]Traffic // of connections that have ended, by vhost
 }
 
 // New returns a Server for a broker. It starts no goroutine.
 func New(b Broker, c Config, log *slog.Logger) *Server {
-	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, ended: map[string]Traffic{}}
-	s.spare = budget.NewAccount(spareBytes)
+	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, closedTraffic: map[string]Traffic{}}
+	s.overdraft = budget.NewAccount(overdraftBytes)
 	s.txLoads, s.txBlocked = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.Configure(c)
 	return s
@@ -122,7 +122,7 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	defer s.count.connectionsClosed.Add(1)
 	c := newConn(ctx, s, config, nc, p.Name(), deadline)
 	defer c.CloseSocket()
-	defer context.AfterFunc(ctx, func() { c.force(errShutdown) })()
+	defer context.AfterFunc(ctx, func() { c.forceClose(errShutdown) })()
 	defer c.release()
 	defer c.Recover("connection")
 	if err := c.handshakeTransport(); err != nil {
@@ -144,7 +144,7 @@ func (s *Server) Drain(reason string) {
 	e := &mq.Error{Code: mq.ConnectionForced, Text: reason}
 	if s.drain.CompareAndSwap(nil, e) {
 		for _, c := range s.connections() { // Start closes those that are still in their handshake
-			c.force(e)
+			c.forceClose(e)
 		}
 	}
 }

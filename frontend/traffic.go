@@ -22,7 +22,7 @@ type Traffic struct {
 // them as sampled.
 func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 	s.mu.Lock()
-	ended := maps.Clone(s.ended)
+	ended := maps.Clone(s.closedTraffic)
 	conns := s.connectionsLocked()
 	s.mu.Unlock()
 	for vhost, t := range ended {
@@ -36,7 +36,7 @@ func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 
 // TrafficOf visits the connections with a name, each followed by its channels.
 func (s *Server) TrafficOf(name string, visit func(*Traffic)) {
-	for _, c := range s.named(name) {
+	for _, c := range s.connectionsNamed(name) {
 		c.eachTraffic(false, visit)
 	}
 }
@@ -45,7 +45,7 @@ func (c *Conn) eachTraffic(sample bool, visit func(*Traffic)) {
 	open, closed := c.listChannels()
 	visit(&Traffic{
 		VHost: c.VHost(), Connection: c.info.Name, First: sample && !c.sampled.Swap(true),
-		BytesReceived: c.in.received.Load(), BytesSent: c.sent.Load(), Messages: closed,
+		BytesReceived: c.in.received.Load(), BytesSent: c.bytesSent.Load(), Messages: closed,
 	})
 	for _, ch := range open {
 		visit(&Traffic{VHost: c.VHost(), Connection: c.info.Name, Channel: ch.number, First: sample && !ch.sampled.Swap(true), Messages: ch.stats()})
@@ -68,14 +68,14 @@ func (s *Server) unregister(c *Conn) {
 	if s.conns[name] = slices.DeleteFunc(s.conns[name], func(other *Conn) bool { return other == c }); len(s.conns[name]) == 0 {
 		delete(s.conns, name)
 	}
-	sum := s.ended[c.VHost()]
+	sum := s.closedTraffic[c.VHost()]
 	sum.Add(&all)
-	s.ended[c.VHost()] = sum
+	s.closedTraffic[c.VHost()] = sum
 }
 
 // ForgetVHosts drops the totals of deleted vhosts.
 func (s *Server) ForgetVHosts(deleted func(vhost string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.ended, func(vhost string, _ Traffic) bool { return deleted(vhost) })
+	maps.DeleteFunc(s.closedTraffic, func(vhost string, _ Traffic) bool { return deleted(vhost) })
 }

@@ -33,7 +33,7 @@ type txMemory struct{ messages, metadata atomic.Int64 }
 // Only the goroutine that runs its channel may use it. The end of the channel discards it.
 type Transaction struct {
 	channel  *Channel
-	resident []mq.Publish
+	inMemory []mq.Publish
 	reserved int64 // for resident
 	metadata int64 // see ReserveMetadata
 
@@ -46,7 +46,7 @@ type Transaction struct {
 func (ch *Channel) NewTransaction() *Transaction { return &Transaction{channel: ch} }
 
 // Len returns the number of messages.
-func (t *Transaction) Len() int { return len(t.resident) + t.spooledCount }
+func (t *Transaction) Len() int { return len(t.inMemory) + t.spooledCount }
 
 func (t *Transaction) account() *budget.Account {
 	return t.channel.conn.Config.Budget.Account(budget.Transactions)
@@ -59,7 +59,7 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 		t.channel.trackTransaction(t)
 	}
 	if bytes := publishBytes + int64(cap(p.Content)); t.spooled == nil && t.reserve(bytes) {
-		t.resident, t.reserved = append(t.resident, *p), t.reserved+bytes
+		t.inMemory, t.reserved = append(t.inMemory, *p), t.reserved+bytes
 		return nil
 	}
 	c := t.channel.conn
@@ -71,7 +71,7 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 			return ctx.Err()
 		}
 	}
-	if err := t.store(p); err != nil {
+	if err := t.appendToSpool(p); err != nil {
 		return mq.Errorf(mq.PreconditionFailed, "this node has no space for the transaction: %v; free some of its disk, or commit smaller transactions", err)
 	}
 	return nil
@@ -116,12 +116,12 @@ type PublishFunc func(ctx context.Context, p *mq.Publish) error
 // Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
 func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 	defer t.Discard()
-	for i := range t.resident {
-		if err := publish(ctx, &t.resident[i]); err != nil {
+	for i := range t.inMemory {
+		if err := publish(ctx, &t.inMemory[i]); err != nil {
 			return err
 		}
 	}
-	t.releaseResident()
+	t.releaseInMemory()
 	for i := range t.spooledCount {
 		if err := t.publishSpooled(ctx, t.marks[i], publish); err != nil {
 			return err
@@ -132,7 +132,7 @@ func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 
 // Discard drops all messages, and releases the metadata.
 func (t *Transaction) Discard() {
-	t.releaseResident()
+	t.releaseInMemory()
 	if t.metadata > 0 {
 		t.account().Release(t.metadata)
 		t.countMetadata(-t.metadata)
@@ -144,10 +144,10 @@ func (t *Transaction) Discard() {
 	*t = Transaction{channel: t.channel}
 }
 
-func (t *Transaction) releaseResident() {
+func (t *Transaction) releaseInMemory() {
 	t.account().Release(t.reserved)
 	t.channel.conn.txMemory.messages.Add(-t.reserved)
-	t.resident, t.reserved = nil, 0
+	t.inMemory, t.reserved = nil, 0
 }
 
 func (ch *Channel) trackTransaction(t *Transaction) {

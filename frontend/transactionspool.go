@@ -38,7 +38,7 @@ type spooledHead struct {
 	Mandatory, Persistent bool
 }
 
-func (t *Transaction) store(p *mq.Publish) error {
+func (t *Transaction) appendToSpool(p *mq.Publish) error {
 	if t.spooled == nil {
 		t.spooled, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
 	}

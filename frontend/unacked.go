@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// unackedKept is the largest capacity that an empty UnackedSet retains.
-const unackedKept = 1024
+// emptyUnackedCapMax is the largest capacity that an empty UnackedSet retains.
+const emptyUnackedCapMax = 1024
 
 // UnackedSet holds unacknowledged deliveries by delivery tag, each with a value V of the protocol. Tags only
 // increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the front.
@@ -26,9 +26,9 @@ type UnackedSet[V any] struct {
 	// markedBelow is a tag below which no entry is live. A transaction leaves its settlements marked, and the
 	// next settlement with multiple must not scan them again.
 	markedBelow uint64
-	// recalled is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
+	// maxRecalledTag is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
 	// been recalled, so settling it is not an error.
-	recalled uint64
+	maxRecalledTag uint64
 }
 
 type unackedEntry[V any] struct {
@@ -101,7 +101,7 @@ func (u *UnackedSet[V]) Take(tag uint64, dst []mq.Held) []mq.Held {
 }
 
 // MayBeRecalled reports whether a tag that is not outstanding may have been removed by Recall.
-func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.recalled }
+func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.maxRecalledTag }
 
 // Mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
 // dst. It returns false if tag is not outstanding.
@@ -169,7 +169,7 @@ func (u *UnackedSet[V]) removeAt(at int) {
 func (u *UnackedSet[V]) compact() {
 	if u.head == len(u.entries) {
 		u.entries, u.head = u.entries[:0], 0
-		if cap(u.entries) > unackedKept {
+		if cap(u.entries) > emptyUnackedCapMax {
 			u.entries, u.marked = nil, nil
 		}
 		return
@@ -188,7 +188,7 @@ func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, removed func(tag 
 			continue
 		}
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
-			u.recalled = max(u.recalled, e.tag)
+			u.maxRecalledTag = max(u.maxRecalledTag, e.tag)
 			removed(e.tag, e.value)
 			u.removeAt(at)
 			left--

@@ -15,11 +15,11 @@ const slotTime = 250 * time.Millisecond
 // time together, so that the CPU wakes once for all of them. The zero value is ready to use, and an empty wheel
 // has no running timer.
 type timerWheel struct {
-	mu    sync.Mutex // guards all below
-	begin time.Time  // slots are counted from here
-	slots map[int64]map[*wheelEntry]struct{}
-	timer *time.Timer
-	set   int64 // the slot that the timer is set to
+	mu        sync.Mutex // guards all below
+	begin     time.Time  // slots are counted from here
+	slots     map[int64]map[*wheelEntry]struct{}
+	timer     *time.Timer
+	timerSlot int64 // the slot that the timer is set to
 }
 
 // wheelEntry is a recurring callback.
@@ -36,7 +36,7 @@ func (w *timerWheel) Add(at time.Time, callback func(now time.Time) (next time.T
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer == nil {
-		w.begin, w.slots, w.set = time.Now(), map[int64]map[*wheelEntry]struct{}{}, math.MaxInt64
+		w.begin, w.slots, w.timerSlot = time.Now(), map[int64]map[*wheelEntry]struct{}{}, math.MaxInt64
 		w.timer = time.AfterFunc(math.MaxInt64, w.runDue)
 	}
 	w.scheduleLocked(e, at)
@@ -61,30 +61,32 @@ func (w *timerWheel) scheduleLocked(e *wheelEntry, at time.Time) {
 		w.slots[e.slot] = map[*wheelEntry]struct{}{}
 	}
 	w.slots[e.slot][e] = struct{}{}
-	if e.slot < w.set {
-		w.set = e.slot
-		w.timer.Reset(time.Until(w.end(e.slot)))
+	if e.slot < w.timerSlot {
+		w.timerSlot = e.slot
+		w.timer.Reset(time.Until(w.slotEnd(e.slot)))
 	}
 }
 
-func (w *timerWheel) end(slot int64) time.Time { return w.begin.Add(time.Duration(slot) * slotTime) }
+func (w *timerWheel) slotEnd(slot int64) time.Time {
+	return w.begin.Add(time.Duration(slot) * slotTime)
+}
 
 // runDue runs the callbacks that are due.
 func (w *timerWheel) runDue() {
 	now := time.Now()
 	var due []*wheelEntry
 	w.mu.Lock()
-	w.set = math.MaxInt64
+	w.timerSlot = math.MaxInt64
 	for slot, all := range w.slots {
-		if now.Before(w.end(slot)) {
-			w.set = min(w.set, slot)
+		if now.Before(w.slotEnd(slot)) {
+			w.timerSlot = min(w.timerSlot, slot)
 			continue
 		}
 		due = slices.AppendSeq(due, maps.Keys(all))
 		delete(w.slots, slot)
 	}
-	if w.set != math.MaxInt64 {
-		w.timer.Reset(time.Until(w.end(w.set)))
+	if w.timerSlot != math.MaxInt64 {
+		w.timer.Reset(time.Until(w.slotEnd(w.timerSlot)))
 	}
 	w.mu.Unlock()
 	for _, e := range due {

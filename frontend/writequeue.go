@@ -16,7 +16,7 @@ const (
 	ItemBytes = 128
 
 	// The largest item slices that a connection retains while it is busy, and while it is idle.
-	busyItems, idleItems = 1024, 32
+	busyItemsMax, idleItemsMax = 1024, 32
 )
 
 // WriteQueue holds a connection's output, in order, until Run passes it to the protocol's encoder. T is the
@@ -32,7 +32,7 @@ type WriteQueue[T any] struct {
 	writer    *Writer
 	slicePool *sync.Pool
 	items     []T
-	spare     []T // the writer's last batch, emptied
+	recycled  []T // the writer's last batch, emptied
 }
 
 // queueState is the part of a WriteQueue that does not depend on its item type, and so is compiled once.
@@ -48,7 +48,7 @@ type queueState struct {
 
 	queuedBytes, batchBytes int   // message bytes in the items, and in the writer's batch
 	queuedMemory            int64 // what the items count for in memory
-	blocked                 int   // goroutines in WaitNotFull
+	blockedWaiters          int   // goroutines in WaitNotFull
 	idle                    bool  // the writer sleeps until wake
 	spooled                 bool  // earlier output was on disk when the writer last took a batch
 	closing                 bool
@@ -144,9 +144,9 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 	}
 	q.Lock()
 	defer q.Unlock()
-	q.blocked++
+	q.blockedWaiters++
 	_ = q.waitLocked(ctx, func() bool { return !q.IsFull() || q.closing || q.sealed }) // the caller checks ctx
-	q.blocked--
+	q.blockedWaiters--
 }
 
 // WaitQueuedBelow blocks until fewer message bytes than limit are queued and no output is spooled, or ctx ends.
@@ -175,7 +175,7 @@ func (q *queueState) waitLocked(ctx context.Context, done func() bool) error {
 func (q *queueState) IsStalled() bool {
 	q.Lock()
 	defer q.Unlock()
-	return q.blocked > 0 && !q.idle
+	return q.blockedWaiters > 0 && !q.idle
 }
 
 // BeginClosing ends all calls of WaitNotFull. The protocol decides which items it still adds.
@@ -209,8 +209,8 @@ func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished
 	clear(last) // let the items' references be collected
 	q.Lock()
 	defer q.Unlock()
-	if cap(last) > 0 && cap(last) <= busyItems {
-		q.spare = last[:0]
+	if cap(last) > 0 && cap(last) <= busyItemsMax {
+		q.recycled = last[:0]
 	}
 	q.batchBytes, q.queuedBytes = q.queuedBytes, 0
 	q.writer.batchMemory, q.queuedMemory = q.queuedMemory, 0
@@ -223,7 +223,7 @@ func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished
 		}
 		return nil, q.idle, q.finished
 	}
-	batch, q.items, q.spare = q.items, q.spare, nil
+	batch, q.items, q.recycled = q.items, q.recycled, nil
 	return batch, false, false
 }
 
@@ -237,12 +237,12 @@ func (q *WriteQueue[T]) releaseSlices() {
 }
 
 func (q *WriteQueue[T]) releaseSlicesLocked() {
-	q.items, q.spare = q.recycle(q.items), q.recycle(q.spare)
+	q.items, q.recycled = q.recycle(q.items), q.recycle(q.recycled)
 }
 
 // recycle returns an empty slice to the pool, unless it is small enough to keep.
 func (q *WriteQueue[T]) recycle(items []T) (kept []T) {
-	if cap(items) <= idleItems {
+	if cap(items) <= idleItemsMax {
 		return items
 	}
 	q.slicePool.Put(new(items))

@@ -25,17 +25,17 @@ type Broker struct {
 	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights
 
-	mu        sync.Mutex
-	queues    map[string]*queue
-	exchanges map[string]*exchange
-	sessions  map[*session]struct{}
-	nextID    uint64
-	hold      bool // confirms wait for Decide
-	held      []heldConfirm
-	undrained int
-	settled   []mq.Verdict
-	flushes   int
-	renewed   int
+	mu           sync.Mutex
+	queues       map[string]*queue
+	exchanges    map[string]*exchange
+	sessions     map[*session]struct{}
+	nextID       uint64
+	holdConfirms bool // confirms wait for Decide
+	held         []heldConfirm
+	undrained    int
+	settled      []mq.Verdict
+	flushes      int
+	renewed      int
 }
 
 // Renewed returns the number of renewed logins.
@@ -96,7 +96,7 @@ func (b *Broker) Open(_ context.Context, user mq.User, vhost string, forced func
 func (b *Broker) HoldConfirms() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.hold = true
+	b.holdConfirms = true
 }
 
 // Waiting returns the number of publishes that wait for Decide.
@@ -162,7 +162,7 @@ func (b *Broker) Recall(name string) {
 	defer b.mu.Unlock()
 	q := b.queues[name]
 	taken := map[*consumer][]mq.Seq{}
-	for seq, u := range q.out {
+	for seq, u := range q.unacked {
 		if u.consumer != nil {
 			taken[u.consumer] = append(taken[u.consumer], seq)
 		}
@@ -245,7 +245,7 @@ func (b *Broker) declareQueue(s *session, op mq.QueueDeclare) (mq.Reply, error) 
 			op.Name = fmt.Sprintf("amq.gen-%d", b.nextID)
 		}
 		b.nextID++
-		q = &queue{broker: b, name: op.Name, id: mq.QueueID(b.nextID), out: map[mq.Seq]unsettled{}}
+		q = &queue{broker: b, name: op.Name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unsettled{}}
 		if op.Exclusive {
 			q.owner = s
 		}
@@ -307,17 +307,17 @@ func matches(kind, pattern, key string) bool {
 	case "fanout":
 		return true
 	case "topic":
-		return topic(strings.Split(pattern, "."), strings.Split(key, "."))
+		return matchesTopic(strings.Split(pattern, "."), strings.Split(key, "."))
 	}
 	return pattern == key
 }
 
-func topic(pattern, words []string) bool {
+func matchesTopic(pattern, words []string) bool {
 	switch {
 	case len(pattern) == 0:
 		return len(words) == 0
 	case pattern[0] == "#":
-		return topic(pattern[1:], words) || len(words) > 0 && topic(pattern, words[1:])
+		return matchesTopic(pattern[1:], words) || len(words) > 0 && matchesTopic(pattern, words[1:])
 	}
-	return len(words) > 0 && (pattern[0] == "*" || pattern[0] == words[0]) && topic(pattern[1:], words[1:])
+	return len(words) > 0 && (pattern[0] == "*" || pattern[0] == words[0]) && matchesTopic(pattern[1:], words[1:])
 }

@@ -22,9 +22,9 @@ type queue struct {
 	name      string
 	id        mq.QueueID
 	owner     *session // of an exclusive queue
-	last      mq.Seq
+	lastSeq   mq.Seq
 	ready     []message // by seq
-	out       map[mq.Seq]unsettled
+	unacked   map[mq.Seq]unsettled
 	consumers []*consumer
 }
 
@@ -41,15 +41,15 @@ type unsettled struct {
 }
 
 type consumer struct {
-	id      mq.ConsumerID
-	session *session
-	queue   *queue
-	spec    mq.ConsumeSpec
-	to      mq.Sink
-	holds   int
+	id           mq.ConsumerID
+	session      *session
+	queue        *queue
+	spec         mq.ConsumeSpec
+	to           mq.Sink
+	unackedCount int
 }
 
-func (s *session) before(ctx context.Context, call string) error {
+func (s *session) runBeforeHook(ctx context.Context, call string) error {
 	if s.broker.Before == nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s *session) before(ctx context.Context, call string) error {
 }
 
 func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
-	if err := s.before(ctx, "change"); err != nil {
+	if err := s.runBeforeHook(ctx, "change"); err != nil {
 		return mq.Reply{}, err
 	}
 	s.broker.mu.Lock()
@@ -69,7 +69,7 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	if p.Prompt && s.broker.Postpones {
 		return mq.Postponed, nil
 	}
-	if err := s.before(ctx, "publish"); err != nil {
+	if err := s.runBeforeHook(ctx, "publish"); err != nil {
 		return 0, err
 	}
 	if err := s.Check(ctx, p); err != nil {
@@ -84,11 +84,11 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	b.mu.Lock()
 	to, err := b.route(string(p.Content.Exchange()), string(p.Content.RoutingKey()))
 	for _, q := range to {
-		q.last++
-		q.ready = append(q.ready, message{seq: q.last, content: p.Content})
+		q.lastSeq++
+		q.ready = append(q.ready, message{seq: q.lastSeq, content: p.Content})
 		q.dispatch()
 	}
-	hold := b.hold && p.Confirm != nil && len(to) > 0
+	hold := b.holdConfirms && p.Confirm != nil && len(to) > 0
 	if hold {
 		b.held = append(b.held, heldConfirm{p.Confirm, p.Tag})
 	}
@@ -122,7 +122,7 @@ func (s *session) Flush() {
 }
 
 func (s *session) Get(ctx context.Context, name string, noAck bool) (mq.Delivery, bool, error) {
-	if err := s.before(ctx, "get"); err != nil {
+	if err := s.runBeforeHook(ctx, "get"); err != nil {
 		return mq.Delivery{}, false, err
 	}
 	s.broker.mu.Lock()
@@ -137,7 +137,7 @@ func (s *session) Get(ctx context.Context, name string, noAck bool) (mq.Delivery
 }
 
 func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
-	if err := s.before(ctx, "consume"); err != nil {
+	if err := s.runBeforeHook(ctx, "consume"); err != nil {
 		return 0, err
 	}
 	b := s.broker
@@ -162,7 +162,7 @@ func (s *session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
 	defer b.mu.Unlock()
 	b.nextID++
 	name := fmt.Sprintf("amq.rabbitmq.reply-to.%d", b.nextID)
-	q := &queue{broker: b, name: name, id: mq.QueueID(b.nextID), out: map[mq.Seq]unsettled{}}
+	q := &queue{broker: b, name: name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unsettled{}}
 	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: mq.ConsumeSpec{NoAck: true}, to: to}
 	s.consumers[c.id], q.consumers, b.queues[name] = c, []*consumer{c}, q
 	return c.id, name, nil
@@ -240,7 +240,7 @@ func (s *session) Close() error {
 	delete(b.sessions, s)
 	for _, q := range b.queues {
 		q.consumers = slices.DeleteFunc(q.consumers, func(c *consumer) bool { return c.session == s })
-		for seq, u := range q.out {
+		for seq, u := range q.unacked {
 			if u.session == s {
 				q.settle(seq, mq.Requeue)
 			}
@@ -272,7 +272,7 @@ func (q *queue) dispatch() {
 
 // hasCredit reports whether c may receive another delivery under the limit n; see mq.ConsumeSpec.
 func (c *consumer) hasCredit(n uint32) bool {
-	return n == 0 || n != mq.NoCredit && c.holds < int(n)
+	return n == 0 || n != mq.NoCredit && c.unackedCount < int(n)
 }
 
 // take takes the first ready message out of the queue.
@@ -284,22 +284,22 @@ func (q *queue) take(s *session, c *consumer, noAck bool) mq.Delivery {
 		d.Consumer = c.id
 	}
 	if !noAck {
-		q.out[m.seq] = unsettled{m, c, s}
+		q.unacked[m.seq] = unsettled{m, c, s}
 		if c != nil {
-			c.holds++
+			c.unackedCount++
 		}
 	}
 	return d
 }
 
 func (q *queue) settle(seq mq.Seq, v mq.Verdict) {
-	u, ok := q.out[seq]
+	u, ok := q.unacked[seq]
 	if !ok {
 		return
 	}
-	delete(q.out, seq)
+	delete(q.unacked, seq)
 	if u.consumer != nil {
-		u.consumer.holds--
+		u.consumer.unackedCount--
 	}
 	if v != mq.Requeue && v != mq.Fail && v != mq.Unsent {
 		return

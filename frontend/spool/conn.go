@@ -22,15 +22,15 @@ type Conn struct {
 	// Memory counts the connection's output that is in memory. The protocol maintains it.
 	Memory budget.Meter
 
-	inner   net.Conn
-	spool   *Spool
-	stored  atomic.Bool   // backlog is not empty
-	flushed atomic.Uint64 // bytes that went from the backlog to the socket
+	inner      net.Conn
+	spool      *Spool
+	hasBacklog atomic.Bool   // backlog is not empty
+	flushed    atomic.Uint64 // bytes that went from the backlog to the socket
 
-	writeMu  sync.Mutex // held for a Write or Flush; guards the next three
-	backlog  backlog
-	diverted bool
-	turn     timeslice.Counter
+	writeMu   sync.Mutex // held for a Write or Flush; guards the next three
+	backlog   backlog
+	diverted  bool
+	timeSlice timeslice.Counter
 
 	mu          sync.Mutex // guards the rest, and orders changes of the socket's write deadline
 	deadline    time.Time  // the caller's
@@ -42,7 +42,7 @@ type Conn struct {
 func (c *Conn) NetConn() net.Conn { return c.inner }
 
 // Spooled reports whether bytes that Write has accepted are still on disk.
-func (c *Conn) Spooled() bool { return c.stored.Load() }
+func (c *Conn) Spooled() bool { return c.hasBacklog.Load() }
 
 // Flushed returns the total of the spooled bytes that the socket has taken.
 func (c *Conn) Flushed() uint64 { return c.flushed.Load() }
@@ -54,7 +54,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	for rest := b; ; {
 		if c.diverted {
 			rest = rest[c.backlog.append(&c.spool.file, rest):]
-			c.stored.Store(!c.backlog.isEmpty())
+			c.hasBacklog.Store(!c.backlog.isEmpty())
 		}
 		if len(rest) == 0 {
 			return len(b), nil
@@ -105,14 +105,14 @@ func (c *Conn) flushPiece(buf []byte) error {
 	}
 	n, err := c.writeSocket(piece)
 	c.backlog.discard(&c.spool.file, n)
-	c.stored.Store(!c.backlog.isEmpty())
+	c.hasBacklog.Store(!c.backlog.isEmpty())
 	c.flushed.Add(uint64(n))
 	return err
 }
 
 // writeSocket writes b. After an interruption it has written less, and sets diverted.
 func (c *Conn) writeSocket(b []byte) (int, error) {
-	c.turn.Add(len(b))
+	c.timeSlice.Add(len(b))
 	c.mu.Lock()
 	c.writing = true
 	c.mu.Unlock()
@@ -175,6 +175,6 @@ func (c *Conn) Close() error {
 	defer c.writeMu.Unlock()
 	c.backlog.clear(&c.spool.file)
 	c.diverted = false
-	c.stored.Store(false)
+	c.hasBacklog.Store(false)
 	return err
 }

@@ -22,15 +22,15 @@ type blockFile struct {
 	log    *slog.Logger
 	stored atomic.Int64 // bytes
 
-	mu     sync.Mutex
-	warned time.Time
+	mu          sync.Mutex
+	lastWarning time.Time
 }
 
 func (f *blockFile) warn(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.warned) >= warnInterval {
-		f.warned = time.Now()
+	if time.Since(f.lastWarning) >= warnInterval {
+		f.lastWarning = time.Now()
 		f.log.Warn("failed to write the spool file; deliveries pause and transactions fail while their memory is full", "err", err)
 	}
 }

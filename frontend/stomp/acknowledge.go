@@ -81,11 +81,11 @@ func (c *connection) settle(verdict mq.Verdict, tag uint64, confirm bool) error 
 	if len(s.Held) == 0 {
 		return nil
 	}
-	if cap(s.Held) <= scratchKept {
+	if cap(s.Held) <= scratchCapMax {
 		c.held = s.Held
 	}
 	if confirm {
-		s.Confirm, s.Tag = c.out, c.out.expect(settlement)
+		s.Confirm, s.Tag = c.out, c.out.expectConfirm(settlement)
 	}
 	c.channel.CountSettled(verdict, len(s.Held))
 	return c.session.Settle(c.conn.Context(), s)

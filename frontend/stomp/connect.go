@@ -52,7 +52,7 @@ func (c *connection) refuse(err error) {
 		c.conn.LogHandshakeFailure(err)
 		return
 	}
-	c.conn.Refuse(f.closing(mq.SyntaxError).cause, "CONNECT")
+	c.conn.Refuse(f.makeFatal(mq.SyntaxError).cause, "CONNECT")
 	if _, err := c.conn.Write(f.encode(wire.V10)); err == nil {
 		c.conn.Linger()
 	}

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// pauseMax is how long the end of a connection waits for its deliveries to stop.
-	pauseMax = 4 * time.Second
-	// lingerMax is how long a client may take, after its DISCONNECT, to read the remaining frames. It is
+	// pauseTimeout is how long the end of a connection waits for its deliveries to stop.
+	pauseTimeout = 4 * time.Second
+	// lingerTimeout is how long a client may take, after its DISCONNECT, to read the remaining frames. It is
 	// also how long a publish may wait for the broker after the socket has failed.
-	lingerMax = 30 * time.Second
+	lingerTimeout = 30 * time.Second
 )
 
 var heartbeatFrame = []byte(wire.Heartbeat)
@@ -78,7 +78,7 @@ type connection struct {
 
 	frames            *wire.Reader
 	reserved          frontend.Reservation // for the current frame
-	declared          map[string]bool      // names of /queue destinations
+	declaredQueues    map[string]bool      // names of /queue destinations
 	transactions      transactions
 	properties        []byte     // scratch for encoding
 	held              []mq.Held  // scratch for settling
@@ -86,12 +86,12 @@ type connection struct {
 	directReply       *subscription
 	command           string  // of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
-	rejected          bool    // a frame has been rejected before
+	rejectionLogged   bool    // a frame has been rejected before
 	disconnected      bool    // the client sent DISCONNECT
 	disconnectReceipt receipt // of that DISCONNECT
 
-	reason      atomic.Pointer[fault] // why the server closes the connection
-	bufferBytes atomic.Int64          // of frames
+	closeReason     atomic.Pointer[fault] // why the server closes the connection
+	readBufferBytes atomic.Int64          // of frames
 }
 
 // Read passes the gathered publishes and settlements to the broker, and then waits for the socket.
@@ -102,7 +102,7 @@ func (c *connection) Read(b []byte) (int, error) {
 	if c.needsQuickAck {
 		c.conn.QuickAck()
 	}
-	c.bufferBytes.Store(int64(c.frames.BufferBytes()))
+	c.readBufferBytes.Store(int64(c.frames.BufferBytes()))
 	return c.conn.Read(b)
 }
 
@@ -194,27 +194,27 @@ func (c *connection) sendError(err error, r receipt) {
 	if !ok {
 		f = brokerFault(c.conn.ClientError(err, c.command))
 	}
-	if f.respondsTo(r); f.cause != nil {
+	if f.withReceiptID(r); f.cause != nil {
 		c.close(f)
 		return
 	}
-	if !c.rejected { // a client must not be able to flood the log
-		c.rejected = true
+	if !c.rejectionLogged { // a client must not be able to flood the log
+		c.rejectionLogged = true
 		c.conn.Log.Warn("rejected a STOMP frame; further rejections on this connection are not logged", "command", c.command, "err", f.Error(), "user", c.conn.User())
 	}
 	c.out.respond(response{frame: f.encode(c.out.version)})
 }
 
-// request runs a call that may wait for the cluster, with a timeout.
-func (c *connection) request(call func(ctx context.Context) error) error {
+// callBroker runs a call that may wait for the cluster, with a timeout.
+func (c *connection) callBroker(call func(ctx context.Context) error) error {
 	c.session.Flush()
 	ctx, cancel := context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
 	defer cancel()
 	return call(ctx)
 }
 
-func (c *connection) change(op mq.Op) (reply mq.Reply, err error) {
-	err = c.request(func(ctx context.Context) error {
+func (c *connection) changeTopology(op mq.Op) (reply mq.Reply, err error) {
+	err = c.callBroker(func(ctx context.Context) error {
 		reply, err = c.session.Change(ctx, op)
 		return err
 	})
@@ -226,7 +226,7 @@ func (c *connection) Close(reason *mq.Error) { c.close(brokerFault(reason)) }
 
 // close makes the connection end with an ERROR frame. The first reason counts. Any goroutine may call it.
 func (c *connection) close(reason *fault) {
-	if !c.reason.CompareAndSwap(nil, reason) {
+	if !c.closeReason.CompareAndSwap(nil, reason) {
 		return
 	}
 	c.conn.InterruptWithTimeout()
@@ -236,7 +236,7 @@ func (c *connection) close(reason *fault) {
 // Buffers implements frontend.Client.
 func (c *connection) Buffers() (allocated, pending int) {
 	pending, _ = c.out.PendingBytes()
-	return int(c.bufferBytes.Load()+c.transactions.bytes.Load()) + pending, pending
+	return int(c.readBufferBytes.Load()+c.transactions.bytes.Load()) + pending, pending
 }
 
 func (c *connection) describe(s *frontend.ChannelState) {
@@ -254,19 +254,19 @@ func (c *connection) finish() {
 	c.conn.Interrupt()
 	c.out.BeginClosing()
 	c.session.Flush()
-	c.returnMessages()
+	c.requeueUnacked()
 	confirmed := c.awaitResponses()
 	c.conn.CloseSession()
-	reason := c.reason.Load()
+	reason := c.closeReason.Load()
 	if c.disconnected && confirmed {
-		c.limitWrites(lingerMax)
+		c.setWriteTimeout(lingerTimeout)
 		last = c.disconnectReceipt.encode(c.out.version)
 		return
 	}
 	if reason == nil && c.disconnectReceipt.requested {
-		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages within %v\n", c.conn.Config.SlowTimeout).respondsTo(c.disconnectReceipt)
+		reason = fatal(mq.InternalError, "Message not confirmed", "The broker did not confirm all messages within %v\n", c.conn.Config.SlowTimeout).withReceiptID(c.disconnectReceipt)
 	}
-	c.limitWrites(c.conn.Config.CloseTimeout)
+	c.setWriteTimeout(c.conn.Config.CloseTimeout)
 	if reason != nil {
 		c.conn.ReportError(reason.cause, c.command)
 		last = reason.encode(c.out.version)
@@ -288,7 +288,7 @@ func (c *connection) awaitResponses() bool {
 	return c.out.awaitResponses(ctx)
 }
 
-func (c *connection) limitWrites(d time.Duration) { c.conn.SetWriteDeadline(time.Now().Add(d)) }
+func (c *connection) setWriteTimeout(d time.Duration) { c.conn.SetWriteDeadline(time.Now().Add(d)) }
 
 // write runs the writer, and reports whether all output reached the socket.
 func (c *connection) write() (ok bool) {
@@ -296,7 +296,7 @@ func (c *connection) write() (ok bool) {
 		if !ok {
 			c.out.BeginClosing()
 			c.conn.CloseSocket()
-			time.AfterFunc(lingerMax, c.conn.Cancel) // the reader may be waiting for the broker
+			time.AfterFunc(lingerTimeout, c.conn.Cancel) // the reader may be waiting for the broker
 		}
 	}()
 	defer c.conn.Recover("writer")
@@ -313,7 +313,7 @@ func (c *connection) linger() {
 	c.conn.Linger()
 	if c.disconnected {
 		defer context.AfterFunc(c.conn.Shutdown(), c.conn.CloseSocket)()
-		c.conn.ReadFor(lingerMax)
+		c.conn.ReadFor(lingerTimeout)
 		_, _ = io.Copy(io.Discard, c.conn) // any error ends the wait
 	}
 }

@@ -13,23 +13,23 @@ import (
 // The writeQueue's lock guards it.
 type deliveryState struct {
 	subscriptions map[string]*subscription // by consumer tag
-	// holding are the subscriptions that hold early messages, including those that have ended.
-	holding map[*subscription]struct{}
-	lastTag uint64
-	unacked frontend.UnackedSet[*unacked]
+	// withEarlyItems are the subscriptions that hold early messages, including those that have ended.
+	withEarlyItems map[*subscription]struct{}
+	lastTag        uint64
+	unacked        frontend.UnackedSet[*unackedDelivery]
 }
 
-// unacked is a delivery that awaits an acknowledgement.
-type unacked struct {
+// unackedDelivery is a delivery that awaits an acknowledgement.
+type unackedDelivery struct {
 	subscription *subscription
 	tag          uint64
-	next         *unacked // see subscription.oldest
-	// claimed is set either by the writer, which then sends the message, or by the code that returns it to its
+	next         *unackedDelivery // see subscription.oldest
+	// taken is set either by the writer, which then sends the message, or by the code that returns it to its
 	// queue, whichever is first.
-	claimed atomic.Bool
+	taken atomic.Bool
 }
 
-func (s *subscription) pushUnacked(u *unacked) {
+func (s *subscription) pushUnacked(u *unackedDelivery) {
 	if s.oldest == nil {
 		s.oldest = u
 	} else {
@@ -44,7 +44,9 @@ func (s *subscription) popUnacked() (tag uint64) {
 	return u.tag
 }
 
-func (l *deliveryState) unstarted() []*subscription { return slices.Collect(maps.Keys(l.holding)) }
+func (l *deliveryState) unstarted() []*subscription {
+	return slices.Collect(maps.Keys(l.withEarlyItems))
+}
 
 // Deliver implements mq.Sink.
 func (s *subscription) Deliver(d mq.Delivery) {
@@ -54,7 +56,7 @@ func (s *subscription) Deliver(d mq.Delivery) {
 	o.deliveries.lastTag++
 	it := item{subscription: s, delivery: d, tag: o.deliveries.lastTag}
 	if s.mode != ackAuto {
-		it.unacked, s.deliveredTo = &unacked{subscription: s, tag: it.tag}, d.Consumer
+		it.unacked, s.deliveredTo = &unackedDelivery{subscription: s, tag: it.tag}, d.Consumer
 		o.deliveries.unacked.Add(it.tag, d.Held(), false, it.unacked)
 		if s.mode == ackClient {
 			s.pushUnacked(it.unacked)
@@ -72,7 +74,7 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 	l := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
-	l.unacked.Recall(s.deliveredTo, seqs, func(_ uint64, u *unacked) { u.claimed.Store(true) })
+	l.unacked.Recall(s.deliveredTo, seqs, func(_ uint64, u *unackedDelivery) { u.taken.Store(true) })
 	for s.oldest != nil { // the list must not grow for a client that never acknowledges
 		if _, ok := l.unacked.Get(s.oldest.tag); ok {
 			break
@@ -122,10 +124,10 @@ func (o *writeQueue) addAfterStartLocked(s *subscription, it item) {
 		o.addLocked(it)
 		return
 	}
-	if o.deliveries.holding == nil {
-		o.deliveries.holding = map[*subscription]struct{}{}
+	if o.deliveries.withEarlyItems == nil {
+		o.deliveries.withEarlyItems = map[*subscription]struct{}{}
 	}
-	o.deliveries.holding[s] = struct{}{}
+	o.deliveries.withEarlyItems[s] = struct{}{}
 	s.early = append(s.early, it)
 }
 
@@ -141,7 +143,7 @@ func (o *writeQueue) startLocked(s *subscription) {
 		o.addLocked(it)
 	}
 	s.started, s.early = true, nil
-	delete(o.deliveries.holding, s)
+	delete(o.deliveries.withEarlyItems, s)
 }
 
 // register lists a subscription whose consumer exists, unless the broker has already cancelled it.
@@ -213,8 +215,8 @@ func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
 func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
-	o.deliveries.unacked.Drain(func(h mq.Held, u *unacked) {
-		if u.claimed.Swap(true) {
+	o.deliveries.unacked.Drain(func(h mq.Held, u *unackedDelivery) {
+		if u.taken.Swap(true) {
 			sent = append(sent, h)
 		} else {
 			unsent = append(unsent, h)

@@ -27,11 +27,11 @@ func rejection(message, format string, args ...any) *fault {
 
 // fatal returns a fault that closes the connection.
 func fatal(code mq.Code, message, format string, args ...any) *fault {
-	return rejection(message, format, args...).closing(code)
+	return rejection(message, format, args...).makeFatal(code)
 }
 
-// closing makes a rejection close the connection.
-func (f *fault) closing(code mq.Code) *fault {
+// makeFatal makes a rejection close the connection.
+func (f *fault) makeFatal(code mq.Code) *fault {
 	if f.cause == nil {
 		f.cause = &mq.Error{Code: code, Text: f.Error()}
 	}
@@ -57,8 +57,8 @@ func badValue(name, value, want string) *fault {
 	return rejection("Processing error", "Header '%s' must be %s, not %.64q\n", name, want, value)
 }
 
-// respondsTo names the receipt that the fault replaces, if the client requested one.
-func (f *fault) respondsTo(r receipt) *fault {
+// withReceiptID names the receipt that the fault replaces, if the client requested one.
+func (f *fault) withReceiptID(r receipt) *fault {
 	if r.requested {
 		f.headers = append(f.headers, wire.Header{Name: "receipt-id", Value: r.id})
 	}

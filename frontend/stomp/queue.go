@@ -108,19 +108,19 @@ func randomName(prefix string) string {
 // declareOnce declares the queue of a /queue destination, unless this connection has declared it
 // before. Later frames then need not repeat its arguments.
 func (c *connection) declareOnce(f *wire.Frame, d destination) error {
-	if d.kind != kindQueue || c.declared[d.key] {
+	if d.kind != kindQueue || c.declaredQueues[d.key] {
 		return nil
 	}
 	q, err := declarationOf(f, d)
 	if err != nil {
 		return err
 	}
-	if _, err := c.change(q); err != nil {
+	if _, err := c.changeTopology(q); err != nil {
 		return err
 	}
-	if c.declared == nil || len(c.declared) >= declaredMax {
-		c.declared = map[string]bool{}
+	if c.declaredQueues == nil || len(c.declaredQueues) >= declaredMax {
+		c.declaredQueues = map[string]bool{}
 	}
-	c.declared[q.Name] = true
+	c.declaredQueues[q.Name] = true
 	return nil
 }

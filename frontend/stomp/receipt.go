@@ -36,20 +36,20 @@ type response struct {
 	silent  bool   // the receipt is not sent from here
 	// cumulative makes the response fail if any earlier message was dropped.
 	cumulative bool
-	// starts is a subscription whose messages must follow the response.
-	starts *subscription
+	// subscriptionToStart is a subscription whose messages must follow the response.
+	subscriptionToStart *subscription
 
 	outcomes
 }
 
 // outcomes summarizes the operations between two responses.
 type outcomes struct {
-	pending int
-	held    int        // of the pending ones, messages without a receipt, which have no deadline
-	failure mq.Outcome // of an operation that must be reported to the client; mq.Pending if there is none
-	dropped mq.Outcome // the same for a message without a receipt
-	// unsolicited is set if the failure is of a message without a receipt, which no response may follow.
-	unsolicited bool
+	pending          int
+	pendingNoReceipt int        // of the pending ones, messages without a receipt, which have no deadline
+	failure          mq.Outcome // of an operation that must be reported to the client; mq.Pending if there is none
+	dropped          mq.Outcome // the same for a message without a receipt
+	// failureWithoutReceipt is set if the failure is of a message without a receipt, which no response may follow.
+	failureWithoutReceipt bool
 }
 
 func (r *response) bytes() int { return frontend.ItemBytes + len(r.frame) + len(r.receipt.id) }
@@ -77,14 +77,14 @@ type responses struct {
 	confirming  bool // there has been such a message
 }
 
-// expect registers an operation, and returns the tag for its confirm.
-func (o *writeQueue) expect(op operation) uint64 {
+// expectConfirm registers an operation, and returns the tag for its confirm.
+func (o *writeQueue) expectConfirm(op operation) uint64 {
 	o.Lock()
 	defer o.Unlock()
 	r := &o.responses
 	r.next.pending++
 	if op == publishWithoutReceipt {
-		r.next.held++
+		r.next.pendingNoReceipt++
 	}
 	if op == publishWithReceipt {
 		r.unconfirmed++
@@ -108,7 +108,7 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	}
 	group.pending--
 	if op == publishWithoutReceipt {
-		group.held--
+		group.pendingNoReceipt--
 	} else if outcome == mq.Rejected {
 		r.rejected = true
 	}
@@ -121,7 +121,7 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 		// A full queue does not disconnect a publisher that asked for no receipt.
 		group.dropped = outcome
 	default:
-		group.failure, group.unsolicited = outcome, group.unsolicited || op == publishWithoutReceipt
+		group.failure, group.failureWithoutReceipt = outcome, group.failureWithoutReceipt || op == publishWithoutReceipt
 	}
 	o.releaseAndUnlock()
 }
@@ -153,9 +153,9 @@ func (o *writeQueue) releaseAndUnlock() {
 		r.waiting, r.first = r.waiting[1:], r.first+1
 	}
 	if !r.failed && failure == nil && r.rejected {
-		failure = r.failureBehindHeld()
+		failure = r.earlyFailure()
 	}
-	if !r.failed && failure == nil && len(r.waiting) == 0 && r.next.unsolicited {
+	if !r.failed && failure == nil && len(r.waiting) == 0 && r.next.failureWithoutReceipt {
 		failure = notAccepted(r.next.failure)
 	}
 	if r.failed = r.failed || failure != nil; failure == nil && len(r.waiting) == 0 {
@@ -167,15 +167,15 @@ func (o *writeQueue) releaseAndUnlock() {
 	}
 }
 
-// failureBehindHeld returns the first failure if only messages without a receipt delay it. They may be held
+// earlyFailure returns the first failure if only messages without a receipt delay it. They may be held
 // for a whole outage, and a client that asked for a receipt must not wait that long.
-func (r *responses) failureBehindHeld() *fault {
+func (r *responses) earlyFailure() *fault {
 	for i := range r.waiting {
 		switch w := &r.waiting[i]; {
-		case w.pending > w.held:
+		case w.pending > w.pendingNoReceipt:
 			return nil
 		case w.failure != mq.Pending:
-			return notAccepted(w.failure).respondsTo(w.receipt)
+			return notAccepted(w.failure).withReceiptID(w.receipt)
 		}
 	}
 	return nil
@@ -197,15 +197,15 @@ func (o *writeQueue) releaseLocked(due *response) *fault {
 		due.failure = r.dropped
 	}
 	if due.failure != mq.Pending {
-		return notAccepted(due.failure).respondsTo(due.receipt)
+		return notAccepted(due.failure).withReceiptID(due.receipt)
 	}
 	counted := due.bytes()
 	if due.frame == nil && !due.silent {
 		due.frame = due.receipt.encode(o.version)
 	}
 	o.addLocked(item{frame: due.frame, uncredited: counted})
-	if due.starts != nil {
-		o.startLocked(due.starts)
+	if due.subscriptionToStart != nil {
+		o.startLocked(due.subscriptionToStart)
 	}
 	return nil
 }

@@ -27,13 +27,13 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	if err != nil {
 		return err
 	}
-	remembered := d.kind == kindQueue && c.declared[d.key]
+	declaredEarlier := d.kind == kindQueue && c.declaredQueues[d.key]
 	if err := c.declareOnce(f, d); err != nil {
 		return err
 	}
 	p := &c.publish
 	defer func() { *p = mq.Publish{} }() // an idle connection keeps no message alive
-	if err := c.compose(p, d, properties, f.Body, tx == nil); err != nil {
+	if err := c.buildPublish(p, d, properties, f.Body, tx == nil); err != nil {
 		return err
 	}
 	if tx != nil {
@@ -43,10 +43,10 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	if r.requested {
 		op = publishWithReceipt
 	}
-	p.Confirm, p.Tag = c.out, c.out.expect(op)
+	p.Confirm, p.Tag = c.out, c.out.expectConfirm(op)
 	p.Unconfirmed = !r.requested
 	outcome, err := c.channel.Publish(c.conn.Context(), p)
-	if err == nil && outcome == mq.Unroutable && remembered {
+	if err == nil && outcome == mq.Unroutable && declaredEarlier {
 		outcome, err = c.republish(c.conn.Context(), p, f, d)
 	}
 	if err != nil {
@@ -64,18 +64,18 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 // republish declares a /queue destination that was deleted after this connection had declared it, and
 // publishes again. Otherwise the client would get receipts for messages that no queue stores.
 func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
-	delete(c.declared, d.key)
+	delete(c.declaredQueues, d.key)
 	if err := c.declareOnce(f, d); err != nil {
 		if rejected, ok := errors.AsType[*fault](err); ok { // later responses would wait for this message
-			rejected.closing(mq.PreconditionFailed)
+			rejected.makeFatal(mq.PreconditionFailed)
 		}
 		return 0, err
 	}
 	return c.channel.PublishStaged(ctx, p)
 }
 
-// compose converts a SEND into a message, in pooled memory if the caller does not keep it.
-func (c *connection) compose(p *mq.Publish, d destination, properties format.Properties, body []byte, pooled bool) (err error) {
+// buildPublish converts a SEND into a message, in pooled memory if the caller does not keep it.
+func (c *connection) buildPublish(p *mq.Publish, d destination, properties format.Properties, body []byte, pooled bool) (err error) {
 	if properties.ReplyTo, err = c.resolveReplyTo(properties.ReplyTo); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ type subscription struct {
 	deliveredTo mq.ConsumerID // id, which a delivery can report before register
 	// With ack:client, its unacknowledged deliveries form a list, so that a cumulative acknowledgement does not
 	// scan those of other subscriptions. The list may include recalled ones.
-	oldest, newest *unacked
+	oldest, newest *unackedDelivery
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -141,7 +141,7 @@ func (c *connection) subscribe(f *wire.Frame, r receipt) error {
 	case err != nil:
 		return err
 	case r.requested:
-		c.out.respond(response{receipt: r, starts: s})
+		c.out.respond(response{receipt: r, subscriptionToStart: s})
 	default:
 		c.out.start(s)
 	}
@@ -150,13 +150,13 @@ func (c *connection) subscribe(f *wire.Frame, r receipt) error {
 
 func (c *connection) subscribeToQueue(f *wire.Frame, s *subscription, spec mq.ConsumeSpec) error {
 	s.queue = s.destination.key
-	remembered := s.destination.kind == kindQueue && c.declared[s.queue]
+	declaredEarlier := s.destination.kind == kindQueue && c.declaredQueues[s.queue]
 	if err := c.declareOnce(f, s.destination); err != nil {
 		return err
 	}
 	err := c.consume(s, spec)
-	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound && remembered { // deleted since it was declared
-		delete(c.declared, s.queue)
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotFound && declaredEarlier { // deleted since it was declared
+		delete(c.declaredQueues, s.queue)
 		return c.subscribeToQueue(f, s, spec)
 	}
 	return err
@@ -170,13 +170,13 @@ func (c *connection) subscribeToExchange(f *wire.Frame, s *subscription, spec mq
 		return err
 	}
 	s.queue = q.Name
-	if _, err := c.change(q); err != nil {
+	if _, err := c.changeTopology(q); err != nil {
 		return err
 	}
 	if err := c.consume(s, spec); err != nil {
 		return err
 	}
-	_, err = c.change(mq.QueueBind{Queue: s.queue, Exchange: s.destination.exchange, RoutingKey: s.destination.key})
+	_, err = c.changeTopology(mq.QueueBind{Queue: s.queue, Exchange: s.destination.exchange, RoutingKey: s.destination.key})
 	return err
 }
 
@@ -197,7 +197,7 @@ func (c *connection) subscribeToDirectReplies(s *subscription) error {
 
 func (c *connection) consume(s *subscription, spec mq.ConsumeSpec) error {
 	spec.Queue = s.queue
-	return c.request(func(ctx context.Context) error {
+	return c.callBroker(func(ctx context.Context) error {
 		id, err := c.channel.Consume(ctx, s.consumerTag, spec, s)
 		if err == nil && !c.out.register(s, id) {
 			c.channel.RemoveConsumer(id)
@@ -226,7 +226,7 @@ func (c *connection) resolveReplyTo(replyTo string) (string, error) {
 	if s := c.out.subscription(consumerTag); s != nil {
 		return s.queue, nil
 	}
-	declared, err := c.change(mq.QueueDeclare{Exclusive: true, AutoDelete: true})
+	declared, err := c.changeTopology(mq.QueueDeclare{Exclusive: true, AutoDelete: true})
 	if err != nil {
 		return "", err
 	}
@@ -247,7 +247,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 	if s == c.directReply {
 		c.directReply = nil
 	}
-	err = c.request(func(ctx context.Context) error {
+	err = c.callBroker(func(ctx context.Context) error {
 		if err := c.session.AwaitPublishes(ctx, s.id); err != nil {
 			return err
 		}
@@ -257,7 +257,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 		return c.session.Cancel(ctx, s.id)
 	})
 	if err == nil && s.destination.kind == kindTopic && isDurable(f) && subscriptionQueueName(f, s.destination) == s.queue {
-		_, err = c.change(mq.QueueDelete{Name: s.queue})
+		_, err = c.changeTopology(mq.QueueDelete{Name: s.queue})
 	}
 	if err == nil {
 		c.out.sendReceipt(r)
@@ -265,11 +265,11 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 	return err
 }
 
-// returnMessages stops the consumers of a closing connection, and then returns the unacknowledged
+// requeueUnacked stops the consumers of a closing connection, and then returns the unacknowledged
 // messages. In this order, the successor of a single active consumer starts with those messages.
 // Messages with ack:auto cannot be returned; after the pause, all of them are in the writeQueue.
-func (c *connection) returnMessages() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseMax)
+func (c *connection) requeueUnacked() {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)
 	defer cancel()
 	var pausing sync.WaitGroup
 	for _, s := range c.out.allSubscriptions() {
@@ -282,7 +282,7 @@ func (c *connection) returnMessages() {
 	}
 	pausing.Wait()
 	var code mq.Code
-	if reason := c.reason.Load(); reason != nil {
+	if reason := c.closeReason.Load(); reason != nil {
 		code = reason.cause.Code
 	}
 	sent, unsent := c.out.takeAllUnacked()

@@ -169,7 +169,7 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 // awaitConfirms waits for the messages up to a COMMIT. If one is rejected, the writeQueue reports the error.
 func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 	c.out.respond(response{receipt: r, silent: true, cumulative: r.requested})
-	err = c.request(func(ctx context.Context) error {
+	err = c.callBroker(func(ctx context.Context) error {
 		confirmed = c.out.awaitResponses(ctx)
 		return ctx.Err()
 	})
@@ -183,7 +183,7 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 	err := tx.publishes.Commit(c.conn.Context(), func(ctx context.Context, p *mq.Publish) error {
 		staged := &sends[0]
 		if !retry {
-			tag = c.out.expect(publishWithReceipt)
+			tag = c.out.expectConfirm(publishWithReceipt)
 		}
 		p.Confirm, p.Tag = c.out, tag
 		outcome, err := c.channel.PublishStaged(ctx, p)

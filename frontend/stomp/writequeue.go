@@ -10,8 +10,8 @@ const (
 	// backlogBytes is the uncredited output that the unsent messages of an ended subscription count for. Each new
 	// consumer has new credit, so the number of such backlogs needs a bound.
 	backlogBytes = frontend.UncreditedBytesMax / 8
-	// scratchKept is the largest capacity of a scratch slice that a connection retains.
-	scratchKept = 64
+	// scratchCapMax is the largest capacity of a scratch slice that a connection retains.
+	scratchCapMax = 64
 )
 
 // writeQueue orders all frames for the client. Link credit bounds the messages, and frontend.UncreditedBytesMax the
@@ -36,7 +36,7 @@ type item struct {
 	subscription *subscription // nil unless it is a message
 	delivery     mq.Delivery
 	tag          uint64
-	unacked      *unacked // nil with ack:auto
+	unacked      *unackedDelivery // nil with ack:auto
 }
 
 // memoryBytes is what the item counts for in the node's budget.

@@ -34,7 +34,7 @@ func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func()
 		for {
 			turn, err := membership.AwaitTurn(s.ctx)
 			if err == nil && turn.Err() == nil {
-				err = s.takeTurn(turn)
+				err = s.runWhileActive(turn)
 			}
 			if err != nil {
 				return err
@@ -44,10 +44,10 @@ func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func()
 	}, nil
 }
 
-// takeTurn activates the client's consumer, delivers until turn ends, and deactivates the consumer.
-func (s *subscription) takeTurn(turn context.Context) error {
+// runWhileActive activates the client's consumer, delivers until turn ends, and deactivates the consumer.
+func (s *subscription) runWhileActive(turn context.Context) error {
 	s.status.Store(statusActive)
-	offset, err := s.update(true)
+	offset, err := s.sendConsumerUpdate(true)
 	if err != nil {
 		return err
 	}
@@ -64,19 +64,19 @@ func (s *subscription) takeTurn(turn context.Context) error {
 		return err
 	}
 	s.status.Store(statusWaiting)
-	_, err = s.update(false)
+	_, err = s.sendConsumerUpdate(false)
 	return err
 }
 
-// update sends a ConsumerUpdate, and returns the offset of the response. It closes the connection of a
+// sendConsumerUpdate sends a ConsumerUpdate, and returns the offset of the response. It closes the connection of a
 // client that does not respond, which would otherwise block its group.
-func (s *subscription) update(active bool) (wire.OffsetSpec, error) {
+func (s *subscription) sendConsumerUpdate(active bool) (wire.OffsetSpec, error) {
 	c := s.connection
 	p := &pendingUpdate{response: make(chan wire.OffsetSpec, 1)}
 	c.mu.Lock()
 	if s.ctx.Err() == nil { // no frame follows the end of a subscription
-		c.updates++
-		p.correlation, s.pending = c.updates, p
+		c.lastUpdateID++
+		p.correlation, s.pending = c.lastUpdateID, p
 		c.out.send(&wire.ConsumerUpdate{Header: wire.Header{Correlation: p.correlation}, Subscription: s.id, Active: active})
 	}
 	c.mu.Unlock()

@@ -29,26 +29,26 @@ type connection struct {
 	loginName string // as the client sent it; a token may name another user
 
 	// These belong to the goroutine that reads the socket.
-	reserved      frontend.Reservation // for a frame in the buffer
-	frames        *wire.Reader
-	batch         batch
-	command       wire.Key     // of the current frame
-	needsQuickAck bool         // the last frame has no immediate response
-	warned        bool         // a failure has been logged
-	lastFrame     wire.Command // the last frame to send, if any
-	queried       []queried    // the sequences that no declaration has followed yet, oldest first
-	storedIn      []string     // the streams whose stored offsets may not be committed yet
+	reserved        frontend.Reservation // for a frame in the buffer
+	frames          *wire.Reader
+	batch           batch
+	command         wire.Key        // of the current frame
+	needsQuickAck   bool            // the last frame has no immediate response
+	warned          bool            // a failure has been logged
+	lastFrame       wire.Command    // the last frame to send, if any
+	sequenceQueries []sequenceQuery // the sequences that no declaration has followed yet, oldest first
+	offsetStreams   []string        // the streams whose stored offsets may not be committed yet
 
 	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
 	subscriptions map[uint8]*subscription
 	revoked       [256]bool // by ID: a MetadataUpdate has ended the subscription
-	updates       uint32    // the correlation ID of the last ConsumerUpdate
+	lastUpdateID  uint32    // the correlation ID of the last ConsumerUpdate
 
-	tasks         sync.WaitGroup // of publishers and subscriptions
-	sendCommitted atomic.Bool    // the client accepts version 2 of Deliver
-	bufferBytes   atomic.Int64   // of frames
-	reason        atomic.Pointer[mq.Error]
+	tasks           sync.WaitGroup // of publishers and subscriptions
+	sendCommitted   atomic.Bool    // the client accepts version 2 of Deliver
+	readBufferBytes atomic.Int64   // of frames
+	closeReason     atomic.Pointer[mq.Error]
 }
 
 // serve runs an open connection until it ends.
@@ -79,7 +79,7 @@ func (c *connection) Read(b []byte) (int, error) {
 	if c.needsQuickAck {
 		c.conn.QuickAck()
 	}
-	c.bufferBytes.Store(int64(c.frames.BufferBytes()))
+	c.readBufferBytes.Store(int64(c.frames.BufferBytes()))
 	return c.conn.Read(b)
 }
 
@@ -195,7 +195,7 @@ func (c *connection) handleReadError(err error) {
 // Close implements frontend.Client. As in RabbitMQ, the client gets no Close frame: libraries take
 // that for a final decision, and reconnect only after the socket has closed without one.
 func (c *connection) Close(reason *mq.Error) {
-	c.reason.CompareAndSwap(nil, reason)
+	c.closeReason.CompareAndSwap(nil, reason)
 	c.conn.Interrupt()
 }
 
@@ -204,7 +204,7 @@ func (c *connection) Buffers() (allocated, pending int) {
 	c.out.Lock()
 	defer c.out.Unlock()
 	pending = c.out.QueuedBytesLocked()
-	return int(c.bufferBytes.Load()) + pending, pending
+	return int(c.readBufferBytes.Load()) + pending, pending
 }
 
 func (c *connection) describe(s *frontend.ChannelState) {
@@ -226,7 +226,7 @@ func (c *connection) finish() {
 	c.endMembers(func(*member) bool { return true })
 	c.tasks.Wait()
 	c.conn.CloseSession()
-	if reason := c.reason.Load(); reason != nil {
+	if reason := c.closeReason.Load(); reason != nil {
 		c.conn.ReportError(reason, c.command.String())
 	}
 }

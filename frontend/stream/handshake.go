@@ -70,7 +70,7 @@ func (h *handshake) step(cmd wire.Command) error {
 			return h.authenticate(m)
 		}
 	case *wire.Tune:
-		h.tune = wire.Tune{FrameBytesMax: lowerLimit(m.FrameBytesMax, h.proposal().FrameBytesMax), HeartbeatSeconds: m.HeartbeatSeconds}
+		h.tune = wire.Tune{FrameBytesMax: lowerLimit(m.FrameBytesMax, h.proposedTune().FrameBytesMax), HeartbeatSeconds: m.HeartbeatSeconds}
 		return nil
 	case *wire.Close:
 		return h.reject(m, wire.OK)
@@ -81,7 +81,7 @@ func (h *handshake) step(cmd wire.Command) error {
 // lowerLimit returns the lower of two limits, of which 0 means none.
 func lowerLimit(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-func (c *connection) proposal() wire.Tune {
+func (c *connection) proposedTune() wire.Tune {
 	return wire.Tune{FrameBytesMax: uint32(c.config.FrameBytesMax), HeartbeatSeconds: uint32(c.config.HeartbeatSeconds)}
 }
 
@@ -122,7 +122,7 @@ func (h *handshake) authenticate(m *wire.SaslAuthenticate) error {
 	}
 	if err == nil {
 		h.mechanism, h.loginName = m.Mechanism, user
-		return h.write(wire.ResponseTo(m, wire.OK), new(h.proposal()))
+		return h.write(wire.ResponseTo(m, wire.OK), new(h.proposedTune()))
 	}
 	switch e := h.conn.ClientError(err, mq.ActionLogin); {
 	case e.Code == mq.InternalError:
@@ -154,7 +154,7 @@ func (h *handshake) open(m *wire.Open, count int) (err error) {
 		return h.reject(m, wire.VHostAccessFailure)
 	}
 	h.frames.FrameBytesMax = h.frameLimit()
-	self, r := h.advertised(), wire.ResponseTo(m, wire.OK)
+	self, r := h.advertisedAddress(), wire.ResponseTo(m, wire.OK)
 	r.Properties = wire.Properties{{Key: "advertised_host", Value: self.Host}, {Key: "advertised_port", Value: strconv.Itoa(self.Port)}}
 	h.out.send(r) // written after Start, so that a client that has the response is listed
 	return nil
@@ -170,9 +170,9 @@ func (h *handshake) frameLimit() int {
 	return int(min(negotiated, cmp.Or(int64(h.config.FrameBytesMax), max(largest, frameBytesDefault))))
 }
 
-// advertised returns the address at which the client reaches this node. Unless it is configured, it
+// advertisedAddress returns the address at which the client reaches this node. Unless it is configured, it
 // is the one that the client used, as far as TLS, a PROXY header or the socket show it.
-func (c *connection) advertised() Address {
+func (c *connection) advertisedAddress() Address {
 	host, port := c.conn.Endpoint()
 	if ip, _ := netip.ParseAddr(host); ip == netip.IPv6Loopback() || ip == netip.AddrFrom4([4]byte{127, 0, 0, 1}) {
 		host = "localhost"

@@ -43,14 +43,14 @@ func (c *connection) watch(m *member) {
 	select {
 	case <-m.ctx.Done():
 	case <-m.stream.Done():
-		c.abandon(m)
+		c.leaveStreamOf(m)
 	case <-m.failed:
-		c.abandon(m)
+		c.leaveStreamOf(m)
 	}
 }
 
-// abandon calls leaveStream for a member's stream, unless the member has ended.
-func (c *connection) abandon(m *member) {
+// leaveStreamOf calls leaveStream for a member's stream, unless the member has ended.
+func (c *connection) leaveStreamOf(m *member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m.ctx.Err() == nil {
@@ -106,7 +106,7 @@ func (c *connection) recheckPermissions() {
 	defer cancel()
 	recheck := func(m *member) {
 		if c.withStream(ctx, m.name, m.access, func(mq.Stream) error { return nil }) != nil {
-			c.abandon(m)
+			c.leaveStreamOf(m)
 		}
 	}
 	for _, p := range c.listPublishers() {

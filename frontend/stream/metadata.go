@@ -12,7 +12,7 @@ import (
 // and no replicas. A client then never needs an address other than the one that it has reached.
 func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
 	r := &wire.MetadataResponse{Correlation: m.Correlation}
-	self, peers := c.advertised(), c.peerAddresses(ctx)
+	self, peers := c.advertisedAddress(), c.peerAddresses(ctx)
 	for _, name := range m.Streams {
 		nodes, err := c.session.FindStream(ctx, name)
 		if err != nil {

@@ -12,8 +12,8 @@ import (
 const (
 	// offsetsWaitMax is how long stored offsets may delay the response to Unsubscribe or Close.
 	offsetsWaitMax = 2 * time.Second
-	// storedInMax bounds connection.storedIn.
-	storedInMax = 256
+	// offsetStreamsMax bounds connection.offsetStreams.
+	offsetStreamsMax = 256
 )
 
 // storeOffset passes an offset to the broker before the next frame is read. A failure is only logged,
@@ -29,10 +29,10 @@ func (c *connection) storeOffset(m *wire.StoreOffset) {
 		c.reportError(err)
 		return
 	}
-	if !slices.Contains(c.storedIn, m.Stream) {
-		c.storedIn = append(c.storedIn, m.Stream)
+	if !slices.Contains(c.offsetStreams, m.Stream) {
+		c.offsetStreams = append(c.offsetStreams, m.Stream)
 	}
-	if len(c.storedIn) > storedInMax {
+	if len(c.offsetStreams) > offsetStreamsMax {
 		c.awaitOffsets()
 	}
 }
@@ -42,13 +42,13 @@ func (c *connection) storeOffset(m *wire.StoreOffset) {
 func (c *connection) awaitOffsets() {
 	ctx, cancel := context.WithTimeout(c.conn.Context(), offsetsWaitMax)
 	defer cancel()
-	for _, name := range c.storedIn {
+	for _, name := range c.offsetStreams {
 		_ = c.withStream(ctx, name, mq.StreamRead, func(s mq.Stream) error {
 			_, err := s.Stats(ctx) // follows all that this node has sent to the stream
 			return err
 		})
 	}
-	c.storedIn = nil
+	c.offsetStreams = nil
 }
 
 func (c *connection) queryOffset(ctx context.Context, m *wire.QueryOffset, r *wire.Response) error {

@@ -83,7 +83,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	c.frames.Buffers = &p.buffers
-	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposal()}
+	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposedTune()}
 	open, err := h.run()
 	if err == nil {
 		if err = h.open(open, int(p.open.Add(1))); err != nil {

@@ -104,7 +104,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 	for i := range entries {
 		ids, bytes = append(ids, entries[i].ID), bytes+len(entries[i].Entry.Data())
 	}
-	tag, ok := p.expect(ids)
+	tag, ok := p.expectConfirm(ids)
 	if c.batch.ids = recycle(ids); !ok {
 		return false // MetadataUpdate notifies the client
 	}
@@ -113,7 +113,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 	if err == nil {
 		return true
 	}
-	if p.settle(tag, false); p.ctx.Err() == nil && c.reportError(err) == wire.AccessRefused {
+	if p.finishAppend(tag, false); p.ctx.Err() == nil && c.reportError(err) == wire.AccessRefused {
 		c.sendPublishError(entries, wire.AccessRefused)
 	}
 	c.endPublisher(p)
@@ -123,7 +123,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 // endPublisher abandons a publisher after the confirms of its earlier entries.
 func (c *connection) endPublisher(p *publisher) {
 	c.awaitConfirms(p)
-	c.abandon(&p.member)
+	c.leaveStreamOf(&p.member)
 }
 
 // sendPublishError notifies the client that some entries of the batch are not stored.

@@ -49,7 +49,7 @@ func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublis
 	err = c.checkPublisher(m)
 	if f, ok := member.stream.(fencer); ok && err == nil && m.Reference != "" {
 		if err = f.Fence(ctx, m.Reference); err == nil {
-			err = c.checkQueried(ctx, member.stream, sequenceKey{m.Stream, m.Reference})
+			err = c.checkSequenceUnchanged(ctx, member.stream, sequenceKey{m.Stream, m.Reference})
 		}
 	}
 	if err != nil {
@@ -114,8 +114,8 @@ func (c *connection) awaitConfirms(publishers ...*publisher) {
 	}
 }
 
-// expect registers the confirm of an Append. It returns false if the publisher has stopped.
-func (p *publisher) expect(ids []uint64) (tag uint64, ok bool) {
+// expectConfirm registers the confirm of an Append. It returns false if the publisher has stopped.
+func (p *publisher) expectConfirm(ids []uint64) (tag uint64, ok bool) {
 	const headBytes = 13
 	frame := wire.Append(p.connection.out.buffers.Get(headBytes+8*len(ids)), &wire.PublishConfirm{Publisher: p.id, IDs: ids})
 	p.mu.Lock()
@@ -131,13 +131,13 @@ func (p *publisher) expect(ids []uint64) (tag uint64, ok bool) {
 
 // Confirm implements mq.Confirmer.
 func (p *publisher) Confirm(tag uint64, o mq.Outcome) {
-	if p.settle(tag, o == mq.Confirmed); o != mq.Confirmed {
+	if p.finishAppend(tag, o == mq.Confirmed); o != mq.Confirmed {
 		signal(p.failed)
 	}
 }
 
-// settle sends the confirm of an Append, or stops the publisher.
-func (p *publisher) settle(tag uint64, confirmed bool) {
+// finishAppend sends the confirm of an Append, or stops the publisher.
+func (p *publisher) finishAppend(tag uint64, confirmed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	confirm, ok := p.pending[tag]

@@ -141,11 +141,11 @@ func (c *connection) create(ctx context.Context, m *wire.Create) error {
 	if err != nil {
 		return err
 	}
-	_, missing := c.session.FindStream(ctx, name)
-	if missing != nil && codeOf(missing) != wire.StreamDoesNotExist {
-		return missing
+	_, findErr := c.session.FindStream(ctx, name)
+	if findErr != nil && codeOf(findErr) != wire.StreamDoesNotExist {
+		return findErr
 	}
-	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: name, Durable: true, Args: args}); err != nil || missing != nil {
+	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: name, Durable: true, Args: args}); err != nil || findErr != nil {
 		return err
 	}
 	return wire.Errorf(wire.StreamExists, "the stream exists")

@@ -45,8 +45,8 @@ type subscription struct {
 
 	pending *pendingUpdate // guarded by connection.mu
 
-	credit   atomic.Int64  // chunks
-	credited chan struct{} // a signal that credit has risen
+	credit      atomic.Int64  // chunks
+	creditAdded chan struct{} // a signal that credit has risen
 
 	// These are for operators.
 	status           atomic.Value // string
@@ -66,14 +66,14 @@ func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
 	if err != nil {
 		return err
 	}
-	s := &subscription{member: member, connection: c, properties: m.Properties, spec: spec, credited: newSignal()}
+	s := &subscription{member: member, connection: c, properties: m.Properties, spec: spec, creditAdded: newSignal()}
 	s.credit.Store(int64(m.Credit))
 	s.status.Store(statusUp)
 	var run func() error
 	if c.subscription(s.id) != nil {
 		err = wire.Errorf(wire.SubscriptionIDExists, "subscription %d exists", s.id)
 	} else {
-		run, err = c.begin(ctx, s)
+		run, err = c.prepareSubscription(ctx, s)
 	}
 	if err != nil {
 		s.discard()
@@ -108,9 +108,9 @@ func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
 	return spec, err
 }
 
-// begin prepares a subscription before the client gets its response, so that "next" includes all that
+// prepareSubscription prepares a subscription before the client gets its response, so that "next" includes all that
 // is published afterwards. It returns the work of the subscription's goroutine.
-func (c *connection) begin(ctx context.Context, s *subscription) (run func() error, err error) {
+func (c *connection) prepareSubscription(ctx context.Context, s *subscription) (run func() error, err error) {
 	if s.properties.Get("single-active-consumer") == "true" {
 		return c.joinGroup(ctx, s)
 	}
@@ -132,7 +132,7 @@ func (s *subscription) run(work func() error) {
 	if err := work(); err != nil && !errors.Is(err, context.Canceled) && codeOf(err) != wire.StreamDoesNotExist {
 		c.conn.Log.Warn("ending a subscription", "stream", s.name, "err", err.Error(), "user", c.conn.User())
 	}
-	c.abandon(&s.member)
+	c.leaveStreamOf(&s.member)
 }
 
 // unsubscribe also succeeds, once, for a subscription that a MetadataUpdate has ended. The JavaScript
@@ -153,7 +153,7 @@ func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
 func (c *connection) credit(m *wire.Credit) {
 	if s := c.subscription(m.Subscription); s != nil {
 		s.credit.Add(int64(m.Credit))
-		signal(s.credited)
+		signal(s.creditAdded)
 		if s.status.Load() == statusWaiting { // as in RabbitMQ, the credit still counts
 			c.out.send(&wire.CreditResponse{Code: wire.PreconditionFailed, Subscription: m.Subscription})
 		}
@@ -181,7 +181,7 @@ func (s *subscription) deliver(ctx context.Context, cursor mq.StreamCursor) erro
 			err = s.send(ctx, cursor, next)
 		}
 		if err == errStalled {
-			s.release(cursor)
+			s.releaseReadAhead(cursor)
 			if err = s.connection.out.awaitTurn(ctx); err == nil {
 				s.connection.out.endTurn()
 			}
@@ -200,9 +200,9 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	defer whileIdle(cursor, func() { signal(stalled) })()
 	for s.credit.Load() <= 0 {
 		select {
-		case <-s.credited:
+		case <-s.creditAdded:
 		case <-stalled:
-			s.release(cursor)
+			s.releaseReadAhead(cursor)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -218,8 +218,8 @@ func whileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
 	return func() {}
 }
 
-// release frees the bytes that a cursor has read ahead. It will read them again.
-func (s *subscription) release(cursor mq.StreamCursor) {
+// releaseReadAhead frees the bytes that a cursor has read ahead. It will read them again.
+func (s *subscription) releaseReadAhead(cursor mq.StreamCursor) {
 	if r, ok := cursor.(rewinder); ok {
 		r.Rewind(s.offset.Load())
 	}
@@ -230,7 +230,7 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 	c, h := s.connection, next.Header()
 	d := wire.Deliver{Subscription: s.id, Chunk: next.Deliver(), HasCommitted: c.sendCommitted.Load()}
 	if d.HasCommitted {
-		d.Committed = s.lastChunk(ctx, h)
+		d.Committed = s.lastChunkOffset(ctx, h)
 	}
 	turnCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -259,9 +259,9 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 	return nil
 }
 
-// lastChunk returns a recent offset of the stream's last chunk, from which clients estimate their lag.
+// lastChunkOffset returns a recent offset of the stream's last chunk, from which clients estimate their lag.
 // Reading needs no leader, so it does not wait long for one.
-func (s *subscription) lastChunk(ctx context.Context, current chunk.Header) uint64 {
+func (s *subscription) lastChunkOffset(ctx context.Context, current chunk.Header) uint64 {
 	const interval, timeout = time.Second, 100 * time.Millisecond
 	isBehind := time.Since(time.UnixMilli(current.TimeMs)) > interval
 	if s.committedAt.IsZero() || isBehind && time.Since(s.committedAt) > interval {

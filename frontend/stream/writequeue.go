@@ -12,8 +12,8 @@ const (
 	// deliveryBytesMax is the queued output above which subscriptions wait. So a confirm is behind at most
 	// two buffers of this size and one chunk each.
 	deliveryBytesMax = 256 << 10
-	// frameBytesUsual is enough for most frames without a chunk.
-	frameBytesUsual = 1 << 10
+	// initialFrameBufferBytes is enough for most frames without a chunk.
+	initialFrameBufferBytes = 1 << 10
 )
 
 var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
@@ -43,7 +43,7 @@ func signal(c chan<- struct{}) {
 
 // send queues a frame other than Deliver. It does not block.
 func (o *writeQueue) send(cmd wire.Command) {
-	frame := wire.Append(o.buffers.Get(frameBytesUsual), cmd)
+	frame := wire.Append(o.buffers.Get(initialFrameBufferBytes), cmd)
 	o.sendEncoded(frame)
 	o.buffers.Put(frame)
 }

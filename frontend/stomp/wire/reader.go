@@ -15,12 +15,12 @@ const (
 	// of a SEND then fit into one AMQP frame of the default size.
 	HeadBytesMax = 64 << 10
 
-	// unsizedShare multiplies ReserveAbove for a body without content-length, which must reserve the maximum.
-	unsizedShare = 4
+	// unsizedReserveFactor multiplies ReserveAbove for a body without content-length, which must reserve the maximum.
+	unsizedReserveFactor = 4
 
-	commandBytesMax = 32
-	bufferBytesMin  = 4 << 10   // of a new or an idle connection
-	bufferBytesBusy = 128 << 10 // only a larger frame grows the buffer beyond this
+	commandBytesMax    = 32
+	bufferBytesMin     = 4 << 10   // of a new or an idle connection
+	bufferBytesSoftMax = 128 << 10 // only a larger frame grows the buffer beyond this
 )
 
 // Error describes a frame that cannot be decoded. The start of the next frame is unknown after it.
@@ -99,7 +99,7 @@ func (r *Reader) Next() (*Frame, error) {
 
 // Discard invalidates the last frame. It shrinks the buffer if that frame has enlarged it, or if shrink is set.
 func (r *Reader) Discard(shrink bool) {
-	if r.frame.Body = nil; shrink || len(r.buf) > bufferBytesBusy {
+	if r.frame.Body = nil; shrink || len(r.buf) > bufferBytesSoftMax {
 		r.Shrink()
 	}
 }
@@ -239,7 +239,7 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 		return nul, nil
 	}
 	for searched, reserved := headBytes, r.Reserve == nil; ; {
-		if !reserved && searched-headBytes > unsizedShare*r.ReserveAbove {
+		if !reserved && searched-headBytes > unsizedReserveFactor*r.ReserveAbove {
 			if reserved = true; searched < r.FrameBytesMax {
 				if err := r.Reserve(r.FrameBytesMax); err != nil {
 					return 0, err
@@ -280,7 +280,7 @@ func (r *Reader) fill() error {
 		size = min(2*size, max(r.FrameBytesMax, size+1))
 	case used == 0 && r.lastRead < size/8:
 		size = max(size/2, bufferBytesMin)
-	case r.end == size && size < min(bufferBytesBusy, r.FrameBytesMax):
+	case r.end == size && size < min(bufferBytesSoftMax, r.FrameBytesMax):
 		size *= 2
 	}
 	if rest := r.buffered(); size != len(r.buf) || r.start > 0 {
@@ -289,7 +289,7 @@ func (r *Reader) fill() error {
 		}
 		r.start, r.end = 0, copy(r.buf, rest)
 	}
-	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesBusy)], 1) // so that Shrink can free a large buffer
+	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesSoftMax)], 1) // so that Shrink can free a large buffer
 	r.end, r.lastRead = r.end+n, n
 	return err
 }
