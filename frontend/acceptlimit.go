@@ -19,12 +19,12 @@ type AcceptLimits struct {
 // them by the free file descriptors.
 type acceptLimiter struct {
 	mu            sync.Mutex
-	openByAddress map[netip.Addr]int // connections
+	openByAddress map[netip.Addr]int // the number of open connections
 	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
 	tokens     float64
 	lastRefill time.Time
-	lastLogged time.Time // the last refusal in the log
-	suppressed int       // refusals since then
+	lastLogged time.Time // when a refusal was last logged
+	suppressed int       // refusals not logged since lastLogged
 }
 
 // refusalLogInterval is the shortest time between two refusals in the log.

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// ActiveConnection is a snapshot of a connection that has published or consumes.
+// ActiveConnection is a snapshot of a connection that has published messages or has consumers.
 type ActiveConnection struct {
 	ConnectionInfo
-	Exchanges         []string // that it has published to
-	ActiveChannels    []uint16 // the open channels that have published or consume
+	Exchanges         []string // the exchanges that the connection has published to
+	ActiveChannels    []uint16 // the open channels that have published or have consumers
 	PublishedOnClosed bool     // it has also published on a channel that is closed
 }
 

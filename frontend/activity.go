@@ -5,7 +5,7 @@ import "warren/mq"
 // ActivityKind is a step in the life of a connection, channel or consumer.
 type ActivityKind int
 
-// The kinds of activities. A connection that fails in its handshake has only its login.
+// The kinds of activities. If a connection fails during its handshake, only its login is reported.
 const (
 	LoginAccepted ActivityKind = iota
 	LoginRefused
@@ -20,12 +20,12 @@ const (
 // Activity describes one step for Config.Observe.
 type Activity struct {
 	Kind ActivityKind
-	// Connection is read-only, and valid only during the call. At a login it has no Details,
-	// except for a Protocol without a version.
+	// Connection is read-only, and valid only during the call. For a login, the only field of Details that is
+	// set is Protocol, which then has no version.
 	Connection *ConnectionInfo
 	Channel    uint16
-	Tag        string         // of a consumer
-	Consumer   mq.ConsumeSpec // when it ends, only Queue is set
+	Tag        string         // the consumer tag
+	Consumer   mq.ConsumeSpec // for ConsumerEnded, only Queue is set
 	Reason     string         // why a login was refused
 }
 
@@ -35,14 +35,16 @@ func (c *Conn) observeLogin(kind ActivityKind, mechanism, reason string) {
 	c.Config.Observe(Activity{Kind: kind, Connection: &info, Reason: reason})
 }
 
-// observeLocked reports an activity of a connection that has started. Conn.mu is held, which orders them.
+// observeLocked reports an activity if the connection has started. The caller holds Conn.mu, which keeps the
+// connection's activities in order.
 func (c *Conn) observeLocked(a Activity) {
 	if a.Connection = &c.info; c.client != nil {
 		c.Config.Observe(a)
 	}
 }
 
-// observeConsumerLocked skips the consumers of direct replies, which have no queue.
+// observeConsumerLocked reports a consumer's activity. It skips consumers of direct replies, which have no
+// queue.
 func (ch *Channel) observeConsumerLocked(kind ActivityKind, tag string, spec mq.ConsumeSpec) {
 	if spec.Queue != "" {
 		ch.conn.observeLocked(Activity{Kind: kind, Channel: ch.number, Tag: tag, Consumer: spec})

@@ -37,8 +37,8 @@ type Session interface {
 	// Resize changes the Prefetch and Credit of a consumer's mq.ConsumeSpec. The change has taken
 	// effect when Resize returns. If ctx ends first, it takes effect soon afterwards.
 	Resize(ctx context.Context, c mq.ConsumerID, prefetch, credit uint32)
-	// AwaitPublishes returns when the session's earlier publishes have reached the consumer's queue
-	// and have been delivered as far as its credit allows.
+	// AwaitPublishes returns when the session's earlier publishes have reached the consumer's queue, and the
+	// queue has delivered as many of them as the consumer's credit allows.
 	AwaitPublishes(ctx context.Context, c mq.ConsumerID) error
 	// Pause stops the deliveries to a consumer before Cancel. When it returns, even with an error,
 	// the sink has received its last delivery. Messages that are requeued between Pause and Cancel
@@ -51,8 +51,9 @@ type Session interface {
 	CheckConsumer(c mq.ConsumerID) error
 	// Settle acknowledges, requeues or discards deliveries. Blocked publishes never delay it.
 	Settle(ctx context.Context, s mq.Settlement) error
-	// Drained reports deliveries that were written to the socket or dropped, and their bytes of
-	// Content. It returns credit to the queue, which stops delivering without it. Batch these calls.
+	// Drained reports the number and content size of deliveries that were written to the socket or dropped.
+	// This returns flow-control credit to the queue, which stops delivering when the credit runs out. Callers
+	// should batch these calls.
 	Drained(c mq.ConsumerID, messages, bytes int)
 	// OpenStream opens a stream, which the caller must close. It returns mq.AccessRefused without the
 	// permission for the stream's name, and mq.NotFound if no stream has that name.
@@ -68,12 +69,12 @@ type BrokerSession interface {
 	Session
 	// ID is the number by which the broker's lists refer to the session.
 	ID() uint64
-	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct
-	// reply. It blocks while an outbox is full, while an alarm is raised, and while this node
-	// refreshes its metadata; in the last case p.Prompt makes it return mq.Postponed instead.
-	// If p.Waits cancels ctx, Publish returns that error, and no queue has received the message.
-	// If the metadata leader is out of reach, it keeps a p.Unconfirmed message and returns mq.Pending.
-	// It does not retain p. It retains p.Content unless it sets p.Copied.
+	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct reply. It
+	// blocks while an outbox is full, while an alarm is raised, and while this node refreshes its metadata;
+	// in the last case p.Prompt makes it return mq.Postponed instead. If p.Waits cancels ctx, Publish returns
+	// that error, and no queue has received the message. If the metadata leader is unreachable and
+	// p.Unconfirmed is set, Publish holds the message and returns mq.Pending. It does not retain p. It
+	// retains p.Content unless it sets p.Copied.
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	// Check returns the error that Publish would return, without publishing.
 	Check(ctx context.Context, p *mq.Publish) error

@@ -7,20 +7,20 @@ import (
 	"warren/mq"
 )
 
-// Channel is the unit that publishes and consumes, and by which operators see messages counted.
-// A protocol without channels opens one with the number 1.
+// Channel publishes and consumes messages, and keeps the message counters that operators see. A protocol
+// without channels opens one with the number 1.
 type Channel struct {
 	conn     *Conn
-	total    *counters // the Server's
+	total    *counters // the Server's counters
 	number   uint16
 	describe func(*ChannelState)
 
-	consumers map[mq.ConsumerID]listedConsumer // guarded by conn.mu, like closed
+	consumers map[mq.ConsumerID]listedConsumer // conn.mu guards consumers and closed
 	closed    bool
 
-	transactions map[*Transaction]struct{} // that have messages or metadata
+	transactions map[*Transaction]struct{} // the transactions that hold messages or metadata
 
-	sampled                                 atomic.Bool // by EachTraffic
+	sampled                                 atomic.Bool // EachTraffic has sampled the channel
 	published, confirmed, returned, dropped atomic.Uint64
 	delivered, deliveredNoAck, redelivered  atomic.Uint64
 	getManualAck, getNoAck, getEmpty, acked atomic.Uint64

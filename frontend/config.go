@@ -14,26 +14,26 @@ import (
 
 // Config has the settings that apply to every protocol. A zero field selects its default.
 type Config struct {
-	Product, Version string // reported to clients; "Warren" and "0.0.0"
+	Product, Version string // reported to clients; default "Warren" and "0.0.0"
 
-	HandshakeTimeout time.Duration // from accept to Conn.Start; 10 s
-	SlowTimeout      time.Duration // of one request to the broker, such as a declaration; 15 s
-	// CloseTimeout limits each step of a close: outstanding requests to the broker, the last writes,
-	// and the client's response; 1 s.
+	HandshakeTimeout time.Duration // limits the time from accept to Conn.Start; default 10 s
+	SlowTimeout      time.Duration // limits one request to the broker, such as a declaration; default 15 s
+	// CloseTimeout limits each step of a close: outstanding requests to the broker, the last writes, and the
+	// client's response. The default is 1 s.
 	CloseTimeout time.Duration
 
-	MaxMessageBytes int64 // of a body; 16 MiB
-	ConsumerMax     int   // consumers of one channel; no limit
-	TxMessageMax    int   // publishes of one transaction, which the protocol counts; no limit
+	MaxMessageBytes int64 // maximum body size; default 16 MiB
+	ConsumerMax     int   // maximum consumers per channel; default unlimited
+	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
 	Entrance        AcceptLimits
 	Socket          Socket
-	// Spool takes the output of clients that do not read; none. A listener that adds layers such as TLS must
-	// have Spool.Listener below them.
+	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
+	// such as TLS must have Spool.Listener below them.
 	Spool *spool.Spool
 
-	Budget *budget.Budget // for incoming messages and open transactions; no limit
+	Budget *budget.Budget // limits the memory of incoming messages and open transactions; nil for no limit
 
-	Stamps stamp.Options // added to each published message; none
+	Stamps stamp.Options // added to each published message; default none
 	Node   string        // this node's name in stamps
 
 	// Mechanisms are the configured SASL mechanisms. If they name only External, no protocol accepts a password.

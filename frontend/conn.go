@@ -30,7 +30,7 @@ type Client interface {
 // Conn is the protocol-independent state of one client connection. The goroutine that runs
 // Protocol.Serve does the handshake and all reads. Any goroutine may call the other methods.
 type Conn struct {
-	Config *Config // the Server's when the connection was accepted
+	Config *Config // the Server's configuration when the connection was accepted
 	Log    *slog.Logger
 
 	server   *Server
@@ -39,10 +39,10 @@ type Conn struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 
-	nc        net.Conn // as accepted
+	nc        net.Conn // the connection that the listener returned
 	in        input
 	out       output
-	bytesSent atomic.Uint64 // bytes
+	bytesSent atomic.Uint64
 
 	publishAccount *budget.Account
 	reservations   reservations
@@ -52,12 +52,12 @@ type Conn struct {
 	info        ConnectionInfo
 	credentials mq.Credentials // without the password
 	user        *mq.User       // nil before a successful login
-	refusal     *mq.Error      // the last one that Refuse reported
+	refusal     *mq.Error      // the last error that Refuse reported
 	session     BrokerSession
 
 	sessionClosed   sync.Once
-	isExternalAdmin atomic.Bool // see ConnectionInfo
-	sampled         atomic.Bool // by EachTraffic
+	isExternalAdmin atomic.Bool // see ConnectionInfo.OutsideAdministrator
+	sampled         atomic.Bool // EachTraffic has sampled the connection
 
 	blockMu   sync.Mutex  // orders the changes of blocked with their notifications
 	blocked   atomic.Bool // alarmed, or holds > 0
@@ -70,7 +70,7 @@ type Conn struct {
 	client             Client     // set once, by Start
 	earlyCloseReason   *mq.Error  // why the connection was closed before Start
 	channels           map[uint16]*Channel
-	closedChannelStats mq.MessageStats // of closed channels
+	closedChannelStats mq.MessageStats // the summed counters of closed channels
 }
 
 func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, protocol string, deadline time.Time) *Conn {
@@ -124,7 +124,7 @@ func (c *Conn) Context() context.Context { return c.ctx }
 // Cancel ends Context.
 func (c *Conn) Cancel() { c.cancel() }
 
-// Shutdown ends when the connection's listener stops.
+// Shutdown returns a context that is cancelled when the connection's listener stops.
 func (c *Conn) Shutdown() context.Context { return c.shutdown }
 
 // TLS returns the state of TLS, or nil for a connection without it.
@@ -244,9 +244,9 @@ func (c *Conn) Audit(e *mq.Error, action string) slog.Attr {
 	return slog.String("why", e.Why)
 }
 
-// VerdictAtClose returns the verdict for the unacknowledged deliveries of a channel that closes with
-// a code, 0 if the broker sent none. Only the client's own failure counts as a failed delivery:
-// a shutdown, a drain, an operator's command and an error of the broker do not.
+// VerdictAtClose returns the verdict for the unacknowledged deliveries of a closing channel. code is the
+// error code that the broker sent, or 0 if it sent none. Only the client's own failure counts as a failed
+// delivery; a shutdown, a drain, an operator's command or an error of the broker does not.
 func (c *Conn) VerdictAtClose(code mq.Code) mq.Verdict {
 	if code == mq.ConnectionForced || code == mq.InternalError || c.shutdown.Err() != nil || c.server.Draining() {
 		return mq.Requeue

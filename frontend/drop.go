@@ -16,7 +16,8 @@ var (
 	errDropAbandoned = mq.Errorf(mq.ConnectionForced, "a message that was published without a confirm may be lost: the connection ended while it waited")
 )
 
-// dropReporter receives the outcomes of a connection's publishes that the client expects none for.
+// dropReporter receives the outcomes of publishes for which the client requested no confirm. It closes the
+// connection if such a message is lost.
 type dropReporter struct{ *Conn }
 
 // Confirm implements mq.Confirmer.
@@ -26,11 +27,14 @@ func (u dropReporter) Confirm(_ uint64, o mq.Outcome) {
 	}
 }
 
-// ReportUnconfirmed takes the outcome of a publish with mq.Publish.Unconfirmed. If a failure has dropped the
-// message, it counts and logs that, and returns the reason with which the connection must be closed.
-// A full queue's refusal is no failure. The end of a transient queue's node closes no connection either: it is
-// the queue's deletion, and an RPC server must not lose its connection with the node of one client.
-// A protocol calls it only if it sets its own Confirm.
+// ReportUnconfirmed handles the outcome of a publish with mq.Publish.Unconfirmed. If a failure dropped the
+// message, it counts and logs the drop, and returns the reason with which the connection must be closed.
+//
+// A refusal by a full queue is not a failure. The loss of a transient queue's node is counted but does not
+// close the connection: it is equivalent to deleting the queue, and an RPC server must not be disconnected
+// because one client's reply queue is gone.
+//
+// A protocol calls ReportUnconfirmed only if it sets mq.Publish.Confirm itself.
 func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 	switch o {
 	case mq.Rejected:
@@ -42,7 +46,7 @@ func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 	return nil
 }
 
-// ReportAbandoned counts and logs a publish without a confirm that the end of the connection has dropped.
+// ReportAbandoned counts and logs a publish without a confirm that was dropped because the connection ended.
 func (c *Conn) ReportAbandoned() { c.reportDrop(errDropAbandoned) }
 
 // Dropped returns the reason for the first publish that was reported as dropped, or nil.

@@ -9,15 +9,16 @@ import (
 type Heartbeats struct {
 	Interval time.Duration // between heartbeats to the client; 0 for none
 	Timeout  time.Duration // how long one Read may wait; 0 for no limit
-	// Stalled, if set, reports whether the reader waits for the writer, and so cannot see heartbeats.
-	// The socket is closed if that lasts for Timeout and the client reads nothing.
+	// Stalled, if set, reports whether the reader is blocked waiting for the writer, and so cannot read
+	// heartbeats. The socket is closed if the reader stays blocked for Timeout while the client reads
+	// nothing.
 	Stalled func() bool
 }
 
 // StartHeartbeats starts to enforce h.Timeout, and returns a channel that receives a value every
 // h.Interval. The reader calls it at most once.
 func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
-	c.reservations.stalled = h.Stalled // before any reservation
+	c.reservations.stalled = h.Stalled // must be set before the first call of ReserveInput
 	if h.Interval == 0 && h.Timeout == 0 {
 		return nil
 	}

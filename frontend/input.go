@@ -17,21 +17,22 @@ type input struct {
 	received        atomic.Uint64 // bytes
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
-	ignoreInterrupt bool        // by ReadFor: interrupted is ignored
+	ignoreInterrupt bool        // set by ReadFor
 
-	deadline       time.Time // of the handshake or of ReadFor; zero while heartbeats limit reads
-	socketDeadline time.Time // the deadline that the socket has
+	deadline       time.Time // set by the handshake or ReadFor; zero while the heartbeat timeout applies
+	socketDeadline time.Time // the read deadline last set on the socket
 
 	heartbeats   *wheelEntry
 	timeout      time.Duration // Heartbeats.Timeout
 	begin        time.Time
 	readingSince atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none
 
-	quickAck      func() // nil if the socket has none
+	quickAck      func() // nil if the socket does not support TCP_QUICKACK
 	lastReadSmall bool   // the last read was shorter than smallReadBytes
 }
 
-// smallReadBytes is below two segments, which the kernel acknowledges without delay.
+// smallReadBytes is the read size below which the kernel may delay its TCP acknowledgement. The kernel
+// acknowledges two full segments immediately.
 const smallReadBytes = 1024
 
 // Read implements io.Reader. It returns os.ErrDeadlineExceeded after the handshake timeout or
@@ -44,7 +45,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 		}
 		in.socketDeadline = in.deadline
 	}
-	if !in.ignoreInterrupt && in.interrupted.Load() { // checked second, because the new deadline may have replaced that of wake
+	if !in.ignoreInterrupt && in.interrupted.Load() { // checked after setting the deadline, which may have overwritten the one from abortRead
 		return 0, ErrInterrupted
 	}
 	if in.deadline.IsZero() && in.timeout > 0 {
@@ -66,7 +67,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// abortRead makes a Read in progress fail. Its own failure means that the socket is closed, which does the same.
+// abortRead makes a Read in progress fail. Setting the deadline fails only if the socket is closed, in which
+// case the Read fails anyway.
 func (in *input) abortRead() { _ = in.nc.SetReadDeadline(time.Unix(1, 0)) }
 
 // Interrupt marks the connection as closing. Read fails, and Server.Connections omits the connection.
@@ -79,8 +81,8 @@ func (c *Conn) Interrupt() {
 // Closing reports whether Interrupt was called.
 func (c *Conn) Closing() bool { return c.in.interrupted.Load() }
 
-// ReadFor limits reads to d from now, and after Start lets them succeed despite Interrupt. It is for
-// the client's last frame.
+// ReadFor sets the read deadline to d from now. After Start, it also lets reads succeed despite Interrupt, so
+// that a closing connection can read the client's last frame.
 func (c *Conn) ReadFor(d time.Duration) {
 	c.in.ignoreInterrupt, c.in.deadline = c.client != nil, time.Now().Add(d)
 }
@@ -95,9 +97,9 @@ func (c *Conn) Linger() {
 	_, _ = io.CopyN(io.Discard, c, 1<<20) // any error ends the wait
 }
 
-// QuickAck makes the kernel acknowledge the last read if it was small. A protocol calls it after a
-// frame that gets no response. The kernel would wait up to 40 ms, and a client that uses Nagle's
-// algorithm (Node's amqplib does) sends nothing meanwhile.
+// QuickAck makes the kernel acknowledge the last read if it was small. A protocol calls it after a frame that
+// gets no response. Otherwise the kernel would delay the acknowledgement by up to 40 ms, during which a
+// client that uses Nagle's algorithm (such as Node's amqplib) sends nothing.
 func (c *Conn) QuickAck() {
 	if c.in.lastReadSmall && c.in.quickAck != nil {
 		c.in.quickAck()

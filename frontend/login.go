@@ -31,7 +31,7 @@ func (c *Conn) Login(mechanism, user, password string) error {
 		c.recordLogin(u, mq.Credentials{Mechanism: mechanism, User: u.Name})
 		return nil
 	}
-	if mechanism == External { // the broker checks no password for it
+	if mechanism == External { // the broker checks no password for EXTERNAL, so the certificate must be checked
 		return c.LoginWithCertificate()
 	}
 	if all := c.Config.Mechanisms; len(all) > 0 && !slices.ContainsFunc(all, func(m string) bool { return m != External }) {
@@ -159,7 +159,7 @@ func (c *Conn) Renew(secret string) *mq.Error {
 	return c.Reauthenticate(secret)
 }
 
-// Reauthenticate is Renew for a protocol in which an internal user's secret must be valid, too.
+// Reauthenticate is like Renew, but also verifies the secret of an internal user.
 func (c *Conn) Reauthenticate(secret string) *mq.Error {
 	creds := c.credentials
 	creds.Password = secret

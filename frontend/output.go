@@ -10,15 +10,15 @@ import (
 	"warren/internal/socket"
 )
 
-// output is the state of a connection's writes. After InterruptWithTimeout, only the time inside Write counts
-// against CloseTimeout. The broker may take longer to stop a consumer, and its last deliveries without
-// acknowledgement would be lost although the client reads.
+// output is the state of a connection's writes. After InterruptWithTimeout, only the time spent inside Write
+// counts against CloseTimeout. Stopping a consumer may take the broker longer than CloseTimeout, and a fixed
+// deadline would then lose the consumer's last no-ack deliveries even though the client is reading.
 type output struct {
 	spooled *spool.Conn // a layer of the connection
 
 	mu          sync.Mutex    // orders the changes of the socket's deadline with those of timeoutSet
 	timeoutSet  atomic.Bool   // InterruptWithTimeout has set the current deadline
-	blockedTime time.Duration // in Write since InterruptWithTimeout; the writer owns it
+	blockedTime time.Duration // time spent in Write since InterruptWithTimeout; owned by the writer
 }
 
 // Write implements io.Writer, for one goroutine at a time.
@@ -32,9 +32,9 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// OutputMemory counts the messages that wait for the writer in the node's budget. A protocol adds those
-// that it holds outside its WriteQueue. The rest is released when Protocol.Serve returns, and nothing may be
-// added afterwards.
+// OutputMemory returns the meter that charges pending output to the node's memory budget. A protocol adds the
+// messages that it holds outside its WriteQueue. Any remaining charge is released when Protocol.Serve
+// returns, and nothing may be added afterwards.
 func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spooled.Memory }
 
 // isSpooled reports whether written bytes are on disk, because the client does not read and memory is short.
@@ -51,8 +51,9 @@ func (c *Conn) flushSpool() error {
 	return c.out.spooled.Flush()
 }
 
-// outputProgress returns a count of bytes that grows while the client reads. Completed writes are only the
-// fallback, because Linux resumes a blocked write when a third of the send buffer is free, which can be megabytes.
+// outputProgress returns a byte count that grows while the client reads. It prefers the bytes that TCP has
+// acknowledged. Completed writes are only a fallback, because Linux resumes a blocked write only when a third
+// of the send buffer is free, which can be megabytes.
 func (c *Conn) outputProgress() uint64 {
 	if bytes := socket.Acknowledged(rawSocket(c.nc)); bytes > 0 {
 		return bytes
@@ -72,7 +73,8 @@ func (c *Conn) renewWriteDeadline() (now time.Time) {
 	return now
 }
 
-// SetWriteDeadline limits Write, in place of the limit of InterruptWithTimeout. If it fails, so does the next Write.
+// SetWriteDeadline sets the deadline of Write, replacing any limit set by InterruptWithTimeout. An error is
+// reported by the next Write.
 func (c *Conn) SetWriteDeadline(t time.Time) { c.setWriteDeadline(t, false) }
 
 func (c *Conn) setWriteDeadline(t time.Time, timeoutSet bool) {

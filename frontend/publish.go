@@ -79,8 +79,8 @@ func (ch *Channel) checkAndCount(p *mq.Publish) error {
 	return nil
 }
 
-// CountPublishes counts n > 0 messages by their total size, and marks the connection as blocked during
-// an alarm. A protocol calls it only for messages that do not pass Publish or Stage.
+// CountPublishes counts n > 0 messages with the given total size, and marks the connection as blocked during
+// an alarm. A protocol calls it only for messages that it does not pass to Publish or Stage.
 func (ch *Channel) CountPublishes(n, bytes int, confirm bool) {
 	if reason := ch.conn.server.alarm.Load(); reason != nil {
 		ch.conn.Blocked(*reason)
@@ -115,7 +115,7 @@ func ParseExpiration(b []byte) (int64, *mq.Error) {
 	}
 	ms, n := int64(0), 0
 	for ; n < len(digits) && digits[n] >= '0' && digits[n] <= '9'; n++ {
-		if ms <= expirationMsMax { // and stays above it
+		if ms <= expirationMsMax { // stop accumulating above the maximum, to avoid overflow
 			ms = 10*ms + int64(digits[n]-'0')
 		}
 	}

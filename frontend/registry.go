@@ -31,7 +31,7 @@ type ConnectionInfo struct {
 	PeerPort, Port int
 
 	User, VHost string
-	Mechanism   string               // of the login
+	Mechanism   string               // the SASL mechanism of the login
 	TLS         *tls.ConnectionState // nil without TLS; read-only
 	OpenedAt    time.Time
 
@@ -41,15 +41,15 @@ type ConnectionInfo struct {
 
 	State                    string // running or blocked
 	Channels                 int
-	BytesReceived, BytesSent uint64 // of the protocol, without the overhead of TLS or a Transport
-	BytesPending             int    // of messages that wait for the socket; set only by Connections
+	BytesReceived, BytesSent uint64 // protocol bytes, without the overhead of TLS or a Transport
+	BytesPending             int    // message bytes not yet written; set only by Connections
 }
 
 // ChannelState is the part of a ChannelInfo that the protocol supplies.
 type ChannelState struct {
 	Transactional, Confirm       bool
 	Unacked, Unconfirmed         int
-	Prefetch, GlobalLimit        int // of each consumer, and of all together; 0 for no limit
+	Prefetch, GlobalLimit        int // per-consumer and channel-wide prefetch counts; 0 for no limit
 	Uncommitted, AcksUncommitted int // in the open transaction
 }
 
@@ -70,7 +70,7 @@ type ChannelInfo struct {
 // ConsumerInfo links a consumer of the broker to its client.
 type ConsumerInfo struct {
 	ID         mq.ConsumerID
-	Connection string // its name
+	Connection string // the connection's name
 	Client     string // see ConnectionInfo.ClientName
 	User       string
 	Channel    uint16

@@ -7,23 +7,28 @@ import (
 	"warren/mq"
 )
 
-// A protocol reserves memory for a large message before it reads the body, and releases it when the
-// broker or a transaction has the message. A connection that waits does not read its socket.
+// A protocol reserves memory for a large message before it reads the body, and releases the memory when the
+// broker or a transaction has taken the message. A connection does not read its socket while it waits for a
+// reservation.
 
 const (
 	// ReserveAbove is the size above which an incoming message needs a Reservation. Smaller ones count as
 	// the connection's buffer.
 	ReserveAbove = 16 << 10
-	// overdraftBytes are for messages of up to overdraftMessageBytesMax while the account is full, so that these do
-	// not wait behind large ones. Together they stay below the account's lowest limit.
+	// While the publish account is full, messages of up to overdraftMessageBytesMax may exceed it by
+	// overdraftBytes in total, so that they do not wait behind larger messages. The sum of the two constants
+	// is below the lowest limit that the account can have.
 	overdraftBytes, overdraftMessageBytesMax = 2 << 20, 1 << 20
-	// interleavedBytesMin is the least amount by which interleaved messages may exceed the account.
+	// A connection that is already receiving a large message cannot wait for more memory, so it may exceed
+	// the account by the account's limit or by interleavedBytesMin, whichever is larger.
 	interleavedBytesMin = 32 << 20
-	// contendedReadBytes bounds a read while connections wait. It limits what each has read ahead when it waits too.
+	// contendedReadBytes is the maximum size of a read while any connection waits for a reservation. It
+	// limits the unreserved input that a connection has buffered by the time it must wait itself.
 	contendedReadBytes = 16 << 10
 
-	// While others wait, a connection loses its reservations if it sends less than progressBytes in each of
-	// slowChecksMax consecutive intervals. The same holds for reading, while its output keeps it from sending.
+	// While other connections wait for memory, a connection with reservations is closed if its client sends
+	// less than progressBytes in each of slowChecksMax consecutive intervals. It is also closed if the client
+	// reads that slowly while unread output blocks the connection's reader.
 	progressInterval = 5 * time.Second
 	progressBytes    = 256 << 10
 	slowChecksMax    = 2
@@ -40,7 +45,7 @@ type Reservation struct{ bytes, overdraft int64 }
 // reservations tracks the memory that a connection has reserved for incoming messages.
 type reservations struct {
 	mu         sync.Mutex
-	held       Reservation // the sum
+	held       Reservation // the sum of the connection's reservations
 	incomplete int         // reserved messages that are not read completely
 	timer      *time.Timer // runs checkProgress
 	checking   bool        // the timer is set
@@ -51,8 +56,8 @@ type reservations struct {
 }
 
 // ReserveInput reserves memory for a message that is about to be read. If it has to wait, it first calls
-// beforeWait. Only the reader calls it, and then InputArrived. The end of the connection releases
-// what ReleaseInput has not.
+// beforeWait. Only the reader calls it, and must call InputArrived after reading the message. Reservations
+// not passed to ReleaseInput are released when the connection ends.
 func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error) {
 	r, err := c.reserve(bytes, beforeWait)
 	if err != nil {
@@ -134,8 +139,8 @@ func (c *Conn) InputContended() bool {
 	return c.publishAccount.Waiting()+c.server.overdraft.Waiting() > 0
 }
 
-// checkProgress closes a connection that keeps memory from others for a message that it does not send, or
-// that waits until its client reads.
+// checkProgress closes a connection that holds memory which other connections wait for, if its client is too
+// slow to send the reserved message or to read the output that blocks the reader.
 func (c *Conn) checkProgress() {
 	in := &c.reservations
 	in.mu.Lock()

@@ -43,9 +43,9 @@ type Server struct {
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 
-	mu            sync.Mutex         // guards the next two
-	conns         map[string][]*Conn // past the handshake, by name
-	closedTraffic map[string]Traffic // of connections that have ended, by vhost
+	mu            sync.Mutex         // guards conns and closedTraffic
+	conns         map[string][]*Conn // connections that completed the handshake, by name
+	closedTraffic map[string]Traffic // the total traffic of closed connections, by vhost
 }
 
 // New returns a Server for a broker. It starts no goroutine.
@@ -74,7 +74,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 	for delay := time.Duration(0); ; {
 		nc, err := ln.Accept()
 		switch {
-		case err == nil && descriptors.InReserve(nc): // checked here, so that a burst cannot hold the reserve
+		case err == nil && descriptors.InReserve(nc): // checked before starting a goroutine, so that a burst cannot use up the reserved descriptors
 			s.refuse(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
 			nc.Close()
 		case err == nil:
@@ -138,8 +138,8 @@ func (s *Server) refuse(peer net.Addr, reason string) {
 	s.accepts.LogRefusal(s.log, peer, reason, time.Now())
 }
 
-// Drain closes all connections with a reason, and new ones at once, so that clients move to
-// other nodes.
+// Drain closes all connections with the given reason, and closes new connections immediately, so that clients
+// move to other nodes.
 func (s *Server) Drain(reason string) {
 	e := &mq.Error{Code: mq.ConnectionForced, Text: reason}
 	if s.drain.CompareAndSwap(nil, e) {

@@ -14,12 +14,12 @@ type Stats struct {
 	UnconfirmedDropped                      uint64 // publishes without a confirm that a failure dropped
 	DeliveredAutoAck, DeliveredManualAck    uint64 // to consumers
 	GotAutoAck, GotManualAck, GetEmpty      uint64 // basic.get
-	Redelivered                             uint64 // of all of these
+	Redelivered                             uint64 // deliveries and gets that were redeliveries
 	Acked, Requeued, Discarded              uint64 // messages, not methods
 	BytesReceived, BytesSent                uint64 // on sockets
 	AuthFailures, ConnectionErrors, Crashes uint64
 	ChannelErrors                           uint64
-	Logins, LoginsFailed                    uint64 // those that succeeded, and all others
+	Logins, LoginsFailed                    uint64 // successful and failed logins
 
 	// PublishedSizes is a histogram of body sizes with the upper bounds SizeBounds; the last bucket counts larger
 	// bodies. PublishedBytes is the sum of the sizes.
@@ -54,7 +54,7 @@ type counters struct {
 // Stats copies the counters. It reads them one by one, not atomically.
 func (s *Server) Stats() Stats {
 	n := &s.count
-	// Closed before opened, so that the difference is never negative.
+	// Load the closed counts before the opened counts, so that the difference is never negative.
 	connClosed, chClosed := n.connectionsClosed.Load(), n.channelsClosed.Load()
 	st := Stats{
 		Consumers:         n.consumers.Load(),

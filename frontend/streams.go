@@ -7,12 +7,12 @@ import (
 
 // StreamClient is a snapshot of a publisher or a subscription of the stream protocol.
 type StreamClient struct {
-	Connection          string // its name
-	Conn                uint64 // its ID
+	Connection          string // the connection's name
+	Conn                uint64 // the connection's ID
 	User, VHost, Stream string
 	ID                  uint8 // the client's number for the publisher or subscription
 	Publisher           bool
-	Reference           string // of a publisher; for a subscription, its property "name"
+	Reference           string // a publisher's reference, or a subscription's property "name"
 
 	Published, Confirmed, Errored uint64 // entries of a publisher
 
@@ -26,7 +26,8 @@ type StreamClient struct {
 
 // StreamLister is a Client that has publishers and subscriptions of streams.
 type StreamLister interface {
-	// StreamClients returns them, without the fields that describe the connection.
+	// StreamClients returns the publishers and subscriptions, without the fields that describe the
+	// connection.
 	StreamClients() []StreamClient
 }
 

@@ -7,13 +7,13 @@ import (
 	"warren/mq"
 )
 
-// Traffic has the totals of a connection or a channel since it was opened. The messages of a
-// connection are those of its closed channels.
+// Traffic holds the totals of a connection or a channel since it was opened. For a connection, Messages
+// counts only its closed channels, because open channels are reported separately.
 type Traffic struct {
 	VHost                    string
-	Connection               string // its name; "" for all connections to the vhost that have ended
+	Connection               string // the connection's name; "" for the sum of the vhost's closed connections
 	Channel                  uint16 // 0 for the connection itself
-	First                    bool   // it has not been sampled before
+	First                    bool   // this is the first sample of the connection or channel
 	BytesReceived, BytesSent uint64
 	Messages                 mq.MessageStats
 }

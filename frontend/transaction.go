@@ -14,8 +14,8 @@ import (
 const (
 	// TxBytesMax is how large the uncommitted messages of a channel may be.
 	TxBytesMax = 64 << 20
-	// txGuaranteedBytes is how much of messages, and how much of metadata, the transactions of a connection
-	// may keep in memory whatever other connections hold.
+	// txGuaranteedBytes is the memory that a connection's transactions may always use, even if the account is
+	// full. It applies separately to messages and to metadata.
 	txGuaranteedBytes = 16 << 10
 	// txAlarmPoll is how often a transaction checks whether an alarm has ended.
 	txAlarmPoll = 100 * time.Millisecond
@@ -29,15 +29,15 @@ var errTxMetadata = mq.Errorf(mq.PreconditionFailed, "this node has no memory fo
 type txMemory struct{ messages, metadata atomic.Int64 }
 
 // Transaction keeps the messages of an open transaction in order: in memory while the node's account has
-// space, and the rest in the spool. To wait for memory instead could deadlock, because only a commit frees it.
-// Only the goroutine that runs its channel may use it. The end of the channel discards it.
+// space, and the rest in the spool. Waiting for memory instead could deadlock, because only a commit frees
+// it. Only the goroutine that runs its channel may use a Transaction. Closing the channel discards it.
 type Transaction struct {
 	channel  *Channel
 	inMemory []mq.Publish
-	reserved int64 // for resident
+	reserved int64 // bytes reserved for inMemory
 	metadata int64 // see ReserveMetadata
 
-	spooled      *spool.Buffer // has the later messages; nil if there are none
+	spooled      *spool.Buffer // the messages that follow inMemory; nil if there are none
 	spooledCount int
 	marks        map[int]*mq.Mark // of spooled messages, by their position
 }
@@ -63,7 +63,7 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 		return nil
 	}
 	c := t.channel.conn
-	for c.Alarmed() { // or transactions would fill the disk beyond its limit
+	for c.Alarmed() { // wait, so that spooling does not fill the disk beyond its limit
 		beforeWait()
 		select {
 		case <-time.After(txAlarmPoll):
@@ -88,9 +88,10 @@ func (t *Transaction) reserve(bytes int64) bool {
 	return true
 }
 
-// ReserveMetadata counts memory that the protocol keeps for the transaction until Commit or Discard. It cannot
-// be spooled, so it is admitted while messages fill the account, as long as the connection has less
-// metadata than the node's metadata leaves unused. One connection therefore leaves half of the account to others.
+// ReserveMetadata charges memory that the protocol keeps for the transaction until Commit or Discard.
+// Metadata cannot be spooled, so it is accepted even if messages have filled the account. It is refused if
+// the connection would have more metadata than the account's limit minus the metadata of the whole node.
+// One connection therefore leaves half of the limit to others.
 func (t *Transaction) ReserveMetadata(bytes int) error {
 	c, n := t.channel.conn, int64(bytes)
 	unused := t.account().Limit() - c.server.txMetadata.Load()

@@ -11,13 +11,15 @@ import (
 	"warren/mq"
 )
 
-// A commit reads spooled messages back one at a time. Their memory is not from the account of transactions,
-// which other clients can keep full, nor from that of publishes, which this connection's reader may hold.
+// A commit reads spooled messages back one at a time. It does not reserve their memory from the transaction
+// account, which other clients can keep full, or from the publish account, which this connection's reader may
+// hold.
 //
-// All commits share txLoadBytes, so one that waits for its destination moves its message to txBlockedBytes.
-// If those are in use too, a commit that an alarm blocks drops the message from memory and retries. One that
-// waits for an outbox cannot, because other queues may have the message already. That wait ends when the leader
-// makes progress or the message is rejected.
+// Instead, all commits share an allowance of txLoadBytes. So that a blocked commit does not stop the others,
+// it moves its reservation to a second allowance of txBlockedBytes. If that is also full, a commit that is
+// blocked by an alarm drops the message from memory and retries later. A commit that waits for space in an
+// outbox cannot retry, because other queues may already have the message. That wait ends when the queue's
+// leader makes progress or the message is rejected.
 
 const (
 	// txLoadBytes limits the messages that running commits have read back.
@@ -117,7 +119,7 @@ func (t *Transaction) publishLarge(ctx context.Context, bytes int64, load loadFu
 func (t *Transaction) tryPublishLarge(ctx context.Context, bytes int64, load loadFunc, onAlarm func(reason string)) (dropped bool, err error) {
 	c := t.channel.conn
 	if !c.server.txLoads.TryReserve(bytes) {
-		c.session.Flush() // the earlier messages must not wait
+		c.session.Flush() // send the earlier messages before blocking
 		if err := c.server.txLoads.Reserve(ctx, bytes); err != nil {
 			return false, err
 		}
@@ -146,7 +148,8 @@ type loadReservation struct {
 	bytes   int64
 }
 
-// moveTo moves the reservation to an account that has space, and reports whether it is there.
+// moveTo moves the reservation to the given account if that has space. It reports whether the reservation is
+// now in that account.
 func (r *loadReservation) moveTo(to *budget.Account) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -44,7 +44,7 @@ func (c *Conn) TransportCredentials() (user, password string, ok bool) {
 // Internal is a connection that this process makes to itself, for the local end of a link.
 // The limits on incoming connections do not apply to it.
 type Internal interface {
-	// User returns the user that the connection is logged in as, or nil if its credentials decide.
+	// User returns the user that the connection is logged in as, or nil if it must log in with credentials.
 	User() *mq.User
 	// IsLoopback reports whether the connection may log in as one of the loopback users.
 	IsLoopback() bool
@@ -100,7 +100,8 @@ func (c *Conn) handshakeTransport() error {
 	return err
 }
 
-// handshakeTLS recognizes clients that do not use TLS, because most of them chose the wrong port.
+// handshakeTLS performs the TLS handshake, if the connection has a TLS layer. It returns a specific error for
+// a client that does not use TLS, which usually chose the wrong port.
 func (c *Conn) handshakeTLS(ctx context.Context) error {
 	t, ok := findLayer[*tls.Conn](c.nc)
 	if !ok {

@@ -20,7 +20,7 @@ type UnackedSet[V any] struct {
 	// counted is the number of remaining entries that were delivered to consumers. A shared prefetch
 	// limit applies to these.
 	counted int
-	// byConsumer is counted per consumer. It is nil until CountFor is called.
+	// byConsumer breaks down counted by consumer. It is nil until CountFor is called.
 	byConsumer map[mq.ConsumerID]int
 	marked     []uint64 // tags marked by Mark, until RemoveMarked or Unmark
 	// markedBelow is a tag below which no entry is live. A transaction leaves its settlements marked, and the
@@ -32,7 +32,7 @@ type UnackedSet[V any] struct {
 }
 
 type unackedEntry[V any] struct {
-	value   V // first, because an empty last field is padded
+	value   V // first, because Go pads a zero-size last field
 	tag     uint64
 	held    mq.Held
 	counted bool
@@ -47,7 +47,8 @@ const (
 	stateRemoved
 )
 
-// Add appends a delivery. Its tag must be higher than all earlier ones. See Counted for counted.
+// Add appends a delivery. Its tag must be higher than all earlier ones. If counted is set, the delivery
+// counts toward a shared prefetch limit; see Counted.
 func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, counted bool, value V) {
 	if u.head > 64 && u.head > len(u.entries)/2 {
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)

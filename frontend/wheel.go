@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// slotTime is the longest delay of a callback.
+// slotTime is the resolution of the wheel: a callback runs at most this long after it is due.
 const slotTime = 250 * time.Millisecond
 
 // timerWheel runs the callbacks of many long, recurring timeouts. It runs those that are due at about the same

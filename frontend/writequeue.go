@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// UncreditedBytesMax limits the output that link credit does not bound, such as responses. Above it the
-	// reader blocks.
+	// UncreditedBytesMax limits uncredited output: output that the consumers' flow-control credit does not
+	// bound, such as responses. Above the limit, the reader blocks.
 	UncreditedBytesMax = 1 << 20
 	// ItemBytes is the size accounted for a queued item in addition to its content.
 	ItemBytes = 128
@@ -47,7 +47,7 @@ type queueState struct {
 	Changed sync.Cond
 
 	queuedBytes, batchBytes int   // message bytes in the items, and in the writer's batch
-	queuedMemory            int64 // what the items count for in memory
+	queuedMemory            int64 // the memory charged for the queued items
 	blockedWaiters          int   // goroutines in WaitNotFull
 	idle                    bool  // the writer sleeps until wake
 	spooled                 bool  // earlier output was on disk when the writer last took a batch
@@ -149,8 +149,8 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 	q.blockedWaiters--
 }
 
-// WaitQueuedBelow blocks until fewer message bytes than limit are queued and no output is spooled, or ctx ends.
-// It bounds the deliveries of a protocol that has no link credit.
+// WaitQueuedBelow blocks until fewer message bytes than limit are queued and no output is spooled, or ctx
+// ends. It bounds the deliveries of a protocol that does not use the broker's flow-control credit.
 func (q *queueState) WaitQueuedBelow(ctx context.Context, limit int) error {
 	q.Lock()
 	defer q.Unlock()
@@ -189,7 +189,7 @@ func (q *queueState) BeginClosing() {
 // IsClosingLocked reports whether BeginClosing was called.
 func (q *queueState) IsClosingLocked() bool { return q.closing }
 
-// SealLocked makes the queue reject further items. It follows the connection's last frame.
+// SealLocked makes the queue reject further items. Call it after adding the connection's last frame.
 func (q *queueState) SealLocked() {
 	q.sealed = true
 	q.Changed.Broadcast()
@@ -203,8 +203,9 @@ func (q *queueState) Finish() {
 	q.wakeWriterLocked()
 }
 
-// take returns the queued items, and keeps the previous batch, last, for reuse. If there are none, idle reports
-// that the writer must wait on wake, and finished that it must exit after its remaining work.
+// take returns the queued items, and keeps last, the previous batch, for reuse. If no items are queued, idle
+// reports whether the writer must wait on wake, and finished reports whether the writer must exit after its
+// remaining work.
 func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished bool) {
 	clear(last) // let the items' references be collected
 	q.Lock()

@@ -5,13 +5,14 @@ import "warren/mq"
 const (
 	// WriteBytes is the amount of encoded output at which an encoder writes to the socket.
 	WriteBytes = 64 << 10
-	// creditMessages and creditBytes are the amounts written for a consumer at which Flush returns its link
-	// credit. All credit is returned when the queue is empty.
+	// Flush returns a consumer's credit to the broker once creditMessages deliveries or creditBytes bytes
+	// have been written for that consumer. All credit is returned when the queue is empty.
 	creditMessages, creditBytes = 64, 256 << 10
 )
 
-// Writer is the output of a protocol's encoder. It writes to the socket, and returns link credit once the
-// socket has taken the bytes. It belongs to the goroutine that calls WriteQueue.Run.
+// Writer is the output of a protocol's encoder. It writes to the socket. Once the socket has taken a
+// delivery, the Writer returns its flow-control credit ("link credit") to the broker, which allows further
+// deliveries. It belongs to the goroutine that calls WriteQueue.Run.
 type Writer struct {
 	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.
 	Buf []byte
@@ -22,9 +23,9 @@ type Writer struct {
 	queue          *queueState
 	pooled         *[]byte // the pool entry that backs Buf
 	wroteSinceTick bool
-	batchMemory    int64     // of the batch's items that ReleaseMemory has not released
+	batchMemory    int64     // the memory of the current batch that ReleaseMemory has not yet released
 	uncredited     int64     // see CountUncredited
-	credits        []*Credit // those that are not zero
+	credits        []*Credit // the consumers' credit that has not been returned
 }
 
 // Credit is the link credit of one consumer's deliveries that are encoded but not yet reported to the broker.
@@ -162,7 +163,8 @@ func (w *Writer) CountDelivery(c *Credit, consumer mq.ConsumerID, contentBytes i
 // CountUncredited records that output which was passed to WriteQueue.AddUncredited is encoded.
 func (w *Writer) CountUncredited(bytes int) { w.uncredited += int64(bytes) }
 
-// ReleaseUncredited lets the reader replace the output of CountUncredited, unless output is spooled.
+// ReleaseUncredited subtracts the bytes recorded by CountUncredited from the queue's uncredited output, which
+// may unblock the reader. It does nothing while output is spooled.
 func (w *Writer) ReleaseUncredited() {
 	if w.uncredited > 0 && !w.conn.isSpooled() {
 		w.queue.releaseUncredited(w.uncredited)

@@ -30,7 +30,7 @@ type Broker struct {
 	exchanges    map[string]*exchange
 	sessions     map[*session]struct{}
 	nextID       uint64
-	holdConfirms bool // confirms wait for Decide
+	holdConfirms bool // confirms are withheld until Decide is called
 	held         []heldConfirm
 	undrained    int
 	settled      []mq.Verdict
@@ -281,7 +281,7 @@ func (b *Broker) exchange(name string) (*exchange, error) {
 	return nil, mq.Errorf(mq.NotFound, "no exchange '%s' in vhost '/'", name)
 }
 
-// route returns the queues of a message. mu is held.
+// route returns the queues that an exchange routes a key to. The caller holds mu.
 func (b *Broker) route(name, key string) ([]*queue, error) {
 	if name == "" {
 		if q := b.queues[key]; q != nil {

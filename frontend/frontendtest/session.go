@@ -13,7 +13,7 @@ type session struct {
 	user      string
 	forced    func(*mq.Error)
 	consumers map[mq.ConsumerID]*consumer // guarded by Broker.mu
-	closed    bool                        // likewise
+	closed    bool                        // guarded by Broker.mu
 }
 
 // queue is guarded by Broker.mu.
@@ -21,9 +21,9 @@ type queue struct {
 	broker    *Broker
 	name      string
 	id        mq.QueueID
-	owner     *session // of an exclusive queue
+	owner     *session // nil unless the queue is exclusive
 	lastSeq   mq.Seq
-	ready     []message // by seq
+	ready     []message // sorted by seq
 	unacked   map[mq.Seq]unsettled
 	consumers []*consumer
 }
@@ -36,7 +36,7 @@ type message struct {
 
 type unsettled struct {
 	message
-	consumer *consumer // nil: basic.get
+	consumer *consumer // nil for basic.get
 	session  *session
 }
 

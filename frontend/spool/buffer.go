@@ -2,20 +2,21 @@ package spool
 
 import "errors"
 
-// errNotStored follows a warning in the log, which has the cause.
+// errNotStored omits the cause of the failure, which is logged as a warning.
 var errNotStored = errors.New("the spool file cannot be written")
 
-// Buffer is a queue of bytes in the spool's file, for input that waits. One goroutine at a time may use it.
+// Buffer is a FIFO queue of bytes in the spool's file. It holds input that is processed later, such as an
+// open transaction. It is not safe for concurrent use.
 type Buffer struct {
 	spool   *Spool
 	backlog backlog
 	bytes   int64
 }
 
-// NewBuffer returns an empty Buffer. Its user must call Clear in the end.
+// NewBuffer returns an empty Buffer. The caller must call Clear when it is done.
 func (s *Spool) NewBuffer() *Buffer { return &Buffer{spool: s} }
 
-// Append stores b. After an error, a part of b may be stored.
+// Append stores p. After an error, a part of p may be stored.
 func (b *Buffer) Append(p []byte) error {
 	stored := b.backlog.append(&b.spool.file, p)
 	if b.count(int64(stored)); stored < len(p) {

@@ -12,7 +12,8 @@ import (
 	"warren/internal/timeslice"
 )
 
-// probeBytes is the first write of a flush, and so all the memory that a stalled connection keeps.
+// probeBytes is the size of the first write of a flush. If the client is still not reading, that write
+// blocks, and the connection holds only this much memory.
 const probeBytes = 1 << 10
 
 // Conn is a connection whose writes can be diverted to the spool. Once that has happened, Write stores all
@@ -27,15 +28,15 @@ type Conn struct {
 	hasBacklog atomic.Bool   // backlog is not empty
 	flushed    atomic.Uint64 // bytes that went from the backlog to the socket
 
-	writeMu   sync.Mutex // held for a Write or Flush; guards the next three
+	writeMu   sync.Mutex // held during Write and Flush; guards backlog, diverted and timeSlice
 	backlog   backlog
 	diverted  bool
 	timeSlice timeslice.Counter
 
 	mu          sync.Mutex // guards the rest, and orders changes of the socket's write deadline
-	deadline    time.Time  // the caller's
+	deadline    time.Time  // the write deadline that the caller set
 	writing     bool
-	interrupted bool // the socket has a deadline in the past instead of the caller's
+	interrupted bool // interruptWrite has replaced the socket's deadline with one in the past
 }
 
 // NetConn returns the underlying connection.
@@ -47,7 +48,8 @@ func (c *Conn) Spooled() bool { return c.hasBacklog.Load() }
 // Flushed returns the total of the spooled bytes that the socket has taken.
 func (c *Conn) Flushed() uint64 { return c.flushed.Load() }
 
-// Write sends b behind the spooled bytes, or stores it. If the disk refuses it, Write waits for the socket.
+// Write sends b after any spooled bytes, or appends it to the spool if output is diverted. If the disk write
+// fails, Write waits for the socket instead.
 func (c *Conn) Write(b []byte) (int, error) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -110,7 +112,8 @@ func (c *Conn) flushPiece(buf []byte) error {
 	return err
 }
 
-// writeSocket writes b. After an interruption it has written less, and sets diverted.
+// writeSocket writes b to the socket. If interruptWrite ends the write, writeSocket sets diverted and returns
+// a short count without an error.
 func (c *Conn) writeSocket(b []byte) (int, error) {
 	c.timeSlice.Add(len(b))
 	c.mu.Lock()
@@ -137,7 +140,7 @@ func (c *Conn) interruptWrite() {
 	defer c.mu.Unlock()
 	if c.writing && !c.interrupted {
 		c.interrupted = true
-		_ = c.Conn.SetWriteDeadline(time.Unix(1, 0)) // it fails only if the write does too
+		_ = c.Conn.SetWriteDeadline(time.Unix(1, 0)) // fails only on a closed socket, where the write fails anyway
 	}
 }
 

@@ -16,7 +16,7 @@ const (
 	warnInterval = time.Minute
 )
 
-// blockFile is the file whose blocks connections borrow.
+// blockFile is the spool file, from which connections allocate blocks.
 type blockFile struct {
 	*blockfile.File
 	log    *slog.Logger
@@ -38,8 +38,8 @@ func (f *blockFile) warn(err error) {
 // backlog is one connection's bytes in a blockFile, in order. The zero value is empty.
 type backlog struct {
 	blocks []int
-	start  int // of the bytes, in the first block
-	end    int // in the last block
+	start  int // the offset of the first byte within the first block
+	end    int // the offset after the last byte within the last block
 }
 
 func (l *backlog) isEmpty() bool { return len(l.blocks) == 0 }

@@ -1,12 +1,13 @@
 // Package spool keeps clients that do not read from holding a node's memory.
 //
-// Output that waits for a socket counts in one account. While that account is under pressure, a write that
-// blocks is interrupted, and the connection's output goes to a file instead. The protocol then drops its
-// messages from memory as if they were written, but returns their credit only when the socket has taken
-// the spooled bytes. Credit therefore bounds the file, and the client sees nothing but its own delay.
+// Output that waits for a socket is charged to one memory account. While that account is under pressure, a
+// write that blocks is interrupted, and the connection's output goes to a file instead. The protocol then
+// drops its messages from memory as if they were written, but returns their flow-control credit only when the
+// socket has taken the spooled bytes. Credit therefore bounds the size of the file, and spooling is invisible
+// to the client.
 //
-// The spool is the lowest layer of a connection, so the bytes of a TLS connection are stored encrypted.
-// The same file takes open transactions that do not fit into memory. The package knows no protocol.
+// The spool is the lowest layer of a connection, so the bytes of a TLS connection are stored encrypted. The
+// same file stores open transactions that do not fit into memory. The package is independent of protocols.
 package spool
 
 import (
@@ -23,8 +24,8 @@ import (
 	"warren/internal/socket"
 )
 
-// checkInterval is how long memory may be under pressure before blocked writes are interrupted. A client
-// that reads gets the time to take its messages from memory.
+// checkInterval is how long memory may be under pressure before blocked writes are interrupted. The delay
+// lets a client that is reading receive its messages without spooling.
 const checkInterval = 5 * time.Millisecond
 
 // Spool is the file and the connections of one node. It is safe for concurrent use. With a nil *Spool,

@@ -21,8 +21,8 @@ func formatMessageID(consumerTag, sessionID string, tag uint64) string {
 	return consumerTag + idSeparator + sessionID + idSeparator + strconv.FormatUint(tag, 10)
 }
 
-// parseMessageID rejects the id of another session. After a reconnect, its delivery tag would name
-// a different message.
+// parseMessageID parses the id of a message. It rejects an id from another session, because after a reconnect
+// its delivery tag would refer to a different message.
 func parseMessageID(text, sessionID string) (messageID, bool) {
 	at := strings.LastIndex(text, idSeparator)
 	if at < 0 {

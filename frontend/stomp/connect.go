@@ -88,7 +88,7 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 		if !c.config.HideServerInfo {
 			connected.Headers = append(connected.Headers, wire.Header{Name: "server", Value: c.conn.Config.Product + "/" + c.conn.Config.Version})
 		}
-		if _, err := c.conn.Write(wire.Append(nil, wire.V10, &connected)); err != nil { // no version escapes CONNECTED
+		if _, err := c.conn.Write(wire.Append(nil, wire.V10, &connected)); err != nil { // the headers of CONNECTED are not escaped in any version
 			return err
 		}
 	}
@@ -138,7 +138,7 @@ func (c *connection) open(vhost string) (err error) {
 		return nil
 	}
 	refusal := c.badConnect(err)
-	if refusal.cause.Code == mq.NotAllowed && !strings.HasSuffix(refusal.cause.Text, ") is reached") { // a limit keeps its text
+	if refusal.cause.Code == mq.NotAllowed && !strings.HasSuffix(refusal.cause.Text, ") is reached") { // the error for a connection limit keeps its own text
 		refusal.detail = fmt.Sprintf("Virtual host '%s' access denied", vhost)
 	}
 	return refusal
@@ -162,7 +162,8 @@ func negotiateVersion(accepted string) (wire.Version, error) {
 	return 0, fatal(mq.NotImplemented, "Version mismatch", "Supported versions are %s\n", versions)
 }
 
-// heartbeats are the server's intervals, and the silence that ends the connection. Zero disables each.
+// heartbeats holds the negotiated intervals, and how long the client may be silent before the connection is
+// closed. Zero disables each.
 type heartbeats struct{ send, receive, timeout time.Duration }
 
 // negotiateHeartbeats adopts the client's intervals in whole seconds, as RabbitMQ does.

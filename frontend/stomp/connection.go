@@ -78,23 +78,23 @@ type connection struct {
 
 	frames            *wire.Reader
 	reserved          frontend.Reservation // for the current frame
-	declaredQueues    map[string]bool      // names of /queue destinations
+	declaredQueues    map[string]bool      // the /queue destinations that this connection has declared
 	transactions      transactions
 	properties        []byte     // scratch for encoding
 	held              []mq.Held  // scratch for settling
 	publish           mq.Publish // scratch for publishing
 	directReply       *subscription
-	command           string  // of the current frame
+	command           string  // the command of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
-	rejectionLogged   bool    // a frame has been rejected before
+	rejectionLogged   bool    // a rejected frame has been logged
 	disconnected      bool    // the client sent DISCONNECT
-	disconnectReceipt receipt // of that DISCONNECT
+	disconnectReceipt receipt // the receipt header of that DISCONNECT
 
 	closeReason     atomic.Pointer[fault] // why the server closes the connection
-	readBufferBytes atomic.Int64          // of frames
+	readBufferBytes atomic.Int64          // the size of the buffer of frames
 }
 
-// Read passes the gathered publishes and settlements to the broker, and then waits for the socket.
+// Read flushes the batched publishes and settlements to the broker, and then reads from the socket.
 func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
@@ -161,7 +161,7 @@ func (c *connection) handleReadError(err error) {
 	}
 }
 
-// handle executes a frame. Unless it returns an error, it has arranged for the receipt.
+// handle executes a frame. If it returns nil, the frame's receipt is queued or will be sent later.
 func (c *connection) handle(f *wire.Frame, r receipt) error {
 	switch f.Command {
 	case "SEND":
@@ -224,7 +224,8 @@ func (c *connection) changeTopology(op mq.Op) (reply mq.Reply, err error) {
 // Close implements frontend.Client.
 func (c *connection) Close(reason *mq.Error) { c.close(brokerFault(reason)) }
 
-// close makes the connection end with an ERROR frame. The first reason counts. Any goroutine may call it.
+// close makes the connection end with an ERROR frame. Only the first reason is sent. Any goroutine may call
+// it.
 func (c *connection) close(reason *fault) {
 	if !c.closeReason.CompareAndSwap(nil, reason) {
 		return
@@ -273,8 +274,9 @@ func (c *connection) finish() {
 	}
 }
 
-// awaitResponses waits until the earlier frames have their receipts, and reports whether all of them
-// succeeded. The receipt of a DISCONNECT also needs the confirms of the messages that requested none.
+// awaitResponses waits until the receipts of all earlier frames are queued, and reports whether all of those
+// frames succeeded. If DISCONNECT requested a receipt, it also waits for the broker to confirm the messages
+// that were sent without one.
 func (c *connection) awaitResponses() bool {
 	timeout := c.conn.Config.CloseTimeout
 	if c.disconnected {

@@ -13,7 +13,8 @@ import (
 // The writeQueue's lock guards it.
 type deliveryState struct {
 	subscriptions map[string]*subscription // by consumer tag
-	// withEarlyItems are the subscriptions that hold early messages, including those that have ended.
+	// withEarlyItems holds the subscriptions whose messages wait for the receipt of SUBSCRIBE, including
+	// subscriptions that have since ended.
 	withEarlyItems map[*subscription]struct{}
 	lastTag        uint64
 	unacked        frontend.UnackedSet[*unackedDelivery]
@@ -24,8 +25,8 @@ type unackedDelivery struct {
 	subscription *subscription
 	tag          uint64
 	next         *unackedDelivery // see subscription.oldest
-	// taken is set either by the writer, which then sends the message, or by the code that returns it to its
-	// queue, whichever is first.
+	// taken is set by the writer before it sends the message, or by the code that returns the message to its
+	// queue. Only the first to set it proceeds.
 	taken atomic.Bool
 }
 
@@ -101,15 +102,15 @@ func (s *subscription) Cancelled(error) {
 	}
 }
 
-// addEnd follows the last message of a subscription that the client has ended.
+// addEnd queues the end marker of a subscription that the client has ended.
 func (o *writeQueue) addEnd(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
 	o.addEndLocked(s, nil)
 }
 
-// addEndLocked queues a subscription's last item, whose frame may be nil. Earlier messages count as a
-// backlog until it is written.
+// addEndLocked queues a subscription's end marker, with an optional frame. If unsent messages may precede it,
+// the marker counts as backlogBytes of additional uncredited output until it is written.
 func (o *writeQueue) addEndLocked(s *subscription, frame []byte) {
 	it := item{frame: frame, uncredited: frontend.ItemBytes + len(frame)}
 	if len(s.early) > 0 || o.QueuedBytesLocked() > 0 {

@@ -14,7 +14,7 @@ const (
 	nameBytesMax = 255
 )
 
-// destinationKind is spelled as in RabbitMQ's error texts.
+// destinationKind is the type of a destination. Its values are spelled as in RabbitMQ's error texts.
 type destinationKind string
 
 const (

@@ -21,7 +21,7 @@ type encoder struct {
 	// framePerWrite is set for WebSocket, whose clients expect one frame in each message.
 	framePerWrite bool
 
-	buf     []byte        // in place of Writer.Buf, because a frame of any size must fit
+	buf     []byte        // used instead of Writer.Buf, because it must grow to hold a whole frame of any size
 	headers []wire.Header // scratch
 }
 

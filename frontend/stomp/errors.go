@@ -8,9 +8,9 @@ import (
 	"warren/mq"
 )
 
-// fault is an error that the client receives as an ERROR frame. The texts are RabbitMQ's where
-// RabbitMQ has one. So is the choice of the faults that leave the connection open, although the
-// specification closes it after every ERROR.
+// fault is an error that the client receives as an ERROR frame. The texts match RabbitMQ's where it has an
+// equivalent error. Some faults leave the connection open, as they do in RabbitMQ, although the specification
+// requires closing it after every ERROR.
 type fault struct {
 	message, detail string
 	headers         []wire.Header
@@ -38,7 +38,7 @@ func (f *fault) makeFatal(code mq.Code) *fault {
 	return f
 }
 
-// brokerFault converts an error of the broker. Each of them closes the connection.
+// brokerFault converts an error of the broker to a fault that closes the connection.
 func brokerFault(e *mq.Error) *fault {
 	name, _, _ := strings.Cut(e.Error(), " ")
 	return &fault{message: strings.ToLower(name), detail: e.Error(), cause: e}
@@ -57,7 +57,7 @@ func badValue(name, value, want string) *fault {
 	return rejection("Processing error", "Header '%s' must be %s, not %.64q\n", name, want, value)
 }
 
-// withReceiptID names the receipt that the fault replaces, if the client requested one.
+// withReceiptID adds the receipt-id header, if the failed frame requested a receipt.
 func (f *fault) withReceiptID(r receipt) *fault {
 	if r.requested {
 		f.headers = append(f.headers, wire.Header{Name: "receipt-id", Value: r.id})

@@ -24,7 +24,7 @@ func (h *headerValues) reject(name, value, want string) {
 	}
 }
 
-// boolean also accepts Python's spelling, as RabbitMQ does.
+// boolean parses a boolean header. Like RabbitMQ, it also accepts Python's True and False.
 func (h *headerValues) boolean(name string, fallback bool) bool {
 	switch value, ok := h.frame.Lookup(name); {
 	case value == "true" || value == "True":
@@ -37,7 +37,7 @@ func (h *headerValues) boolean(name string, fallback bool) bool {
 	return fallback
 }
 
-// integer returns 0 for a missing header.
+// integer parses an integer header within a range. A missing header is parsed as 0.
 func (h *headerValues) integer(name string, least, most int64) int64 {
 	value := h.frame.Get(name, "0")
 	n, err := strconv.ParseInt(strings.Trim(value, " "), 10, 64)
@@ -134,8 +134,8 @@ func appendProperties(dst []wire.Header, p *format.Properties) []wire.Header {
 	if p.Has(format.HasTimestamp) {
 		add(format.HasTimestamp, "timestamp", strconv.FormatInt(p.Timestamp.Unix(), 10))
 	}
-	// A publisher's header must not pass for one that the broker sets or validates. Some clients use
-	// the last of repeated headers, and some trim names as JavaScript does.
+	// Skip a publisher's header if a client could mistake it for one that the broker sets or validates. Some
+	// clients use the last of repeated headers, and some trim names as JavaScript does.
 	own := wire.Frame{Headers: dst}
 	for _, field := range p.Headers {
 		name := strings.TrimFunc(field.Key, func(r rune) bool { return r <= ' ' || unicode.IsSpace(r) || r == '\ufeff' })

@@ -44,8 +44,9 @@ func declarationOf(f *wire.Frame, d destination) (mq.QueueDeclare, error) {
 	return q, values.err
 }
 
-// argumentsOf returns the queue arguments among the headers. The list is RabbitMQ's: one more argument
-// would make a declaration differ from that of a migrated queue. The broker validates the values.
+// argumentsOf returns the queue arguments among the headers. It accepts exactly the arguments that RabbitMQ
+// does: with any other, redeclaring a queue that was migrated from RabbitMQ could fail on a mismatch. The
+// broker validates the values.
 func argumentsOf(values *headerValues) (args mq.Table) {
 	for _, h := range values.frame.Headers {
 		switch h.Name {

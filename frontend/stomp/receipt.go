@@ -28,12 +28,12 @@ func (r receipt) encode(v wire.Version) []byte {
 	return wire.Append(nil, v, &wire.Frame{Command: "RECEIPT", Headers: []wire.Header{{Name: "receipt-id", Value: r.id}}})
 }
 
-// response is a RECEIPT or an ERROR that waits for its turn. It is sent after the previous response,
-// and after the broker has confirmed every operation that the client requested up to its frame.
+// response is a queued RECEIPT or ERROR. It is sent after the previous response, and after the broker has
+// confirmed every operation that the client requested up to and including the frame that it responds to.
 type response struct {
 	receipt receipt
 	frame   []byte // an ERROR to send instead of the receipt
-	silent  bool   // the receipt is not sent from here
+	silent  bool   // wait for the confirms, but send no RECEIPT
 	// cumulative makes the response fail if any earlier message was dropped.
 	cumulative bool
 	// subscriptionToStart is a subscription whose messages must follow the response.
@@ -45,22 +45,23 @@ type response struct {
 // outcomes summarizes the operations between two responses.
 type outcomes struct {
 	pending          int
-	pendingNoReceipt int        // of the pending ones, messages without a receipt, which have no deadline
-	failure          mq.Outcome // of an operation that must be reported to the client; mq.Pending if there is none
-	dropped          mq.Outcome // the same for a message without a receipt
-	// failureWithoutReceipt is set if the failure is of a message without a receipt, which no response may follow.
+	pendingNoReceipt int        // how many pending operations are messages without a receipt, which have no deadline
+	failure          mq.Outcome // the outcome of a failed operation that the client must be told about; mq.Pending if none
+	dropped          mq.Outcome // the outcome of a refused message without a receipt; mq.Pending if none
+	// failureWithoutReceipt is set if the failed operation is a message without a receipt. The failure must
+	// then be reported even if no response is queued after it.
 	failureWithoutReceipt bool
 }
 
 func (r *response) bytes() int { return frontend.ItemBytes + len(r.frame) + len(r.receipt.id) }
 
-// operation is the kind of a request that the broker confirms. It is the lowest bits of a confirm's tag.
-// The other bits number the response that waits for it.
+// operation is the kind of a request that the broker confirms. It is stored in the lowest bits of a confirm's
+// tag. The other bits hold the number of the response that waits for the confirm.
 type operation uint64
 
 const (
 	publishWithoutReceipt operation = iota
-	publishWithReceipt              // or in a transaction
+	publishWithReceipt              // also used for every publish of a transaction
 	settlement
 	operationBits = 2
 )
@@ -72,9 +73,9 @@ type responses struct {
 	next        outcomes // of the operations since the last response
 	dropped     mq.Outcome
 	failed      bool // an operation has failed, so no further response is sent
-	rejected    bool // a requested operation has the outcome mq.Rejected
-	unconfirmed int  // messages with a receipt
-	confirming  bool // there has been such a message
+	rejected    bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
+	unconfirmed int  // the number of unconfirmed messages with a receipt
+	confirming  bool // a message with a receipt has been published
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.
@@ -167,8 +168,9 @@ func (o *writeQueue) releaseAndUnlock() {
 	}
 }
 
-// earlyFailure returns the first failure if only messages without a receipt delay it. They may be held
-// for a whole outage, and a client that asked for a receipt must not wait that long.
+// earlyFailure returns the first failure among the waiting responses, if only pending messages without a
+// receipt delay it. The broker may hold such messages for a whole outage, and a client that asked for a
+// receipt must not wait that long.
 func (r *responses) earlyFailure() *fault {
 	for i := range r.waiting {
 		switch w := &r.waiting[i]; {
@@ -222,10 +224,10 @@ func notAccepted(outcome mq.Outcome) *fault {
 	return fatal(mq.PreconditionFailed, "Message rejected", "A message was not stored: %s. Reconnect, and resend the messages whose receipts are missing.\n", cause)
 }
 
-// awaitResponses waits until no response is left, and reports whether all of them succeeded.
-// Otherwise the connection is closing, and no further response is sent.
+// awaitResponses waits until no response is left, and reports whether all of them succeeded. If it returns
+// false, the connection is closing, and no further response is sent.
 func (o *writeQueue) awaitResponses(ctx context.Context) bool {
-	defer context.AfterFunc(ctx, o.BeginClosing)() // which ends the wait below
+	defer context.AfterFunc(ctx, o.BeginClosing)() // BeginClosing wakes the loop below
 	o.Lock()
 	defer o.Unlock()
 	for len(o.responses.waiting) > 0 && !o.responses.failed && ctx.Err() == nil {

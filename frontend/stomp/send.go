@@ -32,7 +32,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 		return err
 	}
 	p := &c.publish
-	defer func() { *p = mq.Publish{} }() // an idle connection keeps no message alive
+	defer func() { *p = mq.Publish{} }() // so that an idle connection does not retain the message
 	if err := c.buildPublish(p, d, properties, f.Body, tx == nil); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
 	delete(c.declaredQueues, d.key)
 	if err := c.declareOnce(f, d); err != nil {
-		if rejected, ok := errors.AsType[*fault](err); ok { // later responses would wait for this message
+		if rejected, ok := errors.AsType[*fault](err); ok { // close the connection, or later responses would wait forever for this message
 			rejected.makeFatal(mq.PreconditionFailed)
 		}
 		return 0, err

@@ -47,8 +47,8 @@ type subscription struct {
 	id          mq.ConsumerID // does not change after register
 	started     bool          // the receipt of its SUBSCRIBE is queued
 	ended       bool
-	early       []item        // arrived before the start
-	deliveredTo mq.ConsumerID // id, which a delivery can report before register
+	early       []item        // items that arrived before started was set
+	deliveredTo mq.ConsumerID // the same as id, but taken from a delivery, which can arrive before register
 	// With ack:client, its unacknowledged deliveries form a list, so that a cumulative acknowledgement does not
 	// scan those of other subscriptions. The list may include recalled ones.
 	oldest, newest *unackedDelivery
@@ -111,7 +111,8 @@ func consumerOf(f *wire.Frame) (mode ackMode, spec mq.ConsumeSpec, err error) {
 	return mode, spec, values.err
 }
 
-// subscribe handles SUBSCRIBE. The receipt follows the consumer and the binding, and precedes the first message.
+// subscribe handles SUBSCRIBE. The receipt is sent after the consumer and the binding exist, and before the
+// first message.
 func (c *connection) subscribe(f *wire.Frame, r receipt) error {
 	d, err := c.config.destinationOf(f)
 	if err != nil {
@@ -162,8 +163,8 @@ func (c *connection) subscribeToQueue(f *wire.Frame, s *subscription, spec mq.Co
 	return err
 }
 
-// subscribeToExchange consumes before it binds. If the binding is refused, the end of the consumer
-// then deletes an auto-delete queue.
+// subscribeToExchange declares a queue, consumes from it and then binds it. In this order, an auto-delete
+// queue is cleaned up with its consumer if the binding is refused.
 func (c *connection) subscribeToExchange(f *wire.Frame, s *subscription, spec mq.ConsumeSpec) error {
 	q, err := declarationOf(f, s.destination)
 	if err != nil {
@@ -265,9 +266,9 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 	return err
 }
 
-// requeueUnacked stops the consumers of a closing connection, and then returns the unacknowledged
-// messages. In this order, the successor of a single active consumer starts with those messages.
-// Messages with ack:auto cannot be returned; after the pause, all of them are in the writeQueue.
+// requeueUnacked stops the consumers of a closing connection, and then requeues the unacknowledged messages.
+// In this order, the next single active consumer starts with those messages. Messages with ack:auto cannot be
+// requeued; once the consumers are paused, all of them are in the writeQueue.
 func (c *connection) requeueUnacked() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)
 	defer cancel()
@@ -287,7 +288,8 @@ func (c *connection) requeueUnacked() {
 	}
 	sent, unsent := c.out.takeAllUnacked()
 	c.channel.CountSettled(mq.Requeue, len(sent))
-	// Later messages may have reached other consumers, and only a redelivery may come out of order.
+	// Unsent deliveries are also requeued as redeliveries: later messages may have reached other consumers,
+	// and only a redelivered message may arrive out of order.
 	for _, back := range [...]mq.Settlement{{Verdict: c.conn.VerdictAtClose(code), Held: sent}, {Verdict: mq.Requeue, Held: unsent}} {
 		if len(back.Held) == 0 {
 			continue

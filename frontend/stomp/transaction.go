@@ -11,19 +11,21 @@ import (
 	"warren/mq"
 )
 
-// The memory of an open transaction without its name and frames, and of one stagedSettlement in a growing slice.
+// transactionBytes is the memory of an open transaction without its name and frames. settlementBytes is the
+// memory of one stagedSettlement, including the unused capacity of its slice.
 const transactionBytes, settlementBytes = 512, 32
 
 // transaction holds the frames that take effect at COMMIT. Like an AMQP transaction, it is not
 // atomic across queues.
 type transaction struct {
 	publishes   *frontend.Transaction
-	sends       []stagedSends // describe publishes, in the same order
+	sends       []stagedSends // the SEND frames of publishes, in the same order
 	settlements []stagedSettlement
 	bytes       int
 }
 
-// stagedSends describes consecutive SEND frames. Only frames without a receipt share one.
+// stagedSends describes a run of consecutive SEND frames. A frame that requests a receipt is always a run of
+// its own.
 type stagedSends struct {
 	count   int
 	receipt receipt // sent after the commit
@@ -77,8 +79,8 @@ func (c *connection) beginTransaction(name string) error {
 	return c.growTransaction(tx, len(name), transactionBytes+len(name))
 }
 
-// growTransaction counts one more item of a size, and reserves the metadata that it adds. Its errors close the
-// connection.
+// growTransaction adds an item of the given size to the connection's total, and reserves metadata bytes of
+// memory for it. An error closes the connection.
 func (c *connection) growTransaction(tx *transaction, bytes, metadata int) error {
 	t := &c.transactions
 	if bytes += frontend.ItemBytes; t.bytes.Load()+int64(bytes) > frontend.TxBytesMax {
@@ -176,7 +178,8 @@ func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 	return confirmed, err
 }
 
-// commit settles only after the confirms, so that a refused message leaves the deliveries unacknowledged.
+// commit publishes the transaction's messages and then applies its settlements. It waits for the confirms in
+// between, so that the deliveries stay unacknowledged if a message is refused.
 func (c *connection) commit(tx *transaction, r receipt) error {
 	sends, done := tx.sends, 0
 	tag, retry := uint64(0), false

@@ -7,15 +7,17 @@ import (
 )
 
 const (
-	// backlogBytes is the uncredited output that the unsent messages of an ended subscription count for. Each new
-	// consumer has new credit, so the number of such backlogs needs a bound.
+	// backlogBytes is charged as uncredited output for each ended subscription that still has unsent
+	// messages. Each new consumer gets its own flow-control credit, so without the charge a client that
+	// subscribes and unsubscribes repeatedly could queue unlimited output.
 	backlogBytes = frontend.UncreditedBytesMax / 8
 	// scratchCapMax is the largest capacity of a scratch slice that a connection retains.
 	scratchCapMax = 64
 )
 
-// writeQueue orders all frames for the client. Link credit bounds the messages, and frontend.UncreditedBytesMax the
-// responses, including those that wait for the broker. Any goroutine may call it.
+// writeQueue orders all frames for the client. The consumers' flow-control credit bounds the queued messages.
+// frontend.UncreditedBytesMax bounds the responses, including those that wait for the broker. It is safe for
+// concurrent use.
 type writeQueue struct {
 	*frontend.WriteQueue[item]
 	version wire.Version
@@ -46,8 +48,9 @@ func (it *item) memoryBytes() int64 {
 
 func (o *writeQueue) addLocked(it item) { o.AddLocked(&it, len(it.delivery.Content), it.memoryBytes()) }
 
-// finish queues the last frame, which may be nil. Messages with ack:auto that still wait for
-// a receipt precede it: their queues have already removed them.
+// finish queues the last frame, which may be nil. It first queues the messages that still wait for the
+// receipt of their SUBSCRIBE, because messages with ack:auto are already removed from their queues and would
+// be lost.
 func (o *writeQueue) finish(last []byte) {
 	defer o.Finish()
 	o.Lock()

@@ -17,7 +17,8 @@ type pendingUpdate struct {
 	response    chan wire.OffsetSpec // cap 1
 }
 
-// joinGroup is begin for a single active consumer.
+// joinGroup adds a single active consumer to its group. It returns the function that the subscription's
+// goroutine runs, which delivers whenever the consumer is the active one.
 func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func() error, err error) {
 	if _, named := s.properties.Map()["name"]; !named {
 		return nil, wire.Errorf(wire.PreconditionFailed, "a single active consumer needs the property 'name'")
@@ -74,7 +75,7 @@ func (s *subscription) sendConsumerUpdate(active bool) (wire.OffsetSpec, error) 
 	c := s.connection
 	p := &pendingUpdate{response: make(chan wire.OffsetSpec, 1)}
 	c.mu.Lock()
-	if s.ctx.Err() == nil { // no frame follows the end of a subscription
+	if s.ctx.Err() == nil { // no frame may be sent for a subscription that has ended
 		c.lastUpdateID++
 		p.correlation, s.pending = c.lastUpdateID, p
 		c.out.send(&wire.ConsumerUpdate{Header: wire.Header{Correlation: p.correlation}, Subscription: s.id, Active: active})
@@ -91,7 +92,8 @@ func (s *subscription) sendConsumerUpdate(active bool) (wire.OffsetSpec, error) 
 	return wire.OffsetSpec{}, context.Canceled
 }
 
-// handleUpdateResponse handles a client's response. As in RabbitMQ, its code is ignored, and so is a late response.
+// handleUpdateResponse handles the client's response to a ConsumerUpdate. As in RabbitMQ, the response code
+// is ignored, and a late response is discarded.
 func (c *connection) handleUpdateResponse(m *wire.Response) error {
 	if m.To != wire.KeyConsumerUpdate {
 		return unexpected(m)

@@ -36,18 +36,18 @@ type connection struct {
 	needsQuickAck   bool            // the last frame has no immediate response
 	warned          bool            // a failure has been logged
 	lastFrame       wire.Command    // the last frame to send, if any
-	sequenceQueries []sequenceQuery // the sequences that no declaration has followed yet, oldest first
+	sequenceQueries []sequenceQuery // sequence queries not yet followed by DeclarePublisher, oldest first
 	offsetStreams   []string        // the streams whose stored offsets may not be committed yet
 
-	mu            sync.Mutex // guards the next three, and orders their changes with the frames that report them
+	mu            sync.Mutex // guards the fields of this group, and orders their changes with the frames that report them
 	publishers    map[uint8]*publisher
 	subscriptions map[uint8]*subscription
 	revoked       [256]bool // by ID: a MetadataUpdate has ended the subscription
 	lastUpdateID  uint32    // the correlation ID of the last ConsumerUpdate
 
-	tasks           sync.WaitGroup // of publishers and subscriptions
+	tasks           sync.WaitGroup // the goroutines of publishers and subscriptions
 	sendCommitted   atomic.Bool    // the client accepts version 2 of Deliver
-	readBufferBytes atomic.Int64   // of frames
+	readBufferBytes atomic.Int64   // the size of the buffer of frames
 	closeReason     atomic.Pointer[mq.Error]
 }
 
@@ -71,7 +71,7 @@ func (c *connection) serve(heartbeat <-chan struct{}) {
 	}
 }
 
-// Read passes the gathered publishes to the broker, and then waits for the socket.
+// Read flushes the batched publishes to the broker, and then reads from the socket.
 func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
@@ -192,8 +192,8 @@ func (c *connection) handleReadError(err error) {
 	}
 }
 
-// Close implements frontend.Client. As in RabbitMQ, the client gets no Close frame: libraries take
-// that for a final decision, and reconnect only after the socket has closed without one.
+// Close implements frontend.Client. As in RabbitMQ, the client gets no Close frame: client libraries treat
+// that frame as permanent, and reconnect only if the socket closes without one.
 func (c *connection) Close(reason *mq.Error) {
 	c.closeReason.CompareAndSwap(nil, reason)
 	c.conn.Interrupt()
@@ -239,7 +239,8 @@ func (c *connection) exchangeVersions(m *wire.ExchangeCommandVersions, r *wire.R
 	r.Versions = wire.Versions()
 }
 
-// slowContext is for a call that may wait for the cluster. It sends the gathered publishes first.
+// slowContext returns a context with SlowTimeout for a call that may wait for the cluster. It first flushes
+// the batched publishes.
 func (c *connection) slowContext() (context.Context, context.CancelFunc) {
 	c.session.Flush()
 	return context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)

@@ -16,7 +16,7 @@ import (
 
 const (
 	plain = "PLAIN"
-	// frameOverheadMax is the space beside the largest message in a frame without a negotiated limit.
+	// frameOverheadMax is added to the maximum message size to get the frame limit if none is negotiated.
 	frameOverheadMax = 64 << 10
 	// frameBytesDefault is the default limit of a frame, here and in client libraries.
 	frameBytesDefault = 1 << 20
@@ -142,7 +142,7 @@ func parsePlain(data []byte) (user, password string, ok bool) {
 	return strings.Clone(parts[1]), parts[2], true
 }
 
-// open opens the session and its only channel. count includes this connection.
+// open opens the session and its only channel. count is the number of stream connections, including this one.
 func (h *handshake) open(m *wire.Open, count int) (err error) {
 	if most := h.config.ConnectionMax; most > 0 && count > most {
 		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", most)
@@ -156,12 +156,13 @@ func (h *handshake) open(m *wire.Open, count int) (err error) {
 	h.frames.FrameBytesMax = h.frameLimit()
 	self, r := h.advertisedAddress(), wire.ResponseTo(m, wire.OK)
 	r.Properties = wire.Properties{{Key: "advertised_host", Value: self.Host}, {Key: "advertised_port", Value: strconv.Itoa(self.Port)}}
-	h.out.send(r) // written after Start, so that a client that has the response is listed
+	h.out.send(r) // written after Start, so that the connection is listed by the time the client gets the response
 	return nil
 }
 
-// frameLimit returns the size of the largest frame after Open. If the node proposes no limit, the client's
-// applies only up to the largest message. The default stays allowed, because clients fill it with small messages.
+// frameLimit returns the maximum frame size after Open. If the node proposes no limit, the client's limit is
+// capped at what the largest message needs. The cap is never below frameBytesDefault, because clients fill
+// frames of that size with small messages.
 func (h *handshake) frameLimit() int {
 	negotiated, largest := int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax
 	if negotiated == 0 {
@@ -170,8 +171,9 @@ func (h *handshake) frameLimit() int {
 	return int(min(negotiated, cmp.Or(int64(h.config.FrameBytesMax), max(largest, frameBytesDefault))))
 }
 
-// advertisedAddress returns the address at which the client reaches this node. Unless it is configured, it
-// is the one that the client used, as far as TLS, a PROXY header or the socket show it.
+// advertisedAddress returns the address at which the client can reach this node. Unless one is configured, it
+// is the address that the client connected to, taken from the TLS server name, the PROXY header or the
+// socket.
 func (c *connection) advertisedAddress() Address {
 	host, port := c.conn.Endpoint()
 	if ip, _ := netip.ParseAddr(host); ip == netip.IPv6Loopback() || ip == netip.AddrFrom4([4]byte{127, 0, 0, 1}) {

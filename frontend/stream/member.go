@@ -18,7 +18,7 @@ type member struct {
 	stream mq.Stream
 	ctx    context.Context // ends when the member is removed from its connection
 	cancel context.CancelFunc
-	failed chan struct{} // a signal that the member cannot continue
+	failed chan struct{} // signalled when the member cannot continue
 }
 
 // openMember opens a stream for a new member. The caller passes it to watch, or calls discard.
@@ -37,7 +37,7 @@ func (m *member) discard() {
 	m.stream.Close()
 }
 
-// watch returns when a member has ended. It ends the member if that fails or its stream is deleted.
+// watch blocks until a member has ended. It ends the member if the member fails or its stream is deleted.
 func (c *connection) watch(m *member) {
 	defer c.conn.Recover("member")
 	select {
@@ -58,8 +58,8 @@ func (c *connection) leaveStreamOf(m *member) {
 	}
 }
 
-// leaveStream ends all publishers and subscriptions of a stream, and notifies the client, which
-// may create them again. The protocol cannot end only one of them.
+// leaveStream ends all of the connection's publishers and subscriptions of a stream, and notifies the client,
+// which may create them again. The protocol has no frame with which the server could end just one of them.
 func (c *connection) leaveStream(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

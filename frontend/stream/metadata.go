@@ -7,9 +7,10 @@ import (
 	"warren/frontend/stream/wire"
 )
 
-// metadata tells a client where to publish and to consume. Every node serves every stream, so this
-// node stands in for each one without an advertised host: by default it names itself as the leader,
-// and no replicas. A client then never needs an address other than the one that it has reached.
+// metadata builds the response that tells a client where to publish and consume. Every node serves every
+// stream, so this node's address replaces that of any node without an advertised host. By default the
+// response therefore names this node as the leader and lists no replicas, and the client needs only the
+// address that it is already connected to.
 func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
 	r := &wire.MetadataResponse{Correlation: m.Correlation}
 	self, peers := c.advertisedAddress(), c.peerAddresses(ctx)

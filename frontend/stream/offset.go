@@ -12,7 +12,7 @@ import (
 const (
 	// offsetsWaitMax is how long stored offsets may delay the response to Unsubscribe or Close.
 	offsetsWaitMax = 2 * time.Second
-	// offsetStreamsMax bounds connection.offsetStreams.
+	// offsetStreamsMax bounds the length of connection.offsetStreams.
 	offsetStreamsMax = 256
 )
 
@@ -37,14 +37,15 @@ func (c *connection) storeOffset(m *wire.StoreOffset) {
 	}
 }
 
-// awaitOffsets waits until the offsets that the connection has stored are committed, so that a consumer's
-// successor finds them through any node. A client can still leave a node that has no majority.
+// awaitOffsets waits until the offsets that the connection has stored are committed, so that the next
+// consumer can read them through any node. The wait is limited, so that a client can still disconnect from a
+// node that has no majority.
 func (c *connection) awaitOffsets() {
 	ctx, cancel := context.WithTimeout(c.conn.Context(), offsetsWaitMax)
 	defer cancel()
 	for _, name := range c.offsetStreams {
 		_ = c.withStream(ctx, name, mq.StreamRead, func(s mq.Stream) error {
-			_, err := s.Stats(ctx) // follows all that this node has sent to the stream
+			_, err := s.Stats(ctx) // Stats is ordered after everything that this node has sent to the stream
 			return err
 		})
 	}

@@ -29,7 +29,7 @@ type Config struct {
 	InitialFrameBytesMax int
 	// HeartbeatSeconds is proposed to clients. The default is 60.
 	HeartbeatSeconds int
-	// BatchBytesMax limits the size that a sub-batch states for its plain data. The default is 64 MiB.
+	// BatchBytesMax limits the declared uncompressed size of a sub-batch. The default is 64 MiB.
 	BatchBytesMax int
 	// PartitionMax limits the partitions of a new super stream. The default is 1000.
 	PartitionMax int

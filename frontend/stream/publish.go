@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// batchEntriesMax bounds the frames that are gathered, and the arrays that a connection keeps.
+	// batchEntriesMax bounds the entries of a batch, and the scratch slices that a connection keeps.
 	batchEntriesMax = 4096
-	// failureBytes is the size of an entry in PublishError, which is the largest response to it.
+	// failureBytes is the size of one entry in a PublishError, the largest per-entry response.
 	failureBytes = 10
 )
 
@@ -38,7 +38,8 @@ func (c *connection) publish(f wire.Frame) error {
 	return nil
 }
 
-// recycle empties a scratch array, so that it keeps neither a buffer nor much memory alive.
+// recycle empties a scratch slice for reuse and clears its references. It returns nil if the slice is too
+// large to keep.
 func recycle[T any](s []T) []T {
 	if cap(s) > 2*batchEntriesMax {
 		return nil
@@ -65,8 +66,8 @@ func (c *connection) appendBatch() {
 		if valid > 0 && !c.append(p, entries[:valid]) || invalid == nil {
 			return
 		}
-		// A named publisher loses the following entries, too: once one of them is stored, a corrected
-		// entry with the refused ID would be confirmed and dropped as a duplicate.
+		// For a named publisher, the following entries are refused too. If one of them were stored, a
+		// corrected entry that reuses the refused ID would be confirmed but dropped as a duplicate.
 		refused := entries[valid : valid+1]
 		if p.reference != "" {
 			refused = entries[valid:]
@@ -120,7 +121,7 @@ func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
 	return false
 }
 
-// endPublisher abandons a publisher after the confirms of its earlier entries.
+// endPublisher waits for the confirms of a publisher's earlier entries, and then leaves its stream.
 func (c *connection) endPublisher(p *publisher) {
 	c.awaitConfirms(p)
 	c.leaveStreamOf(&p.member)

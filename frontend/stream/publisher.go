@@ -13,9 +13,10 @@ import (
 
 // publisher is a declared publisher. It implements mq.Confirmer.
 //
-// If the outcome of an entry is unknown, the publisher gets neither a confirm nor an error for it. It
-// ends, as it does in RabbitMQ after a change of the leader, and the client resends what is unconfirmed.
-// It appends nothing in between: a higher ID would turn the resent entries into duplicates.
+// If the outcome of an entry is unknown, the client gets neither a confirm nor an error for that entry.
+// Instead the publisher is ended, as it is in RabbitMQ after a leader change, and the client resends its
+// unconfirmed entries. The publisher appends nothing after the failure, because storing a higher ID would
+// make the resent entries look like duplicates.
 type publisher struct {
 	member
 	connection *connection
@@ -35,9 +36,11 @@ type pendingConfirm struct {
 	entries int
 }
 
-// fencer is a replicated mq.Stream, for which another connection or node may still hold entries of a reference.
+// fencer is implemented by a replicated mq.Stream. Entries of an earlier publisher with the same reference
+// may still be in flight on another connection or node.
 type fencer interface {
-	// Fence makes the stream refuse those entries, which would turn new ones into duplicates.
+	// Fence makes the stream refuse those entries. If they were stored, the new publisher's entries would be
+	// dropped as duplicates.
 	Fence(ctx context.Context, reference string) error
 }
 
@@ -98,7 +101,7 @@ func (c *connection) publisher(id uint8) *publisher {
 	return c.publishers[id]
 }
 
-// awaitConfirms waits, for up to CloseTimeout, until some publishers have the outcomes of all entries.
+// awaitConfirms waits, for up to CloseTimeout, until the given publishers have no unconfirmed entries.
 func (c *connection) awaitConfirms(publishers ...*publisher) {
 	c.session.Flush()
 	timeout := time.NewTimer(c.conn.Config.CloseTimeout)
@@ -166,7 +169,8 @@ func (p *publisher) countRefused(n int) {
 	p.connection.channel.CountConfirms(false, n)
 }
 
-// end discards the outstanding confirms, which a later publisher with the same ID would take for its own.
+// end stops the publisher and discards its outstanding confirms, which the client would otherwise attribute
+// to a later publisher with the same ID.
 func (p *publisher) end() {
 	p.cancel()
 	p.mu.Lock()

@@ -131,7 +131,8 @@ func checkReference(reference string) error {
 	return nil
 }
 
-// create declares a stream. As in RabbitMQ, other arguments for an existing stream fail the precondition.
+// create declares a stream. As in RabbitMQ, it returns PreconditionFailed if the stream exists with different
+// arguments.
 func (c *connection) create(ctx context.Context, m *wire.Create) error {
 	name := strings.NewReplacer("\r", "", "\n", "").Replace(m.Stream) // as the broker does
 	if name == "" || len(name) > streamNameBytesMax || !utf8.ValidString(name) || strings.HasPrefix(name, "amq.") {
@@ -152,7 +153,7 @@ func (c *connection) create(ctx context.Context, m *wire.Create) error {
 }
 
 func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
-	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // QueueDelete succeeds if the name is free
+	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // checked first, because QueueDelete succeeds for a missing queue
 		return err
 	}
 	if _, err := c.session.Change(ctx, mq.QueueDelete{Name: m.Stream, IfStream: true}); err != nil {
@@ -163,7 +164,8 @@ func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
 	return errResponded
 }
 
-// statistics reports -1 for the offsets of an empty stream. Readers see only committed chunks.
+// statistics handles StreamStats. It reports -1 for the offsets of an empty stream. The last chunk is also
+// the committed chunk, because readers see only committed chunks.
 func (c *connection) statistics(ctx context.Context, m *wire.StreamStats, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamRead, func(stream mq.Stream) error {
 		s, err := stream.Stats(ctx)

@@ -8,28 +8,29 @@ import (
 	"warren/mq"
 )
 
-// Some clients query a reference's sequence first, and then declare its publisher. Only the declaration
-// fences the earlier publishers, so their entries can raise the sequence in between. The client's first
-// messages would then be confirmed and dropped as duplicates. Such a declaration therefore fails, with
-// a code after which clients start again.
+// Some clients query a reference's sequence (its highest publishing ID) first, and then declare its
+// publisher. Earlier publishers are fenced only by the declaration, so their entries can raise the sequence
+// between the two requests. The client's first messages would then be confirmed but dropped as duplicates.
+// Such a declaration therefore fails, with a code that makes clients retry from the query.
 
-// sequenceQueriesMax bounds connection.queried. It is the number of publishers that a connection can have.
+// sequenceQueriesMax bounds connection.sequenceQueries. It is the number of publishers that a connection can
+// have.
 const sequenceQueriesMax = 256
 
 type sequenceKey struct{ stream, reference string }
 
 func (k sequenceKey) matches(q sequenceQuery) bool { return q.key == k }
 
-// sequenceQuery is a sequence that was reported to the client.
+// sequenceQuery records a sequence that was reported to the client.
 type sequenceQuery struct {
 	key       sequenceKey
 	sequence  uint64
 	publisher *publisher // the connection's publisher of the reference at that time, or nil
-	lastTag   uint64     // of its last entry at that time
+	lastTag   uint64     // the tag of that publisher's last Append at that time
 }
 
-// publishedSince reports whether the client has published since the query, and so has raised the sequence itself.
-// Only a confirm proves that: another publisher of the reference may have fenced this one.
+// publishedSince reports whether the client has published since the query, and so has raised the sequence
+// itself. Only a confirmed entry counts, because another publisher of the reference may have fenced this one.
 func (q sequenceQuery) publishedSince() bool {
 	if q.publisher == nil {
 		return false
@@ -38,7 +39,7 @@ func (q sequenceQuery) publishedSince() bool {
 	return confirmed > q.lastTag
 }
 
-// querySequence returns 0 for an unknown reference.
+// querySequence handles QueryPublisherSequence. It reports 0 for an unknown reference.
 func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSequence, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamWrite, func(s mq.Stream) (err error) {
 		if r.Number, _, err = s.Sequence(ctx, m.Reference); err == nil {
@@ -48,7 +49,8 @@ func (c *connection) querySequence(ctx context.Context, m *wire.QueryPublisherSe
 	})
 }
 
-// recordSequenceQuery remembers a sequence for the next declaration, at the expense of the oldest one.
+// recordSequenceQuery remembers a reported sequence for the next declaration. It evicts the oldest query if
+// the list is full.
 func (c *connection) recordSequenceQuery(key sequenceKey, sequence uint64) {
 	if checkReference(key.reference) != nil {
 		return
@@ -64,7 +66,8 @@ func (c *connection) recordSequenceQuery(key sequenceKey, sequence uint64) {
 	c.sequenceQueries = slices.Delete(c.sequenceQueries, 0, max(0, len(c.sequenceQueries)-sequenceQueriesMax))
 }
 
-// checkSequenceUnchanged fails, once, if the sequence of a fenced reference has risen since the client queried it.
+// checkSequenceUnchanged returns an error if the reference's sequence has risen since the client queried it.
+// It then forgets the query, so the error is returned only once. The reference must already be fenced.
 func (c *connection) checkSequenceUnchanged(ctx context.Context, s mq.Stream, key sequenceKey) error {
 	i := slices.IndexFunc(c.sequenceQueries, key.matches)
 	if i < 0 || c.sequenceQueries[i].publishedSince() {

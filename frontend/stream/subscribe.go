@@ -108,8 +108,9 @@ func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
 	return spec, err
 }
 
-// prepareSubscription prepares a subscription before the client gets its response, so that "next" includes all that
-// is published afterwards. It returns the work of the subscription's goroutine.
+// prepareSubscription opens a subscription's cursor before the client gets its response, so that the offset
+// "next" includes every message published after the response. It returns the function that the subscription's
+// goroutine runs.
 func (c *connection) prepareSubscription(ctx context.Context, s *subscription) (run func() error, err error) {
 	if s.properties.Get("single-active-consumer") == "true" {
 		return c.joinGroup(ctx, s)
@@ -135,8 +136,9 @@ func (s *subscription) run(work func() error) {
 	c.leaveStreamOf(&s.member)
 }
 
-// unsubscribe also succeeds, once, for a subscription that a MetadataUpdate has ended. The JavaScript
-// client sends it if another node still lists the deleted stream, and leaks the consumer after an error.
+// unsubscribe handles Unsubscribe. It also succeeds, once, for a subscription that a MetadataUpdate has
+// ended. The JavaScript client unsubscribes in that case if another node still lists the deleted stream, and
+// leaks its consumer if the request fails.
 func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -210,7 +212,7 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	return nil
 }
 
-// whileIdle is WhileIdle for any cursor.
+// whileIdle calls cursor.WhileIdle if the cursor supports it, and otherwise does nothing.
 func whileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
 	if r, ok := cursor.(rewinder); ok {
 		return r.WhileIdle(evict)
@@ -260,7 +262,8 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 }
 
 // lastChunkOffset returns a recent offset of the stream's last chunk, from which clients estimate their lag.
-// Reading needs no leader, so it does not wait long for one.
+// The query needs the stream's leader and has a short timeout, because deliveries must continue without a
+// leader.
 func (s *subscription) lastChunkOffset(ctx context.Context, current chunk.Header) uint64 {
 	const interval, timeout = time.Second, 100 * time.Millisecond
 	isBehind := time.Since(time.UnixMilli(current.TimeMs)) > interval

@@ -23,7 +23,8 @@ func (c *connection) createSuperStream(ctx context.Context, m *wire.CreateSuperS
 	return err
 }
 
-// deleteSuperStream leaves the publishers and subscriptions of the partitions to their watch.
+// deleteSuperStream deletes a super stream. The publishers and subscriptions of its partitions are ended by
+// their watch goroutines.
 func (c *connection) deleteSuperStream(ctx context.Context, m *wire.DeleteSuperStream) error {
 	_, err := c.session.Change(ctx, mq.SuperStreamDelete{Name: m.Name})
 	return err

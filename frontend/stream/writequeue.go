@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// deliveryBytesMax is the queued output above which subscriptions wait. So a confirm is behind at most
-	// two buffers of this size and one chunk each.
+	// deliveryBytesMax is the amount of queued output at which subscriptions stop adding chunks. It bounds
+	// the delay of a confirm: at most two buffers precede it, the one being written and the queued one, and
+	// each exceeds this size by at most one chunk.
 	deliveryBytesMax = 256 << 10
 	// initialFrameBufferBytes is enough for most frames without a chunk.
 	initialFrameBufferBytes = 1 << 10
@@ -18,12 +19,13 @@ const (
 
 var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
 
-// writeQueue holds the frames that wait for the socket. Senders encode them at once, into the queue's only item,
-// so that a chunk's memory is free when deliver returns. It is safe for concurrent use.
+// writeQueue holds the frames that wait for the socket. Frames are encoded immediately and appended to the
+// queue's single item, so the caller can reuse a chunk's memory when deliver returns. It is safe for
+// concurrent use.
 type writeQueue struct {
 	*frontend.WriteQueue[output]
 	buffers *buffer.Pool
-	turn    chan struct{} // held by the subscription that delivers next; the others queue for it
+	turn    chan struct{} // a lock held by the subscription that delivers next
 }
 
 // output is a sequence of encoded frames.
@@ -58,7 +60,8 @@ func (o *writeQueue) sendEncoded(frame []byte) {
 	}
 }
 
-// deliver queues a chunk unless ctx has ended. So no chunk follows a frame that is sent after the end.
+// deliver queues a chunk unless ctx is cancelled. It checks ctx under the queue's lock, so a chunk never
+// follows a frame that was queued after the cancellation, such as the response to Unsubscribe.
 func (o *writeQueue) deliver(ctx context.Context, d *wire.Deliver) error {
 	o.Lock()
 	defer o.Unlock()
@@ -119,7 +122,7 @@ func (o *writeQueue) finish(last wire.Command) {
 func (o *writeQueue) write(batch []output) error {
 	w, out := o.Writer(), batch[0]
 	batch[0] = output{}
-	w.ReleaseMemory(int64(cap(out.frames))) // Send counts it
+	w.ReleaseMemory(int64(cap(out.frames))) // Send charges the buffer again while it writes
 	w.CountUncredited(out.uncredited)
 	w.ReleaseUncredited()
 	defer o.buffers.Put(out.frames)

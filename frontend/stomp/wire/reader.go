@@ -15,11 +15,12 @@ const (
 	// of a SEND then fit into one AMQP frame of the default size.
 	HeadBytesMax = 64 << 10
 
-	// unsizedReserveFactor multiplies ReserveAbove for a body without content-length, which must reserve the maximum.
+	// A body without content-length must reserve FrameBytesMax, so its reservation is delayed until
+	// unsizedReserveFactor times ReserveAbove bytes have arrived.
 	unsizedReserveFactor = 4
 
 	commandBytesMax    = 32
-	bufferBytesMin     = 4 << 10   // of a new or an idle connection
+	bufferBytesMin     = 4 << 10   // the buffer size of a new or idle connection
 	bufferBytesSoftMax = 128 << 10 // only a larger frame grows the buffer beyond this
 )
 
@@ -53,8 +54,8 @@ type Reader struct {
 
 	r          io.Reader
 	buf        []byte
-	start, end int // of the bytes that are read and not yet returned
-	lastRead   int // bytes
+	start, end int // buf[start:end] has been read but not yet returned
+	lastRead   int // the size of the last read
 	frame      Frame
 }
 
@@ -145,7 +146,7 @@ func (r *Reader) checkCommand() error {
 	}
 }
 
-// findBody returns the offset behind the blank line that ends the headers.
+// findBody returns the offset after the blank line that ends the headers.
 func (r *Reader) findBody() (int, error) {
 	for at, lineStart, lines := 0, 0, 0; ; at++ {
 		if at == HeadBytesMax {
@@ -170,7 +171,7 @@ func (r *Reader) findBody() (int, error) {
 	}
 }
 
-// parseHead decodes the command and the headers. The first of repeated headers counts.
+// parseHead decodes the command and the headers. If a header is repeated, the first value is used.
 func (r *Reader) parseHead(head string) error {
 	f := &r.frame
 	for line := range strings.Lines(head) {
@@ -289,7 +290,7 @@ func (r *Reader) fill() error {
 		}
 		r.start, r.end = 0, copy(r.buf, rest)
 	}
-	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesSoftMax)], 1) // so that Shrink can free a large buffer
+	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesSoftMax)], 1) // read a bounded amount, so that Shrink can free a large buffer
 	r.end, r.lastRead = r.end+n, n
 	return err
 }

@@ -71,7 +71,7 @@ func (c *codec) flag(v *bool) {
 // null is the length of an absent string or of absent bytes.
 const null = -1
 
-// shortBytes is a string that is not copied. nil stands for null.
+// shortBytes encodes or decodes a string as a byte slice, without copying the input. nil represents null.
 func (c *codec) shortBytes(v *[]byte) {
 	n := int16(min(len(*v), math.MaxInt16))
 	if *v == nil {
@@ -98,7 +98,7 @@ func (c *codec) data(v *[]byte, n int) {
 	}
 }
 
-// text is a string. A null string is decoded as "".
+// text encodes or decodes a string. A null string is decoded as "".
 func text(c *codec, v *string) {
 	n := int16(min(len(*v), math.MaxInt16))
 	if u16(c, &n); !c.decoding {
@@ -108,7 +108,8 @@ func text(c *codec, v *string) {
 	}
 }
 
-// array grows only by elements that the input has, whatever length it states.
+// array encodes or decodes an array. When decoding, it grows the slice one element at a time, so a false
+// length cannot cause a large allocation.
 func array[S ~[]T, T any](c *codec, v *S, element func(*codec, *T)) {
 	n := uint32(len(*v))
 	if u32(c, &n); c.decoding {

@@ -13,10 +13,10 @@ const (
 	readBytesMin, readBytesMax = 4 << 10, 256 << 10
 )
 
-// Reader splits a byte stream into frames. Its buffer grows with the input that arrives, not with
-// the sizes that frames state, and shrinks when the input slows down.
+// Reader splits a byte stream into frames. Its buffer grows with the input that arrives, not with the
+// declared sizes of frames, and shrinks when the input slows down.
 type Reader struct {
-	// FrameBytesMax limits the size that a frame states.
+	// FrameBytesMax limits the declared size of a frame.
 	FrameBytesMax int
 	// Buffers, if set, recycles the buffers of several Readers.
 	Buffers *buffer.Pool
@@ -27,8 +27,8 @@ type Reader struct {
 
 	source   io.Reader
 	buf      []byte
-	start    int // of the unread bytes in buf
-	lastRead int // bytes
+	start    int // the offset of the unread bytes in buf
+	lastRead int // the size of the last read
 }
 
 // NewReader returns a Reader.
@@ -88,7 +88,8 @@ func (r *Reader) nextSize() (size int64, known bool) {
 	return int64(binary.BigEndian.Uint32(r.buf[r.start:])), true
 }
 
-// fill reads once, for a frame of frameBytes.
+// fill performs one read from the source. frameBytes is the size of the incomplete frame, and guides the
+// growth of the buffer.
 func (r *Reader) fill(frameBytes int) error {
 	unread := r.buf[r.start:]
 	want := max(min(frameBytes, 8*len(unread)), len(unread)+min(max(4*r.lastRead, readBytesMin), readBytesMax))

@@ -1,6 +1,7 @@
 package wire
 
-// Response answers a request. To selects the field that follows Code.
+// Response is the response to a request. To is the request's key, and determines which one of the fields
+// after Code is encoded.
 type Response struct {
 	To          Key
 	Correlation uint32

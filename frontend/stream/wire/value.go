@@ -30,7 +30,7 @@ func (all Properties) Get(key string) string {
 // Map converts the properties to a map.
 func (all Properties) Map() map[string]string {
 	m := make(map[string]string, len(all))
-	for _, p := range slices.Backward(all) { // the first of equal keys counts, as in Get
+	for _, p := range slices.Backward(all) { // backward, so that the first of duplicate keys wins, as in Get
 		m[p.Key] = p.Value
 	}
 	return m
@@ -56,7 +56,7 @@ func versionRange(c *codec, v *VersionRange) {
 	u16(c, &v.Max)
 }
 
-// Statistic is one figure of a stream.
+// Statistic is one named statistic of a stream.
 type Statistic struct {
 	Name  string
 	Value int64
