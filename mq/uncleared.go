@@ -19,8 +19,8 @@ func Uncleared(n int) []byte {
 	return unsafe.Slice(unsafe.StringData(b.String()), n)[:0]
 }
 
-// copyBytes is the size of one uninterruptible copy.
-const copyBytes = 64 << 10
+// copyPieceBytes is the size of one uninterruptible copy.
+const copyPieceBytes = 64 << 10
 
 // Joined returns the concatenation of parts, in a slice with a capacity of n bytes. It copies in small
 // pieces, because fresh memory is slow to fill and a copy cannot be preempted. A single 16 MiB copy took 30
@@ -28,7 +28,7 @@ const copyBytes = 64 << 10
 func Joined(n int, parts ...[]byte) []byte {
 	to := Uncleared(n)
 	for _, part := range parts {
-		for piece := range slices.Chunk(part, copyBytes) {
+		for piece := range slices.Chunk(part, copyPieceBytes) {
 			to = append(to, piece...)
 		}
 	}

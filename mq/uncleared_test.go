@@ -23,7 +23,7 @@ func TestUncleared(t *testing.T) {
 }
 
 func TestJoined(t *testing.T) {
-	for _, n := range []int{0, 1, copyBytes, 3*copyBytes + 1} {
+	for _, n := range []int{0, 1, copyPieceBytes, 3*copyPieceBytes + 1} {
 		part := bytes.Repeat([]byte("warren"), n)[:n]
 		want := append([]byte("head"), part...)
 		got := Joined(n+14, []byte("head"), part)

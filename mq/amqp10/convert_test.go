@@ -63,7 +63,7 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 		"unknown name":          slices.Concat([]byte{codeDescribed}, symbol("other"), text("a")),
 		"data of another type":  section(sectionData, text("a")),
 		"properties after body": slices.Concat(body, section(sectionProperties, compound(codeList, text("id")))),
-		"size beyond the end":   section(sectionData, []byte{codeBinary | wide, 0xff, 0xff, 0xff, 0xff}),
+		"size beyond the end":   section(sectionData, []byte{codeBinary | wideBit, 0xff, 0xff, 0xff, 0xff}),
 	} {
 		if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, message); !bytes.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
@@ -91,7 +91,7 @@ func TestUnusualAnnotations(t *testing.T) {
 		"long map key":    {compound(codeMap, text(strings.Repeat("k", 256)), text("a")), omitted},
 		"too deep":        {deep, omitted},
 		"too large":       {text(strings.Repeat("a", headerBytesMax)), omitted},
-		"endless array":   {[]byte{codeArray | wide, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeNull}, omitted},
+		"endless array":   {[]byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeNull}, omitted},
 	} {
 		want := mq.Table{{Key: "x-a", Value: c.want}, {Key: "x-b", Value: "kept"}}
 		if c.want == omitted {
@@ -131,7 +131,7 @@ func TestHeadersLimitedToFrameSize(t *testing.T) {
 func TestToContentAllocsAreLinear(t *testing.T) {
 	var entries [][]byte
 	for range 100 {
-		entries = append(entries, symbol("x-a"), []byte{codeArray | wide, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
+		entries = append(entries, symbol("x-a"), []byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
 	}
 	message := annotated(entries...)
 	if n := testing.AllocsPerRun(1, func() { ToContent(message, "s") }); n > float64(2*len(message)) {
@@ -179,7 +179,7 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 }
 
 func TestLongStringEncodedAsBinary(t *testing.T) {
-	for size, want := range map[int]byte{4096: codeString | wide, 4097: codeBinary | wide} {
+	for size, want := range map[int]byte{4096: codeString | wideBit, 4097: codeBinary | wideBit} {
 		if got := appendValue(nil, strings.Repeat("a", size))[0]; got != want {
 			t.Errorf("%d bytes have the code %#x, want %#x", size, got, want)
 		}

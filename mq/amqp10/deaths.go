@@ -81,7 +81,7 @@ func appendDeath(dst []byte, entry mq.Table) (_ []byte, count int) {
 	dst = appendTimestamp(appendKey("last-time"), d.time)
 	dst = appendBytes(appendKey("exchange"), codeString, d.exchange)
 	dst, keys := beginCompound(appendKey("routing-keys"), codeArray)
-	dst = append(dst, codeString|wide)
+	dst = append(dst, codeString|wideBit)
 	for _, key := range d.keys {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(key.(string)))), key.(string)...)
 	}

@@ -39,8 +39,8 @@ const (
 	codeMap        = 0xc1
 	codeArray      = 0xe0
 
-	// wide is the bit that selects a four-byte size and count, for codeBinary and higher codes.
-	wide = 0x10
+	// wideBit is the bit that selects a four-byte size and count, for codeBinary and higher codes.
+	wideBit = 0x10
 )
 
 // value is an encoded value whose bounds are checked. It aliases the message.
@@ -49,8 +49,8 @@ type value struct {
 	data []byte // without the size
 }
 
-// split splits the first value off b, and discards its descriptors.
-func split(b []byte) (v value, rest []byte, ok bool) {
+// splitValue splits the first value off b, and discards its descriptors.
+func splitValue(b []byte) (v value, rest []byte, ok bool) {
 	code, b, ok := splitConstructor(b)
 	if !ok {
 		return value{}, nil, false
@@ -93,9 +93,9 @@ func splitData(code byte, b []byte) (v value, rest []byte, ok bool) {
 // splitLength splits off a size or a count.
 func splitLength(code byte, b []byte) (n uint64, rest []byte, ok bool) {
 	switch {
-	case code&wide == 0 && len(b) >= 1:
+	case code&wideBit == 0 && len(b) >= 1:
 		return uint64(b[0]), b[1:], true
-	case code&wide != 0 && len(b) >= 4:
+	case code&wideBit != 0 && len(b) >= 4:
 		return uint64(binary.BigEndian.Uint32(b)), b[4:], true
 	}
 	return 0, nil, false
@@ -118,7 +118,7 @@ func (v value) kind() byte {
 		return codeList
 	}
 	if v.code >= codeBinary {
-		return v.code &^ wide
+		return v.code &^ wideBit
 	}
 	return v.code
 }
@@ -152,7 +152,7 @@ func (v value) items() iter.Seq[value] {
 		var item value
 		if v.kind() != codeArray {
 			for ok {
-				item, b, ok = split(b)
+				item, b, ok = splitValue(b)
 				ok = ok && yield(item)
 			}
 			return

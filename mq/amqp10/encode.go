@@ -20,7 +20,7 @@ func appendBytes[T string | []byte](dst []byte, code byte, b T) []byte {
 	if len(b) <= math.MaxUint8 {
 		return append(append(dst, code, byte(len(b))), b...)
 	}
-	return append(binary.BigEndian.AppendUint32(append(dst, code|wide), uint32(len(b))), b...)
+	return append(binary.BigEndian.AppendUint32(append(dst, code|wideBit), uint32(len(b))), b...)
 }
 
 func appendUint(dst []byte, n uint32) []byte {
@@ -113,12 +113,12 @@ const compoundHeadBytes = 9
 // beginCompound starts a list, a map or an array. The caller appends the items, and passes start to
 // finishCompound.
 func beginCompound(dst []byte, code byte) (_ []byte, start int) {
-	return append(dst, code|wide, 0, 0, 0, 0, 0, 0, 0, 0), len(dst)
+	return append(dst, code|wideBit, 0, 0, 0, 0, 0, 0, 0, 0), len(dst)
 }
 
 // finishCompound completes the compound at start, in its shortest encoding.
 func finishCompound(dst []byte, start, count int) []byte {
-	code, items := dst[start]&^wide, dst[start+compoundHeadBytes:]
+	code, items := dst[start]&^wideBit, dst[start+compoundHeadBytes:]
 	switch {
 	case code == codeList && count == 0:
 		return append(dst[:start], codeList0)

@@ -15,16 +15,16 @@ func AppendMessage(dst []byte, c mq.Content) []byte {
 	dst = appendHeader(dst, c, &p)
 	dst = appendAnnotations(dst, c, &p)
 	dst = appendProperties(dst, &p)
-	dst = appendApplication(dst, p.Headers)
-	if p.Type == encodedType && isBody(c.Body()) {
+	dst = appendApplicationProperties(dst, p.Headers)
+	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
 		return append(dst, c.Body()...)
 	}
 	return appendBytes(appendDescriptor(dst, sectionData), codeBinary, c.Body())
 }
 
-// isBody reports whether b has only body sections and a footer. Other sections would let a
+// hasOnlyBodySections reports whether b has only body sections and a footer. Other sections would let a
 // publisher replace the properties, and with them the user ID that the broker has checked.
-func isBody(b []byte) bool {
+func hasOnlyBodySections(b []byte) bool {
 	m, ok := parse(b)
 	return ok && len(b) > 0 && len(m.body) == len(b)
 }
@@ -86,8 +86,8 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 	before := len(dst)
 	dst, start := beginCompound(appendDescriptor(dst, sectionProperties), codeList)
 	count := 0
-	// field pads the list with nulls up to a field, if the message has the property.
-	field := func(index int, property format.Property) bool {
+	// beginField pads the list with nulls up to a field, if the message has the property.
+	beginField := func(index int, property format.Property) bool {
 		if !p.Has(property) {
 			return false
 		}
@@ -97,28 +97,28 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 		count++
 		return true
 	}
-	if field(fieldMessageID, format.HasMessageID) {
+	if beginField(fieldMessageID, format.HasMessageID) {
 		dst = appendID(dst, p.MessageID)
 	}
-	if field(fieldUserID, format.HasUserID) {
+	if beginField(fieldUserID, format.HasUserID) {
 		dst = appendBytes(dst, codeBinary, p.UserID)
 	}
-	if field(fieldReplyTo, format.HasReplyTo) {
+	if beginField(fieldReplyTo, format.HasReplyTo) {
 		dst = appendBytes(dst, codeString, queueAddress(p.ReplyTo))
 	}
-	if field(fieldCorrelationID, format.HasCorrelationID) {
+	if beginField(fieldCorrelationID, format.HasCorrelationID) {
 		dst = appendID(dst, p.CorrelationID)
 	}
-	if field(fieldContentType, format.HasContentType) {
+	if beginField(fieldContentType, format.HasContentType) {
 		dst = appendBytes(dst, codeSymbol, p.ContentType)
 	}
-	if field(fieldContentEncoding, format.HasContentEncoding) {
+	if beginField(fieldContentEncoding, format.HasContentEncoding) {
 		dst = appendBytes(dst, codeSymbol, p.ContentEncoding)
 	}
-	if field(fieldCreationTime, format.HasTimestamp) {
+	if beginField(fieldCreationTime, format.HasTimestamp) {
 		dst = appendTimestamp(dst, p.Timestamp)
 	}
-	if field(fieldGroupID, format.HasAppID) {
+	if beginField(fieldGroupID, format.HasAppID) {
 		dst = appendBytes(dst, codeString, p.AppID)
 	}
 	if count == 0 {
@@ -134,7 +134,7 @@ func appendID(dst []byte, id string) []byte {
 	return appendBytes(dst, codeString, id)
 }
 
-func appendApplication(dst []byte, headers mq.Table) []byte {
+func appendApplicationProperties(dst []byte, headers mq.Table) []byte {
 	before := len(dst)
 	dst, start := beginCompound(appendDescriptor(dst, sectionApplication), codeMap)
 	count := 0

@@ -64,8 +64,8 @@ const encodedType = "amqp-1.0"
 type message struct {
 	header, annotations, properties, application value
 
-	body    []byte // the body sections and the footer
-	encoded bool   // the body has sections other than data
+	body           []byte // the body sections and the footer
+	hasEncodedBody bool   // the body has sections other than data
 }
 
 // parse splits a message. It returns false unless b is a sequence of sections that ends with the body.
@@ -88,7 +88,7 @@ func parse(b []byte) (m message, ok bool) {
 		case sectionApplication:
 			m.application = v
 		case sectionSequence, sectionValue:
-			m.encoded = true
+			m.hasEncodedBody = true
 		}
 		b = rest
 	}
@@ -107,7 +107,7 @@ func splitSection(b []byte) (section uint64, v value, rest []byte, ok bool) {
 	case codeSymbol:
 		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.data)))
 	}
-	v, rest, ok = split(b)
+	v, rest, ok = splitValue(b)
 	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.kind() == codeBinary)
 	return section, v, rest, ok
 }
@@ -118,7 +118,7 @@ func appendDescriptor(dst []byte, section byte) []byte {
 
 // appendBody appends the body of the AMQP 0-9-1 message.
 func (m *message) appendBody(dst []byte) []byte {
-	if m.encoded {
+	if m.hasEncodedBody {
 		return append(dst, m.body...)
 	}
 	for b := m.body; len(b) > 0; {

@@ -38,8 +38,8 @@ func queueAddress(name string) []byte {
 	return address
 }
 
-// replyTo returns the name in a queue's address, and any other address unchanged.
-func replyTo(address string) (name string, ok bool) {
+// parseReplyTo returns the name in a queue's address, and any other address unchanged.
+func parseReplyTo(address string) (name string, ok bool) {
 	s, isQueue := strings.CutPrefix(address, queuePrefix)
 	if !isQueue {
 		return address, true

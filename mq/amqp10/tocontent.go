@@ -21,7 +21,7 @@ func ToContent(message []byte, stream string) mq.Content { return ToContentIn(ni
 func ToContentIn(buf, message []byte, stream string) mq.Content {
 	m, ok := parse(message)
 	if !ok {
-		m.body, m.encoded = message, true
+		m.body, m.hasEncodedBody = message, true
 	}
 	c := conversion{key: stream, headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: len(message) + extraValues}}
 	c.readAnnotations(m.annotations)
@@ -32,7 +32,7 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 			c.headers.add(string(key.data), v)
 		}
 	}
-	if ok && m.encoded {
+	if ok && m.hasEncodedBody {
 		c.Type = encodedType
 		c.Present |= format.HasType
 	}
@@ -121,7 +121,7 @@ func (c *conversion) readProperties(properties value) {
 		c.set(format.HasUserID, &c.UserID, string(v.data))
 	}
 	if v := f[fieldReplyTo]; v.isText() {
-		if name, ok := replyTo(string(v.data)); ok {
+		if name, ok := parseReplyTo(string(v.data)); ok {
 			c.set(format.HasReplyTo, &c.ReplyTo, name)
 		}
 	}

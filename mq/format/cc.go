@@ -10,21 +10,21 @@ import (
 // The headers whose values are routing keys (RabbitMQ, "Sender-selected Distribution"). BCC is never
 // delivered to clients.
 const (
-	carbonCopy      = "CC"
-	blindCarbonCopy = "BCC"
+	ccHeader  = "CC"
+	bccHeader = "BCC"
 )
 
 // SenderKeys are the routing keys that a message's headers add to its own.
 type SenderKeys struct {
-	Keys  [][]byte
-	blind bool // there is a BCC header
+	Keys   [][]byte
+	hasBCC bool // there is a BCC header
 }
 
 // ReadSenderKeys reads CC and BCC. It skips elements that are not strings, and refuses
 // a value that is not an array, as RabbitMQ does.
 func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
 	headers := peek(c.Properties(), HasHeaders)
-	if !bytes.Contains(headers, []byte(carbonCopy)) { // also matches BCC
+	if !bytes.Contains(headers, []byte(ccHeader)) { // also matches BCC
 		return SenderKeys{}, nil
 	}
 	t, _, err := fieldtable.Parse(headers)
@@ -32,7 +32,7 @@ func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
 		return SenderKeys{}, err
 	}
 	var s SenderKeys
-	for _, name := range [...]string{carbonCopy, blindCarbonCopy} {
+	for _, name := range [...]string{ccHeader, bccHeader} {
 		v, ok := t.Get(name)
 		if !ok {
 			continue
@@ -43,7 +43,7 @@ func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
 				"invalid message: {unacceptable_type_in_header,%q,%s}", name, mq.TypeName(v))
 		}
 		s.Keys = appendKeys(s.Keys, list)
-		s.blind = s.blind || name == blindCarbonCopy
+		s.hasBCC = s.hasBCC || name == bccHeader
 	}
 	return s, nil
 }
@@ -60,36 +60,36 @@ func appendKeys(keys [][]byte, list []any) [][]byte {
 // HideBlindKeys returns a stored message without its BCC header, for delivery to a client. The header is
 // stored for dead-letter routing. A message without one is not copied.
 func HideBlindKeys(c mq.Content) mq.Content {
-	return SenderKeys{blind: MayHaveBlindKeys(c)}.Strip(c)
+	return SenderKeys{hasBCC: MayHaveBlindKeys(c)}.Strip(c)
 }
 
 // MayHaveBlindKeys is a quick test that is true for every message with a BCC header.
 func MayHaveBlindKeys(c mq.Content) bool {
-	return bytes.Contains(peek(c.Properties(), HasHeaders), []byte(blindCarbonCopy))
+	return bytes.Contains(peek(c.Properties(), HasHeaders), []byte(bccHeader))
 }
 
 // BlindKeys returns the keys of the BCC header.
-func BlindKeys(headers mq.Table) [][]byte { return appendHeaderKeys(nil, headers, blindCarbonCopy) }
+func BlindKeys(headers mq.Table) [][]byte { return appendHeaderKeys(nil, headers, bccHeader) }
 
 // WithBlindKeys sets the BCC header, unless there are no keys.
 func WithBlindKeys(c mq.Content, keys []any) mq.Content {
 	if len(keys) == 0 {
 		return c
 	}
-	return WithHeader(c, blindCarbonCopy, keys)
+	return WithHeader(c, bccHeader, keys)
 }
 
 // Strip removes the BCC header from the message that s was read from.
 func (s SenderKeys) Strip(c mq.Content) mq.Content {
-	if !s.blind {
+	if !s.hasBCC {
 		return c
 	}
-	return withProperties(c, withoutHeader(c.Properties(), blindCarbonCopy))
+	return withProperties(c, withoutHeader(c.Properties(), bccHeader))
 }
 
 // RoutingKeys returns the keys that a message was published with: its own and those of CC, but not of BCC.
 func RoutingKeys(c mq.Content, headers mq.Table) [][]byte {
-	return appendHeaderKeys([][]byte{c.RoutingKey()}, headers, carbonCopy)
+	return appendHeaderKeys([][]byte{c.RoutingKey()}, headers, ccHeader)
 }
 
 // appendHeaderKeys appends the keys of the CC or BCC header.

@@ -34,8 +34,8 @@ func TestReadSenderKeys(t *testing.T) {
 		for _, k := range got.Keys {
 			keys = append(keys, string(k))
 		}
-		if err != nil || !slices.Equal(keys, c.keys) || got.blind != c.blind {
-			t.Errorf("%s: got %q, blind %v, %v", c.name, keys, got.blind, err)
+		if err != nil || !slices.Equal(keys, c.keys) || got.hasBCC != c.blind {
+			t.Errorf("%s: got %q, blind %v, %v", c.name, keys, got.hasBCC, err)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 	if d.Rekey {
 		keys = [][]byte{[]byte(key)}
 	} else {
-		key, keys = string(c.RoutingKey()), appendHeaderKeys(keys, p.Headers, blindCarbonCopy)
+		key, keys = string(c.RoutingKey()), appendHeaderKeys(keys, p.Headers, bccHeader)
 	}
 
 	h := slices.DeleteFunc(p.Headers, func(f mq.Field) bool {
@@ -91,7 +91,7 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 		case "x-first-death-queue", "x-first-death-reason", "x-first-death-exchange":
 			return first
 		}
-		return d.Rekey && (f.Key == carbonCopy || f.Key == blindCarbonCopy)
+		return d.Rekey && (f.Key == ccHeader || f.Key == bccHeader)
 	})
 	if first {
 		h = d.appendHeaders(h, "x-first-death-", c)

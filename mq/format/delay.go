@@ -51,7 +51,7 @@ func WithElapsedDelay(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
 			p.Headers[i].Value = negateDelay(p.Headers[i].Value)
 		}
 	}
-	return withProperties(c, AppendProperties(nil, p)), appendHeaderKeys(RoutingKeys(c, p.Headers), p.Headers, blindCarbonCopy), nil
+	return withProperties(c, AppendProperties(nil, p)), appendHeaderKeys(RoutingKeys(c, p.Headers), p.Headers, bccHeader), nil
 }
 
 // negateDelay changes the sign of a delay. A string stays a string, and a number becomes an integer.

@@ -11,8 +11,8 @@ import (
 // The functions in this file return an edited copy of a message. Other properties and headers keep their
 // exact bytes. A message with malformed properties is returned unchanged.
 
-// originalCopy is the header that preserves the value of CC without affecting routing.
-const originalCopy = "x-original-cc"
+// originalCCHeader is the header that preserves the value of CC without affecting routing.
+const originalCCHeader = "x-original-cc"
 
 // WithHeader sets a header.
 func WithHeader(c mq.Content, key string, value any) mq.Content {
@@ -44,10 +44,10 @@ func WithHeaderEntry(c mq.Content, key string, entry mq.Table) mq.Content {
 // WithoutCopies makes the routing key the only key of a message. It renames the header CC to
 // x-original-cc, and removes BCC. A message that has neither is not copied.
 func WithoutCopies(c mq.Content) mq.Content {
-	if keys, ok := header(c, carbonCopy); ok {
-		return editHeaders(c, mq.Table{{Key: originalCopy, Value: keys}}, originalCopy, carbonCopy, blindCarbonCopy)
+	if keys, ok := header(c, ccHeader); ok {
+		return editHeaders(c, mq.Table{{Key: originalCCHeader, Value: keys}}, originalCCHeader, ccHeader, bccHeader)
 	}
-	return WithoutHeader(c, blindCarbonCopy)
+	return WithoutHeader(c, bccHeader)
 }
 
 // WithoutProperty removes a set of properties.

@@ -55,12 +55,12 @@ func HasFederationPurpose(args mq.Table) bool {
 func RelaysOf(queue string) []string { return []string{queue + " A", queue + " B"} }
 
 // AwaitingBindings returns a copy of c with an empty BCC header, for which AwaitsBindings is true.
-func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, blindCarbonCopy, []any{}) }
+func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, bccHeader, []any{}) }
 
 // AwaitsBindings reports whether a message from a link's queue has BCC keys that the upstream cannot
 // disclose, because the link has no bindings there.
 func AwaitsBindings(headers mq.Table) bool {
-	v, _ := headers.Get(blindCarbonCopy)
+	v, _ := headers.Get(bccHeader)
 	keys, isArray := v.([]any)
 	return isArray && len(keys) == 0
 }

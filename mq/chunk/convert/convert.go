@@ -64,7 +64,7 @@ func UnpackBytes(c chunk.Chunk) (bytes int) {
 			codec, uncompressedBytes := e.Compression()
 			if size /= max(e.Records(), 1); codec != codecNone {
 				size = int(uncompressedBytes) / max(e.Records(), 1)
-				size += min(int(uncompressedBytes), size+max(windowBytes, int(uncompressedBytes)/movesMax))
+				size += min(int(uncompressedBytes), size+max(windowBytes, int(uncompressedBytes)/windowMovesMax))
 			}
 		}
 		bytes = max(bytes, size)

@@ -16,8 +16,8 @@ import (
 const (
 	// windowBytes is the size of a window. A sub-batch that fits in it is decoded once.
 	windowBytes = 1 << 20
-	// movesMax bounds the repeated decoding, by enlarging the window for a very large sub-batch.
-	movesMax = 16
+	// windowMovesMax bounds the repeated decoding, by enlarging the window for a very large sub-batch.
+	windowMovesMax = 16
 )
 
 // window yields the messages of one sub-batch at a time, and reuses its buffer.
@@ -61,15 +61,15 @@ func (w *window) next() ([]byte, error) {
 			w.unread = rest
 			return message, err
 		}
-		if err := w.move(); err != nil {
+		if err := w.advance(); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// move advances the window to the next message. The window includes all of that message if its length is
+// advance advances the window to the next message. The window includes all of that message if its length is
 // known.
-func (w *window) move() error {
+func (w *window) advance() error {
 	start, length := w.end-int64(len(w.unread)), int64(0)
 	if len(w.unread) >= lengthBytes {
 		length = lengthBytes + int64(binary.BigEndian.Uint32(w.unread))
@@ -77,7 +77,7 @@ func (w *window) move() error {
 	if start+length > w.size {
 		return errIncomplete
 	}
-	n := int(min(length+max(windowBytes, w.size/movesMax), w.size-start))
+	n := int(min(length+max(windowBytes, w.size/windowMovesMax), w.size-start))
 	return w.unpacker.decode(w.entry, func(r io.Reader) error {
 		if _, err := io.CopyN(io.Discard, r, start); err != nil {
 			return err
