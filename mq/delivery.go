@@ -65,16 +65,16 @@ type Publish struct {
 	// It is called only if Publish returned Pending.
 	Confirm Confirmer
 	Tag     uint64
-	// Unconfirmed indicates that the client expects no outcome. The broker then holds the message while there
-	// is no leader, and notifies Confirm if it is a HoldListener. Confirm must be set.
+	// Unconfirmed indicates that the client did not request a confirm. The broker then holds the message
+	// while there is no leader, and notifies Confirm if it is a HoldListener. Confirm must be set.
 	Unconfirmed bool
-	// Waits, if set, is called with the reason before Publish blocks for a memory or disk alarm,
-	// at most once per call. It may call the session.
+	// Waits, if set, is a callback that receives the reason before Publish blocks for a memory or disk alarm.
+	// It is called at most once per Publish, and may call the session.
 	Waits func(reason string)
-	// Prompt makes Publish return Postponed instead of waiting for this node's metadata to catch up.
-	// It has no effect during an alarm.
+	// Prompt requests a non-blocking publish: Publish returns Postponed instead of waiting for this node's
+	// metadata to catch up. It has no effect during an alarm.
 	Prompt bool
-	// Mark is set for some of the messages that links publish.
+	// Mark holds a link's target queue and deduplication claim. It is nil for other publishers.
 	Mark *Mark
 	// Copied is set by Publish if it returns Pending and retains no part of Content.
 	// The caller may then reuse that memory.
@@ -119,7 +119,7 @@ type ConsumeSpec struct {
 	NoAck     bool
 	Exclusive bool
 	Prefetch  uint32 // unsettled deliveries allowed; 0 means no limit
-	Credit    uint32 // its credit under a channel-wide prefetch limit; 0 means no limit, NoCredit none
+	Credit    uint32 // the credit under a channel-wide prefetch limit; 0 means no limit; see NoCredit
 	Priority  int32  // x-priority
 	Args      Table
 

@@ -11,7 +11,7 @@ type Event struct {
 	By     Author
 	VHost  string
 	Object string // name of the affected object
-	Detail string // of a change
+	Detail string // describes a change
 	Result EventResult
 	Reason string // why the action failed
 }

@@ -53,6 +53,6 @@ type ConsumerID uint64
 // MetadataGroup is the group of the metadata; every node replicates it.
 const MetadataGroup GroupID = 0
 
-// VotersMax is the maximum number of voters in the metadata group; other nodes are non-voters. Any group
-// exceeds it only temporarily.
+// VotersMax is the maximum number of voters in the metadata group; other nodes are non-voters. No group has
+// more voters than this, except temporarily.
 const VotersMax = 5

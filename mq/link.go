@@ -1,6 +1,7 @@
 package mq
 
-// ClaimKeysMax is the largest Claim.Keys, and the number of keys from earlier senders that a window retains.
+// ClaimKeysMax is the maximum of Claim.Keys. It is also the number of keys that a queue retains from the
+// earlier senders of a window.
 const ClaimKeysMax = 1 << 16
 
 // Mark is the part of a publish that only a link sets. It is never stored with the content.
@@ -13,29 +14,31 @@ type Mark struct {
 // Claim deduplicates a link's publishes, so that a repeated message enters each queue only once.
 type Claim struct {
 	Owner  uint64 // identifies the user; the session sets it
-	Window uint64 // identifies the link among those of its owner
+	Window uint64 // the namespace of Key; identifies the link among its owner's links
 	Sender Sender
-	// A queue remembers Key until the same Sender publishes a Number that is higher by Keys.
+	// Number increases with the Sender's publishes. A queue remembers Key until the same Sender publishes a
+	// Number that exceeds this one by Keys.
 	Keys   uint32
 	Number uint64
 	Key    [16]byte // zero for a message without a claim
 	Evidence
 }
 
-// Evidence lets a queue evaluate a claim after a cluster was restored from an older copy, which repeats its
-// keys and lowers its epochs. It is zero if the link or the cluster does not support it.
+// Evidence lets a queue evaluate a claim after a cluster was restored from an older backup. Such a cluster
+// reuses keys for different messages, and its epochs go backward. Evidence is zero if the link or the cluster
+// does not support it.
 type Evidence struct {
-	// Round starts at 1 in each channel. It increases when the link has received a nack, has no publish in
-	// flight, and has then confirmed that its node is still its host.
+	// Round starts at 1 in each channel. After a nack, the link waits until it has no publish in flight,
+	// confirms that it is still assigned to its node, and then increments Round.
 	Round uint32
 	// Checksum distinguishes messages with the same key. It is 0 for none.
 	Checksum uint32
-	// Fresh is set if the source had never delivered the message before.
+	// Fresh is set if this is the source queue's first delivery of the message.
 	Fresh bool
 }
 
-// Sender orders the channels that publish into one window. A queue refuses the messages of a sender
-// once it has received one from a later sender.
+// Sender identifies and orders the channels that publish claims with one Claim.Window. Once a queue has
+// received a message from one sender, it refuses the messages of earlier senders.
 type Sender struct {
 	Epoch uint64 // increases when the link moves to another node
 	Run   uint64 // increases with each channel in an epoch

@@ -19,17 +19,18 @@ const StreamNameBytesMax = 255
 type StreamAccess uint8
 
 const (
-	StreamRead  StreamAccess = iota + 1 // all but Append and Sequence
-	StreamWrite                         // Append and Sequence
+	StreamRead  StreamAccess = iota + 1 // required by all methods except Append and Sequence
+	StreamWrite                         // required by Append and Sequence
 )
 
 // Stream is an open stream of one session. It is safe for concurrent use, but calls of Append must not
 // overlap. Each method checks the user's current permissions.
 type Stream interface {
-	// Append publishes entries in order, and does not retain them. It blocks as a publish does. Unless
-	// it returns an error, c gets one outcome for all entries. With a reference, an entry whose ID is
-	// not above all earlier IDs of that reference is confirmed and dropped. After one failure every
-	// later Append fails too, or it would make the failed entries look like duplicates.
+	// Append publishes entries in order, and does not retain them. It blocks under the same conditions as a
+	// publish. Unless it returns an error, c receives one outcome for all entries. A non-empty reference (the
+	// publisher's name) enables deduplication: an entry whose ID is not above all earlier IDs of that
+	// reference is confirmed but dropped. After one failure every later Append fails too, because storing a
+	// higher ID would make the failed entries look like duplicates when they are resent.
 	Append(ctx context.Context, reference string, entries []StreamEntry, c Confirmer, tag uint64) error
 	// Sequence returns the highest publishing ID of a reference, including this node's earlier appends.
 	Sequence(ctx context.Context, reference string) (id uint64, known bool, err error)
@@ -60,7 +61,7 @@ type StreamStats struct {
 	First, Next     uint64 // offsets
 	LastChunk       uint64 // the first offset of the last chunk
 	FirstMs, LastMs int64  // the times of the first and the last chunk
-	Bytes           int64  // of one replica's files
+	Bytes           int64  // the size of one replica's files
 	Segments        int
 }
 
@@ -93,9 +94,9 @@ type StreamReadSpec struct {
 type StreamCursor interface {
 	// Start returns the resolved start. The first chunk may begin before it.
 	Start() uint64
-	// Next waits for the next chunk that the filter selects, which is valid until the next call. A
-	// reader that retention has overtaken continues at the first retained chunk. Next returns NotFound
-	// once the stream is deleted. After an error of ctx it may be called again.
+	// Next waits for the next chunk that the filter selects, which is valid until the next call. If retention
+	// has deleted the reader's position, the reader continues at the first retained chunk. Next returns
+	// NotFound once the stream is deleted. It may be called again after it has returned ctx's error.
 	Next(ctx context.Context) (chunk.Chunk, error)
 	// Close ends the reader. Next must have returned.
 	Close()

@@ -15,8 +15,9 @@ type StreamGroupSpec struct {
 
 // StreamMember is a consumer's membership in a group. One goroutine at a time may use it.
 type StreamMember interface {
-	// AwaitTurn blocks until the consumer becomes active. The consumer may receive messages until turn is
-	// done, which is at the latest when ctx is. The caller must then call Release or Leave.
+	// AwaitTurn blocks until the consumer becomes active. The consumer may receive messages until the
+	// returned context is cancelled, which also happens when ctx is cancelled. The caller must then call
+	// Release or Leave.
 	AwaitTurn(ctx context.Context) (turn context.Context, err error)
 	// Release reports that the consumer has stopped. The next consumer becomes active when the offsets that
 	// this node has stored so far are committed. Release does not block.

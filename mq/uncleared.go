@@ -7,8 +7,8 @@ import (
 )
 
 // Uncleared returns an empty slice with a capacity of n bytes that are not zeroed. Zeroing 128 MiB takes as
-// long as dozens of commits, and the caller may hold a lock that they need. The bytes beyond the slice's
-// length are arbitrary, so the caller may only append.
+// long as dozens of Raft commits, and the caller may hold a lock that blocks those commits. The bytes beyond
+// the slice's length are arbitrary, so the caller may only append.
 func Uncleared(n int) []byte {
 	if n <= 0 {
 		return nil
@@ -23,8 +23,9 @@ func Uncleared(n int) []byte {
 const copyPieceBytes = 64 << 10
 
 // Joined returns the concatenation of parts, in a slice with a capacity of n bytes. It copies in small
-// pieces, because fresh memory is slow to fill and a copy cannot be preempted. A single 16 MiB copy took 30
-// ms, and blocked a second processor on which the garbage collector waited to scan the goroutine.
+// pieces, because newly allocated memory is slow to fill and a copy cannot be preempted. A single 16 MiB copy
+// can take 30 ms, during which the garbage collector blocks a second processor while it waits to scan the
+// goroutine.
 func Joined(n int, parts ...[]byte) []byte {
 	to := Uncleared(n)
 	for _, part := range parts {

@@ -23,7 +23,7 @@ type User struct {
 	Relogin func(context.Context) (User, error)
 }
 
-// Has reports whether the user has a tag.
+// Has reports whether the user has the given tag.
 func (u *User) Has(tag string) bool { return slices.Contains(u.Tags, tag) }
 
 // Rights are one user's permissions in an external backend. The methods are safe for concurrent use, and may

@@ -20,7 +20,8 @@ type death struct {
 	keys                    []any // strings
 }
 
-// readDeath reads the fields that both forms have. They differ in the name of the time.
+// readDeath reads the fields that x-death and x-opt-deaths have in common. The two use different keys for the
+// time, which the caller passes as timeKey.
 func readDeath(entry any, timeKey string) (d death, ok bool) {
 	t, _ := entry.(mq.Table)
 	ok = readField(t, "queue", &d.queue) && readField(t, "reason", &d.reason) && readField(t, "exchange", &d.exchange) &&

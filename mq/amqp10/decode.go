@@ -39,7 +39,7 @@ const (
 	codeMap        = 0xc1
 	codeArray      = 0xe0
 
-	// wideBit is the bit that selects a four-byte size and count, for codeBinary and higher codes.
+	// wideBit selects a four-byte size and count, for codeBinary and higher codes.
 	wideBit = 0x10
 )
 
@@ -127,7 +127,7 @@ func (v value) isText() bool { return v.kind() == codeString || v.kind() == code
 
 func (v value) isTrue() bool { return v.code == codeTrue || v.code == codeBoolean && v.data[0] != 0 }
 
-// unsigned returns the bits of a number.
+// unsigned decodes the value as an unsigned big-endian integer.
 func (v value) unsigned() (n uint64) {
 	for _, b := range v.data {
 		n = n<<8 | uint64(b)
@@ -135,7 +135,7 @@ func (v value) unsigned() (n uint64) {
 	return n
 }
 
-// signed returns a signed number or a timestamp.
+// signed decodes the value as a signed integer or a timestamp.
 func (v value) signed() int64 {
 	unused := 64 - 8*len(v.data)
 	return int64(v.unsigned()) << unused >> unused

@@ -86,7 +86,8 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 	before := len(dst)
 	dst, start := beginCompound(appendDescriptor(dst, sectionProperties), codeList)
 	count := 0
-	// beginField pads the list with nulls up to a field, if the message has the property.
+	// beginField reports whether the message has the property. If so, it pads the list with nulls up to
+	// index, and the caller appends the value.
 	beginField := func(index int, property format.Property) bool {
 		if !p.Has(property) {
 			return false

@@ -16,15 +16,15 @@ const (
 	headerBytesMax = 124 << 10
 	// depthMax is how deep the value of a header may nest. It is below the limit of field tables.
 	depthMax = 32
-	// extraValues is the number of values that a message may have beyond one for each of its bytes.
+	// A conversion visits at most one value for each byte of the message, plus extraValues.
 	extraValues = 256
 )
 
 // headerBuilder collects the headers of an AMQP 0-9-1 message, and omits those that exceed the bounds.
 type headerBuilder struct {
 	table      mq.Table
-	bytesLeft  int // for the encoded table
-	valuesLeft int // to visit; unlike bytesLeft, not restored when a header is omitted
+	bytesLeft  int // the remaining space in the encoded table
+	valuesLeft int // how many more values may be visited; not restored when a header is omitted
 }
 
 // add converts and adds a header.
@@ -60,7 +60,7 @@ func (h *headerBuilder) reserve(bytes int) bool {
 
 // convert returns v as a value of a field table, and subtracts at least its encoded size from bytesLeft.
 func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
-	const fixedBytesMax, lengthBytes = 9, 5 // each with the type's letter
+	const fixedBytesMax, lengthBytes = 9, 5 // both sizes include the type letter
 	if h.valuesLeft--; h.valuesLeft < 0 || depth > depthMax {
 		return nil, false
 	}

@@ -31,7 +31,7 @@ const (
 	headerFields
 )
 
-// The fields of the properties section, up to the last that AMQP 0-9-1 can hold.
+// The fields of the properties section, up to the last one that has an AMQP 0-9-1 equivalent.
 const (
 	fieldMessageID = iota
 	fieldUserID

@@ -38,7 +38,8 @@ func queueAddress(name string) []byte {
 	return address
 }
 
-// parseReplyTo returns the name in a queue's address, and any other address unchanged.
+// parseReplyTo returns the decoded queue name if address is a queue address, and any other address unchanged.
+// It returns false for a malformed queue address.
 func parseReplyTo(address string) (name string, ok bool) {
 	s, isQueue := strings.CutPrefix(address, queuePrefix)
 	if !isQueue {

@@ -79,7 +79,8 @@ func (c *conversion) readAnnotation(key string, v value) {
 		if v.kind() == codeTimestamp {
 			c.headers.add("timestamp_in_ms", value{codeLong, v.data})
 		}
-	// RabbitMQ before 3.13 wrote the next three, and shovels forward them. The header section overrides them.
+	// RabbitMQ before 3.13 wrote the next three annotations, and shovels forward them. The header section
+	// takes precedence over them.
 	case "x-basic-delivery-mode":
 		if v.kind() == codeUbyte && (v.data[0] == 1 || v.data[0] == 2) {
 			c.setDurable(v.data[0] == 2)
@@ -131,7 +132,7 @@ func (c *conversion) readProperties(properties value) {
 	}
 }
 
-// set sets a property if s is a short string.
+// set sets a property, unless s is too long for an AMQP short string.
 func (c *conversion) set(property format.Property, field *string, s string) {
 	if len(s) <= fieldtable.ShortStringMax {
 		*field = s

@@ -53,8 +53,8 @@ type Header struct {
 	Records     uint32 // messages; each has one offset
 	TimeMs      int64
 	Epoch       uint64
-	First       uint64 // offset
-	DataBytes   uint32 // of the entries
+	First       uint64 // the offset of the first message
+	DataBytes   uint32 // the total size of the entries
 }
 
 // Next returns the offset that follows the chunk.
@@ -82,7 +82,7 @@ func (r Record) Size(k Kind) int {
 	return len(r.Data)
 }
 
-// Append appends a chunk. The counts in h must be those of records.
+// Append appends a chunk. h.Entries and h.Records must match records.
 func Append(dst []byte, h Header, records []Record) []byte {
 	start := len(dst)
 	dst = append(dst, make([]byte, h.headBytes())...)
@@ -152,7 +152,8 @@ func (c Chunk) Header() Header {
 	}
 }
 
-// Deliver returns the Deliver header and the entries. The stream protocol sends those of a Wire chunk unchanged.
+// Deliver returns the Deliver header and the entries. For a Wire chunk, the stream protocol sends these bytes
+// unchanged.
 func (c Chunk) Deliver() []byte { return c[prefixBytes+int(c[5]):] }
 
 // Entries yields each entry with the offset of its first message.

@@ -24,13 +24,13 @@ const (
 	markBytes        = 3 * 8
 )
 
-// SegmentID identifies a segment file on all replicas. Term and Index are those of the log entry that
-// began it, so two files with one SegmentID differ only in their length.
+// SegmentID identifies a segment file on all replicas. Term and Index identify the log entry that started the
+// segment, so two files with the same SegmentID differ only in their length.
 type SegmentID struct{ Stream, First, Term, Index uint64 }
 
 const segmentIDFormat = "s%x-%x-%x-%x"
 
-// String returns the identity under which a snapshot links the file.
+// String returns the name by which a snapshot refers to the segment file.
 func (s SegmentID) String() string {
 	return fmt.Sprintf(segmentIDFormat, s.Stream, s.First, s.Term, s.Index)
 }

@@ -160,7 +160,8 @@ func Decode(b []byte) (t mq.Table, fault string) {
 	return t, d.fault
 }
 
-// Check returns the fault that Decode would find in a table with its length. It allocates nothing.
+// Check validates a table that starts with its length prefix, and returns the fault that Decode would report.
+// It allocates nothing.
 func Check(b []byte) (fault string) {
 	if len(b) <= 4 {
 		return ""
@@ -170,8 +171,8 @@ func Check(b []byte) (fault string) {
 	return d.fault
 }
 
-// AppendWithout appends a validated table with its length, omitting the entries with the given key. The other
-// entries are copied unchanged.
+// AppendWithout appends a copy of an encoded table, omitting the entries with the given key. The table must
+// be valid and start with its length prefix. The other entries are copied unchanged.
 func AppendWithout(dst, table []byte, key string) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)

@@ -14,10 +14,10 @@ const (
 	bccHeader = "BCC"
 )
 
-// SenderKeys are the routing keys that a message's headers add to its own.
+// SenderKeys holds the additional routing keys in a message's CC and BCC headers.
 type SenderKeys struct {
 	Keys   [][]byte
-	hasBCC bool // there is a BCC header
+	hasBCC bool
 }
 
 // ReadSenderKeys reads CC and BCC. It skips elements that are not strings, and refuses
@@ -63,7 +63,7 @@ func HideBlindKeys(c mq.Content) mq.Content {
 	return SenderKeys{hasBCC: MayHaveBlindKeys(c)}.Strip(c)
 }
 
-// MayHaveBlindKeys is a quick test that is true for every message with a BCC header.
+// MayHaveBlindKeys cheaply reports whether a message may have a BCC header. It has no false negatives.
 func MayHaveBlindKeys(c mq.Content) bool {
 	return bytes.Contains(peek(c.Properties(), HasHeaders), []byte(bccHeader))
 }

@@ -14,15 +14,15 @@ const (
 	acquiredCount = "x-acquired-count" // deliveries that ended with a requeue
 )
 
-// WithCounts returns a copy of a message, or of its head, with delivery counts in the headers. They replace a
-// client's headers of the same names. If acquired is 0, it returns c.
+// WithCounts returns a copy of a message, or of its head, with the delivery count headers. They replace any
+// headers of the same names that the publisher set. If acquired is 0, it returns c.
 func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 	if acquired == 0 {
 		return c
 	}
 	p, err := Decode(c)
 	if err != nil {
-		return c // clients could not parse the headers either
+		return c // the headers are malformed, so a client could not read the counts anyway
 	}
 	h := slices.DeleteFunc(p.Headers, isCount)
 	if failed > 0 {

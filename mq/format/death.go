@@ -24,8 +24,9 @@ func (ds Deaths) Queue(i int) string { return deathField(ds[i], "queue") }
 // Reason returns the reason of entry i.
 func (ds Deaths) Reason(i int) string { return deathField(ds[i], "reason") }
 
-// Address returns the exchange and routing key that the message had before the death of entry i. key is the
-// entry's first routing key, which may have any type. ok is false if the entry has no exchange or no key.
+// Address returns the exchange and routing key that the message had before the dead-lettering that entry i
+// records. key is the entry's first routing key, which may have any type. ok is false if the entry has no
+// exchange or no key.
 func (ds Deaths) Address(i int) (exchange string, key any, ok bool) {
 	t, _ := ds[i].(mq.Table)
 	exchange, hasExchange := t.String("exchange")
@@ -108,7 +109,7 @@ func (d *Death) appendHeaders(h mq.Table, prefix string, c mq.Content) mq.Table 
 		mq.Field{Key: prefix + "exchange", Value: string(c.Exchange())})
 }
 
-// entry returns the x-death entry of a first death.
+// entry returns a new x-death entry with a count of 1.
 func (d *Death) entry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
 	var t mq.Table
 	if p.Has(HasExpiration) {

@@ -41,8 +41,8 @@ func WithHeaderEntry(c mq.Content, key string, entry mq.Table) mq.Content {
 	return WithHeader(c, key, entries)
 }
 
-// WithoutCopies makes the routing key the only key of a message. It renames the header CC to
-// x-original-cc, and removes BCC. A message that has neither is not copied.
+// WithoutCopies removes a message's additional routing keys: it renames the CC header to x-original-cc, and
+// removes BCC. A message that has neither header is returned as is.
 func WithoutCopies(c mq.Content) mq.Content {
 	if keys, ok := header(c, ccHeader); ok {
 		return editHeaders(c, mq.Table{{Key: originalCCHeader, Value: keys}}, originalCCHeader, ccHeader, bccHeader)

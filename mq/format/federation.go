@@ -9,7 +9,8 @@ import (
 // ReceivedFrom is the header that lists the federation links that a message has passed, the latest first.
 const ReceivedFrom = "x-received-from"
 
-// Site is a vhost of a named cluster. Federation detects loops by sites.
+// Site is a vhost of a named cluster. Federation detects loops by recording the sites that a message has
+// passed.
 type Site struct{ Cluster, VHost string }
 
 // Fields returns the site as it appears in an entry of ReceivedFrom, or of a binding's x-bound-from.
@@ -27,14 +28,15 @@ func (s Site) In(entries []any) bool {
 	})
 }
 
-// Hops returns the entries of ReceivedFrom. A value that is not an array counts as none.
+// Hops returns the entries of the ReceivedFrom header, or nil if the header is not an array.
 func Hops(headers mq.Table) []any {
 	v, _ := headers.Get(ReceivedFrom)
 	hops, _ := v.([]any)
 	return hops
 }
 
-// Admits reports whether an exchange link may forward a message with these hops to the site.
+// Admits reports whether an exchange link may forward a message to the site, given the message's Hops. The
+// message must have made fewer than maxHops hops and must not have passed the site.
 func (s Site) Admits(hops []any, maxHops int64) bool {
 	return len(hops) == 0 || int64(len(hops)) < maxHops && !s.In(hops)
 }
@@ -51,14 +53,16 @@ func HasFederationPurpose(args mq.Table) bool {
 	return purpose == FederationPurpose.Value
 }
 
-// RelaysOf returns the two exchanges through which a link's queue may be bound.
+// RelaysOf returns the names of the two relay exchanges through which a federation link's queue may be bound.
 func RelaysOf(queue string) []string { return []string{queue + " A", queue + " B"} }
 
-// AwaitingBindings returns a copy of c with an empty BCC header, for which AwaitsBindings is true.
+// AwaitingBindings returns a copy of c with an empty BCC header, which is the marker that AwaitsBindings
+// detects.
 func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, bccHeader, []any{}) }
 
-// AwaitsBindings reports whether a message from a link's queue has BCC keys that the upstream cannot
-// disclose, because the link has no bindings there.
+// AwaitsBindings reports whether a message from a link's queue has an empty BCC header. The upstream sets
+// that marker if the message has BCC keys that it cannot disclose, because the link has no bindings on the
+// upstream.
 func AwaitsBindings(headers mq.Table) bool {
 	v, _ := headers.Get(bccHeader)
 	keys, isArray := v.([]any)

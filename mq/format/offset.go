@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// offsetField is the encoded header mq.StreamOffsetHeader, up to its value.
+// offsetField is the encoded name and type letter of the header mq.StreamOffsetHeader.
 const offsetField = string(rune(len(mq.StreamOffsetHeader))) + mq.StreamOffsetHeader + "l"
 
 // WithStreamOffset returns a copy of a stream's message for delivery: with the offset header, and without

@@ -26,10 +26,10 @@ func Headers(c mq.Content) mq.Table {
 // is empty.
 func UserID(c mq.Content) []byte { return peek(c.Properties(), HasUserID) }
 
-// MessageID returns the message-id property, as UserID does.
+// MessageID returns the message-id property as a slice of c, or nil if it is absent.
 func MessageID(c mq.Content) []byte { return peek(c.Properties(), HasMessageID) }
 
-// CorrelationID returns the correlation-id property, as UserID does.
+// CorrelationID returns the correlation-id property as a slice of c, or nil if it is absent.
 func CorrelationID(c mq.Content) []byte { return peek(c.Properties(), HasCorrelationID) }
 
 // HasPriorityProperty reports whether a message has the priority property.

@@ -25,15 +25,15 @@ type Row struct {
 	Range    Range    // bounds an Integer or, if not zero, the length of a Text
 	Values   []string // the allowed values of a Text; in a policy they also apply to Any
 	Requires string   // another argument that a declaration must have
-	Invalid  string   // RabbitMQ's error for a violation of these three, with %v for the value
+	Invalid  string   // RabbitMQ's error if Range, Values or Requires is violated; %v is the value
 	Exact    bool     // the HTTP API and definitions do not convert a string to this Integer
 
 	Policy      Policy
 	PolicyRange Range  // replaces Range in a policy if it is not zero
 	Noun        string // completes the policy error "VALUE is not a valid ..."
 
-	// Replicas act on these three columns, on StreamsOnly and on the order of the compared rows.
-	// A change, including a new row that sets one, needs a feature level.
+	// Replicated state depends on the next three fields, on Support being StreamsOnly, and on the order of
+	// the Compared rows. Changing any of them, or adding a row that sets one, requires a new feature level.
 	Compared bool // a redeclaration must repeat the value
 	Merge    Merge
 	Streams  StreamSupport
@@ -61,7 +61,7 @@ type Range struct{ Min, Max int64 }
 // Policy is the kind of policy that may set a key.
 type Policy uint8
 
-// Each value includes those before it.
+// A key that an operator policy may set may also be set by a regular policy.
 const (
 	NoPolicy Policy = iota
 	RegularPolicy
@@ -73,10 +73,10 @@ type Merge uint8
 
 // The rules are RabbitMQ's ("Policies").
 const (
-	ArgumentWins     Merge = iota // then the operator policy, then the policy
-	PolicyWins                    // the operator policy, then the policy, then the argument
-	LowestWins                    // so an argument cannot raise the limit of an operator policy
-	LowestLimitWins               // the same, but a negative value means no limit
+	ArgumentWins     Merge = iota // precedence: the argument, the operator policy, the policy
+	PolicyWins                    // precedence: the operator policy, the policy, the argument
+	LowestWins                    // the lowest value, so an argument cannot raise an operator policy's limit
+	LowestLimitWins               // like LowestWins, but a negative value means no limit
 	HigherPolicyWins              // the higher of the two policies, unless the argument is lower
 )
 
@@ -88,8 +88,8 @@ type Support uint8
 const (
 	Supported   Support = iota
 	Ignored             // it selects a RabbitMQ implementation detail, not behavior
-	Refused             // with 540
-	StreamsOnly         // refused with 406, as by RabbitMQ's other queue types
+	Refused             // refused with 540 (NOT_IMPLEMENTED)
+	StreamsOnly         // refused with 406 (PRECONDITION_FAILED), as in RabbitMQ
 )
 
 // StreamSupport is the behavior of streams that get an argument or a policy key.

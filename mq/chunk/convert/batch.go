@@ -14,7 +14,7 @@ var errIncomplete = errors.New("the sub-batch has fewer messages than it states"
 
 // CheckEntry returns a PreconditionFailed error if a publisher may not append an entry. maxMessageBytes
 // limits the total size of a sub-batch's messages. CheckEntry does not decompress, so it trusts the size that
-// the publisher declares; Contents does not.
+// the publisher declares. Unpacker.Contents enforces the limit on the actual size.
 func CheckEntry(e chunk.Entry, maxMessageBytes int) error {
 	if !e.IsBatch() {
 		if size := len(e.Data()); size > maxMessageBytes {

@@ -35,8 +35,8 @@ const decodingMax = 8
 // Unpacker bounds the memory of a node's decoders. Readers share a fixed number of decoder slots, and do not
 // hold a slot while they wait for their consumer. It is safe for concurrent use.
 type Unpacker struct {
-	// The pointers are weak, because a decoder retains the whole window that a frame declares, however small
-	// the frame is.
+	// The pointers are weak so that idle decoders can be collected. A decoder retains the whole window that a
+	// frame declares, however small the frame is.
 	slots chan weak.Pointer[decoders]
 }
 

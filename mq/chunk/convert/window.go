@@ -11,12 +11,13 @@ import (
 )
 
 // A reader can wait a long time for its consumer, and a sub-batch of a few kilobytes can unpack to many
-// megabytes. The reader therefore keeps only a window of the decompressed data, and decodes the sub-batch
-// again to move it.
+// megabytes. The reader therefore keeps only a window of the decompressed data. To advance the window, it
+// decodes the sub-batch again from the start.
 const (
 	// windowBytes is the size of a window. A sub-batch that fits in it is decoded once.
 	windowBytes = 1 << 20
-	// windowMovesMax bounds the repeated decoding, by enlarging the window for a very large sub-batch.
+	// windowMovesMax bounds how often one sub-batch is decoded again: the window is enlarged to at least
+	// 1/windowMovesMax of the decompressed size.
 	windowMovesMax = 16
 )
 
@@ -30,8 +31,8 @@ type window struct {
 	end, size int64  // end of the window, and total decompressed size
 }
 
-// open starts a sub-batch. It decodes all of it, so that no message of a corrupt one is delivered, but stops
-// as soon as the decompressed size exceeds limit.
+// open starts reading a sub-batch. It first decodes the whole sub-batch, so that no message of a corrupt one
+// is delivered, but fails as soon as the decompressed size exceeds limit.
 func (w *window) open(e chunk.Entry, limit int) error {
 	w.entry, w.unread, w.end, w.size = e, e.Data(), 0, 0
 	if codec, _ := e.Compression(); codec == codecNone {
