@@ -16,7 +16,7 @@ import (
 // finish within a few seconds. The count expires failuresTTL after the last failure.
 const (
 	freeFailures      = 10
-	waitFirst         = 100 * time.Millisecond
+	initialWait       = 100 * time.Millisecond
 	waitMax           = 2 * time.Second
 	failuresTTL       = 10 * time.Minute
 	failureEntriesMax = 20_000 // a few megabytes
@@ -121,7 +121,7 @@ func (g *Guard) reserveAttempt(key uint64, now time.Time) (time.Duration, bool) 
 
 // interval returns the minimum time between two attempts.
 func (m failureRecord) interval() time.Duration {
-	return min(waitMax, waitFirst<<min(m.count-freeFailures, 10))
+	return min(waitMax, initialWait<<min(m.count-freeFailures, 10))
 }
 
 func (g *Guard) recordFailure(key, spelling uint64, now time.Time) {

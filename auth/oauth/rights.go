@@ -63,7 +63,7 @@ func (r *rights) Use(vhost, _, name, permission string) error {
 // Route requires a matching scope with three parts, as in RabbitMQ.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	for _, s := range r.scopes {
-		if s.permission == permission && s.keyed && s.vhost.matches(vhost, vhost) && s.name.matches(exchange, vhost) && s.key.matches(key, vhost) {
+		if s.permission == permission && s.hasKey && s.vhost.matches(vhost, vhost) && s.name.matches(exchange, vhost) && s.key.matches(key, vhost) {
 			return nil
 		}
 	}

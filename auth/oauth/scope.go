@@ -12,7 +12,7 @@ type scope struct {
 	permission  string // configure, write or read
 	vhost, name pattern
 	key         pattern // routing key of a topic
-	keyed       bool    // it has a third part, which topic access requires
+	hasKey      bool    // it has a third part, which topic access requires
 }
 
 // parseScope parses a scope. It returns false for any other form, which grants nothing.
@@ -22,8 +22,8 @@ func parseScope(text string) (s scope, ok bool) {
 	if !slices.Contains([]string{"configure", "write", "read"}, permission) || len(parts) < 2 || len(parts) > 3 {
 		return scope{}, false
 	}
-	s = scope{permission: permission, vhost: pattern(parts[0]), name: pattern(parts[1]), keyed: len(parts) == 3}
-	if s.keyed {
+	s = scope{permission: permission, vhost: pattern(parts[0]), name: pattern(parts[1]), hasKey: len(parts) == 3}
+	if s.hasKey {
 		s.key = pattern(parts[2])
 	}
 	return s, true
