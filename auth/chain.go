@@ -15,8 +15,8 @@ type Backend interface {
 	// Login authenticates a user. A refusal is an *mq.Error with the code AccessRefused and a reason. Any
 	// other error means that the backend could not decide.
 	Login(ctx context.Context, c mq.Credentials) (mq.User, error)
-	// Authorize returns user, who logged in at another backend with c, with this backend's tags and rights.
-	// Some servers require the password again for that.
+	// Authorize returns user with this backend's tags and rights. The user has already logged in at another
+	// backend with c, which is passed because some servers require the password again.
 	Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error)
 }
 

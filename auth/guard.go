@@ -41,7 +41,7 @@ type failureRecord struct {
 	last  time.Time
 	next  time.Time // earliest time of the next attempt
 
-	spelling uint64 // the hash of the name as it was given, or 0 if there were several
+	spelling uint64 // the hash of the exact name used in the failures, or 0 if they used several spellings
 }
 
 // NewGuard returns a Guard that wraps c.
@@ -77,8 +77,8 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return user, err
 }
 
-// authenticate calls the Chain and applies the Restrictions. A refusal by those counts as a wrong password,
-// so that the delays do not reveal a correct one.
+// authenticate calls the Chain and applies the Restrictions. A login that the Restrictions refuse counts as a
+// wrong password, so that the delays do not reveal whether the password was correct.
 func (g *Guard) authenticate(ctx context.Context, c mq.Credentials) (_ mq.User, undecided, _ error) {
 	user, undecided, err := g.login(ctx, c)
 	if err != nil {
@@ -96,7 +96,8 @@ func hasPassword(c mq.Credentials) bool {
 }
 
 // isToken reports whether a password has the form of a signed token (RFC 7515, section 7.1), whose encoded
-// header begins with a brace and a quote. Many clients send the same arbitrary username with their tokens.
+// header begins with a brace and a quote. Tokens are not throttled by username, because many clients send the
+// same arbitrary username with their tokens.
 func isToken(password string) bool {
 	return strings.HasPrefix(password, "eyJ") && strings.Count(password, ".") == 2
 }

@@ -144,7 +144,7 @@ func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (all []str
 // search returns the entries that match a filter, or none if base does not exist.
 func (b *Backend) search(ctx context.Context, bind identity, base string, scope int, filter string, attributes ...string) (found []*ldap.Entry, err error) {
 	if len(attributes) == 0 {
-		attributes = []string{"1.1"} // none (RFC 4511 §4.5.1.8)
+		attributes = []string{"1.1"} // request no attributes (RFC 4511 §4.5.1.8)
 	}
 	r := ldap.NewSearchRequest(base, scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil)
 	err = b.withConn(ctx, bind, false, func(c *ldap.Conn) error {

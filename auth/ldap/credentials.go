@@ -16,9 +16,9 @@ func mayBeAnonymous(name string) bool {
 	return !strings.ContainsFunc(auth.Normalize(name), func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) })
 }
 
-// checkName rejects a name that a directory would normalize to a different one, ignoring case. Queries and
-// the audit trail then use the name that the directory checked. A name from a certificate is exempt, because
-// its issuer chose it.
+// checkName rejects a name that a directory would normalize to a different one, ignoring case. This ensures
+// that queries and the audit trail use the same name that the directory checked. A name from a certificate is
+// exempt, because the certificate's issuer chose it.
 func checkName(name, mechanism string) error {
 	switch {
 	case mayBeAnonymous(name):

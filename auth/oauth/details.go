@@ -44,9 +44,10 @@ func stringOrList(v any) []string {
 	return stringList(v)
 }
 
-// parseLocation returns VHOST/NAME/KEY for a location such as cluster:a/vhost:b/queue:c, if it matches the
-// cluster. A missing attribute means *, so skipping a malformed one would widen the location. Such a location
-// is rejected instead. Only a prefix without colons is skipped, as in vrn/cluster:a.
+// parseLocation converts a location such as cluster:a/vhost:b/queue:c to VHOST/NAME/KEY. It returns false if
+// the location does not match the cluster. It also returns false for a malformed attribute: a missing
+// attribute means *, so skipping the attribute would grant more access. Only leading segments without a colon
+// are skipped, as in vrn/cluster:a.
 func parseLocation(location, cluster string) (resource string, ok bool) {
 	attributes := map[string]string{}
 	for part := range strings.SplitSeq(strings.TrimSuffix(location, "/"), "/") {

@@ -20,8 +20,8 @@ import (
 const (
 	// requestTimeout limits a request to a provider.
 	requestTimeout = 4 * time.Second
-	// refreshIntervalMin is the minimum time between two fetches of a provider's keys, whatever tokens
-	// arrive.
+	// refreshIntervalMin is the minimum time between two fetches of a provider's keys, even if tokens with
+	// unknown keys keep arriving.
 	refreshIntervalMin = 5 * time.Second
 	// keysAgeMax is the age at which a login refreshes the keys in the background, because the provider may
 	// have revoked one.
@@ -40,11 +40,11 @@ type keyCache struct {
 
 	mu          sync.Mutex
 	keys        []jose.JSONWebKey // guarded by mu; never changed in place
-	fetchedAt   time.Time         // of keys; guarded by mu
+	fetchedAt   time.Time         // when keys were fetched; guarded by mu
 	issuer      string            // from the discovery document, once fetched; guarded by mu
 	lastAttempt time.Time         // guarded by mu
 	refreshing  chan struct{}     // closed when the running refresh ends; nil if there is none; guarded by mu
-	lastErr     error             // of the last refresh; guarded by mu
+	lastErr     error             // the error of the last refresh; guarded by mu
 }
 
 // errUnknownKey means that a provider has no key with the requested ID.
@@ -93,7 +93,8 @@ func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
 		return done
 	}
 	k.lastAttempt, k.refreshing = time.Now(), done
-	// Other logins may wait for the result, so the fetch outlives this one. It has its own timeout.
+	// Other logins may wait for the result, so the fetch is not cancelled with this login. It has its own
+	// timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	go func() {
 		defer cancel()

@@ -136,7 +136,7 @@ func (o *Options) normalize() error {
 			return fmt.Errorf("auth_oauth2: unknown provider %q, referenced by %q", s.Provider, s.ID)
 		}
 	}
-	if defaults.ID == "" { // it only supplies defaults
+	if defaults.ID == "" { // a first server without an ID only supplies defaults
 		o.Servers = o.Servers[1:]
 	}
 	return nil

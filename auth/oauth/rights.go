@@ -40,7 +40,7 @@ func newRights(tokenClaims claims, s *Server) (*rights, error) {
 // Until returns the token's expiry time.
 func (r *rights) Until() time.Time { return r.until }
 
-// Enter requires any permission in the vhost.
+// Enter allows access to a vhost if any scope matches it.
 func (r *rights) Enter(vhost string) error {
 	for _, s := range r.scopes {
 		if s.vhost.matches(vhost, vhost) {
@@ -50,7 +50,8 @@ func (r *rights) Enter(vhost string) error {
 	return r.missingScopeError("read:%s/*", vhost)
 }
 
-// Use requires a matching scope with two or three parts.
+// Use allows access to a queue or an exchange if a scope matches the permission, vhost and name. The scope's
+// routing key is ignored.
 func (r *rights) Use(vhost, _, name, permission string) error {
 	for _, s := range r.scopes {
 		if s.permission == permission && s.vhost.matches(vhost, vhost) && s.name.matches(name, vhost) {
@@ -60,7 +61,8 @@ func (r *rights) Use(vhost, _, name, permission string) error {
 	return r.missingScopeError(permission+":%s/%s", vhost, name)
 }
 
-// Route requires a matching scope with three parts, as in RabbitMQ.
+// Route allows access to a routing key if a scope matches the permission, vhost, exchange and key. As in
+// RabbitMQ, a scope without a routing key does not match.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	for _, s := range r.scopes {
 		if s.permission == permission && s.hasKey && s.vhost.matches(vhost, vhost) && s.name.matches(exchange, vhost) && s.key.matches(key, vhost) {

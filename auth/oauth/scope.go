@@ -12,7 +12,7 @@ type scope struct {
 	permission  string // configure, write or read
 	vhost, name pattern
 	key         pattern // routing key of a topic
-	hasKey      bool    // it has a third part, which topic access requires
+	hasKey      bool    // the scope has a routing key, which topic access requires
 }
 
 // parseScope parses a scope. It returns false for any other form, which grants nothing.

@@ -92,7 +92,7 @@ func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, next st
 	renew, ok := s.renewals[refreshToken]
 	if !ok {
 		renew = sync.OnceValues(func() (*oauth2.Token, error) {
-			// Other requests may wait for the result, so it outlives this one.
+			// Other requests may wait for the result, so the renewal is not cancelled with this request.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 			defer cancel()
 			c, err := s.oauthConfig(ctx, "")
