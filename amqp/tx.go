@@ -12,10 +12,10 @@ import (
 // tx holds the work of a transactional channel until tx.commit. Its settlements stay marked in the channel's
 // deliveryState until then.
 type tx struct {
-	publishes *frontend.Transaction
-	bytes     int
-	settles   []mq.Settlement
-	counts    *uncommitted // points into the channel
+	publishes   *frontend.Transaction
+	bytes       int
+	settlements []mq.Settlement
+	counts      *uncommitted // points into the channel
 }
 
 // uncommitted counts a transaction's publishes and settlements for the management API.
@@ -63,10 +63,10 @@ func (t *tx) addPublish(ctx context.Context, p *mq.Publish, beforeWait func()) e
 
 // addSettlement defers a settlement until the commit.
 func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint64, multiple bool) error {
-	if n := len(t.settles); n == 0 || t.settles[n-1].Verdict != v {
-		t.settles = append(t.settles, mq.Settlement{Verdict: v})
+	if n := len(t.settlements); n == 0 || t.settlements[n-1].Verdict != v {
+		t.settlements = append(t.settlements, mq.Settlement{Verdict: v})
 	}
-	last := &t.settles[len(t.settles)-1]
+	last := &t.settlements[len(t.settlements)-1]
 	var ok bool
 	before := len(last.Held)
 	if last.Held, ok = out.markSettled(ch, tag, multiple, last.Held); !ok {
@@ -87,7 +87,7 @@ func (s *slot) txCommit() error {
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
 		err := s.commitPublishes(ctx, t.publishes)
 		if err == nil {
-			err = s.commitSettlements(ctx, t.settles)
+			err = s.commitSettlements(ctx, t.settlements)
 		}
 		t.reset()
 		if err != nil {
