@@ -266,7 +266,8 @@ func (s *slot) handleFrame(f wire.Frame) {
 	}
 }
 
-// abandon discards a frame of a connection that has ended, and reports a publish without a confirm.
+// abandon discards a frame of a connection that has ended. If the frame belongs to a publish without a
+// confirm, it reports the message as dropped.
 func (s *slot) abandon(f wire.Frame) {
 	if f.Type == wire.FrameHeader && s.ch != nil && s.ch.confirms == nil && s.ch.tx == nil {
 		s.conn.ReportAbandoned()
@@ -353,7 +354,7 @@ func (s *slot) fail(err error) {
 	s.closing = true
 	m := &wire.ChannelClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: s.class, MethodID: s.method}
 	if !slices.ContainsFunc(c.out.allConsumers(ch), func(k *consumer) bool { return k.noAck }) {
-		c.out.closeChannel(ch, m) // immediately, because no no-ack delivery must precede it
+		c.out.closeChannel(ch, m) // close immediately, because there are no no-ack deliveries to send first
 	}
 	s.releaseChannel(ch, e.Code, func() { c.out.closeChannel(ch, m) })
 }

@@ -76,8 +76,8 @@ func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint6
 	return nil
 }
 
-// txCommit applies the transaction, and responds once all of it is replicated. Settlements follow the
-// confirms of the publishes. Otherwise a rejected publish or a crash could lose both a consumed
+// txCommit applies the transaction, and responds once all of it is replicated. The settlements are applied
+// only after the publishes are confirmed. Otherwise a rejected publish or a crash could lose both a consumed
 // message and the message that replaces it. After an error, closing the channel requeues the deliveries.
 func (s *slot) txCommit() error {
 	t := s.ch.tx
@@ -101,7 +101,8 @@ func (s *slot) txCommit() error {
 	})
 }
 
-// commitPublishes blocks without a time limit during an alarm, as other publishes do.
+// commitPublishes publishes the transaction's messages and waits for their outcomes. Like any publish, it
+// blocks without a time limit during an alarm.
 func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transaction) error {
 	if publishes.Len() == 0 {
 		return nil
@@ -172,7 +173,7 @@ func (s *slot) txRollback() error {
 		return errNotTransactional
 	}
 	s.ch.tx.reset()
-	s.conn.out.unmarkSettled(s.ch) // they become unacknowledged again, without a redelivery
+	s.conn.out.unmarkSettled(s.ch) // the deliveries become unacknowledged again, without being redelivered
 	s.reply(&wire.TxRollbackOk{})
 	return nil
 }

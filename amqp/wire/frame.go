@@ -116,7 +116,8 @@ func ParseHeader(payload []byte) (class uint16, bodyBytes uint64, properties []b
 	return class, bodyBytes, properties, nil
 }
 
-// PeekBodyBytes returns the body size that a content header states, or 0 if it is too short. It checks nothing else.
+// PeekBodyBytes returns the body size that a content header declares, or 0 if the header is too short. It
+// checks nothing else.
 func PeekBodyBytes(payload []byte) uint64 {
 	if len(payload) < 12 {
 		return 0

@@ -18,7 +18,8 @@ const (
 	MethodMark     = 22
 )
 
-// LinkIdentify asks for a LinkIdentity before each basic.get-ok, and each basic.deliver of a new consumer.
+// LinkIdentify asks the server to send a LinkIdentity before each basic.get-ok, and before each basic.deliver
+// of consumers that start afterwards.
 type LinkIdentify struct{ noArguments }
 
 // ID returns class 200, method 10.
@@ -42,7 +43,8 @@ func (m *LinkIdentity) decode(d *decoder) { copy(m.Identity[:], d.take(len(m.Ide
 
 func (m LinkIdentity) append(dst []byte) []byte { return append(dst, m.Identity[:]...) }
 
-// LinkDeduplicate names the window for the keys of the channel's later publishes; see mq.Claim.
+// LinkDeduplicate sets the deduplication window (the namespace of keys) for the channel's later publishes;
+// see mq.Claim.
 type LinkDeduplicate struct {
 	Window, Epoch, Run uint64
 	Keys               uint32

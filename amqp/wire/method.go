@@ -49,8 +49,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	}
 	known, ok := methodSet[[2]uint16{class, method}]
 	if !ok {
-		// RabbitMQ drops such a connection without a close (lookup_method_name exits). It sends 503 for a
-		// method that it knows but does not implement.
+		// For an unknown method, RabbitMQ drops the connection without connection.close. Use 503, which
+		// RabbitMQ sends for a method that it knows but does not implement.
 		return nil, mq.Errorf(mq.CommandInvalid, "unimplemented method %d.%d", class, method)
 	}
 	m, d := known.new(), decoder{b: payload[4:]}
