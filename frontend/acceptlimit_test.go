@@ -42,7 +42,7 @@ func TestRateLimit(t *testing.T) {
 	var d acceptLimiter
 	l := AcceptLimits{PerSecond: 10}
 	begin := time.Now()
-	came := func(at time.Duration) (n int) {
+	countAccepted := func(at time.Duration) (n int) {
 		for range 50 {
 			if d.Acquire(netip.Addr{}, l, begin.Add(at)) == "" {
 				n++
@@ -54,7 +54,7 @@ func TestRateLimit(t *testing.T) {
 		at   time.Duration
 		want int
 	}{{0, 10}, {100 * time.Millisecond, 1}, {600 * time.Millisecond, 5}, {time.Minute, 10}} {
-		if got := came(tt.at); got != tt.want {
+		if got := countAccepted(tt.at); got != tt.want {
 			t.Errorf("at %v: accepted %d, want %d", tt.at, got, tt.want)
 		}
 	}

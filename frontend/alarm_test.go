@@ -6,17 +6,17 @@ import (
 	"testing"
 )
 
-// lastNotification records the last state that a client was notified of.
-type lastNotification struct {
+// notificationRecorder records the last state that a client was notified of.
+type notificationRecorder struct {
 	Client
 	blocked bool
 }
 
-func (n *lastNotification) NotifyBlocked(blocked bool, _ string) { n.blocked = blocked }
+func (n *notificationRecorder) NotifyBlocked(blocked bool, _ string) { n.blocked = blocked }
 
 // A client whose last notification is "blocked" may wait forever.
 func TestLastBlockNotificationMatchesState(t *testing.T) {
-	s, client := New(nil, Config{}, slog.New(slog.DiscardHandler)), new(lastNotification)
+	s, client := New(nil, Config{}, slog.New(slog.DiscardHandler)), new(notificationRecorder)
 	c := &Conn{server: s, client: client}
 	s.register(c)
 	for range 20_000 {

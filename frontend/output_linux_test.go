@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestOutputProgressFollowsReaderWhileWriteBlocks(t *testing.T) {
+func TestOutputProgressAdvancesDuringBlockedWrite(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -15,13 +15,13 @@ import (
 	"warren/mq"
 )
 
-// lines is the smallest protocol: one command and one response per line. It has no code for lists,
+// lineProtocol is the smallest protocol: one command and one response per line. It has no code for lists,
 // limits, alarms, draining or auditing.
-type lines struct{}
+type lineProtocol struct{}
 
-func (lines) Name() string { return "lines" }
+func (lineProtocol) Name() string { return "lines" }
 
-func (lines) Serve(c *frontend.Conn) {
+func (lineProtocol) Serve(c *frontend.Conn) {
 	l, in := &lineConn{Conn: c}, bufio.NewScanner(c)
 	for in.Scan() {
 		command, argument, _ := strings.Cut(in.Text(), " ")
@@ -122,12 +122,12 @@ func (c *client) open() *client {
 	return c.do("login guest:guest", "open /")
 }
 
-// fail sends a command that must end the connection with an error.
-func (c *client) fail(command, prefix string) {
+// expectFailure sends a command that must end the connection with an error.
+func (c *client) expectFailure(command, prefix string) {
 	c.t.Helper()
 	fmt.Fprintln(c, command)
 	c.expect(prefix)
-	c.expectEnd()
+	c.expectEOF()
 }
 
 func (c *client) expect(prefix string) {
@@ -137,7 +137,7 @@ func (c *client) expect(prefix string) {
 	}
 }
 
-func (c *client) expectEnd() {
+func (c *client) expectEOF() {
 	c.t.Helper()
 	if c.in.Scan() || c.in.Err() != nil {
 		c.t.Fatalf("got %q (%v), want the end of the connection", c.in.Text(), c.in.Err())
@@ -146,5 +146,5 @@ func (c *client) expectEnd() {
 
 func serve(t *testing.T, c frontend.Config) (*frontendtest.Server, *frontendtest.Broker) {
 	b := frontendtest.New()
-	return frontendtest.Serve(t, b, c, lines{}), b
+	return frontendtest.Serve(t, b, c, lineProtocol{}), b
 }

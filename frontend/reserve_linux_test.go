@@ -25,7 +25,7 @@ func TestClientsCannotTakeReservedDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	setLimit(uint64(len(open)) + 8)
-	dial(t, s).expectEnd()
+	dial(t, s).expectEOF()
 
 	setLimit(limit.Cur)
 	dial(t, s).open()

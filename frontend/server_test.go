@@ -44,36 +44,36 @@ func TestLimitsApplyToAnyProtocol(t *testing.T) {
 	t.Run("address", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{Entrance: frontend.AcceptLimits{PerAddress: 1}})
 		first := dial(t, s).open()
-		dial(t, s).expectEnd()
+		dial(t, s).expectEOF()
 		first.do("publish x")
 	})
 	t.Run("handshake timeout", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{HandshakeTimeout: 20 * time.Millisecond})
-		dial(t, s).expectEnd()
+		dial(t, s).expectEOF()
 	})
 	t.Run("message size", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{MaxMessageBytes: 3})
-		dial(t, s).open().do("publish abc").fail("publish abcd", "PRECONDITION_FAILED - message size 4")
+		dial(t, s).open().do("publish abc").expectFailure("publish abcd", "PRECONDITION_FAILED - message size 4")
 	})
 	t.Run("consumers", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{ConsumerMax: 1})
-		dial(t, s).open().do("consume a").fail("consume b", "NOT_ALLOWED - reached maximum (1)")
+		dial(t, s).open().do("consume a").expectFailure("consume b", "NOT_ALLOWED - reached maximum (1)")
 	})
 }
 
 func TestSessionRequiresLogin(t *testing.T) {
 	s, b := serve(t, frontend.Config{})
-	dial(t, s).fail("open /", "INTERNAL_ERROR")
-	dial(t, s).fail("external guest", "ACCESS_REFUSED") // without a certificate
+	dial(t, s).expectFailure("open /", "INTERNAL_ERROR")
+	dial(t, s).expectFailure("external guest", "ACCESS_REFUSED") // without a certificate
 	if n := b.Sessions(); n != 0 {
 		t.Errorf("%d sessions", n)
 	}
 }
 
-func TestLoginsAreAuditedWithTheProtocol(t *testing.T) {
+func TestLoginAuditIncludesProtocol(t *testing.T) {
 	events := make(chan mq.Event, 10)
 	s, _ := serve(t, frontend.Config{Audit: func(e mq.Event) { events <- e }})
-	dial(t, s).fail("login guest:wrong", "ACCESS_REFUSED")
+	dial(t, s).expectFailure("login guest:wrong", "ACCESS_REFUSED")
 	dial(t, s).open()
 	if len(events) != 2 {
 		t.Fatalf("%d events, want 2", len(events))
@@ -91,7 +91,7 @@ func TestLoginsAreAuditedWithTheProtocol(t *testing.T) {
 func TestAlarmBlocksPublishersOfAnyProtocol(t *testing.T) {
 	b, cleared := frontendtest.New(), make(chan struct{})
 	b.Alarm = func(waits func(string)) { waits("low on disk"); <-cleared }
-	s := frontendtest.Serve(t, b, frontend.Config{}, lines{})
+	s := frontendtest.Serve(t, b, frontend.Config{}, lineProtocol{})
 	c := dial(t, s).open()
 	fmt.Fprintln(c, "publish x")
 	testwait.For(t, "the connection to be blocked", func() bool { return s.Connections()[0].State == "blocked" })
@@ -102,7 +102,7 @@ func TestAlarmBlocksPublishersOfAnyProtocol(t *testing.T) {
 	}
 }
 
-func TestForcedCloseReachesAnyProtocol(t *testing.T) {
+func TestForcedClose(t *testing.T) {
 	for name, force := range map[string]func(*frontendtest.Server, *frontendtest.Broker){
 		"drain": func(s *frontendtest.Server, _ *frontendtest.Broker) { s.Drain("maintenance") },
 		"operator": func(s *frontendtest.Server, _ *frontendtest.Broker) {
@@ -118,7 +118,7 @@ func TestForcedCloseReachesAnyProtocol(t *testing.T) {
 			c := dial(t, s).open()
 			force(s, b)
 			c.expect("CONNECTION_FORCED")
-			c.expectEnd()
+			c.expectEOF()
 			if n := b.Sessions(); n != 0 {
 				t.Errorf("%d sessions are left", n)
 			}
@@ -131,7 +131,7 @@ func TestDrainClosesHandshakesAndRefusesUntilRevive(t *testing.T) {
 	c := dial(t, s).do("login guest:guest")
 	s.Drain("maintenance")
 	c.do("open /").expect("CONNECTION_FORCED - maintenance")
-	dial(t, s).expectEnd()
+	dial(t, s).expectEOF()
 	s.Revive()
 	dial(t, s).open()
 }
@@ -140,20 +140,20 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 	s, b := serve(t, frontend.Config{})
 	c, other := dial(t, s).open(), dial(t, s).open()
 	fmt.Fprintln(c, "unknown")
-	c.expectEnd()
+	c.expectEOF()
 	other.do("publish x")
 	if got := s.Stats().Crashes; got != 1 || b.Sessions() != 1 {
 		t.Errorf("%d crashes and %d sessions, want 1 of each", got, b.Sessions())
 	}
 }
 
-func TestHeartbeatTimeoutNeedsNoInterval(t *testing.T) {
+func TestHeartbeatTimeoutWithoutInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lines{})).open().do("heartbeats")
+		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lineProtocol{})).open().do("heartbeats")
 		time.Sleep(900 * time.Millisecond)
 		c.do("publish x")
 		begin := time.Now()
-		c.expectEnd()
+		c.expectEOF()
 		if took := time.Since(begin); took < time.Second || took > 1250*time.Millisecond {
 			t.Errorf("closed after %v of silence, want 1 s", took)
 		}
@@ -183,12 +183,12 @@ func (l tunnelListener) Accept() (net.Conn, error) {
 }
 
 func TestTransportSuppliesHandshakeNameAndLogin(t *testing.T) {
-	s := frontendtest.Serve(t, frontendtest.New(), frontend.Config{}, lines{}, func(ln net.Listener) net.Listener { return tunnelListener{ln} })
+	s := frontendtest.Serve(t, frontendtest.New(), frontend.Config{}, lineProtocol{}, func(ln net.Listener) net.Listener { return tunnelListener{ln} })
 	dial(t, s).do("!transport-login", "open /")
 	if got := s.Connections()[0]; got.Protocol != "Tunnel LINES 1" || got.User != "ann" {
 		t.Errorf("got %+v", got)
 	}
 	refused := dial(t, s)
 	fmt.Fprint(refused, "?")
-	refused.expectEnd()
+	refused.expectEOF()
 }

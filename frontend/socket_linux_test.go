@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSocketsAreSetUpAsConfigured(t *testing.T) {
+func TestSocketOptionsApplied(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

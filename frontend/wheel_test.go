@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestCallbacksRunWithinOneSlotOfTheirTime(t *testing.T) {
+func TestTimerWheelAccuracy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w timerWheel
 		var entries []*wheelEntry

@@ -19,7 +19,7 @@ import (
 
 const accountBytes = 1 << 20
 
-func start(t *testing.T, path string) *Spool {
+func startSpool(t *testing.T, path string) *Spool {
 	s := New(path, budget.NewAccount(accountBytes), slog.New(slog.DiscardHandler))
 	done := make(chan struct{})
 	go func() { s.Run(t.Context()); close(done) }()
@@ -62,10 +62,10 @@ func flush(c *Conn) (err error) {
 	return err
 }
 
-func TestStalledConnectionsGetTheirBytesInOrder(t *testing.T) {
+func TestSpooledOutputPreservesOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "spool")
-		s, outputs := start(t, path), map[net.Conn][]byte{}
+		s, outputs := startSpool(t, path), map[net.Conn][]byte{}
 		for i := range 5 {
 			server, client := connect(t, s)
 			b := randomBytes(uint64(i), accountBytes+i*12345)
@@ -93,7 +93,7 @@ func TestStalledConnectionsGetTheirBytesInOrder(t *testing.T) {
 
 func TestNothingIsSpooledWithoutPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := start(t, filepath.Join(t.TempDir(), "spool"))
+		s := startSpool(t, filepath.Join(t.TempDir(), "spool"))
 		server, _ := connect(t, s)
 		go func() { _ = send(server, make([]byte, accountBytes/2), 1000) }()
 		time.Sleep(time.Minute)
@@ -103,9 +103,9 @@ func TestNothingIsSpooledWithoutPressure(t *testing.T) {
 	})
 }
 
-func TestWriteWaitsForTheSocketIfTheDiskFails(t *testing.T) {
+func TestWriteFallsBackToSocketOnDiskFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, client := connect(t, start(t, filepath.Join(t.TempDir(), "missing", "spool")))
+		server, client := connect(t, startSpool(t, filepath.Join(t.TempDir(), "missing", "spool")))
 		want := randomBytes(1, accountBytes)
 		go func() { _ = errors.Join(send(server, want, 100_000), server.Close()) }()
 		time.Sleep(100 * time.Millisecond)
@@ -117,7 +117,7 @@ func TestWriteWaitsForTheSocketIfTheDiskFails(t *testing.T) {
 
 func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		server, _ := connect(t, start(t, filepath.Join(t.TempDir(), "spool")))
+		server, _ := connect(t, startSpool(t, filepath.Join(t.TempDir(), "spool")))
 		deadline := time.Now().Add(time.Second)
 		if err := errors.Join(server.SetWriteDeadline(deadline), send(server, make([]byte, accountBytes), 1000)); err != nil {
 			t.Fatal(err)
@@ -131,10 +131,10 @@ func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
 func TestClosedConnectionFreesItsBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "spool")
-		s := start(t, path)
-		stays, _ := connect(t, s)
-		leaves, _ := connect(t, s)
-		if err := errors.Join(send(stays, make([]byte, accountBytes), blockBytes), send(leaves, make([]byte, 24<<20), blockBytes), leaves.Close()); err != nil {
+		s := startSpool(t, path)
+		kept, _ := connect(t, s)
+		closed, _ := connect(t, s)
+		if err := errors.Join(send(kept, make([]byte, accountBytes), blockBytes), send(closed, make([]byte, 24<<20), blockBytes), closed.Close()); err != nil {
 			t.Fatal(err)
 		}
 		info, err := os.Stat(path)

@@ -15,31 +15,31 @@ import (
 )
 
 func TestClientAckIsCumulativeWithinItsSubscription(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.fill("other", "0")
-		c.fill("q", "1", "2", "3")
+		c.sendConfirmed("other", "0")
+		c.sendConfirmed("q", "1", "2", "3")
 		c.do("SUBSCRIBE", "", "id:o", "destination:other", "ack:client")
 		c.receive("0")
 		c.do("SUBSCRIBE", "", "id:a@@b", "destination:q", "ack:client")
 		first, second := c.receive("1"), c.receive("2")
 		c.receive("3")
 		c.do("ACK", "", second)
-		b.awaitMessages("other 0 1; q 0 1")
+		b.awaitQueueCounts("other 0 1; q 0 1")
 		c.send("ACK", "", first)
 		c.expectFatal("precondition_failed", "unknown delivery tag 2")
-		b.awaitMessages("other 1 0; q 1 0")
+		b.awaitQueueCounts("other 1 0; q 1 0")
 	})
 }
 
 func TestIndividualAckAndPrefetch(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.fill("q", "1", "2", "3", "4")
+		c.sendConfirmed("q", "1", "2", "3", "4")
 		c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client-individual", "prefetch-count:2")
 		c.receive("1")
 		second := c.receive("2")
-		c.expectSilence()
+		c.expectNoFrame()
 		c.send("ACK", "", second)
 		third := c.receive("3")
 		c.do("UNSUBSCRIBE", "", "id:s")
@@ -55,7 +55,7 @@ func TestIndividualAckAndPrefetch(t *testing.T) {
 }
 
 func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		for version, value := range map[string]string{"1.0": `a\b`, "1.1": `a\\b`} {
 			c := b.connect("accept-version:" + version)
 			c.do("SEND", "", "destination:q", "path:"+value)
@@ -63,14 +63,14 @@ func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
 			c.frames.Version = wire.V10 // shows the escape sequences
 			c.do("ACK", "", "message-id:"+c.expect("MESSAGE", "ack:(none)", "path:"+value).Get("message-id", ""))
 			c.disconnect()
-			b.awaitMessages("q 0 0")
+			b.awaitQueueCounts("q 0 0")
 		}
 	})
 }
 
 func TestNackRequeuesOrDeadLetters(t *testing.T) {
 	for _, discards := range []bool{false, true} {
-		onNode(t, func(c *node.Config) { c.STOMP.NackDiscards = discards }, func(t *testing.T, b broker) {
+		withNode(t, func(c *node.Config) { c.STOMP.NackDiscards = discards }, func(t *testing.T, b testCluster) {
 			requeue, discard := "ignored:", "requeue:false"
 			if discards {
 				requeue, discard = "requeue:true", "ignored:"
@@ -86,21 +86,21 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 	}
 }
 
-func TestConsumerTimeoutRedeliversAndIgnoresTheLateAck(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, b broker) {
+func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
+	withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.fill("q", "m")
+		c.sendConfirmed("q", "m")
 		c.do("SUBSCRIBE", "", "destination:q", "ack:client-individual")
 		late, again := c.receive("m"), c.receive("m", "redelivered:true")
 		c.do("ACK", "", late)
-		equal(t, "unacknowledged", b.list("channels", "messages_unacknowledged"), "1")
+		checkEqual(t, "unacknowledged", b.list("channels", "messages_unacknowledged"), "1")
 		c.do("ACK", "", again)
-		b.awaitMessages("q 0 0")
+		b.awaitQueueCounts("q 0 0")
 	})
 }
 
 func TestConsumerPriority(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SUBSCRIBE", "", "id:low", "destination:q")
 		c.do("SUBSCRIBE", "", "id:high", "destination:q", "x-priority:5")
@@ -112,9 +112,9 @@ func TestConsumerPriority(t *testing.T) {
 }
 
 func TestTransactionsTakeEffectAtCommit(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.fill("in", "1", "2")
+		c.sendConfirmed("in", "1", "2")
 		c.do("SUBSCRIBE", "", "destination:in", "ack:client")
 		first, second := c.receive("1"), c.receive("2")
 		for _, tx := range []string{"aborted", "committed", "open"} {
@@ -126,18 +126,18 @@ func TestTransactionsTakeEffectAtCommit(t *testing.T) {
 		c.send("BEGIN", "", "transaction:open")
 		c.expectError("Bad transaction", "has already begun")
 		c.do("ABORT", "", "transaction:aborted")
-		b.awaitMessages("in 0 2; out 0 0")
-		equal(t, "uncommitted", b.list("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
+		b.awaitQueueCounts("in 0 2; out 0 0")
+		checkEqual(t, "uncommitted", b.list("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
 		c.send("COMMIT", "", "transaction:committed", "receipt:commit")
 		c.expect("RECEIPT", "receipt-id:committed")
 		c.expect("RECEIPT", "receipt-id:commit")
 		c.disconnect()
-		b.awaitMessages("in 0 0; out 1 0")
+		b.awaitQueueCounts("in 0 0; out 1 0")
 	})
 }
 
 func TestTransactionsAreBounded(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.TxMessageMax = 20 }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.TxMessageMax = 20 }, func(t *testing.T, b testCluster) {
 		for _, limit := range []struct {
 			messages, bytes int
 			detail          string
@@ -149,12 +149,12 @@ func TestTransactionsAreBounded(t *testing.T) {
 			}
 			c.expectFatal("precondition_failed", limit.detail)
 		}
-		b.awaitMessages("q 0 0")
+		b.awaitQueueCounts("q 0 0")
 	})
 }
 
-func TestReceiptsKeepTheOrderOfFrames(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestReceiptsFollowFrameOrder(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c, frames := b.connect(), ""
 		for i := range 300 { // confirmed later, confirmed at once, and not a publish
 			frames += frame([]string{"SEND\ndestination:q", "SEND\ndestination:/topic/unbound", fmt.Sprint("BEGIN\ntransaction:", i)}[i%3], "", fmt.Sprint("receipt:", i))
@@ -163,14 +163,14 @@ func TestReceiptsKeepTheOrderOfFrames(t *testing.T) {
 		for i := range 301 {
 			c.expect("RECEIPT", fmt.Sprint("receipt-id:", i))
 		}
-		equal(t, "messages", must(b.amqp().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
+		checkEqual(t, "messages", must(b.amqp().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
 	})
 }
 
 func TestRejectedMessageGetsNoReceipt(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		must(b.amqp().QueueDeclare("full", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
-		b.connect().fill("/amq/queue/full", "fits")
+		b.connect().sendConfirmed("/amq/queue/full", "fits")
 		const send, begin = "SEND\ndestination:/amq/queue/full", "BEGIN\ntransaction:t"
 		for _, commands := range [][]string{
 			{send + "\nreceipt:r", "DISCONNECT\nreceipt:later"},
@@ -185,7 +185,7 @@ func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 		}
 		c := b.connect()
 		c.send(send, "") // without a receipt, a full queue does not end the connection
-		c.fill("other", "m")
+		c.sendConfirmed("other", "m")
 		c.send(begin, "")
 		c.send(send, "", "transaction:t")
 		c.send("COMMIT", "", "transaction:t")
@@ -194,9 +194,9 @@ func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 }
 
 // The subscriber's socket is full when it disconnects, and more messages are on their way.
-func TestStalledSubscriberIsBoundedAndLosesNothing(t *testing.T) {
+func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 	for _, mode := range []string{"auto", "client"} {
-		onNode(t, nil, func(t *testing.T, b broker) {
+		withNode(t, nil, func(t *testing.T, b testCluster) {
 			const messages = 400
 			c, padding := b.connect(), strings.Repeat(" ", 50_000)
 			for i := range messages {
@@ -210,20 +210,20 @@ func TestStalledSubscriberIsBoundedAndLosesNothing(t *testing.T) {
 			c.send("DISCONNECT", "", "receipt:r")
 			<-time.After(5 * time.Second)
 			received := 0
-			for f := must(c.next(patience)); f.Command != "RECEIPT"; f = must(c.next(patience)) {
-				equal(t, "body", strings.TrimSpace(string(f.Body)), strconv.Itoa(received))
+			for f := must(c.next(waitTimeout)); f.Command != "RECEIPT"; f = must(c.next(waitTimeout)) {
+				checkEqual(t, "body", strings.TrimSpace(string(f.Body)), strconv.Itoa(received))
 				received++
 			}
 			if mode == "client" {
 				received = 0
 			}
-			b.awaitMessages(fmt.Sprintf("q %d 0", messages-received))
+			b.awaitQueueCounts(fmt.Sprintf("q %d 0", messages-received))
 		})
 	}
 }
 
 func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("heart-beat:5000,0")
 		must(io.WriteString(c, strings.Repeat(frame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))
 		<-time.After(10 * time.Second)
@@ -234,14 +234,14 @@ func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
 	})
 }
 
-func TestLargeMessagesKeepTheirOrder(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestLargeMessagePreservesOrder(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c, large := b.connect(), strings.Repeat("0123456789", 300_000)
-		c.fill("q", "before", large, "after")
+		c.sendConfirmed("q", "before", large, "after")
 		c.do("SUBSCRIBE", "", "destination:q", "ack:client")
 		c.receive("before")
 		c.receive(large)
 		c.do("ACK", "", c.receive("after"))
-		b.awaitMessages("q 0 0")
+		b.awaitQueueCounts("q 0 0")
 	})
 }

@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	stompPort = 61613
-	patience  = time.Minute // of simulated time
+	stompPort   = 61613
+	waitTimeout = time.Minute // of simulated time
 )
 
 // TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
@@ -38,18 +38,18 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// broker is a cluster of real nodes on a simulated network, in simulated time.
-type broker struct {
+// testCluster is a cluster of real nodes on a simulated network, in simulated time.
+type testCluster struct {
 	*cluster.Cluster
 	t *testing.T
 }
 
-// onNode runs a test against one node. configure may be nil.
-func onNode(t *testing.T, configure func(*node.Config), test func(*testing.T, broker)) {
-	onCluster(t, 1, configure, test)
+// withNode runs a test against one node. configure may be nil.
+func withNode(t *testing.T, configure func(*node.Config), test func(*testing.T, testCluster)) {
+	withCluster(t, 1, configure, test)
 }
 
-func onCluster(t *testing.T, nodes int, configure func(*node.Config), test func(*testing.T, broker)) {
+func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(*testing.T, testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.STOMP.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", stompPort), 1)
@@ -66,7 +66,7 @@ func onCluster(t *testing.T, nodes int, configure func(*node.Config), test func(
 				t.Error(c.Log())
 			}
 		}()
-		test(t, broker{c, t})
+		test(t, testCluster{c, t})
 	})
 }
 
@@ -77,27 +77,27 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func equal[T comparable](t *testing.T, what string, got, want T) {
+func checkEqual[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (b broker) await(what string, ok func() bool) {
+func (b testCluster) await(what string, ok func() bool) {
 	b.t.Helper()
-	testwait.Poller{Interval: 100 * time.Millisecond, Timeout: patience}.For(b.t, what, ok)
+	testwait.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.For(b.t, what, ok)
 }
 
 // request calls the HTTP API of node 1.
-func (b broker) request(method, path, body string) (status int, response []byte) {
+func (b testCluster) request(method, path, body string) (status int, response []byte) {
 	web, base := b.HTTP(1)
 	r := testclient.Guest(base).Over(web).Do(b.t, method, path, body)
 	return r.StatusCode, r.Body
 }
 
 // list returns the objects of a list of the HTTP API, each as some of its fields, sorted.
-func (b broker) list(path string, fields ...string) string {
+func (b testCluster) list(path string, fields ...string) string {
 	_, response := b.request("GET", "/api/"+path, "")
 	var objects []map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(response))
@@ -116,7 +116,7 @@ func (b broker) list(path string, fields ...string) string {
 	return strings.Join(rows, "; ")
 }
 
-func (b broker) awaitList(want, path string, fields ...string) {
+func (b testCluster) awaitList(want, path string, fields ...string) {
 	b.t.Helper()
 	var got string
 	defer func() {
@@ -127,20 +127,20 @@ func (b broker) awaitList(want, path string, fields ...string) {
 	b.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = b.list(path, fields...); return got == want })
 }
 
-// awaitMessages waits for the queues to have these names and numbers of ready and unacknowledged messages.
-func (b broker) awaitMessages(want string) {
+// awaitQueueCounts waits for the queues to have these names and numbers of ready and unacknowledged messages.
+func (b testCluster) awaitQueueCounts(want string) {
 	b.t.Helper()
 	b.awaitList(want, "queues", "name", "messages_ready", "messages_unacknowledged")
 }
 
-func (b broker) ctl(verb string, args ...string) {
+func (b testCluster) ctl(verb string, args ...string) {
 	b.t.Helper()
 	if status, response := b.request("POST", api.ControlPath, string(must(json.Marshal(api.Request{Verb: verb, Args: args, VHost: "/"})))); status != http.StatusOK {
 		b.t.Fatalf("%s: %d %s", verb, status, response)
 	}
 }
 
-func (b broker) amqp() *amqp091.Channel {
+func (b testCluster) amqp() *amqp091.Channel {
 	conn := must(amqp091.DialConfig("amqp://guest:guest@simulated/", amqp091.Config{
 		Dial: func(string, string) (net.Conn, error) { return b.DialAMQP(b.t.Context(), 1) },
 	}))
@@ -154,12 +154,14 @@ type client struct {
 	frames *wire.Reader
 }
 
-func (b broker) wrap(nc net.Conn) *client { return &client{nc, b.t, wire.NewReader(nc, 1<<30)} }
+func (b testCluster) wrap(nc net.Conn) *client { return &client{nc, b.t, wire.NewReader(nc, 1<<30)} }
 
-func (b broker) dial(node int) *client { return b.wrap(must(b.Dial(b.t.Context(), node, stompPort))) }
+func (b testCluster) dial(node int) *client {
+	return b.wrap(must(b.Dial(b.t.Context(), node, stompPort)))
+}
 
 // connect logs in to node 1, with STOMP 1.2 unless the headers name another version.
-func (b broker) connect(headers ...string) *client {
+func (b testCluster) connect(headers ...string) *client {
 	b.t.Helper()
 	return b.dial(1).login(headers...)
 }
@@ -200,7 +202,7 @@ func (c *client) next(wait time.Duration) (*wire.Frame, error) {
 // expect requires the next frame to have a command and these headers.
 func (c *client) expect(command string, headers ...string) *wire.Frame {
 	c.t.Helper()
-	f, err := c.next(patience)
+	f, err := c.next(waitTimeout)
 	if err != nil || f.Command != command {
 		c.t.Fatalf("got %.300q, %v; want %s %q", f, err, command, headers)
 	}
@@ -233,18 +235,18 @@ func (c *client) expectError(message, detail string, headers ...string) {
 func (c *client) expectFatal(message, detail string, headers ...string) {
 	c.t.Helper()
 	c.expectError(message, detail, headers...)
-	c.expectEnd()
+	c.expectEOF()
 }
 
-func (c *client) expectEnd() {
+func (c *client) expectEOF() {
 	c.t.Helper()
-	if f, err := c.next(patience); err != io.EOF {
+	if f, err := c.next(waitTimeout); err != io.EOF {
 		c.t.Fatalf("got %.300q, %v; want the end of the connection", f, err)
 	}
 	c.Close()
 }
 
-func (c *client) expectSilence() {
+func (c *client) expectNoFrame() {
 	c.t.Helper()
 	if f, err := c.next(time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("got %.300q, %v; want silence", f, err)
@@ -254,11 +256,11 @@ func (c *client) expectSilence() {
 func (c *client) disconnect() {
 	c.t.Helper()
 	c.do("DISCONNECT", "")
-	c.expectEnd()
+	c.expectEOF()
 }
 
-// fill sends messages to a destination, and waits for their confirms.
-func (c *client) fill(destination string, bodies ...string) {
+// sendConfirmed sends messages to a destination, and waits for their confirms.
+func (c *client) sendConfirmed(destination string, bodies ...string) {
 	c.t.Helper()
 	for _, body := range bodies {
 		c.do("SEND", body, "destination:"+destination, "persistent:true")

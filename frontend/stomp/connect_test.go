@@ -14,7 +14,7 @@ import (
 )
 
 func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		for _, c := range [][3]string{
 			{"CONNECT", "host:/", "version:1.0"},
 			{"CONNECT", "accept-version:1.0,1.1", "version:1.1"},
@@ -33,8 +33,8 @@ func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 	})
 }
 
-func TestRefusedConnectClosesTheConnection(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestRefusedConnectClosesConnection(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		for _, c := range [][3]string{
 			{"accept-version:2.0", "Version mismatch", "Supported versions are 1.0,1.1,1.2\n"},
 			{"passcode:wrong", "Bad CONNECT", "Access refused for user 'guest'"},
@@ -51,34 +51,34 @@ func TestRefusedConnectClosesTheConnection(t *testing.T) {
 	})
 }
 
-func TestFramesBeforeLoginAreRejectedUntilTheTimeout(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestFramesBeforeLoginRejected(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		late, silent := b.dial(1), b.dial(1)
 		for _, c := range []*client{late, silent} {
 			c.send("SEND", "", "destination:/queue/q")
 			c.expectError("Illegal command", "You must log in using CONNECT first")
 		}
 		late.login()
-		silent.expectEnd()
-		b.awaitMessages("")
+		silent.expectEOF()
+		b.awaitQueueCounts("")
 		late.send("CONNECT", "")
 		late.expectFatal("Illegal command", "already logged in")
 	})
 }
 
 func TestDefaultGuestIsLimitedToLoopback(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, b testCluster) {
 		c := b.dial(1)
 		c.send("CONNECT", "")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
 	})
 }
 
-func TestImplicitConnectUsesTheDefaults(t *testing.T) {
-	onNode(t, func(c *node.Config) {
+func TestImplicitConnectUsesDefaults(t *testing.T) {
+	withNode(t, func(c *node.Config) {
 		s := &c.STOMP
 		s.ImplicitConnect, s.HideServerInfo, s.DefaultUser, s.DefaultPass, s.DefaultVHost = true, true, "ann", "secret", "v"
-	}, func(t *testing.T, b broker) {
+	}, func(t *testing.T, b testCluster) {
 		c := b.dial(1)
 		c.send("SEND", "", "destination:/queue/q")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'ann'")
@@ -99,13 +99,13 @@ func TestCertificateLogin(t *testing.T) {
 	pair := func(name string) certificate.Pair {
 		return certificate.Pair{CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+".key")}
 	}
-	onNode(t, func(c *node.Config) { // in simulated time, for which the certificates must be valid
+	withNode(t, func(c *node.Config) { // in simulated time, for which the certificates must be valid
 		ca, file := must(certificate.NewAuthority("authority")), filepath.Join(dir, "ca.pem")
 		must(0, errors.Join(ca.Write(file), ca.Issue("server", nil, pair("server")), ca.Issue("ann", nil, pair("ann"))))
 		c.AMQPTLS.Options = certificate.Options{Pairs: []certificate.Pair{pair("server")}, CAFile: file, Verify: true, Depth: 1}
 		c.Certificates = certificate.Naming{From: certificate.CommonName}
 		c.STOMP.Listen, c.STOMP.TLSListen, c.STOMP.CertificateLogin = "", c.STOMP.Listen, true
-	}, func(t *testing.T, b broker) {
+	}, func(t *testing.T, b testCluster) {
 		dial := func() *client {
 			ann := must(tls.LoadX509KeyPair(pair("ann").CertFile, pair("ann").KeyFile))
 			return b.wrap(tls.Client(b.dial(1).Conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ann}}))
@@ -122,7 +122,7 @@ func TestCertificateLogin(t *testing.T) {
 }
 
 func TestHeartbeatsInBothDirections(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("heart-beat:2000,1000")
 		for range 20 { // each heartbeat of the server is answered
 			began, beat := time.Now(), make([]byte, 1)
@@ -132,15 +132,15 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 			must(io.WriteString(c, "\n"))
 		}
 		silentSince := time.Now()
-		c.expectEnd()
+		c.expectEOF()
 		if d := time.Since(silentSince); d < 4*time.Second || d > 7*time.Second {
 			t.Errorf("the connection ended after %v of silence, want three intervals", d)
 		}
 	})
 }
 
-func TestBadFramesNameTheirCause(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, b broker) {
+func TestBadFrameErrors(t *testing.T) {
+	withNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, b testCluster) {
 		for _, bad := range [][3]string{
 			{"SEND\nno colon\n\n\x00", "Malformed frame", "name:value"},
 			{"SEND\ncontent-length:1\n\nab\x00", "Malformed frame", "content-length"},
@@ -156,8 +156,8 @@ func TestBadFramesNameTheirCause(t *testing.T) {
 	})
 }
 
-func TestRejectedFramesLeaveTheConnectionOpen(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestRejectedFrameKeepsConnectionOpen(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		for _, bad := range [][3]string{
 			{"NOPE", "Bad command", `Could not interpret command "NOPE"` + "\n"},
@@ -191,14 +191,14 @@ func TestRejectedFramesLeaveTheConnectionOpen(t *testing.T) {
 			c.send(bad[0], "", "receipt:r")
 			c.expectError(bad[1], bad[2], "receipt-id:r", "content-type:text/plain", "version:1.0,1.1,1.2")
 		}
-		b.awaitMessages("")
+		b.awaitQueueCounts("")
 		c.disconnect()
 	})
 }
 
-func TestBrokerErrorsCloseTheConnection(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
-		b.connect().fill("/queue/plain", "")
+func TestBrokerErrorClosesConnection(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
+		b.connect().sendConfirmed("/queue/plain", "")
 		for _, bad := range [][3]string{
 			{"SEND\ndestination:/exchange/missing/k", "not_found", "NOT_FOUND - no exchange 'missing' in vhost '/'"},
 			{"SUBSCRIBE\ndestination:/exchange/missing/k", "not_found", "no exchange 'missing'"},
@@ -212,6 +212,6 @@ func TestBrokerErrorsCloseTheConnection(t *testing.T) {
 			c.send(bad[0], "", "receipt:r")
 			c.expectFatal(bad[1], bad[2], "receipt-id:r")
 		}
-		b.awaitMessages("plain 1 0")
+		b.awaitQueueCounts("plain 1 0")
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"warren/node"
 )
 
-func TestDestinationsRouteAndAreReported(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestDestinationRouting(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		for _, d := range [][3]string{ // subscribed, sent to, reported
 			{"/queue/a%2Fb", "/queue/a%2Fb", "/queue/a%2Fb"},
@@ -30,19 +30,19 @@ func TestDestinationsRouteAndAreReported(t *testing.T) {
 			c.do("UNSUBSCRIBE", "", "id:s")
 		}
 		c.do("SEND", "dropped", "destination:/amq/queue/missing")
-		b.awaitMessages("a/b 0 0; bare 0 0")
+		b.awaitQueueCounts("a/b 0 0; bare 0 0")
 	})
 }
 
 func TestTopicSettings(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SUBSCRIBE", "", "destination:/topic/a/b")
 		c.send("SEND", "m", "destination:/topic/a%2Fb")
 		c.receive("m", "destination:/topic/a/b", "subscription:(none)")
 		c.do("UNSUBSCRIBE", "", "destination:/topic/a/b")
 	})
-	onNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SUBSCRIBE", "", "destination:/topic/k")
 		c.send("SEND", "m", "destination:/exchange/amq.direct/k")
@@ -50,8 +50,8 @@ func TestTopicSettings(t *testing.T) {
 	})
 }
 
-func TestHeadersShapeQueues(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestHeadersSetQueueProperties(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		for i, headers := range []string{
 			"destination:/queue/a\nx-max-length: 5\nx-dead-letter-exchange:dlx\nx-overflow:reject-publish",
@@ -76,26 +76,26 @@ func TestHeadersShapeQueues(t *testing.T) {
 	})
 }
 
-func TestDurableSubscriptionHasRabbitMQsQueueName(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestDurableSubscriptionQueueNameMatchesRabbitMQ(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		const queue, durable = "stomp-subscription-8EPtr9ONKCdlx9ItFCr-9Q", "destination:/topic/d\nid:1234\ndurable:true\nauto-delete:false"
 		c := b.connect()
 		c.do("SUBSCRIBE", "", durable)
 		c.do("UNSUBSCRIBE", "", "id:1234")
-		c.fill("/topic/d", "while away")
+		c.sendConfirmed("/topic/d", "while away")
 		c.disconnect()
-		b.awaitMessages(queue + " 1 0")
+		b.awaitQueueCounts(queue + " 1 0")
 		c = b.connect()
 		c.do("SUBSCRIBE", "", durable)
 		c.receive("while away")
 		c.do("UNSUBSCRIBE", "", durable)
-		b.awaitMessages("")
+		b.awaitQueueCounts("")
 		c.disconnect()
 	})
 }
 
-func TestDeletedQueueCancelsAndIsDeclaredAgain(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestDeletedQueueCancelsSubscriptionAndIsRedeclared(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		for range 2 {
 			c.do("SUBSCRIBE", "", "id:s", "destination:/queue/q")
@@ -103,18 +103,18 @@ func TestDeletedQueueCancelsAndIsDeclaredAgain(t *testing.T) {
 			c.expectError("Server cancelled subscription", `No more messages will be delivered for "id='s'".`, "subscription:s")
 		}
 		b.awaitList("", "consumers", "consumer_tag")
-		c.fill("/queue/q", "kept")
-		b.awaitMessages("q 1 0")
+		c.sendConfirmed("/queue/q", "kept")
+		b.awaitQueueCounts("q 1 0")
 		c.do("BEGIN", "", "transaction:t")
 		c.send("SEND", "kept", "destination:/queue/q", "transaction:t")
 		b.ctl("delete_queue", "q")
 		c.do("COMMIT", "", "transaction:t")
-		b.awaitMessages("q 1 0")
+		b.awaitQueueCounts("q 1 0")
 	})
 }
 
-func TestRepliesReachTheRequester(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestReplyToRouting(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		requester, server := b.connect(), b.connect()
 		server.do("SUBSCRIBE", "", "destination:/queue/requests")
 		ask := func(replyTo, subscription string) string {
@@ -129,28 +129,28 @@ func TestRepliesReachTheRequester(t *testing.T) {
 			t.Errorf("reply-to was %q, then %q", first, again)
 		}
 		requester.do("SUBSCRIBE", "", "id:named", "destination:/topic/answers")
-		equal(t, "reply-to", ask("/topic/answers", "named"), "/topic/answers")
+		checkEqual(t, "reply-to", ask("/topic/answers", "named"), "/topic/answers")
 		requester.do("SUBSCRIBE", "", "id:direct", "destination:/amq/queue/amq.rabbitmq.reply-to")
 		ask("amq.rabbitmq.reply-to", "direct")
 		requester.disconnect()
-		b.awaitMessages("requests 0 0")
+		b.awaitQueueCounts("requests 0 0")
 	})
 }
 
 func TestHeadersMapToAMQPProperties(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, b testCluster) {
 		b.connect().do("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
 			"persistent:true", "priority:7", "correlation-id:c", "reply-to:r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000",
 			"type:t", "user-id:guest", "app-id:app", `a\cb:c\nd`)
 		d, _, _ := b.amqp().Get("q", true)
-		equal(t, "message", fmt.Sprintf("%q %v", d.Body, []any{d.ContentType, d.ContentEncoding, d.DeliveryMode, d.Priority, d.CorrelationId, d.ReplyTo,
+		checkEqual(t, "message", fmt.Sprintf("%q %v", d.Body, []any{d.ContentType, d.ContentEncoding, d.DeliveryMode, d.Priority, d.CorrelationId, d.ReplyTo,
 			d.Expiration, d.MessageId, d.Timestamp.Unix(), d.Type, d.UserId, d.AppId, d.Headers}),
 			`"a\x00b" [text/plain gzip 2 7 c r 60000 m 1700000000 t guest app map[a:b:c`+"\n"+`d content-length:3 receipt:done x-routed-by:node1]]`)
 	})
 }
 
 func TestAMQPPropertiesMapToHeaders(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SUBSCRIBE", "", "destination:/queue/q")
 		must(0, b.amqp().Publish("", "elsewhere", false, false, amqp091.Publishing{
@@ -171,12 +171,12 @@ func TestAMQPPropertiesMapToHeaders(t *testing.T) {
 }
 
 func TestExpirationAndPriorityTakeEffect(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SEND", "expires", "destination:/queue/q", "x-max-priority:5", "expiration:100", "priority:5")
 		c.do("SEND", "low", "destination:/queue/q", "priority:1")
 		c.do("SEND", "high", "destination:/queue/q", "priority:4")
-		b.awaitMessages("q 2 0")
+		b.awaitQueueCounts("q 2 0")
 		c.do("SUBSCRIBE", "", "destination:/queue/q")
 		c.receive("high")
 		c.receive("low")

@@ -15,9 +15,9 @@ import (
 )
 
 func TestConnectionsAppearInListsAndMetrics(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("accept-version:1.1")
-		c.fill("q", "m")
+		c.sendConfirmed("q", "m")
 		c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client", "prefetch-count:3")
 		c.receive("m")
 		b.awaitList("STOMP 1.1 guest / 1 running", "connections", "protocol", "user", "vhost", "channels", "state")
@@ -29,23 +29,23 @@ func TestConnectionsAppearInListsAndMetrics(t *testing.T) {
 			for line := range strings.Lines(string(metrics)) {
 				found = found || (strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{")) && strings.HasSuffix(line, " 1\n")
 			}
-			equal(t, name+" is 1", found, true)
+			checkEqual(t, name+" is 1", found, true)
 		}
 		b.request("DELETE", "/api/connections/"+url.PathEscape(b.list("connections", "name")), "")
 		c.expectFatal("connection_forced", "CONNECTION_FORCED - ")
-		b.awaitMessages("q 1 0")
+		b.awaitQueueCounts("q 1 0")
 		b.awaitList("", "consumers", "consumer_tag")
 	})
 }
 
 func TestLimitsApply(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.ConsumerMax, c.AddressConnectionMax = 1, 2 }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.ConsumerMax, c.AddressConnectionMax = 1, 2 }, func(t *testing.T, b testCluster) {
 		first := b.connect()
 		b.request("PUT", "/api/vhost-limits/%2F/max-connections", `{"value":1}`)
 		second := b.dial(1)
 		second.send("CONNECT", "")
 		second.expectError("Bad CONNECT", "connection limit")
-		b.dial(1).expectEnd() // the third from one address
+		b.dial(1).expectEOF() // the third from one address
 
 		first.do("SUBSCRIBE", "", "id:1", "destination:q")
 		first.send("SUBSCRIBE", "", "id:2", "destination:q")
@@ -53,13 +53,13 @@ func TestLimitsApply(t *testing.T) {
 	})
 }
 
-func TestDuplicateSubscriptionClosesTheConnection(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+func TestDuplicateSubscriptionClosesConnection(t *testing.T) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SUBSCRIBE", "", "id:s", "destination:/topic/a")
 		c.send("SUBSCRIBE", "", "id:s", "destination:/queue/b")
 		c.expectFatal("Duplicated subscription identifier", "A subscription identified by 'T_s' already exists.")
-		b.awaitMessages("")
+		b.awaitQueueCounts("")
 	})
 }
 
@@ -92,11 +92,11 @@ func (l *lockedBuffer) count(parts ...string) (n int) {
 
 func TestPermissionsApplyAndRefusalsAreAudited(t *testing.T) {
 	var audit lockedBuffer
-	onNode(t, func(c *node.Config) { c.Audit = &audit }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.Audit = &audit }, func(t *testing.T, b testCluster) {
 		b.ctl("add_user", "ann", "secret")
 		b.ctl("set_permissions", "ann", "^stomp-", "^(stomp-.*|amq.topic)$", "^(stomp-.*|amq.topic)$")
 		b.ctl("set_topic_permissions", "ann", "amq.topic", "^public", "^public")
-		b.connect().fill("private", "m")
+		b.connect().sendConfirmed("private", "m")
 		refused := []string{
 			"SEND\ndestination:/queue/new", "SEND\ndestination:/amq/queue/private", "SEND\ndestination:/topic/private",
 			"SEND\ndestination:/topic/public\nreply-to:/temp-queue/t", "BEGIN\ntransaction:t\n\n\x00SEND\ntransaction:t\ndestination:/topic/private",
@@ -107,13 +107,13 @@ func TestPermissionsApplyAndRefusalsAreAudited(t *testing.T) {
 			c.send(command, "", "receipt:r")
 			c.expectFatal("access_refused", "ACCESS_REFUSED - ")
 		}
-		b.awaitMessages("private 1 0")
+		b.awaitQueueCounts("private 1 0")
 		wrong := b.dial(1)
 		wrong.send("CONNECT", "", "login:ann", "passcode:guess")
 		wrong.expectFatal("Bad CONNECT", "Access refused")
-		equal(t, "audited refusals", audit.count(`"ann"`, `"stomp"`, `"refused"`), len(refused)+1)
-		equal(t, "audited logins", audit.count(`"ann"`, `"stomp"`, `"login"`), len(refused)+1)
-		equal(t, "audited passwords", audit.count("guess"), 0)
+		checkEqual(t, "audited refusals", audit.count(`"ann"`, `"stomp"`, `"refused"`), len(refused)+1)
+		checkEqual(t, "audited logins", audit.count(`"ann"`, `"stomp"`, `"login"`), len(refused)+1)
+		checkEqual(t, "audited passwords", audit.count("guess"), 0)
 
 		c := b.connect("login:ann", "passcode:secret")
 		c.do("SUBSCRIBE", "", "destination:/topic/public.#")
@@ -125,16 +125,16 @@ func TestPermissionsApplyAndRefusalsAreAudited(t *testing.T) {
 }
 
 func TestAlarmBlocksPublishersButNotConsumers(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		publisher, consumer := b.connect("heart-beat:0,1000"), b.connect()
-		publisher.fill("q", "before")
+		publisher.sendConfirmed("q", "before")
 		b.ctl("set_disk_free_limit", "1000000GB")
 		b.awaitList("true", "nodes", "disk_free_alarm")
 		publisher.send("SEND", "during", "destination:q", "receipt:r")
 		b.awaitList("blocked; running", "connections", "state")
 		consumer.do("SUBSCRIBE", "", "destination:q", "ack:client")
 		consumer.do("ACK", "", consumer.receive("before"))
-		publisher.expectSilence()
+		publisher.expectNoFrame()
 		b.ctl("set_disk_free_limit", "1")
 		publisher.expect("RECEIPT")
 		consumer.receive("during")
@@ -142,8 +142,8 @@ func TestAlarmBlocksPublishersButNotConsumers(t *testing.T) {
 }
 
 func TestDrainAndShutdownCloseConnections(t *testing.T) {
-	onCluster(t, 3, nil, func(t *testing.T, b broker) {
-		b.connect().fill("q", "m")
+	withCluster(t, 3, nil, func(t *testing.T, b testCluster) {
+		b.connect().sendConfirmed("q", "m")
 		for _, kind := range []fault.Kind{fault.Drain, fault.Restart} {
 			c := b.dial(b.Node(1)).login()
 			c.do("SUBSCRIBE", "", "destination:q", "ack:client")
@@ -151,9 +151,9 @@ func TestDrainAndShutdownCloseConnections(t *testing.T) {
 			var injecting sync.WaitGroup
 			injecting.Go(func() { b.Inject(fault.Fault{Kind: kind, Node: 1, Lasts: 20 * time.Second}) })
 			c.expectFatal("connection_forced", "CONNECTION_FORCED - ")
-			b.awaitMessages("q 1 0")
+			b.awaitQueueCounts("q 1 0")
 			if kind == fault.Drain {
-				b.dial(b.Node(1)).expectEnd()
+				b.dial(b.Node(1)).expectEOF()
 			}
 			injecting.Wait()
 			must(0, b.Heal())
@@ -162,8 +162,8 @@ func TestDrainAndShutdownCloseConnections(t *testing.T) {
 }
 
 func TestFailoverKeepsSubscriptionsAndReceiptedMessages(t *testing.T) {
-	onCluster(t, 3, nil, func(t *testing.T, b broker) {
-		b.connect().fill("q", "0")
+	withCluster(t, 3, nil, func(t *testing.T, b testCluster) {
+		b.connect().sendConfirmed("q", "0")
 		leader := must(strconv.Atoi(strings.TrimPrefix(b.list("queues", "leader"), "node")))
 		publisher, consumer := b.dial(leader%3+1).login(), b.dial(leader%3+1).login()
 		consumer.do("SUBSCRIBE", "", "destination:q", "ack:client-individual")
@@ -184,32 +184,32 @@ func TestFailoverKeepsSubscriptionsAndReceiptedMessages(t *testing.T) {
 		consumer.do("ACK", "", held)
 		injecting.Wait()
 		must(0, b.Heal())
-		b.awaitMessages("q 0 0")
+		b.awaitQueueCounts("q 0 0")
 	})
 }
 
-func TestNoReceiptWithoutAMajority(t *testing.T) {
-	onCluster(t, 3, nil, func(t *testing.T, b broker) {
-		withReceipt, disconnects, silent, mixed := b.connect(), b.connect(), b.connect(), b.connect()
-		for _, c := range []*client{withReceipt, disconnects, silent, mixed} {
-			c.fill("q", "before")
+func TestNoReceiptWithoutMajority(t *testing.T) {
+	withCluster(t, 3, nil, func(t *testing.T, b testCluster) {
+		withReceipt, disconnecting, withoutReceipt, mixed := b.connect(), b.connect(), b.connect(), b.connect()
+		for _, c := range []*client{withReceipt, disconnecting, withoutReceipt, mixed} {
+			c.sendConfirmed("q", "before")
 		}
 		var injecting sync.WaitGroup
 		defer injecting.Wait()
-		injecting.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * patience}) })
+		injecting.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * waitTimeout}) })
 		<-time.After(time.Millisecond)
 		withReceipt.send("SEND", "m", "destination:q", "receipt:r")
-		silent.send("SEND", "m", "destination:q")
+		withoutReceipt.send("SEND", "m", "destination:q")
 		mixed.send("SEND", "m", "destination:q")
 		mixed.send("SEND", "m", "destination:q", "receipt:r")
-		disconnects.send("SEND", "m", "destination:q")
-		disconnects.send("DISCONNECT", "", "receipt:r")
-		disconnects.expect("ERROR", "receipt-id:r")
+		disconnecting.send("SEND", "m", "destination:q")
+		disconnecting.send("DISCONNECT", "", "receipt:r")
+		disconnecting.expect("ERROR", "receipt-id:r")
 		withReceipt.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		mixed.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		injecting.Wait()
 		must(0, b.Heal())
-		silent.send("SEND", "after", "destination:q", "receipt:r") // its earlier message was held
-		silent.expect("RECEIPT", "receipt-id:r")
+		withoutReceipt.send("SEND", "after", "destination:q", "receipt:r") // its earlier message was held
+		withoutReceipt.expect("RECEIPT", "receipt-id:r")
 	})
 }

@@ -18,11 +18,11 @@ import (
 )
 
 func TestFailedCommitAcknowledgesNothing(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		must(b.amqp().QueueDeclare("out", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
 		c := b.connect()
-		c.fill("/amq/queue/out", "fits")
-		c.fill("in", "request")
+		c.sendConfirmed("/amq/queue/out", "fits")
+		c.sendConfirmed("in", "request")
 		c.do("SUBSCRIBE", "", "destination:in", "ack:client")
 		request := c.receive("request")
 		c.send("BEGIN", "", "transaction:t")
@@ -30,7 +30,7 @@ func TestFailedCommitAcknowledgesNothing(t *testing.T) {
 		c.send("ACK", "", request, "transaction:t")
 		c.send("COMMIT", "", "transaction:t", "receipt:r")
 		c.expectFatal("Message rejected", "a queue is full", "receipt-id:r")
-		b.awaitMessages("in 1 0; out 1 0")
+		b.awaitQueueCounts("in 1 0; out 1 0")
 	})
 }
 
@@ -42,11 +42,11 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 		"SUBSCRIBE\ndestination:/topic/\xff", "SUBSCRIBE\ndestination:/topic/t\nx-queue-name:\xff",
 	} {
 		t.Run(command, func(t *testing.T) {
-			onNode(t, nil, func(t *testing.T, b broker) {
+			withNode(t, nil, func(t *testing.T, b testCluster) {
 				c := b.connect()
 				c.send(command, "", "receipt:r")
 				c.expectError("Invalid destination", "UTF-8", "receipt-id:r")
-				b.awaitMessages("")
+				b.awaitQueueCounts("")
 			})
 		})
 	}
@@ -54,7 +54,7 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 
 // stomp.js and other clients trim the names of headers.
 func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SEND", "m", "destination:q", "user-id :admin", "\ufeffuser-id:admin", "\tack:x", "content-length :0", " other :kept")
 		c.do("SUBSCRIBE", "", "destination:q")
@@ -63,16 +63,16 @@ func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
 }
 
 func TestAuthMechanismsCanForbidPasswords(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, b testCluster) {
 		c := b.dial(1)
 		c.send("CONNECT", "", "login:guest", "passcode:guest")
 		c.expectFatal("Bad CONNECT", "Access refused")
 	})
-	onNode(t, func(c *node.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, b broker) { b.connect() })
+	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, b testCluster) { b.connect() })
 }
 
-func TestDefaultPasswordServesOnlyTheDefaultUser(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, b broker) {
+func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
+	withNode(t, func(c *node.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, b testCluster) {
 		c := b.dial(1)
 		c.send("CONNECT", "", "login:guest")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
@@ -81,11 +81,11 @@ func TestDefaultPasswordServesOnlyTheDefaultUser(t *testing.T) {
 
 // Each new consumer has new credit, although the messages of the previous one still wait for the socket.
 func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
-	onNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, b broker) {
+	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, b testCluster) {
 		const messages, rounds = 300, 100
 		c := b.connect()
 		for range messages {
-			c.fill("q", strings.Repeat(" ", 10_000))
+			c.sendConfirmed("q", strings.Repeat(" ", 10_000))
 		}
 		for range rounds {
 			c.send("SUBSCRIBE", "", "id:s", "destination:q", "ack:client", "prefetch-count:3")
@@ -101,18 +101,18 @@ func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 	})
 }
 
-// slowPause is a broker in which a delivery is still in flight when its consumer is paused.
-type slowPause struct {
+// slowPauseBroker is a broker in which a delivery is still in flight when its consumer is paused.
+type slowPauseBroker struct {
 	frontend.Broker
 	frontend.BrokerSession
 }
 
-func (b *slowPause) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (_ frontend.BrokerSession, err error) {
+func (b *slowPauseBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (_ frontend.BrokerSession, err error) {
 	b.BrokerSession, err = b.Broker.Open(ctx, user, vhost, forced)
 	return b, err
 }
 
-func (b *slowPause) Pause(ctx context.Context, id mq.ConsumerID) error {
+func (b *slowPauseBroker) Pause(ctx context.Context, id mq.ConsumerID) error {
 	time.Sleep(2 * time.Second)
 	must(b.Publish(ctx, &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 0), "late"...)}))
 	time.Sleep(time.Second)
@@ -123,7 +123,7 @@ func (b *slowPause) Pause(ctx context.Context, id mq.ConsumerID) error {
 func TestClosingConnectionWritesLateAutoAckMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := frontendtest.New()
-		c := broker{t: t}.wrap(frontendtest.Pipe(t, &slowPause{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
+		c := testCluster{t: t}.wrap(frontendtest.Pipe(t, &slowPauseBroker{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
 		c.do("SUBSCRIBE", "", "destination:q")
 		b.Force(mq.Errorf(mq.ConnectionForced, "drained"))
 		c.receive("late")

@@ -10,8 +10,8 @@ import (
 )
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
-	small := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
-	onNode(t, small, func(t *testing.T, b broker) {
+	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
+	withNode(t, limitDeliveryMemory, func(t *testing.T, b testCluster) {
 		const messages = 40
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat(" ", 50_000) }
 		subscribers := []*client{b.connect(), b.connect(), b.connect()}

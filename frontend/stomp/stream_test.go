@@ -3,7 +3,7 @@ package stomp_test
 import "testing"
 
 func TestSubscriptionsReadStreams(t *testing.T) {
-	onNode(t, nil, func(t *testing.T, b broker) {
+	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.do("SEND", "0", "destination:/queue/s", "x-queue-type:stream", "x-max-age:1h", "x-stream-filter-value:a")
 		c.do("SEND", "1", "destination:/queue/s", "x-stream-filter-value:b")

@@ -15,32 +15,32 @@ import (
 	"warren/internal/budget"
 )
 
-// shareBytes is the limit of the account that connectWithShare returns.
-const shareBytes = 1 << 20
+// txAccountBytes is the limit of the account that connectWithTxAccount returns.
+const txAccountBytes = 1 << 20
 
-// connectWithShare connects to a fake broker, and returns the account of its transactions.
-func connectWithShare(t *testing.T) (*client, *budget.Account) {
+// connectWithTxAccount connects to a fake broker, and returns the account of its transactions.
+func connectWithTxAccount(t *testing.T) (*client, *budget.Account) {
 	b := budget.New(0)
-	b.Override(budget.Transactions, shareBytes)
+	b.Override(budget.Transactions, txAccountBytes)
 	s := spool.New(filepath.Join(t.TempDir(), "spool"), b.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
 	nc := frontendtest.Pipe(t, frontendtest.New(), frontend.Config{Budget: b, Spool: s}, stomp.New(stomp.Config{}))
-	return broker{t: t}.wrap(nc).login(), b.Account(budget.Transactions)
+	return testCluster{t: t}.wrap(nc).login(), b.Account(budget.Transactions)
 }
 
-func TestManySmallTransactionsStayNearTheirShare(t *testing.T) {
+func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, account := connectWithShare(t)
+		c, account := connectWithTxAccount(t)
 		for i := range 400 {
 			name := "transaction:" + strconv.Itoa(i)
 			c.do("BEGIN", "", name)
 			c.send("SEND", strings.Repeat("x", 14_000), "destination:/queue/q", name)
 		}
-		if synctest.Wait(); account.Used() > 2*shareBytes {
+		if synctest.Wait(); account.Used() > 2*txAccountBytes {
 			t.Errorf("one connection keeps %d bytes in memory", account.Used())
 		}
 		c.Close()
 		synctest.Wait()
-		equal(t, "bytes after the disconnect", account.Used(), 0)
+		checkEqual(t, "bytes after the disconnect", account.Used(), 0)
 	})
 }
 
@@ -57,10 +57,10 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, _ := connectWithShare(t)
+				c, _ := connectWithTxAccount(t)
 				c.do("BEGIN", "", "transaction:t")
 				var frames []byte
-				for i := range shareBytes / textBytes * 3 / 4 { // one connection gets half of the share
+				for i := range txAccountBytes / textBytes * 3 / 4 { // one connection gets half of the share
 					frames = append(frames, encode(strconv.Itoa(i)+strings.Repeat("x", textBytes))...)
 				}
 				go func() { _, _ = c.Write(frames) }() // the server may stop reading
@@ -70,10 +70,10 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 	}
 }
 
-func TestEndedTransactionsReleaseTheirMetadata(t *testing.T) {
+func TestEndedTransactionReleasesMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, account := connectWithShare(t)
-		name := "transaction:" + strings.Repeat("x", shareBytes/32)
+		c, account := connectWithTxAccount(t)
+		name := "transaction:" + strings.Repeat("x", txAccountBytes/32)
 		for range 64 {
 			for _, end := range []string{"COMMIT", "ABORT"} {
 				c.do("BEGIN", "", name)
@@ -81,6 +81,6 @@ func TestEndedTransactionsReleaseTheirMetadata(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		equal(t, "reserved bytes", account.Used(), 0)
+		checkEqual(t, "reserved bytes", account.Used(), 0)
 	})
 }

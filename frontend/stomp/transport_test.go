@@ -22,7 +22,7 @@ func (webPipe) TransportName() string               { return "Web" }
 func (webPipe) Handshake(context.Context) error     { return nil }
 func (webPipe) Credentials() (string, string, bool) { return "guest", "guest", true }
 
-func TestTransportSuppliesTheLoginAndGetsOneFramePerWrite(t *testing.T) {
+func TestTransportLoginAndOneFramePerWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := frontend.New(frontendtest.New(), frontend.Config{}, slog.New(slog.DiscardHandler))
 		c, accepted := net.Pipe()
@@ -42,6 +42,6 @@ func TestTransportSuppliesTheLoginAndGetsOneFramePerWrite(t *testing.T) {
 				t.Fatalf("write %d is %q, want one frame", i, got)
 			}
 		}
-		equal(t, "protocol", server.Connections()[0].Protocol, "Web STOMP 1.0")
+		checkEqual(t, "protocol", server.Connections()[0].Protocol, "Web STOMP 1.0")
 	})
 }

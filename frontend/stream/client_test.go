@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	streamPort = 5552
-	patience   = time.Minute // of simulated time
+	streamPort  = 5552
+	waitTimeout = time.Minute // of simulated time
 )
 
 // TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
@@ -33,14 +33,14 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// broker is a cluster of real nodes on a simulated network, in simulated time.
-type broker struct {
+// testCluster is a cluster of real nodes on a simulated network, in simulated time.
+type testCluster struct {
 	*cluster.Cluster
 	t *testing.T
 }
 
-// onCluster runs a test against some nodes. configure may be nil.
-func onCluster(t *testing.T, nodes int, configure func(*node.Config), test func(broker)) {
+// withCluster runs a test against some nodes. configure may be nil.
+func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
@@ -57,7 +57,7 @@ func onCluster(t *testing.T, nodes int, configure func(*node.Config), test func(
 				t.Error(c.Log())
 			}
 		}()
-		test(broker{c, t})
+		test(testCluster{c, t})
 	})
 }
 
@@ -68,7 +68,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func equal[T any](t *testing.T, what string, got, want T) {
+func checkEqual[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if !reflect.DeepEqual(got, want) {
 		t.Fatalf("%s: got %+v, want %+v", what, got, want)
@@ -76,26 +76,26 @@ func equal[T any](t *testing.T, what string, got, want T) {
 }
 
 // http calls the HTTP API of node 1.
-func (b broker) http(method, path, body string) {
+func (b testCluster) http(method, path, body string) {
 	b.t.Helper()
 	web, base := b.HTTP(1)
 	testclient.Guest(base).Over(web).Must(b.t, method, "/api/"+path, body)
 }
 
-func (b broker) dial(node int) net.Conn {
+func (b testCluster) dial(node int) net.Conn {
 	conn := must(b.Dial(b.t.Context(), node, streamPort))
 	b.t.Cleanup(func() { conn.Close() })
 	return conn
 }
 
-func (b broker) connect(node int) *client { return connectAs(b.t, b.dial(node), "guest") }
+func (b testCluster) connect(node int) *client { return connectAs(b.t, b.dial(node), "guest") }
 
 // client fails the test if the server does not send what the test expects.
 type client struct {
 	*wire.Client
-	t     *testing.T
-	conn  net.Conn
-	early []wire.Command // frames that arrived before a response
+	t        *testing.T
+	conn     net.Conn
+	buffered []wire.Command // frames that arrived before a response
 }
 
 // connectAs logs in as a user whose password is its name.
@@ -105,14 +105,14 @@ func connectAs(t *testing.T, conn net.Conn, user string) *client {
 		if d, ok := cmd.(*wire.Deliver); ok {
 			d.Chunk = bytes.Clone(d.Chunk)
 		}
-		c.early = append(c.early, cmd)
+		c.buffered = append(c.buffered, cmd)
 	}
 	return c
 }
 
 func (c *client) call(want wire.Code, request wire.Request) *wire.Response {
 	c.t.Helper()
-	c.conn.SetReadDeadline(time.Now().Add(patience))
+	c.conn.SetReadDeadline(time.Now().Add(waitTimeout))
 	r, err := c.Call(request)
 	if r == nil || r.Code != want {
 		c.t.Fatalf("%s %+v: got %v, want code %d", request.Key(), request, err, want)
@@ -128,11 +128,11 @@ func (c *client) send(commands ...wire.Command) {
 }
 
 func (c *client) next() (cmd wire.Command, err error) {
-	if len(c.early) > 0 {
-		cmd, c.early = c.early[0], c.early[1:]
+	if len(c.buffered) > 0 {
+		cmd, c.buffered = c.buffered[0], c.buffered[1:]
 		return cmd, nil
 	}
-	c.conn.SetReadDeadline(time.Now().Add(patience))
+	c.conn.SetReadDeadline(time.Now().Add(waitTimeout))
 	return c.Next()
 }
 
@@ -148,10 +148,10 @@ func receive[T wire.Command](c *client) T {
 
 func (c *client) expect(want wire.Command) {
 	c.t.Helper()
-	equal(c.t, "frame", receive[wire.Command](c), want)
+	checkEqual(c.t, "frame", receive[wire.Command](c), want)
 }
 
-func (c *client) expectEnded(stream string) {
+func (c *client) expectStreamUnavailable(stream string) {
 	c.t.Helper()
 	c.expect(&wire.MetadataUpdate{Code: wire.StreamNotAvailable, Stream: stream})
 }
@@ -163,7 +163,7 @@ func (c *client) expectError(want error) {
 	}
 }
 
-func (c *client) expectSilence() {
+func (c *client) expectNoFrame() {
 	c.t.Helper()
 	c.expectError(os.ErrDeadlineExceeded)
 }
@@ -176,12 +176,12 @@ func (c *client) expectChunk(want string) *wire.Deliver {
 	for e, rest, ok := chunk.SplitEntry(d.Entries()); ok; e, rest, ok = chunk.SplitEntry(rest) {
 		got += " " + string(e.Data())
 	}
-	equal(c.t, "chunk", got, want)
+	checkEqual(c.t, "chunk", got, want)
 	return d
 }
 
-// produce creates the stream "s" with the publisher 0.
-func (c *client) produce(reference string) *client {
+// createStreamAndPublisher creates the stream "s" with the publisher 0.
+func (c *client) createStreamAndPublisher(reference string) *client {
 	c.t.Helper()
 	c.call(wire.OK, &wire.Create{Stream: "s"})
 	c.call(wire.OK, &wire.DeclarePublisher{Stream: "s", Reference: reference})
@@ -191,7 +191,7 @@ func (c *client) produce(reference string) *client {
 // publish sends one frame of the publisher 0, and waits for its confirm.
 func (c *client) publish(firstID uint64, messages ...string) {
 	c.t.Helper()
-	frame := publishing(firstID, messages...)
+	frame := publishFrame(firstID, messages...)
 	c.send(frame)
 	confirm := &wire.PublishConfirm{}
 	for _, e := range frame.Entries {
@@ -200,7 +200,7 @@ func (c *client) publish(firstID uint64, messages ...string) {
 	c.expect(confirm)
 }
 
-func publishing(firstID uint64, messages ...string) *wire.Publish {
+func publishFrame(firstID uint64, messages ...string) *wire.Publish {
 	frame := &wire.Publish{}
 	for i, m := range messages {
 		frame.Entries = append(frame.Entries, mq.StreamEntry{ID: firstID + uint64(i), Entry: chunk.AppendEntry(nil, []byte(m))})
@@ -208,7 +208,7 @@ func publishing(firstID uint64, messages ...string) *wire.Publish {
 	return frame
 }
 
-func failures(code wire.Code, ids ...uint64) *wire.PublishError {
+func publishErrorFrame(code wire.Code, ids ...uint64) *wire.PublishError {
 	frame := &wire.PublishError{}
 	for _, id := range ids {
 		frame.Failures = append(frame.Failures, wire.Failure{ID: id, Code: code})
@@ -216,6 +216,6 @@ func failures(code wire.Code, ids ...uint64) *wire.PublishError {
 	return frame
 }
 
-func fromFirst(credit uint16, properties ...wire.Property) *wire.Subscribe {
+func subscribeFromFirst(credit uint16, properties ...wire.Property) *wire.Subscribe {
 	return &wire.Subscribe{Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: credit, Properties: properties}
 }

@@ -12,17 +12,17 @@ import (
 	"warren/node"
 )
 
-func TestEveryNodeServesTheStream(t *testing.T) {
-	onCluster(t, 3, nil, func(b broker) {
-		b.connect(1).produce("p").publish(1, "a", "b")
+func TestStreamServedByEveryNode(t *testing.T) {
+	withCluster(t, 3, nil, func(b testCluster) {
+		b.connect(1).createStreamAndPublisher("p").publish(1, "a", "b")
 
 		second := b.connect(2)
-		equal(t, "sequence", second.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 2)
+		checkEqual(t, "sequence", second.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 2)
 		second.call(wire.OK, &wire.DeclarePublisher{Stream: "s", Reference: "p"})
 		second.publish(2, "duplicate", "c")
 		second.call(wire.NoOffset, &wire.QueryOffset{Reference: "r", Stream: "s"})
 		second.send(&wire.StoreOffset{Reference: "r", Stream: "s", Offset: 1})
-		equal(t, "stored offset", second.call(wire.OK, &wire.QueryOffset{Reference: "r", Stream: "s"}).Number, 1)
+		checkEqual(t, "stored offset", second.call(wire.OK, &wire.QueryOffset{Reference: "r", Stream: "s"}).Number, 1)
 
 		third := b.connect(3)
 		third.send(&wire.Metadata{Streams: []string{"s", "none"}})
@@ -31,24 +31,24 @@ func TestEveryNodeServesTheStream(t *testing.T) {
 			Streams: []wire.StreamMetadata{{Name: "s", Code: wire.OK}, {Name: "none", Code: wire.StreamDoesNotExist, Leader: wire.NoLeader}},
 		})
 		third.call(wire.OK, &wire.ExchangeCommandVersions{Versions: wire.Versions()})
-		third.call(wire.OK, fromFirst(1))
-		equal(t, "committed chunk", third.expectChunk("0: a b").Committed, 2)
-		third.expectSilence()
+		third.call(wire.OK, subscribeFromFirst(1))
+		checkEqual(t, "committed chunk", third.expectChunk("0: a b").Committed, 2)
+		third.expectNoFrame()
 		third.send(&wire.Credit{Credit: 1})
 		third.expectChunk("2: c")
 
 		second.call(wire.OK, &wire.Delete{Stream: "s"})
-		second.expectEnded("s")
-		third.expectEnded("s") // also without credit
+		second.expectStreamUnavailable("s")
+		third.expectStreamUnavailable("s") // also without credit
 		third.call(wire.OK, &wire.Unsubscribe{})
 	})
 }
 
-func TestRequestsHaveRabbitMQsCodes(t *testing.T) {
-	onCluster(t, 1, nil, func(b broker) {
+func TestResponseCodesMatchRabbitMQ(t *testing.T) {
+	withCluster(t, 1, nil, func(b testCluster) {
 		b.http("PUT", "queues/%2f/queue", `{"durable":true}`)
-		c := b.connect(1).produce("p")
-		c.call(wire.OK, fromFirst(0))
+		c := b.connect(1).createStreamAndPublisher("p")
+		c.call(wire.OK, subscribeFromFirst(0))
 		long := strings.Repeat("x", 256)
 		for want, requests := range map[wire.Code][]wire.Request{
 			wire.StreamExists: {&wire.Create{Stream: "s"}},
@@ -63,7 +63,7 @@ func TestRequestsHaveRabbitMQsCodes(t *testing.T) {
 				&wire.DeclarePublisher{Stream: "s"}, &wire.DeclarePublisher{Publisher: 1, Stream: "s", Reference: "p"},
 				&wire.DeclarePublisher{Publisher: 1, Stream: "s", Reference: long}, &wire.Subscribe{Subscription: 1, Stream: "s"},
 			},
-			wire.SubscriptionIDExists:       {fromFirst(0)},
+			wire.SubscriptionIDExists:       {subscribeFromFirst(0)},
 			wire.SubscriptionIDDoesNotExist: {&wire.Unsubscribe{Subscription: 1}},
 			wire.PublisherDoesNotExist:      {&wire.DeletePublisher{Publisher: 1}},
 		} {
@@ -74,34 +74,34 @@ func TestRequestsHaveRabbitMQsCodes(t *testing.T) {
 		c.send(&wire.Credit{Subscription: 1})
 		c.expect(&wire.CreditResponse{Code: wire.SubscriptionIDDoesNotExist, Subscription: 1})
 		c.call(wire.OK, &wire.DeletePublisher{})
-		c.send(publishing(1, "m"))
-		c.expect(failures(wire.PublisherDoesNotExist, 1))
+		c.send(publishFrame(1, "m"))
+		c.expect(publishErrorFrame(wire.PublisherDoesNotExist, 1))
 		c.call(wire.OK, &wire.Close{Code: wire.OK})
 		c.expectError(io.EOF)
 	})
 }
 
 func TestOffsetsFiltersAndConversion(t *testing.T) {
-	onCluster(t, 1, nil, func(b broker) {
-		c := b.connect(1).produce("")
+	withCluster(t, 1, nil, func(b testCluster) {
+		c := b.connect(1).createStreamAndPublisher("")
 		statistics := func() (values []int64) {
 			for _, s := range c.call(wire.OK, &wire.StreamStats{Stream: "s"}).Statistics {
 				values = append(values, s.Value)
 			}
 			return values
 		}
-		equal(t, "empty statistics", statistics(), []int64{-1, -1, -1, -1})
+		checkEqual(t, "empty statistics", statistics(), []int64{-1, -1, -1, -1})
 		for _, value := range []string{"red", "blue"} {
-			frame := publishing(1, value, value)
+			frame := publishFrame(1, value, value)
 			frame.Filtered, frame.Entries[0].Filter, frame.Entries[1].Filter = true, []byte(value), []byte(value)
 			c.send(frame)
 			receive[*wire.PublishConfirm](c)
 		}
-		equal(t, "statistics", statistics(), []int64{0, 2, 2, 3})
+		checkEqual(t, "statistics", statistics(), []int64{0, 2, 2, 3})
 		for from, want := range map[wire.OffsetType]uint64{wire.OffsetFirst: 0, wire.OffsetLast: 2, wire.OffsetNext: 4, wire.OffsetTimestamp: 0} {
-			equal(t, "resolved", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: from}}).Offset.Value, want)
+			checkEqual(t, "resolved", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: from}}).Offset.Value, want)
 		}
-		c.call(wire.OK, fromFirst(9, wire.Property{Key: "filter.0", Value: "blue"}, wire.Property{Key: "match-unfiltered", Value: "true"}))
+		c.call(wire.OK, subscribeFromFirst(9, wire.Property{Key: "filter.0", Value: "blue"}, wire.Property{Key: "match-unfiltered", Value: "true"}))
 		c.expectChunk("2: blue blue")
 		b.http("POST", "exchanges/%2f/amq.default/publish", `{"routing_key":"s","payload":"old","payload_encoding":"string","properties":{}}`)
 		if d := receive[*wire.Deliver](c); !bytes.HasSuffix(d.Entries(), []byte("\x00\x53\x75\xa0\x03old")) {
@@ -110,57 +110,57 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 	})
 }
 
-func TestInvalidEntryEndsOnlyANamedPublisher(t *testing.T) {
-	onCluster(t, 1, func(c *node.Config) { c.MaxMessageBytes = 1000 }, func(b broker) {
-		c := b.connect(1).produce("p")
-		c.send(publishing(1, "a", strings.Repeat("x", 1001), "b"))
-		c.expect(failures(wire.PreconditionFailed, 2, 3))
+func TestInvalidEntryEndsOnlyNamedPublisher(t *testing.T) {
+	withCluster(t, 1, func(c *node.Config) { c.MaxMessageBytes = 1000 }, func(b testCluster) {
+		c := b.connect(1).createStreamAndPublisher("p")
+		c.send(publishFrame(1, "a", strings.Repeat("x", 1001), "b"))
+		c.expect(publishErrorFrame(wire.PreconditionFailed, 2, 3))
 		c.expect(&wire.PublishConfirm{IDs: []uint64{1}})
-		c.expectEnded("s")
-		equal(t, "sequence", c.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 1)
+		c.expectStreamUnavailable("s")
+		checkEqual(t, "sequence", c.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 1)
 
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 		overCompressed := chunk.Entry{0x90, 0, 1, 0x7F, 0, 0, 0, 0, 0, 0, 1, 0}
-		c.send(&wire.Publish{Entries: append([]mq.StreamEntry{{ID: 1, Entry: overCompressed}}, publishing(2, "c").Entries...)})
-		c.expect(failures(wire.PreconditionFailed, 1))
+		c.send(&wire.Publish{Entries: append([]mq.StreamEntry{{ID: 1, Entry: overCompressed}}, publishFrame(2, "c").Entries...)})
+		c.expect(publishErrorFrame(wire.PreconditionFailed, 1))
 		c.expect(&wire.PublishConfirm{IDs: []uint64{2}})
 	})
 }
 
 func TestPermissionsApplyToEachCommand(t *testing.T) {
-	onCluster(t, 1, nil, func(b broker) {
-		b.connect(1).produce("")
+	withCluster(t, 1, nil, func(b testCluster) {
+		b.connect(1).createStreamAndPublisher("")
 		b.http("PUT", "users/u", `{"password":"u","tags":""}`)
 		b.http("PUT", "permissions/%2f/u", `{"configure":"","write":"^s$","read":""}`)
 		c := connectAs(t, b.dial(1), "u")
 		for _, request := range []wire.Request{
-			&wire.Create{Stream: "s"}, &wire.Create{Stream: "t"}, &wire.Delete{Stream: "s"}, fromFirst(1), &wire.QueryOffset{Stream: "s"}, &wire.StreamStats{Stream: "s"},
+			&wire.Create{Stream: "s"}, &wire.Create{Stream: "t"}, &wire.Delete{Stream: "s"}, subscribeFromFirst(1), &wire.QueryOffset{Stream: "s"}, &wire.StreamStats{Stream: "s"},
 		} {
 			c.call(wire.AccessRefused, request)
 		}
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 		c.publish(1, "m")
 		b.http("PUT", "permissions/%2f/u", `{"configure":"","write":"","read":""}`)
-		c.send(publishing(2, "m"))
-		c.expect(failures(wire.AccessRefused, 2))
-		c.expectEnded("s")
+		c.send(publishFrame(2, "m"))
+		c.expect(publishErrorFrame(wire.AccessRefused, 2))
+		c.expectStreamUnavailable("s")
 	})
 }
 
 func TestStalledSubscriberDoesNotDelayConfirms(t *testing.T) {
-	onCluster(t, 1, nil, func(b broker) {
-		publisher, slow := b.connect(1).produce(""), b.connect(1)
-		slow.call(wire.OK, fromFirst(1000))
+	withCluster(t, 1, nil, func(b testCluster) {
+		publisher, slow := b.connect(1).createStreamAndPublisher(""), b.connect(1)
+		slow.call(wire.OK, subscribeFromFirst(1000))
 		const count = 20
 		for id := range uint64(count) {
 			publisher.publish(id, strings.Repeat("x", 100<<10))
 		}
 		// The response overtakes all chunks but those in the socket and the writeQueue.
 		slow.call(wire.OK, &wire.Unsubscribe{})
-		if len(slow.early) == 0 || len(slow.early) > count/2 {
-			t.Errorf("%d of %d chunks were buffered", len(slow.early), count)
+		if len(slow.buffered) == 0 || len(slow.buffered) > count/2 {
+			t.Errorf("%d of %d chunks were buffered", len(slow.buffered), count)
 		}
-		slow.early = nil
-		slow.expectSilence()
+		slow.buffered = nil
+		slow.expectNoFrame()
 	})
 }

@@ -10,13 +10,13 @@ import (
 )
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
-	small := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
-	onCluster(t, 1, small, func(b broker) {
+	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
+	withCluster(t, 1, limitDeliveryMemory, func(b testCluster) {
 		const chunks = 20
 		body := strings.Repeat("x", 100<<10)
-		publisher, subscribers := b.connect(1).produce(""), []*client{b.connect(1), b.connect(1), b.connect(1)}
+		publisher, subscribers := b.connect(1).createStreamAndPublisher(""), []*client{b.connect(1), b.connect(1), b.connect(1)}
 		for _, c := range subscribers {
-			c.call(wire.OK, fromFirst(1000))
+			c.call(wire.OK, subscribeFromFirst(1000))
 		}
 		for id := range uint64(chunks) {
 			publisher.publish(id, body)

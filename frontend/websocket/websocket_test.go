@@ -16,16 +16,16 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// accepted is a listener that returns one connection.
-type accepted struct {
+// singleConnListener is a listener that returns one connection.
+type singleConnListener struct {
 	net.Listener
 	conn net.Conn
 }
 
-func (a accepted) Accept() (net.Conn, error) { return a.conn, nil }
+func (a singleConnListener) Accept() (net.Conn, error) { return a.conn, nil }
 
 func wrap(nc net.Conn, o Options) *Conn {
-	c, _ := NewListener(accepted{conn: nc}, o).Accept()
+	c, _ := NewListener(singleConnListener{conn: nc}, o).Accept()
 	return c.(*Conn)
 }
 
@@ -127,9 +127,9 @@ func TestHandshakeLimitsRequestSize(t *testing.T) {
 }
 
 func TestHandshakeLimitsConnections(t *testing.T) {
-	ln := NewListener(accepted{}, Options{ConnectionMax: 1}).(*listener)
+	ln := NewListener(singleConnListener{}, Options{ConnectionMax: 1}).(*listener)
 	open := func() (*Conn, error) {
-		ln.Listener = accepted{conn: recorded{in: strings.NewReader(request("/ws"))}}
+		ln.Listener = singleConnListener{conn: replayConn{in: strings.NewReader(request("/ws"))}}
 		c, _ := ln.Accept()
 		return c.(*Conn), c.(*Conn).Handshake(t.Context())
 	}
@@ -143,7 +143,7 @@ func TestHandshakeLimitsConnections(t *testing.T) {
 	}
 }
 
-func TestCredentialsNeedOption(t *testing.T) {
+func TestCredentialsRequireHTTPAuth(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
 		server, _, _ := connect(t, Options{HTTPAuth: enabled}, request("/ws", "Authorization: Basic YW5uOnM6Mw=="))
 		if user, password, ok := server.Credentials(); ok != enabled || ok && (user != "ann" || password != "s:3") {
@@ -233,21 +233,21 @@ func TestCloseDoesNotWaitForClient(t *testing.T) {
 	})
 }
 
-// recorded is a connection that reads fixed input and discards writes.
-type recorded struct {
+// replayConn is a connection that reads fixed input and discards writes.
+type replayConn struct {
 	net.Conn
 	in io.Reader
 }
 
-func (r recorded) Read(b []byte) (int, error)     { return r.in.Read(b) }
-func (r recorded) Write(b []byte) (int, error)    { return len(b), nil }
-func (recorded) SetWriteDeadline(time.Time) error { return nil }
-func (recorded) Close() error                     { return nil }
+func (r replayConn) Read(b []byte) (int, error)     { return r.in.Read(b) }
+func (r replayConn) Write(b []byte) (int, error)    { return len(b), nil }
+func (replayConn) SetWriteDeadline(time.Time) error { return nil }
+func (replayConn) Close() error                     { return nil }
 
 func FuzzRead(f *testing.F) {
 	f.Add([]byte(request("/ws") + frame(ws.OpText, false, "a") + frame(ws.OpPing, true, "b") + frame(ws.OpContinuation, true, "c")))
 	f.Fuzz(func(t *testing.T, input []byte) {
-		server := wrap(recorded{in: bytes.NewReader(input)}, Options{Subprotocols: []string{"a"}, HTTPAuth: true})
+		server := wrap(replayConn{in: bytes.NewReader(input)}, Options{Subprotocols: []string{"a"}, HTTPAuth: true})
 		err := server.Handshake(t.Context())
 		if got, _ := io.ReadAll(server); len(got) >= max(len(input), 1) || err != nil && len(got) > 0 {
 			t.Fatalf("read %d of %d bytes after the handshake returned %v", len(got), len(input), err)

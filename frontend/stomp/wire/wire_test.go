@@ -24,7 +24,7 @@ func decodeAll(stream io.Reader, v Version, frameBytesMax int) (frames []string,
 	}
 }
 
-var valid = []struct {
+var validStreams = []struct {
 	name    string
 	version Version
 	stream  string
@@ -41,8 +41,8 @@ var valid = []struct {
 	{"backslash in a password", V12, "CONNECT\npasscode:a\\x\\c\\\n\n\x00", `CONNECT [{"passcode" "a\\x:\\"}] ""`},
 }
 
-func TestReaderDecodesFramesInAnyFragmentation(t *testing.T) {
-	for _, c := range valid {
+func TestReaderDecodesFragmentedInput(t *testing.T) {
+	for _, c := range validStreams {
 		for _, stream := range []io.Reader{strings.NewReader(c.stream), iotest.OneByteReader(strings.NewReader(c.stream))} {
 			frames, err := decodeAll(stream, c.version, 1<<20)
 			if got := strings.Join(frames, "|"); got != c.want || err != io.EOF {
@@ -52,7 +52,7 @@ func TestReaderDecodesFramesInAnyFragmentation(t *testing.T) {
 	}
 }
 
-var invalid = []struct{ stream, cause string }{
+var invalidStreams = []struct{ stream, cause string }{
 	{"GET / HTTP/1.1", `starts with "GET "`},
 	{"AMQP\x00", `starts with "AMQP\x00"`},
 	{"\x16", `starts with "\x16"`},
@@ -71,8 +71,8 @@ var invalid = []struct{ stream, cause string }{
 	{"SEND\n" + strings.Repeat("a:b\n", HeadersMax+1), "256 headers"},
 }
 
-func TestReaderNamesTheCauseOfABadFrame(t *testing.T) {
-	for _, c := range invalid {
+func TestReaderErrorCause(t *testing.T) {
+	for _, c := range invalidStreams {
 		_, err := decodeAll(strings.NewReader(c.stream), V12, 100_000)
 		if e, ok := errors.AsType[*Error](err); !ok || !strings.Contains(e.Cause, c.cause) || e.TooLarge != strings.Contains(e.Cause, "maximum") {
 			t.Errorf("%.40q: got %#v, want the cause %q", c.stream, err, c.cause)
@@ -91,7 +91,7 @@ func TestReaderLimitIsExact(t *testing.T) {
 	}
 }
 
-func TestReaderBufferFollowsReceivedBytes(t *testing.T) {
+func TestReaderBufferGrowsAndShrinks(t *testing.T) {
 	r := NewReader(strings.NewReader("SEND\ncontent-length:100000000\n\nab"), 1<<30)
 	if _, err := r.Next(); err != io.ErrUnexpectedEOF || r.BufferBytes() != bufferBytesMin {
 		t.Errorf("after a declared length: %v, with a buffer of %d bytes", err, r.BufferBytes())
@@ -119,10 +119,10 @@ func TestAppendEscapesByVersion(t *testing.T) {
 
 // FuzzReader checks that the result does not depend on fragmentation, and that the buffer stays bounded.
 func FuzzReader(f *testing.F) {
-	for _, c := range valid {
+	for _, c := range validStreams {
 		f.Add([]byte(c.stream), uint8(c.version), uint16(1000))
 	}
-	for _, c := range invalid {
+	for _, c := range invalidStreams {
 		f.Add([]byte(c.stream[:min(len(c.stream), 2000)]), uint8(V12), uint16(1500))
 	}
 	f.Fuzz(func(t *testing.T, stream []byte, version uint8, limit uint16) {

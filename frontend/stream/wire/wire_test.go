@@ -79,7 +79,7 @@ func decodeBytes(b []byte) (Command, error) {
 	return Decode(f)
 }
 
-func TestCommandsHaveTheProtocolsBytes(t *testing.T) {
+func TestCommandEncoding(t *testing.T) {
 	for _, e := range examples {
 		b := Append(nil, e.cmd)
 		if got, want := hex.EncodeToString(b[sizeBytes:]), strings.ReplaceAll(e.hex, " ", ""); got != want {
@@ -91,7 +91,7 @@ func TestCommandsHaveTheProtocolsBytes(t *testing.T) {
 	}
 }
 
-func TestInvalidFramesHaveTheirCodes(t *testing.T) {
+func TestInvalidFrameErrorCodes(t *testing.T) {
 	for input, want := range map[string]Code{
 		"ffffffff":                             FrameTooLarge,
 		"00000002 0017":                        UnknownFrame,
@@ -109,7 +109,7 @@ func TestInvalidFramesHaveTheirCodes(t *testing.T) {
 	}
 }
 
-func TestBufferFollowsTheInput(t *testing.T) {
+func TestReaderBufferGrowsAndShrinks(t *testing.T) {
 	r := NewReader(bytes.NewReader([]byte{0, 0xFF, 0, 0, 0, 1}), 1<<30)
 	if _, err := r.Next(); err != io.ErrUnexpectedEOF || r.BufferBytes() > 2*readBytesMin {
 		t.Errorf("a stated size allocated %d bytes: %v", r.BufferBytes(), err)
