@@ -14,7 +14,8 @@ type notificationRecorder struct {
 
 func (n *notificationRecorder) NotifyBlocked(blocked bool, _ string) { n.blocked = blocked }
 
-// A client whose last notification is "blocked" may wait forever.
+// Concurrent changes must not leave "blocked" as the last notification of an unblocked connection, because
+// the client would then wait forever.
 func TestLastBlockNotificationMatchesState(t *testing.T) {
 	s, client := New(nil, Config{}, slog.New(slog.DiscardHandler)), new(notificationRecorder)
 	c := &Conn{server: s, client: client}

@@ -25,8 +25,9 @@ type Config struct {
 	MaxMessageBytes int64 // maximum body size; default 16 MiB
 	ConsumerMax     int   // maximum consumers per channel; default unlimited
 	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
-	Entrance        AcceptLimits
-	Socket          Socket
+	// Entrance limits new connections, by address and by rate.
+	Entrance AcceptLimits
+	Socket   Socket
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
 	// such as TLS must have Spool.Listener below them.
 	Spool *spool.Spool

@@ -15,8 +15,8 @@ import (
 	"warren/mq"
 )
 
-// lineProtocol is the smallest protocol: one command and one response per line. It has no code for lists,
-// limits, alarms, draining or auditing.
+// lineProtocol is a minimal protocol with one command and one response per line. It has no code for lists,
+// limits, alarms, draining or auditing, so the tests show that the Server provides them.
 type lineProtocol struct{}
 
 func (lineProtocol) Name() string { return "lines" }
@@ -85,7 +85,7 @@ func (l *lineConn) Buffers() (int, int)    { return 0, 0 }
 func (l *lineConn) Deliver(mq.Delivery)    {}
 func (l *lineConn) Cancelled(error)        {}
 
-// client speaks lines.
+// client is a test client for lineProtocol.
 type client struct {
 	net.Conn
 	t  *testing.T

@@ -66,7 +66,7 @@ func TestSessionRequiresLogin(t *testing.T) {
 	dial(t, s).expectFailure("open /", "INTERNAL_ERROR")
 	dial(t, s).expectFailure("external guest", "ACCESS_REFUSED") // without a certificate
 	if n := b.Sessions(); n != 0 {
-		t.Errorf("%d sessions", n)
+		t.Errorf("sessions = %d, want 0", n)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestLoginAuditIncludesProtocol(t *testing.T) {
 	}
 	for _, e := range []mq.Event{{Result: mq.EventRefused}, {Result: mq.EventDone}} {
 		if got := <-events; got.Action != mq.ActionLogin || got.Result != e.Result || got.By.User != "guest" || got.By.Via != "lines" {
-			t.Errorf("got %+v, want a login that is %s", got, e.Result)
+			t.Errorf("got %+v, want a login with result %s", got, e.Result)
 		}
 	}
 	if got := s.Stats(); got.AuthFailures != 1 || got.LoginsFailed != 1 || got.Logins != 1 {
@@ -98,7 +98,7 @@ func TestAlarmBlocksPublishersOfAnyProtocol(t *testing.T) {
 	close(cleared)
 	c.expect("ok")
 	if got := s.Connections()[0].State; got != "running" {
-		t.Errorf("after the alarm the connection is %s", got)
+		t.Errorf("state after the alarm = %s, want running", got)
 	}
 }
 

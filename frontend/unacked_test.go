@@ -132,11 +132,11 @@ func TestSettlementCostIsLinear(t *testing.T) {
 		u.RemoveMarked(1)
 	}
 	for name, settle := range map[string]func(u *UnackedSet[uint64], i, n uint64){
-		"in reverse":                func(u *UnackedSet[uint64], i, n uint64) { ack(u, n+1-i) },
-		"multiple in a transaction": func(u *UnackedSet[uint64], i, _ uint64) { u.Mark(i, true, nil) },
-		"under a channel's limit":   func(u *UnackedSet[uint64], i, _ uint64) { ack(u, i); u.CountFor(1) },
-		"taken in reverse":          func(u *UnackedSet[uint64], i, n uint64) { u.Take(n+1-i, nil) },
-		"recalled":                  func(u *UnackedSet[uint64], i, _ uint64) { u.Recall(1, []mq.Seq{mq.Seq(i)}, func(uint64, uint64) {}) },
+		"in reverse":                         func(u *UnackedSet[uint64], i, n uint64) { ack(u, n+1-i) },
+		"multiple in a transaction":          func(u *UnackedSet[uint64], i, _ uint64) { u.Mark(i, true, nil) },
+		"with a channel-wide prefetch limit": func(u *UnackedSet[uint64], i, _ uint64) { ack(u, i); u.CountFor(1) },
+		"taken in reverse":                   func(u *UnackedSet[uint64], i, n uint64) { u.Take(n+1-i, nil) },
+		"recalled":                           func(u *UnackedSet[uint64], i, _ uint64) { u.Recall(1, []mq.Seq{mq.Seq(i)}, func(uint64, uint64) {}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 32_000, func(n int) func() {

@@ -16,7 +16,7 @@ func TestTimerWheelAccuracy(t *testing.T) {
 			next := time.Now().Add(every)
 			entries = append(entries, w.Add(next, func(now time.Time) time.Time {
 				if late := now.Sub(next); late < 0 || late >= slotTime {
-					t.Errorf("%v late", late)
+					t.Errorf("callback ran %v late, want less than one slot", late)
 				}
 				called[i]++
 				next = next.Add(every)
@@ -28,7 +28,7 @@ func TestTimerWheelAccuracy(t *testing.T) {
 		synctest.Wait()
 		for i, n := range called {
 			if want := int(time.Minute / (time.Duration(i+1) * 170 * time.Millisecond)); n < want-1 || n > want+1 {
-				t.Errorf("%d was called %d times, want %d", i, n, want)
+				t.Errorf("callback %d was called %d times, want %d", i, n, want)
 			}
 			w.Remove(entries[i])
 		}
@@ -36,7 +36,7 @@ func TestTimerWheelAccuracy(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if called[0] != before || len(w.slots) != 0 {
-			t.Errorf("%d calls after the end, %d slots are left", called[0]-before, len(w.slots))
+			t.Errorf("%d calls and %d slots after Remove, want none", called[0]-before, len(w.slots))
 		}
 	})
 }

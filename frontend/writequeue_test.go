@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// creditSession counts the link credit that is returned to it. Its other methods panic.
+// creditSession counts the flow-control credit that is returned to it. Its other methods panic.
 type creditSession struct {
 	BrokerSession
 	messages, bytes int
@@ -23,8 +23,8 @@ func (s *creditSession) Drained(_ mq.ConsumerID, messages, bytes int) {
 	s.messages, s.bytes = s.messages+messages, s.bytes+bytes
 }
 
-// textQueue is a running WriteQueue whose items are their own encoding. Each counts as a delivery and as
-// uncredited output.
+// textQueue is a running WriteQueue of strings, which are written verbatim. Each item counts both as a
+// delivery and as uncredited output.
 type textQueue struct {
 	*WriteQueue[string]
 	client  net.Conn // has no buffer, so a write blocks until the test reads

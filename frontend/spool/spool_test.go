@@ -86,7 +86,7 @@ func TestSpooledOutputPreservesOrder(t *testing.T) {
 			}
 		}
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) || s.Bytes() != 0 {
-			t.Errorf("the file is left with %d bytes: Stat = %v", s.Bytes(), err)
+			t.Errorf("spooled bytes = %d, Stat error = %v; want 0 and a deleted file", s.Bytes(), err)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
 			c := b.connect("accept-version:" + version)
 			c.do("SEND", "", "destination:q", "path:"+value)
 			c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client")
-			c.frames.Version = wire.V10 // shows the escape sequences
+			c.frames.Version = wire.V10 // decode as 1.0, which leaves escape sequences unchanged
 			c.do("ACK", "", "message-id:"+c.expect("MESSAGE", "ack:(none)", "path:"+value).Get("message-id", ""))
 			c.disconnect()
 			b.awaitQueueCounts("q 0 0")
@@ -121,7 +121,7 @@ func TestTransactionsTakeEffectAtCommit(t *testing.T) {
 			c.do("BEGIN", "", "transaction:"+tx)
 			c.send("SEND", tx, "destination:out", "transaction:"+tx, "receipt:"+tx)
 			c.do("ACK", "", second, "transaction:"+tx)
-			c.do("ACK", "", first, "transaction:"+tx) // the first ACK covers it
+			c.do("ACK", "", first, "transaction:"+tx) // already covered by the cumulative ACK above
 		}
 		c.send("BEGIN", "", "transaction:open")
 		c.expectError("Bad transaction", "has already begun")
@@ -156,7 +156,7 @@ func TestTransactionsAreBounded(t *testing.T) {
 func TestReceiptsFollowFrameOrder(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c, frames := b.connect(), ""
-		for i := range 300 { // confirmed later, confirmed at once, and not a publish
+		for i := range 300 { // alternate a routed SEND, an unroutable SEND (confirmed at once) and a BEGIN
 			frames += frame([]string{"SEND\ndestination:q", "SEND\ndestination:/topic/unbound", fmt.Sprint("BEGIN\ntransaction:", i)}[i%3], "", fmt.Sprint("receipt:", i))
 		}
 		must(io.WriteString(c, frames+frame("SEND", "", "destination:q")+frame("DISCONNECT", "", "receipt:300")))
@@ -193,7 +193,7 @@ func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 	})
 }
 
-// The subscriber's socket is full when it disconnects, and more messages are on their way.
+// The subscriber's socket is full when it disconnects, and more messages are in flight.
 func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 	for _, mode := range []string{"auto", "client"} {
 		withNode(t, nil, func(t *testing.T, b testCluster) {
@@ -228,7 +228,7 @@ func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
 		must(io.WriteString(c, strings.Repeat(frame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))
 		<-time.After(10 * time.Second)
 		if taken := must(strconv.Atoi(b.list("connections", "recv_oct"))); taken == 0 || taken > 2<<20 {
-			t.Errorf("the node took %d bytes although no response was read", taken)
+			t.Errorf("node read %d bytes from a client that reads no responses, want 1 byte to 2 MiB", taken)
 		}
 		b.awaitList("", "connections", "name")
 	})

@@ -29,10 +29,11 @@ import (
 
 const (
 	stompPort   = 61613
-	waitTimeout = time.Minute // of simulated time
+	waitTimeout = time.Minute // in simulated time
 )
 
-// TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
+// TestMain uses one thread, because the race detector aborts if two threads use the timers of a synctest
+// bubble.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	m.Run()
@@ -96,7 +97,8 @@ func (b testCluster) request(method, path, body string) (status int, response []
 	return r.StatusCode, r.Body
 }
 
-// list returns the objects of a list of the HTTP API, each as some of its fields, sorted.
+// list fetches a list from the HTTP API and formats the given fields of each object. It separates fields with
+// spaces, and the sorted objects with "; ".
 func (b testCluster) list(path string, fields ...string) string {
 	_, response := b.request("GET", "/api/"+path, "")
 	var objects []map[string]any
@@ -127,7 +129,7 @@ func (b testCluster) awaitList(want, path string, fields ...string) {
 	b.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = b.list(path, fields...); return got == want })
 }
 
-// awaitQueueCounts waits for the queues to have these names and numbers of ready and unacknowledged messages.
+// awaitQueueCounts waits until the queues match want, which has the form "NAME READY UNACKED; ...".
 func (b testCluster) awaitQueueCounts(want string) {
 	b.t.Helper()
 	b.awaitList(want, "queues", "name", "messages_ready", "messages_unacknowledged")
@@ -147,7 +149,7 @@ func (b testCluster) amqp() *amqp091.Channel {
 	return must(conn.Channel())
 }
 
-// client is a STOMP client that sends its frames as the test spells them.
+// client is a STOMP client that sends frames verbatim, without escaping or validation.
 type client struct {
 	net.Conn
 	t      *testing.T
@@ -177,7 +179,7 @@ func frame(command, body string, headers ...string) string {
 	return strings.Join(append([]string{command}, headers...), "\n") + "\n\n" + body + "\x00"
 }
 
-// send ignores a failed write. The test notices the missing response.
+// send writes a frame. It ignores a write error, because the test then fails on the missing response.
 func (c *client) send(command, body string, headers ...string) {
 	_, _ = io.WriteString(c, frame(command, body, headers...))
 }
@@ -189,7 +191,7 @@ func (c *client) do(command, body string, headers ...string) {
 	c.expect("RECEIPT", "receipt-id:done")
 }
 
-// next returns the next frame, or the error of waiting for it.
+// next returns a copy of the next frame, or an error if none arrives within wait.
 func (c *client) next(wait time.Duration) (*wire.Frame, error) {
 	_ = c.SetReadDeadline(time.Now().Add(wait)) // the read reports a failure
 	f, err := c.frames.Next()
@@ -199,7 +201,8 @@ func (c *client) next(wait time.Duration) (*wire.Frame, error) {
 	return &wire.Frame{Command: f.Command, Headers: slices.Clone(f.Headers), Body: slices.Clone(f.Body)}, nil
 }
 
-// expect requires the next frame to have a command and these headers.
+// expect requires the next frame to have the given command and headers. The value "(none)" requires a header
+// to be absent.
 func (c *client) expect(command string, headers ...string) *wire.Frame {
 	c.t.Helper()
 	f, err := c.next(waitTimeout)
@@ -249,7 +252,7 @@ func (c *client) expectEOF() {
 func (c *client) expectNoFrame() {
 	c.t.Helper()
 	if f, err := c.next(time.Second); !errors.Is(err, os.ErrDeadlineExceeded) {
-		c.t.Fatalf("got %.300q, %v; want silence", f, err)
+		c.t.Fatalf("got %.300q, %v; want no frame", f, err)
 	}
 }
 

@@ -99,7 +99,7 @@ func TestCertificateLogin(t *testing.T) {
 	pair := func(name string) certificate.Pair {
 		return certificate.Pair{CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+".key")}
 	}
-	withNode(t, func(c *node.Config) { // in simulated time, for which the certificates must be valid
+	withNode(t, func(c *node.Config) { // issue the certificates here, so that they are valid in simulated time
 		ca, file := must(certificate.NewAuthority("authority")), filepath.Join(dir, "ca.pem")
 		must(0, errors.Join(ca.Write(file), ca.Issue("server", nil, pair("server")), ca.Issue("ann", nil, pair("ann"))))
 		c.AMQPTLS.Options = certificate.Options{Pairs: []certificate.Pair{pair("server")}, CAFile: file, Verify: true, Depth: 1}
@@ -124,7 +124,7 @@ func TestCertificateLogin(t *testing.T) {
 func TestHeartbeatsInBothDirections(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("heart-beat:2000,1000")
-		for range 20 { // each heartbeat of the server is answered
+		for range 20 { // respond to each of the server's heartbeats
 			began, beat := time.Now(), make([]byte, 1)
 			if _, err := c.Read(beat); err != nil || beat[0] != '\n' || time.Since(began) > time.Second {
 				t.Fatalf("got %q, %v after %v", beat, err, time.Since(began))

@@ -15,7 +15,7 @@ import (
 func TestDestinationRouting(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		for _, d := range [][3]string{ // subscribed, sent to, reported
+		for _, d := range [][3]string{ // the destination in SUBSCRIBE, in SEND, and expected in MESSAGE
 			{"/queue/a%2Fb", "/queue/a%2Fb", "/queue/a%2Fb"},
 			{"/amq/queue/a%2Fb", "/reply-queue/a/b", "/queue/a%2Fb"},
 			{"bare", "/amq/queue/bare", "/queue/bare"},
@@ -70,7 +70,7 @@ func TestHeadersSetQueueProperties(t *testing.T) {
 		if got := b.list("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
 			t.Errorf("arguments: %s", got)
 		}
-		c.do("SEND", "", "destination:/queue/h", "x-max-length:1") // it is declared once
+		c.do("SEND", "", "destination:/queue/h", "x-max-length:1") // the argument is ignored, because this connection has already declared the queue
 		c.disconnect()
 		b.awaitList("a; f; g; h", "queues", "name")
 	})

@@ -45,7 +45,7 @@ func TestLimitsApply(t *testing.T) {
 		second := b.dial(1)
 		second.send("CONNECT", "")
 		second.expectError("Bad CONNECT", "connection limit")
-		b.dial(1).expectEOF() // the third from one address
+		b.dial(1).expectEOF() // the third connection exceeds the limit per address
 
 		first.do("SUBSCRIBE", "", "id:1", "destination:q")
 		first.send("SUBSCRIBE", "", "id:2", "destination:q")
@@ -209,7 +209,7 @@ func TestNoReceiptWithoutMajority(t *testing.T) {
 		mixed.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		injecting.Wait()
 		must(0, b.Heal())
-		withoutReceipt.send("SEND", "after", "destination:q", "receipt:r") // its earlier message was held
+		withoutReceipt.send("SEND", "after", "destination:q", "receipt:r") // still connected, because the broker held its earlier message
 		withoutReceipt.expect("RECEIPT", "receipt-id:r")
 	})
 }

@@ -79,7 +79,8 @@ func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
 	})
 }
 
-// Each new consumer has new credit, although the messages of the previous one still wait for the socket.
+// Each new consumer gets its own flow-control credit, even while the previous consumer's messages still wait
+// for the socket, so credit alone does not bound the memory.
 func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, b testCluster) {
 		const messages, rounds = 300, 100
@@ -119,7 +120,8 @@ func (b *slowPauseBroker) Pause(ctx context.Context, id mq.ConsumerID) error {
 	return b.BrokerSession.Pause(ctx, id)
 }
 
-// The delivery arrives after the close timeout, and its queue has already removed it.
+// The delivery arrives after the close timeout. It must still be written, because its queue has already
+// removed the message.
 func TestClosingConnectionWritesLateAutoAckMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := frontendtest.New()

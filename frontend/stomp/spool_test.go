@@ -23,7 +23,7 @@ func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 			publisher.do("SEND", body(i), "destination:/topic/news")
 		}
 		<-time.After(time.Second)
-		for _, c := range subscribers { // each reads while the later ones are stalled
+		for _, c := range subscribers { // each subscriber reads while the remaining ones are still stalled
 			for i := range messages {
 				c.receive(body(i))
 			}

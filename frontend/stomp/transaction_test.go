@@ -15,10 +15,10 @@ import (
 	"warren/internal/budget"
 )
 
-// txAccountBytes is the limit of the account that connectWithTxAccount returns.
+// txAccountBytes is the limit of the memory account for transactions.
 const txAccountBytes = 1 << 20
 
-// connectWithTxAccount connects to a fake broker, and returns the account of its transactions.
+// connectWithTxAccount connects to a fake broker, and returns the memory account for its transactions.
 func connectWithTxAccount(t *testing.T) (*client, *budget.Account) {
 	b := budget.New(0)
 	b.Override(budget.Transactions, txAccountBytes)

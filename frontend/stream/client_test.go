@@ -24,10 +24,11 @@ import (
 
 const (
 	streamPort  = 5552
-	waitTimeout = time.Minute // of simulated time
+	waitTimeout = time.Minute // in simulated time
 )
 
-// TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
+// TestMain uses one thread, because the race detector aborts if two threads use the timers of a synctest
+// bubble.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	m.Run()
@@ -39,7 +40,7 @@ type testCluster struct {
 	t *testing.T
 }
 
-// withCluster runs a test against some nodes. configure may be nil.
+// withCluster runs a test against a cluster with the given number of nodes. configure may be nil.
 func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
@@ -95,7 +96,7 @@ type client struct {
 	*wire.Client
 	t        *testing.T
 	conn     net.Conn
-	buffered []wire.Command // frames that arrived before a response
+	buffered []wire.Command // frames that arrived while call waited for a response
 }
 
 // connectAs logs in as a user whose password is its name.
@@ -168,7 +169,7 @@ func (c *client) expectNoFrame() {
 	c.expectError(os.ErrDeadlineExceeded)
 }
 
-// expectChunk receives a chunk, given as its first offset and its messages.
+// expectChunk receives a chunk and compares it with want, which has the form "FIRST_OFFSET: MESSAGE ...".
 func (c *client) expectChunk(want string) *wire.Deliver {
 	c.t.Helper()
 	d := receive[*wire.Deliver](c)
@@ -180,7 +181,7 @@ func (c *client) expectChunk(want string) *wire.Deliver {
 	return d
 }
 
-// createStreamAndPublisher creates the stream "s" with the publisher 0.
+// createStreamAndPublisher creates the stream "s" and declares publisher 0 on it.
 func (c *client) createStreamAndPublisher(reference string) *client {
 	c.t.Helper()
 	c.call(wire.OK, &wire.Create{Stream: "s"})
@@ -188,7 +189,7 @@ func (c *client) createStreamAndPublisher(reference string) *client {
 	return c
 }
 
-// publish sends one frame of the publisher 0, and waits for its confirm.
+// publish sends one frame from publisher 0, and waits for its confirm.
 func (c *client) publish(firstID uint64, messages ...string) {
 	c.t.Helper()
 	frame := publishFrame(firstID, messages...)

@@ -39,7 +39,7 @@ func TestStreamServedByEveryNode(t *testing.T) {
 
 		second.call(wire.OK, &wire.Delete{Stream: "s"})
 		second.expectStreamUnavailable("s")
-		third.expectStreamUnavailable("s") // also without credit
+		third.expectStreamUnavailable("s") // a subscriber without credit is notified too
 		third.call(wire.OK, &wire.Unsubscribe{})
 	})
 }
@@ -155,7 +155,7 @@ func TestStalledSubscriberDoesNotDelayConfirms(t *testing.T) {
 		for id := range uint64(count) {
 			publisher.publish(id, strings.Repeat("x", 100<<10))
 		}
-		// The response overtakes all chunks but those in the socket and the writeQueue.
+		// Only the chunks that are already in the socket or the writeQueue precede the response.
 		slow.call(wire.OK, &wire.Unsubscribe{})
 		if len(slow.buffered) == 0 || len(slow.buffered) > count/2 {
 			t.Errorf("%d of %d chunks were buffered", len(slow.buffered), count)

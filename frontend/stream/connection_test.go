@@ -21,7 +21,8 @@ import (
 	"warren/mq"
 )
 
-// fakeServer is a server whose broker has one stream of any name, and lets the test decide each Append.
+// fakeServer is a server whose broker accepts any stream name, and lets the test decide the outcome of each
+// Append.
 type fakeServer struct {
 	*frontendtest.Broker
 	server   *frontend.Server
@@ -109,7 +110,7 @@ func TestNoAppendAfterFailure(t *testing.T) {
 				f.onAppend = func(_ []mq.StreamEntry, settle func(mq.Outcome)) error { appends++; return fail(settle) }
 				c := f.connectPublisher()
 				c.send(publishFrame(1, "a"), &wire.Heartbeat{}, publishFrame(2, "b"))
-				c.expectStreamUnavailable("s") // and no error for the entry whose outcome is unknown
+				c.expectStreamUnavailable("s") // no PublishError is sent, because the entry's outcome is unknown
 				synctest.Wait()
 				checkEqual(t, "appends", appends, 1)
 			})
@@ -214,7 +215,7 @@ func TestSilentClientIsClosed(t *testing.T) {
 		c.expect(&wire.Heartbeat{})
 		must(io.Copy(io.Discard, c.conn))
 		if d := time.Since(begin); d < 8*time.Second || d > 12*time.Second {
-			t.Errorf("closed after %v", d)
+			t.Errorf("closed after %v, want 8 s to 12 s", d)
 		}
 	})
 }

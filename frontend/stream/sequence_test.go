@@ -33,7 +33,7 @@ func TestDeclareFailsOnlyIfOtherPublisherRaisedSequence(t *testing.T) {
 		c.querySequence("p")
 		c.publish(1, "a")
 		c.call(wire.OK, &wire.DeletePublisher{})
-		c.call(wire.OK, declare) // its own message has raised the sequence
+		c.call(wire.OK, declare) // succeeds, because the client's own message raised the sequence
 
 		other.call(wire.OK, declare)
 		checkEqual(t, "sequence", c.querySequence("p"), 1)

@@ -21,7 +21,7 @@ func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 		for id := range uint64(chunks) {
 			publisher.publish(id, body)
 		}
-		for _, c := range subscribers { // each reads while the later ones are stalled
+		for _, c := range subscribers { // each subscriber reads while the remaining ones are still stalled
 			for offset := range chunks {
 				c.expectChunk(fmt.Sprint(offset, ": ", body))
 			}

@@ -35,7 +35,7 @@ var validStreams = []struct {
 	{"length ignored in ACK", V12, "ACK\ncontent-length:9\n\n\x00", `ACK [{"content-length" "9"}] ""`},
 	{"CR LF", V12, "SEND\r\na:b\r\n\r\n\r\n\x00", `SEND [{"a" "b"}] "\r\n"`},
 	{"separators", V12, "\n\r\n\x00BEGIN\n\n\x00\n\x00ABORT\n\n\x00\n", `BEGIN [] ""|ABORT [] ""`},
-	{"first header counts", V12, "SEND\na:1\na:2\nb:\n\n\x00", `SEND [{"a" "1"} {"b" ""}] ""`},
+	{"first of repeated headers wins", V12, "SEND\na:1\na:2\nb:\n\n\x00", `SEND [{"a" "1"} {"b" ""}] ""`},
 	{"escapes", V11, "SEND\na\\cb: \\n\\r\\\\n:\n\n\x00", `SEND [{"a:b" " \n\r\\n:"}] ""`},
 	{"no escapes in 1.0", V10, "SEND\npath:  c:\\new\\t\n\n\x00", `SEND [{"path" "c:\\new\\t"}] ""`},
 	{"backslash in a password", V12, "CONNECT\npasscode:a\\x\\c\\\n\n\x00", `CONNECT [{"passcode" "a\\x:\\"}] ""`},

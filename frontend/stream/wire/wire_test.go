@@ -20,7 +20,7 @@ var (
 
 const pairsHex = " 00000001 00016b 000176"
 
-// examples have the bytes that the protocol's grammar gives, after the size.
+// examples pairs each command with its encoding according to the protocol's grammar, without the size prefix.
 var examples = []struct {
 	cmd Command
 	hex string
@@ -112,7 +112,7 @@ func TestInvalidFrameErrorCodes(t *testing.T) {
 func TestReaderBufferGrowsAndShrinks(t *testing.T) {
 	r := NewReader(bytes.NewReader([]byte{0, 0xFF, 0, 0, 0, 1}), 1<<30)
 	if _, err := r.Next(); err != io.ErrUnexpectedEOF || r.BufferBytes() > 2*readBytesMin {
-		t.Errorf("a stated size allocated %d bytes: %v", r.BufferBytes(), err)
+		t.Errorf("buffer = %d bytes for a large declared size, err = %v", r.BufferBytes(), err)
 	}
 	large, small := Append(nil, &SaslAuthenticate{Data: make([]byte, 3<<20)}), Append(nil, &Heartbeat{})
 	r = NewReader(io.MultiReader(bytes.NewReader(large), bytes.NewReader(small), bytes.NewReader(small)), 1<<30)
