@@ -82,7 +82,7 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 	c.lastTag = l.lastTag
 	o.add(&item{
 		kind: itemDeliver, redelivered: d.Redelivered, channel: c.ch.number,
-		tag: l.lastTag, link: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
+		tag: l.lastTag, consumerID: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
 	})
 }
 
@@ -217,7 +217,7 @@ func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryByte
 // dropUnsent discards a held delivery that will not be sent. It queues an item that makes the writer return
 // the delivery's flow-control credit to the broker. The caller holds the lock.
 func (o *writeQueue) dropUnsent(c *consumer, d *mq.Delivery) {
-	o.add(&item{kind: itemDropped, link: d.Consumer, content: d.Content, consumer: c})
+	o.add(&item{kind: itemDropped, consumerID: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)
 }
 

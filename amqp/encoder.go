@@ -65,12 +65,12 @@ func (w *encoder) encodeItem(it *item) (err error) {
 		default:
 			err = w.encodeDeliver(it)
 		}
-		w.CountDelivery(&it.consumer.linkCredit, it.link, len(it.content))
+		w.CountDelivery(&it.consumer.linkCredit, it.consumerID, len(it.content))
 		if it.memory != nil { // the content has been copied to w.Buf
 			it.memory.Release()
 		}
 	case itemDropped:
-		w.CountDelivery(&it.consumer.linkCredit, it.link, len(it.content))
+		w.CountDelivery(&it.consumer.linkCredit, it.consumerID, len(it.content))
 	case itemGetOk:
 		w.CountUncredited(frontend.ItemBytes + len(it.content))
 		if w.isLink {

@@ -61,9 +61,9 @@ func TestCommitWaitingForOutboxDoesNotStopOtherCommits(t *testing.T) {
 	})
 }
 
-func TestCommitsBlockedByAlarmKeepBoundedMemoryAndDoNotStopOthers(t *testing.T) {
+func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		const commits, keptMax = 6, 2
+		const commits, inMemoryMax = 6, 2
 		b := newBudgetFixture(t)
 		var publishes atomic.Int32
 		var alarmed atomic.Bool // the destination of the next publish has an alarm
@@ -74,19 +74,19 @@ func TestCommitsBlockedByAlarmKeepBoundedMemoryAndDoNotStopOthers(t *testing.T) 
 			if !alarmed.Load() {
 				return
 			}
-			if waits("low on memory"); publishes.Add(1) <= keptMax { // the later ones cancel their wait
+			if waits("low on memory"); publishes.Add(1) <= inMemoryMax { // the later ones cancel their wait
 				<-ended
 			}
 		}
 		begin := b.spoolTransactions()
-		open := b.budget.Account(budget.Transactions).Used()
+		baseline := b.budget.Account(budget.Transactions).Used()
 		alarmed.Store(true)
 		for range commits {
 			begin(largeBytes).Send(1, &wire.TxCommit{})
 			synctest.Wait()
 		}
 		time.Sleep(12 * time.Second) // includes retries
-		if kept := b.budget.Account(budget.Transactions).Used() - open; kept >= (keptMax+1)*largeBytes || b.broker.Ready("q") != 0 {
+		if kept := b.budget.Account(budget.Transactions).Used() - baseline; kept >= (inMemoryMax+1)*largeBytes || b.broker.Ready("q") != 0 {
 			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", kept, b.broker.Ready("q"))
 		}
 		alarmed.Store(false)
@@ -99,6 +99,6 @@ func TestCommitsBlockedByAlarmKeepBoundedMemoryAndDoNotStopOthers(t *testing.T) 
 		if got := b.broker.Ready("q"); got != commits+1 {
 			t.Errorf("%d messages arrived, want %d", got, commits+1)
 		}
-		b.wantUsed(budget.Transactions, open)
+		b.wantUsed(budget.Transactions, baseline)
 	})
 }

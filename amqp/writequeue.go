@@ -35,7 +35,7 @@ type item struct {
 	channel     uint16
 	remaining   uint32
 	tag         uint64
-	link        mq.ConsumerID
+	consumerID  mq.ConsumerID
 	queue       mq.QueueID
 	seq         mq.Seq
 	content     mq.Content

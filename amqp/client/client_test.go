@@ -105,7 +105,7 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 
 // flood delivers a number of 1 MiB messages in the background and then calls then. It returns a count of the
 // messages sent.
-func (p *fakeServer) flood(messages int, then func()) *atomic.Int64 {
+func (p *fakeServer) flood(messages int, onDone func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
 		for tag := range messages {
@@ -114,7 +114,7 @@ func (p *fakeServer) flood(messages int, then func()) *atomic.Int64 {
 			}
 			sent.Add(1)
 		}
-		then()
+		onDone()
 	}()
 	synctest.Wait()
 	return sent

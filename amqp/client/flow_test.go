@@ -53,9 +53,9 @@ func (p *fakeServer) readBody() (body []byte, _ error) {
 }
 
 func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
-	for _, others := range []int64{0, 8 << 20} {
+	for _, usedByOthers := range []int64{0, 8 << 20} {
 		memory, isSpooling := newWatchedMemory(t, 8<<20)
-		memory.Account.Add(others)
+		memory.Account.Add(usedByOthers)
 		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
 			var bodies [][]byte
 			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, transferBytesMax + 1, 3<<20 + 5} {
@@ -84,8 +84,8 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 			for _, d := range deliveries {
 				d.Lease.Release()
 			}
-			if used := memory.Account.Used(); used != others || isSpooling() {
-				t.Errorf("%d bytes remain; spooled: %t", used-others, isSpooling())
+			if used := memory.Account.Used(); used != usedByOthers || isSpooling() {
+				t.Errorf("%d bytes remain; spooled: %t", used-usedByOthers, isSpooling())
 			}
 		})
 	}
