@@ -18,7 +18,7 @@ import (
 	"warren/mq/format"
 )
 
-// largeBytes exceeds each account of the smallest budget.
+// largeBytes exceeds the limit of every account in the smallest memory budget.
 const largeBytes = 4 << 20
 
 // budgetFixture connects clients that share a broker and the smallest budget.
@@ -122,7 +122,7 @@ func TestStalledBodyEvictedForWaitingPublisher(t *testing.T) {
 		b := newBudgetFixture(t)
 		stalled, waiting := b.connect(1), b.connect(1)
 		sendPublishHeader(stalled, 1, largeBytes)
-		time.Sleep(20 * time.Second) // harmless while no other publisher waits
+		time.Sleep(20 * time.Second) // the connection stays open while no other publisher waits
 		b.wantUsed(budget.Publishes, largeBytes)
 		sendPublishHeader(waiting, 1, largeBytes)
 		time.Sleep(5 * time.Second)

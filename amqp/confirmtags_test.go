@@ -49,7 +49,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 			}
 		}
 		if got := b.server.Stats().Confirmed + b.server.Stats().Rejected; got != tags {
-			t.Fatalf("seed %d: counted %d", seed, got)
+			t.Fatalf("seed %d: confirmed and rejected publishes = %d, want one for each tag", seed, got)
 		}
 	}
 }

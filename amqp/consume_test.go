@@ -24,7 +24,7 @@ func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
 	publish(c, "q", "early")
-	tag := consume(c, wire.BasicConsume{}) // the current queue
+	tag := consume(c, wire.BasicConsume{}) // an empty name refers to the last declared queue
 	if !strings.HasPrefix(tag, "amq.ctag-") {
 		t.Errorf("got tag %q", tag)
 	}
@@ -241,7 +241,7 @@ func TestQueueNameHandling(t *testing.T) {
 	}
 	c.Send(1, &wire.QueueDeclare{})
 	generated := amqptest.Expect[wire.QueueDeclareOk](c).Queue
-	c.Send(1, &wire.QueueBind{Exchange: "amq.direct"}) // current queue, and its name as key
+	c.Send(1, &wire.QueueBind{Exchange: "amq.direct"}) // defaults to the last declared queue, with its name as the key
 	amqptest.Expect[wire.QueueBindOk](c)
 	c.Publish(1, wire.BasicPublish{Exchange: []byte("amq.direct"), RoutingKey: []byte(generated)}, format.Properties{}, "x")
 	c.Send(1, &wire.BasicGet{NoAck: true})
@@ -269,7 +269,7 @@ func TestSessionEndsBeforeCloseOk(t *testing.T) {
 	}
 }
 
-// Celery adapts the prefetch count of its consumers this way.
+// Celery relies on basic.qos changing the prefetch count of existing consumers.
 func TestQosResizesLiveConsumers(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)

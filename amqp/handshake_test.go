@@ -266,7 +266,7 @@ func TestStopClosesAllConnections(t *testing.T) {
 	<-stopped // although one client never sends close-ok
 	unresponsive.ExpectClose(0, mq.ConnectionForced)
 	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
-		t.Errorf("left behind: %+v", st)
+		t.Errorf("stats after Stop = %+v", st)
 	}
 }
 

@@ -30,7 +30,8 @@ func (s lateDeliverySession) Pause(ctx context.Context, id mq.ConsumerID) error 
 	return s.BrokerSession.Pause(ctx, id)
 }
 
-// Other consumers may have received later messages, and rely on first deliveries being in order.
+// The delivery must be requeued as a redelivery: other consumers may have received later messages, and rely
+// on first deliveries being in order.
 func TestInFlightDeliveryRequeuedOnConnectionClose(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, lateDeliveryBroker{b}, amqptest.Config{}).Open(1)

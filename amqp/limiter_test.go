@@ -39,7 +39,7 @@ func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 			t.Errorf("got %q, redelivered: %v; want %q as a first delivery", got.Body, d.Redelivered, want)
 		}
 	}
-	testwait.For(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "the credit of every delivery to be returned", func() bool { return b.Undrained() == 0 })
 }
 
 func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {

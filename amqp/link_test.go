@@ -27,12 +27,13 @@ func openAsLink(t *testing.T, lineage string, announce bool) (*amqptest.Client, 
 	return c, announced
 }
 
-// Without a lineage the cluster may have nodes that cannot apply a claim.
+// The server announces the extension only if Config.Lineage is set, because otherwise the cluster may have
+// nodes that cannot apply a claim.
 func TestLinkExtensionRequiresBothPeers(t *testing.T) {
 	for lineage, announce := range map[string]bool{"": true, "c1": false} {
 		c, announced := openAsLink(t, lineage, announce)
 		if announced != (lineage != "") {
-			t.Errorf("with the lineage %q, announced is %v", lineage, announced)
+			t.Errorf("lineage %q: extension announced = %v", lineage, announced)
 		}
 		c.Send(1, &wire.LinkDeduplicate{Keys: 1})
 		c.ExpectClose(0, mq.CommandInvalid)

@@ -129,7 +129,7 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 	got := []uint64{st.PublishedConfirm, st.GotAutoAck, st.GotManualAck, st.DeliveredAutoAck, st.DeliveredManualAck}
 	for i, want := range []uint64{4, 1, 1, 5, 2} {
 		if got[i] != want {
-			t.Errorf("confirm, got auto and manual, delivered auto and manual: %v, want 4 1 1 5 2", got)
+			t.Errorf("confirmed publishes, gets (auto, manual ack), deliveries (auto, manual ack) = %v, want 4 1 1 5 2", got)
 			break
 		}
 	}

@@ -16,8 +16,8 @@ import (
 func TestQuickAckAfterPublish(t *testing.T) {
 	const (
 		delay  = 40 * time.Millisecond // Linux's minimum ACK delay
-		warmUp = 60                    // a new connection is acknowledged immediately
-		rounds = 200                   // one fast round is enough, because a loaded machine causes slow ones
+		warmUp = 60                    // the kernel acknowledges the first segments of a connection immediately
+		rounds = 200                   // only the fastest round is checked, because a loaded machine causes slow ones
 	)
 	c := amqptest.Serve(t, frontendtest.New(), amqptest.Config{}).Dial(t).Open(1)
 	if err := c.Conn.(*net.TCPConn).SetNoDelay(false); err != nil {

@@ -19,11 +19,11 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	for range 3 {
 		publish(other, "q", strings.Repeat("x", 1<<20))
 	}
-	other.Declare(1, "q") // a round trip, after which the broker has all three
-	c.Frame()             // the first one is being written
+	other.Declare(1, "q") // a round trip, after which the broker has all three messages
+	c.Frame()             // the first delivery is being written
 	b.Recall("q")
 	b.Recall("q")
-	c.Frame() // its header
+	c.Frame() // the content header of the first delivery
 	for left := 1 << 20; left > 0; {
 		left -= len(c.Frame().Payload)
 	}
@@ -35,6 +35,6 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	c.Send(1, &wire.BasicAck{DeliveryTag: 9, Multiple: true})
 	c.ExpectNothing(1)
 	if got := b.Settled(); len(got) != 3 || got[0] != mq.Ack {
-		t.Errorf("the verdicts are %v, want three acks", got)
+		t.Errorf("verdicts = %v, want three acks", got)
 	}
 }

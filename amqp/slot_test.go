@@ -44,7 +44,7 @@ func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	entered, open := gate(b, "change")
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
-	for n := range 100 { // behind the declare, in order
+	for n := range 100 { // these wait in the backlog until the declare finishes
 		publish(c, "q", fmt.Sprint(n))
 	}
 	c.Send(1, &wire.BasicConsume{Queue: "q", NoAck: true})
@@ -257,7 +257,7 @@ func TestChannelMaxCountsOpenChannels(t *testing.T) {
 		amqptest.Expect[wire.ChannelOpenOk](c)
 	}
 	open(65535)
-	for number := range uint16(1000) { // each number once
+	for number := range uint16(1000) { // use each channel number once
 		open(number + 1)
 		c.Send(number+1, &wire.ChannelClose{})
 		amqptest.Expect[wire.ChannelCloseOk](c)

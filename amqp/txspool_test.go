@@ -18,8 +18,8 @@ import (
 	"warren/internal/budget"
 )
 
-// spoolTransactions fills the account of transactions, and returns a function that opens a transaction with one
-// spooled message. All connections share a server.
+// spoolTransactions fills the memory account for transactions, and returns a function that opens a
+// transaction with one spooled message. All connections share a server.
 func (b *budgetFixture) spoolTransactions() (begin func(bytes int) *amqptest.Client) {
 	server := frontend.New(b.broker, frontend.Config{Budget: b.budget, Spool: b.spool}, slog.New(slog.DiscardHandler))
 	protocol := amqp.New(func() amqp.Config { return amqp.Config{} })
@@ -74,7 +74,7 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 			if !alarmed.Load() {
 				return
 			}
-			if waits("low on memory"); publishes.Add(1) <= inMemoryMax { // the later ones cancel their wait
+			if waits("low on memory"); publishes.Add(1) <= inMemoryMax { // further commits cancel their publish and retry later
 				<-ended
 			}
 		}
@@ -85,7 +85,7 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 			begin(largeBytes).Send(1, &wire.TxCommit{})
 			synctest.Wait()
 		}
-		time.Sleep(12 * time.Second) // includes retries
+		time.Sleep(12 * time.Second) // long enough for the commits to retry
 		if kept := b.budget.Account(budget.Transactions).Used() - baseline; kept >= (inMemoryMax+1)*largeBytes || b.broker.Ready("q") != 0 {
 			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", kept, b.broker.Ready("q"))
 		}

@@ -7,14 +7,15 @@ import (
 	"warren/mq"
 )
 
-// writeQueue holds all output of a connection. Deliveries are bounded by their consumers' link credit, confirms
-// by one item per channel, and replies, returns and basic.get messages by frontend.UncreditedBytesMax.
+// writeQueue holds all output of a connection. Deliveries are bounded by their consumers' flow-control
+// credit. Confirms take one item per channel. Replies, returns and basic.get messages are bounded by
+// frontend.UncreditedBytesMax.
 //
 // Its lock also guards each channel's deliveryState, so that a delivery gets its tag and its position in the
 // queue atomically.
 type writeQueue struct {
 	*frontend.WriteQueue[item]
-	memory *budget.Meter // accounts for early and parked deliveries
+	memory *budget.Meter // counts the deliveries that a consumer or channel holds back
 }
 
 type itemKind uint8
@@ -25,13 +26,13 @@ const (
 	itemGetOk
 	itemReturn   // a non-zero tag is confirmed after the return
 	itemConfirms // the channel's unsent confirms
-	itemDropped  // a delivery that is not sent; only its link credit is returned
+	itemDropped  // a delivery that is not sent; only its flow-control credit is returned
 )
 
 type item struct {
 	kind        itemKind
 	redelivered bool
-	noAck       bool // of itemGetOk
+	noAck       bool // for itemGetOk
 	channel     uint16
 	remaining   uint32
 	tag         uint64
@@ -39,9 +40,9 @@ type item struct {
 	queue       mq.QueueID
 	seq         mq.Seq
 	content     mq.Content
-	memory      mq.Memory // of content; may be nil
+	memory      mq.Memory // the buffer that holds content; may be nil
 	consumer    *consumer
-	origin      *origin // of itemGetOk; nil unless it has an identity
+	origin      *origin // for itemGetOk; nil unless a link requested message identities
 	confirms    *confirms
 	method      wire.Method
 }

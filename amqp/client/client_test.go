@@ -18,7 +18,8 @@ import (
 	"warren/mq"
 )
 
-// The race detector of Go 1.26 aborts when two threads use the timers of a bubble at once.
+// TestMain uses one thread, because the race detector of Go 1.26 aborts when two threads use the timers of a
+// synctest bubble at once.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	m.Run()
@@ -103,8 +104,8 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 	})
 }
 
-// flood delivers a number of 1 MiB messages in the background and then calls then. It returns a count of the
-// messages sent.
+// flood delivers the given number of 1 MiB messages in the background and then calls onDone. It returns a
+// counter of the messages sent.
 func (p *fakeServer) flood(messages int, onDone func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
@@ -155,7 +156,7 @@ func TestPublishBlocksWhenServerDoesNotRead(t *testing.T) {
 				return
 			}
 		}
-		t.Error("5 MiB were buffered")
+		t.Error("Publish buffered 5 MiB without blocking")
 	})
 }
 
@@ -223,7 +224,7 @@ func TestAbandonedRequestClosesChannel(t *testing.T) {
 		_ = ch.Commit(ctx)
 		p.respond(&wire.TxCommitOk{})
 		if err := ch.Commit(t.Context()); err == nil {
-			t.Error("the second commit took the response to the first")
+			t.Error("second Commit succeeded with the late response to the first")
 		}
 	})
 }

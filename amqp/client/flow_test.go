@@ -74,10 +74,10 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 			}()
 			for i, want := range bodies {
 				if got, err := p.readBody(); err != nil || !bytes.Equal(got, want) {
-					t.Errorf("a body of %d bytes was published with %d: %v", len(want), len(got), err)
+					t.Errorf("body of %d bytes was published as %d bytes, err = %v", len(want), len(got), err)
 				}
 				if loaded, err := deliveries[i].Load(); err != nil || !bytes.Equal(loaded.Body(), want) {
-					t.Errorf("a body of %d bytes was loaded wrongly: %v", len(want), err)
+					t.Errorf("a body of %d bytes differs after Load, err = %v", len(want), err)
 				}
 			}
 			synctest.Wait()
@@ -95,7 +95,7 @@ func TestConnectionUsesHalfOfAccount(t *testing.T) {
 	memory := newMemory(t, 8<<20)
 	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, _ *Channel) {
 		if sent := p.flood(8, func() {}); sent.Load() != 4 {
-			t.Errorf("the client read %d MiB", sent.Load())
+			t.Errorf("the client read %d MiB, want 4", sent.Load())
 		}
 	})
 }

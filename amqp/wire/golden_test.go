@@ -151,7 +151,7 @@ var golden = []struct {
 		"0055000a01"},
 	{&ConfirmSelectOk{}, "confirm.select-ok",
 		"0055000b"},
-	// The XML no longer has class access. Like RabbitMQ, these follow AMQP 0-8.
+	// The specification's XML has no class access. As in RabbitMQ, these methods follow AMQP 0-8.
 	{&AccessRequest{Realm: "realm", Exclusive: true, Active: true, Read: true}, "access.request",
 		"001e000a057265616c6d15"},
 	{&AccessRequestOk{Ticket: 0xf101}, "access.request-ok",
