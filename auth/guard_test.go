@@ -28,13 +28,13 @@ func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 				t.Fatalf("one of the first %d waits %v", freeFailures, took)
 			}
 		}
-		before := time.Duration(0)
+		previous := time.Duration(0)
 		for range 8 {
 			took, err := try(addr1, "ann", "wrong")
-			if took < before || took > waitMax || took == 0 || err == nil {
-				t.Errorf("after a wait of %v the next is %v, %v", before, took, err)
+			if took < previous || took > waitMax || took == 0 || err == nil {
+				t.Errorf("after a wait of %v the next is %v, %v", previous, took, err)
 			}
-			before = took
+			previous = took
 		}
 		for _, other := range []struct{ address, user, password string }{{addr2, "ann", "a"}, {addr1, "bob", "b"}} {
 			if took, err := try(other.address, other.user, other.password); took != 0 || err != nil {
