@@ -48,8 +48,8 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		{"first backend accepts", all, "ann", "r", "red", ""},
 		{"second backend accepts", all, "ann", "b", "blue", ""},
 		{"all backends refuse", all, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
-		{"one is down", Chain{{"down", down, down}, {"blue", blue, blue}}, "cat", "b", "blue", ""},
-		{"one is down and the other refuses", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
+		{"one backend is down", Chain{{"down", down, down}, {"blue", blue, blue}}, "cat", "b", "blue", ""},
+		{"one backend is down and the other refuses", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
 		{"separate authorization backend", Chain{{"split", red, blue}}, "ann", "r", "blue", ""},
 		{"authorization backend refuses", Chain{{"split", red, blue}}, "bob", "r", "", "split: not in the blue book"},
 	} {
@@ -76,8 +76,8 @@ func TestRefusalIsUndecidedIfBackendIsDown(t *testing.T) {
 		want bool
 	}{
 		{"all backends respond", Chain{{"blue", blue, blue}, {"blue", blue, blue}}, false},
-		{"the first is down", Chain{{"down", down, down}, {"blue", blue, blue}}, true},
-		{"the last is down", Chain{{"blue", blue, blue}, {"down", down, down}}, true},
+		{"first backend is down", Chain{{"down", down, down}, {"blue", blue, blue}}, true},
+		{"last backend is down", Chain{{"blue", blue, blue}, {"down", down, down}}, true},
 	} {
 		_, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 		var e *mq.Error

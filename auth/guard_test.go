@@ -25,27 +25,27 @@ func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 		const addr1, addr2 = "203.0.113.1", "203.0.113.2"
 		for range freeFailures {
 			if took, _ := try(addr1, "ann", "wrong"); took != 0 {
-				t.Fatalf("one of the first %d waits %v", freeFailures, took)
+				t.Fatalf("one of the first %d attempts was delayed by %v", freeFailures, took)
 			}
 		}
 		previous := time.Duration(0)
 		for range 8 {
 			took, err := try(addr1, "ann", "wrong")
 			if took < previous || took > waitMax || took == 0 || err == nil {
-				t.Errorf("after a wait of %v the next is %v, %v", previous, took, err)
+				t.Errorf("previous delay = %v, next delay = %v, err = %v; want a refusal after a non-decreasing delay", previous, took, err)
 			}
 			previous = took
 		}
 		for _, other := range []struct{ address, user, password string }{{addr2, "ann", "a"}, {addr1, "bob", "b"}} {
 			if took, err := try(other.address, other.user, other.password); took != 0 || err != nil {
-				t.Errorf("%+v waits %v, %v", other, took, err)
+				t.Errorf("%+v: delay = %v, err = %v; want an immediate login", other, took, err)
 			}
 		}
 		if _, err := try(addr1, "ann", "a"); err != nil {
 			t.Errorf("with the right password: %v", err)
 		}
 		if took, _ := try(addr1, "ann", "wrong"); took != 0 {
-			t.Errorf("after the right password, a wrong one waits %v", took)
+			t.Errorf("delay after a successful login = %v, want 0", took)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 		down.err = nil
 		begin := time.Now()
 		if _, err := g.Login(t.Context(), ann); err != nil || time.Since(begin) > 0 {
-			t.Errorf("after an outage ann waits %v, %v", time.Since(begin), err)
+			t.Errorf("after an outage: delay = %v, err = %v; want an immediate login", time.Since(begin), err)
 		}
 	})
 }
@@ -101,7 +101,7 @@ func TestGuardDoesNotThrottleTokens(t *testing.T) {
 		}
 		begin := time.Now()
 		if _, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: good}); err != nil || time.Since(begin) > 0 {
-			t.Errorf("another client waits %v, %v", time.Since(begin), err)
+			t.Errorf("valid token: delay = %v, err = %v; want an immediate login", time.Since(begin), err)
 		}
 	})
 }

@@ -102,6 +102,6 @@ func TestRestrictionsApplyToAllSpellings(t *testing.T) {
 		t.Errorf("another user is refused: %q", got)
 	}
 	if refusalReason(fakeRestrictions{loopback: []string{"Ann"}}, "", token, false) == "" {
-		t.Error("a token lets a loopback user in from another machine")
+		t.Error("remote token login of a loopback user succeeded")
 	}
 }

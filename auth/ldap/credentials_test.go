@@ -28,7 +28,7 @@ func TestUnnormalizedCredentialsRejectedBeforeBind(t *testing.T) {
 		before := d.binds.Load()
 		_, err := b.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password})
 		if binds := d.binds.Load() - before; !strings.HasPrefix(describeError(err), "refused") || binds > 0 {
-			t.Errorf("%q with %q: %q after %d binds, want a refusal without one", tt.user, tt.password, describeError(err), binds)
+			t.Errorf("%q with %q: %q after %d binds, want a refusal without a bind", tt.user, tt.password, describeError(err), binds)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type fakeDirectory struct {
 	binds atomic.Int32 // bind requests received
 
 	mu   sync.Mutex
-	open map[net.Conn]*atomic.Bool // whether each hangs; guarded by mu
+	open map[net.Conn]*atomic.Bool // the open connections, and whether each one hangs; guarded by mu
 }
 
 func realOrFakeDirectory(t *testing.T) *fakeDirectory {

@@ -97,12 +97,12 @@ func FuzzScope(f *testing.F) {
 				t.Errorf("%q grants %s, and Enter returns %v", text, permission, r.Enter(vhost))
 			}
 			if r.Route(vhost, name, text, permission) == nil && r.Use(vhost, "exchange", name, permission) != nil {
-				t.Errorf("%q grants topics of an exchange, and not the exchange", text)
+				t.Errorf("%q grants topic access without access to the exchange", text)
 			}
 		}
 		exact := pattern(url.QueryEscape(name))
 		if !exact.matches(name, vhost) || exact.matches(name+"x", vhost) || !(exact+"*").matches(name+vhost, vhost) {
-			t.Errorf("%q does not match %q alone", exact, name)
+			t.Errorf("%q does not match exactly %q", exact, name)
 		}
 		if _, ok := expandClaims(text, claims{}); ok && slices.ContainsFunc(strings.Split(text, vhostVariable), func(s string) bool { return strings.Contains(s, "{") }) {
 			t.Errorf("%q was expanded although its claim is missing", text)

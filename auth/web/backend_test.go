@@ -139,7 +139,7 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 			<-r.Context().Done()
 		} else if old {
 			arrived.Done()
-			arrived.Wait() // so that each has a connection of its own
+			arrived.Wait() // block all requests, so that each uses its own connection
 		}
 		fmt.Fprint(w, "allow")
 	}))
