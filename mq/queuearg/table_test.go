@@ -42,17 +42,17 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 
 func TestStreamColumnsArePinned(t *testing.T) {
 	keys := map[StreamSupport]string{}
-	var only string
+	var streamsOnly string
 	for r := range All() {
 		if r.Streams != QueuesOnly {
 			keys[r.Streams] += " " + r.Key()
 		}
 		if r.Support == StreamsOnly {
-			only += " " + r.Key()
+			streamsOnly += " " + r.Key()
 		}
 	}
 	for _, c := range [][2]string{
-		{only, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
+		{streamsOnly, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
 		{keys[StreamSupports], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
 		{keys[StreamIgnores], " alternate-exchange quorum-target-group-size federation-upstream federation-upstream-set federation-upstream-pattern" +
 			" member-placement-tag initial-cluster-size"},

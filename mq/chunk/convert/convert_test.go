@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	first = 100 // the first offset of each chunk
-	limit = 1000
+	firstOffset = 100 // the first offset of each chunk
+	limit       = 1000
 )
 
 func message(body string) []byte {
@@ -70,7 +70,7 @@ func batch(codec byte, records uint16, uncompressedBytes uint32, data []byte) ch
 }
 
 func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
-	h := chunk.Header{Kind: kind, FilterBytes: 16, Entries: uint16(len(entries)), First: first, TimeMs: 5, Epoch: 6}
+	h := chunk.Header{Kind: kind, FilterBytes: 16, Entries: uint16(len(entries)), First: firstOffset, TimeMs: 5, Epoch: 6}
 	var records []chunk.Record
 	for _, e := range entries {
 		records = append(records, chunk.Record{Data: e})
@@ -93,7 +93,7 @@ func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string
 	u := &Unpacker{make(chan weak.Pointer[decoders], 1)} // the sub-batches share one decoder
 	u.slots <- weak.Pointer[decoders]{}
 	for offset, content := range u.Contents(c, "s", maxMessageBytes) {
-		if want := first + uint64(len(bodies)); offset != want {
+		if want := firstOffset + uint64(len(bodies)); offset != want {
 			t.Fatalf("offset %d, want %d", offset, want)
 		}
 		body := string(content.Body())
@@ -136,7 +136,7 @@ func TestSubBatches(t *testing.T) {
 }
 
 // These frames are from the Java client 1.13.1, whose libraries use other options than the Go packages.
-func TestFramesOfTheJavaClient(t *testing.T) {
+func TestJavaClientFrames(t *testing.T) {
 	for name, c := range map[string]struct {
 		codec byte
 		data  string
@@ -154,7 +154,7 @@ func TestFramesOfTheJavaClient(t *testing.T) {
 	}
 }
 
-func TestUnpackingStopsAtTheLimit(t *testing.T) {
+func TestUnpackingStopsAtLimit(t *testing.T) {
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
 		for size, want := range map[int]string{limit: strings.Repeat("a", limit), limit + 1: "!", 1 << 20: "!"} {
 			packed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
@@ -274,7 +274,7 @@ func TestContentsStopsEarly(t *testing.T) {
 	c := makeChunk(chunk.Wire, encodeMessages("a"), batch(codecNone, 3, 0, encodeMessages("b")), encodeMessages("c"))
 	for last := range uint64(c.Header().Records) {
 		calls := uint64(0)
-		NewUnpacker().Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < first+last })
+		NewUnpacker().Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < firstOffset+last })
 		if calls != last+1 {
 			t.Errorf("%d calls after a stop at message %d", calls, last)
 		}
