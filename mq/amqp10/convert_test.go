@@ -71,7 +71,8 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 	}
 }
 
-// RabbitMQ closes the consumer's connection for most of these.
+// RabbitMQ closes the consumer's connection for most of these annotations. The conversion must convert or
+// omit them.
 func TestUnusualAnnotations(t *testing.T) {
 	deep := text("a")
 	for range depthMax {
@@ -160,10 +161,10 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 		key, annotation string
 		value           any
 	}{
-		"copies":       {"CC", "x-cc", []any{"a"}},
-		"deaths":       {"x-death", "x-opt-deaths", []any{death("a"), death("b"), death("c")}},
-		"other deaths": {"x-death", "x-death", []any{"a"}},
-		"decimal":      {"x-a", "", mq.Decimal{Value: 1}},
+		"CC":                {"CC", "x-cc", []any{"a"}},
+		"deaths":            {"x-death", "x-opt-deaths", []any{death("a"), death("b"), death("c")}},
+		"malformed x-death": {"x-death", "x-death", []any{"a"}},
+		"decimal":           {"x-a", "", mq.Decimal{Value: 1}},
 	} {
 		headers := mq.Table{{Key: c.key, Value: c.value}}
 		message := AppendMessage(nil, format.Encode("", "s", format.Properties{Present: format.HasHeaders, Headers: headers}, nil))
@@ -173,7 +174,7 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 			t.Errorf("%s: no %s in %q", name, c.annotation, message)
 		}
 		if got := checkPublishable(t, ToContent(message, "s")).Headers; !reflect.DeepEqual(got, headers) {
-			t.Errorf("%s: came back as %v, want %v", name, got, headers)
+			t.Errorf("%s: headers after round trip = %v, want %v", name, got, headers)
 		}
 	}
 }
@@ -189,7 +190,7 @@ func TestLongStringEncodedAsBinary(t *testing.T) {
 func TestLargeExpirationSaturates(t *testing.T) {
 	c := format.Encode("", "s", format.Properties{Present: format.HasExpiration, Expiration: "4294967296"}, nil)
 	if got := format.TTL(ToContent(AppendMessage(nil, c), "s")); got != math.MaxUint32 {
-		t.Errorf("the TTL is %d", got)
+		t.Errorf("TTL = %d, want MaxUint32", got)
 	}
 }
 
@@ -219,10 +220,10 @@ func FuzzAppendMessage(f *testing.F) {
 		back := ToContent(message, "s")
 		sent, _ := format.Decode(c)
 		if p := checkPublishable(t, back); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
-			t.Fatalf("%+v came back as %+v", sent, p)
+			t.Fatalf("round trip changed %+v to %+v", sent, p)
 		}
 		if string(back.Exchange()) != "exchange" || string(back.RoutingKey()) != "key" || sent.Type != encodedType && !bytes.Equal(back.Body(), body) {
-			t.Fatalf("%q came back as %q", c, back)
+			t.Fatalf("round trip changed %q to %q", c, back)
 		}
 	})
 }

@@ -41,7 +41,7 @@ func TestToContentEqualsRabbitMQ(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The delivery adds the offset, not the conversion.
+			// The offset header is added on delivery, not by the conversion.
 			p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader })
 			if row[0] == "both" { // RabbitMQ forwards a BCC that it would reject from a publisher
 				p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == "BCC" })

@@ -110,10 +110,10 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = ParseFooter(b)
 		if e, rest, ok := SplitEntry(b); ok && (len(e)+len(rest) != len(b) || len(e.Data()) >= len(e)) {
-			t.Fatal("the entry and the rest are not the input")
+			t.Fatal("SplitEntry returned lengths that are inconsistent with the input")
 		}
 		if c, rest, err := Parse(b); err == nil && (len(c) != c.Header().Size() || len(c)+len(rest) != len(b)) {
-			t.Fatal("the chunk and the rest are not the input")
+			t.Fatal("Parse returned lengths that are inconsistent with the input")
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 	want := "expires message-ttl dead-letter-exchange dead-letter-routing-key dead-letter-strategy max-length max-length-bytes " +
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
 		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
-		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // only of streams, from level 13
+		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments, since feature level 13
 	if got := strings.Join(compared, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
@@ -66,7 +66,7 @@ func TestStreamColumnsArePinned(t *testing.T) {
 
 func TestMergeRulesArePinned(t *testing.T) {
 	pairs := [][2]any{{int64(1), int64(2)}, {int64(2), int64(1)}, {int64(-1), int64(2)}, {"a", int64(2)}, {int64(1), "b"}, {"a", "b"}}
-	for m, want := range map[Merge]string{ // for each pair: as argument and policy, and as policy and operator policy
+	for m, want := range map[Merge]string{ // each pair gives the results OfArgument/OfPolicies
 		ArgumentWins:     " 1/2 2/1 -1/2 a/2 1/b a/b",
 		PolicyWins:       " 2/2 1/1 2/2 2/2 b/b b/b",
 		LowestWins:       " 1/1 1/1 -1/-1 2/2 1/1 b/b",

@@ -116,14 +116,14 @@ func TestSubBatches(t *testing.T) {
 			entry chunk.Entry
 			want  string
 		}{
-			"intact":           {batch(codec, 2, uint32(len(two)), packed), "a b"},
-			"wrong plain size": {batch(codec, 2, 1, packed), "a b"},
-			"fewer messages":   {batch(codec, 4, 0, packed), "a b ! !"},
-			"more messages":    {batch(codec, 1, 0, packed), "a"},
-			"truncated":        {batch(codec, 2, 0, packed[:20]), "! !"},
-			"empty":            {batch(codec, 2, 0, nil), "! !"},
-			"other data":       {batch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
-			"unknown codec":    {batch(7, 2, 0, packed), "! !"},
+			"intact":                  {batch(codec, 2, uint32(len(two)), packed), "a b"},
+			"wrong uncompressed size": {batch(codec, 2, 1, packed), "a b"},
+			"fewer messages":          {batch(codec, 4, 0, packed), "a b ! !"},
+			"more messages":           {batch(codec, 1, 0, packed), "a"},
+			"truncated":               {batch(codec, 2, 0, packed[:20]), "! !"},
+			"empty":                   {batch(codec, 2, 0, nil), "! !"},
+			"invalid data":            {batch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
+			"unknown codec":           {batch(7, 2, 0, packed), "! !"},
 		}
 		for name, c := range cases {
 			// The second sub-batch shows that a decoder recovers from a failure.
@@ -179,7 +179,8 @@ func liveHeapBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// A consumer waits for credit inside Contents. The frame of a tiny sub-batch can require megabytes to decode.
+// A reader can stay paused inside Contents while its consumer has no credit. It must not retain a decoder
+// then, because even a tiny sub-batch can require megabytes to decode.
 func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 	const readers, bytesMax = 20, 256 << 10
 	u := NewUnpacker()
@@ -254,7 +255,7 @@ func TestSubBatchesLargerThanAWindow(t *testing.T) {
 		{name: "a message ends with the window", bodies: []string{sized("a", windowBytes), "b"}},
 		{name: "the window splits a length", bodies: []string{sized("a", windowBytes-2), "b", "c"}},
 		{name: "a message is larger than the window", bodies: []string{"a", sized("b", windowBytes+9), "c", sized("d", windowBytes), "e"}},
-		{name: "a length exceeds the rest", bodies: []string{sized("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missing: 2},
+		{name: "a length exceeds the remaining data", bodies: []string{sized("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missing: 2},
 	} {
 		codec := byte(codecGzip + i%4)
 		e := batch(codec, uint16(len(c.bodies)+c.missing), 0, compress(t, codec, append(encodeMessages(c.bodies...), c.tail...)))
@@ -316,7 +317,7 @@ func TestContentChunks(t *testing.T) {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 		if d := got[len("before"):]; binary.BigEndian.Uint32(d[32:]) != crc32.ChecksumIEEE(d[chunk.DeliverHeaderBytes:]) {
-			t.Error("the CRC is not that of the entries")
+			t.Error("CRC does not match the entries")
 		}
 	}
 }
