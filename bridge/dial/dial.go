@@ -57,7 +57,7 @@ func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, as As) (*client.Conn,
 	for _, i := range rand.Perm(len(uris)) {
 		var c *client.Conn
 		if c, err = d.dial(ctx, uris[i], as); err == nil {
-			go closeWith(ctx, c)
+			go closeOnCancel(ctx, c)
 			return c, uris[i], nil
 		}
 		err = fmt.Errorf("connecting to %s: %w", uris[i], err)
@@ -65,7 +65,7 @@ func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, as As) (*client.Conn,
 	return nil, uri.URI{}, err
 }
 
-func closeWith(ctx context.Context, c *client.Conn) {
+func closeOnCancel(ctx context.Context, c *client.Conn) {
 	select {
 	case <-ctx.Done():
 		c.Close()
@@ -87,7 +87,7 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, erro
 	}
 	if u.IsLocal() {
 		config.Heartbeat = -1 // the connection cannot fail silently
-		return client.Open(ctx, d.local(u, as), config)
+		return client.Open(ctx, d.dialLocal(u, as), config)
 	}
 	if c, named := rules.Credentials[o.Credentials]; named {
 		password, err := textfile.Read(c.PasswordFile, passwordBytesMax)
@@ -96,15 +96,15 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, erro
 		}
 		config.User, config.Password = c.User, strings.TrimRight(string(password), "\r\n")
 	}
-	nc, err := d.remote(ctx, u, rules, as)
+	nc, err := d.dialRemote(ctx, u, rules, as)
 	if err != nil {
 		return nil, err
 	}
 	return client.Open(ctx, nc, config)
 }
 
-// remote connects to a URI's host, with TLS if the URI asks for it.
-func (d *Dialer) remote(ctx context.Context, u uri.URI, rules Rules, as As) (net.Conn, error) {
+// dialRemote connects to a URI's host, with TLS if the URI asks for it.
+func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, as As) (net.Conn, error) {
 	limits, err := rules.limits(u)
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (d *Dialer) remote(ctx context.Context, u uri.URI, rules Rules, as As) (net
 }
 
 func (d *Dialer) tlsConfig(u uri.URI, rules Rules) (*tls.Config, error) {
-	o, err := rules.files(u.Options().TLS)
+	o, err := rules.resolveFiles(u.Options().TLS)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (d *Dialer) tlsConfig(u uri.URI, rules Rules) (*tls.Config, error) {
 func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeoutDefault) // net/http continues a dial after its request has ended
 	defer cancel()
-	limits := d.Rules().allowed()
+	limits := d.Rules().allowedHostLimits()
 	if err := limits.check(address, netip.Addr{}); err != nil {
 		return nil, err
 	}

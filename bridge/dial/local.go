@@ -11,10 +11,10 @@ import (
 // UnrestrictedUser is the name under which a link without a user is listed and audited.
 const UnrestrictedUser = "(link)"
 
-// local connects to this node.
-func (d *Dialer) local(u uri.URI, as As) net.Conn {
-	near, far := net.Pipe()
-	end := localEnd{Conn: far, restricted: as.User != ""}
+// dialLocal connects to this node.
+func (d *Dialer) dialLocal(u uri.URI, as As) net.Conn {
+	clientEnd, serverEnd := net.Pipe()
+	end := localEnd{Conn: serverEnd, restricted: as.User != ""}
 	switch {
 	case u.HasLogin():
 	case end.restricted:
@@ -23,7 +23,7 @@ func (d *Dialer) local(u uri.URI, as As) net.Conn {
 		end.user = &mq.User{Name: UnrestrictedUser, Tags: []string{"impersonator"}, Rights: allRights{}}
 	}
 	go d.Serve(end)
-	return near
+	return clientEnd
 }
 
 // localEnd is the server's side of a connection to this node. It implements frontend.Internal.

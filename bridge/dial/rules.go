@@ -51,13 +51,13 @@ func (r Rules) Check(u uri.URI) error {
 	if err := limits.check(u.Address(), netip.Addr{}); err != nil {
 		return err
 	}
-	_, err = r.files(u.Options().TLS)
+	_, err = r.resolveFiles(u.Options().TLS)
 	return err
 }
 
 // limits returns the lists of hosts that must all contain the URI's host.
 func (r Rules) limits(u uri.URI) (limits, error) {
-	all := r.allowed()
+	all := r.allowedHostLimits()
 	if name := u.Options().Credentials; name != "" {
 		c, ok := r.Credentials[name]
 		if !ok {
@@ -68,15 +68,15 @@ func (r Rules) limits(u uri.URI) (limits, error) {
 	return all, nil
 }
 
-func (r Rules) allowed() limits {
+func (r Rules) allowedHostLimits() limits {
 	if r.AllowedHosts == nil {
 		return nil
 	}
 	return limits{{"links.allowed_hosts", r.AllowedHosts}}
 }
 
-// files returns the options with the full paths of their files.
-func (r Rules) files(o uri.TLS) (uri.TLS, error) {
+// resolveFiles returns the options with the full paths of their files.
+func (r Rules) resolveFiles(o uri.TLS) (uri.TLS, error) {
 	for _, file := range []*string{&o.CAFile, &o.CertFile, &o.KeyFile} {
 		if *file == "" {
 			continue

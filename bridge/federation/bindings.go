@@ -16,7 +16,7 @@ const boundFrom = format.BoundFrom
 type bindings struct {
 	source, relay string      // the two exchanges at the upstream
 	queue         string      // behind the relay
-	guarded       bool        // the source has a sentinel
+	hasSentinel   bool        // the source has a sentinel
 	from, to      format.Site // of messages; bindings travel the other way
 	label         string      // of the local exchange in boundFrom
 	maxHops       int64
@@ -24,15 +24,15 @@ type bindings struct {
 	local *meta.Exchange // as of the last update
 	sent  map[string]*sentBinding
 
-	nonEmpty atomic.Bool   // sent is not empty
-	masked   atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
-	lost     chan struct{} // closed when a message shows that the upstream has none
+	nonEmpty     atomic.Bool   // sent is not empty
+	sawMaskedBCC atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
+	lost         chan struct{} // closed when a message shows that the upstream has none
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.
 type sentBinding struct {
 	op    mq.ExchangeBind
-	users int
+	refs  int
 	bound bool
 }
 
@@ -44,7 +44,7 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	}
 	var changed []string
 	for b, added := range x.BindingsSince(bs.local) {
-		args, propagates := bs.arguments(b)
+		args, propagates := bs.upstreamArgs(b)
 		if !propagates {
 			continue
 		}
@@ -53,9 +53,9 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 			bs.sent[id] = &sentBinding{op: mq.ExchangeBind{Destination: bs.relay, Source: bs.source, RoutingKey: b.Key, Args: args}}
 		}
 		if changed = append(changed, id); added {
-			bs.sent[id].users++
+			bs.sent[id].refs++
 		} else {
-			bs.sent[id].users--
+			bs.sent[id].refs--
 		}
 	}
 	bs.local = x
@@ -63,7 +63,7 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	for _, id := range changed {
 		switch s := bs.sent[id]; {
 		case s == nil:
-		case s.users == 0:
+		case s.refs == 0:
 			delete(bs.sent, id)
 			unbinds = append(unbinds, mq.ExchangeUnbind(s.op))
 		case !s.bound:
@@ -74,9 +74,9 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	return append(binds, unbinds...)
 }
 
-// arguments returns the arguments that a binding has at the upstream. A binding from a further downstream
+// upstreamArgs returns the arguments that a binding has at the upstream. A binding from a further downstream
 // travels only as far as a message could come: each link takes one hop off, and applies its own limit.
-func (bs *bindings) arguments(b *meta.Binding) (args mq.Table, propagates bool) {
+func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates bool) {
 	args, _ = meta.CutGiven(b.Args)
 	value, _ := args.Get(boundFrom)
 	path, _ := value.([]any)
@@ -100,8 +100,8 @@ func (bs *bindings) arguments(b *meta.Binding) (args mq.Table, propagates bool) 
 	return append(args, mq.Field{Key: boundFrom, Value: append([]any{entry}, path...)}), true
 }
 
-// all returns operations that repeat all bindings.
-func (bs *bindings) all() (ops []mq.Op) {
+// rebindOps returns operations that repeat all bindings.
+func (bs *bindings) rebindOps() (ops []mq.Op) {
 	for _, s := range bs.sent {
 		ops = append(ops, s.op)
 	}

@@ -116,22 +116,22 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	if err := h.Save(ctx, nil); err != nil {
 		return err
 	}
-	hasA, errA := exists(ctx, ends.Source, passiveExchange(letterA.relay(queue)))
-	hasB, errB := exists(ctx, ends.Source, passiveExchange(letterB.relay(queue)))
+	hasA, errA := exists(ctx, ends.Source, passiveExchange(suffixA.relayName(queue)))
+	hasB, errB := exists(ctx, ends.Source, passiveExchange(suffixB.relayName(queue)))
 	guarded, errS := declareSentinel(ctx, ends.Source, queue, l.remote) // before the bindings that it guards
 	if err := cmp.Or(errA, errB, errS); err != nil {
 		return err
 	}
-	bs.guarded = guarded
-	next := letterB
+	bs.hasSentinel = guarded
+	next := suffixB
 	if hasA && hasB { // either may be incomplete
-		if err := l.switchTo(ctx, h, ends.Source, letterA, bs); err != nil {
+		if err := l.switchTo(ctx, h, ends.Source, suffixA, bs); err != nil {
 			return err
 		}
 	} else if hasB {
-		next = letterA
+		next = suffixA
 	}
-	if err := l.declareRelay(ctx, h, ends, next.relay(queue), bs.to); err != nil {
+	if err := l.declareRelay(ctx, h, ends, next.relayName(queue), bs.to); err != nil {
 		return err
 	}
 	if err := l.switchTo(ctx, h, ends.Source, next, bs); err != nil {
@@ -145,19 +145,19 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 //
 // A history exchange repeats its messages to each new binding, so the link's queue is bound last. RabbitMQ
 // closes the connection if those messages reach no queue, so the lock takes them.
-func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, to letter, bs *bindings) error {
+func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, to relaySuffix, bs *bindings) error {
 	x, _, err := l.localExchange(h)
 	if err != nil {
 		return err
 	}
-	bs.relay, bs.label = to.relay(bs.queue), to.relay(l.id.VHost+":"+l.id.Name)
+	bs.relay, bs.label = to.relayName(bs.queue), to.relayName(l.id.VHost+":"+l.id.Name)
 	bs.local, bs.sent = nil, map[string]*sentBinding{}
 	var ops []mq.Op
 	if !c.Extended() {
 		ops = append(ops, mq.QueueBind{Queue: lockName(bs.queue), Exchange: bs.relay})
 	}
 	ops = append(ops, bs.update(x)...)
-	return l.apply(ctx, c, bs, append(ops, mq.QueueBind{Queue: bs.queue, Exchange: bs.relay}, mq.ExchangeDelete{Name: to.other().relay(bs.queue)}))
+	return l.apply(ctx, c, bs, append(ops, mq.QueueBind{Queue: bs.queue, Exchange: bs.relay}, mq.ExchangeDelete{Name: to.other().relayName(bs.queue)}))
 }
 
 // apply applies operations in order, and stops at the first refusal.
@@ -186,14 +186,14 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 	}
 	switch ops := bs.update(x); {
 	case len(ops) == 0:
-	case bs.masked.Load() && slices.ContainsFunc(ops, isUnbind) && isBlocked(h):
+	case bs.sawMaskedBCC.Load() && slices.ContainsFunc(ops, isUnbind) && isBlocked(h):
 		err = errStaleMasks
 	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
 		err = l.replaceRelay(ctx, h, ends, bs)
 	default:
 		// A recreated upstream exchange must not get only the new bindings: its broker would then hide the
 		// BCC keys that waiting messages need for the lost ones.
-		if bs.guarded {
+		if bs.hasSentinel {
 			err = l.check(ctx, ends.Source, bs)
 		}
 		if err == nil {
@@ -219,7 +219,7 @@ func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *
 	requests := controlConn{host: h, primary: ends}
 	defer requests.close()
 	period := checkInterval
-	if !bs.guarded {
+	if !bs.hasSentinel {
 		period = rebindInterval
 	}
 	for check := time.After(period); h.ClusterName() == bs.to.Cluster; {

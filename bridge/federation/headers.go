@@ -8,8 +8,8 @@ import (
 	"warren/mq/format"
 )
 
-// hop returns the fields that begin every entry of format.ReceivedFrom.
-func (l *link) hop(address string, m *pump.Message) mq.Table {
+// hopFields returns the fields that begin every entry of format.ReceivedFrom.
+func (l *link) hopFields(address string, m *pump.Message) mq.Table {
 	return mq.Table{{Key: "uri", Value: address}, {Key: l.object, Value: l.remote}, {Key: "redelivered", Value: m.Redelivered}}
 }
 
@@ -26,22 +26,22 @@ func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content
 //
 // A message whose BCC keys need the link's lost bindings ends the run, and stays at the upstream with all
 // later ones. The next run restores the bindings before it consumes.
-func (l *exchangeLink) transform(address string, extended bool, bs *bindings) func(*pump.Message) bool {
+func (l *exchangeLink) transform(address string, upstreamIsWarren bool, bs *bindings) func(*pump.Message) bool {
 	var hold bool
 	return func(m *pump.Message) bool {
 		headers := format.Headers(m.Content)
-		if !hold && extended && format.AwaitsBindings(headers) && bs.nonEmpty.Load() {
+		if !hold && upstreamIsWarren && format.AwaitsBindings(headers) && bs.nonEmpty.Load() {
 			hold = true
 			close(bs.lost)
 		}
 		if len(format.BlindKeys(headers)) > 0 {
-			bs.masked.Store(true)
+			bs.sawMaskedBCC.Store(true)
 		}
 		hops := format.Hops(headers)
 		if m.Hold = hold; hold || !bs.to.Admits(hops, l.maxHops) {
 			return false
 		}
-		c := l.withHops(m.Content, append(l.hop(address, m), bs.from.Fields()...), hops)
+		c := l.withHops(m.Content, append(l.hopFields(address, m), bs.from.Fields()...), hops)
 		m.Content = format.WithAddress(c, l.id.Name, string(c.RoutingKey()))
 		return true
 	}
@@ -68,7 +68,7 @@ func (l *queueLink) transform(address string) func(*pump.Message) bool {
 			}
 			return same
 		})
-		m.Content = l.withHops(c, append(l.hop(address, m), mq.Field{Key: "visit-count", Value: visits + 1}), hops)
+		m.Content = l.withHops(c, append(l.hopFields(address, m), mq.Field{Key: "visit-count", Value: visits + 1}), hops)
 		return true
 	}
 }

@@ -79,7 +79,7 @@ func newLink(kind bridge.Kind, object, vhost, name, remote string, u upstream) l
 // describe returns the link without its functions.
 func (l *link) describe() bridge.Link {
 	return bridge.Link{
-		ID: l.id, Definition: l.source, User: l.user, ReconnectDelay: l.reconnectDelay(),
+		ID: l.id, Definition: l.sourceJSON, User: l.user, ReconnectDelay: l.reconnectDelay(),
 		Fields: map[string]string{
 			"type": l.object, "upstream": l.name, "uri": l.uris[0].String(), l.object: l.id.Name, "upstream_" + l.object: l.remote,
 		},

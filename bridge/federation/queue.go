@@ -71,8 +71,8 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
 
-// declaredState is the state of a link that has declared an auto-delete queue at this upstream.
-func (l *queueLink) declaredState() string { return "declared at " + l.uris[0].String() }
+// declaredMarker is the state of a link that has declared an auto-delete queue at this upstream.
+func (l *queueLink) declaredMarker() string { return "declared at " + l.uris[0].String() }
 
 // declaration declares the upstream queue like the local one.
 func (l *queueLink) declaration() mq.QueueDeclare {
@@ -92,7 +92,7 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 		return autoDelete, err
 	}
 	if _, err = pump.Change(ctx, c, declare); err == nil && declare.AutoDelete {
-		err = h.Save(ctx, []byte(l.declaredState()))
+		err = h.Save(ctx, []byte(l.declaredMarker()))
 	}
 	return declare.AutoDelete, err
 }

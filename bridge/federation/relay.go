@@ -20,22 +20,22 @@ import (
 // internalPurpose marks the queues and the relays.
 var internalPurpose = format.FederationPurpose
 
-// letter distinguishes the two relays.
-type letter string
+// relaySuffix distinguishes the two relays.
+type relaySuffix string
 
 const (
-	letterA letter = "A"
-	letterB letter = "B"
+	suffixA relaySuffix = "A"
+	suffixB relaySuffix = "B"
 )
 
-func (l letter) other() letter {
-	if l == letterA {
-		return letterB
+func (l relaySuffix) other() relaySuffix {
+	if l == suffixA {
+		return suffixB
 	}
-	return letterA
+	return suffixA
 }
 
-func (l letter) relay(queue string) string { return queue + " " + string(l) }
+func (l relaySuffix) relayName(queue string) string { return queue + " " + string(l) }
 
 // queueName returns the name of the link's queue in a vhost of the upstream.
 func (l *exchangeLink) queueName(cluster, vhost string) (string, error) {
@@ -46,7 +46,7 @@ func (l *exchangeLink) queueName(cluster, vhost string) (string, error) {
 	case l.remote != l.id.Name:
 		name += ":" + l.id.Name
 	}
-	if len(letterA.relay(name)) > fieldtable.ShortStringMax {
+	if len(suffixA.relayName(name)) > fieldtable.ShortStringMax {
 		return "", fmt.Errorf("the name of the upstream queue %q is too long: shorten the name of the exchange or of the cluster", name)
 	}
 	return name, nil

@@ -53,7 +53,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 		}
 	}
 	_, err = pump.Change(ctx, c,
-		mq.ExchangeDelete{Name: letterA.relay(queue)}, mq.ExchangeDelete{Name: letterB.relay(queue)}, mq.ExchangeDelete{Name: sentinelName(queue)})
+		mq.ExchangeDelete{Name: suffixA.relayName(queue)}, mq.ExchangeDelete{Name: suffixB.relayName(queue)}, mq.ExchangeDelete{Name: sentinelName(queue)})
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 // remove deletes the auto-delete queue that the link has declared, once the local queue is gone. The
 // link was never its consumer, so the upstream would keep it.
 func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
-	if v, _ := h.View(); string(h.State()) != l.declaredState() || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
+	if v, _ := h.View(); string(h.State()) != l.declaredMarker() || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
 		return nil
 	}
 	c, _, err := h.Dial(ctx, l.uris)

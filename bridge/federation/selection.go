@@ -80,12 +80,12 @@ func (s *selector) members(set *meta.Parameter) (selected []upstream) {
 	members, _ := parseSet(set.Value)
 	for _, member := range members {
 		for _, u := range s.named(member.upstream) {
-			u, _ = u.overridden(member.settings) // parseSet has checked it
+			u, _ = u.withOverrides(member.settings) // parseSet has checked it
 			if set.User != "" && u.user != "" && set.User != u.user {
 				u.refusal = fmt.Errorf("the user '%s' has set the upstream, and '%s' the set '%s': one of them, or an administrator, must set both", u.user, set.User, set.Name)
 			}
 			u.user = cmp.Or(set.User, u.user)
-			u.source += fmt.Sprint(u.refusal) // the link restarts when an author changes
+			u.sourceJSON += fmt.Sprint(u.refusal) // the link restarts when an author changes
 			selected = append(selected, u)
 		}
 	}

@@ -34,8 +34,8 @@ func declareSentinel(ctx context.Context, c *client.Conn, queue, exchange string
 
 // check fails if the relay or the sentinel is gone. Without a sentinel, it repeats the bindings.
 func (l *exchangeLink) check(ctx context.Context, c *client.Conn, bs *bindings) error {
-	if !bs.guarded {
-		return l.apply(ctx, c, bs, append(bs.all(), passiveExchange(bs.relay)))
+	if !bs.hasSentinel {
+		return l.apply(ctx, c, bs, append(bs.rebindOps(), passiveExchange(bs.relay)))
 	}
 	_, err := pump.Change(ctx, c, passiveExchange(bs.relay), passiveExchange(sentinelName(bs.queue)))
 	if pump.IsAbsent(err) {

@@ -26,10 +26,10 @@ const unset = -1
 
 // upstream holds the settings of a parameter, possibly with the overrides of a set.
 type upstream struct {
-	name    string
-	user    string // see bridge.Link.User
-	source  string // the JSON that the settings were read from
-	refusal error  // why its links must not connect
+	name       string
+	user       string // see bridge.Link.User
+	sourceJSON string // the JSON that the settings were read from
+	refusal    error  // why its links must not connect
 
 	uris            []uri.URI
 	exchange, queue string // at the upstream; empty for the local name
@@ -89,7 +89,7 @@ func parseUpstream(vhost, name, value string) (u upstream, err error) {
 		return u, errors.New("the value must be a JSON object with the key uri")
 	}
 	u = upstream{
-		name: name, source: value, queueType: "classic", ackMode: "on-confirm",
+		name: name, sourceJSON: value, queueType: "classic", ackMode: "on-confirm",
 		prefetch: 1000, delaySeconds: 5, messageTTLMs: unset,
 	}
 	addresses, given := o.Take("uri")
@@ -118,7 +118,7 @@ func parseSet(value string) (members []member, _ error) {
 		return nil, errors.New("the value must be a JSON list of objects with the key upstream")
 	}
 	for i, item := range items {
-		u, err := upstream{}.overridden(item)
+		u, err := upstream{}.withOverrides(item)
 		if err != nil {
 			return nil, fmt.Errorf("item %d: %w", i+1, err)
 		}
@@ -127,8 +127,8 @@ func parseSet(value string) (members []member, _ error) {
 	return members, nil
 }
 
-// overridden returns the upstream with the settings of a member of a set.
-func (u upstream) overridden(settings []byte) (upstream, error) {
+// withOverrides returns the upstream with the settings of a member of a set.
+func (u upstream) withOverrides(settings []byte) (upstream, error) {
 	o, isObject := jsonkey.Decode(settings)
 	if !isObject {
 		return u, errors.New("must be a JSON object with the key upstream")
@@ -140,7 +140,7 @@ func (u upstream) overridden(settings []byte) (upstream, error) {
 	} else {
 		u.name = *name
 	}
-	u.source += string(settings)
+	u.sourceJSON += string(settings)
 	return u, o.Err()
 }
 

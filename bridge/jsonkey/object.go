@@ -113,10 +113,10 @@ func (o Object) Choice(key string, values ...string) string {
 }
 
 // Boolean returns the key's value, or absent if the key is not set.
-func (o Object) Boolean(key string, absent bool) bool {
+func (o Object) Boolean(key string, fallback bool) bool {
 	v, ok := o.Take(key)
 	if !ok {
-		return absent
+		return fallback
 	}
 	b, ok := v.(bool)
 	if !ok {

@@ -46,7 +46,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if err := l.placement(ctx).ensureLedger(changer(ctx, conn)); err != nil {
+	if err := l.placement(ctx).ensureLedger(changeFunc(ctx, conn)); err != nil {
 		conn.Close()
 		return nil, false, err
 	}
@@ -58,12 +58,12 @@ func (l queueLink) isDirect(ctx context.Context, conn *client.Conn) (bool, error
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
 	if conn.Extended() { // a Warren node repeats a publish until the queue's leader has it
-		return true, l.placement(ctx).ensureLedger(changer(ctx, conn))
+		return true, l.placement(ctx).ensureLedger(changeFunc(ctx, conn))
 	}
-	return l.placement(ctx).isLocal(changer(ctx, conn))
+	return l.placement(ctx).isLocal(changeFunc(ctx, conn))
 }
 
-func changer(ctx context.Context, conn *client.Conn) func(mq.Op) error {
+func changeFunc(ctx context.Context, conn *client.Conn) func(mq.Op) error {
 	return func(op mq.Op) error {
 		_, err := pump.Change(ctx, conn, op)
 		return err

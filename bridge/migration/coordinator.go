@@ -41,7 +41,7 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 			renewed, began = time.Now(), time.Now()
 		}
 		var polled importResult
-		switch st := started.reread(current.View()); {
+		switch st := started.reload(current.View()); {
 		case st == nil || st.Finished: // the host is about to end this link
 		case st.Stop == "":
 			polled, err = s.synchronize(ctx, current.View(), st)
@@ -71,17 +71,17 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 	if err != nil {
 		return o, err
 	}
-	theirs, err := remote.consumers(ctx)
+	remoteConsumers, err := remote.consumers(ctx)
 	if err != nil {
 		return o, err
 	}
-	if now := st.reread(s.Metadata.View()); now == nil || now.Finished || now.Stop != st.Stop {
+	if now := st.reload(s.Metadata.View()); now == nil || now.Finished || now.Stop != st.Stop {
 		return o, nil
 	}
 	if o, err = s.importChanges(ctx, v, st, inv.all); err != nil {
 		return o, err
 	}
-	ours, now := s.consumers(ctx), s.Metadata.View()
+	localConsumers, now := s.consumers(ctx), s.Metadata.View()
 	for _, risk := range inv.differences(now, policy.FromView(now)) {
 		if !risk.Default {
 			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
@@ -93,7 +93,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 	}
 	var ops []meta.Op
 	exists, routes := map[objectKey]bool{}, compareRoutes(local, inv)
-	shovels := inv.shovelsKeepingExchanges()
+	shovels := inv.shovelsNeedingOriginalExchange()
 	for _, d := range inv.all {
 		if d.section.name != "queues" {
 			continue
@@ -106,12 +106,12 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 		if next.Lacks = routes(at); next.Lacks.Warren != "" {
 			o.problems = append(o.problems, fmt.Sprintf("%s: %v", at, next.Lacks.obstacle(rounds.Inward)))
 		}
-		next = next.follow(len(theirs[at]), ours[at])
+		next = next.withUpdatedSide(len(remoteConsumers[at]), localConsumers[at])
 		switch q := now.Queue(at.vhost, at.name); {
 		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll
 			delete(exists, at)
 		case recorded && next != old:
-			ops = append(ops, replace(old.stored, next))
+			ops = append(ops, swapOp(old.stored, next))
 		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isLinkable():
 			next.Queue = at.name
 			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
@@ -119,7 +119,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 	}
 	for _, r := range recordsOf(v) {
 		if !exists[r.objectKey()] {
-			ops = append(ops, replace(r.stored, nil))
+			ops = append(ops, swapOp(r.stored, nil))
 		}
 	}
 	return o, s.commit(ctx, ops)
@@ -135,8 +135,8 @@ func (d definition) isStream() bool {
 	return d.text("type") == "stream" || d.child("arguments").text("x-queue-type") == "stream"
 }
 
-// follow returns the record that suits the numbers of a queue's consumers.
-func (r queueRecord) follow(onRabbitMQ, onWarren int) queueRecord {
+// withUpdatedSide returns the record that suits the numbers of a queue's consumers.
+func (r queueRecord) withUpdatedSide(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:
 		r.Returning = onWarren > 0 || onRabbitMQ == 0

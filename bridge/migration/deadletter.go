@@ -37,14 +37,14 @@ func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies 
 	if keys := q.values("dead-letter-routing-key"); len(keys) > 0 {
 		route.key = &keys[0]
 	}
-	return route.throughExchange(ctx, exchanges[0])
+	return route.exchangeKeeps(ctx, exchanges[0])
 }
 
-// throughExchange ignores alternate exchanges, which get a message only if no binding has led to a queue.
-func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool, error) {
+// exchangeKeeps ignores alternate exchanges, which get a message only if no binding has led to a queue.
+func (d deadLetterRoute) exchangeKeeps(ctx context.Context, name string) (bool, error) {
 	switch {
 	case name == "" && d.key != nil:
-		return d.endsAt(ctx, *d.key)
+		return d.queueKeeps(ctx, *d.key)
 	case name == "" || d.visited[name]:
 		return false, nil
 	}
@@ -59,9 +59,9 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 		if !d.matches(x.Type, b) {
 			continue
 		}
-		follow := d.endsAt
+		follow := d.queueKeeps
 		if b.Kind == "exchange" {
-			follow = d.throughExchange
+			follow = d.exchangeKeeps
 		}
 		if found, err := follow(ctx, b.Destination); found || err != nil {
 			return found, err
@@ -70,9 +70,9 @@ func (d deadLetterRoute) throughExchange(ctx context.Context, name string) (bool
 	return false, ignoreNotFound(err)
 }
 
-// endsAt reports whether a queue keeps dead letters until they are consumed. One that has dead letters of its own
+// queueKeeps reports whether a queue keeps dead letters until they are consumed. One that has dead letters of its own
 // may not: a message may have come from it, and RabbitMQ drops one that returns to a queue without a rejection.
-func (d deadLetterRoute) endsAt(ctx context.Context, name string) (bool, error) {
+func (d deadLetterRoute) queueKeeps(ctx context.Context, name string) (bool, error) {
 	if name == "" {
 		return false, nil
 	}

@@ -96,7 +96,7 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	if err != nil || inv.broker == policy.Warren {
 		return inv, err
 	}
-	exchanges, err := r.listed(ctx, "exchanges")
+	exchanges, err := r.listDefinitions(ctx, "exchanges")
 	exchanges = slices.DeleteFunc(exchanges, func(d definition) bool {
 		return d.text("internal") != "true" || strings.HasPrefix(d.text("name"), "amq.")
 	})
@@ -108,8 +108,8 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	return inv, err
 }
 
-// listed returns all "exchanges" or "queues" but the migration's, including those that a definitions file omits.
-func (r rabbitMQ) listed(ctx context.Context, kind string) (all []definition, _ error) {
+// listDefinitions returns all "exchanges" or "queues" but the migration's, including those that a definitions file omits.
+func (r rabbitMQ) listDefinitions(ctx context.Context, kind string) (all []definition, _ error) {
 	entries, err := get[[]object](ctx, r, "/api/"+kind+"?disable_stats=true&columns=vhost,name,type,durable,auto_delete,internal,arguments")
 	for _, o := range entries {
 		if name := o.text("name"); name != "" && !isMigrationObject(name) {
@@ -126,7 +126,7 @@ func localDefinitions(v *meta.View) (inventory, error) {
 	return parseDefinitions(file)
 }
 
-func fileOf(all []definition) []byte {
+func encodeDefinitions(all []definition) []byte {
 	lists := map[string][]object{}
 	for _, d := range all {
 		lists[d.section.name] = append(lists[d.section.name], d.object)
@@ -160,7 +160,7 @@ func digestOf(text []byte) digest {
 	return digest(sum[:])
 }
 
-func (d definition) contentDigest() digest  { return digestOf(fileOf([]definition{d})) }
+func (d definition) contentDigest() digest  { return digestOf(encodeDefinitions([]definition{d})) }
 func (d definition) identityDigest() digest { return digestOf([]byte(d.identity())) }
 
 // isLink reports whether d defines a shovel or federation.

@@ -14,7 +14,7 @@ import (
 
 // exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
 func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (notes []string, _ error) {
-	theirs, err := remote.definitions(ctx)
+	remoteDefs, err := remote.definitions(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -22,20 +22,20 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	if err != nil {
 		return nil, err
 	}
-	exchanges, err := remote.listed(ctx, "exchanges") // policies also reach built-in exchanges and exclusive queues
+	exchanges, err := remote.listDefinitions(ctx, "exchanges") // policies also reach built-in exchanges and exclusive queues
 	if err != nil {
 		return nil, err
 	}
-	queues, err := remote.listed(ctx, "queues")
+	queues, err := remote.listDefinitions(ctx, "queues")
 	if err != nil {
 		return nil, err
 	}
-	ours, err := localDefinitions(v)
+	localDefs, err := localDefinitions(v)
 	if err != nil {
 		return nil, err
 	}
-	missing, notes := selectNew(v, st, ours.all, theirs.all)
-	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(theirs.broker, present...), inventory{theirs.broker, append(exchanges, queues...)}, ours.all)
+	missing, notes := selectNew(v, st, localDefs.all, remoteDefs.all)
+	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(remoteDefs.broker, present...), inventory{remoteDefs.broker, append(exchanges, queues...)}, localDefs.all)
 	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, before any new
 	// queue can receive messages without it.
 	var first, last []definition
@@ -51,7 +51,7 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 		if len(step) == 0 {
 			continue
 		}
-		if _, err := remote.request(ctx, http.MethodPost, definitionsPath, fileOf(step)); err != nil {
+		if _, err := remote.request(ctx, http.MethodPost, definitionsPath, encodeDefinitions(step)); err != nil {
 			return nil, err
 		}
 		created += len(step)
@@ -64,16 +64,16 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 
 // selectNew returns those of this cluster's definitions that RabbitMQ lacks and can have. Of those that were
 // deleted there, it returns only containers and their parts, which the messages need.
-func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []definition, notes []string) {
+func selectNew(v *meta.View, st *state, localDefs, remoteDefs []definition) (missing []definition, notes []string) {
 	exists, restored := map[string]bool{}, map[string]bool{}
-	for _, d := range theirs {
+	for _, d := range remoteDefs {
 		exists[d.identity()] = true
 	}
-	for _, d := range ours {
+	for _, d := range localDefs {
 		restored[d.identity()] = d.isContainer() && !exists[d.identity()]
 	}
 	excluded, known, deleted := slices.Clone(st.OwnUsers), readDigests(v, knownPrefix), 0
-	for _, d := range ours { // users precede their permissions
+	for _, d := range localDefs { // users precede their permissions
 		user, isUser := d.text("user"), d.section.name == "users"
 		if isUser {
 			user = d.text("name")
@@ -100,16 +100,16 @@ func selectNew(v *meta.View, st *state, ours, theirs []definition) (missing []de
 
 // selectPolicies returns the policies to create, in order. None makes a queue or exchange of RabbitMQ discard more
 // than under the current policies and those before it, so the export may stop after any of them.
-func selectPolicies(missing []definition, present policy.Set, theirs inventory, ours []definition) (selected []definition, notes []string) {
+func selectPolicies(missing []definition, present policy.Set, remoteDefs inventory, localDefs []definition) (selected []definition, notes []string) {
 	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
-	there, here := targetsOf(theirs.all), targetsOf(ours)
+	remoteTargets, localTargets := targetsOf(remoteDefs.all), targetsOf(localDefs)
 	for _, d := range missing {
 		p, why := d.asPolicy(), ""
 		next := present.With(p)
-		only, _ := theirs.broker.QueueType(p)
-		if risks := present.RisksOf(next, theirs.broker.MatchingTargets(p, there)); len(risks) > 0 {
+		only, _ := remoteDefs.broker.QueueType(p)
+		if risks := present.RisksOf(next, remoteDefs.broker.MatchingTargets(p, remoteTargets)); len(risks) > 0 {
 			why = fmt.Sprintf("it would change the %s of RabbitMQ's %s, and could discard messages: set it there if you need it", risks[0].Key, risks[0].Target)
-		} else if t, ok := otherType(p, only, here); ok { // the next poll would find it narrowed
+		} else if t, ok := findQueueOfOtherType(p, only, localTargets); ok { // the next poll would find it narrowed
 			why = fmt.Sprintf("RabbitMQ would not apply it to the %s: give each type of queue a policy with keys for that type", t)
 		}
 		if why != "" {

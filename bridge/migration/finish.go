@@ -44,7 +44,7 @@ func (s *Service) Finish(ctx context.Context) (result api.MigrationResult, _ err
 	for _, l := range pausedLinks(s.Metadata.View()) {
 		note := "Started " + l.describeLink() + "."
 		if err := s.startLink(ctx, l); isInvalidDefinition(err) {
-			note = "Not started; correct it and set it again: " + reason(err)
+			note = "Not started; correct it and set it again: " + errorLine(err)
 		} else if err != nil {
 			return result, fmt.Errorf("run warren migrate finish again: %w", err)
 		}
@@ -78,21 +78,21 @@ func (s *Service) stopPermanently(ctx context.Context, st *state, result *api.Mi
 		_ = s.resume(cleanup, st) // if this fails, the coordinator resumes the links
 		return nil, err
 	}
-	result.Notes = append(result.Notes, s.duplicates(st))
+	result.Notes = append(result.Notes, s.describeDuplicates(st))
 	return s.update(ctx, st, func(st *state) { st.Finished = true })
 }
 
-func (s *Service) duplicates(st *state) string {
+func (s *Service) describeDuplicates(st *state) string {
 	v, total := s.Metadata.View(), uint64(0)
 	for _, r := range recordsOf(v) {
-		q, _ := describe(v, st, r, api.LinkStatus{})
+		q, _ := queueStatus(v, st, r, api.LinkStatus{})
 		total += q.InDoubt
 	}
 	return fmt.Sprintf("Possible duplicates: %d.", total)
 }
 
 // checkUnused refuses if RabbitMQ has clients or messages. links is how many consumers of a queue may be a link.
-func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) error {
+func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint32) error {
 	remote := s.rabbitMQ(st.Source)
 	clients, err := remote.clients(ctx)
 	if err != nil {
@@ -125,9 +125,9 @@ func (s *Service) checkUnused(ctx context.Context, st *state, links uint32) erro
 			uses = append(uses, fmt.Sprintf("%s cannot be checked: its state is %s", q.objectKey(), q.State))
 		case found.Messages > 0:
 			uses = append(uses, fmt.Sprintf("%s has %s", q.objectKey(), pluralize(int(found.Messages), "message")))
-		case q.waiting() > 0: // a passive declare does not count them
-			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.objectKey(), pluralize(q.waiting(), "message")))
-		case found.Consumers > links:
+		case q.notReady() > 0: // a passive declare does not count them
+			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.objectKey(), pluralize(q.notReady(), "message")))
+		case found.Consumers > linkConsumers:
 			uses = append(uses, fmt.Sprintf("%s has consumers", q.objectKey()))
 		}
 	}
@@ -187,7 +187,7 @@ func (s *Service) Abandon(ctx context.Context) (result api.MigrationResult, _ er
 		if len(running) > 0 {
 			result.Notes = append(result.Notes, "These links could not stop in order, so both brokers may have their last round:\n"+formatList(running))
 		}
-		result.Notes = append(result.Notes, s.duplicates(st))
+		result.Notes = append(result.Notes, s.describeDuplicates(st))
 	}
 	result.Notes = append(result.Notes, "The migration is abandoned. Messages and definitions stay where they are.")
 	return result, s.deleteState(ctx, st)

@@ -16,12 +16,12 @@ import (
 // importResult is the result of one poll's import.
 type importResult struct {
 	problems []string
-	// failed lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
+	// failedVHosts lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
 	// This cluster may then discard messages that RabbitMQ would route, so links wait if they can, and so does finish.
-	failed []string
+	failedVHosts []string
 }
 
-func (o importResult) incomplete() bool { return len(o.failed) > 0 }
+func (o importResult) incomplete() bool { return len(o.failedVHosts) > 0 }
 
 // importChanges imports the definitions that are new or changed since the last call, on any node.
 // Each is imported once, so a user or a binding that is then deleted in this cluster stays deleted.
@@ -30,14 +30,14 @@ func (o importResult) incomplete() bool { return len(o.failed) > 0 }
 func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o importResult, _ error) {
 	seen := readDigests(v, seenPrefix)
 	var imported, links, policies, others []definition
-	unbound, arrived, local := map[string]bool{}, map[string]bool{}, s.Metadata.View()
+	needsRebind, created, local := map[string]bool{}, map[string]bool{}, s.Metadata.View()
 	for _, d := range all { // exchanges and queues precede the bindings
 		isSeen, hasVHost := seen[d.contentDigest()], local.VHost(d.text("vhost")) != nil
-		if (d.section.name == "exchanges" || d.section.name == "queues") && (!isSeen || hasVHost && !d.isIn(local)) {
-			unbound[d.identity()], arrived[d.identity()] = true, !d.isIn(local)
+		if (d.section.name == "exchanges" || d.section.name == "queues") && (!isSeen || hasVHost && !d.existsIn(local)) {
+			needsRebind[d.identity()], created[d.identity()] = true, !d.existsIn(local)
 		}
 		switch {
-		case isSeen && !d.belongsTo(unbound):
+		case isSeen && !d.belongsTo(needsRebind):
 			imported = append(imported, d)
 		case d.isLink():
 			links = append(links, d)
@@ -49,7 +49,7 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 	}
 	if len(links)+len(policies)+len(others) > 0 {
 		// The former versions are forgotten first. RabbitMQ may return to one after a crash has ended this call.
-		if err := s.commit(ctx, writeDigests(s.Metadata.View(), st, seenPrefix, contentDigests(imported))); err != nil {
+		if err := s.commit(ctx, digestUpdateOps(s.Metadata.View(), st, seenPrefix, contentDigests(imported))); err != nil {
 			return o, err
 		}
 	}
@@ -62,17 +62,17 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 	}
 	for _, d := range all {
 		if err := d.checkQueueType(all); err != nil {
-			o.problems, o.failed = append(o.problems, err.Error()), append(o.failed, d.text("vhost"))
+			o.problems, o.failedVHosts = append(o.problems, err.Error()), append(o.failedVHosts, d.text("vhost"))
 		}
 	}
-	policies = s.importPolicies(ctx, policies, arrived, &o)
+	policies = s.importPolicies(ctx, policies, created, &o)
 	o.problems = slices.Concat(o.problems, s.advanceLinks(ctx, all, o.incomplete()), leftOut)
 	now := s.Metadata.View() // another poll may have recorded a definition that this one has overwritten
 	seen, known := map[digest]bool{}, readDigests(now, knownPrefix)
 	for _, d := range slices.Concat(imported, links, policies, others) {
 		seen[d.contentDigest()], known[d.identityDigest()] = true, true
 	}
-	return o, s.commit(ctx, append(writeDigests(now, st, knownPrefix, known), writeDigests(now, st, seenPrefix, seen)...))
+	return o, s.commit(ctx, append(digestUpdateOps(now, st, knownPrefix, known), digestUpdateOps(now, st, seenPrefix, seen)...))
 }
 
 // importAll imports definitions. leftOut describes those that it has omitted, wholly or in part.
@@ -80,7 +80,7 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 	if len(all) == 0 {
 		return nil, nil
 	}
-	plan, err := definitions.Read(fileOf(all), s.Metadata, "/")
+	plan, err := definitions.Read(encodeDefinitions(all), s.Metadata, "/")
 	if err != nil {
 		return nil, err
 	}
@@ -94,24 +94,24 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 // those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
 func (s *Service) importSingly(ctx context.Context, all []definition, o *importResult) (done []definition, missing []string) {
 	for _, d := range all {
-		routes := d.isContainer() || d.section.name == "bindings"
+		affectsRouting := d.isContainer() || d.section.name == "bindings"
 		switch leftOut, err := s.importAll(ctx, []definition{d}); {
 		case err != nil:
-			o.problems = append(o.problems, "a definition could not be imported: "+reason(err))
-			if routes {
-				o.failed = append(o.failed, cmp.Or(d.text("vhost"), d.text("name")))
+			o.problems = append(o.problems, "a definition could not be imported: "+errorLine(err))
+			if affectsRouting {
+				o.failedVHosts = append(o.failedVHosts, cmp.Or(d.text("vhost"), d.text("name")))
 			}
-		case len(leftOut) == 0 || !routes || d.isIn(s.Metadata.View()):
+		case len(leftOut) == 0 || !affectsRouting || d.existsIn(s.Metadata.View()):
 			done = append(done, d)
 		default:
-			missing = append(missing, "not imported: "+withoutLines(leftOut[0]))
+			missing = append(missing, "not imported: "+stripLineNumbers(leftOut[0]))
 		}
 	}
 	return done, missing
 }
 
-// isIn reports whether v has the vhost, exchange or queue that d defines.
-func (d definition) isIn(v *meta.View) bool {
+// existsIn reports whether v has the vhost, exchange or queue that d defines.
+func (d definition) existsIn(v *meta.View) bool {
 	switch at := d.objectKey(); d.section.name {
 	case "vhosts":
 		return v.VHost(at.name) != nil
@@ -135,7 +135,7 @@ func readDigests(v *meta.View, prefix string) map[digest]bool {
 	all := map[digest]bool{}
 	for _, p := range parameters(v, prefix) {
 		var digests []byte
-		_ = json.Unmarshal([]byte(p.Value), &digests) // writeDigests wrote it
+		_ = json.Unmarshal([]byte(p.Value), &digests) // digestUpdateOps wrote it
 		for d := range slices.Chunk(digests, digestBytes) {
 			all[digest(d)] = true
 		}
@@ -143,16 +143,16 @@ func readDigests(v *meta.View, prefix string) map[digest]bool {
 	return all
 }
 
-// writeDigests returns the changes that record the digests. A new definition changes one parameter.
-func writeDigests(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
-	var shares [seenParameters][][]byte
+// digestUpdateOps returns the changes that record the digests. A new definition changes one parameter.
+func digestUpdateOps(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
+	var buckets [seenParameters][][]byte
 	for d := range all {
-		shares[d[0]%seenParameters] = append(shares[d[0]%seenParameters], d[:])
+		buckets[d[0]%seenParameters] = append(buckets[d[0]%seenParameters], d[:])
 	}
-	for i, share := range shares {
-		sortby.Func(share, bytes.Compare)
-		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(share, nil))
-		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(share) > 0 || old != nil && old.Value != p.Value {
+	for i, bucket := range buckets {
+		sortby.Func(bucket, bytes.Compare)
+		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(bucket, nil))
+		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(bucket) > 0 || old != nil && old.Value != p.Value {
 			ops = append(ops, meta.ParameterSet{Parameter: p})
 		}
 	}

@@ -90,7 +90,7 @@ func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.key
 
 // wanted returns the link's direction, and the state's Stop.
 func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
-	st := l.migration.reread(v)
+	st := l.migration.reload(v)
 	r, ok := recordOf(v, l.key)
 	switch {
 	case st == nil || !ok:
@@ -154,10 +154,10 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	if err != nil {
 		return rounds.Config{}, err
 	}
-	mayClaim, err := remote.userIDFilter(ctx)
+	allowsUserID, err := remote.userIDFilter(ctx)
 	return rounds.Config{
 		Queue: l.key.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
-		AllowsUserID: mayClaim, Begun: len(h.State()) > 0,
+		AllowsUserID: allowsUserID, Begun: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err
@@ -182,23 +182,23 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 				return rounds.Rules{}, err
 			}
 			rules, err := remote.rules(ctx, product, q, remote.policySet(ctx, product, q.VHost))
-			return l.withRoute(h, rules, rounds.Outward, rounds.Inward), err
+			return l.withRouteObstacles(h, rules, rounds.Outward, rounds.Inward), err
 		},
 		LocalRules: func() rounds.Rules {
 			v, _ := h.View()
-			return l.withRoute(h, localRules(v.Queue(l.key.vhost, l.key.name)), rounds.Inward, rounds.Outward)
+			return l.withRouteObstacles(h, localRules(v.Queue(l.key.vhost, l.key.name)), rounds.Inward, rounds.Outward)
 		},
 		Record: func(ctx context.Context, doubtful int) error { return recordInDoubt(ctx, h, doubtful) },
 		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { report(p, progress) }) },
 	}, err
 }
 
-// withRoute adds the obstacles of the messages' further route to the rules of one end. fills and drains are
+// withRouteObstacles adds the obstacles of the messages' further route to the rules of one end. fills and drains are
 // the directions to and from that end.
-func (l queueLink) withRoute(h bridge.Host, rules rounds.Rules, fills, drains rounds.Direction) rounds.Rules {
+func (l queueLink) withRouteObstacles(h bridge.Host, rules rounds.Rules, toEnd, fromEnd rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.key)
-	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.obstacle(fills)), r.obstacle(drains)
+	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.obstacle(toEnd)), r.obstacle(fromEnd)
 	return rules
 }
 

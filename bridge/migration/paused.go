@@ -54,13 +54,13 @@ func idOf(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
 
 // pauseLinks records changed links. before must be older than the import of the definitions that came with them.
 // A record is in its link's vhost, and so is deleted with it. If that vhost is yet to be imported, it is in home.
-func (s *Service) pauseLinks(ctx context.Context, before *meta.View, home string, links []definition) error {
+func (s *Service) pauseLinks(ctx context.Context, before *meta.View, fallbackVHost string, links []definition) error {
 	var ops []meta.Op
 	v := s.Metadata.View()
 	for _, d := range links {
 		vhost, name := d.text("vhost"), linkPrefix+shortName(d.identity())
-		if v.VHost(vhost) == nil || v.Parameter(home, component, name) != nil {
-			vhost = home
+		if v.VHost(vhost) == nil || v.Parameter(fallbackVHost, component, name) != nil {
+			vhost = fallbackVHost
 		}
 		record, source := maps.Clone(d.object), d.sourceQueue()
 		if former, ok := parsePaused(v.Parameter(vhost, component, name)); ok && former.sourceQueue() == source {
@@ -68,7 +68,7 @@ func (s *Service) pauseLinks(ctx context.Context, before *meta.View, home string
 		} else if q := before.Queue(source.vhost, source.name); q != nil {
 			record[olderSourceKey] = idOf(q)
 		}
-		if former, ok := (pausedLink{definition: d}).running(v); ok && !former.isTemporary() {
+		if former, ok := (pausedLink{definition: d}).runningDefinition(v); ok && !former.isTemporary() {
 			record[runningKey] = true
 		}
 		ops = append(ops, meta.ParameterSet{Parameter: parameter(vhost, name, record)})
@@ -80,7 +80,7 @@ func (s *Service) pauseLinks(ctx context.Context, before *meta.View, home string
 func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete bool) (problems []string) {
 	for _, l := range pausedLinks(s.Metadata.View()) {
 		if err := s.advance(ctx, l, all, incomplete); err != nil {
-			problems = append(problems, l.describeLink()+" could not be started: "+reason(err))
+			problems = append(problems, l.describeLink()+" could not be started: "+errorLine(err))
 		}
 	}
 	return problems
@@ -90,16 +90,16 @@ func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete
 // starts only as an edit of a running one, and is never left for the end of the migration.
 func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, incomplete bool) (reported error) {
 	v := s.Metadata.View()
-	former, running := l.running(v)
+	former, running := l.runningDefinition(v)
 	switch {
-	case l.text(runningKey) != "" && !running && l.isMarked(v):
-		return s.commit(ctx, []meta.Op{replace(l.stored, nil)})
+	case l.text(runningKey) != "" && !running && l.hasMarker(v):
+		return s.commit(ctx, []meta.Op{swapOp(l.stored, nil)})
 	case !l.runsOnBoth(all, v) || l.isTemporary() && !running:
 	case l.lacksSource(v): // the shovel would declare an ordinary queue
 		reported = errors.New("this cluster lacks its stream")
 	case incomplete && !l.isTemporary() && !l.sourceQueue().isStream(v) && l.lacksDestination(all, v):
 		// The shovel collects the exchange's messages, but must not declare the queue without its arguments.
-		err := s.setLink(ctx, l.withPredeclaredDestination(), meta.ParameterSet{Parameter: l.mark()})
+		err := s.setLink(ctx, l.withPredeclaredDestination(), meta.ParameterSet{Parameter: l.marker()})
 		if err == nil && l.text(runningKey) == "" {
 			err = s.commit(ctx, []meta.Op{l.recordRunning(true)})
 		}
@@ -107,31 +107,31 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 	default:
 		reported = s.storeStart(ctx, l)
 		stored := reported == nil
-		waits := stored && incomplete && l.sourceQueue().isStream(v) && s.isValid(l.definition)
-		if waits { // unlike an exchange, a stream keeps the messages meanwhile
+		mustWait := stored && incomplete && l.sourceQueue().isStream(v) && s.isValid(l.definition)
+		if mustWait { // unlike an exchange, a stream keeps the messages meanwhile
 			reported = errors.New("it waits for the definitions that could not be imported")
 		} else if stored {
-			reported = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.mark()})
+			reported = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.marker()})
 		}
 		if reported == nil {
-			return s.commit(ctx, []meta.Op{replace(l.stored, nil)})
+			return s.commit(ctx, []meta.Op{swapOp(l.stored, nil)})
 		}
-		stops := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, stored)
-		if l.isTemporary() && !waits {
-			stops = isInvalidDefinition(reported)
+		stopFormer := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, stored)
+		if l.isTemporary() && !mustWait {
+			stopFormer = isInvalidDefinition(reported)
 		}
-		if !stops {
+		if !stopFormer {
 			return reported
 		}
 	}
 	var ops []meta.Op
-	if mark := l.mark(); running {
+	if mark := l.marker(); running {
 		// The former definition would run for ever, or forward messages that also reach the new source.
 		ops = append(ops, meta.ParameterClear{VHost: mark.VHost, Component: shovel.Component, Name: l.text("name")},
 			meta.ParameterClear{VHost: mark.VHost, Component: component, Name: mark.Name})
 	}
 	if l.isTemporary() {
-		ops = append(ops, replace(l.stored, nil))
+		ops = append(ops, swapOp(l.stored, nil))
 	} else if l.text(runningKey) != "" {
 		ops = append(ops, l.recordRunning(false))
 	}
@@ -145,7 +145,7 @@ func (l pausedLink) recordRunning(running bool) meta.Op {
 	if running {
 		record[runningKey] = true
 	}
-	return replace(l.stored, record)
+	return swapOp(l.stored, record)
 }
 
 // hasFixedStart reports whether the shovel will forward the messages that reach its stream from now on,
@@ -175,25 +175,25 @@ func (l pausedLink) parameter() meta.Parameter {
 }
 
 func (s *Service) isValid(d definition) bool {
-	_, err := definitions.Read(fileOf([]definition{d}), s.Metadata, "/")
+	_, err := definitions.Read(encodeDefinitions([]definition{d}), s.Metadata, "/")
 	return err == nil
 }
 
-// mark returns the parameter that distinguishes a shovel of the migration from a local one of the same name.
-func (l pausedLink) mark() meta.Parameter {
+// marker returns the parameter that distinguishes a shovel of the migration from a local one of the same name.
+func (l pausedLink) marker() meta.Parameter {
 	return parameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
 }
 
-func (l pausedLink) isMarked(v *meta.View) bool {
-	mark := l.mark()
+func (l pausedLink) hasMarker(v *meta.View) bool {
+	mark := l.marker()
 	return v.Parameter(mark.VHost, component, mark.Name) != nil
 }
 
-// running returns the former definition of the shovel, if the migration has set one.
-func (l pausedLink) running(v *meta.View) (_ definition, ok bool) {
+// runningDefinition returns the former definition of the shovel, if the migration has set one.
+func (l pausedLink) runningDefinition(v *meta.View) (_ definition, ok bool) {
 	p := v.Parameter(l.text("vhost"), shovel.Component, l.text("name"))
 	var value map[string]any
-	if p == nil || !l.isMarked(v) || json.Unmarshal([]byte(p.Value), &value) != nil {
+	if p == nil || !l.hasMarker(v) || json.Unmarshal([]byte(p.Value), &value) != nil {
 		return definition{}, false
 	}
 	return definition{object{"component": shovel.Component, "value": value}, l.section}, true
@@ -209,7 +209,7 @@ func (s *Service) startLink(ctx context.Context, l pausedLink) error {
 // setLink creates a paused link in this cluster. If the link is valid, the operations in first are committed
 // before it.
 func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) error {
-	plan, err := definitions.Read(fileOf([]definition{l.definition}), s.Metadata, "/")
+	plan, err := definitions.Read(encodeDefinitions([]definition{l.definition}), s.Metadata, "/")
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func (s *Service) storeStart(ctx context.Context, l pausedLink) error {
 	if !l.hasLocalSource() || !source.isStream(v) {
 		return nil
 	}
-	if former, ok := l.running(v); ok && former.hasLocalSource() && former.sourceQueue() == source {
+	if former, ok := l.runningDefinition(v); ok && former.hasLocalSource() && former.sourceQueue() == source {
 		return nil
 	}
 	local, err := uri.Parse("amqp:///" + url.PathEscape(source.vhost))

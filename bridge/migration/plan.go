@@ -31,10 +31,10 @@ const (
 // plan is a MigrationPlan with the facts that it was made from.
 type plan struct {
 	api.MigrationPlan
-	source    api.MigrationSource // with its AMQP addresses
-	view      *meta.View
-	theirs    inventory
-	importing *definitions.Plan // nil if the definitions are invalid
+	source     api.MigrationSource // with its AMQP addresses
+	view       *meta.View
+	remoteDefs inventory
+	importPlan *definitions.Plan // nil if the definitions are invalid
 }
 
 // Plan describes what Start would do. It changes nothing on either broker.
@@ -67,7 +67,7 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	var broker product
 	var consumers map[objectKey][]remoteConsumer
 	for _, fetch := range []func(){
-		func() { p.theirs, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
+		func() { p.remoteDefs, err = remote.definitions(ctx) }, func() { nodes, err = remote.nodes(ctx) },
 		func() { queues, err = remote.queues(ctx) }, func() { consumers, err = remote.consumers(ctx) },
 		func() { p.Clients, err = remote.clients(ctx) }, func() { policies, err = remote.policies(ctx, "") },
 		func() { broker, err = remote.product(ctx) },
@@ -85,8 +85,8 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	if err != nil {
 		return nil, err
 	}
-	routes := compareRoutes(ours, p.theirs)
-	for _, d := range p.theirs.all {
+	routes := compareRoutes(ours, p.remoteDefs)
+	for _, d := range p.remoteDefs.all {
 		if err := routes(d.objectKey()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isLinkable() {
 			p.block("%s: %v", d.objectKey(), err)
 		}
@@ -131,7 +131,7 @@ func (p *plan) blocking() (texts []string) {
 // ownUsers returns the users that this cluster has and RabbitMQ does not.
 func (p *plan) ownUsers() (names []string) {
 	for u := range p.view.Users() {
-		if !slices.ContainsFunc(p.theirs.all, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
+		if !slices.ContainsFunc(p.remoteDefs.all, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
 			names = append(names, u.Name)
 		}
 	}
@@ -159,21 +159,21 @@ func (p *plan) checkCluster(nodes []remoteNode) {
 }
 
 func (p *plan) checkDefinitions(into definitions.Cluster) {
-	if len(p.theirs.all) > definitionsMax {
-		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.theirs.all), definitionsMax)
+	if len(p.remoteDefs.all) > definitionsMax {
+		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.remoteDefs.all), definitionsMax)
 	}
 	var err error
-	if p.importing, err = definitions.ReadKeepingEmptyPolicies(fileOf(withoutLinks(p.theirs.all)), into); err != nil {
-		p.block("the definitions cannot be imported: %s", reason(err))
+	if p.importPlan, err = definitions.ReadKeepingEmptyPolicies(encodeDefinitions(withoutLinks(p.remoteDefs.all)), into); err != nil {
+		p.block("the definitions cannot be imported: %s", errorLine(err))
 		return
 	}
-	p.Changes = append(p.Changes, p.importing.Changes()...)
-	for _, text := range p.importing.Skipped {
-		p.warn("not imported: %s", withoutLines(text))
+	p.Changes = append(p.Changes, p.importPlan.Changes()...)
+	for _, text := range p.importPlan.Skipped {
+		p.warn("not imported: %s", stripLineNumbers(text))
 	}
 	p.checkSettings()
-	for _, d := range p.theirs.all {
-		if err := d.checkQueueType(p.theirs.all); err != nil {
+	for _, d := range p.remoteDefs.all {
+		if err := d.checkQueueType(p.remoteDefs.all); err != nil {
 			p.block("%v", err)
 		}
 		what := fmt.Sprintf("exchange '%s' in vhost '%s'", d.text("name"), d.text("vhost"))
@@ -183,11 +183,11 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		case d.usesAMQP10():
 			p.warn("%s uses AMQP 1.0, so it forwards none of the messages that reach Warren: replace it before its publishers move", d.describeLink())
 		case d.isLink():
-			if d.runsOnBoth(p.theirs.all, p.view) {
+			if d.runsOnBoth(p.remoteDefs.all, p.view) {
 				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())
 			} else {
 				p.PausedLinks = append(p.PausedLinks, d.describeLink())
-				if d.readsCopies(p.theirs.all, p.view) {
+				if d.readsExchangeOrStream(p.remoteDefs.all, p.view) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
@@ -195,12 +195,12 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 				p.warn("%s reads this RabbitMQ, so the backlog of its exchange links waits in federation: queues from switch until finish; "+
 					"give Warren RabbitMQ's cluster name before finish, so that its links resume from those queues", d.describeLink())
 			}
-			if d.keepsExchange() {
+			if d.needsOriginalExchange() {
 				p.warn("%s has no dest-exchange or dest-queue, so the messages that reach its queue on Warren wait there until finish", d.describeLink())
 			}
 			vhost := definition{object{"name": d.text("vhost")}, section{name: "vhosts"}}
-			if _, err := definitions.Read(fileOf([]definition{vhost, d}), into, "/"); err != nil {
-				p.warn("cannot start on Warren: %s", reason(err))
+			if _, err := definitions.Read(encodeDefinitions([]definition{vhost, d}), into, "/"); err != nil {
+				p.warn("cannot start on Warren: %s", errorLine(err))
 			}
 		case kind == "x-delayed-message":
 			p.warn("%s: its delayed messages move only when they are due, and finish cannot see them; wait for the longest delay", what)
@@ -214,13 +214,13 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 // on either broker.
 func (p *plan) checkSettings() {
 	for vhost := range p.view.VHosts() {
-		for _, risk := range importRisks(p.view, p.importing, localTargets(p.view, vhost.Name)) {
+		for _, risk := range importRisks(p.view, p.importPlan, localTargets(p.view, vhost.Name)) {
 			p.block("the import would change %s, and could discard messages that Warren already has: "+
 				"set the policies that you intend on Warren first, or delete the %s there", risk, risk.Target)
 		}
 	}
 	defaults := 0
-	for _, risk := range p.theirs.differences(p.view, policy.FromView(p.view).With(p.importing.Policies()...)) {
+	for _, risk := range p.remoteDefs.differences(p.view, policy.FromView(p.view).With(p.importPlan.Policies()...)) {
 		switch _, exists := localTarget(p.view, risk.Target); {
 		case risk.Default:
 			defaults++
@@ -237,13 +237,13 @@ func (p *plan) checkSettings() {
 	}
 }
 
-// reason returns the text of an import's error on one line.
-func reason(err error) string {
-	return strings.ReplaceAll(withoutLines(strings.TrimSuffix(err.Error(), "\nNothing was changed.")), "\n", "; ")
+// errorLine returns the text of an import's error on one line.
+func errorLine(err error) string {
+	return strings.ReplaceAll(stripLineNumbers(strings.TrimSuffix(err.Error(), "\nNothing was changed.")), "\n", "; ")
 }
 
-// withoutLines removes the positions in a generated file, which has one line.
-func withoutLines(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
+// stripLineNumbers removes the positions in a generated file, which has one line.
+func stripLineNumbers(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
 
 func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
 	at := q.objectKey()
@@ -363,9 +363,9 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 			p.block("vhost '%s' cannot be reached over AMQP; check --amqp and the permissions of '%s': %v", vhost, p.source.User, err)
 			continue
 		}
-		itself := conn.Extended() && conn.ClusterName() == s.Cluster.UniqueClusterName()
+		isThisCluster := conn.Extended() && conn.ClusterName() == s.Cluster.UniqueClusterName()
 		conn.Close()
-		if itself {
+		if isThisCluster {
 			p.block("the source is this cluster, or a Warren cluster with the same name")
 			return
 		}
@@ -378,7 +378,7 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 // permits reports whether the permissions that RabbitMQ lists allow the links of some queues.
 // It cannot judge a user of an external backend.
 func (p *plan) permits(vhost string, queues []string) bool {
-	i := slices.IndexFunc(p.theirs.all, func(d definition) bool {
+	i := slices.IndexFunc(p.remoteDefs.all, func(d definition) bool {
 		return d.section.name == "permissions" && d.text("vhost") == vhost && d.text("user") == p.source.User
 	})
 	if i < 0 {
@@ -387,7 +387,7 @@ func (p *plan) permits(vhost string, queues []string) bool {
 	for permission, names := range map[string][]string{
 		"configure": {sampleLedger}, "write": append([]string{sampleLedger, "amq.default"}, queues...), "read": append([]string{sampleLedger}, queues...),
 	} {
-		text := p.theirs.all[i].text(permission)
+		text := p.remoteDefs.all[i].text(permission)
 		pattern, err := meta.CompilePattern(text)
 		if text == "" || err == nil && slices.ContainsFunc(names, func(name string) bool { return !pattern.MatchString(name) }) {
 			return false

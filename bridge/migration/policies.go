@@ -30,17 +30,17 @@ const (
 
 // importPolicies imports changed policies, and returns those that need no further attempt.
 // arrived has the identities of the queues and exchanges that this poll has created.
-func (s *Service) importPolicies(ctx context.Context, changed []definition, arrived map[string]bool, o *importResult) (done []definition) {
+func (s *Service) importPolicies(ctx context.Context, changed []definition, created map[string]bool, o *importResult) (done []definition) {
 	byVHost := map[string][]definition{}
 	for _, d := range changed {
 		byVHost[d.text("vhost")] = append(byVHost[d.text("vhost")], d)
 	}
 	for _, vhost := range slices.Sorted(maps.Keys(byVHost)) {
-		if slices.Contains(o.failed, vhost) {
+		if slices.Contains(o.failedVHosts, vhost) {
 			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies until its other definitions are imported", vhost))
-		} else if err := s.importTogether(ctx, vhost, byVHost[vhost], arrived); err != nil {
-			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies: %s", vhost, reason(err)))
-			o.failed = append(o.failed, vhost)
+		} else if err := s.importTogether(ctx, vhost, byVHost[vhost], created); err != nil {
+			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies: %s", vhost, errorLine(err)))
+			o.failedVHosts = append(o.failedVHosts, vhost)
 		} else {
 			done = append(done, byVHost[vhost]...)
 		}
@@ -48,8 +48,8 @@ func (s *Service) importPolicies(ctx context.Context, changed []definition, arri
 	return done
 }
 
-func (s *Service) importTogether(ctx context.Context, vhost string, policies []definition, arrived map[string]bool) error {
-	file := fileOf(policies)
+func (s *Service) importTogether(ctx context.Context, vhost string, policies []definition, created map[string]bool) error {
+	file := encodeDefinitions(policies)
 	plan, err := definitions.ReadKeepingEmptyPolicies(file, s.Metadata)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (s *Service) importTogether(ctx context.Context, vhost string, policies []d
 		return fmt.Errorf("%d changes are too many for one step: set the same policies on Warren", n)
 	}
 	v := s.Metadata.View()
-	existing := slices.DeleteFunc(localTargets(v, vhost), func(t policy.Target) bool { return arrived[identityOf(t)] })
+	existing := slices.DeleteFunc(localTargets(v, vhost), func(t policy.Target) bool { return created[identityOf(t)] })
 	if risks := importRisks(v, plan, existing); len(risks) > 0 {
 		return fmt.Errorf("they would change %s, and could discard messages; if you intend that, set the same policies on Warren", risks[0])
 	}
@@ -73,7 +73,7 @@ func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) 
 
 // differences returns the risks of RabbitMQ's queues and exchanges in this cluster, which has v with the policies ours.
 // A target that v lacks is taken to be declared as in RabbitMQ.
-func (inv inventory) differences(v *meta.View, ours policy.Set) (risks []policy.Risk) {
+func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks []policy.Risk) {
 	policies, targets := inv.policies(), targetsOf(inv.all)
 	for _, d := range inv.all {
 		if d.section.name != "vhosts" {
@@ -87,15 +87,15 @@ func (inv inventory) differences(v *meta.View, ours policy.Set) (risks []policy.
 	}
 	for _, t := range targets {
 		here, _ := localTarget(v, t)
-		if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(t)); found {
+		if risk, found := policy.Compare(here, localPolicies.Apply(here), policies.Apply(t)); found {
 			risks = append(risks, risk)
 		}
 	}
 	for _, d := range inv.all {
-		if here, there, ok := inv.buffers(d); ok {
+		if here, there, ok := inv.bufferTargets(d); ok {
 			here, _ = localTarget(v, here)
 			// A shovel's retries do not count towards Warren's delivery limit.
-			if risk, found := policy.Compare(here, ours.Apply(here), policies.Apply(there)); found && risk.Key != "delivery-limit" {
+			if risk, found := policy.Compare(here, localPolicies.Apply(here), policies.Apply(there)); found && risk.Key != "delivery-limit" {
 				risks = append(risks, risk)
 			}
 		}

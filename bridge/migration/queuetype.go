@@ -16,12 +16,12 @@ import (
 const (
 	// queueTypeKey holds the type in a policy that must keep its apply-to. The import ignores the key.
 	queueTypeKey = "warren_queue_type"
-	// noName is a pattern that never matches.
-	noName = "a^"
+	// neverMatches is a pattern that never matches.
+	neverMatches = "a^"
 )
 
-// otherType returns a classic or quorum queue among all that Warren may give a policy, and whose kind is not only.
-func otherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
+// findQueueOfOtherType returns a classic or quorum queue among all that Warren may give a policy, and whose kind is not only.
+func findQueueOfOtherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
 	if only != "" {
 		for _, t := range policy.Warren.MatchingTargets(p, all) {
 			if t.Kind != only && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
@@ -57,7 +57,7 @@ func (inv inventory) narrowPolicies() {
 		case only != policy.NoType && (to == meta.ApplyToAll || to == meta.ApplyToQueues):
 			narrowed["apply-to"] = only
 		default:
-			narrowed["pattern"] = noName
+			narrowed["pattern"] = neverMatches
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (d definition) checkQueueType(all []definition) error {
 	if only == "" {
 		return nil
 	}
-	if t, ok := otherType(d.asPolicy(), only, targetsOf(all)); ok {
+	if t, ok := findQueueOfOtherType(d.asPolicy(), only, targetsOf(all)); ok {
 		return fmt.Errorf("RabbitMQ does not apply the policy '%s' to the %s %s, but Warren would: set its apply-to to one type of queue, "+
 			"and give exchanges and streams policies of their own", d.text("name"), strings.TrimSuffix(t.Kind, "_queues"), t)
 	}

@@ -175,8 +175,8 @@ const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusi
 
 func (q remoteQueue) objectKey() objectKey { return objectKey{q.VHost, q.Name} }
 
-// waiting returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter target.
-func (q remoteQueue) waiting() int64 { return q.Messages - q.Ready }
+// notReady returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter target.
+func (q remoteQueue) notReady() int64 { return q.Messages - q.Ready }
 
 func (q remoteQueue) isRunning() bool {
 	return slices.Contains([]string{"", "running", "idle", "flow"}, q.State)
@@ -258,7 +258,7 @@ func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64, _ error
 		return 0, nil
 	}
 	members, err := get[[]object](ctx, r, "/api/queues/quorum/"+q.objectKey().path()+"/status")
-	if _, silent := errors.AsType[noResponseError](err); silent { // a refusal is no failure: older versions lack the route
+	if _, noResponse := errors.AsType[noResponseError](err); noResponse { // a refusal is no failure: older versions lack the route
 		return 0, err
 	}
 	for _, member := range members {

@@ -67,10 +67,10 @@ func (d definition) normalised() definition {
 // broker lacks.
 func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	var pending []string
-	lacks, sources := map[string]string{}, map[string][]string{} // sources is by destination
+	missingByID, sources := map[string]string{}, map[string][]string{} // sources is by destination
 	mark := func(id, missing string) {
-		if lacks[id] == "" {
-			lacks[id], pending = missing, append(pending, id)
+		if missingByID[id] == "" {
+			missingByID[id], pending = missing, append(pending, id)
 		}
 	}
 	follow := func(d definition) { // a dead letter is subject to the settings of each exchange and queue on its way
@@ -78,15 +78,15 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 		for _, to := range routesOf(d, r.policies) {
 			sources[to] = append(sources[to], id)
 		}
-		if twin, exists := other.byID[id]; exists {
-			if risk, found := policy.Compare(d.target(), other.policies.Apply(twin.target()), r.policies.Apply(d.target())); found && !risk.Default {
+		if counterpart, exists := other.byID[id]; exists {
+			if risk, found := policy.Compare(d.target(), other.policies.Apply(counterpart.target()), r.policies.Apply(d.target())); found && !risk.Default {
 				mark(id, fmt.Sprintf("the same %s of '%s'", risk.Key, d.text("name")))
 			}
 		}
 	}
 	for _, d := range r.all {
 		id, vhost := d.identity(), d.text("vhost")
-		twin, exists := other.byID[id]
+		counterpart, exists := other.byID[id]
 		switch d.section.name {
 		case "bindings":
 			from, to := identity("exchanges", vhost, d.text("source")), identity(d.text("destination_type")+"s", vhost, d.text("destination"))
@@ -95,7 +95,7 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 				mark(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
 			}
 		case "exchanges":
-			if !exists || twin.text("type") != d.text("type") {
+			if !exists || counterpart.text("type") != d.text("type") {
 				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
 			}
 			sources[id] = append(sources[id], identity("exchanges", vhost, "")) // see localDestination
@@ -110,29 +110,29 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 			source, to := d.sourceExchange(), d.localDestination()
 			from := identity("exchanges", source.vhost, source.name)
 			sources[to] = append(sources[to], from)
-			if twin.shovelRoute() != d.shovelRoute() {
+			if counterpart.shovelRoute() != d.shovelRoute() {
 				mark(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}
 	}
 	for ; len(pending) > 0; pending = pending[1:] {
 		for _, from := range sources[pending[0]] {
-			mark(from, lacks[pending[0]])
+			mark(from, missingByID[pending[0]])
 		}
 	}
-	return r.queuesRoutingTo(lacks)
+	return r.queuesRoutingTo(missingByID)
 }
 
 // queuesRoutingTo returns the queues whose dead letters go to an identity in lacks, each with its value there.
-func (r routing) queuesRoutingTo(lacks map[string]string) map[objectKey]string {
+func (r routing) queuesRoutingTo(missingByID map[string]string) map[objectKey]string {
 	queues := map[objectKey]string{}
 	for _, d := range r.all {
 		if d.section.name != "queues" {
 			continue
 		}
 		for _, to := range routesOf(d, r.policies) {
-			if lacks[to] != "" {
-				queues[d.objectKey()] = lacks[to]
+			if missingByID[to] != "" {
+				queues[d.objectKey()] = missingByID[to]
 			}
 		}
 	}
@@ -147,9 +147,9 @@ type routeGaps struct {
 }
 
 // compareRoutes returns a function that compares a queue's dead-letter routes on both brokers.
-func compareRoutes(ours, theirs inventory) func(objectKey) routeGaps {
-	here, there := ours.routing(), theirs.routing()
-	inward, outward := there.atRiskQueues(here), here.atRiskQueues(there)
+func compareRoutes(localDefs, remoteDefs inventory) func(objectKey) routeGaps {
+	local, remote := localDefs.routing(), remoteDefs.routing()
+	inward, outward := remote.atRiskQueues(local), local.atRiskQueues(remote)
 	return func(at objectKey) routeGaps { return routeGaps{Warren: inward[at], RabbitMQ: outward[at]} }
 }
 

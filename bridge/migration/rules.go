@@ -37,7 +37,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 		return rules
 	}
 	r := arguments.RulesOf(q)
-	rules.DeadLetters = deadLettersOf(func(key string) any {
+	rules.DeadLetters = describeDeadLetterRoute(func(key string) any {
 		value, _ := q.Effective().Get("x-" + key)
 		return value
 	})
@@ -57,8 +57,8 @@ func localRules(q *meta.Queue) rounds.Rules {
 	return rules
 }
 
-// deadLettersOf describes the route of a queue's dead letters, or returns "" if it has none.
-func deadLettersOf(setting func(key string) any) string {
+// describeDeadLetterRoute describes the route of a queue's dead letters, or returns "" if it has none.
+func describeDeadLetterRoute(setting func(key string) any) string {
 	exchange, key := setting("dead-letter-exchange"), setting("dead-letter-routing-key")
 	switch {
 	case exchange == nil:
@@ -110,17 +110,17 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 	return q.limit("delivery-limit")
 }
 
-// rules returns the rules of a queue in RabbitMQ. deadLetters is true if its dead letters have a route.
-func (q remoteQueue) rules(p product, deadLetters bool) rounds.Rules {
+// rules returns the rules of a queue in RabbitMQ. keepsDeadLetters is true if its dead letters have a route.
+func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
-	rules.DeadLetters = deadLettersOf(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
+	rules.DeadLetters = describeDeadLetterRoute(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
 	rules.Bounded = q.has("overflow", "reject-publish")
 	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
 	}
 	// A link learns a message's count only from a delivery, and that delivery may be the last.
-	if rules.Deliveries == 0 || rules.Deliveries > 0 && !deadLetters {
+	if rules.Deliveries == 0 || rules.Deliveries > 0 && !keepsDeadLetters {
 		rules.NoDrain = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
 	}
 	switch expires := q.limit("expires"); {

@@ -74,7 +74,7 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 		{`"rabbit_version":"4.3.6"`, "queues", `"delivery-limit":5,"max-length":1`, "quorum_queues ^q"},
 		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all"`, "classic_queues ^q"},
 		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all","delivery-limit":5`, "exchanges ^q"},
-		{`"rabbit_version":"3.13.7"`, "quorum_queues", `"queue-mode":"lazy"`, "quorum_queues " + noName},
+		{`"rabbit_version":"3.13.7"`, "quorum_queues", `"queue-mode":"lazy"`, "quorum_queues " + neverMatches},
 		{`"rabbit_version":"3.13.7"`, "all", `"ha-mode":"all","alternate-exchange":"x"`, "refused"},
 		{`"rabbit_version":"4.3.6"`, "all", `"delivery-limit":5,"alternate-exchange":"x"`, "all ^q"},
 		{`"rabbit_version":"4.3.6"`, "all", `"max-length":1`, "all ^q"},

@@ -58,7 +58,7 @@ func (s *Service) commit(ctx context.Context, ops []meta.Op) error {
 func (s *Service) update(ctx context.Context, st *state, change func(*state)) (*state, error) {
 	next := *st
 	change(&next)
-	op := replace(st.stored, next)
+	op := swapOp(st.stored, next)
 	changed, err := s.Metadata.Administer(ctx, op)
 	if err == nil && !changed {
 		err = api.Refused(api.ExitUnavailable, "another command has changed the migration; try again")
@@ -77,7 +77,7 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		return result, api.Refused(api.ExitUnavailable, "the migration cannot start, and nothing was changed:\n%s", formatList(blocking))
 	}
 	st := state{ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.ownUsers()}
-	if err := p.importing.Apply(ctx, importer); err != nil {
+	if err := p.importPlan.Apply(ctx, importer); err != nil {
 		return result, err
 	}
 	v := s.Metadata.View()
@@ -85,11 +85,11 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		if err := s.commit(ctx, removeRecords(v)); err != nil {
 			return result, err
 		}
-		if err := s.pauseLinks(ctx, p.view, homeVHost(v), onlyLinks(p.theirs.all)); err != nil {
+		if err := s.pauseLinks(ctx, p.view, stateVHost(v), onlyLinks(p.remoteDefs.all)); err != nil {
 			return result, err
 		}
 	}
-	created, err := s.Metadata.Administer(ctx, meta.ParameterSwap{Parameter: parameter(homeVHost(v), stateName, st)})
+	created, err := s.Metadata.Administer(ctx, meta.ParameterSwap{Parameter: parameter(stateVHost(v), stateName, st)})
 	if err != nil {
 		return result, err
 	}
@@ -110,8 +110,8 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 	return result, nil
 }
 
-// homeVHost returns the vhost for the records that belong to no queue: the default one, or else the first.
-func homeVHost(v *meta.View) string {
+// stateVHost returns the vhost for the records that belong to no queue: the default one, or else the first.
+func stateVHost(v *meta.View) string {
 	if v.VHost("/") == nil {
 		for vhost := range v.VHosts() {
 			return vhost.Name

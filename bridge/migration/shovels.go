@@ -53,18 +53,18 @@ func (d definition) localDestination() string {
 	return routeTo(uris[0].VHost(), value.text("dest-exchange"), value.text("dest-exchange-key"))
 }
 
-// keepsExchange reports whether d is a shovel that republishes the messages of a queue of its own broker to their
+// needsOriginalExchange reports whether d is a shovel that republishes the messages of a queue of its own broker to their
 // exchange. A message that moves to RabbitMQ has the link's exchange instead, so it must not move to that queue.
-func (d definition) keepsExchange() bool {
+func (d definition) needsOriginalExchange() bool {
 	value := d.child("value")
 	return d.sourceQueue().name != "" && d.hasLocalSource() && !d.usesAMQP10() && value.text("dest-queue") == "" && value["dest-exchange"] == nil
 }
 
-// shovelsKeepingExchanges returns the name of one such shovel for each source queue.
-func (inv inventory) shovelsKeepingExchanges() map[objectKey]string {
+// shovelsNeedingOriginalExchange returns the name of one such shovel for each source queue.
+func (inv inventory) shovelsNeedingOriginalExchange() map[objectKey]string {
 	names := map[objectKey]string{}
 	for _, d := range onlyLinks(inv.all) {
-		if d.keepsExchange() {
+		if d.needsOriginalExchange() {
 			names[d.sourceQueue()] = max(names[d.sourceQueue()], d.text("name"))
 		}
 	}
@@ -90,12 +90,12 @@ func (inv inventory) bufferPrefix(d definition) string {
 	return "amq.gen-"
 }
 
-// buffers returns the queues through which the shovel d reads an exchange of its own broker, in this cluster and
+// bufferTargets returns the queues through which the shovel d reads an exchange of its own broker, in this cluster and
 // in RabbitMQ. Their names differ, so they can get different policies.
-func (inv inventory) buffers(d definition) (here, there policy.Target, ok bool) {
+func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, ok bool) {
 	source := d.sourceExchange()
 	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || inv.broker == policy.Warren {
-		return here, there, false
+		return local, remote, false
 	}
 	args := d.child("value").child("src-queue-args")
 	queueType := args.text("x-queue-type")
@@ -104,9 +104,9 @@ func (inv inventory) buffers(d definition) (here, there policy.Target, ok bool) 
 			queueType = cmp.Or(vhost.text("default_queue_type"), vhost.child("metadata").text("default_queue_type"))
 		}
 	}
-	here = policy.Target{VHost: source.vhost, Name: shovel.BufferName("", d.text("vhost"), d.text("name")), Kind: kindOf(queueType), Args: args.table()}
-	there = policy.Target{VHost: source.vhost, Name: inv.bufferPrefix(d), Kind: meta.ApplyToClassic, Args: here.Args}
-	return here, there, true
+	local = policy.Target{VHost: source.vhost, Name: shovel.BufferName("", d.text("vhost"), d.text("name")), Kind: kindOf(queueType), Args: args.table()}
+	remote = policy.Target{VHost: source.vhost, Name: inv.bufferPrefix(d), Kind: meta.ApplyToClassic, Args: local.Args}
+	return local, remote, true
 }
 
 // isBound reports whether this broker has a binding through which the shovel d reads its src-exchange.
@@ -147,7 +147,7 @@ func (d definition) lacksDestination(all []definition, v *meta.View) bool {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["dest-uri"])
 	return err == nil && slices.ContainsFunc(all, func(q definition) bool {
-		return q.section.name == "queues" && q.objectKey() == objectKey{uris[0].VHost(), value.text("dest-queue")} && !q.isIn(v)
+		return q.section.name == "queues" && q.objectKey() == objectKey{uris[0].VHost(), value.text("dest-queue")} && !q.existsIn(v)
 	})
 }
 
@@ -156,9 +156,9 @@ func (p objectKey) isStream(v *meta.View) bool {
 	return q != nil && q.IsStream()
 }
 
-// readsCopies reports whether d is a shovel from an exchange, or from a stream of either broker.
+// readsExchangeOrStream reports whether d is a shovel from an exchange, or from a stream of either broker.
 // No queue keeps their messages for a paused shovel.
-func (d definition) readsCopies(all []definition, v *meta.View) bool {
+func (d definition) readsExchangeOrStream(all []definition, v *meta.View) bool {
 	source := d.sourceQueue()
 	if source == (objectKey{}) {
 		return false
@@ -171,7 +171,7 @@ func (d definition) readsCopies(all []definition, v *meta.View) bool {
 // runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No link
 // carries those messages, so each broker forwards the ones that are published to it.
 func (d definition) runsOnBoth(all []definition, v *meta.View) bool {
-	return d.hasLocalSource() && d.readsCopies(all, v)
+	return d.hasLocalSource() && d.readsExchangeOrStream(all, v)
 }
 
 // isShovelBuffer reports whether d is the queue of a shovel's src-exchange, or its binding. A link would

@@ -53,8 +53,8 @@ func stateOf(v *meta.View) *state {
 	return nil
 }
 
-// reread returns the same migration in another View, or nil if it has ended.
-func (st *state) reread(v *meta.View) *state {
+// reload returns the same migration in another View, or nil if it has ended.
+func (st *state) reload(v *meta.View) *state {
 	p := v.Parameter(st.stored.VHost, component, stateName)
 	if p == st.stored {
 		return st
@@ -146,8 +146,8 @@ func parameter(vhost, name string, value any) meta.Parameter {
 	return meta.Parameter{VHost: vhost, Component: component, Name: name, Value: string(text)}
 }
 
-// replace changes a parameter unless it has changed since it was read. A nil value removes it.
-func replace(old *meta.Parameter, value any) meta.ParameterSwap {
+// swapOp changes a parameter unless it has changed since it was read. A nil value removes it.
+func swapOp(old *meta.Parameter, value any) meta.ParameterSwap {
 	op := meta.ParameterSwap{Parameter: parameter(old.VHost, old.Name, value), Expected: old.Value}
 	if value == nil {
 		op.Value = ""

@@ -27,26 +27,26 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 		status.PausedLinks = append(status.PausedLinks, l.describeLink())
 	}
 	remote := s.rabbitMQ(st.Source)
-	theirs, err := remote.consumers(ctx)
+	remoteConsumers, err := remote.consumers(ctx)
 	if err == nil {
 		status.Clients, err = remote.clients(ctx)
 	}
 	if err != nil {
 		status.Problems = append(status.Problems, "RabbitMQ's clients are unknown: "+err.Error())
 	}
-	ours, total, known := s.consumers(ctx), 0.0, true
+	localConsumers, totalRate, backlogKnown := s.consumers(ctx), 0.0, true
 	for _, r := range recordsOf(v) {
-		q, rate := describe(v, st, r, links[r.objectKey()])
-		q.RabbitMQConsumers, q.WarrenConsumers = len(theirs[r.objectKey()]), ours[r.objectKey()]
+		q, rate := queueStatus(v, st, r, links[r.objectKey()])
+		q.RabbitMQConsumers, q.WarrenConsumers = len(remoteConsumers[r.objectKey()]), localConsumers[r.objectKey()]
 		if err != nil {
 			q.RabbitMQConsumers = -1
 		}
 		status.Queues = append(status.Queues, q)
 		status.Backlog, status.Moved, status.InDoubt = status.Backlog+max(q.Backlog, 0), status.Moved+q.Moved, status.InDoubt+q.InDoubt
-		total, known = total+rate, known && q.Backlog >= 0
+		totalRate, backlogKnown = totalRate+rate, backlogKnown && q.Backlog >= 0
 	}
-	if status.SecondsLeft = -1; known || status.Backlog > 0 { // a link that reconnects does not hide the estimate
-		status.SecondsLeft = secondsLeft(status.Backlog, total)
+	if status.SecondsLeft = -1; backlogKnown || status.Backlog > 0 { // a link that reconnects does not hide the estimate
+		status.SecondsLeft = secondsLeft(status.Backlog, totalRate)
 	}
 	return status, nil
 }
@@ -83,8 +83,8 @@ func problemsOf(st *state, coordinator api.LinkStatus) []string {
 	return problems
 }
 
-// describe returns the status of a queue, and the rate at which its backlog shrinks.
-func describe(v *meta.View, st *state, r queueRecord, link api.LinkStatus) (q api.MigrationQueue, rate float64) {
+// queueStatus returns the status of a queue, and the rate at which its backlog shrinks.
+func queueStatus(v *meta.View, st *state, r queueRecord, link api.LinkStatus) (q api.MigrationQueue, rate float64) {
 	at := r.objectKey()
 	q = api.MigrationQueue{
 		VHost: at.vhost, Name: at.name, Side: r.Side, State: cmp.Or(link.State, api.LinkStarting),

@@ -33,7 +33,7 @@ func (p *pump) pollBacklog() {
 	b := &p.backlog
 	quiet := b.messages == 0 && !b.changed
 	due := !b.polled || b.age >= pollIdle || b.age >= pollBusy && !quiet
-	due = due || b.age > 0 && !p.source.wanted // a declare keeps a queue without consumers from expiring
+	due = due || b.age > 0 && !p.source.unpaused // a declare keeps a queue without consumers from expiring
 	if !due || b.polling || b.forbidden || !p.source.established {
 		return
 	}

@@ -37,7 +37,7 @@ var (
 	ErrUnconditional = errors.New("the peer cannot delete this type of queue on the condition that it is empty")
 )
 
-func lockOf(buffer string) mq.QueueDeclare {
+func lockDeclaration(buffer string) mq.QueueDeclare {
 	name := buffer + " lock"
 	if len(name) > fieldtable.ShortStringMax { // permissions usually depend on the beginning
 		suffix := fmt.Sprintf(" %x lock", sha256.Sum224([]byte(buffer)))
@@ -50,7 +50,7 @@ func lockOf(buffer string) mq.QueueDeclare {
 // Lock takes the lock of a buffer until c closes. It waits briefly for a connection that is closing.
 func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 	for attempt := 1; ; attempt++ {
-		_, err := Change(ctx, c, lockOf(buffer))
+		_, err := Change(ctx, c, lockDeclaration(buffer))
 		if !HasCode(err, mq.ResourceLocked) {
 			return err
 		}
@@ -64,7 +64,7 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 // they consume from an auto-delete queue with the lock's name. A link that is refused the lock, by
 // permissions or a limit, runs without it, because the upstream would otherwise never be read.
 func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
-	shared := lockOf(queue)
+	shared := lockDeclaration(queue)
 	shared.Exclusive, shared.Durable, shared.AutoDelete = false, true, true
 	shared.Args = append(shared.Args, mq.Field{Key: "x-expires", Value: sharedExpiry.Milliseconds()})
 	ch, err := c.Channel(ctx)
@@ -83,7 +83,7 @@ func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
 
 // IsLocked reports whether a connection other than c holds the lock of a buffer.
 func IsLocked(ctx context.Context, c *client.Conn, buffer string) (bool, error) {
-	_, err := Change(ctx, c, mq.QueueDeclare{Name: lockOf(buffer).Name, Passive: true})
+	_, err := Change(ctx, c, mq.QueueDeclare{Name: lockDeclaration(buffer).Name, Passive: true})
 	if HasCode(err, mq.ResourceLocked) || IsAbsent(err) {
 		return HasCode(err, mq.ResourceLocked), nil
 	}
@@ -131,11 +131,11 @@ func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
 		return err
 	}
 	ch.DiscardContent()
-	late, err := ch.Get(ctx, buffer) // fails for a stream, whose count is some seconds old
+	gotMessage, err := ch.Get(ctx, buffer) // fails for a stream, whose count is some seconds old
 	if err == nil {
 		err = ch.Close(ctx) // returns a late message
 	}
-	if late {
+	if gotMessage {
 		return ErrNotEmpty
 	}
 	return err

@@ -38,11 +38,11 @@ func (p *pump) finished() bool {
 	return p.remaining() == 0 || p.UntilEmpty && p.backlog.drained && !p.backlog.changed && p.unsettled() == 0
 }
 
-func (p *pump) checkpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }
+func (p *pump) usesCheckpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }
 
 // checkpointCapacity returns the number of messages that may be published before the next checkpoint.
 func (p *pump) checkpointCapacity() int {
-	if !p.checkpoints() {
+	if !p.usesCheckpoints() {
 		return math.MaxInt
 	}
 	published := p.count.admitted - int64(len(p.waiting))
@@ -53,7 +53,7 @@ func (p *pump) checkpointCapacity() int {
 // so a crash makes the link forward too many messages rather than too few.
 func (p *pump) checkpoint() {
 	c := &p.count
-	if !p.checkpoints() || c.saving || c.settled == c.saved || !c.due && c.settled-c.saved < int64(p.Prefetch) {
+	if !p.usesCheckpoints() || c.saving || c.settled == c.saved || !c.due && c.settled-c.saved < int64(p.Prefetch) {
 		return
 	}
 	c.due = false

@@ -95,8 +95,8 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
 	if p.dedup.scope == "" {
 		m.Evidence.Fresh = !d.Redelivered
-		if isStreamed(d.Content) {
-			p.identifyStreamed(m)
+		if hasStreamOffset(d.Content) {
+			p.adjustStreamClaim(m)
 		}
 		if d.Redelivered && p.dedup.enabled {
 			p.dedup.heldFrom, p.dedup.heldTo = cmp.Or(p.dedup.heldFrom, m.Number), m.Number
@@ -137,10 +137,10 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 	return value, value != nil
 }
 
-// nextRound retries the nacked messages. A nack does not distinguish a full queue from one that has fenced
+// retryNacked retries the nacked messages. A nack does not distinguish a full queue from one that has fenced
 // the link, so after several the pump confirms its host, which lets it pass the fence of a host that was lost
 // in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
-func (p *pump) nextRound() {
+func (p *pump) retryNacked() {
 	if p.dedup.round == 0 || p.destination.backoff < confirmAfter {
 		p.retry()
 		return
@@ -162,12 +162,12 @@ func (p *pump) nextRound() {
 // confirmRedeliveries confirms the host before it publishes a redelivered message. A successor may
 // have received that message as fresh, and the destination would then take it from both.
 func (p *pump) confirmRedeliveries() {
-	o := &p.dedup
-	if o.heldFrom == 0 || o.confirmingHeld {
+	state := &p.dedup
+	if state.heldFrom == 0 || state.confirmingHeld {
 		return
 	}
-	covered := o.heldTo
-	p.startCall(&o.confirmingHeld, func(ctx context.Context) error {
+	covered := state.heldTo
+	p.startCall(&state.confirmingHeld, func(ctx context.Context) error {
 		for p.host.Confirm(ctx) != nil {
 			if !Sleep(ctx, confirmAfter) {
 				return ctx.Err()
@@ -175,8 +175,8 @@ func (p *pump) confirmRedeliveries() {
 		}
 		return nil
 	}, func() {
-		if o.heldFrom = covered + 1; o.heldTo == covered {
-			o.heldFrom = 0
+		if state.heldFrom = covered + 1; state.heldTo == covered {
+			state.heldFrom = 0
 		}
 	})
 }

@@ -25,11 +25,11 @@ type destination struct {
 	// window is the number of messages that may await a confirm. It starts at 1, also after a nack,
 	// and grows with each confirm. A message that is always refused thus ends up alone, and later
 	// ones neither overtake it nor are repeated with it.
-	window     int
-	backoff    time.Duration // the last wait; 0 if the latest response was a confirm
-	retryTimer <-chan time.Time
-	returned   bool // a message was returned, so later confirms prove nothing
-	accepting  bool // it has accepted a message in this run
+	window      int
+	backoff     time.Duration // the last wait; 0 if the latest response was a confirm
+	retryTimer  <-chan time.Time
+	returned    bool // a message was returned, so later confirms prove nothing
+	hasAccepted bool // it has accepted a message in this run
 
 	unreported, inDoubt uint64 // messages accepted since the last report
 }
@@ -41,8 +41,8 @@ func destinationError(err error) error {
 	return fmt.Errorf("destination: %w", err)
 }
 
-// address decides how a message is published.
-func (p *pump) address(m *Message) client.Publishing {
+// publishingFor decides how a message is published.
+func (p *pump) publishingFor(m *Message) client.Publishing {
 	if p.ToQueue != "" {
 		m.Content = format.WithoutCopies(m.Content)
 		if len(m.Content.Exchange()) > 0 || string(m.Content.RoutingKey()) != p.ToQueue {
@@ -67,7 +67,7 @@ func (p *pump) publish() {
 	}
 	// Early acknowledgements need a destination that is known to accept messages. Otherwise each
 	// attempt of a broken link would lose some.
-	early := d.accepting && d.backoff == 0
+	early := d.hasAccepted && d.backoff == 0
 	releaseIn := func(mode AckMode) {
 		if early && p.AckMode == mode {
 			for _, e := range batch {
@@ -102,7 +102,7 @@ func (p *pump) confirm() error {
 		accepted, inDoubt := p.recordConfirm(c.Seq, c.Multiple, c.Outcome.Nacked())
 		d.unreported, d.inDoubt = d.unreported+uint64(accepted), d.inDoubt+uint64(inDoubt)
 		if accepted > 0 && len(p.refused) == 0 {
-			d.window, d.backoff, d.accepting = min(d.window+accepted, int(p.Prefetch)), 0, true
+			d.window, d.backoff, d.hasAccepted = min(d.window+accepted, int(p.Prefetch)), 0, true
 		}
 	}
 	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.dedup.confirming {

@@ -80,11 +80,11 @@ func EnsureQueue(ctx context.Context, c *client.Conn, name string, args mq.Table
 // 404 for a queue that is only unavailable, and still has its messages.
 func IsAbsent(err error) bool {
 	refusal, ok := errors.AsType[*mq.Error](err)
-	return ok && refusal.Code == mq.NotFound && !unavailable.MatchString(refusal.Text)
+	return ok && refusal.Code == mq.NotFound && !unavailablePattern.MatchString(refusal.Text)
 }
 
-// unavailable matches only the beginning, because RabbitMQ shortens a text with long names.
-var unavailable = regexp.MustCompile(`^(home node |failed to perform operation |queue ')`)
+// unavailablePattern matches only the beginning, because RabbitMQ shortens a text with long names.
+var unavailablePattern = regexp.MustCompile(`^(home node |failed to perform operation |queue ')`)
 
 // HasCode reports whether err is a peer's refusal with the given code.
 func HasCode(err error, code mq.Code) bool {

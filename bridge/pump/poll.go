@@ -18,7 +18,7 @@ const (
 // get fetches one message, if the pump has credit for it. See Config.Poll.
 func (p *pump) get() {
 	s := &p.source
-	if s.requesting || !s.wanted || s.getTimer != nil || p.unsettled() >= int(p.Prefetch) || p.ends.Source.Congested() {
+	if s.requesting || !s.unpaused || s.getTimer != nil || p.unsettled() >= int(p.Prefetch) || p.ends.Source.Congested() {
 		return
 	}
 	var found bool

@@ -66,7 +66,7 @@ func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 
 // open sets up the channels.
 func (p *pump) open(ctx context.Context) (err error) {
-	p.source.wanted, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
+	p.source.unpaused, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
 	if p.destination.ch, err = p.ends.Destination.Channel(ctx); err == nil {
 		err = p.destination.ch.SelectConfirms(ctx)
 	}
@@ -98,12 +98,12 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		case result := <-p.results:
 			err = result()
 		case wanted, open := <-p.Active:
-			if p.source.wanted = wanted; !open {
+			if p.source.unpaused = wanted; !open {
 				p.Active = nil
 			}
 		case <-p.destination.retryTimer:
 			p.destination.retryTimer = nil
-			p.nextRound()
+			p.retryNacked()
 		case <-p.source.getTimer:
 			p.source.getTimer = nil
 		case <-ticker.C:

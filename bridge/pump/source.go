@@ -17,7 +17,7 @@ type source struct {
 	ch            *client.Channel
 	requesting    bool // a request awaits its response
 	transactional bool // acknowledgements take effect at a commit
-	wanted        bool // the pump is not paused
+	unpaused      bool // the pump is not paused
 	consuming     bool
 	established   bool  // the pump has consumed, or has been paused from the start
 	failures      int64 // the delivery count of the first message
@@ -43,11 +43,11 @@ func sourceError(err error) error {
 // subscribe starts or cancels the consumer.
 func (p *pump) subscribe() {
 	s := &p.source
-	s.established = s.established || s.consuming || !s.wanted
+	s.established = s.established || s.consuming || !s.unpaused
 	switch {
 	case p.Poll:
 		p.get()
-	case s.requesting || s.wanted == s.consuming:
+	case s.requesting || s.unpaused == s.consuming:
 	case s.consuming:
 		p.cancelConsumer()
 	case p.unsettled() == 0: // a new consumer has new credit, which must not add to the old
@@ -104,7 +104,7 @@ func (p *pump) receive() {
 			e.released = !m.Hold
 			p.track(e)
 		default:
-			publishing := p.address(&m)
+			publishing := p.publishingFor(&m)
 			if p.mustHold(publishing.Content, p.Check) {
 				p.track(e)
 				break

@@ -88,7 +88,7 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 // lockBuffer takes the lock of the source queue. If permissions or a queue limit prevent that, they
 // prevent DeleteEmpty too, and the pump must still requeue its messages.
 func (p *pump) lockBuffer(ctx context.Context) error {
-	if _, err := Change(ctx, p.ends.Source, lockOf(p.Queue)); !HasCode(err, mq.AccessRefused) && !HasCode(err, mq.PreconditionFailed) {
+	if _, err := Change(ctx, p.ends.Source, lockDeclaration(p.Queue)); !HasCode(err, mq.AccessRefused) && !HasCode(err, mq.PreconditionFailed) {
 		return err
 	}
 	return nil
@@ -129,7 +129,7 @@ const failuresMax = 10
 // nearDeliveryLimit reports whether this run has failed to forward a message that the source would
 // drop after some more attempts.
 func (p *pump) nearDeliveryLimit() bool {
-	if p.destination.accepting || p.pending() == 0 || p.source.failures < failuresMax || p.ends.Source.Err() != nil {
+	if p.destination.hasAccepted || p.pending() == 0 || p.source.failures < failuresMax || p.ends.Source.Err() != nil {
 		return false
 	}
 	version, _ := p.ends.Source.Server().String("version")

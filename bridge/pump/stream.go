@@ -34,12 +34,12 @@ func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 		{Value: cmp.Or(c.OriginalCluster, view.ClusterID())}, {Value: c.ID.VHost}, {Value: c.ID.Name}, {Value: c.ID.Upstream}, {Value: start},
 	}))
 	args, name := slices.Clone(c.Args), string(c.ID.Kind)+"-"+hex.EncodeToString(sum[:12])
-	tracking, stated := args.Get(mq.StreamTrackingArg)
-	byTag := tracking == true || tracking == "true"
-	if byTag && !c.Buffer {
+	tracking, hasTrackingArg := args.Get(mq.StreamTrackingArg)
+	tracksByTag := tracking == true || tracking == "true"
+	if tracksByTag && !c.Buffer {
 		name = cmp.Or(c.Tag, name) // an inspection has no tag
 	}
-	if c.Buffer || c.Resumed && (byTag || !stated) { // a vhost's default queue type can make a buffer a stream
+	if c.Buffer || c.Resumed && (tracksByTag || !hasTrackingArg) { // a vhost's default queue type can make a buffer a stream
 		args = slices.DeleteFunc(args, func(f mq.Field) bool {
 			return f.Key == mq.StreamOffsetHeader || c.Buffer && f.Key == mq.StreamTrackingArg
 		})
@@ -100,9 +100,9 @@ func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client
 	return ch.Close(ctx)
 }
 
-// isStreamed reports whether a message may be from a stream. One that an earlier link has moved from a
+// hasStreamOffset reports whether a message may be from a stream. One that an earlier link has moved from a
 // stream to the source queue looks the same.
-func isStreamed(c mq.Content) bool {
+func hasStreamOffset(c mq.Content) bool {
 	if !bytes.Contains(c.Properties(), []byte(mq.StreamOffsetHeader)) { // avoids decoding the headers
 		return false
 	}
@@ -110,11 +110,11 @@ func isStreamed(c mq.Content) bool {
 	return ok
 }
 
-// identifyStreamed adjusts the claim of a stream message. Such a message is never fresh: a stream does not
+// adjustStreamClaim adjusts the claim of a stream message. Such a message is never fresh: a stream does not
 // track what other consumers have received, so it does not flag their messages as redelivered. The key
 // depends on x-stream-offset, so that the destination accepts the replay that a change of that argument
 // requests.
-func (p *pump) identifyStreamed(m *client.Publishing) {
+func (p *pump) adjustStreamClaim(m *client.Publishing) {
 	m.Evidence.Fresh = false
 	if start, ok := p.streamStart(); ok && m.Key != [16]byte{} {
 		sum := sha256.Sum256(fieldtable.Append(m.Key[:], mq.Table{{Value: start}}))

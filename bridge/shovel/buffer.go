@@ -156,14 +156,14 @@ func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
 		c, _, err := h.Dial(connCtx, s.source.uris)
 		abort()
 		if err == nil {
-			repeat(ctx, c, b.bind())
+			repeatOp(ctx, c, b.bind())
 			c.Close()
 		}
 	}
 }
 
-// repeat applies an operation periodically, until ctx ends or the connection fails.
-func repeat(ctx context.Context, c *client.Conn, op mq.Op) {
+// repeatOp applies an operation periodically, until ctx ends or the connection fails.
+func repeatOp(ctx context.Context, c *client.Conn, op mq.Op) {
 	for ctx.Err() == nil {
 		ch, err := c.Channel(ctx)
 		if err != nil {

@@ -31,9 +31,9 @@ func (b Broker) DeliveryLimit() int64 {
 	return defaultDeliveryLimit
 }
 
-// typeOfKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "". The keys
+// queueTypeForKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "". The keys
 // for streams are left to meta.Policy.AppliesToKind.
-func (b Broker) typeOfKey(key string) string {
+func (b Broker) queueTypeForKey(key string) string {
 	switch key {
 	case "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
 		return meta.ApplyToClassic
@@ -50,24 +50,24 @@ var anyTypeKeys = []string{
 	"stream-filter-size-bytes", "queue-version", "consumer-disconnected-timeout", "delayed-retry-type", "delayed-retry-min", "delayed-retry-max",
 }
 
-// characters returns a pattern or a name as the broker's regular expressions read it.
+// regexpText returns a pattern or a name as the broker's regular expressions read it.
 // For RabbitMQ, each byte is a character.
-func (b Broker) characters(text string) string {
+func (b Broker) regexpText(text string) string {
 	if b == Warren || utf8.RuneCountInString(text) == len(text) {
 		return text
 	}
-	each := make([]rune, len(text))
-	for i := range each {
-		each[i] = rune(text[i])
+	runes := make([]rune, len(text))
+	for i := range runes {
+		runes[i] = rune(text[i])
 	}
-	return string(each)
+	return string(runes)
 }
 
 // compile prepares a policy to match queue types and names as it does on the broker.
 func (b Broker) compile(p *meta.Policy) error {
 	if all, pattern := p.Definition, p.Pattern; b != Warren {
 		defer func() { p.Definition, p.Pattern = all, pattern }()
-		p.Pattern = b.characters(pattern)
+		p.Pattern = b.regexpText(pattern)
 		p.Definition = slices.DeleteFunc(slices.Clone(all), func(f mq.Field) bool { return slices.Contains(anyTypeKeys, f.Key) })
 	}
 	return p.Compile()
@@ -80,7 +80,7 @@ func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
 		return "", false
 	}
 	for _, f := range p.Definition {
-		if kind := b.typeOfKey(f.Key); only == "" {
+		if kind := b.queueTypeForKey(f.Key); only == "" {
 			only = kind
 		} else if kind != "" && kind != only {
 			only = NoType

@@ -29,24 +29,24 @@ func (t Target) String() string {
 // Set has the policies and operator policies of a broker. It is immutable.
 type Set struct {
 	broker Broker
-	ranked map[rank][]*rule // by descending priority, and then by name
+	ranked map[scope][]*rule // by descending priority, and then by name
 }
 
-// rank identifies the policies that compete for a target.
-type rank struct {
+// scope identifies the policies that compete for a target.
+type scope struct {
 	vhost    string
 	operator bool
 }
 
 type rule struct {
 	meta.Policy
-	only   string // see Broker.QueueType
-	unsure bool   // only RabbitMQ can evaluate the pattern
+	onlyType           string // see Broker.QueueType
+	patternUnsupported bool   // only RabbitMQ can evaluate the pattern
 }
 
 // NewSet returns the set of some policies.
 func NewSet(b Broker, all ...meta.Policy) Set {
-	return Set{broker: b, ranked: map[rank][]*rule{}}.With(all...)
+	return Set{broker: b, ranked: map[scope][]*rule{}}.With(all...)
 }
 
 // FromView returns the policies of this cluster.
@@ -63,20 +63,20 @@ func FromView(v *meta.View) Set {
 // With returns the set in which some policies are added, or replace those of the same name.
 func (s Set) With(changed ...meta.Policy) Set {
 	s.ranked = maps.Clone(s.ranked)
-	byRank := map[rank]map[string]*rule{}
+	byScope := map[scope]map[string]*rule{}
 	for _, p := range changed {
-		at, r := rank{p.VHost, p.Operator}, &rule{Policy: p}
-		r.only, _ = s.broker.QueueType(p)
-		r.unsure = s.broker.compile(&r.Policy) != nil
-		if byRank[at] == nil {
-			byRank[at] = map[string]*rule{}
+		at, r := scope{p.VHost, p.Operator}, &rule{Policy: p}
+		r.onlyType, _ = s.broker.QueueType(p)
+		r.patternUnsupported = s.broker.compile(&r.Policy) != nil
+		if byScope[at] == nil {
+			byScope[at] = map[string]*rule{}
 			for _, old := range s.ranked[at] {
-				byRank[at][old.Name] = old
+				byScope[at][old.Name] = old
 			}
 		}
-		byRank[at][p.Name] = r
+		byScope[at][p.Name] = r
 	}
-	for at, rules := range byRank {
+	for at, rules := range byScope {
 		s.ranked[at] = slices.SortedFunc(maps.Values(rules), func(a, b *rule) int {
 			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 		})
@@ -85,15 +85,15 @@ func (s Set) With(changed ...meta.Policy) Set {
 }
 
 func (r *rule) mayMatch(b Broker, t Target) bool {
-	if r.only != "" && r.only != t.Kind && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
+	if r.onlyType != "" && r.onlyType != t.Kind && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
 		return false
 	}
-	return r.Matches(t.Kind, b.characters(t.Name)) || r.unsure && r.AppliesToKind(t.Kind)
+	return r.Matches(t.Kind, b.regexpText(t.Name)) || r.patternUnsupported && r.AppliesToKind(t.Kind)
 }
 
 // MatchingTargets returns the targets that a policy may match.
 func (b Broker) MatchingTargets(p meta.Policy, all []Target) []Target {
-	r := NewSet(b, p).ranked[rank{p.VHost, p.Operator}][0]
+	r := NewSet(b, p).ranked[scope{p.VHost, p.Operator}][0]
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })
 }
 
@@ -101,12 +101,12 @@ func (b Broker) MatchingTargets(p meta.Policy, all []Target) []Target {
 // Warren chooses by name, and RabbitMQ's choice is undefined.
 func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
 	var certain *rule
-	for _, r := range s.ranked[rank{t.VHost, operator}] {
+	for _, r := range s.ranked[scope{t.VHost, operator}] {
 		if certain != nil && (s.broker == Warren || r.Priority < certain.Priority) {
 			break
 		}
 		if r.mayMatch(s.broker, t) {
-			if all = append(all, &r.Policy); !r.unsure {
+			if all = append(all, &r.Policy); !r.patternUnsupported {
 				certain = r
 			}
 		}

@@ -102,8 +102,8 @@ func (s Settings) stricterKeys(other Settings) (keys []string) {
 	return keys
 }
 
-// source names the policy that sets a key, or else the one that may hide it.
-func (s Settings) source(key string) string {
+// policyName names the policy that sets a key, or else the one that may hide it.
+func (s Settings) policyName(key string) string {
 	p := cmp.Or(s.policy, s.operator)
 	if s.operator != nil {
 		if _, sets := s.operator.Definition.Get(key); sets {
@@ -140,10 +140,10 @@ func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
 		for _, other := range others {
 			for _, key := range s.stricterKeys(other) {
 				if key != deliveryLimit {
-					return Risk{t, key, s.source(key), false}, true
+					return Risk{t, key, s.policyName(key), false}, true
 				}
 				if !found || risk.Default {
-					risk, found = Risk{t, key, s.source(key), s.value(key) == nil && other.value(key) == nil}, true
+					risk, found = Risk{t, key, s.policyName(key), s.value(key) == nil && other.value(key) == nil}, true
 				}
 			}
 		}

@@ -11,17 +11,17 @@ import (
 const (
 	// linger is the wait for more messages before an incomplete round.
 	linger = 20 * time.Millisecond
-	// growth is the factor by which the prefetch count rises, from 1.
-	growth = 8
+	// prefetchGrowth is the factor by which the prefetch count rises, from 1.
+	prefetchGrowth = 8
 	// measureInterval is the interval between measurements of the backlog.
 	measureInterval = 2 * time.Second
 )
 
 // intake is the state of the consumer at the source.
 type intake struct {
-	consuming bool
-	prefetch  int // of the current or the next consumer
-	consumers int // so far
+	consuming     bool
+	prefetch      int // of the current or the next consumer
+	consumerCount int // so far
 
 	backlog  int64
 	rate     float64
@@ -70,12 +70,12 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 func (s *session) prefetch() int {
 	largest, largestInMemory := 1, 1
 	for _, m := range s.held {
-		if s.direction == Inward && s.remote.Deliveries >= 0 && 2*m.failures >= s.remote.Deliveries-1 {
+		if s.direction == Inward && s.remoteRules.Deliveries >= 0 && 2*m.failures >= s.remoteRules.Deliveries-1 {
 			return 1
 		}
 		largest, largestInMemory = max(largest, m.size()), max(largestInMemory, m.lease.Bytes())
 	}
-	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, growth*s.intake.prefetch))
+	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, prefetchGrowth*s.intake.prefetch))
 	if len(s.held) < s.intake.prefetch {
 		return min(n, s.intake.prefetch) // the current count is not exhausted
 	}
@@ -87,9 +87,9 @@ func (s *session) consume(ctx context.Context) error {
 	if in.consuming {
 		return nil
 	}
-	in.consuming, in.prefetch, in.consumers = true, max(in.prefetch, 1), in.consumers+1
+	in.consuming, in.prefetch, in.consumerCount = true, max(in.prefetch, 1), in.consumerCount+1
 	// The low priority serves an application's consumers at the source first.
-	return s.source().Consume(ctx, Prefix+strconv.Itoa(in.consumers), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(in.prefetch), Priority: -1})
+	return s.source().Consume(ctx, Prefix+strconv.Itoa(in.consumerCount), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(in.prefetch), Priority: -1})
 }
 
 // cancel ends the consumer, and holds its last deliveries.
@@ -106,7 +106,7 @@ func (s *session) cancel(ctx context.Context) error {
 // release returns the held messages. Unlike a closed channel, that is no failed delivery in RabbitMQ 4.3.
 // Without a delivery limit it leaves them to the channel's end, which keeps their order.
 func (s *session) release(ctx context.Context) error {
-	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remote.Deliveries < 0 {
+	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {
 		return err
 	}
 	for _, m := range s.held {

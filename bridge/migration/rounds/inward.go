@@ -13,7 +13,7 @@ import (
 var errRefused = errors.New("the queue in this cluster refuses messages; it may be full")
 
 func (s *session) prepareInward(ctx context.Context) error {
-	s.ledger.transactional, s.ledger.migrated = true, s.hold
+	s.ledger.transactional, s.ledger.onMigrated = true, s.hold
 	if err := s.ledger.SelectTx(ctx); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (s *session) openDestination(ctx context.Context) error {
 // message is published under the same key again. A key never outlives its message's acknowledgement,
 // and so never filters another message.
 func (s *session) moveInward(ctx context.Context, round []*message) error {
-	write := func(ctx context.Context) error { return s.write(ctx, nil) }
+	write := func(ctx context.Context) error { return s.writeManifest(ctx, nil) }
 	if assignKeys(round) {
 		if err := step(ctx, write); err != nil {
 			return err
@@ -72,13 +72,13 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 // assignKeys lists the messages that have no key yet, and reports whether there were any.
 func assignKeys(round []*message) (assigned bool) {
 	for _, m := range round {
-		if m.listed {
+		if m.inManifest {
 			continue
 		}
-		if m.Key = m.ID; !m.identified {
+		if m.Key = m.ID; !m.hasIdentity {
 			rand.Read(m.Key[:])
 		}
-		m.listed, assigned = true, true
+		m.inManifest, assigned = true, true
 	}
 	return assigned
 }
@@ -87,8 +87,8 @@ func assignKeys(round []*message) (assigned bool) {
 func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 	for _, m := range round {
 		if m.seq = 0; m.number == 0 { // a retry keeps its number, so the queue keeps the keys of its round
-			s.number++
-			m.number = s.number
+			s.lastNumber++
+			m.number = s.lastNumber
 		}
 	}
 	if err := s.openDestination(ctx); err != nil {
@@ -105,7 +105,7 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 		if slices.ContainsFunc(confirms, func(c client.Confirm) bool { return c.Outcome == mq.Unroutable }) {
 			return errors.New("the queue does not exist in this cluster")
 		}
-		if complete = confirm(round, confirms); err != nil {
+		if complete = applyConfirms(round, confirms); err != nil {
 			return err
 		}
 	}
@@ -118,11 +118,11 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 // publishLastDeliveries publishes the messages that RabbitMQ removes when the channel ends, because this was their
 // last permitted delivery. It leaves those that would displace others to RabbitMQ's dead-letter route.
 func (s *session) publishLastDeliveries(ctx context.Context) {
-	if s.direction != Inward || s.remote.Deliveries < 0 {
+	if s.direction != Inward || s.remoteRules.Deliveries < 0 {
 		return
 	}
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
-	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remote.Deliveries })
+	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
 	if len(last) > 0 {
 		last, _ = s.admit(ctx, last) // the session's own error is reported
 	}

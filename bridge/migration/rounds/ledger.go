@@ -34,13 +34,13 @@ type ledger struct {
 	name          string
 	transactional bool
 	// migrated, if set, receives the deliveries of the channel's other consumer.
-	migrated func(client.Delivery)
-	confirms []client.Confirm
+	onMigrated func(client.Delivery)
+	confirms   []client.Confirm
 
-	tags     []uint64   // of the deliveries from the ledger
-	latest   mq.Content // the latest manifest
-	replaced int        // the number of tags before that manifest
-	arrivals int        // of manifests, since open or the latest write
+	tags              []uint64   // of the deliveries from the ledger
+	latest            mq.Content // the latest manifest
+	latestIndex       int        // the number of tags before that manifest
+	manifestsReceived int        // of manifests, since open or the latest write
 }
 
 // DeclareLedger returns the declaration of a ledger.
@@ -79,7 +79,7 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 	if len(l.tags) > int(found.Messages) { // they may be out of order
 		return nil, 0, errFenced
 	}
-	if l.arrivals = 0; l.latest == nil {
+	if l.manifestsReceived = 0; l.latest == nil {
 		return nil, 0, nil
 	}
 	if m, err = parseManifest(l.latest.Body()); err != nil {
@@ -90,7 +90,7 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 		m.length = &length
 	}
 	_, m.unreliable = p.Headers.Get(pairedHeader)
-	return m, len(l.tags) - l.replaced - 1, err
+	return m, len(l.tags) - l.latestIndex - 1, err
 }
 
 // write replaces the ledger's contents. On a transactional channel it does so in one step with the
@@ -107,13 +107,13 @@ func (l *ledger) write(ctx context.Context, m manifest) error {
 	} else if err := l.clear(ctx); err != nil {
 		return err
 	}
-	if err := l.await(ctx, func() bool { return l.arrivals >= len(copies) }); err != nil {
+	if err := l.await(ctx, func() bool { return l.manifestsReceived >= len(copies) }); err != nil {
 		return err
 	}
-	if l.arrivals > len(copies) || !bytes.Equal(l.latest.Body(), copies[0].Body()) {
+	if l.manifestsReceived > len(copies) || !bytes.Equal(l.latest.Body(), copies[0].Body()) {
 		return errFenced
 	}
-	l.arrivals = 0
+	l.manifestsReceived = 0
 	l.remove(len(l.tags) - len(copies))
 	return nil
 }
@@ -146,7 +146,7 @@ func (l *ledger) remove(n int) {
 	for _, tag := range l.tags[:n] {
 		l.Ack(tag, false)
 	}
-	l.tags, l.replaced = l.tags[n:], 0
+	l.tags, l.latestIndex = l.tags[n:], 0
 }
 
 func (l *ledger) await(ctx context.Context, done func() bool) error {
@@ -168,10 +168,10 @@ func (l *ledger) receive(ctx context.Context, wait time.Duration) error {
 			if failure != nil {
 				return failure
 			}
-			l.latest, l.replaced = content, len(l.tags)
-			l.arrivals++
-		case l.migrated != nil:
-			l.migrated(d)
+			l.latest, l.latestIndex = content, len(l.tags)
+			l.manifestsReceived++
+		case l.onMigrated != nil:
+			l.onMigrated(d)
 			continue
 		}
 		d.Lease.Release()

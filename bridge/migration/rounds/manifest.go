@@ -77,13 +77,13 @@ func parseManifest(b []byte) (*manifest, error) {
 // The ledger and the migrated queue change together only on one node that keeps running. Wrongly trusting an
 // entry loses a message, so every doubt is resolved towards a duplicate.
 func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, inDoubt int) {
-	steady := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
+	ledgerReliable := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
-	case m.Direction == Inward && (steady || identities):
+	case m.Direction == Inward && (ledgerReliable || identities):
 		return m.open, 0
 	case m.Direction == Inward:
 		return nil, len(m.open) + int(m.Recent)
-	case !steady || m.Refusing || m.Leader != now.Leader:
+	case !ledgerReliable || m.Refusing || m.Leader != now.Leader:
 		return m.open, len(m.sending) // a receipt does not prove that the queue accepted its message
 	}
 	sent := min(receipts, len(m.sending))

@@ -21,22 +21,22 @@ const (
 // message is a delivery from the source that the link has not acknowledged.
 type message struct {
 	entry
-	identified bool // ID is an identity
-	tag        uint64
-	content    mq.Content // lacks the body if that is spooled
-	lease      client.Lease
-	failures   int64 // deliveries that the source has counted towards its limit
-	received   time.Time
+	hasIdentity bool // ID is an identity
+	tag         uint64
+	content     mq.Content // lacks the body if that is spooled
+	lease       client.Lease
+	failures    int64 // deliveries that the source has counted towards its limit
+	received    time.Time
 
-	listed   bool   // manifests have its entry among the open ones
-	number   uint64 // inward: see client.Publishing; 0 before its first publish
-	seq      uint64 // of the publish that awaits its confirm, or 0
-	accepted bool   // by the destination
+	inManifest bool   // manifests have its entry among the open ones
+	number     uint64 // inward: see client.Publishing; 0 before its first publish
+	seq        uint64 // of the publish that awaits its confirm, or 0
+	accepted   bool   // by the destination
 }
 
 func newMessage(d client.Delivery) *message {
 	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, lease: d.Lease, received: time.Now()}
-	if m.identified = m.ID != [16]byte{}; m.identified {
+	if m.hasIdentity = m.ID != [16]byte{}; m.hasIdentity {
 		m.content = format.WithoutCounts(m.content) // RabbitMQ would present them as its own
 		return m
 	}
@@ -78,8 +78,8 @@ func failuresIn(headers mq.Table) int64 {
 	return failures
 }
 
-// confirm applies the destination's confirms and nacks to a round, and reports whether all have arrived.
-func confirm(round []*message, confirms []client.Confirm) (complete bool) {
+// applyConfirms applies the destination's confirms and nacks to a round, and reports whether all have arrived.
+func applyConfirms(round []*message, confirms []client.Confirm) (complete bool) {
 	waiting := slices.DeleteFunc(slices.Clone(round), func(m *message) bool { return m.seq == 0 })
 	for _, c := range confirms {
 		for _, m := range waiting {

@@ -18,9 +18,9 @@ const growthWait = 5 * time.Second
 // that they republish to its exchange leaves no receipt. Dead letters keep the key, so it is too long for *.*.*.
 const receiptKey = Prefix + "receipt._._._._._._._._._._._._._"
 
-// verify marks a manifest as unreliable if the queue is too short for its receipts. A queue process that
+// verifyReceipts marks a manifest as unreliable if the queue is too short for its receipts. A queue process that
 // restarts, or that is cut off, loses unconfirmed messages while the ledger keeps their receipts.
-func (s *session) verify(ctx context.Context, m *manifest, receipts int) error {
+func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int) error {
 	if m == nil || m.length == nil || receipts == 0 {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 		refusal = errors.New("the queue in RabbitMQ refuses messages; it may be full")
 	}
 	return step(ctx, func(ctx context.Context) error {
-		if refusal != nil || s.remote.Bounded || s.health.Relayed {
+		if refusal != nil || s.remoteRules.Bounded || s.health.Relayed {
 			if err := s.replaceReceipts(ctx, sending); err != nil {
 				return err
 			}
@@ -114,7 +114,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 			return err
 		}
 		s.finishRound(s.recent, refusal)
-		return s.write(ctx, nil)
+		return s.writeManifest(ctx, nil)
 	})
 }
 
@@ -130,7 +130,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	if err := s.recordLength(ctx); err != nil {
 		return err
 	}
-	if err := s.write(ctx, sending); err != nil {
+	if err := s.writeManifest(ctx, sending); err != nil {
 		return err
 	}
 	for _, m := range sending {
@@ -146,7 +146,7 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	return s.ledger.await(ctx, func() bool {
 		confirms := s.ledger.confirms
 		s.ledger.confirms = nil
-		return confirm(sending, confirms)
+		return applyConfirms(sending, confirms)
 	})
 }
 
@@ -155,11 +155,11 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 	refused := 0
 	for _, m := range sent {
-		if m.listed = m.accepted; !m.accepted {
+		if m.inManifest = m.accepted; !m.accepted {
 			refused++
 		}
 	}
-	if err := s.write(ctx, nil); err != nil || refused == 0 || s.remote.Bounded || s.refusal != nil {
+	if err := s.writeManifest(ctx, nil); err != nil || refused == 0 || s.remoteRules.Bounded || s.refusal != nil {
 		return err
 	}
 	return s.Record(ctx, refused) // a queue that fails may have stored a message that it refused

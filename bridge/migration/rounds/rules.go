@@ -38,10 +38,10 @@ type Rules struct {
 
 // Obstacle returns why no message may move from one queue to another, or nil.
 func Obstacle(source, destination Rules) error {
-	return cmp.Or(source.NoDrain, destination.refuses(source))
+	return cmp.Or(source.NoDrain, destination.checkSource(source))
 }
 
-func (r Rules) refuses(source Rules) error {
+func (r Rules) checkSource(source Rules) error {
 	if r.TTLMs >= 0 && (source.TTLMs < 0 || source.TTLMs > r.TTLMs) {
 		return errors.New("the destination has a shorter message-ttl than the source, and would discard the backlog: set the same on both brokers")
 	}
@@ -55,25 +55,25 @@ func (r Rules) refuses(source Rules) error {
 // rules returns those of the source and of the destination.
 func (s *session) rules() (source, destination Rules) {
 	if s.direction == Inward {
-		return s.remote, s.LocalRules()
+		return s.remoteRules, s.LocalRules()
 	}
-	return s.LocalRules(), s.remote
+	return s.LocalRules(), s.remoteRules
 }
 
 // refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure does not
 // end the session, because that would count as a failed delivery. The link only stops filling the queue.
 func (s *session) refreshRules(ctx context.Context, maxAge time.Duration) {
-	if time.Since(s.refreshed) >= maxAge {
+	if time.Since(s.rulesReadAt) >= maxAge {
 		_ = step(ctx, s.readRules)
 	}
 }
 
 func (s *session) readRules(ctx context.Context) error {
 	rules, err := s.RemoteRules(ctx)
-	if s.refreshed = time.Now(); err == nil {
-		s.remote = rules
+	if s.rulesReadAt = time.Now(); err == nil {
+		s.remoteRules = rules
 	} else {
-		s.remote.NoFill = fmt.Errorf("the queue's limits are unknown while RabbitMQ's management API does not respond: %w", err)
+		s.remoteRules.NoFill = fmt.Errorf("the queue's limits are unknown while RabbitMQ's management API does not respond: %w", err)
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (s *session) readRules(ctx context.Context) error {
 func (s *session) admit(ctx context.Context, round []*message) (_ []*message, refusal error) {
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
-	if refusal = destination.refuses(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
+	if refusal = destination.checkSource(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
 		length, bytes, refusal = s.capacity(ctx, destination, length)
 	}
 	for i, m := range round {

@@ -14,8 +14,8 @@ const (
 	// roundMax and roundBytesMax bound a round. A larger message travels alone.
 	roundMax      = 512
 	roundBytesMax = 4 << 20
-	// carriedMax bounds the entries of earlier sessions.
-	carriedMax = 8 * roundMax
+	// recoveredMax bounds the entries of earlier sessions.
+	recoveredMax = 8 * roundMax
 
 	// tick is the longest wait between two checks of the wanted direction.
 	tick = 500 * time.Millisecond
@@ -25,10 +25,10 @@ const (
 	stopGrace = 2 * time.Second
 	// refreshInterval keeps the unacknowledged manifest below RabbitMQ's consumer timeout.
 	refreshInterval = 30 * time.Second
-	// returnWait is how long a session expects another message of an interrupted round, and
+	// redeliveryWait is how long a session expects another message of an interrupted round, and
 	// leavingWait is the same for a session that has to end.
-	returnWait  = time.Minute
-	leavingWait = 5 * time.Second
+	redeliveryWait = time.Minute
+	leavingWait    = 5 * time.Second
 	// refusalWait is how long a message near its delivery limit is offered to this cluster.
 	refusalWait = 10 * time.Minute
 )
@@ -44,22 +44,22 @@ type session struct {
 	local     Channel // inward it is nil after a failure
 	intake    intake
 
-	remote     Rules     // of RabbitMQ's queue
-	refreshed  time.Time // when they were read
-	consumeErr error     // why the link does not consume
+	remoteRules Rules     // of RabbitMQ's queue
+	rulesReadAt time.Time // when they were read
+	consumeErr  error     // why the link does not consume
 
-	carried []entry       // of earlier sessions; their messages have not been delivered again yet
-	waited  time.Duration // for the next of those messages
-	fresh   bool          // the source has delivered a message for the first time
-	held    []*message
-	number  uint64 // the latest of a message
-	moved   uint64
-	recent  int // see header.Recent
-	written time.Time
-	length  *int64 // see manifest.length
+	recovered        []entry       // of earlier sessions; their messages have not been delivered again yet
+	waited           time.Duration // for the next of those messages
+	sawFirstDelivery bool          // the source has delivered a message for the first time
+	held             []*message
+	lastNumber       uint64 // the latest of a message
+	moved            uint64
+	recent           int // see header.Recent
+	writtenAt        time.Time
+	length           *int64 // see manifest.length
 	// refusal is why the destination did not accept the latest round, and refused is when the refusals began.
-	refusal error
-	refused time.Time
+	refusal      error
+	refusedSince time.Time
 	// refusing is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
 	refusing bool
 }
@@ -115,7 +115,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err := s.readRules(ctx); err != nil {
 		return err
 	}
-	if err := s.verify(ctx, last, receipts); err != nil {
+	if err := s.verifyReceipts(ctx, last, receipts); err != nil {
 		return err
 	}
 	inDoubt := s.resume(last, receipts)
@@ -131,7 +131,7 @@ func (s *session) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.write(ctx, nil); err != nil || s.Begun {
+	if err := s.writeManifest(ctx, nil); err != nil || s.Begun {
 		return err
 	}
 	return s.Record(ctx, 0)
@@ -148,16 +148,16 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 		return 0
 	}
 	s.refusing = last.Refusing
-	last.Refusing = last.Refusing || s.remote.Bounded // the limit may be newer than the manifest
-	s.carried, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
+	last.Refusing = last.Refusing || s.remoteRules.Bounded // the limit may be newer than the manifest
+	s.recovered, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
 	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
-	dropped := max(0, len(s.carried)-carriedMax)
+	dropped := max(0, len(s.recovered)-recoveredMax)
 	// Only the inward direction works during an alarm, and it may be the way to end the alarm.
 	if s.health.Alarm && last.Direction == Outward && wanted != Outward {
-		dropped = len(s.carried)
+		dropped = len(s.recovered)
 	}
-	inDoubt, s.carried = inDoubt+dropped, s.carried[dropped:]
-	if len(s.carried) > 0 {
+	inDoubt, s.recovered = inDoubt+dropped, s.recovered[dropped:]
+	if len(s.recovered) > 0 {
 		s.direction = last.Direction
 	}
 	if s.direction == last.Direction {
@@ -175,7 +175,7 @@ func (s *session) advance(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	s.checkSource(ctx, leaving)
-	draining := leaving && len(s.carried) == 0
+	draining := leaving && len(s.recovered) == 0
 	if err := step(ctx, func(ctx context.Context) error { return s.fill(ctx, draining) }); err != nil {
 		return false, err
 	}
@@ -197,7 +197,7 @@ func (s *session) checkSource(ctx context.Context, leaving bool) {
 		s.refreshRules(ctx, refreshInterval)
 	}
 	source, _ := s.rules()
-	if s.direction == Outward && len(s.carried) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
+	if s.direction == Outward && len(s.recovered) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
 		source.NoRoute = nil
 	}
 	if s.consumeErr = cmp.Or(source.NoDrain, source.NoRoute); s.consumeErr != nil && !leaving {
@@ -208,7 +208,7 @@ func (s *session) checkSource(ctx context.Context, leaving bool) {
 // move moves as much of the next round as the destination can take.
 func (s *session) move(ctx context.Context) error {
 	s.refreshRules(ctx, rulesMaxAge)
-	if s.held[0].listed { // the rest of an interrupted round may be delivered only after this message has moved
+	if s.held[0].inManifest { // the rest of an interrupted round may be delivered only after this message has moved
 		s.waited = 0
 	}
 	round, refusal := s.admit(ctx, s.nextRound())
@@ -224,15 +224,15 @@ func (s *session) move(ctx context.Context) error {
 
 // maintain does the periodic work between rounds.
 func (s *session) maintain(ctx context.Context, leaving bool) error {
-	if len(s.carried) > 0 && s.waited.Milliseconds() > s.redeliveryTimeoutMs(leaving) {
+	if len(s.recovered) > 0 && s.waited.Milliseconds() > s.redeliveryTimeoutMs(leaving) {
 		// The messages have expired or gone to another consumer, or they come too late.
-		if err := s.Record(ctx, len(s.carried)); err != nil {
+		if err := s.Record(ctx, len(s.recovered)); err != nil {
 			return err
 		}
-		s.carried = nil
-		return s.write(ctx, nil)
+		s.recovered = nil
+		return s.writeManifest(ctx, nil)
 	}
-	if time.Since(s.written) < refreshInterval {
+	if time.Since(s.writtenAt) < refreshInterval {
 		return s.measure(ctx)
 	}
 	if s.health.Alarm {
@@ -241,7 +241,7 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 		}
 	}
 	s.recent = 0
-	return s.write(ctx, nil)
+	return s.writeManifest(ctx, nil)
 }
 
 // redeliveryTimeoutMs returns how long the session waits for another message of an interrupted round. A
@@ -250,9 +250,9 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
 	source, _ := s.rules()
 	if leaving {
-		return leavingWait.Milliseconds() + min(source.DelayMs, returnWait.Milliseconds())
+		return leavingWait.Milliseconds() + min(source.DelayMs, redeliveryWait.Milliseconds())
 	}
-	return returnWait.Milliseconds() + source.DelayMs
+	return redeliveryWait.Milliseconds() + source.DelayMs
 }
 
 // hold accepts a delivery from the source, and recognises it if an earlier session left it open.
@@ -263,15 +263,15 @@ func (s *session) hold(d client.Delivery) {
 	m := newMessage(d)
 	s.held = append(s.held, m)
 	// A quorum queue of RabbitMQ puts an interrupted round behind all messages that were returned before it.
-	if s.fresh = s.fresh || !d.Redelivered; !s.fresh && s.direction == Inward {
+	if s.sawFirstDelivery = s.sawFirstDelivery || !d.Redelivered; !s.sawFirstDelivery && s.direction == Inward {
 		s.waited = 0
 	}
-	if !d.Redelivered && !m.identified {
+	if !d.Redelivered && !m.hasIdentity {
 		return
 	}
-	if i := slices.IndexFunc(s.carried, func(e entry) bool { return e.ID == m.ID }); i >= 0 {
-		m.entry, m.listed, m.accepted = s.carried[i], true, s.direction == Outward
-		s.carried, s.waited = slices.Delete(s.carried, i, i+1), 0
+	if i := slices.IndexFunc(s.recovered, func(e entry) bool { return e.ID == m.ID }); i >= 0 {
+		m.entry, m.inManifest, m.accepted = s.recovered[i], true, s.direction == Outward
+		s.recovered, s.waited = slices.Delete(s.recovered, i, i+1), 0
 	}
 }
 
@@ -279,13 +279,13 @@ func (s *session) hold(d client.Delivery) {
 // disconnect adds the round to the carried entries, so rounds shrink as those fill up: fifty disconnects fit.
 // New messages never join the rest of a refused round, because their numbers would displace its keys.
 func (s *session) nextRound() []*message {
-	n, bytes, capacity := 1, s.held[0].size(), carriedMax-len(s.carried)
+	n, bytes, capacity := 1, s.held[0].size(), recoveredMax-len(s.recovered)
 	for _, m := range s.held {
-		if m.listed { // a disconnect would carry it again
+		if m.inManifest { // a disconnect would carry it again
 			capacity--
 		}
 	}
-	for ; s.refusal == nil && n < min(len(s.held), capacity*roundMax/carriedMax); n++ {
+	for ; s.refusal == nil && n < min(len(s.held), capacity*roundMax/recoveredMax); n++ {
 		if bytes += s.held[n].size(); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
 			break
 		}
@@ -308,20 +308,20 @@ func (s *session) acknowledge(round []*message) {
 	s.moved += uint64(s.recent)
 }
 
-// write records the open messages in the ledger, and those about to be sent to RabbitMQ.
-func (s *session) write(ctx context.Context, sending []*message) error {
-	s.written = time.Now()
+// writeManifest records the open messages in the ledger, and those about to be sent to RabbitMQ.
+func (s *session) writeManifest(ctx context.Context, sending []*message) error {
+	s.writtenAt = time.Now()
 	if s.health.Alarm {
 		// A publish would block the connection. The next session finds no manifest, and counts one round as
 		// in doubt.
 		return s.ledger.clear(ctx)
 	}
-	m := manifest{open: slices.Clone(s.carried), header: header{
-		Direction: s.direction, Refusing: s.remote.Bounded || s.refusing, Relayed: s.health.Relayed, Leader: s.health.Leader,
-		WrittenMs: s.written.UnixMilli(), Moved: s.moved, Recent: uint32(s.recent),
+	m := manifest{open: slices.Clone(s.recovered), header: header{
+		Direction: s.direction, Refusing: s.remoteRules.Bounded || s.refusing, Relayed: s.health.Relayed, Leader: s.health.Leader,
+		WrittenMs: s.writtenAt.UnixMilli(), Moved: s.moved, Recent: uint32(s.recent),
 	}}
 	for _, held := range s.held {
-		if held.listed {
+		if held.inManifest {
 			m.open = append(m.open, held.entry)
 		}
 	}
@@ -338,7 +338,7 @@ func (s *session) write(ctx context.Context, sending []*message) error {
 // it.
 func (s *session) finishRound(forwarded int, refusal error) {
 	if s.refusal == nil {
-		s.refused = time.Now()
+		s.refusedSince = time.Now()
 	}
 	s.refusal = refusal
 	s.report(forwarded)
@@ -348,10 +348,10 @@ func (s *session) finishRound(forwarded int, refusal error) {
 // returning them would count towards the queue's delivery limit.
 func (s *session) backOff(ctx context.Context, leaving bool) error {
 	s.waited = 0
-	switch waited := time.Since(s.refused); {
+	switch waited := time.Since(s.refusedSince); {
 	case leaving && waited > leavingWait:
 		return step(ctx, s.giveUp)
-	case waited > refusalWait && s.direction == Inward && s.remote.Deliveries >= 0 && s.held[0].failures+1 >= s.remote.Deliveries:
+	case waited > refusalWait && s.direction == Inward && s.remoteRules.Deliveries >= 0 && s.held[0].failures+1 >= s.remoteRules.Deliveries:
 		return errors.Join(ErrDeliveryLimit, s.refusal, step(ctx, s.release))
 	default:
 		return pause(ctx, min(waited+linger, tick))
@@ -360,18 +360,18 @@ func (s *session) backOff(ctx context.Context, leaving bool) error {
 
 // giveUp lets the direction change although the destination refuses messages.
 func (s *session) giveUp(ctx context.Context) error {
-	inDoubt := len(s.carried)
+	inDoubt := len(s.recovered)
 	for _, m := range s.held {
-		if m.listed {
+		if m.inManifest {
 			inDoubt++
 		}
-		m.listed = false
+		m.inManifest = false
 	}
-	s.carried = nil
+	s.recovered = nil
 	if err := s.Record(ctx, inDoubt); err != nil {
 		return err
 	}
-	if err := s.write(ctx, nil); err != nil {
+	if err := s.writeManifest(ctx, nil); err != nil {
 		return err
 	}
 	return errors.Join(s.refusal, s.release(ctx))
@@ -394,7 +394,7 @@ func (s *session) closeLocal() {
 func (s *session) report(forwarded int) {
 	p := Progress{
 		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
-		Backlog: s.intake.backlog, Rate: s.intake.rate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remote.Bounded),
+		Backlog: s.intake.backlog, Rate: s.intake.rate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
 	}
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received

@@ -407,7 +407,7 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFilledModel(Outward)
-		stale := manifest{header: header{Direction: Outward}, open: make([]entry, carriedMax)}
+		stale := manifest{header: header{Direction: Outward}, open: make([]entry, recoveredMax)}
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
 		w.onStep = func() {
 			if w.faults == nil && len(w.rabbit.ready) > 0 {
@@ -655,7 +655,7 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 
 func TestDelayedRedeliveryCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		for then, delay := range map[Direction]time.Duration{direction: 2 * returnWait, Inward + Outward - direction: returnWait} {
+		for then, delay := range map[Direction]time.Duration{direction: 2 * redeliveryWait, Inward + Outward - direction: redeliveryWait} {
 			w := newFilledModel(direction)
 			source, _ := w.ends(direction)
 			source.delay, w.faults = delay, map[int]faultKind{step: lostResponse}
