@@ -30,15 +30,17 @@ type ID struct {
 	Upstream string // distinguishes the federation links of one exchange or queue
 }
 
-// Link is a link that the metadata asks for.
+// Link describes a link that the metadata defines.
 type Link struct {
 	ID ID
 	// Definition covers all settings that Run depends on. The link restarts when it changes.
 	// It may contain passwords.
 	Definition string
-	// User is the user whose permissions apply to local ends. It is empty if none restrict them.
+	// User is the user whose permissions apply to the link's connections to this cluster. If it is empty,
+	// they are unrestricted.
 	User string
-	// Queue is the local queue that the link uses most, if any. Its leader's node is the preferred host.
+	// Queue is the local queue that the link uses most, if any. The link preferably runs on the node that
+	// leads this queue.
 	Queue string
 	// ReconnectDelay is the wait after Run has failed. If it is 0, the link stays terminated.
 	ReconnectDelay time.Duration
@@ -46,9 +48,10 @@ type Link struct {
 	Fields map[string]string
 	// Run connects, and forwards messages until it fails or ctx ends.
 	Run func(ctx context.Context, h Host) error
-	// Remove, if set, deletes the link's resources at its peer. It is called after Run has returned,
-	// once current metadata no longer asks for the link, and never for a failover. It may belong to an
-	// earlier definition than the last one. It deletes a queue only through pump.DeleteEmpty.
+	// Remove, if set, deletes the link's resources at its peer. It is called after Run has returned and
+	// current metadata no longer defines the link. It is never called when the link only moves to another
+	// node. The function may come from an earlier definition than the latest. It must delete queues only
+	// through pump.DeleteEmpty.
 	Remove func(ctx context.Context, h Host) error
 }
 
@@ -68,18 +71,18 @@ type Host interface {
 	Epoch() uint64
 	// Confirm returns nil if current metadata still assign the link to this host.
 	Confirm(ctx context.Context) error
-	// State returns the bytes of the link's last Save, on any node.
+	// State returns the bytes that the link last passed to Save, on any node.
 	State() []byte
 	// Save replicates a few bytes of state. It fails if the link has been assigned to another node.
 	Save(ctx context.Context, state []byte) error
-	// Report updates the link's progress. The function must not block.
+	// Report calls update to modify the link's progress. update must not block.
 	Report(update func(*Progress))
 	// Log returns a logger whose lines name the link.
 	Log() *slog.Logger
 }
 
-// Progress is the part of a link's status that the link itself reports. The host resets all
-// but Forwarded before each Run.
+// Progress is the part of a link's status that the link itself reports. Before each Run, the host resets all
+// fields except Forwarded and InDoubt.
 type Progress struct {
 	Running   bool      // both ends are set up
 	Blocked   string    // why the destination accepts no messages, if it does not
@@ -89,8 +92,8 @@ type Progress struct {
 	Backlog   int64     // messages that wait at the source, or -1 if unknown
 	Remaining int64     // messages until the link finishes, or -1 if unlimited
 	Once      bool      // the destination removes the duplicates that a reconnect causes
-	// InDoubt counts the messages that may have arrived twice. It is not reset either.
+	// InDoubt counts the messages that may have arrived twice.
 	InDoubt uint64
-	// Fields add to Link.Fields, for example the URIs that are in use.
+	// Fields supplement Link.Fields, for example with the URIs that are in use.
 	Fields map[string]string
 }

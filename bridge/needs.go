@@ -5,7 +5,7 @@ import "warren/bridge/uri"
 // Needs lists everything that a link's parameter must be allowed to use.
 type Needs struct {
 	URIs []KeyedURI
-	// Uses are the permissions of the local ends that have no login of their own.
+	// Uses are the permissions needed by those connections to this cluster whose URIs have no login.
 	Uses []Use
 }
 
@@ -15,9 +15,10 @@ type KeyedURI struct {
 	URI uri.URI
 }
 
-// Use is one permission that a local end needs. Without a Resource, it is access to the vhost.
+// Use is one permission that a link's connection to this cluster needs. If Resource is empty, it is access to
+// the vhost.
 type Use struct {
-	Key        string // of the parameter, for error messages
+	Key        string // the parameter's key, for error messages
 	VHost      string
 	Resource   string // queue or exchange
 	Name       string // amq.default for the default exchange

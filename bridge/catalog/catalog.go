@@ -14,21 +14,21 @@ import (
 	"warren/mq"
 )
 
-// kinds derive the links of each package from the metadata. They may read the parameters,
-// policies, queues, exchanges and bindings, and have no links without a parameter.
+// kinds has one function per kind of link, which derives those links from the metadata. The functions may
+// read parameters, policies, queues, exchanges and bindings. They return no links if no parameter is set.
 var kinds = []func(*meta.View) []bridge.Link{
 	shovel.Links,
 	federation.Links,
 }
 
-// components has the check of each component whose parameters operators can set.
+// components maps each component whose parameters operators can set to the function that validates them.
 var components = map[string]func(component, vhost string, value []byte) (bridge.Needs, error){
 	shovel.Component:             shovel.Check,
 	federation.UpstreamComponent: federation.Check,
 	federation.SetComponent:      federation.Check,
 }
 
-// Links returns all links that the metadata asks for.
+// Links returns all links that the metadata defines.
 func Links(v *meta.View) (all []bridge.Link) {
 	for _, links := range kinds {
 		all = append(all, links(v)...)
@@ -36,7 +36,8 @@ func Links(v *meta.View) (all []bridge.Link) {
 	return all
 }
 
-// Former returns the link that removes the resources which the record of a deleted link names, or nil.
+// Former returns a link whose purpose is to remove the resources listed in the record of a deleted link. It
+// returns nil if there is no such link.
 func Former(record *meta.Link) *bridge.Link {
 	if record.ID.Kind == string(bridge.Shovel) {
 		return shovel.Former(record)
@@ -44,8 +45,8 @@ func Former(record *meta.Link) *bridge.Link {
 	return nil
 }
 
-// DependsOnTopology reports whether a change of queues, exchanges or bindings can change the
-// result of Links. A shovel follows from its parameter alone.
+// DependsOnTopology reports whether a change of queues, exchanges or bindings can change the result of Links.
+// A shovel depends only on its parameter.
 func DependsOnTopology(v *meta.View) bool {
 	for p := range v.Parameters("") {
 		if p.Component != shovel.Component {
@@ -58,7 +59,7 @@ func DependsOnTopology(v *meta.View) bool {
 // Components returns the sorted names of the components whose parameters operators can set.
 func Components() []string { return slices.Sorted(maps.Keys(components)) }
 
-// Check validates the value of a parameter, and returns what its links must be allowed to use.
+// Check validates the value of a parameter, and returns the URIs and permissions that its links need.
 func Check(component, vhost string, value []byte) (bridge.Needs, error) {
 	check := components[component]
 	if check == nil {

@@ -27,27 +27,27 @@ const (
 	passwordBytesMax = 64 << 10
 )
 
-// Dialer connects links to their ends.
+// Dialer connects links to their source and destination brokers.
 type Dialer struct {
 	Rules func() Rules
 	// Serve runs the server's side of a connection to this node, and returns when it has ended.
 	Serve func(net.Conn)
-	// TLS reads the files of a URI, whose paths have been checked.
+	// TLS builds a configuration from the TLS options of a URI. The file paths have already been checked.
 	TLS func(uri.TLS) (*tls.Config, error)
-	// Memory holds the messages of all links.
+	// Memory is the memory budget that the messages of all links share.
 	Memory client.Memory
 	// Network replaces the operating system's network, if it is set.
 	Network interface {
 		Dial(ctx context.Context, address string) (net.Conn, error)
 	}
 
-	serial atomic.Uint64 // client.Config.Serial. An epoch of a link uses one Dialer
+	serial atomic.Uint64 // the last client.Config.Serial; a link uses one Dialer throughout an epoch
 }
 
 // As identifies the link that connects.
 type As struct {
 	User string // see bridge.Link.User
-	Name string // of the connection, in the broker's lists
+	Name string // the connection name that the broker displays
 }
 
 // Dial tries the URIs in random order, and returns the first connection with its URI.
@@ -116,7 +116,7 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, as As) 
 		}
 	}
 	nc, err := d.connect(ctx, u.Address(), func(ip netip.Addr) error {
-		// A connection from the node's own machine passes loopback_users and many firewalls.
+		// Connections from the node's own machine are trusted by loopback_users and by many firewalls.
 		if as.User != "" && len(limits) == 0 && (ip.IsLoopback() || ip.IsUnspecified() || ip.IsLinkLocalUnicast()) {
 			return errors.New("only an administrator's link may reach a loopback or link-local address, unless links.allowed_hosts lists it; for this cluster, use a URI without a host")
 		}
@@ -144,7 +144,8 @@ func (d *Dialer) tlsConfig(u uri.URI, rules Rules) (*tls.Config, error) {
 	return d.TLS(o)
 }
 
-// DialContext opens a TCP connection within Rules.AllowedHosts, for an http.Transport.
+// DialContext opens a TCP connection if Rules.AllowedHosts permits the address. It is meant for an
+// http.Transport.
 func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeoutDefault) // net/http continues a dial after its request has ended
 	defer cancel()
@@ -155,11 +156,11 @@ func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, 
 	return d.connect(ctx, address, func(ip netip.Addr) error { return limits.check(address, ip) })
 }
 
-// connect passes allow the IP address that it is about to connect to, so that a name cannot
-// resolve to one address for the check and to another for the connection.
+// connect dials address, and calls allow with each IP address just before it connects to it. A name therefore
+// cannot resolve to one address for the check and to another for the connection.
 func (d *Dialer) connect(ctx context.Context, address string, allow func(netip.Addr) error) (net.Conn, error) {
 	if d.Network != nil {
-		return d.Network.Dial(ctx, address) // it has no resolver, and the caller has checked the address
+		return d.Network.Dial(ctx, address) // Network has no resolver, and the caller has checked the address
 	}
 	dialer := net.Dialer{Control: func(_, resolved string, raw syscall.RawConn) error {
 		refused := false

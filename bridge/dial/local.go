@@ -11,7 +11,7 @@ import (
 // UnrestrictedUser is the name under which a link without a user is listed and audited.
 const UnrestrictedUser = "(link)"
 
-// dialLocal connects to this node.
+// dialLocal opens an in-memory connection to this node.
 func (d *Dialer) dialLocal(u uri.URI, as As) net.Conn {
 	clientEnd, serverEnd := net.Pipe()
 	end := localEnd{Conn: serverEnd, restricted: as.User != ""}

@@ -75,7 +75,8 @@ func (r Rules) allowedHostLimits() limits {
 	return limits{{"links.allowed_hosts", r.AllowedHosts}}
 }
 
-// resolveFiles returns the options with the full paths of their files.
+// resolveFiles returns the options with the full paths of their files. It fails if a file is outside
+// FilesDir.
 func (r Rules) resolveFiles(o uri.TLS) (uri.TLS, error) {
 	for _, file := range []*string{&o.CAFile, &o.CertFile, &o.KeyFile} {
 		if *file == "" {
@@ -95,7 +96,7 @@ func (r Rules) resolveFiles(o uri.TLS) (uri.TLS, error) {
 	return o, nil
 }
 
-// limit is a list of hosts with the key that set it.
+// limit is a list of allowed hosts, with the configuration key that set it.
 type limit struct {
 	key   string
 	hosts Hosts
@@ -103,8 +104,8 @@ type limit struct {
 
 type limits []limit
 
-// check refuses an address that a list does not contain. ip is the address that the host resolved
-// to. Before resolution it is the zero value, and a name passes if it may resolve into a listed network.
+// check returns an error unless every list contains the address. ip is the address that the host resolved to.
+// Before resolution ip is the zero value, and a name passes if it could resolve into a listed network.
 func (all limits) check(address string, ip netip.Addr) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -121,7 +122,7 @@ func (all limits) check(address string, ip netip.Addr) error {
 	return nil
 }
 
-// Hosts is a list of hosts. An empty list that is not nil contains none.
+// Hosts is a list of hosts. A list that is empty but not nil matches no host.
 type Hosts []Host
 
 // Host is a name, a pattern such as *.example.com, or a network, each with an optional port.
@@ -178,7 +179,7 @@ func (h Host) matches(host string, ip netip.Addr, port string) bool {
 		return !ip.IsValid() || h.network.Contains(ip.Unmap().WithZone(""))
 	}
 	if _, err := netip.ParseAddr(host); err == nil {
-		return false // the zone of an IPv6 address can end like a name
+		return false // an IP address never matches a name, even if its IPv6 zone ends like that name
 	}
 	host = strings.ToLower(host)
 	suffix, isPattern := strings.CutPrefix(h.name, "*")

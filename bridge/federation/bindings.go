@@ -14,11 +14,11 @@ const boundFrom = format.BoundFrom
 
 // bindings keeps the bindings at the upstream equal to those of the local exchange.
 type bindings struct {
-	source, relay string      // the two exchanges at the upstream
-	queue         string      // behind the relay
-	hasSentinel   bool        // the source has a sentinel
-	from, to      format.Site // of messages; bindings travel the other way
-	label         string      // of the local exchange in boundFrom
+	source, relay string      // the upstream exchange, and the relay exchange that is bound to it
+	queue         string      // the link's queue at the upstream, which is bound to the relay
+	hasSentinel   bool        // a sentinel exchange detects the deletion of source
+	from, to      format.Site // messages flow from the site from to the site to; bindings travel the other way
+	label         string      // the name of the local exchange in the boundFrom argument
 	maxHops       int64
 
 	local *meta.Exchange // as of the last update
@@ -26,7 +26,7 @@ type bindings struct {
 
 	nonEmpty     atomic.Bool   // sent is not empty
 	sawMaskedBCC atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
-	lost         chan struct{} // closed when a message shows that the upstream has none
+	lost         chan struct{} // closed when a message shows that the upstream has lost the link's bindings
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.
@@ -36,8 +36,9 @@ type sentBinding struct {
 	bound bool
 }
 
-// update returns the operations that give the upstream the bindings of x. Their cost depends on the
-// change alone. Additions come first, so a message that matches before and after is never missed.
+// update returns the operations that bring the upstream's bindings in line with those of x. Its cost is
+// proportional to the number of changed bindings. Binds precede unbinds, so a message that matches both the
+// old and the new bindings is never missed.
 func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	if bs.local != nil && bs.local.Version == x.Version {
 		return nil
@@ -74,8 +75,9 @@ func (bs *bindings) update(x *meta.Exchange) []mq.Op {
 	return append(binds, unbinds...)
 }
 
-// upstreamArgs returns the arguments that a binding has at the upstream. A binding from a further downstream
-// travels only as far as a message could come: each link takes one hop off, and applies its own limit.
+// upstreamArgs returns the arguments that a local binding gets at the upstream, and whether it is sent there
+// at all. A binding that came from a downstream broker is propagated only as far as messages may travel: each
+// link decrements its hop count, and caps it at the link's own maxHops.
 func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates bool) {
 	args, _ = meta.CutGiven(b.Args)
 	value, _ := args.Get(boundFrom)
@@ -91,7 +93,8 @@ func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates boo
 	}
 	entry := append(bs.to.Fields(), mq.Field{Key: "exchange", Value: bs.label}, mq.Field{Key: "hops", Value: int16(hops)})
 	args = slices.DeleteFunc(slices.Clone(args), func(f mq.Field) bool { return f.Key == boundFrom })
-	// With all-with-x, a message would need boundFrom as a header. The local exchange checks the x- keys.
+	// With all-with-x, a message would match only if it had a boundFrom header. The upstream therefore gets
+	// "all", and the local exchange checks the x- keys.
 	for i := range args {
 		if args[i].Key == "x-match" && args[i].Value == "all-with-x" {
 			args[i].Value = "all"
@@ -100,7 +103,7 @@ func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates boo
 	return append(args, mq.Field{Key: boundFrom, Value: append([]any{entry}, path...)}), true
 }
 
-// rebindOps returns operations that repeat all bindings.
+// rebindOps returns the operations that create all sent bindings again.
 func (bs *bindings) rebindOps() (ops []mq.Op) {
 	for _, s := range bs.sent {
 		ops = append(ops, s.op)

@@ -20,9 +20,9 @@ type controlConn struct {
 	failed    time.Time // the end of the last failed dial
 }
 
-// ends returns the ends for the next requests. They are the pump's if the upstream refuses a second
-// connection. Every change of the metadata leads to a call, so a failed dial is repeated only after
-// checkInterval.
+// ends returns the connections to use for the next requests. It falls back to the primary ones if the
+// upstream refuses a second connection. It is called on every metadata change, so it retries a failed dial
+// only after checkInterval.
 func (c *controlConn) ends(ctx context.Context) *pump.Ends {
 	if c.secondary != nil {
 		return c.secondary

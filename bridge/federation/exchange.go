@@ -16,7 +16,7 @@ import (
 	"warren/mq/format"
 )
 
-// historyType is the type of exchange that repeats its latest messages to each new binding.
+// historyType is the type of exchange that replays its latest messages to each new binding.
 const historyType = "x-recent-history"
 
 // exchangeLink copies the messages of an upstream exchange that match the bindings of a local exchange.
@@ -35,13 +35,14 @@ func (l *exchangeLink) describe() bridge.Link {
 	return d
 }
 
-// errStaleMasks ends a connection whose waiting messages have BCC keys that were masked for a removed
-// binding. The remaining bindings may need other words of those keys, so the link fetches the messages again.
+// errStaleMasks ends a connection after a binding was removed while the link holds messages with masked BCC
+// keys. The upstream masks the words of those keys that the link's bindings do not need. The remaining
+// bindings may need other words, so the link reconnects and fetches the messages again.
 var errStaleMasks = errors.New("waiting messages were masked for a removed binding")
 
 func (l *exchangeLink) run(ctx context.Context, h bridge.Host) error {
 	for {
-		// The reconnect delay would also delay new bindings.
+		// After errStaleMasks, reconnect at once: the host's reconnect delay would also delay new bindings.
 		if err := l.forward(ctx, h); !errors.Is(err, errStaleMasks) {
 			return err
 		}
@@ -102,29 +103,29 @@ func (l *exchangeLink) prepareSource(ctx context.Context, h bridge.Host, c *clie
 	return err
 }
 
-// replaceRelay builds a relay with all bindings, and then deletes the former one.
+// replaceRelay builds a new relay exchange with all bindings, and then deletes the former relay.
 //
-// No message is missed wherever this is interrupted, because a relay is deleted only just after the other
-// one has been given all bindings. A message that passes both relays enters the queue once.
+// An interruption at any point loses no message, because a relay is deleted only right after the other relay
+// has been given all bindings. A message that passes both relays enters the queue once.
 func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
 	queue := bs.queue
 	if err := lock(ctx, ends.Source, queue); err != nil {
 		return err
 	}
-	// Saving proves that this node still hosts the link, and that its View has every binding that an
-	// earlier run has sent.
+	// A successful Save proves that this node still hosts the link, and that its View has every binding that
+	// an earlier run has sent.
 	if err := h.Save(ctx, nil); err != nil {
 		return err
 	}
 	hasA, errA := exists(ctx, ends.Source, passiveExchange(suffixA.relayName(queue)))
 	hasB, errB := exists(ctx, ends.Source, passiveExchange(suffixB.relayName(queue)))
-	guarded, errS := declareSentinel(ctx, ends.Source, queue, l.remote) // before the bindings that it guards
+	guarded, errS := declareSentinel(ctx, ends.Source, queue, l.remote) // declared first, so that it detects the loss of any binding below
 	if err := cmp.Or(errA, errB, errS); err != nil {
 		return err
 	}
 	bs.hasSentinel = guarded
 	next := suffixB
-	if hasA && hasB { // either may be incomplete
+	if hasA && hasB { // an earlier replacement was interrupted, so either relay may be incomplete
 		if err := l.switchTo(ctx, h, ends.Source, suffixA, bs); err != nil {
 			return err
 		}
@@ -143,8 +144,9 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 
 // switchTo gives an existing relay all bindings, and then deletes the other relay.
 //
-// A history exchange repeats its messages to each new binding, so the link's queue is bound last. RabbitMQ
-// closes the connection if those messages reach no queue, so the lock takes them.
+// A history exchange replays its messages to each new binding, so the link's queue is bound last. RabbitMQ
+// closes the connection if the replayed messages reach no queue, so the lock queue is bound first to absorb
+// them.
 func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, to relaySuffix, bs *bindings) error {
 	x, _, err := l.localExchange(h)
 	if err != nil {
@@ -170,7 +172,7 @@ func (l *exchangeLink) apply(ctx context.Context, c *client.Conn, bs *bindings, 
 	if err != nil {
 		return err
 	}
-	for _, op := range append(ops, passiveExchange(bs.relay)) { // the last one waits for the others
+	for _, op := range append(ops, passiveExchange(bs.relay)) { // the final passive declare is synchronous, so it waits for the others
 		if err := ch.ChangeNoWait(ctx, op); err != nil {
 			return err
 		}
@@ -178,7 +180,8 @@ func (l *exchangeLink) apply(ctx context.Context, c *client.Conn, bs *bindings, 
 	return ch.Close(ctx)
 }
 
-// sendBindings brings the upstream up to date. The channel is closed when there may be more to send.
+// sendBindings sends the changes of the local bindings to the upstream. The returned channel is closed when
+// there may be more changes.
 func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) (<-chan struct{}, error) {
 	x, changed, err := l.localExchange(h)
 	if err != nil {
@@ -191,8 +194,9 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 	case x.Type == historyType && !ends.Source.Extended(): // the upstream's type is unknown, but probably the same
 		err = l.replaceRelay(ctx, h, ends, bs)
 	default:
-		// A recreated upstream exchange must not get only the new bindings: its broker would then hide the
-		// BCC keys that waiting messages need for the lost ones.
+		// Check first that the upstream exchange has not been recreated. If a recreated exchange got only the
+		// new bindings, the upstream would mask BCC keys that queued messages need in order to match the lost
+		// bindings.
 		if bs.hasSentinel {
 			err = l.check(ctx, ends.Source, bs)
 		}

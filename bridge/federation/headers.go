@@ -8,12 +8,13 @@ import (
 	"warren/mq/format"
 )
 
-// hopFields returns the fields that begin every entry of format.ReceivedFrom.
+// hopFields returns the fields that begin every entry of the format.ReceivedFrom header.
 func (l *link) hopFields(address string, m *pump.Message) mq.Table {
 	return mq.Table{{Key: "uri", Value: address}, {Key: l.object, Value: l.remote}, {Key: "redelivered", Value: m.Redelivered}}
 }
 
-// withHops returns a message as it arrives downstream.
+// withHops returns c with latest and earlier as its format.ReceivedFrom header. It removes the user ID unless
+// the upstream is trusted.
 func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content {
 	if !l.trustUserID {
 		c = format.WithoutProperty(c, format.HasUserID)
@@ -21,11 +22,13 @@ func (l *link) withHops(c mq.Content, latest mq.Table, earlier []any) mq.Content
 	return format.WithHeader(c, format.ReceivedFrom, append([]any{latest}, earlier...))
 }
 
-// transform addresses messages to the local exchange. It drops those that would loop or travel too far,
-// because the upstream does not filter them if it lacks the type x-federation-upstream.
+// transform returns a function that addresses messages to the local exchange. The function drops messages
+// that would loop or exceed the hop limit, because an upstream without the exchange type
+// x-federation-upstream does not filter them.
 //
-// A message whose BCC keys need the link's lost bindings ends the run, and stays at the upstream with all
-// later ones. The next run restores the bindings before it consumes.
+// If a message shows that the upstream has lost the link's bindings, which it needs to reveal the message's
+// BCC keys, the run ends. That message and all later ones stay at the upstream. The next run restores the
+// bindings before it consumes.
 func (l *exchangeLink) transform(address string, upstreamIsWarren bool, bs *bindings) func(*pump.Message) bool {
 	var hold bool
 	return func(m *pump.Message) bool {
@@ -47,8 +50,9 @@ func (l *exchangeLink) transform(address string, upstreamIsWarren bool, bs *bind
 	}
 }
 
-// transform records the first address of a message, and counts its visits to the upstream queue. Each
-// queue has one entry, so the header of a message that moves often does not grow.
+// transform returns a function that records the original exchange and routing key of a message, and counts
+// the message's visits to the upstream queue. The header has one entry per queue, so it does not grow when a
+// message moves back and forth.
 func (l *queueLink) transform(address string) func(*pump.Message) bool {
 	return func(m *pump.Message) bool {
 		c := m.Content

@@ -16,7 +16,7 @@ import (
 	"warren/mq/format"
 )
 
-// Links returns the federation links that the metadata asks for.
+// Links returns the federation links that the metadata defines.
 func Links(v *meta.View) (links []bridge.Link) {
 	parameters := upstreamsByVHost(v)
 	seen := map[bridge.ID]bool{} // a set may repeat a member
@@ -53,8 +53,9 @@ func upstreamsByVHost(v *meta.View) map[string][]*meta.Parameter {
 	return parameters
 }
 
-// canFederate excludes streams, the queues of downstream links, and queues with generated names. An upstream lacks such
-// a queue, or has one that belongs to its own shovel.
+// canFederate reports whether q may have a link to u. It excludes streams and the queues that downstream
+// links have declared. Unless u names its own queue, it also excludes queues with generated names: the
+// upstream either has no queue of that name, or has one that belongs to its own shovel.
 func canFederate(q *meta.Queue, u *upstream) bool {
 	generated := strings.HasPrefix(q.Name, "amq.") || strings.HasPrefix(q.Name, shovel.BufferPrefix)
 	return !q.IsStream() && !format.HasFederationPurpose(q.Args) && (u.queue != "" || !generated)
@@ -76,7 +77,7 @@ func newLink(kind bridge.Kind, object, vhost, name, remote string, u upstream) l
 	return l
 }
 
-// describe returns the link without its functions.
+// describe returns the bridge.Link for l, without Run and Remove.
 func (l *link) describe() bridge.Link {
 	return bridge.Link{
 		ID: l.id, Definition: l.sourceJSON, User: l.user, ReconnectDelay: l.reconnectDelay(),
@@ -98,7 +99,8 @@ func (l *link) connect(ctx context.Context, h bridge.Host) (*pump.Ends, error) {
 	return ends, err
 }
 
-// pumpWhile forwards messages while watch runs. It returns the error of the one that fails first.
+// pumpWhile forwards messages and runs watch concurrently. When either fails, it stops the other and returns
+// the first error.
 func (l *link) pumpWhile(ctx context.Context, h bridge.Host, ends *pump.Ends, cfg pump.Config, watch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	watched := make(chan struct{})

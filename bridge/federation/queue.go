@@ -21,8 +21,9 @@ type DemandHost interface {
 	AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error)
 }
 
-// linkPriority makes the upstream prefer its own consumers. It also keeps the link from causing demand
-// there, so queues that are federated with each other pass messages only towards a real consumer.
+// linkPriority is the priority of the link's consumer. It makes the upstream prefer its own consumers. It
+// also keeps the link from counting as demand at the upstream, so queues that are federated with each other
+// pass messages only towards a real consumer.
 const linkPriority int64 = -1
 
 // queueLink moves messages from an upstream queue to a local queue that has demand.
@@ -59,7 +60,7 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	if cfg.Poll, err = l.prepare(ctx, h, ends.Source); err != nil {
 		return fmt.Errorf("prepare the upstream queue: %w", err)
 	}
-	if cfg.Poll { // without a consumer, the queue looks empty and unused while the link holds its messages
+	if cfg.Poll { // a polling link has no consumer, so only the lock shows that it may hold the queue's messages
 		if err := pump.ShareLock(ctx, ends.Source, l.remote); err != nil {
 			return fmt.Errorf("lock the upstream queue: %w", err)
 		}
@@ -71,10 +72,11 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
 }
 
-// declaredMarker is the state of a link that has declared an auto-delete queue at this upstream.
+// declaredMarker returns the state that the link saves after it has declared an auto-delete queue at this
+// upstream.
 func (l *queueLink) declaredMarker() string { return "declared at " + l.uris[0].String() }
 
-// declaration declares the upstream queue like the local one.
+// declaration returns a declaration of the upstream queue with the properties of the local queue.
 func (l *queueLink) declaration() mq.QueueDeclare {
 	args, _ := meta.CutGiven(l.local.Args)
 	return mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args}
@@ -97,7 +99,8 @@ func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) 
 	return declare.AutoDelete, err
 }
 
-// refusalInterval limits the refused declarations of a link, because the upstream logs each as an error.
+// refusalInterval is the minimum time between declarations after the upstream has refused one, because it
+// logs each refusal as an error.
 const refusalInterval = time.Second
 
 // autoDeleteGuard returns a function that fails if the upstream queue has become auto-delete, so that the
@@ -133,7 +136,7 @@ func (l *queueLink) followDemand(ctx context.Context, h DemandHost, active chan<
 	}
 }
 
-// exists sends a passive declaration.
+// exists sends a passive declaration, and reports whether the queue or exchange exists.
 func exists(ctx context.Context, c *client.Conn, passive mq.Op) (bool, error) {
 	_, err := pump.Change(ctx, c, passive)
 	if pump.IsAbsent(err) {

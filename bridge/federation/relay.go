@@ -13,11 +13,11 @@ import (
 	"warren/mq/format"
 )
 
-// At the upstream, messages pass from the federated exchange through a relay exchange into the link's
-// queue. AMQP cannot list bindings, so each run of a link builds a new relay and then deletes the former
-// one with its stale bindings. The two are named like the queue, with a letter.
+// At the upstream, messages pass from the federated exchange through a relay exchange into the link's queue.
+// AMQP cannot list bindings, so each run of a link builds a new relay and then deletes the former one with
+// its stale bindings. A relay's name is the queue's name followed by A or B.
 
-// internalPurpose marks the queues and the relays.
+// internalPurpose is the argument that marks a queue or exchange as internal to federation.
 var internalPurpose = format.FederationPurpose
 
 // relaySuffix distinguishes the two relays.
@@ -66,9 +66,10 @@ func (l *exchangeLink) queueArguments() mq.Table {
 
 func lockName(queue string) string { return queue + " L" }
 
-// lock declares an exclusive queue that guards the deletion of a link's relays and queue. Without it, two
-// connections could each delete the relay that the other keeps: those of two upstreams that are one cluster,
-// or those of a link's former and current hosts. The lock ends with its connection at the latest.
+// lock declares an exclusive queue that guards the deletion of a link's relays and queue. Without the lock,
+// two connections could each delete the relay that the other one keeps. That can happen if two upstreams
+// point to the same cluster, or if the link's former host is still running. The lock is released at the
+// latest when its connection closes.
 func lock(ctx context.Context, c *client.Conn, queue string) error {
 	_, err := pump.Change(ctx, c, exclusiveQueue(lockName(queue)))
 	if pump.HasCode(err, mq.ResourceLocked) {
@@ -83,14 +84,15 @@ func exclusiveQueue(name string) mq.Op {
 
 func passiveExchange(name string) mq.Op { return mq.ExchangeDeclare{Name: name, Passive: true} }
 
-// declareRelay declares a relay. It is a fanout exchange if the upstream lacks the filtering type.
+// declareRelay declares a relay of the type x-federation-upstream, which filters messages by their hops. If
+// the upstream does not support that type, it declares a fanout exchange.
 func (l *exchangeLink) declareRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, name string, to format.Site) error {
 	plain := mq.ExchangeDeclare{Name: name, Type: "fanout", Durable: true, AutoDelete: true, Internal: true, Args: mq.Table{internalPurpose}}
 	filtering := plain
 	filtering.Type, filtering.Args = "x-federation-upstream", mq.Table{
 		{Key: "x-max-hops", Value: l.maxHops}, {Key: "x-downstream-name", Value: to.Cluster}, {Key: "x-downstream-vhost", Value: to.VHost}, internalPurpose,
 	}
-	// RabbitMQ 3 answers an unknown type by closing the connection, so the attempt has its own.
+	// RabbitMQ 3 closes the connection if the type is unknown, so the attempt uses a separate connection.
 	attempt, _, err := h.Dial(ctx, []uri.URI{ends.SourceURI})
 	if err != nil {
 		return err

@@ -13,11 +13,11 @@ import (
 	"warren/mq"
 )
 
-// remove deletes the link's relays, and its queue if that is empty. The link's definition may be outdated and
-// does not record why the link has ended, so no backlog is ever discarded.
+// remove deletes the link's relays, and its queue if that is empty. It never discards a backlog, because the
+// link's definition may be outdated and does not record why the link has ended.
 //
-// Nothing is deleted if another link uses it, as when an upstream has been renamed, or replaced by one with
-// another address of the same cluster.
+// Nothing is deleted if another link uses the same queue. That happens when an upstream has been renamed, or
+// replaced by one that has another address of the same cluster.
 func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if slices.ContainsFunc(l.possibleSuccessors(h), l.sharesAddress) {
 		return nil
@@ -31,7 +31,8 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if err != nil {
 		return nil // it was never declared
 	}
-	// Addresses and cluster names cannot show whether two upstreams are one cluster, but a queue can.
+	// Addresses and cluster names cannot show whether two upstreams are the same cluster. A marker queue can:
+	// it is declared here, and looked up through each other upstream.
 	marker := queue + " M"
 	if err := lock(ctx, c, queue); err != nil {
 		return err
@@ -39,7 +40,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if _, err := pump.Change(ctx, c, exclusiveQueue(marker)); err != nil {
 		return err
 	}
-	// A successor may have started since remove began. Saving brings the View up to date, and the lock
+	// A successor link may have started since remove began. Save brings the View up to date, and the lock
 	// keeps a later successor from starting before the queue has been deleted.
 	if err := h.Save(ctx, nil); err != nil {
 		return err
@@ -60,8 +61,8 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	return deleteEmpty(ctx, h, c, queue)
 }
 
-// remove deletes the auto-delete queue that the link has declared, once the local queue is gone. The
-// link was never its consumer, so the upstream would keep it.
+// remove deletes the auto-delete queue that the link has declared at the upstream, once the local queue is
+// gone. The link only polled that queue, so the upstream would never delete it by itself.
 func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
 	if v, _ := h.View(); string(h.State()) != l.declaredMarker() || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
 		return nil
@@ -86,7 +87,8 @@ func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue strin
 	return err
 }
 
-// mustKeep reports whether the link's upstream now forbids the clean-up, itself or in any set.
+// mustKeep reports whether the current settings of the link's upstream forbid the clean-up, either in the
+// upstream's own parameter or in any set that contains it.
 func (l *link) mustKeep(h bridge.Host) bool {
 	v, _ := h.View()
 	s := newSelector(v, upstreamsByVHost(v)[l.id.VHost])
@@ -118,7 +120,7 @@ func (l *exchangeLink) sharesAddress(u upstream) bool {
 	return overlap(l.uris, u.uris, uri.URI.Address)
 }
 
-// overlap reports whether a URI of a and a URI of b have an equal part.
+// overlap reports whether part returns the same value for some URI in a and some URI in b.
 func overlap(a, b []uri.URI, part func(uri.URI) string) bool {
 	return slices.ContainsFunc(a, func(x uri.URI) bool {
 		return slices.ContainsFunc(b, func(y uri.URI) bool { return part(x) == part(y) })

@@ -9,7 +9,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// allUpstreams is the name of the implicit set.
+// allUpstreams is the name of the implicit set that contains every upstream.
 const allUpstreams = "all"
 
 // selector finds the upstreams that the policies of one vhost select.
@@ -31,7 +31,7 @@ func newSelector(v *meta.View, parameters []*meta.Parameter) *selector {
 	return s
 }
 
-// forPolicy returns the upstreams of a policy, which may be nil.
+// forPolicy returns the upstreams that a policy selects. p may be nil.
 func (s *selector) forPolicy(p *meta.Policy) []upstream {
 	if p == nil {
 		return nil
@@ -70,9 +70,11 @@ func (s *selector) matching(match func(name string) bool) []upstream {
 	return slices.DeleteFunc(slices.Clone(s.all), func(u upstream) bool { return !match(u.name) })
 }
 
-// members returns the existing upstreams of a set, which may be nil. The author of a set chooses
-// exchanges and queues, so that user's permissions apply if they are restricted. A link has one
-// user, so it does not run if the upstream has another restricted author.
+// members returns the existing upstreams of a set. set may be nil.
+//
+// The user who defined the set chooses its exchanges and queues, so that user's permissions apply if they are
+// restricted. A link runs as one user, so it refuses to connect if a different restricted user defined the
+// upstream.
 func (s *selector) members(set *meta.Parameter) (selected []upstream) {
 	if set == nil {
 		return nil
@@ -85,7 +87,7 @@ func (s *selector) members(set *meta.Parameter) (selected []upstream) {
 				u.refusal = fmt.Errorf("the user '%s' has set the upstream, and '%s' the set '%s': one of them, or an administrator, must set both", u.user, set.User, set.Name)
 			}
 			u.user = cmp.Or(set.User, u.user)
-			u.sourceJSON += fmt.Sprint(u.refusal) // the link restarts when an author changes
+			u.sourceJSON += fmt.Sprint(u.refusal) // makes the link restart when the refusal changes
 			selected = append(selected, u)
 		}
 	}

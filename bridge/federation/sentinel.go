@@ -10,9 +10,11 @@ import (
 	"warren/mq"
 )
 
-// AMQP does not announce that an exchange was deleted with its bindings. A link therefore binds an
-// auto-delete exchange, the sentinel, to the upstream exchange as its source. No message passes through it,
-// and it disappears with the upstream exchange. A link that may not make this binding repeats all of its own.
+// AMQP does not notify clients when an exchange is deleted together with its bindings. To detect that, a link
+// declares an auto-delete exchange, the sentinel, and binds it with the sentinel as source and the upstream
+// exchange as destination. No message passes through the sentinel, and the broker deletes it when the
+// upstream exchange is deleted. The link checks the sentinel every checkInterval. A link that is not
+// permitted to bind the sentinel instead sends all of its bindings again every rebindInterval.
 const (
 	checkInterval  = 5 * time.Second
 	rebindInterval = 30 * time.Second
@@ -32,7 +34,8 @@ func declareSentinel(ctx context.Context, c *client.Conn, queue, exchange string
 	return err == nil, err
 }
 
-// check fails if the relay or the sentinel is gone. Without a sentinel, it repeats the bindings.
+// check fails if the relay or the sentinel is gone. If the link has no sentinel, check also sends all
+// bindings again.
 func (l *exchangeLink) check(ctx context.Context, c *client.Conn, bs *bindings) error {
 	if !bs.hasSentinel {
 		return l.apply(ctx, c, bs, append(bs.rebindOps(), passiveExchange(bs.relay)))

@@ -15,7 +15,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// The components of the parameters.
+// The components of the runtime parameters that configure federation.
 const (
 	UpstreamComponent = "federation-upstream"
 	SetComponent      = "federation-upstream-set"
@@ -29,10 +29,10 @@ type upstream struct {
 	name       string
 	user       string // see bridge.Link.User
 	sourceJSON string // the JSON that the settings were read from
-	refusal    error  // why its links must not connect
+	refusal    error  // if set, the upstream's links fail with this error instead of connecting
 
 	uris            []uri.URI
-	exchange, queue string // at the upstream; empty for the local name
+	exchange, queue string // names at the upstream; if empty, the local name is used
 	consumerTag     string
 	queueType       string
 	ackMode         string
@@ -77,8 +77,8 @@ func (u *upstream) read(o jsonkey.Object) {
 	integer(&u.messageTTLMs, "message-ttl", queuearg.DurationMsMax)
 	u.trustUserID = o.Boolean("trust-user-id", u.trustUserID)
 	u.bindNoWait = o.Boolean("bind-nowait", u.bindNoWait)
-	o.Choice("channel-use-mode", "multiple", "single") // bindings never share the channel of messages
-	o.Text("ha-policy")                                // neither Warren nor RabbitMQ 4 has mirrored queues
+	o.Choice("channel-use-mode", "multiple", "single") // ignored: bindings and messages always use separate channels
+	o.Text("ha-policy")                                // ignored: neither Warren nor RabbitMQ 4 has mirrored queues
 	o.Finish()
 }
 
@@ -127,7 +127,7 @@ func parseSet(value string) (members []member, _ error) {
 	return members, nil
 }
 
-// withOverrides returns the upstream with the settings of a member of a set.
+// withOverrides returns a copy of u that has the settings of a member of a set applied.
 func (u upstream) withOverrides(settings []byte) (upstream, error) {
 	o, isObject := jsonkey.Decode(settings)
 	if !isObject {

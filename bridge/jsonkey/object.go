@@ -53,7 +53,8 @@ func (o Object) Take(key string) (any, bool) {
 	return v, ok
 }
 
-// OrLegacy returns the name under which a key is given. As in RabbitMQ, the current name wins.
+// OrLegacy returns key if the object has it, and otherwise legacy. As in RabbitMQ, the legacy key is ignored
+// if both are present.
 func (o Object) OrLegacy(key, legacy string) string {
 	if _, ok := o.values[key]; ok {
 		delete(o.values, legacy)
@@ -62,7 +63,7 @@ func (o Object) OrLegacy(key, legacy string) string {
 	return legacy
 }
 
-// Finish refuses the first unknown key.
+// Finish records an error for the first key that has not been read.
 func (o Object) Finish() {
 	if len(o.values) == 0 {
 		return
@@ -99,7 +100,7 @@ func (o Object) Name(key string) string {
 	return *s
 }
 
-// Choice returns one of values. The first is the default.
+// Choice returns the key's value, which must be one of values. The default is values[0].
 func (o Object) Choice(key string, values ...string) string {
 	v, ok := o.Take(key)
 	s, _ := v.(string)
@@ -112,7 +113,7 @@ func (o Object) Choice(key string, values ...string) string {
 	return values[0]
 }
 
-// Boolean returns the key's value, or absent if the key is not set.
+// Boolean returns the key's value, or fallback if the key is not set.
 func (o Object) Boolean(key string, fallback bool) bool {
 	v, ok := o.Take(key)
 	if !ok {
@@ -125,7 +126,8 @@ func (o Object) Boolean(key string, fallback bool) bool {
 	return b
 }
 
-// Number returns a number within limits, and whether the key has one.
+// Number returns the key's value, which must be between least and most, and reports whether it is present and
+// valid.
 func (o Object) Number(key string, least, most int64) (float64, bool) {
 	v, ok := o.Take(key)
 	if !ok {

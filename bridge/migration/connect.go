@@ -13,9 +13,9 @@ import (
 	"warren/mq"
 )
 
-// connect connects to the RabbitMQ node that has the link's classic queues: its ledger, and the
-// migrated queue if that is classic. If no address leads to such a node, the connection is relayed;
-// see rounds.Health.
+// connect connects to the RabbitMQ node that hosts the link's classic queues. Those are its ledger (see
+// package rounds), and the migrated queue if that is classic. If no address leads to such a node, connect
+// uses any node and returns relayed as true; see rounds.Health.
 func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _ error) {
 	uris, err := amqpURIs(l.migration.Source, l.key.vhost)
 	if err != nil {
@@ -35,7 +35,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 		}
 		conn.Close()
 	}
-	if failure != nil { // it may have been the right node, unless the queues are on two nodes
+	if failure != nil { // The address that failed may be that of the right node, so report the failure. If the queues are on different nodes, however, no node is right, and a relayed connection is the only option.
 		if shared, err := l.placement(ctx).shareNode(l.key.name, l.ledger()); shared || err != nil {
 			return nil, false, failure
 		}
@@ -53,11 +53,12 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	return conn, true, nil
 }
 
-// isDirect reports whether a connection ends at the node of the link's classic queues. If so, the ledger exists.
+// isDirect reports whether conn is connected to the node that hosts the link's classic queues. If it returns
+// true, the ledger exists.
 func (l queueLink) isDirect(ctx context.Context, conn *client.Conn) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
-	if conn.Extended() { // a Warren node repeats a publish until the queue's leader has it
+	if conn.Extended() { // any Warren node will do, because it retries a publish until the queue's leader has it
 		return true, l.placement(ctx).ensureLedger(changeFunc(ctx, conn))
 	}
 	return l.placement(ctx).isLocal(changeFunc(ctx, conn))
@@ -86,7 +87,8 @@ func (l queueLink) placement(ctx context.Context) placement {
 }
 
 // isLocal reports whether the classic queues are on the node of the connection that change uses. A load
-// balancer may hide that node, so it is read from an exclusive queue, which lives on its connection's node.
+// balancer may hide which node that is, so isLocal declares an exclusive probe queue, which RabbitMQ always
+// places on the connection's node.
 func (p placement) isLocal(change func(mq.Op) error) (bool, error) {
 	probe := rounds.Prefix + "probe." + rand.Text()
 	if err := change(mq.QueueDeclare{Name: probe, Exclusive: true, Args: mq.Table{{Key: "x-queue-type", Value: "classic"}}}); err != nil {
@@ -102,7 +104,7 @@ func (p placement) isLocal(change func(mq.Op) error) (bool, error) {
 	return local, change(mq.QueueDelete{Name: probe})
 }
 
-// ensureLedger declares the ledger unless it exists, with whatever arguments.
+// ensureLedger declares the ledger unless it exists. An existing ledger may have any arguments.
 func (p placement) ensureLedger(change func(mq.Op) error) error {
 	err := change(mq.QueueDeclare{Name: p.ledger, Passive: true})
 	if pump.IsAbsent(err) {
@@ -111,10 +113,11 @@ func (p placement) ensureLedger(change func(mq.Op) error) error {
 	return err
 }
 
-// placeLedger tries to have the ledger on the probe's node, and reports whether it is there.
+// placeLedger tries to place the ledger on the probe's node, and reports whether it is there.
 //
-// RabbitMQ's queue leader locator may put a new ledger on any node. Only such a ledger gets the argument
-// that overrides the locator, because earlier versions of Warren could not declare it again.
+// RabbitMQ's queue leader locator may put a new ledger on any node. Only a misplaced ledger is declared again
+// with the argument that overrides the locator, because earlier versions of Warren cannot redeclare a ledger
+// that has this argument.
 func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, error) {
 	if err := p.ensureLedger(change); err != nil {
 		return false, err
@@ -123,7 +126,7 @@ func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, er
 		return local, err
 	}
 	if err := change(mq.QueueDelete{Name: p.ledger, IfUnused: true, IfEmpty: true}); pump.HasCode(err, mq.PreconditionFailed) {
-		return false, nil // it has a manifest
+		return false, nil // the ledger is in use or holds a manifest, so it must stay
 	} else if err != nil {
 		return false, err
 	}
@@ -137,7 +140,7 @@ func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, er
 	return p.shareNode(probe, p.ledger)
 }
 
-// shareNode reports whether the classic ones of some queues are on one node.
+// shareNode reports whether the classic queues among names are all on the same node.
 func (p placement) shareNode(names ...string) (bool, error) {
 	var nodes []string
 	for _, name := range names {

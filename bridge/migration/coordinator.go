@@ -17,13 +17,14 @@ const (
 	// pollInterval is the shortest wait between two polls of RabbitMQ. Slow polls lengthen it, up to pollWaitMax.
 	pollInterval = 2 * time.Second
 	pollWaitMax  = 30 * time.Second
-	// stopMax is how long links stay stopped for a warren migrate finish whose node has failed.
+	// stopMax is how long the links stay stopped before the coordinator assumes that the node running "warren
+	// migrate finish" has failed, and resumes them.
 	stopMax = 3 * stopWait
 	// problemsMax bounds the problems in a status.
 	problemsMax = 10
 )
 
-// coordinate follows RabbitMQ's definitions and the consumers of both brokers, until it fails.
+// coordinate polls RabbitMQ's definitions and the consumers of both brokers, until it fails.
 func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state) error {
 	var stop string
 	var stopSince, renewed time.Time
@@ -63,8 +64,8 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 	}
 }
 
-// synchronize imports RabbitMQ's changes, and updates the records of the queues. v must be older than
-// the call, so that a record is never removed for a queue that RabbitMQ has gained since the poll.
+// synchronize imports RabbitMQ's changes, and updates the records of the queues. v must have been read before
+// the call. Otherwise the record of a queue that was created in RabbitMQ after the poll could be removed.
 func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o importResult, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	inv, err := remote.definitions(ctx)
@@ -108,7 +109,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 		}
 		next = next.withUpdatedSide(len(remoteConsumers[at]), localConsumers[at])
 		switch q := now.Queue(at.vhost, at.name); {
-		case d.isStream() && at.isStream(now): // it may have replaced a linked queue since the last poll
+		case d.isStream() && at.isStream(now): // the stream may have replaced a linked queue since the last poll
 			delete(exists, at)
 		case recorded && next != old:
 			ops = append(ops, swapOp(old.stored, next))
@@ -135,7 +136,8 @@ func (d definition) isStream() bool {
 	return d.text("type") == "stream" || d.child("arguments").text("x-queue-type") == "stream"
 }
 
-// withUpdatedSide returns the record that suits the numbers of a queue's consumers.
+// withUpdatedSide returns r with Side and Returning updated for the numbers of the queue's consumers on the
+// two brokers.
 func (r queueRecord) withUpdatedSide(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:

@@ -11,7 +11,8 @@ import (
 	"warren/broker/topology/exchange"
 )
 
-// deadLetterRoute is a search for a queue that receives every dead letter of another queue in RabbitMQ.
+// deadLetterRoute is the state of a search in RabbitMQ for a queue that receives every dead letter of the
+// queue from.
 type deadLetterRoute struct {
 	remote   rabbitMQ
 	policies func() (policy.Set, error)
@@ -40,7 +41,8 @@ func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies 
 	return route.exchangeKeeps(ctx, exchanges[0])
 }
 
-// exchangeKeeps ignores alternate exchanges, which get a message only if no binding has led to a queue.
+// exchangeKeeps reports whether an exchange routes every dead letter to a queue that keeps it. It ignores
+// alternate exchanges, which get a message only if no binding has led to a queue.
 func (d deadLetterRoute) exchangeKeeps(ctx context.Context, name string) (bool, error) {
 	switch {
 	case name == "" && d.key != nil:
@@ -70,18 +72,20 @@ func (d deadLetterRoute) exchangeKeeps(ctx context.Context, name string) (bool, 
 	return false, ignoreNotFound(err)
 }
 
-// queueKeeps reports whether a queue keeps dead letters until they are consumed. One that has dead letters of its own
-// may not: a message may have come from it, and RabbitMQ drops one that returns to a queue without a rejection.
+// queueKeeps reports whether a queue keeps dead letters until they are consumed. A queue with its own
+// dead-letter exchange does not qualify: the message may have come from that queue, and RabbitMQ drops a
+// message that returns to a queue without having been rejected.
 func (d deadLetterRoute) queueKeeps(ctx context.Context, name string) (bool, error) {
 	if name == "" {
 		return false, nil
 	}
 	q, err := d.remote.queue(ctx, objectKey{d.from.VHost, name})
-	linked := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // or its messages would stay behind
+	linked := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // a queue without a link would leave its messages in RabbitMQ
 	if err != nil || !linked || !q.isRunning() {
 		return false, ignoreNotFound(err)
 	}
-	// Only a list of queues reports a classic queue as down after its node has crashed.
+	// After its node has crashed, a classic queue is reported as down only in the list of all queues, not in
+	// the response above. Check the node instead.
 	nodes, err := d.remote.nodes(ctx)
 	if err != nil || slices.ContainsFunc(nodes, func(n remoteNode) bool { return n.Name == q.Node && !n.Running }) {
 		return false, err
@@ -91,7 +95,7 @@ func (d deadLetterRoute) queueKeeps(ctx context.Context, name string) (bool, err
 	return err == nil && known && !limited && !q.has("dead-letter-exchange", ""), err
 }
 
-// matches reports whether a binding of an exchange of some type matches every dead letter.
+// matches reports whether b, a binding of an exchange of the type kind, matches every dead letter.
 func (d deadLetterRoute) matches(kind string, b remoteBinding) bool {
 	switch kind {
 	case "fanout":

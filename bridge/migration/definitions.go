@@ -21,7 +21,8 @@ const (
 	importer = "warren-migrate"
 
 	digestBytes = 8
-	// seenParameters is how many parameters share the digests, and definitionsMax how many digests fit.
+	// seenParameters is the number of parameters across which the digests of imported definitions are spread.
+	// definitionsMax is the number of digests that fit into them.
 	seenParameters = 32
 	definitionsMax = 150_000
 )
@@ -32,7 +33,7 @@ type section struct {
 	keys []string
 }
 
-// sections are in the order of their dependencies.
+// sections returns the sections of a definitions file, each after those that it depends on.
 func sections() []section {
 	return []section{
 		{"users", []string{"name"}}, {"vhosts", []string{"name"}},
@@ -53,7 +54,8 @@ type definition struct {
 	section section
 }
 
-// inventory has a broker's definitions, except those of the migration and those that identify the cluster.
+// inventory holds a broker's definitions, except those that the migration has created and those that identify
+// the cluster.
 type inventory struct {
 	broker policy.Broker
 	all    []definition
@@ -72,7 +74,7 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 		for _, o := range entries {
 			name := o.text("name")
 			if s.name == "queues" && strings.HasPrefix(name, localShovelPrefix) {
-				continue // like the exclusive queues of other shovels, which the file omits
+				continue // treated like the exclusive queues of other shovels, which the file omits
 			}
 			if !isMigrationObject(name) && !isMigrationObject(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
 				inv.all = append(inv.all, definition{o, s})
@@ -85,8 +87,9 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 	return inv, nil
 }
 
-// definitions returns RabbitMQ's definitions file, and the internal exchanges, which it omits. Those include the
-// relays through which downstream brokers get the messages of federated exchanges.
+// definitions returns the contents of RabbitMQ's definitions file, plus the internal exchanges, which that
+// file omits. The internal exchanges include the relays through which downstream brokers get the messages of
+// federated exchanges.
 func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	file, err := r.request(ctx, http.MethodGet, definitionsPath, nil)
 	if err != nil {
@@ -108,7 +111,8 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	return inv, err
 }
 
-// listDefinitions returns all "exchanges" or "queues" but the migration's, including those that a definitions file omits.
+// listDefinitions returns all objects of a kind, "exchanges" or "queues", except the migration's own. The
+// result includes those that a definitions file omits.
 func (r rabbitMQ) listDefinitions(ctx context.Context, kind string) (all []definition, _ error) {
 	entries, err := get[[]object](ctx, r, "/api/"+kind+"?disable_stats=true&columns=vhost,name,type,durable,auto_delete,internal,arguments")
 	for _, o := range entries {
@@ -121,8 +125,8 @@ func (r rabbitMQ) listDefinitions(ctx context.Context, kind string) (all []defin
 
 func localDefinitions(v *meta.View) (inventory, error) {
 	own := definitions.Export(v)
-	own.Product = "Warren"       // its policies are not narrowed
-	file, _ := json.Marshal(own) // it consists of JSON's types
+	own.Product = "Warren"       // keeps parseDefinitions from narrowing the policies
+	file, _ := json.Marshal(own) // cannot fail: own contains only JSON types
 	return parseDefinitions(file)
 }
 
@@ -131,7 +135,7 @@ func encodeDefinitions(all []definition) []byte {
 	for _, d := range all {
 		lists[d.section.name] = append(lists[d.section.name], d.object)
 	}
-	file, _ := json.Marshal(lists) // it was JSON
+	file, _ := json.Marshal(lists) // cannot fail: the entries were decoded from JSON
 	return file
 }
 
@@ -145,7 +149,8 @@ func (d definition) identity() string {
 	return identity(d.section.name, values...)
 }
 
-// identity returns the identity of the definition in a section whose keys have some values.
+// identity returns a string that identifies a definition, given its section and the values of the section's
+// keys.
 func identity(section string, values ...string) string {
 	for _, value := range values {
 		section += strconv.Quote(value)
@@ -193,7 +198,8 @@ func (d definition) isContainer() bool {
 	return slices.Contains([]string{"vhosts", "exchanges", "queues"}, d.section.name)
 }
 
-// belongsTo reports whether d's vhost, or an end of the binding d, is in a set of identities.
+// belongsTo reports whether containers has the identity of d's vhost or, if d is a binding, of its source or
+// destination.
 func (d definition) belongsTo(containers map[string]bool) bool {
 	vhost := d.text("vhost")
 	return containers[identity("vhosts", vhost)] || containers[identity("exchanges", vhost, d.text("source"))] ||

@@ -12,17 +12,18 @@ import (
 	"warren/internal/sortby"
 )
 
-// exportNew creates in RabbitMQ the definitions that only this cluster has. It changes none that exists there.
+// exportNew creates in RabbitMQ the definitions that only this cluster has. It does not change definitions
+// that exist in RabbitMQ.
 func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (notes []string, _ error) {
 	remoteDefs, err := remote.definitions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	present, err := remote.policies(ctx, "") // with the policies that lift the delivery limit
+	present, err := remote.policies(ctx, "") // includes the migration's own policies, which lift the delivery limit
 	if err != nil {
 		return nil, err
 	}
-	exchanges, err := remote.listDefinitions(ctx, "exchanges") // policies also reach built-in exchanges and exclusive queues
+	exchanges, err := remote.listDefinitions(ctx, "exchanges") // policies also apply to built-in exchanges and exclusive queues
 	if err != nil {
 		return nil, err
 	}
@@ -36,8 +37,8 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	}
 	missing, notes := selectNew(v, st, localDefs.all, remoteDefs.all)
 	policies, omitted := selectPolicies(onlyPolicies(missing), policy.NewSet(remoteDefs.broker, present...), inventory{remoteDefs.broker, append(exchanges, queues...)}, localDefs.all)
-	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, before any new
-	// queue can receive messages without it.
+	// RabbitMQ does not import a file atomically. Each policy therefore gets its own request, and the
+	// policies precede the queues, so that no new queue receives messages without its policy.
 	var first, last []definition
 	for _, d := range missing {
 		if d.section.name == "vhosts" {
@@ -62,8 +63,9 @@ func exportNew(ctx context.Context, v *meta.View, st *state, remote rabbitMQ) (n
 	return notes, nil
 }
 
-// selectNew returns those of this cluster's definitions that RabbitMQ lacks and can have. Of those that were
-// deleted there, it returns only containers and their parts, which the messages need.
+// selectNew returns the local definitions that RabbitMQ lacks and can accept. A definition that was deleted
+// in RabbitMQ is restored only if messages need it: that is, if it is a vhost, an exchange or a queue, or
+// belongs to a restored one.
 func selectNew(v *meta.View, st *state, localDefs, remoteDefs []definition) (missing []definition, notes []string) {
 	exists, restored := map[string]bool{}, map[string]bool{}
 	for _, d := range remoteDefs {
@@ -98,8 +100,9 @@ func selectNew(v *meta.View, st *state, localDefs, remoteDefs []definition) (mis
 	return missing, notes
 }
 
-// selectPolicies returns the policies to create, in order. None makes a queue or exchange of RabbitMQ discard more
-// than under the current policies and those before it, so the export may stop after any of them.
+// selectPolicies returns the policies to create, in order. It omits a policy that, added to the present and
+// the already selected policies, would make a queue or exchange of RabbitMQ discard more messages. The export
+// is therefore safe to interrupt after any policy.
 func selectPolicies(missing []definition, present policy.Set, remoteDefs inventory, localDefs []definition) (selected []definition, notes []string) {
 	sortby.StableFunc(missing, func(a, b definition) int { return cmp.Compare(b.asPolicy().Priority, a.asPolicy().Priority) })
 	remoteTargets, localTargets := targetsOf(remoteDefs.all), targetsOf(localDefs)
@@ -109,7 +112,7 @@ func selectPolicies(missing []definition, present policy.Set, remoteDefs invento
 		only, _ := remoteDefs.broker.QueueType(p)
 		if risks := present.RisksOf(next, remoteDefs.broker.MatchingTargets(p, remoteTargets)); len(risks) > 0 {
 			why = fmt.Sprintf("it would change the %s of RabbitMQ's %s, and could discard messages: set it there if you need it", risks[0].Key, risks[0].Target)
-		} else if t, ok := findQueueOfOtherType(p, only, localTargets); ok { // the next poll would find it narrowed
+		} else if t, ok := findQueueOfOtherType(p, only, localTargets); ok { // the next poll would import it again, restricted to one queue type
 			why = fmt.Sprintf("RabbitMQ would not apply it to the %s: give each type of queue a policy with keys for that type", t)
 		}
 		if why != "" {

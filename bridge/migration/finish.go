@@ -59,8 +59,9 @@ func isInvalidDefinition(err error) bool {
 	return ok && refusal.Exit == api.ExitData
 }
 
-// stopPermanently stops the links if RabbitMQ is unused. A passive declare does not count the messages
-// that a link holds, so the check that decides comes after the links have stopped.
+// stopPermanently stops the links if RabbitMQ is unused. It checks that twice. A passive declare does not
+// count the messages that a link holds, so only the second check, after the links have stopped, is
+// conclusive.
 func (s *Service) stopPermanently(ctx context.Context, st *state, result *api.MigrationResult) (*state, error) {
 	if err := s.checkUnused(ctx, st, 1); err != nil {
 		return nil, err
@@ -91,7 +92,8 @@ func (s *Service) describeDuplicates(st *state) string {
 	return fmt.Sprintf("Possible duplicates: %d.", total)
 }
 
-// checkUnused refuses if RabbitMQ has clients or messages. links is how many consumers of a queue may be a link.
+// checkUnused returns an error if RabbitMQ has clients or messages. linkConsumers is the number of consumers
+// per queue that are tolerated because they may belong to a link.
 func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint32) error {
 	remote := s.rabbitMQ(st.Source)
 	clients, err := remote.clients(ctx)
@@ -108,7 +110,7 @@ func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint
 	}
 	conns := map[string]*client.Conn{}
 	for _, q := range queues {
-		if q.Exclusive || q.Type == "stream" { // the former has a client, and the latter keeps its messages
+		if q.Exclusive || q.Type == "stream" { // an exclusive queue's client is listed above, and a stream is never emptied
 			continue
 		}
 		if conns[q.VHost] == nil {
@@ -166,8 +168,8 @@ func (s *Service) resume(ctx context.Context, st *state) error {
 	return err
 }
 
-// deleteState removes the migration. The state goes last, so that an interrupted command can be repeated.
-// The hosts of the links then delete the ledgers.
+// deleteState removes the migration. The state parameter is removed last, so that an interrupted command can
+// be repeated. The hosts of the links then delete the ledgers.
 func (s *Service) deleteState(ctx context.Context, st *state) error {
 	return s.commit(ctx, append(removeRecords(s.Metadata.View()), meta.ParameterClear{VHost: st.stored.VHost, Component: component, Name: stateName}))
 }

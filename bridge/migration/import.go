@@ -16,17 +16,22 @@ import (
 // importResult is the result of one poll's import.
 type importResult struct {
 	problems []string
-	// failedVHosts lists the vhosts in which an exchange, a queue, a binding or a policy has failed, or the vhost itself.
-	// This cluster may then discard messages that RabbitMQ would route, so links wait if they can, and so does finish.
+	// failedVHosts lists the vhosts that could not be imported, or in which an exchange, a queue, a binding
+	// or a policy could not be imported. This cluster may then discard messages that RabbitMQ would route.
+	// While the list is not empty, Finish refuses to end the migration, and paused shovels delay their start
+	// where that loses no messages.
 	failedVHosts []string
 }
 
 func (o importResult) incomplete() bool { return len(o.failedVHosts) > 0 }
 
-// importChanges imports the definitions that are new or changed since the last call, on any node.
-// Each is imported once, so a user or a binding that is then deleted in this cluster stays deleted.
-// The next call tries the others again. The bindings of an exchange or a queue that has changed or is
-// missing count as new: they were deleted with it, and no poll may have seen RabbitMQ without them.
+// importChanges imports the definitions that are new or have changed since the last call on any node. Each
+// version of a definition is imported once, so a user or a binding that is later deleted in this cluster
+// stays deleted. Definitions that fail are retried by the next call.
+//
+// If an exchange or a queue has changed, or is missing in this cluster, its bindings are imported again.
+// Deleting an exchange or a queue deletes its bindings too, and RabbitMQ may have recreated them between two
+// polls, so that they look unchanged.
 func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o importResult, _ error) {
 	seen := readDigests(v, seenPrefix)
 	var imported, links, policies, others []definition
@@ -48,7 +53,9 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 		}
 	}
 	if len(links)+len(policies)+len(others) > 0 {
-		// The former versions are forgotten first. RabbitMQ may return to one after a crash has ended this call.
+		// Remove the digests of the former versions before importing the new ones. Otherwise, if this call
+		// crashed and RabbitMQ then reverted to a former version, that version would be skipped as already
+		// imported.
 		if err := s.commit(ctx, digestUpdateOps(s.Metadata.View(), st, seenPrefix, contentDigests(imported))); err != nil {
 			return o, err
 		}
@@ -67,7 +74,7 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 	}
 	policies = s.importPolicies(ctx, policies, created, &o)
 	o.problems = slices.Concat(o.problems, s.advanceLinks(ctx, all, o.incomplete()), leftOut)
-	now := s.Metadata.View() // another poll may have recorded a definition that this one has overwritten
+	now := s.Metadata.View() // read again: a concurrent poll may have recorded a definition that this poll has overwritten
 	seen, known := map[digest]bool{}, readDigests(now, knownPrefix)
 	for _, d := range slices.Concat(imported, links, policies, others) {
 		seen[d.contentDigest()], known[d.identityDigest()] = true, true
@@ -90,8 +97,9 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 	return plan.Skipped, err
 }
 
-// importSingly imports one definition at a time, so that one failure does not delay the others. It returns
-// those that need no further attempt, and describes the exchanges, queues and bindings that were left out.
+// importSingly imports one definition at a time, so that one failure does not delay the others. done lists
+// the definitions that need no further attempt. missing describes the exchanges, queues and bindings that
+// were left out.
 func (s *Service) importSingly(ctx context.Context, all []definition, o *importResult) (done []definition, missing []string) {
 	for _, d := range all {
 		affectsRouting := d.isContainer() || d.section.name == "bindings"
@@ -135,7 +143,7 @@ func readDigests(v *meta.View, prefix string) map[digest]bool {
 	all := map[digest]bool{}
 	for _, p := range parameters(v, prefix) {
 		var digests []byte
-		_ = json.Unmarshal([]byte(p.Value), &digests) // digestUpdateOps wrote it
+		_ = json.Unmarshal([]byte(p.Value), &digests) // cannot fail: digestUpdateOps encoded the value
 		for d := range slices.Chunk(digests, digestBytes) {
 			all[digest(d)] = true
 		}
@@ -143,7 +151,8 @@ func readDigests(v *meta.View, prefix string) map[digest]bool {
 	return all
 }
 
-// digestUpdateOps returns the changes that record the digests. A new definition changes one parameter.
+// digestUpdateOps returns the operations that make the parameters with the given prefix hold exactly the
+// digests in all. The digests are spread over buckets, so a new definition changes only one parameter.
 func digestUpdateOps(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
 	var buckets [seenParameters][][]byte
 	for d := range all {

@@ -29,7 +29,7 @@ const (
 	fieldSide     = "side"
 	fieldMoved    = "moved"
 	fieldRate     = "rate"
-	fieldStopped  = "stopped" // the state's Stop
+	fieldStopped  = "stopped" // the value of state.Stop for which the link has stopped
 	fieldProblems = "problems"
 )
 
@@ -60,7 +60,7 @@ func (s *Service) Links(v *meta.View) []bridge.Link {
 	return all
 }
 
-// queueLink carries the messages of one queue to its side.
+// queueLink moves the messages of one queue to the queue's side, which is the broker that has its consumers.
 type queueLink struct {
 	service   *Service
 	migration *state
@@ -85,10 +85,11 @@ func (l queueLink) ledger() string {
 	return rounds.Prefix + l.migration.ID + "." + shortName(l.key.name)
 }
 
-// exchange differs between vhosts, because federation joins exchanges of one name.
+// exchange returns the name of the link's exchange in RabbitMQ. The name differs between vhosts, because
+// federation connects exchanges that have the same name.
 func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.key.vhost) + topicSuffix }
 
-// wanted returns the link's direction, and the state's Stop.
+// wanted returns the direction in which v tells the link to move messages, and the value of state.Stop.
 func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reload(v)
 	r, ok := recordOf(v, l.key)
@@ -101,8 +102,8 @@ func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 	return r.direction(), ""
 }
 
-// run runs one session after another. An old View can only move messages to the former side for a
-// while, from where the link later brings them back.
+// run runs one session after another. An outdated View is harmless: at worst the link moves messages to the
+// former side for a while, and moves them back later.
 func (l queueLink) run(ctx context.Context, h bridge.Host) error {
 	h.Report(func(p *bridge.Progress) { p.InDoubt = parseLinkState(h.State()).InDoubt })
 	for {
@@ -143,7 +144,8 @@ func (l queueLink) await(ctx context.Context, h bridge.Host, done func(wanted ro
 	}
 }
 
-// config prepares a session. Its connections outlive ctx, so that it can complete its round.
+// config returns the configuration of a session. The session's connections outlive ctx, so that it can
+// complete its current round.
 func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, error) {
 	v, _ := h.View()
 	if v.Queue(l.key.vhost, l.key.name) == nil {
@@ -193,8 +195,8 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	}, err
 }
 
-// withRouteObstacles adds the obstacles of the messages' further route to the rules of one end. fills and drains are
-// the directions to and from that end.
+// withRouteObstacles adds to the rules of one broker's queue the obstacles from the queue's record, such as a
+// missing dead-letter route. toEnd and fromEnd are the directions towards and away from that broker.
 func (l queueLink) withRouteObstacles(h bridge.Host, rules rounds.Rules, toEnd, fromEnd rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.key)
@@ -219,7 +221,7 @@ func opener(dial func(context.Context) (*client.Conn, error)) func(context.Conte
 func recordInDoubt(ctx context.Context, h bridge.Host, inDoubt int) error {
 	s := parseLinkState(h.State())
 	s.InDoubt += uint64(inDoubt)
-	text, _ := json.Marshal(s) // it is a number
+	text, _ := json.Marshal(s) // cannot fail: s holds only a number
 	if err := h.Save(ctx, text); err != nil {
 		return err
 	}

@@ -17,19 +17,22 @@ import (
 	"warren/management/definitions"
 )
 
-// Every new or edited shovel or upstream is first recorded as paused, together with the one fact that
-// cannot be found out later: whether its source already existed. Links start only from those records.
-// A failure, a crash or a later change in RabbitMQ therefore only delays a start, and does not alter it.
+// Every new or edited shovel or upstream is first recorded as paused. The record includes whether the link's
+// source already existed in this cluster, because that cannot be determined later. Links start only from
+// those records. A failure, a crash or a later change in RabbitMQ can therefore delay a link's start, but
+// cannot change the position that it starts from.
 
-// olderSourceKey holds the ID of the src-queue that this cluster had when it first saw a paused shovel.
-// A stream with another ID is newer than the shovel, and so are all of its messages.
+// olderSourceKey is the key, in the record of a paused shovel, of the ID that its src-queue had in this
+// cluster when the shovel was first seen. A stream with another ID was created after the shovel, and so all
+// of its messages are newer than the shovel.
 const olderSourceKey = "older_source"
 
-// runningKey is in the record of a shovel that runs meanwhile: with its former definition, or without its dest-queue.
-// If that shovel is missing although it has its mark, an operator has deleted it.
+// runningKey is set in the record of a paused shovel that is already running in this cluster, either with its
+// former definition or without its dest-queue. If such a shovel is missing although its marker parameter
+// exists, an operator has deleted it.
 const runningKey = "running"
 
-// pausedLink is a definition of RabbitMQ that has yet to be set in this cluster.
+// pausedLink is a shovel or federation parameter from RabbitMQ that has not been set in this cluster yet.
 type pausedLink struct {
 	definition
 	stored *meta.Parameter
@@ -52,8 +55,9 @@ func pausedLinks(v *meta.View) (all []pausedLink) {
 
 func idOf(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
 
-// pauseLinks records changed links. before must be older than the import of the definitions that came with them.
-// A record is in its link's vhost, and so is deleted with it. If that vhost is yet to be imported, it is in home.
+// pauseLinks records changed links as paused. before must be a View from before the import of the other
+// definitions of the same poll. A record is stored in its link's vhost, so that it is deleted with that
+// vhost. If the vhost has not been imported yet, the record is stored in fallbackVHost.
 func (s *Service) pauseLinks(ctx context.Context, before *meta.View, fallbackVHost string, links []definition) error {
 	var ops []meta.Op
 	v := s.Metadata.View()
@@ -76,7 +80,8 @@ func (s *Service) pauseLinks(ctx context.Context, before *meta.View, fallbackVHo
 	return s.commit(ctx, ops)
 }
 
-// advanceLinks starts the paused shovels that run on both brokers. all are RabbitMQ's definitions.
+// advanceLinks starts the paused shovels that run on both brokers. all holds RabbitMQ's definitions, and
+// incomplete is true if some of them could not be imported.
 func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete bool) (problems []string) {
 	for _, l := range pausedLinks(s.Metadata.View()) {
 		if err := s.advance(ctx, l, all, incomplete); err != nil {
@@ -86,8 +91,9 @@ func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete
 	return problems
 }
 
-// advance starts a paused link, or else stops its former definition. A shovel that deletes itself
-// starts only as an edit of a running one, and is never left for the end of the migration.
+// advance starts a paused link if it can run already. Otherwise it stops the link's former definition where
+// necessary. A shovel that deletes itself is started only if it is an edit of a running shovel, and its
+// record is never kept until the end of the migration.
 func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, incomplete bool) (reported error) {
 	v := s.Metadata.View()
 	former, running := l.runningDefinition(v)
@@ -98,7 +104,8 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 	case l.lacksSource(v): // the shovel would declare an ordinary queue
 		reported = errors.New("this cluster lacks its stream")
 	case incomplete && !l.isTemporary() && !l.sourceQueue().isStream(v) && l.lacksDestination(all, v):
-		// The shovel collects the exchange's messages, but must not declare the queue without its arguments.
+		// Start the shovel so that it collects the exchange's messages. It must not declare its dest-queue,
+		// which would then lack its arguments.
 		err := s.setLink(ctx, l.withPredeclaredDestination(), meta.ParameterSet{Parameter: l.marker()})
 		if err == nil && l.text(runningKey) == "" {
 			err = s.commit(ctx, []meta.Op{l.recordRunning(true)})
@@ -108,7 +115,7 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 		reported = s.storeStart(ctx, l)
 		stored := reported == nil
 		mustWait := stored && incomplete && l.sourceQueue().isStream(v) && s.isValid(l.definition)
-		if mustWait { // unlike an exchange, a stream keeps the messages meanwhile
+		if mustWait { // waiting loses nothing, because a stream, unlike an exchange, keeps its messages
 			reported = errors.New("it waits for the definitions that could not be imported")
 		} else if stored {
 			reported = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.marker()})
@@ -126,7 +133,8 @@ func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, i
 	}
 	var ops []meta.Op
 	if mark := l.marker(); running {
-		// The former definition would run for ever, or forward messages that also reach the new source.
+		// Delete the shovel's former definition. It would run forever, or forward messages that also reach
+		// the new source.
 		ops = append(ops, meta.ParameterClear{VHost: mark.VHost, Component: shovel.Component, Name: l.text("name")},
 			meta.ParameterClear{VHost: mark.VHost, Component: component, Name: mark.Name})
 	}
@@ -148,9 +156,9 @@ func (l pausedLink) recordRunning(running bool) meta.Op {
 	return swapOp(l.stored, record)
 }
 
-// hasFixedStart reports whether the shovel will forward the messages that reach its stream from now on,
-// however late it starts. stored is true if storeStart, which does nothing for a malformed shovel, has
-// succeeded.
+// hasFixedStart reports whether the shovel will forward all messages that reach its stream from now on,
+// however late it starts. stored is true if storeStart has succeeded. That proves nothing for a malformed
+// shovel, for which storeStart does nothing.
 func (l pausedLink) hasFixedStart(v *meta.View, stored bool) bool {
 	_, malformed := shovel.Check("", "", []byte(l.parameter().Value))
 	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || stored && malformed == nil)
@@ -179,7 +187,8 @@ func (s *Service) isValid(d definition) bool {
 	return err == nil
 }
 
-// marker returns the parameter that distinguishes a shovel of the migration from a local one of the same name.
+// marker returns the parameter that records that the migration has set this shovel. It distinguishes the
+// shovel from a local one of the same name.
 func (l pausedLink) marker() meta.Parameter {
 	return parameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
 }
@@ -189,7 +198,8 @@ func (l pausedLink) hasMarker(v *meta.View) bool {
 	return v.Parameter(mark.VHost, component, mark.Name) != nil
 }
 
-// runningDefinition returns the former definition of the shovel, if the migration has set one.
+// runningDefinition returns the definition with which the shovel is running in this cluster, if the migration
+// has set it.
 func (l pausedLink) runningDefinition(v *meta.View) (_ definition, ok bool) {
 	p := v.Parameter(l.text("vhost"), shovel.Component, l.text("name"))
 	var value map[string]any
@@ -219,8 +229,9 @@ func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) e
 	return plan.Apply(ctx, importer)
 }
 
-// storeStart fixes where a shovel starts in this cluster's stream, so that it skips no message that is
-// published before it runs. A shovel that already reads that stream keeps track of its own start.
+// storeStart stores the offset at which a shovel starts in this cluster's stream, so that the shovel skips no
+// message that is published before it runs. It does nothing if the shovel already reads that stream, because
+// the shovel then tracks its own offset.
 func (s *Service) storeStart(ctx context.Context, l pausedLink) error {
 	v, source := s.Metadata.View(), l.sourceQueue()
 	if !l.hasLocalSource() || !source.isStream(v) {

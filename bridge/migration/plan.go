@@ -22,16 +22,17 @@ const (
 	// on disk twice: in the Raft log, and in the store of bodies.
 	messageOverhead = 300
 	copiesOnDisk    = 2
-	// manyLinks is the number of links from which the plan mentions their connections.
+	// manyLinks is the number of links at which the plan starts to warn about their connections.
 	manyLinks = 1000
-	// sampleLedger stands for the names of the ledgers in a match against a pattern.
+	// sampleLedger is a typical ledger name, for testing whether a policy or permission pattern matches the
+	// ledgers.
 	sampleLedger = rounds.Prefix + "ledger"
 )
 
 // plan is a MigrationPlan with the facts that it was made from.
 type plan struct {
 	api.MigrationPlan
-	source     api.MigrationSource // with its AMQP addresses
+	source     api.MigrationSource // includes the discovered AMQP addresses
 	view       *meta.View
 	remoteDefs inventory
 	importPlan *definitions.Plan // nil if the definitions are invalid
@@ -58,7 +59,7 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 	}
 	uris, err := amqpURIs(p.source, "/")
 	for _, u := range uris {
-		p.AMQP = append(p.AMQP, strings.TrimSuffix(u.String(), "/%2F")) // without a key's password
+		p.AMQP = append(p.AMQP, strings.TrimSuffix(u.String(), "/%2F")) // String omits secrets, such as the password of a TLS key
 	}
 	remote := s.rabbitMQ(p.source)
 	var nodes []remoteNode
@@ -242,7 +243,8 @@ func errorLine(err error) string {
 	return strings.ReplaceAll(stripLineNumbers(strings.TrimSuffix(err.Error(), "\nNothing was changed.")), "\n", "; ")
 }
 
-// stripLineNumbers removes the positions in a generated file, which has one line.
+// stripLineNumbers removes line numbers from an import's message. They are useless, because the generated
+// file has only one line.
 func stripLineNumbers(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
 
 func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
@@ -297,7 +299,8 @@ func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
 	}
 }
 
-// checkPolicy warns of a limit on the ledgers. No argument overrides it, because RabbitMQ applies the lower value.
+// checkPolicy warns if a policy sets a limit on the ledgers. A queue argument cannot override such a limit,
+// because RabbitMQ applies the lower of the two values.
 func (p *plan) checkPolicy(broker policy.Broker, listed meta.Policy) {
 	if len(broker.MatchingTargets(listed, []policy.Target{{VHost: listed.VHost, Name: sampleLedger, Kind: meta.ApplyToClassic}})) == 0 {
 		return
@@ -375,8 +378,8 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 	}
 }
 
-// permits reports whether the permissions that RabbitMQ lists allow the links of some queues.
-// It cannot judge a user of an external backend.
+// permits reports whether the permissions that RabbitMQ lists for the migration's user allow links for the
+// given queues. It returns true if none are listed, as for a user of an external backend.
 func (p *plan) permits(vhost string, queues []string) bool {
 	i := slices.IndexFunc(p.remoteDefs.all, func(d definition) bool {
 		return d.section.name == "permissions" && d.text("vhost") == vhost && d.text("user") == p.source.User

@@ -15,21 +15,22 @@ import (
 	"warren/mq"
 )
 
-// A copied policy never makes an existing queue or exchange discard more messages. The operator who sets a limit
-// on one broker may not know the other's backlog, and a poll can see half of an edit of several policies.
-// Such a policy waits until it is set here too.
+// A policy is not imported if it would make an existing queue or exchange discard more messages. An operator
+// who sets a limit on one broker may not know the backlog on the other, and a poll can see an edit of several
+// policies half done. Such a policy takes effect in this cluster only when the operator sets it here too.
 //
-// A vhost's changed policies arrive in one log entry, after its exchanges, queues and bindings, because a limit
-// needs its exemptions and the queue for its dead letters. If anything fails, the vhost keeps its former policies.
+// The changed policies of a vhost are imported in one log entry, after its exchanges, queues and bindings. A
+// policy with a limit is safe only together with the policies that exempt queues from it, and with the queue
+// for its dead letters. If anything fails, the vhost keeps its former policies.
 
-// These bounds fit into one log entry.
+// These limits keep the policy changes of a vhost within one log entry.
 const (
 	policyChangesMax = 1000
 	policyBytesMax   = 512 << 10
 )
 
-// importPolicies imports changed policies, and returns those that need no further attempt.
-// arrived has the identities of the queues and exchanges that this poll has created.
+// importPolicies imports changed policies, and returns those that need no further attempt. created has the
+// identities of the queues and exchanges that this poll has created.
 func (s *Service) importPolicies(ctx context.Context, changed []definition, created map[string]bool, o *importResult) (done []definition) {
 	byVHost := map[string][]definition{}
 	for _, d := range changed {
@@ -65,14 +66,16 @@ func (s *Service) importTogether(ctx context.Context, vhost string, policies []d
 	return plan.Apply(ctx, importer)
 }
 
-// importRisks returns the risks that an import's policies have for some targets of v.
+// importRisks returns the ways in which the policies of plan could make targets discard more messages than
+// they do in v.
 func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) []policy.Risk {
 	before := policy.FromView(v)
 	return before.RisksOf(before.With(plan.Policies()...), targets)
 }
 
-// differences returns the risks of RabbitMQ's queues and exchanges in this cluster, which has v with the policies ours.
-// A target that v lacks is taken to be declared as in RabbitMQ.
+// differences returns the ways in which this cluster could discard messages that RabbitMQ's queues and
+// exchanges would keep. This cluster is described by v and localPolicies. A queue or exchange that v lacks is
+// assumed to be declared as in RabbitMQ.
 func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks []policy.Risk) {
 	policies, targets := inv.policies(), targetsOf(inv.all)
 	for _, d := range inv.all {
@@ -103,7 +106,8 @@ func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks 
 	return risks
 }
 
-// policies returns RabbitMQ's policies. Narrowing does not change how RabbitMQ would apply their limits and routes.
+// policies returns the broker's policies. narrowPolicies may have edited them, but that does not change the
+// limits and routes that RabbitMQ would apply.
 func (inv inventory) policies() policy.Set {
 	var all []meta.Policy
 	for _, d := range onlyPolicies(inv.all) {

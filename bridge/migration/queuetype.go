@@ -9,18 +9,21 @@ import (
 	"warren/fsm/meta"
 )
 
-// RabbitMQ applies a policy only to the types of queue that support all of its keys, and gives other queues the
-// next policy. Warren's classic and quorum queues accept each other's keys. An unchanged policy could therefore
-// limit more queues than in RabbitMQ, or hide their dead-letter exchange, so the type becomes its apply-to.
+// RabbitMQ applies a policy only to the queue types that support all of its keys. Queues of other types get
+// the next matching policy. Warren's classic and quorum queues accept each other's keys, so a policy that is
+// imported unchanged could limit more queues than in RabbitMQ, or hide their dead-letter exchange. The import
+// therefore narrows the policy: it sets apply-to to the supported queue type.
 
 const (
-	// queueTypeKey holds the type in a policy that must keep its apply-to. The import ignores the key.
+	// queueTypeKey records the supported queue type in a policy whose apply-to cannot be narrowed. The import
+	// ignores the key.
 	queueTypeKey = "warren_queue_type"
-	// neverMatches is a pattern that never matches.
+	// neverMatches is a pattern that matches no name.
 	neverMatches = "a^"
 )
 
-// findQueueOfOtherType returns a classic or quorum queue among all that Warren may give a policy, and whose kind is not only.
+// findQueueOfOtherType returns a classic or quorum queue among all to which Warren may apply p although its
+// kind differs from only.
 func findQueueOfOtherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
 	if only != "" {
 		for _, t := range policy.Warren.MatchingTargets(p, all) {
@@ -32,7 +35,8 @@ func findQueueOfOtherType(p meta.Policy, only string, all []policy.Target) (_ po
 	return policy.Target{}, false
 }
 
-// narrowPolicies restricts RabbitMQ's policies to the queues that they can have there.
+// narrowPolicies edits RabbitMQ's policies so that Warren applies them only to the queues to which RabbitMQ
+// would.
 func (inv inventory) narrowPolicies() {
 	targets := targetsOf(inv.all)
 	var forExchanges []meta.Policy
@@ -71,7 +75,8 @@ func changesExchanges(p meta.Policy) bool {
 	return false
 }
 
-// checkQueueType refuses a policy that could not be narrowed, if it would reach another type of queue among all.
+// checkQueueType returns an error if d is a policy that could not be narrowed, and Warren would apply it to a
+// queue in all whose type RabbitMQ excludes.
 func (d definition) checkQueueType(all []definition) error {
 	only := d.policy().text(queueTypeKey)
 	if only == "" {

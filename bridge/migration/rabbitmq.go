@@ -162,7 +162,7 @@ type remoteQueue struct {
 	Arguments                        object
 	Policy                           object        `json:"effective_policy_definition"`
 	OperatorPolicy                   string        `json:"operator_policy"`
-	operatorPolicy                   *remotePolicy // of that name, if a remedy needs it
+	operatorPolicy                   *remotePolicy // the policy that OperatorPolicy names; read only if liftCommand needs it
 }
 
 type remotePolicy struct {
@@ -175,7 +175,8 @@ const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusi
 
 func (q remoteQueue) objectKey() objectKey { return objectKey{q.VHost, q.Name} }
 
-// notReady returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter target.
+// notReady returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter
+// target.
 func (q remoteQueue) notReady() int64 { return q.Messages - q.Ready }
 
 func (q remoteQueue) isRunning() bool {
@@ -209,8 +210,8 @@ func (r rabbitMQ) queues(ctx context.Context) ([]remoteQueue, error) {
 }
 
 // isMigrationObject reports whether a migration created the queue, exchange or consumer with this name, or
-// federation created it for such an exchange. Linking those queues would add exchanges, and so queues,
-// without end.
+// federation created it for one of the migration's exchanges. Federation's queues must get no link: each link
+// adds an exchange, for which federation would add another queue, without end.
 func isMigrationObject(name string) bool {
 	return strings.HasPrefix(name, rounds.Prefix) || strings.HasPrefix(name, "federation: ") && strings.Contains(name, rounds.Prefix)
 }
@@ -239,8 +240,8 @@ func (r rabbitMQ) health(ctx context.Context, p product, at objectKey) (h rounds
 	}
 	var term uint64
 	if h.Uptime == 0 {
-		// No receipt is trusted in this state, so the term serves only the next session. A node that is down
-		// can delay it.
+		// While Uptime is 0, the link does not trust its ledger's receipts, so only the next session needs
+		// the term. A node that is down can delay the request, so it gets a short timeout.
 		ctx, cancel := context.WithTimeout(ctx, termWait)
 		defer cancel()
 		term, _ = r.term(ctx, q)
@@ -251,18 +252,19 @@ func (r rabbitMQ) health(ctx context.Context, p product, at objectKey) (h rounds
 	return h, err
 }
 
-// term returns the Raft term of a quorum queue, or 0. Unlike the leader's name it is current, and it
-// changes when the leader's process restarts. It fails if no node responds, because 0 would pass for a change.
+// term returns the Raft term of a quorum queue, or 0 for other queues. Unlike the leader's name, the term is
+// always current, and it changes when the leader's process restarts. term fails if no node responds, because
+// the caller would mistake 0 for a change of leader.
 func (r rabbitMQ) term(ctx context.Context, q remoteQueue) (term uint64, _ error) {
 	if q.Type != "quorum" {
 		return 0, nil
 	}
 	members, err := get[[]object](ctx, r, "/api/queues/quorum/"+q.objectKey().path()+"/status")
-	if _, noResponse := errors.AsType[noResponseError](err); noResponse { // a refusal is no failure: older versions lack the route
+	if _, noResponse := errors.AsType[noResponseError](err); noResponse { // other errors are ignored, because older versions lack this endpoint
 		return 0, err
 	}
 	for _, member := range members {
-		n, _ := strconv.ParseUint(member.text("Term"), 10, 64) // a member that is down has none
+		n, _ := strconv.ParseUint(member.text("Term"), 10, 64) // a member that is down reports no term
 		term = max(term, n)
 	}
 	return term, nil
@@ -304,7 +306,7 @@ func (r rabbitMQ) consumers(ctx context.Context) (map[objectKey][]remoteConsumer
 	return byQueue, err
 }
 
-// clients returns the applications' connections, in groups.
+// clients returns the applications' connections, grouped by vhost, user, host, name and protocol.
 func (r rabbitMQ) clients(ctx context.Context) ([]api.MigrationClient, error) {
 	all, err := get[[]object](ctx, r, "/api/connections?columns=vhost,user,peer_host,protocol,client_properties")
 	counts := map[api.MigrationClient]int{}

@@ -19,8 +19,8 @@ const (
 	expiryMin = 5 * time.Minute
 )
 
-// renew keeps the linked queues in RabbitMQ from expiring, whatever their links are doing.
-// Package shard does the same for those in this cluster.
+// renew keeps the linked queues in RabbitMQ from expiring, whatever their links are doing. Package shard does
+// the same for the linked queues in this cluster.
 func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems []string, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	p, err := remote.product(ctx)
@@ -40,8 +40,8 @@ func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems 
 
 func (q remoteQueue) isRenewedByDelivery(p product) bool { return q.Type == "quorum" && !p.isWarren() }
 
-// touchQueue restarts the idle time of a queue. A declaration does that for a classic queue. A quorum queue
-// needs a consumer, which may receive one message and returns it.
+// touchQueue resets the expiry timer of a queue. For a classic queue, a declaration is enough. A quorum queue
+// needs a consumer, which may receive one message and then requeues it.
 func (s *Service) touchQueue(ctx context.Context, st *state, p product, q remoteQueue) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -54,7 +54,7 @@ func (s *Service) touchQueue(ctx context.Context, st *state, p product, q remote
 	if err != nil || found.Consumers > 0 || !q.isRenewedByDelivery(p) {
 		return err
 	}
-	if q.deliveryLimit(p) >= 0 { // the delivery could be the message's last
+	if q.deliveryLimit(p) >= 0 { // a delivery could use up the message's last permitted attempt
 		return q.rules(p, true).NoFill
 	}
 	ch, err := conn.Channel(ctx)

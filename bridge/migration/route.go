@@ -11,10 +11,11 @@ import (
 	"warren/bridge/migration/rounds"
 )
 
-// routing is a broker's exchanges, queues, bindings and the shovels that read its exchanges, with its policies.
+// routing holds the definitions that determine how a broker routes messages: exchanges, queues, bindings, the
+// shovels that read its exchanges, and policies.
 type routing struct {
 	all      []definition
-	byID     map[string]definition // without the shovels that Warren has stored but not bound
+	byID     map[string]definition // omits the shovels that Warren has stored but not bound yet
 	policies policy.Set
 }
 
@@ -27,11 +28,11 @@ func (inv inventory) routing() routing {
 				r.all = append(r.all, definition{object{"vhost": d.text("name"), "name": name}, section{"exchanges", []string{"vhost", "name"}}})
 			}
 		case "exchanges", "queues", "bindings":
-			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // each broker's links have their own
+			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // skip the internal objects of links, which differ between the brokers
 				r.all = append(r.all, d.normalised())
 			}
 		case "parameters":
-			if d.sourceExchange().name != "" && (d.hasLocalSource() || inv.isBound(d)) { // a host can name this broker
+			if d.sourceExchange().name != "" && (d.hasLocalSource() || inv.isBound(d)) { // a src-uri with a host may also refer to this broker
 				r.all = append(r.all, d)
 			}
 		}
@@ -44,14 +45,16 @@ func (inv inventory) routing() routing {
 	return r
 }
 
-// relayName matches the exchange before the queue of a federation link. Its letter changes with each connection.
+// relayName matches the name of a relay, the exchange that feeds the queue of a federation link. The final
+// letter alternates with each connection.
 var relayName = regexp.MustCompile(`^(federation: .* -> .*) [AB]$`)
 
-// normalised gives a binding the same identity on both brokers. Erlang writes 1000.0 as 1.0e3, and no arguments as a list.
+// normalised returns a binding in a form that has the same identity on both brokers. Erlang writes 1000.0 as
+// 1.0e3, and empty arguments as a list.
 func (d definition) normalised() definition {
 	if d.section.name == "bindings" {
 		var args map[string]any
-		text, _ := json.Marshal(d.child("arguments")) // it was JSON
+		text, _ := json.Marshal(d.child("arguments")) // cannot fail: the arguments were decoded from JSON
 		_ = json.Unmarshal(text, &args)               // makes each number a float64
 		d.object = maps.Clone(d.object)
 		d.object["arguments"] = args
@@ -62,12 +65,12 @@ func (d definition) normalised() definition {
 	return d
 }
 
-// atRiskQueues returns the queues whose dead letters could be lost on another broker. For each it names an
-// exchange, a durable queue, a binding, a setting or a shovel that they can reach here, and that the other
-// broker lacks.
+// atRiskQueues returns the queues whose dead letters could be lost on the other broker. Each queue maps to
+// the description of an exchange, a durable queue, a binding, a setting or a shovel that its dead letters can
+// reach in r, and that the other broker lacks.
 func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	var pending []string
-	missingByID, sources := map[string]string{}, map[string][]string{} // sources is by destination
+	missingByID, sources := map[string]string{}, map[string][]string{} // sources maps an object to those that route to it
 	mark := func(id, missing string) {
 		if missingByID[id] == "" {
 			missingByID[id], pending = missing, append(pending, id)
@@ -123,7 +126,8 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	return r.queuesRoutingTo(missingByID)
 }
 
-// queuesRoutingTo returns the queues whose dead letters go to an identity in lacks, each with its value there.
+// queuesRoutingTo returns the queues whose dead letters go to an object in missingByID. Each queue maps to
+// that object's value in missingByID.
 func (r routing) queuesRoutingTo(missingByID map[string]string) map[objectKey]string {
 	queues := map[objectKey]string{}
 	for _, d := range r.all {
@@ -165,7 +169,8 @@ func (l routeGaps) obstacle(direction rounds.Direction) error {
 	return fmt.Errorf("%s lacks %s for its dead letters: give both brokers the same definitions; if they have them, see the obstacles in the migration guide", to, missing)
 }
 
-// routesOf returns the identities of the exchanges or queues that may get the messages that d's queue or exchange cannot deliver.
+// routesOf returns the identities of the possible dead-letter targets of the queue d, or of the possible
+// alternate exchanges of the exchange d.
 func routesOf(d definition, policies policy.Set) (routes []string) {
 	for _, settings := range policies.Apply(d.target()) {
 		if exchange, key, ok := settings.Route(); ok {
@@ -175,8 +180,9 @@ func routesOf(d definition, policies policy.Set) (routes []string) {
 	return routes
 }
 
-// routeTo returns the identity of an exchange, or of the queue that the default exchange selects by a key.
-// The queue without a name stands for all, which it selects by each message's own key.
+// routeTo returns the identity of an exchange or, for the default exchange, of the queue that key selects. If
+// key is empty too, each message's own routing key selects the queue. The result is then the identity of a
+// queue with an empty name, which stands for all queues.
 func routeTo(vhost, exchange, key string) string {
 	if exchange == "" {
 		return identity("queues", vhost, key)

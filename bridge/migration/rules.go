@@ -45,7 +45,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 	if r.DropsHead() && r.Retry.Any() {
 		rules.NoFill = errDelayed
 	}
-	if !r.Refuse || r.DeadLetterRefused { // a link keeps a refused message, but each retry would be dead-lettered
+	if !r.Refuse || r.DeadLetterRefused { // the limits also apply if refused messages are dead-lettered, because each retry of the link would be
 		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
 	}
 	if ttl, ok := q.Effective().Int("x-message-ttl"); ok {
@@ -99,7 +99,7 @@ func (q remoteQueue) limit(key string) int64 {
 	return limit
 }
 
-// deliveryLimit returns how many cut connections of a link a message survives, or -1.
+// deliveryLimit returns how many lost connections of a link a message survives, or -1 if there is no limit.
 func (q remoteQueue) deliveryLimit(p product) int64 {
 	switch {
 	case q.Type != "quorum" || p.isWarren():
@@ -110,7 +110,8 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 	return q.limit("delivery-limit")
 }
 
-// rules returns the rules of a queue in RabbitMQ. keepsDeadLetters is true if its dead letters have a route.
+// rules returns the rules of a queue in RabbitMQ. keepsDeadLetters is true if its dead letters are routed to
+// a queue that keeps them.
 func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
 	rules.DeadLetters = describeDeadLetterRoute(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
@@ -119,7 +120,8 @@ func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
 	}
-	// A link learns a message's count only from a delivery, and that delivery may be the last.
+	// A link learns a message's delivery count only when it receives the message, and that delivery may be
+	// the last one permitted.
 	if rules.Deliveries == 0 || rules.Deliveries > 0 && !keepsDeadLetters {
 		rules.NoDrain = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
 	}
@@ -165,9 +167,10 @@ func (q remoteQueue) limitRemedy() string {
 	return "lift it with " + q.liftCommand()
 }
 
-// liftCommand returns a command that lifts the default delivery limit, and changes no other setting.
-// RabbitMQ applies only one operator policy to a queue. The policy for a whole vhost therefore yields to
-// all others, and a queue that has an operator policy gets a copy of it.
+// liftCommand returns a command that lifts the default delivery limit, and changes no other setting. RabbitMQ
+// applies only one operator policy to a queue. The command therefore sets a vhost-wide policy with the lowest
+// priority. If the queue already has an operator policy, the command instead sets a copy of that policy for
+// this queue alone.
 func (q remoteQueue) liftCommand() string {
 	name, pattern, priority, definition := rounds.Prefix+"unlimited", ".*", int64(math.MinInt32), object{}
 	if present := q.operatorPolicy; present != nil {
@@ -175,14 +178,15 @@ func (q remoteQueue) liftCommand() string {
 		maps.Copy(definition, present.Definition)
 	}
 	definition["delivery-limit"] = -1
-	text, _ := json.Marshal(definition) // it was JSON
+	text, _ := json.Marshal(definition) // cannot fail: the definition was decoded from JSON
 	return fmt.Sprintf("rabbitmqctl set_operator_policy --vhost=%s --priority=%d --apply-to quorum_queues %s %s %s",
 		shellWord(q.VHost), priority, name, shellWord(pattern), shellWord(string(text)))
 }
 
 func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// rules returns the rules of a queue that the API has listed. policies returns those of its vhost.
+// rules returns the rules of a queue that the API has listed. policies returns the policies of the queue's
+// vhost.
 func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies func() (policy.Set, error)) (_ rounds.Rules, err error) {
 	known := true
 	if !p.isWarren() {
@@ -199,7 +203,8 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies 
 	return rules, err
 }
 
-// policySet returns a function that reads the policies of a vhost, or of all for "", at its first call.
+// policySet returns a function that reads the policies of a vhost at its first call, and caches them. If
+// vhost is "", it reads the policies of all vhosts.
 func (r rabbitMQ) policySet(ctx context.Context, p product, vhost string) func() (policy.Set, error) {
 	return sync.OnceValues(func() (policy.Set, error) {
 		all, err := r.policies(ctx, vhost)
@@ -216,8 +221,8 @@ func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies fu
 	return err == nil && q.derivePolicy(present), err
 }
 
-// readPolicy sets the current policy of a quorum queue. Only this form of the request returns it, and only
-// for this type.
+// readPolicy reads the current policy of a quorum queue into q. RabbitMQ returns the current policy only for
+// quorum queues, and only with disable_stats.
 func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
 	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.objectKey().path()+"?disable_stats=true")
 	if now.Policy != nil {
@@ -254,8 +259,9 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// obstacles describes the queues whose messages cannot move in a direction. It finds none while RabbitMQ
-// does not respond, so that a side can still be changed. Each link checks its queue as well.
+// obstacles describes the selected queues whose messages cannot move in a direction. It returns nothing if
+// RabbitMQ does not respond, so that the operator can still change a queue's side. That is safe because each
+// link checks its own queue too.
 func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueRecord, direction rounds.Direction) (texts []string) {
 	p, err := r.product(ctx)
 	if err != nil {

@@ -120,7 +120,7 @@ func stateVHost(v *meta.View) string {
 	return "/"
 }
 
-// removeRecords returns the changes that remove all parameters of a migration but its state.
+// removeRecords returns the operations that remove all parameters of a migration except its state.
 func removeRecords(v *meta.View) (ops []meta.Op) {
 	for p := range v.Parameters(component) {
 		if p.Name != stateName {
@@ -130,7 +130,7 @@ func removeRecords(v *meta.View) (ops []meta.Op) {
 	return ops
 }
 
-// Switch makes this cluster the side of the selected queues.
+// Switch makes the links of the selected queues move messages to this cluster.
 func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) (api.MigrationResult, error) {
 	v, st, err := s.currentMigration(ctx)
 	if err != nil {
@@ -146,7 +146,8 @@ func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) 
 	return api.MigrationResult{Notes: notes}, err
 }
 
-// Back creates this cluster's new definitions in RabbitMQ, and makes RabbitMQ the side of the selected queues.
+// Back creates this cluster's new definitions in RabbitMQ, and makes the links of the selected queues move
+// messages to RabbitMQ.
 func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (result api.MigrationResult, _ error) {
 	v, st, err := s.currentMigration(ctx)
 	if err != nil {
@@ -166,7 +167,8 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	return result, err
 }
 
-// setSide gives the selected queues the side of a record, and describes the result. broker names that side.
+// setSide gives the selected queues the Side and Returning values of to, and returns notes for the operator.
+// broker is the display name of that side.
 func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)
@@ -204,7 +206,7 @@ func pluralize[N int | int64 | uint64](n N, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// formatList formats the first lines of a list.
+// formatList formats at most problemsMax lines, followed by the number of omitted lines.
 func formatList(lines []string) string {
 	if more := len(lines) - problemsMax; more > 0 {
 		lines = append(lines[:problemsMax:problemsMax], fmt.Sprintf("and %d more", more))

@@ -12,8 +12,9 @@ import (
 	"warren/fsm/meta"
 )
 
-// localShovelPrefix begins the name of the durable queue through which RabbitMQ's shovel reads an exchange if its
-// src-protocol is local. A link would give that shovel copies of what Warren's forwards, or take its messages away.
+// localShovelPrefix begins the name of the durable queue through which a RabbitMQ shovel with the
+// src-protocol "local" reads an exchange. Such a queue gets no migration link. A link would either give the
+// shovel copies of messages that the same shovel on Warren forwards, or take its messages away.
 const localShovelPrefix = "local.shovel.src.exchange."
 
 // sourceQueue returns the src-queue of a shovel.
@@ -36,8 +37,10 @@ func (d definition) sourceExchange() objectKey {
 
 func (d definition) sourceKey() string { return d.child("value").text("src-exchange-key") }
 
-// localDestination returns the identity of the queue or exchange that the shovel d publishes to, or "" if that is on another broker.
-// The exchange without a name stands for all: without dest-exchange, each message keeps the one that it was published to.
+// localDestination returns the identity of the queue or exchange that the shovel d publishes to, or "" if
+// that is on another broker. Without dest-exchange, each message goes to the exchange that it was first
+// published to. The result is then the identity of an exchange with an empty name, which stands for all
+// exchanges.
 func (d definition) localDestination() string {
 	value := d.child("value")
 	uris, err := uri.ParseList(value["dest-uri"])
@@ -53,14 +56,16 @@ func (d definition) localDestination() string {
 	return routeTo(uris[0].VHost(), value.text("dest-exchange"), value.text("dest-exchange-key"))
 }
 
-// needsOriginalExchange reports whether d is a shovel that republishes the messages of a queue of its own broker to their
-// exchange. A message that moves to RabbitMQ has the link's exchange instead, so it must not move to that queue.
+// needsOriginalExchange reports whether d is a shovel that reads a queue of its own broker, and republishes
+// each message to the message's original exchange. Moving a message to RabbitMQ replaces its exchange with
+// the link's, so no message may move to such a shovel's queue.
 func (d definition) needsOriginalExchange() bool {
 	value := d.child("value")
 	return d.sourceQueue().name != "" && d.hasLocalSource() && !d.usesAMQP10() && value.text("dest-queue") == "" && value["dest-exchange"] == nil
 }
 
-// shovelsNeedingOriginalExchange returns the name of one such shovel for each source queue.
+// shovelsNeedingOriginalExchange maps each queue that is read by a shovel for which needsOriginalExchange is
+// true to the name of one such shovel.
 func (inv inventory) shovelsNeedingOriginalExchange() map[objectKey]string {
 	names := map[objectKey]string{}
 	for _, d := range onlyLinks(inv.all) {
@@ -77,12 +82,13 @@ func (d definition) shovelRoute() [4]any {
 	return [4]any{d.sourceExchange(), d.sourceKey(), d.localDestination(), fmt.Sprint(value["dest-exchange-key"])}
 }
 
-// bufferPrefix begins the name of the queue through which this broker's shovel d reads its src-exchange.
+// bufferPrefix returns the prefix of the name of the queue through which this broker's shovel d reads its
+// src-exchange.
 func (inv inventory) bufferPrefix(d definition) string {
 	switch {
 	case inv.broker == policy.Warren && d.hasLocalSource():
 		return shovel.BufferName("", d.text("vhost"), d.text("name"))
-	case inv.broker == policy.Warren: // the rest depends on the cluster's ID
+	case inv.broker == policy.Warren: // the rest of the name depends on the cluster's ID
 		return fmt.Sprintf("%s%.50s ", shovel.BufferPrefix, d.text("name"))
 	case d.child("value").text("src-protocol") == "local":
 		return localShovelPrefix + d.text("name")
@@ -90,8 +96,8 @@ func (inv inventory) bufferPrefix(d definition) string {
 	return "amq.gen-"
 }
 
-// bufferTargets returns the queues through which the shovel d reads an exchange of its own broker, in this cluster and
-// in RabbitMQ. Their names differ, so they can get different policies.
+// bufferTargets returns the queues through which the shovel d reads an exchange of its own broker, in this
+// cluster and in RabbitMQ. Their names differ, so they can get different policies.
 func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, ok bool) {
 	source := d.sourceExchange()
 	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || inv.broker == policy.Warren {
@@ -110,7 +116,8 @@ func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, o
 }
 
 // isBound reports whether this broker has a binding through which the shovel d reads its src-exchange.
-// RabbitMQ's AMQP shovels use server-named queues, whose name replaces an empty key.
+// RabbitMQ's AMQP shovels use server-named queues, and a binding with an empty key gets the queue's name as
+// its key.
 func (inv inventory) isBound(d definition) bool {
 	source, queue := d.sourceExchange(), inv.bufferPrefix(d)
 	return slices.ContainsFunc(inv.all, func(b definition) bool {
@@ -130,7 +137,7 @@ func (d definition) hasLocalSource() bool {
 	return !slices.ContainsFunc(uris, func(u uri.URI) bool { return !u.IsLocal() })
 }
 
-// isLocalUpstream reports whether d is a federation upstream in the broker that has it.
+// isLocalUpstream reports whether d is a federation upstream that points to its own broker.
 func (d definition) isLocalUpstream() bool {
 	uris, err := uri.ParseList(d.child("value")["uri"])
 	return err == nil && slices.ContainsFunc(uris, uri.URI.IsLocal)
@@ -156,8 +163,8 @@ func (p objectKey) isStream(v *meta.View) bool {
 	return q != nil && q.IsStream()
 }
 
-// readsExchangeOrStream reports whether d is a shovel from an exchange, or from a stream of either broker.
-// No queue keeps their messages for a paused shovel.
+// readsExchangeOrStream reports whether d is a shovel that reads an exchange, or a stream of either broker.
+// No queue keeps those messages for the shovel while it is paused.
 func (d definition) readsExchangeOrStream(all []definition, v *meta.View) bool {
 	source := d.sourceQueue()
 	if source == (objectKey{}) {
@@ -168,14 +175,15 @@ func (d definition) readsExchangeOrStream(all []definition, v *meta.View) bool {
 	})
 }
 
-// runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No link
-// carries those messages, so each broker forwards the ones that are published to it.
+// runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No migration
+// link carries those messages, so the shovel runs on both brokers, and each forwards the messages that are
+// published to it.
 func (d definition) runsOnBoth(all []definition, v *meta.View) bool {
 	return d.hasLocalSource() && d.readsExchangeOrStream(all, v)
 }
 
-// isShovelBuffer reports whether d is the queue of a shovel's src-exchange, or its binding. A link would
-// take the backlog away from the shovel.
+// isShovelBuffer reports whether d is the queue through which a shovel reads its src-exchange, or that
+// queue's binding. Such a queue gets no migration link, which would take the backlog away from the shovel.
 func (d definition) isShovelBuffer() bool {
 	return d.section.name == "queues" && strings.HasPrefix(d.text("name"), shovel.BufferPrefix) ||
 		d.text("destination_type") == "queue" && strings.HasPrefix(d.text("destination"), shovel.BufferPrefix)

@@ -16,7 +16,8 @@ import (
 	"warren/management/api"
 )
 
-// checkSource refuses a malformed source, without quoting it, and normalises its URLs.
+// checkSource validates a source and normalises its URLs. Its errors do not quote the source, which contains
+// a password.
 func checkSource(source api.MigrationSource) (api.MigrationSource, error) {
 	if len(source.URLs) == 0 || source.User == "" || source.Password == "" {
 		return source, api.Refused(api.ExitUsage, "urls, user and password are required")

@@ -53,7 +53,7 @@ func stateOf(v *meta.View) *state {
 	return nil
 }
 
-// reload returns the same migration in another View, or nil if it has ended.
+// reload returns the state of the same migration in another View, or nil if that migration has ended.
 func (st *state) reload(v *meta.View) *state {
 	p := v.Parameter(st.stored.VHost, component, stateName)
 	if p == st.stored {
@@ -79,15 +79,19 @@ func (at objectKey) compare(other objectKey) int {
 	return cmp.Or(cmp.Compare(at.vhost, other.vhost), cmp.Compare(at.name, other.name))
 }
 
-// queueRecord is the side of a queue that has a link.
+// queueRecord is the stored record of a queue that has a link. Side names the broker to which the link moves
+// the queue's messages.
 type queueRecord struct {
 	Queue string `json:"queue"`
 	Side  string `json:"side"`
-	// Returning keeps the side at RabbitMQ after warren migrate back, until the consumers have followed.
+	// Returning keeps Side at RabbitMQ after "warren migrate back", until the queue's consumers have moved
+	// there.
 	Returning bool `json:"returning,omitempty"`
-	// Lacks names the part of the dead letters' route that only one broker had at the last poll.
+	// Lacks names, for each broker, a part of the queue's dead-letter route that the broker lacked at the
+	// last poll.
 	Lacks routeGaps `json:"lacks,omitzero"`
-	// Shovel names a shovel of RabbitMQ that read the queue at the last poll, and needs each message's exchange.
+	// Shovel names a RabbitMQ shovel that read the queue at the last poll, and that needs each message's
+	// original exchange.
 	Shovel string `json:"shovel,omitempty"`
 
 	stored *meta.Parameter
@@ -142,11 +146,12 @@ func parameters(v *meta.View, prefix string) (all []*meta.Parameter) {
 }
 
 func parameter(vhost, name string, value any) meta.Parameter {
-	text, _ := json.Marshal(value) // all records consist of JSON's types
+	text, _ := json.Marshal(value) // cannot fail: the records contain only JSON types
 	return meta.Parameter{VHost: vhost, Component: component, Name: name, Value: string(text)}
 }
 
-// swapOp changes a parameter unless it has changed since it was read. A nil value removes it.
+// swapOp returns an operation that sets a parameter to value, unless the parameter has changed since old was
+// read. A nil value removes the parameter.
 func swapOp(old *meta.Parameter, value any) meta.ParameterSwap {
 	op := meta.ParameterSwap{Parameter: parameter(old.VHost, old.Name, value), Expected: old.Value}
 	if value == nil {

@@ -45,7 +45,7 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 		status.Backlog, status.Moved, status.InDoubt = status.Backlog+max(q.Backlog, 0), status.Moved+q.Moved, status.InDoubt+q.InDoubt
 		totalRate, backlogKnown = totalRate+rate, backlogKnown && q.Backlog >= 0
 	}
-	if status.SecondsLeft = -1; backlogKnown || status.Backlog > 0 { // a link that reconnects does not hide the estimate
+	if status.SecondsLeft = -1; backlogKnown || status.Backlog > 0 { // estimate even if some backlogs are unknown, as while a link reconnects
 		status.SecondsLeft = secondsLeft(status.Backlog, totalRate)
 	}
 	return status, nil
@@ -100,7 +100,7 @@ func queueStatus(v *meta.View, st *state, r queueRecord, link api.LinkStatus) (q
 		q.State = api.LinkStarting
 	case q.State == api.LinkRunning:
 		q.Backlog = link.Progress.Backlog + int64(link.Progress.Pending)
-		q.Moved, _ = strconv.ParseUint(link.Fields[fieldMoved], 10, 64) // the link has formatted both
+		q.Moved, _ = strconv.ParseUint(link.Fields[fieldMoved], 10, 64) // cannot fail: the link has formatted this field and the next
 		rate, _ = strconv.ParseFloat(link.Fields[fieldRate], 64)
 		q.SecondsLeft = secondsLeft(link.Progress.Backlog, rate)
 	}

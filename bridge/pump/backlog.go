@@ -16,15 +16,16 @@ const (
 // backlog is the last observed state of the source queue. It comes from passive declares on a separate
 // channel, because a refusal closes the channel.
 type backlog struct {
-	ch        *client.Channel // used by the poll only
+	ch        *client.Channel // used only by the goroutine that polls
 	polling   bool
 	polled    bool
 	forbidden bool  // the user may not inspect the queue
 	age       int   // ticks since the last poll
 	changed   bool  // messages have arrived since the last poll
 	messages  int64 // -1 if unknown
-	// drained is set if two polls found no message, and none arrived between them. The queue had no other
-	// consumer, such as a former connection of this link, that might return messages.
+	// drained is set if two consecutive polls found the queue empty, no message arrived between them, and the
+	// queue had no other consumer. Another consumer, such as a former connection of this link, could still
+	// requeue messages.
 	drained bool
 }
 
@@ -33,7 +34,7 @@ func (p *pump) pollBacklog() {
 	b := &p.backlog
 	quiet := b.messages == 0 && !b.changed
 	due := !b.polled || b.age >= pollIdle || b.age >= pollBusy && !quiet
-	due = due || b.age > 0 && !p.source.unpaused // a declare keeps a queue without consumers from expiring
+	due = due || b.age > 0 && !p.source.unpaused // while the pump is paused, the declare keeps the queue from expiring
 	if !due || b.polling || b.forbidden || !p.source.established {
 		return
 	}

@@ -14,20 +14,22 @@ import (
 	"warren/mq/format"
 )
 
-// A buffer is a queue that a link declares at its source. It holds confirmed messages, so a link
-// deletes it only through DeleteEmpty.
+// A buffer is a queue that a link declares at its source. It holds confirmed messages, so a link deletes it
+// only through DeleteEmpty.
 //
-// A buffer's lock is an exclusive queue, which lasts as long as its connection. It is held by any
-// connection that unbinds or deletes the buffer, or that has unacknowledged messages but no consumer.
-// Once the lock is free, no such request can still arrive, and no message is hidden from DeleteEmpty.
+// A buffer's lock is an exclusive queue, which lasts as long as its connection. A connection must hold the
+// lock while it unbinds or deletes the buffer, and while it has unacknowledged messages but no consumer. A
+// free lock therefore proves that no unbind or delete of another connection is still in transit, and that
+// DeleteEmpty sees all messages.
 
 const (
-	// routeWait lets the messages arrive that were routed to a buffer before it was unbound.
+	// routeWait is how long DeleteEmpty waits for messages that were routed to a buffer before it was
+	// unbound.
 	routeWait = 2 * time.Second
 
 	lockAttempts = 10
 	lockDelay    = 200 * time.Millisecond
-	// sharedExpiry removes a shared lock that never got its consumer.
+	// sharedExpiry is the x-expires of a shared lock. It removes a lock queue that never got a consumer.
 	sharedExpiry = time.Minute
 )
 
@@ -39,11 +41,11 @@ var (
 
 func lockDeclaration(buffer string) mq.QueueDeclare {
 	name := buffer + " lock"
-	if len(name) > fieldtable.ShortStringMax { // permissions usually depend on the beginning
+	if len(name) > fieldtable.ShortStringMax { // keep the start of the name, which permission patterns usually match
 		suffix := fmt.Sprintf(" %x lock", sha256.Sum224([]byte(buffer)))
 		name = strings.ToValidUTF8(buffer[:fieldtable.ShortStringMax-len(suffix)], "") + suffix
 	}
-	// The purpose keeps policies from federating it.
+	// FederationPurpose keeps policies from federating the lock queue.
 	return mq.QueueDeclare{Name: name, Exclusive: true, Args: mq.Table{format.FederationPurpose, {Key: "x-queue-type", Value: "classic"}}}
 }
 
@@ -60,9 +62,10 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 	}
 }
 
-// ShareLock keeps others from taking the lock of a queue until c closes. Several connections can share it:
-// they consume from an auto-delete queue with the lock's name. A link that is refused the lock, by
-// permissions or a limit, runs without it, because the upstream would otherwise never be read.
+// ShareLock keeps others from taking the exclusive lock of a queue until c closes. Several connections can
+// share the lock: they consume from an auto-delete queue that has the lock's name. If permissions or a limit
+// prevent that, ShareLock returns nil and the link runs without the lock, because it could otherwise never
+// read the upstream.
 func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
 	shared := lockDeclaration(queue)
 	shared.Exclusive, shared.Durable, shared.AutoDelete = false, true, true
@@ -71,7 +74,7 @@ func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
 	if err != nil {
 		return err
 	}
-	ch.DiscardContent() // a message in the lock would keep its part of the connection's window
+	ch.DiscardContent() // a stray message in the lock queue would occupy part of the connection's memory window
 	if _, err = ch.Change(ctx, shared); err == nil {
 		err = ch.Consume(ctx, "", mq.ConsumeSpec{Queue: shared.Name, Prefetch: 1})
 	}
@@ -116,8 +119,8 @@ func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 	return err
 }
 
-// checkDeletable fails unless the peer may be asked to delete a buffer. RabbitMQ ignores the conditions of a
-// deletion if the queue is a stream or its node has stopped.
+// checkDeletable returns an error unless it is safe to send a conditional delete for a buffer. RabbitMQ
+// ignores if-empty and if-unused if the queue is a stream or its node has stopped.
 func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
 	found, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
 	if err != nil || c.Extended() {
@@ -131,9 +134,9 @@ func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
 		return err
 	}
 	ch.DiscardContent()
-	gotMessage, err := ch.Get(ctx, buffer) // fails for a stream, whose count is some seconds old
+	gotMessage, err := ch.Get(ctx, buffer) // fails for a stream, whose message count above may be seconds old
 	if err == nil {
-		err = ch.Close(ctx) // returns a late message
+		err = ch.Close(ctx) // requeues the message, if Get returned one
 	}
 	if gotMessage {
 		return ErrNotEmpty

@@ -31,7 +31,7 @@ func ParseAckMode(name string) (AckMode, bool) {
 
 func (m AckMode) String() string { return ackModeNames[m] }
 
-// prefetchMax replaces a higher or unlimited prefetch.
+// prefetchMax is the highest prefetch. It also applies if the configured prefetch is unlimited.
 const prefetchMax = 16384
 
 // prefetchLimit returns the highest prefetch for links that share the given memory. Brokers keep state for each
@@ -44,21 +44,23 @@ func prefetchLimit(memory int64) uint16 {
 // Config describes what a pump forwards.
 type Config struct {
 	ID       bridge.ID // names the destination's deduplication window
-	Queue    string    // at the source
-	Tag      string    // of the consumer; may be empty
-	Args     mq.Table  // of the consumer
+	Queue    string    // the queue to consume at the source
+	Tag      string    // the consumer tag; may be empty
+	Args     mq.Table  // the consumer's arguments
 	Prefetch uint16    // 0 means the maximum
 	AckMode  AckMode
-	// Poll makes the pump use basic.get, because the end of a consumer would delete an auto-delete Queue.
+	// Poll makes the pump use basic.get instead of a consumer. It is for an auto-delete Queue, which would be
+	// deleted when the consumer ends.
 	Poll bool
 	// BeforeConsume, if set, is called before each start of the consumer. An error ends the run.
 	BeforeConsume func(context.Context) error
 	// Buffer marks Queue as a buffer, which DeleteEmpty may later delete.
 	Buffer bool
-	// OriginalCluster, if set, replaces this cluster's ID in the name of the offset that a stream stores.
+	// OriginalCluster, if set, replaces this cluster's ID in the name under which a source stream stores the
+	// link's offset.
 	OriginalCluster string
-	// Resumed is set if StoreStart has been called for Queue. A stream without the link's offset has then
-	// replaced that queue, and is read from its start.
+	// Resumed is set if StoreStart has been called for Queue. If the stream then has no offset for the link,
+	// it must have been recreated since, and the pump reads it from its start.
 	Resumed bool
 
 	// Transform, if set, may edit a message. It is called once per delivery, in order.
@@ -66,8 +68,8 @@ type Config struct {
 	Transform func(*Message) (forward bool)
 	// ToQueue, if set, is the only queue that receives the messages, through the default exchange.
 	ToQueue string
-	// Check, if set, sees each message as it would be published. An error leaves that message and all
-	// later ones at the source, and ends the run.
+	// Check, if set, is called with each message as it would be published. An error leaves that message and
+	// all later ones at the source, and ends the run.
 	Check func(mq.Content) error
 	// Active, if set, makes the pump start paused, and consume only while the latest value is true.
 	// A paused pump still forwards the messages that it has received.
@@ -94,6 +96,7 @@ type Message struct {
 	Content     mq.Content // lacks the body if that is on disk
 	Redelivered bool
 	Queue       string // see client.Publishing
-	// Hold, with the result false, leaves the message at the source. The caller must then end the run.
+	// Hold may be set by a Transform that returns false. The message then stays at the source instead of
+	// being acknowledged, and the caller must end the run.
 	Hold bool
 }

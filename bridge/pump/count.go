@@ -10,7 +10,7 @@ import (
 type count struct {
 	admitted int64 // deliveries within the limit
 	settled  int64 // acknowledged, and committed if the channel has transactions
-	saved    int64 // settled at the last checkpoint
+	saved    int64 // the value of settled at the last checkpoint
 	saving   bool
 	due      bool // a tick has passed since the last checkpoint
 }
@@ -49,8 +49,8 @@ func (p *pump) checkpointCapacity() int {
 	return int(p.count.saved + 3*int64(p.Prefetch) - published)
 }
 
-// checkpoint stores the remaining count when that is due. The count follows the acknowledgements,
-// so a crash makes the link forward too many messages rather than too few.
+// checkpoint stores the remaining count when that is due. The count includes only acknowledged messages, so a
+// crash makes the link forward too many messages rather than too few.
 func (p *pump) checkpoint() {
 	c := &p.count
 	if !p.usesCheckpoints() || c.saving || c.settled == c.saved || !c.due && c.settled-c.saved < int64(p.Prefetch) {

@@ -17,41 +17,43 @@ import (
 	"warren/mq/format"
 )
 
-// A Warren destination accepts one message for each key, and the key must stay in its window for as long as
-// the source may deliver the message again (ADR 0049). The pump numbers its deliveries, and counts one as
-// settled only when the source has committed its acknowledgement. Both limits are multiples of the prefetch.
+// A Warren destination accepts one message for each key. The key must stay in the destination's deduplication
+// window for as long as the source may deliver the message again (ADR 0049). The pump numbers its deliveries,
+// and counts a delivery as settled only when the source has committed its acknowledgement. The two limits
+// below are in multiples of the prefetch.
 const (
-	// leadMax is how far a published number may be ahead of the settled ones. It allows one commit
-	// in progress, and the deliveries that its credit releases.
+	// leadMax is how far the number of a published message may be ahead of the settled count. It allows for
+	// one commit in progress, plus the deliveries that the source sends because of that commit.
 	leadMax = 2
 	// windowKeys is how far the numbers advance before the destination forgets a key. It is twice leadMax,
 	// because a new leader of the source may repeat a message on the same channel until it is settled.
 	windowKeys = 2 * leadMax
 )
 
-// The destination accepts the window of the highest prefetch.
+// This fails to compile if the window for the highest prefetch exceeds what a destination accepts.
 const _ = uint(mq.ClaimKeysMax - windowKeys*prefetchMax)
 
 // dedupState is the state of deduplication.
 type dedupState struct {
 	enabled bool
-	scope   string // see dedupScope; empty with identities
+	scope   string // see dedupScope; empty if the source provides message identities
 
 	round      uint32 // see mq.Evidence; 0 if the destination does not support it
-	checksums  bool   // all later hosts of the link send them too
+	checksums  bool   // send checksums; set only if every node that may host the link later sends them too
 	confirming bool   // a call of Host.Confirm is running
 
-	// Numbers of redeliveries that await confirmRedeliveries: the lowest that may be one, and the latest.
+	// heldFrom and heldTo bound the numbers of the redeliveries that are held back until confirmRedeliveries
+	// has confirmed the host.
 	heldFrom, heldTo uint64 // heldFrom is 0 if there is none
 	confirmingHeld   bool   // the call of confirmRedeliveries is running
 }
 
-// confirmAfter is the backoff at or above which the pump confirms its host before each retry.
+// confirmAfter is the backoff at or above which the pump calls Host.Confirm before each retry.
 const confirmAfter = 500 * time.Millisecond
 
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) enableDedup(ctx context.Context) error {
-	// A source below level 12 identifies only the deliveries to a consumer.
+	// A source below feature level 12 provides identities only to consumers, not for basic.get.
 	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.AcceptsEvidence())
 	switch {
 	case p.AtLeastOnce || p.AckMode != OnConfirm || !identities && p.DedupKey == "":
@@ -78,9 +80,10 @@ func (p *pump) enableDedup(ctx context.Context) error {
 	return sourceError(p.source.ch.SelectTx(ctx))
 }
 
-// dedupScope names the set in which the values of DedupKey are unique. The destination keeps its keys
-// when the link is edited, so a value of another broker, queue or header must give another key.
-// All of the source's addresses count, because a message may be redelivered through any of them.
+// dedupScope returns a name for the set of messages in which the values of DedupKey are unique. The
+// destination keeps its keys when the link is edited, so the same value from another broker, queue or header
+// must produce a different key. The name includes all of the source's addresses, because a message may be
+// redelivered through any of them.
 func (p *pump) dedupScope() string {
 	var addresses []string
 	for _, u := range p.ends.sources {
@@ -102,14 +105,15 @@ func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
 			p.dedup.heldFrom, p.dedup.heldTo = cmp.Or(p.dedup.heldFrom, m.Number), m.Number
 		}
 		if p.dedup.checksums {
-			// Whether a delivery shows BCC depends on the source's version and bindings.
+			// Omit BCC from the checksum: whether a delivery shows it depends on the source's version and
+			// bindings.
 			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
 		}
 		return
 	}
 	if value, ok := dedupValue(d.Content, p.DedupKey); ok {
 		fields := mq.Table{{Value: value}}
-		if p.Buffer { // it keeps its name when it is bound to another exchange or key
+		if p.Buffer { // a buffer keeps its name when it is bound to another exchange or key, so the scope is not enough
 			fields = append(fields, mq.Field{Value: string(d.Content.Exchange())}, mq.Field{Value: string(d.Content.RoutingKey())})
 		}
 		sum := sha256.Sum256(fieldtable.Append([]byte(p.dedup.scope), fields))
@@ -137,9 +141,11 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 	return value, value != nil
 }
 
-// retryNacked retries the nacked messages. A nack does not distinguish a full queue from one that has fenced
-// the link, so after several the pump confirms its host, which lets it pass the fence of a host that was lost
-// in a restore. It publishes nothing meanwhile: each nack must precede the confirmation.
+// retryNacked publishes the nacked messages again. A nack does not reveal whether the queue is full or has
+// fenced off the link. After several nacks, the pump therefore confirms that this node still hosts the link,
+// and increments the round. That lets it pass a fence set by a host that was lost when the cluster was
+// restored from a backup. The pump publishes nothing during the confirmation, because all nacks must precede
+// it.
 func (p *pump) retryNacked() {
 	if p.dedup.round == 0 || p.destination.backoff < confirmAfter {
 		p.retry()
@@ -159,8 +165,9 @@ func (p *pump) retryNacked() {
 	})
 }
 
-// confirmRedeliveries confirms the host before it publishes a redelivered message. A successor may
-// have received that message as fresh, and the destination would then take it from both.
+// confirmRedeliveries confirms that this node still hosts the link, before redelivered messages are
+// published. A newer host may have received the same message as a first delivery, and the destination would
+// then accept it from both hosts.
 func (p *pump) confirmRedeliveries() {
 	state := &p.dedup
 	if state.heldFrom == 0 || state.confirmingHeld {

@@ -22,14 +22,14 @@ const (
 type destination struct {
 	ch         *client.Channel
 	publishing bool // a batch is being written
-	// window is the number of messages that may await a confirm. It starts at 1, also after a nack,
-	// and grows with each confirm. A message that is always refused thus ends up alone, and later
-	// ones neither overtake it nor are repeated with it.
+	// window is the number of messages that may await a confirm. It starts at 1, returns to 1 after a nack,
+	// and grows with each confirm. A message that is always refused is therefore eventually retried alone, so
+	// later messages neither overtake it nor are repeated with it.
 	window      int
 	backoff     time.Duration // the last wait; 0 if the latest response was a confirm
 	retryTimer  <-chan time.Time
-	returned    bool // a message was returned, so later confirms prove nothing
-	hasAccepted bool // it has accepted a message in this run
+	returned    bool // a message was returned as unroutable, so later confirms do not prove delivery
+	hasAccepted bool // the destination has accepted a message in this run
 
 	unreported, inDoubt uint64 // messages accepted since the last report
 }
@@ -41,7 +41,7 @@ func destinationError(err error) error {
 	return fmt.Errorf("destination: %w", err)
 }
 
-// publishingFor decides how a message is published.
+// publishingFor sets the final address of a message, and returns the request that publishes it.
 func (p *pump) publishingFor(m *Message) client.Publishing {
 	if p.ToQueue != "" {
 		m.Content = format.WithoutCopies(m.Content)
@@ -65,8 +65,8 @@ func (p *pump) publish() {
 		publishings[i] = e.publishing
 		publishings[i].Evidence.Round = p.dedup.round
 	}
-	// Early acknowledgements need a destination that is known to accept messages. Otherwise each
-	// attempt of a broken link would lose some.
+	// Acknowledge before the confirm only if the destination is known to accept messages. Otherwise a broken
+	// link would lose messages on each attempt.
 	early := d.hasAccepted && d.backoff == 0
 	releaseIn := func(mode AckMode) {
 		if early && p.AckMode == mode {
@@ -78,7 +78,7 @@ func (p *pump) publish() {
 	releaseIn(NoAck)
 	p.startCall(&d.publishing, func(ctx context.Context) error {
 		for i, m := range publishings {
-			publishings[i] = client.Publishing{} // its lease may end before the batch does
+			publishings[i] = client.Publishing{} // drop the reference, because the message's memory may be released before the batch ends
 			if _, err := d.ch.Publish(ctx, m); err != nil {
 				return destinationError(err)
 			}

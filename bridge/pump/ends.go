@@ -18,7 +18,7 @@ type Ends struct {
 	Source, Destination       *client.Conn
 	SourceURI, DestinationURI uri.URI
 
-	sources []uri.URI // all that SourceURI was chosen from
+	sources []uri.URI // the URIs from which SourceURI was chosen
 	cancel  context.CancelFunc
 }
 
@@ -83,7 +83,8 @@ func IsAbsent(err error) bool {
 	return ok && refusal.Code == mq.NotFound && !unavailablePattern.MatchString(refusal.Text)
 }
 
-// unavailablePattern matches only the beginning, because RabbitMQ shortens a text with long names.
+// unavailablePattern matches RabbitMQ's error texts for a queue that exists but is unavailable. It matches
+// only the beginning, because RabbitMQ truncates texts that contain long names.
 var unavailablePattern = regexp.MustCompile(`^(home node |failed to perform operation |queue ')`)
 
 // HasCode reports whether err is a peer's refusal with the given code.

@@ -39,8 +39,8 @@ type pump struct {
 	results chan func() error
 }
 
-// callKinds is the number of calls that can run at once: a publish, a request to the source,
-// a poll of the backlog, a checkpoint and two confirmations of the host.
+// callKinds is the number of calls that can run at once: a publish, a request to the source, a poll of the
+// backlog, a checkpoint and two calls of Host.Confirm.
 const callKinds = 6
 
 // Run forwards messages until ctx ends, a connection fails or the work is done, and then stops gracefully. It
@@ -148,8 +148,9 @@ func (p *pump) tick() error {
 	return nil
 }
 
-// startCall runs a call on another goroutine. *busy is true until the loop has received the result.
-// If the call succeeds, the loop then runs done. The loop keeps forwarding, so a response can wait behind deliveries.
+// startCall runs call on another goroutine. *busy is true until the main loop has received the result. If the
+// call succeeds, the loop then runs done. The loop keeps forwarding meanwhile, so it is safe for the call's
+// response to be queued behind deliveries.
 func (p *pump) startCall(busy *bool, call func(context.Context) error, done func()) {
 	*busy = true
 	p.calls.Go(func() {

@@ -50,7 +50,7 @@ func (p *pump) subscribe() {
 	case s.requesting || s.unpaused == s.consuming:
 	case s.consuming:
 		p.cancelConsumer()
-	case p.unsettled() == 0: // a new consumer has new credit, which must not add to the old
+	case p.unsettled() == 0: // a new consumer gets a full prefetch, so wait until the former one's deliveries are settled
 		p.startCall(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
 	}
 }
@@ -94,7 +94,7 @@ func (p *pump) receive() {
 		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
 		check := p.checkReadable
-		if d.Lease.Spooled() != nil { // a stream's placeholder has no body
+		if d.Lease.Spooled() != nil { // a message with a spooled body cannot be a stream's placeholder, which has no body
 			check = nil
 		}
 		switch {
@@ -120,8 +120,10 @@ func (p *pump) receive() {
 	}
 }
 
-// readAheadIfStuck lets the source's connection exceed its window while the pump can publish nothing before
-// a response arrives. The source's credit normally prevents that (see leadMax), but not if it repeats deliveries.
+// readAheadIfStuck lets the source's connection exceed its memory window while the pump can publish nothing
+// until a response from the source arrives. The response may be queued behind deliveries that the connection
+// would otherwise not read. The prefetch limit normally prevents this state (see leadMax), but not if the
+// source repeats deliveries.
 func (p *pump) readAheadIfStuck() {
 	s := &p.source
 	stuck := s.requesting && len(p.waiting) > 0 && p.inFlight+len(p.refused) == 0 && p.awaitsCommit()
@@ -147,22 +149,24 @@ func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
 	return p.source.holdErr != nil
 }
 
-// acknowledge settles the released deliveries.
+// acknowledge acknowledges the deliveries that are marked as released.
 func (p *pump) acknowledge() {
 	s := &p.source
 	if s.transactional && s.requesting {
 		p.extendPrefix()
 		return
 	}
-	// A message that is being retried must not keep the confirmed ones behind it in doubt.
+	// While a message is being retried, also acknowledge the confirmed messages behind it. A failure would
+	// otherwise duplicate them.
 	n := p.ackReleased(p.destination.backoff > 0)
 	if n > 0 {
 		p.commit(n)
 	}
 }
 
-// ackReleased acknowledges the released deliveries at the front with one frame. If all is set, it
-// also acknowledges those behind a gap, unless the destination would filter their repetition.
+// ackReleased acknowledges the leading run of released deliveries with one frame. If all is set and
+// deduplication is off, it also acknowledges the released deliveries that follow an unreleased one. It
+// returns the number of acknowledged deliveries.
 func (p *pump) ackReleased(all bool) (n int) {
 	n, last := p.takePrefix()
 	if n > 0 {

@@ -15,8 +15,8 @@ import (
 // stopWait limits each of the two steps of a stop.
 const stopWait = 2 * time.Second
 
-// stop ends a run so that the next one repeats as little as possible. Its calls may fail: the
-// source then requeues the unacknowledged messages when the connection closes.
+// stop ends a run so that the next run repeats as few messages as possible. It tolerates failures, because
+// the source requeues the unacknowledged messages when the connection closes.
 func (p *pump) stop() {
 	p.source.ch.DiscardContent()
 	p.source.endReadAhead()
@@ -30,7 +30,7 @@ func (p *pump) stop() {
 	p.checkpoint()
 	p.await(ctx, &p.count.saving)
 	if released {
-		_ = p.source.ch.Close(ctx) // its response follows the settlements
+		_ = p.source.ch.Close(ctx) // the response proves that the source has processed the settlements
 	}
 	p.report()
 }
@@ -68,7 +68,8 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 		return false
 	}
 	if s.consuming && p.Buffer {
-		// Without its consumer, the queue looks empty and unused until the requeue has arrived.
+		// Lock the buffer first. Without its consumer, the queue looks empty and unused until the requeue has
+		// arrived.
 		p.startCall(&s.requesting, p.lockBuffer, p.cancelConsumer)
 	} else if s.consuming {
 		p.cancelConsumer()
@@ -85,8 +86,8 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 	return p.await(ctx, &s.requesting)
 }
 
-// lockBuffer takes the lock of the source queue. If permissions or a queue limit prevent that, they
-// prevent DeleteEmpty too, and the pump must still requeue its messages.
+// lockBuffer takes the lock of the source queue. It ignores a refusal caused by permissions or a queue limit:
+// that would prevent DeleteEmpty too, and the pump must still requeue its messages.
 func (p *pump) lockBuffer(ctx context.Context) error {
 	if _, err := Change(ctx, p.ends.Source, lockDeclaration(p.Queue)); !HasCode(err, mq.AccessRefused) && !HasCode(err, mq.PreconditionFailed) {
 		return err
@@ -120,10 +121,12 @@ func (p *pump) discardDeliveries() {
 	}
 }
 
-// RabbitMQ 4.0 to 4.2 count every requeue in a quorum queue, and drop a message after 20 by default.
+// nackCountingVersions are the RabbitMQ versions whose quorum queues count every requeue as a failed
+// delivery. By default they drop a message after 20.
 var nackCountingVersions = []string{"4.0.", "4.1.", "4.2."}
 
-// failuresMax is the delivery count at which a link stops retrying at such a source.
+// failuresMax is the delivery count at which a link stops retrying if its source is one of
+// nackCountingVersions.
 const failuresMax = 10
 
 // nearDeliveryLimit reports whether this run has failed to forward a message that the source would

@@ -22,9 +22,10 @@ import (
 // probeWait limits how long the pump blocks while it checks whether its source is a stream.
 const probeWait = 5 * time.Second
 
-// consumerArgs returns the arguments of the consumer. If the source is a stream of Warren, one of them
-// makes it store the link's offset. Otherwise each reconnection would start at x-stream-offset again,
-// and skip or repeat messages. The name depends on that argument, so a change of it takes effect.
+// consumerArgs returns the arguments of the consumer. For a Warren source it adds mq.LinkOffsetArg, which
+// makes a stream store the link's offset under the given name. Without a stored offset, each reconnection
+// would start at x-stream-offset again, and skip or repeat messages. The name is derived from x-stream-offset
+// among other things, so that editing that argument restarts the link at the new position.
 func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	if !source.Extended() {
 		return c.Args
@@ -37,7 +38,7 @@ func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	tracking, hasTrackingArg := args.Get(mq.StreamTrackingArg)
 	tracksByTag := tracking == true || tracking == "true"
 	if tracksByTag && !c.Buffer {
-		name = cmp.Or(c.Tag, name) // an inspection has no tag
+		name = cmp.Or(c.Tag, name) // Tag is empty when the arguments are for Inspection
 	}
 	if c.Buffer || c.Resumed && (tracksByTag || !hasTrackingArg) { // a vhost's default queue type can make a buffer a stream
 		args = slices.DeleteFunc(args, func(f mq.Field) bool {
@@ -48,8 +49,8 @@ func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	return append(args, mq.Field{Key: mq.LinkOffsetArg, Value: name})
 }
 
-// streamStart returns the argument x-stream-offset. It does not apply to a buffer, which must keep its
-// offset when it is drained under another definition.
+// streamStart returns the consumer argument x-stream-offset. It returns false for a buffer, which must keep
+// its stored offset when it is drained under another definition of the link.
 func (c *Config) streamStart() (start any, ok bool) {
 	if c.Buffer {
 		return nil, false
@@ -57,7 +58,7 @@ func (c *Config) streamStart() (start any, ok bool) {
 	return c.Args.Get(mq.StreamOffsetHeader)
 }
 
-// Inspection returns the passive declaration of the source queue. For a stream of Warren, its reply
+// Inspection returns the passive declaration of the source queue. If that queue is a Warren stream, the reply
 // counts only the messages that the link has yet to forward.
 func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
 	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
@@ -68,8 +69,8 @@ func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare 
 	return d
 }
 
-// isStream reports whether a queue is a Warren stream. Only those validate the arguments of a passive
-// declare.
+// isStream reports whether a queue is a Warren stream. It sends a passive declare with an invalid offset,
+// because only Warren streams validate the arguments of a passive declare.
 func isStream(ctx context.Context, source *client.Conn, queue string) (bool, error) {
 	if !source.Extended() {
 		return false, nil
@@ -83,8 +84,9 @@ func isStream(ctx context.Context, source *client.Conn, queue string) (bool, err
 	return false, err
 }
 
-// StoreStart makes a stream of Warren store the link's start, unless it has the link's offset. It opens
-// a consumer and acknowledges nothing, because not every version stores the start for an inspection.
+// StoreStart makes a Warren stream store the link's start offset, unless it already has an offset for the
+// link. It opens a consumer and acknowledges nothing, because some versions do not store the offset for a
+// passive declare.
 func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client.Conn) error {
 	if stream, err := isStream(ctx, source, c.Queue); !stream {
 		return err
@@ -100,8 +102,8 @@ func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client
 	return ch.Close(ctx)
 }
 
-// hasStreamOffset reports whether a message may be from a stream. One that an earlier link has moved from a
-// stream to the source queue looks the same.
+// hasStreamOffset reports whether a message has the x-stream-offset header. Such a message is from a stream,
+// or another link has moved it from a stream to the source queue.
 func hasStreamOffset(c mq.Content) bool {
 	if !bytes.Contains(c.Properties(), []byte(mq.StreamOffsetHeader)) { // avoids decoding the headers
 		return false
@@ -110,10 +112,10 @@ func hasStreamOffset(c mq.Content) bool {
 	return ok
 }
 
-// adjustStreamClaim adjusts the claim of a stream message. Such a message is never fresh: a stream does not
-// track what other consumers have received, so it does not flag their messages as redelivered. The key
-// depends on x-stream-offset, so that the destination accepts the replay that a change of that argument
-// requests.
+// adjustStreamClaim adjusts the deduplication claim of a message from a stream. It clears Evidence.Fresh,
+// which asserts a first delivery: a stream does not track what other consumers have received, so it never
+// flags a message as redelivered. It also mixes the x-stream-offset argument into the key, so that the
+// destination accepts the messages again when an operator changes that argument to replay them.
 func (p *pump) adjustStreamClaim(m *client.Publishing) {
 	m.Evidence.Fresh = false
 	if start, ok := p.streamStart(); ok && m.Key != [16]byte{} {
@@ -122,15 +124,15 @@ func (p *pump) adjustStreamClaim(m *client.Publishing) {
 	}
 }
 
-// checkReadable fails for the placeholder that a stream delivers instead of a message it cannot unpack.
-// Acknowledging the placeholder would skip that message. In any other queue, a similar message is an ordinary
-// one from a publisher.
+// checkReadable returns an error if c is the placeholder that a stream delivers instead of a message that it
+// cannot unpack. Acknowledging the placeholder would skip that message. If the source is not a stream, a
+// message that looks like a placeholder is an ordinary message from a publisher.
 func (p *pump) checkReadable(c mq.Content) error {
 	reason, ok := convert.Unreadable(c, p.Queue)
 	if !ok || p.source.notStream {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.callCtx, probeWait) // the pump releases nothing meanwhile
+	ctx, cancel := context.WithTimeout(p.callCtx, probeWait) // the call blocks the pump's main loop
 	defer cancel()
 	if stream, err := isStream(ctx, p.ends.Source, p.Queue); !stream {
 		p.source.notStream = err == nil

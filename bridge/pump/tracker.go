@@ -13,7 +13,7 @@ type entry struct {
 	tag        uint64
 	received   time.Time
 	publishing client.Publishing
-	lease      client.Lease // of a pending message
+	lease      client.Lease // the memory that the message holds while it is pending
 	repeated   bool         // the destination may already have a copy
 	released   bool         // it may be acknowledged
 }
@@ -29,14 +29,15 @@ type tracker struct {
 	waiting []*entry // not yet published, by tag
 	sent    []*entry // by publish sequence number; nil once confirmed or nacked
 	refused []*entry // nacked
-	unacked []*entry // by tag; follows the prefix
+	unacked []*entry // ordered by tag; excludes the prefix
 
-	// The prefix is the released deliveries that precede all others. They need no entries while they await a commit.
+	// The prefix is the leading run of released deliveries. Only their count and their last tag are kept
+	// while they await a commit.
 	prefixCount int
 	prefixTag   uint64
 
 	baseSeq  uint64 // sequence number before sent[0]
-	inFlight int    // entries in sent
+	inFlight int    // the number of non-nil entries in sent
 }
 
 // add appends a message that is to be published.
@@ -45,7 +46,8 @@ func (l *tracker) add(e *entry) {
 	l.track(e)
 }
 
-// track appends a delivery that is not to be published.
+// track appends a delivery to unacked only. Callers other than add use it for deliveries that are not to be
+// published.
 func (l *tracker) track(e *entry) { l.unacked = append(l.unacked, e) }
 
 func (l *tracker) pending() int { return len(l.waiting) + l.inFlight + len(l.refused) }

@@ -22,14 +22,16 @@ const BufferPrefix = "shovel: "
 // rebindInterval is how soon a shovel binds to an exchange that was deleted and declared again.
 const rebindInterval = 2 * time.Second
 
-// buffer is the durable queue through which a shovel reads an exchange. It collects messages while
-// the shovel is down. The state records a buffer before it is bound, and until it has been retired.
+// buffer is the durable queue through which a shovel reads an exchange. It collects messages while the shovel
+// is down. The shovel's state lists a buffer from before it is bound until it has been retired (unbound,
+// drained and deleted).
 type buffer struct {
 	URIs    []any     `json:"uris"` // as in the definition, with their passwords
 	Queue   string    `json:"queue"`
 	Binding binding   `json:"binding"`
 	Failed  time.Time `json:"failed,omitzero"` // when retiring it first failed
-	// DedupKey is the dedup-key, if it was set before all messages in the queue arrived. It is not part of equal.
+	// DedupKey is the shovel's dedup-key, if that was set before any message in the queue arrived. The method
+	// equal ignores it.
 	DedupKey string `json:"dedup_key,omitempty"`
 }
 
@@ -68,7 +70,8 @@ func (s *shovel) buffer(h bridge.Host) *buffer {
 	return b
 }
 
-// storedURIs returns the first URI, and as many others as leave space in the state for former buffers.
+// storedURIs returns the URIs to record in the shovel's state: the first one, and as many others as fit into
+// a budget that leaves space for former buffers.
 func (e *end) storedURIs() []any {
 	budget := 1000
 	for i, text := range e.uriTexts {
@@ -79,9 +82,9 @@ func (e *end) storedURIs() []any {
 	return e.uriTexts
 }
 
-// bufferName returns the name of the buffer. The hash separates the shovels of different clusters
-// and vhosts, and survives a renaming of the cluster. For a local source it omits the cluster's id,
-// so that a shovel finds its queue after both were restored into a new cluster.
+// bufferName returns the name of the buffer. The hash in the name separates the shovels of different clusters
+// and vhosts, and does not change when the cluster is renamed. For a local source the hash omits the
+// cluster's ID, so that a shovel finds its queue after both were restored into a new cluster.
 func (s *shovel) bufferName(h bridge.Host) string {
 	var cluster string
 	if slices.ContainsFunc(s.source.uris, func(u uri.URI) bool { return !u.IsLocal() }) {
@@ -110,7 +113,8 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	}
 	defer c.Close()
 	if !b.equal(st.Buffer) {
-		// A delayed request of an earlier clean-up could otherwise undo the binding.
+		// Wait for the lock to be free. A delayed unbind or delete from an earlier clean-up could otherwise
+		// undo the binding.
 		if locked, err := pump.IsLocked(ctx, c, b.Queue); locked {
 			return fmt.Errorf("a former connection still uses the queue %q", b.Queue)
 		} else if err != nil && !pump.HasCode(err, mq.AccessRefused) {
@@ -136,7 +140,8 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 	return nil
 }
 
-// recordBuffer makes b the current buffer, and the one that it replaces a former buffer.
+// recordBuffer stores b as the current buffer in the shovel's state. The buffer that it replaces becomes a
+// former buffer.
 func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
 	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
 		return nil
@@ -146,8 +151,9 @@ func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *
 	return st.save(ctx, h)
 }
 
-// keepBound repeats the binding until ctx ends, because a peer does not announce the deletion of
-// an exchange. It has its own connection, since the pump stops reading while the destination is slow.
+// keepBound binds the buffer again periodically until ctx ends, because a peer does not announce the deletion
+// of an exchange. It uses a separate connection, because the pump stops reading from its own while the
+// destination is slow.
 func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
 	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // permits an orderly close
 	defer cancel()
@@ -175,8 +181,8 @@ func repeatOp(ctx context.Context, c *client.Conn, op mq.Op) {
 	}
 }
 
-// checkUnused fails while a former connection consumes from the buffer. The source has not yet
-// requeued the messages of that connection, so its length does not include them.
+// checkUnused returns the number of messages in the buffer. It fails while a former connection consumes from
+// the buffer, because the count excludes that connection's messages until the source has requeued them.
 func checkUnused(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (messages int64, _ error) {
 	reply, err := pump.Change(ctx, c, inspection)
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 
 	prefetchDefault       = 1000
 	reconnectDelayDefault = 5 * time.Second
-	// lifetimeMin replaces a shorter src-delete-after-duration, as in RabbitMQ.
+	// lifetimeMin is the minimum src-delete-after-duration. As in RabbitMQ, shorter values are raised to it.
 	lifetimeMin = time.Minute
 	secondsMax  = math.MaxInt32
 	countMax    = 1 << 53
@@ -55,14 +55,14 @@ type definition struct {
 
 // end has the settings that the source and the destination have in common.
 type end struct {
-	prefix      string // of its keys
+	prefix      string // "src-" or "dest-"
 	protocol    string
 	uris        []uri.URI
 	uriTexts    []any // the strings that uris come from
 	queue       string
 	queueArgs   mq.Table
 	predeclared bool
-	// These are nil if absent, because the default exchange and the empty key are values.
+	// exchange and key are nil if absent, because the empty string is a valid value for both.
 	exchange, key *string
 	amqp10Address string
 }
@@ -125,7 +125,7 @@ func parseEnd(o jsonkey.Object, prefix string) end {
 		}
 		e.key = nil // RabbitMQ accepts the key, and gives the queue precedence
 	}
-	// Another broker may know arguments that this one refuses.
+	// Validate the arguments only for this cluster. Another broker may support arguments that Warren refuses.
 	if i := slices.IndexFunc(e.uris, uri.URI.IsLocal); i >= 0 && !e.predeclared {
 		if err := arguments.CheckQueue(e.uris[i].VHost(), e.queue, e.queueArgs); err != nil {
 			o.Fail(prefix+"queue-args", "%v", err)
@@ -166,7 +166,7 @@ func (d *definition) parseSource(o jsonkey.Object) {
 func (d *definition) parseDestination(o jsonkey.Object) {
 	d.forwardHeaders = o.Boolean(o.OrLegacy("dest-add-forward-headers", "add-forward-headers"), false)
 	d.timestampHeader = o.Boolean(o.OrLegacy("dest-add-timestamp-header", "add-timestamp-header"), false)
-	if d.destination.protocol == amqp10 { // the shovel does not run
+	if d.destination.protocol == amqp10 { // an AMQP 1.0 shovel never runs, so its keys are accepted and ignored
 		for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
 			o.Take(key)
 		}

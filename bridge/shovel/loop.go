@@ -18,9 +18,10 @@ import (
 	"warren/mq/format"
 )
 
-// A shovel that copied an exchange or a stream from another broker to this cluster may be imported here
-// with that broker's definitions. It would then copy each message without end. Routing depends on the
-// message, so the shovel routes each one before it publishes it, and stops at the first that would return.
+// A shovel that copied an exchange or a stream from another broker to this cluster may be imported here with
+// that broker's definitions. Its source is then in this cluster too, so it would copy each message without
+// end. Routing depends on the message, so the shovel computes the route of each message before publishing it,
+// and stops at the first message that would return to its source.
 
 var errLoop = errors.New("the shovel would copy a message into its own source without end: delete the shovel, or change its destination")
 
@@ -75,7 +76,8 @@ func (s *shovel) destinationIsLocal(ctx context.Context, h bridge.Host, ends *pu
 	if !ends.Destination.Extended() || ends.Destination.ClusterName() != h.ClusterName() {
 		return false, nil
 	}
-	// Two clusters can have the same name, but they cannot share a lock.
+	// Two clusters can have the same name. To be sure, take a lock at the local source, and check whether the
+	// destination sees it.
 	probe := s.bufferName(h) + " " + rand.Text()
 	err := withConn(ctx, h, s.source.uris, func(c *client.Conn) (err error) {
 		if err = pump.Lock(ctx, c, probe); err == nil {

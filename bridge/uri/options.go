@@ -27,12 +27,12 @@ type Options struct {
 type TLS struct {
 	CAFile, CertFile, KeyFile, KeyPassword string
 	SkipVerify                             bool
-	ServerName                             string // to send and to verify, instead of the host
-	NoServerName                           bool   // send none
+	ServerName                             string // the name to send and to verify, instead of the host
+	NoServerName                           bool   // send no server name
 	Depth                                  *int   // maximum number of intermediate certificates
 }
 
-// setters has RabbitMQ's query parameters, and credentials.
+// setters maps each query parameter to the function that applies it. All except credentials are RabbitMQ's.
 var setters = map[string]func(o *Options, value string) error{
 	"credentials": func(o *Options, v string) error { o.Credentials = v; return nil },
 	"cacertfile":  func(o *Options, v string) error { o.TLS.CAFile = v; return nil },
@@ -53,7 +53,8 @@ var setters = map[string]func(o *Options, value string) error{
 		}
 		return nil
 	},
-	// RabbitMQ's guides put this option of servers into URIs. A client always requires a certificate.
+	// This is a server option, but RabbitMQ's guides put it into URIs. It is ignored, because a client always
+	// requires the server's certificate.
 	"fail_if_no_peer_cert": func(_ *Options, v string) error { return oneOf(v, "true", "false") },
 
 	"depth":              number(8, func(o *Options, n uint64) { o.TLS.Depth = new(int(n)) }),

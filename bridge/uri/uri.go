@@ -121,13 +121,15 @@ func (u URI) Options() Options {
 	return u.options()
 }
 
-// WithDefaultVHost returns a URI that means vhost if it names none. Its text stays the same.
+// WithDefaultVHost returns a copy of u that uses vhost if u names no vhost. The result of String does not
+// change.
 func (u URI) WithDefaultVHost(vhost string) URI {
 	u.fallback = vhost
 	return u
 }
 
-// VHost returns the vhost. If the URI names none, it is that of WithDefaultVHost, or else /.
+// VHost returns the vhost. If the URI names none, it returns the default set by WithDefaultVHost, or else
+// "/".
 func (u URI) VHost() string {
 	if u.vhost == nil {
 		return cmp.Or(u.fallback, "/")
@@ -166,5 +168,5 @@ func (u URI) String() string {
 	return s
 }
 
-// MarshalText returns String.
+// MarshalText returns the result of String.
 func (u URI) MarshalText() ([]byte, error) { return []byte(u.String()), nil }

@@ -12,13 +12,15 @@ import (
 // Broker is a version of RabbitMQ, or Warren.
 type Broker string
 
-// Warren is the Broker whose classic and quorum queues accept each other's keys.
+// Warren is the Broker value for Warren. Unlike in RabbitMQ, its classic and quorum queues accept each
+// other's policy keys.
 const Warren Broker = ""
 
-// NoType is the queue type of a policy that has keys for different types.
+// NoType is the queue type of a policy whose keys require different queue types, so that it applies to no
+// queue.
 const NoType = "no_queues"
 
-// defaultDeliveryLimit is that of a quorum queue in Warren, and in RabbitMQ from 4.0.
+// defaultDeliveryLimit is the default delivery limit of a quorum queue in Warren, and in RabbitMQ from 4.0.
 const defaultDeliveryLimit = 20
 
 func (b Broker) isBefore4() bool { return strings.HasPrefix(string(b), "3.") }
@@ -31,8 +33,9 @@ func (b Broker) DeliveryLimit() int64 {
 	return defaultDeliveryLimit
 }
 
-// queueTypeForKey returns the only type of queue, as an apply-to, for which RabbitMQ accepts a key, or "". The keys
-// for streams are left to meta.Policy.AppliesToKind.
+// queueTypeForKey returns the only queue type for which RabbitMQ accepts a policy key, as an apply-to value.
+// It returns "" if the key is not restricted to one type. Keys for streams are handled by
+// meta.Policy.AppliesToKind instead.
 func (b Broker) queueTypeForKey(key string) string {
 	switch key {
 	case "queue-mode", "queue-master-locator", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure":
@@ -45,13 +48,14 @@ func (b Broker) queueTypeForKey(key string) string {
 	return ""
 }
 
-// anyTypeKeys do not keep RabbitMQ from applying a policy to any queue or stream, although some types ignore them.
+// anyTypeKeys are the policy keys that RabbitMQ accepts for every type of queue or stream, although some
+// types ignore them.
 var anyTypeKeys = []string{
 	"stream-filter-size-bytes", "queue-version", "consumer-disconnected-timeout", "delayed-retry-type", "delayed-retry-min", "delayed-retry-max",
 }
 
-// regexpText returns a pattern or a name as the broker's regular expressions read it.
-// For RabbitMQ, each byte is a character.
+// regexpText converts a pattern or a name so that Go's regular expressions read it as the broker's do.
+// RabbitMQ treats each byte as one character.
 func (b Broker) regexpText(text string) string {
 	if b == Warren || utf8.RuneCountInString(text) == len(text) {
 		return text
@@ -73,8 +77,9 @@ func (b Broker) compile(p *meta.Policy) error {
 	return p.Compile()
 }
 
-// QueueType returns the only type of queue, apart from streams, that supports all keys of a policy, or "".
-// RabbitMQ gives other queues the next policy. streamsToo is true if streams support the keys as well.
+// QueueType returns the only queue type, apart from streams, that supports all keys of a policy. It returns
+// "" if the keys do not restrict the type. For queues of other types, RabbitMQ skips the policy and uses the
+// next matching one. streamsToo is true if streams support the keys as well.
 func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
 	if b == Warren {
 		return "", false

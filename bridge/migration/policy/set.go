@@ -32,7 +32,7 @@ type Set struct {
 	ranked map[scope][]*rule // by descending priority, and then by name
 }
 
-// scope identifies the policies that compete for a target.
+// scope identifies a group of policies that compete for a target.
 type scope struct {
 	vhost    string
 	operator bool
@@ -44,7 +44,7 @@ type rule struct {
 	patternUnsupported bool   // only RabbitMQ can evaluate the pattern
 }
 
-// NewSet returns the set of some policies.
+// NewSet returns a set that contains the given policies of broker b.
 func NewSet(b Broker, all ...meta.Policy) Set {
 	return Set{broker: b, ranked: map[scope][]*rule{}}.With(all...)
 }
@@ -60,7 +60,7 @@ func FromView(v *meta.View) Set {
 	return NewSet(Warren, all...)
 }
 
-// With returns the set in which some policies are added, or replace those of the same name.
+// With returns a copy of s with the given policies added. Each replaces an existing policy of the same name.
 func (s Set) With(changed ...meta.Policy) Set {
 	s.ranked = maps.Clone(s.ranked)
 	byScope := map[scope]map[string]*rule{}
@@ -97,8 +97,8 @@ func (b Broker) MatchingTargets(p meta.Policy, all []Target) []Target {
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })
 }
 
-// candidates returns the policies that may apply to a target; nil stands for none. Among equal priorities
-// Warren chooses by name, and RabbitMQ's choice is undefined.
+// candidates returns the policies that may apply to a target. A nil element means that possibly no policy
+// applies. Among policies of equal priority, Warren chooses by name, and RabbitMQ's choice is undefined.
 func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
 	var certain *rule
 	for _, r := range s.ranked[scope{t.VHost, operator}] {
@@ -117,7 +117,8 @@ func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
 	return all
 }
 
-// Apply returns the settings that a target may get. Only RabbitMQ can have several.
+// Apply returns the settings that a target may get. There can be several results only for RabbitMQ, whose
+// choice of a policy cannot always be predicted.
 func (s Set) Apply(t Target) (all []Settings) {
 	operators := s.candidates(t, true)
 	for _, p := range s.candidates(t, false) {

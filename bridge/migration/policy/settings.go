@@ -50,7 +50,7 @@ func (s Settings) value(key string) any {
 	return value
 }
 
-// limit returns a negative number for no limit.
+// limit returns the value of a limit, or a negative number if there is none.
 func (s Settings) limit(key string) int64 {
 	value := s.value(key)
 	if age, is := value.(string); is {
@@ -102,7 +102,8 @@ func (s Settings) stricterKeys(other Settings) (keys []string) {
 	return keys
 }
 
-// policyName names the policy that sets a key, or else the one that may hide it.
+// policyName returns the name of the policy that sets a key. If none sets it, it returns the name of the
+// policy in force, which may hide another policy that does.
 func (s Settings) policyName(key string) string {
 	p := cmp.Or(s.policy, s.operator)
 	if s.operator != nil {
@@ -133,8 +134,9 @@ func (r Risk) String() string {
 	return fmt.Sprintf("the %s of %s, under the policy '%s'", r.Key, r.Target, r.Policy)
 }
 
-// Compare returns a risk if any of a target's settings can discard more than any of some others.
-// Some callers ignore the delivery limit, so it prefers any other key, and then a risk that is not Default.
+// Compare returns a risk if any element of settings can discard a message that any element of others would
+// keep. Some callers ignore the delivery limit, so Compare prefers a risk with any other key, and next a risk
+// that is not Default.
 func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
 	for _, s := range settings {
 		for _, other := range others {
@@ -151,7 +153,7 @@ func Compare(t Target, settings, others []Settings) (risk Risk, found bool) {
 	return risk, found
 }
 
-// RisksOf returns the risks that a change from s to next has for some targets.
+// RisksOf returns the risks for targets of replacing the policies s with next.
 func (s Set) RisksOf(next Set, targets []Target) (risks []Risk) {
 	for _, t := range targets {
 		if risk, found := Compare(t, next.Apply(t), s.Apply(t)); found {

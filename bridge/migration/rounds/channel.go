@@ -28,7 +28,7 @@ type Channel interface {
 
 	// Extended reports whether the broker is Warren.
 	Extended() bool
-	// Share returns client.Conn.Share.
+	// Share returns the result of client.Conn.Share for the connection.
 	Share() int
 	// Receive returns the deliveries and confirms that have arrived. If there are none, it waits
 	// for at most wait. It may return both items and an error.
@@ -44,8 +44,9 @@ func Open(ctx context.Context, conn *client.Conn) (Channel, error) {
 		conn.Close()
 		return nil, err
 	}
-	// A session awaits its manifests behind deliveries, so the reader must never pause. The prefetch count
-	// limits the deliveries, and those beyond the connection's window wait on disk.
+	// The manifests that a session waits for arrive behind other deliveries, so the connection's reader must
+	// never pause. The prefetch count limits the deliveries, and those that exceed the connection's memory
+	// window are spooled to disk.
 	conn.ReadAhead()
 	return &connection{ch, conn}, nil
 }
@@ -78,6 +79,6 @@ func (c *connection) Receive(ctx context.Context, wait time.Duration) ([]client.
 func (c *connection) Disconnect() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	_ = c.Close(ctx) // waiting only spares the next session a retry
+	_ = c.Close(ctx) // a failure is harmless: the next session may just have to retry
 	c.conn.Close()
 }

@@ -37,7 +37,7 @@ type Config struct {
 	// AllowsUserID reports whether RabbitMQ accepts a user_id from the link.
 	AllowsUserID func(userID string) bool
 
-	// Wanted returns the direction that the metadata asks for.
+	// Wanted returns the direction in which the link should currently move messages.
 	Wanted func() Direction
 	// Inspect queries RabbitMQ's management API.
 	Inspect func(context.Context) (Health, error)
@@ -54,9 +54,10 @@ type Health struct {
 	Uptime time.Duration // the shortest of all nodes; 0 if one is down or cut off, or the queue does not run
 	Alarm  bool          // publishers are blocked
 	Leader uint64        // changes with the queue's leader, and with its Raft term
-	// Relayed is set if the link is connected to another node than the one with the ledger or a classic
-	// queue. RabbitMQ can then drop a publish or an acknowledgement for one of the two and not for the other,
-	// without closing the channel, so the ledger proves nothing.
+	// Relayed is set if the link is not connected to the node that hosts the ledger and, if it is classic,
+	// the migrated queue. RabbitMQ can then drop a publish or an acknowledgement for one of the two queues
+	// but not for the other, without closing the channel. The ledger then does not prove what the queue has
+	// received.
 	Relayed bool
 }
 
@@ -68,7 +69,7 @@ type Progress struct {
 	Pending   int
 	Oldest    time.Time
 	Backlog   int64   // ready messages at the source
-	Rate      float64 // by which the backlog shrinks, per second
+	Rate      float64 // messages per second by which the backlog shrinks
 	Blocked   string
 	Once      bool
 }

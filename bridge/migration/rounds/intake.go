@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	// linger is the wait for more messages before an incomplete round.
+	// linger is how long the session waits for more messages before it moves a round that is not full.
 	linger = 20 * time.Millisecond
-	// prefetchGrowth is the factor by which the prefetch count rises, from 1.
+	// prefetchGrowth is the largest factor by which the prefetch count rises in one step. The count starts at
+	// 1.
 	prefetchGrowth = 8
 	// measureInterval is the interval between measurements of the backlog.
 	measureInterval = 2 * time.Second
@@ -20,13 +21,13 @@ const (
 // intake is the state of the consumer at the source.
 type intake struct {
 	consuming     bool
-	prefetch      int // of the current or the next consumer
-	consumerCount int // so far
+	prefetch      int // the prefetch count of the current or the next consumer
+	consumerCount int // consumers started so far, for unique tags
 
 	backlog  int64
 	rate     float64
 	measured time.Time
-	moved    uint64 // at that time
+	moved    uint64 // session.moved at the last measurement
 }
 
 // fill waits briefly for messages. If draining is set, it ends the consumer instead.
@@ -65,8 +66,9 @@ func (s *session) fill(ctx context.Context, draining bool) error {
 	return nil
 }
 
-// prefetch returns the count that suits the held messages. It bounds memory by their size. It is 1
-// near the delivery limit, so that a lost connection counts against a single message.
+// prefetch returns the prefetch count for the next consumer. It derives the count from the size of the held
+// messages, to bound memory. It returns 1 if a message is near the delivery limit, so that a lost connection
+// counts as a failed delivery for only one message.
 func (s *session) prefetch() int {
 	largest, largestInMemory := 1, 1
 	for _, m := range s.held {
@@ -92,7 +94,7 @@ func (s *session) consume(ctx context.Context) error {
 	return s.source().Consume(ctx, Prefix+strconv.Itoa(in.consumerCount), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(in.prefetch), Priority: -1})
 }
 
-// cancel ends the consumer, and holds its last deliveries.
+// cancel ends the consumer, and adds its last deliveries to s.held.
 func (s *session) cancel(ctx context.Context) error {
 	if s.intake.consuming {
 		s.intake.consuming = false
@@ -103,8 +105,9 @@ func (s *session) cancel(ctx context.Context) error {
 	return s.receive(ctx, 0)
 }
 
-// release returns the held messages. Unlike a closed channel, that is no failed delivery in RabbitMQ 4.3.
-// Without a delivery limit it leaves them to the channel's end, which keeps their order.
+// release requeues the held messages. RabbitMQ 4.3 counts a closed channel as a failed delivery, but not a
+// requeue. If the queue has no delivery limit, release leaves the messages to be requeued when the channel
+// closes, which keeps their order.
 func (s *session) release(ctx context.Context) error {
 	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {
 		return err
@@ -130,7 +133,8 @@ func (s *session) receive(ctx context.Context, wait time.Duration) error {
 	return s.ledger.receive(ctx, 0) // notices a lost connection
 }
 
-// measure updates the backlog, and the rate at which it shrinks. It rarely asks about an idle queue.
+// measure updates the backlog, and the rate at which it shrinks. It queries an idle queue only once per
+// refreshInterval.
 func (s *session) measure(ctx context.Context) error {
 	in := &s.intake
 	elapsed := time.Since(in.measured)

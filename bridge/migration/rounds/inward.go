@@ -17,7 +17,7 @@ func (s *session) prepareInward(ctx context.Context) error {
 	if err := s.ledger.SelectTx(ctx); err != nil {
 		return err
 	}
-	return s.openDestination(ctx) // before the first delivery, which a failure would return
+	return s.openDestination(ctx) // open it before consuming, so that a failure causes no redelivery
 }
 
 func (s *session) openDestination(ctx context.Context) error {
@@ -40,13 +40,13 @@ func (s *session) openDestination(ctx context.Context) error {
 
 // moveInward moves a round from RabbitMQ to this cluster:
 //
-//  1. It gives each message a new key, and records the keys in the ledger.
-//  2. It publishes the messages with their keys. The queue takes each key once.
-//  3. In one transaction, it acknowledges the messages and removes their keys from the ledger.
+// 1. It gives each message a new deduplication key, and records the keys in the ledger.
+// 2. It publishes the messages with their keys. The queue accepts each key once.
+// 3. In one transaction, it acknowledges the messages and removes their keys from the ledger.
 //
-// After an interruption the ledger has a key exactly if RabbitMQ still has its message, so the
-// message is published under the same key again. A key never outlives its message's acknowledgement,
-// and so never filters another message.
+// After an interruption, the ledger has a key if and only if RabbitMQ still has its message, so the message
+// is published under the same key again. A key is never used after its message has been acknowledged, so it
+// cannot cause another message to be dropped as a duplicate.
 func (s *session) moveInward(ctx context.Context, round []*message) error {
 	write := func(ctx context.Context) error { return s.writeManifest(ctx, nil) }
 	if assignKeys(round) {
@@ -55,7 +55,8 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 		}
 	}
 	refusal := step(ctx, func(ctx context.Context) error { return s.enqueue(ctx, round) })
-	// Each closed channel leaves its keys in the queue, where they displace those of an interrupted round.
+	// Keep the channel open after a mere refusal. Each closed channel leaves its keys in the queue's
+	// deduplication window, where they displace the keys of an interrupted round.
 	if refusal != nil && !errors.Is(refusal, errRefused) {
 		s.closeLocal()
 	}
@@ -69,7 +70,8 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 	return nil
 }
 
-// assignKeys lists the messages that have no key yet, and reports whether there were any.
+// assignKeys gives a deduplication key to each message that has none, and marks it for the next manifest. It
+// reports whether there were such messages.
 func assignKeys(round []*message) (assigned bool) {
 	for _, m := range round {
 		if m.inManifest {
@@ -101,7 +103,7 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 	}
 	for complete := false; !complete; {
 		_, confirms, err := s.local.Receive(ctx, tick)
-		// A return does not name its publish, and precedes the confirm of that publish.
+		// A basic.return does not identify its message, but it arrives before that message's confirm.
 		if slices.ContainsFunc(confirms, func(c client.Confirm) bool { return c.Outcome == mq.Unroutable }) {
 			return errors.New("the queue does not exist in this cluster")
 		}
@@ -115,8 +117,9 @@ func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
 	return nil
 }
 
-// publishLastDeliveries publishes the messages that RabbitMQ removes when the channel ends, because this was their
-// last permitted delivery. It leaves those that would displace others to RabbitMQ's dead-letter route.
+// publishLastDeliveries is called after a session has failed. It publishes the held messages that have
+// reached RabbitMQ's delivery limit, because RabbitMQ removes them when the channel ends. Messages for which
+// the destination has no capacity are left to RabbitMQ's dead-letter route.
 func (s *session) publishLastDeliveries(ctx context.Context) {
 	if s.direction != Inward || s.remoteRules.Deliveries < 0 {
 		return
@@ -124,12 +127,12 @@ func (s *session) publishLastDeliveries(ctx context.Context) {
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
 	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
 	if len(last) > 0 {
-		last, _ = s.admit(ctx, last) // the session's own error is reported
+		last, _ = s.admit(ctx, last) // the caller reports the session's error instead
 	}
 	assignKeys(last)
 	if len(last) > 0 {
-		_ = step(ctx, func(ctx context.Context) error { // no other attempt is possible
-			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // RabbitMQ may dead-letter its copies
+		_ = step(ctx, func(ctx context.Context) error { // the error is ignored, because no further attempt is possible
+			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // in doubt, because RabbitMQ may also dead-letter them
 		})
 	}
 }

@@ -12,35 +12,36 @@ import (
 )
 
 const (
-	// ledgerExpiry is how long RabbitMQ keeps the ledger of a link that has not returned.
+	// ledgerExpiry is how long RabbitMQ keeps a ledger that no link uses.
 	ledgerExpiry = 30 * 24 * time.Hour
 	// manifestWait is how long open waits for a manifest that should exist.
 	manifestWait = 3 * time.Second
 
 	// The headers of a manifest's message. Versions that do not know them read only its body.
 	lengthHeader = "length" // see manifest.length
-	// pairedHeader marks that a transient copy follows. RabbitMQ drops that copy when the ledger's process
-	// restarts.
+	// pairedHeader marks a persistent manifest that is followed by a transient copy. RabbitMQ drops the
+	// transient copy when the ledger's process restarts, so a missing copy reveals a restart.
 	pairedHeader = "paired"
 )
 
 var errFenced = errors.New("RabbitMQ has not closed the link's previous connection yet")
 
-// ledger is a link's queue at RabbitMQ, with the link's channel. The queue holds the latest manifest
-// and, outward, a receipt for each message published since: a copy that the same publish put there.
-// The link leaves both unacknowledged, so they return to the queue when the channel ends.
+// ledger is a link's queue at RabbitMQ, with the link's channel. The queue holds the latest manifest. In the
+// outward direction it also holds a receipt for each message published since that manifest. A receipt is a
+// copy of the message, routed to the ledger by the same publish. The link leaves manifests and receipts
+// unacknowledged, so they return to the queue when the channel ends.
 type ledger struct {
 	Channel
 	name          string
 	transactional bool
-	// migrated, if set, receives the deliveries of the channel's other consumer.
+	// onMigrated, if set, receives the deliveries from the migrated queue, which share the channel.
 	onMigrated func(client.Delivery)
 	confirms   []client.Confirm
 
-	tags              []uint64   // of the deliveries from the ledger
+	tags              []uint64   // delivery tags of the messages received from the ledger
 	latest            mq.Content // the latest manifest
-	latestIndex       int        // the number of tags before that manifest
-	manifestsReceived int        // of manifests, since open or the latest write
+	latestIndex       int        // the index of that manifest in tags
+	manifestsReceived int        // since open or the latest write
 }
 
 // DeclareLedger returns the declaration of a ledger.
@@ -48,10 +49,11 @@ func DeclareLedger(name string) mq.QueueDeclare {
 	return mq.QueueDeclare{Name: name, Durable: true, Args: mq.Table{
 		{Key: "x-queue-type", Value: "classic"}, // quorum queues do not enforce exclusive consumers
 		{Key: "x-expires", Value: ledgerExpiry.Milliseconds()},
-		// These override a policy, which could send expired receipts to an application's queue.
+		// These arguments override any dead-letter policy, which could send expired receipts to an
+		// application's queue.
 		{Key: "x-dead-letter-exchange", Value: ""},
 		{Key: "x-dead-letter-routing-key", Value: "amq.none"},
-		format.FederationPurpose, // exempts it from federation, which would fill and drain it
+		format.FederationPurpose, // exempts the ledger from federation, which would add and remove messages
 	}}
 }
 
@@ -76,7 +78,7 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 	if err := l.await(ctx, func() bool { return !begun || l.latest != nil || time.Now().After(until) }); err != nil {
 		return nil, 0, err
 	}
-	if len(l.tags) > int(found.Messages) { // they may be out of order
+	if len(l.tags) > int(found.Messages) { // the previous consumer's messages were still being requeued, and may be out of order
 		return nil, 0, errFenced
 	}
 	if l.manifestsReceived = 0; l.latest == nil {
@@ -103,7 +105,7 @@ func (l *ledger) write(ctx context.Context, m manifest) error {
 		}
 	}
 	if !l.transactional {
-		l.confirms = nil // of earlier manifests
+		l.confirms = nil // discard the confirms of earlier manifests
 	} else if err := l.clear(ctx); err != nil {
 		return err
 	}
@@ -135,7 +137,7 @@ func (l *ledger) messagesOf(m manifest) []mq.Content {
 	return []mq.Content{message(persistent, mq.Table{{Key: pairedHeader, Value: true}}), message(transient, headers)}
 }
 
-// clear empties the ledger, and commits.
+// clear acknowledges all messages in the ledger, and commits the transaction.
 func (l *ledger) clear(ctx context.Context) error {
 	l.remove(len(l.tags))
 	return l.Commit(ctx)

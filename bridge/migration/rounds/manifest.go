@@ -21,12 +21,13 @@ type entry struct {
 // manifest is the state of a link, as a message in its ledger.
 type manifest struct {
 	header
-	// open are the messages that have not been acknowledged at the source. Outward, RabbitMQ has accepted
-	// them.
+	// open lists the messages that have not been acknowledged at the source. In the outward direction,
+	// RabbitMQ has already accepted them.
 	open []entry
 	// sending are the messages that are published to RabbitMQ after this manifest, in their order.
 	sending []entry
-	// length is that of RabbitMQ's queue before those messages, if it had no consumers.
+	// length is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
+	// the queue had consumers.
 	length *int64
 	// unreliable is set if there is evidence of a restart of the ledger's or the queue's process. It is not
 	// stored.
@@ -71,11 +72,13 @@ func parseManifest(b []byte) (*manifest, error) {
 	return m, err
 }
 
-// recover returns the entries that are certain after an interruption, and the number of other messages that
-// may arrive twice. receipts is the number of receipts that follow m in the ledger.
+// recover interprets m after an interruption. It returns the entries that can be trusted, and the number of
+// other messages that may arrive twice. receipts is the number of receipts that follow m in the ledger.
+// identities is true if the broker gives each message a unique identity.
 //
-// The ledger and the migrated queue change together only on one node that keeps running. Wrongly trusting an
-// entry loses a message, so every doubt is resolved towards a duplicate.
+// The ledger and the migrated queue change atomically only if they are on one node, and that node has kept
+// running. Trusting a wrong entry would lose a message, so in case of doubt recover risks a duplicate
+// instead.
 func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, inDoubt int) {
 	ledgerReliable := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {

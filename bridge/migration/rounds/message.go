@@ -21,23 +21,23 @@ const (
 // message is a delivery from the source that the link has not acknowledged.
 type message struct {
 	entry
-	hasIdentity bool // ID is an identity
+	hasIdentity bool // ID is an identity that the source has assigned, not a hash of the content
 	tag         uint64
 	content     mq.Content // lacks the body if that is spooled
 	lease       client.Lease
 	failures    int64 // deliveries that the source has counted towards its limit
 	received    time.Time
 
-	inManifest bool   // manifests have its entry among the open ones
-	number     uint64 // inward: see client.Publishing; 0 before its first publish
-	seq        uint64 // of the publish that awaits its confirm, or 0
-	accepted   bool   // by the destination
+	inManifest bool   // manifests include its entry in manifest.open
+	number     uint64 // client.Publishing.Number of an inward message; 0 before its first publish
+	seq        uint64 // sequence number of the publish that awaits its confirm, or 0
+	accepted   bool   // the destination has accepted it
 }
 
 func newMessage(d client.Delivery) *message {
 	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, lease: d.Lease, received: time.Now()}
 	if m.hasIdentity = m.ID != [16]byte{}; m.hasIdentity {
-		m.content = format.WithoutCounts(m.content) // RabbitMQ would present them as its own
+		m.content = format.WithoutCounts(m.content) // RabbitMQ would pass the delivery counts on as if it had set them
 		return m
 	}
 	p, _ := format.Decode(d.Content) // malformed properties are left for the destination to refuse
@@ -51,14 +51,15 @@ func newMessage(d client.Delivery) *message {
 		}
 		return added
 	})
-	// RabbitMQ sorts the headers when it adds one, and adds the table if there was none.
+	// Normalize the headers so that a redelivery has the same hash. When RabbitMQ adds a header, it sorts the
+	// table, or creates it if there was none.
 	slices.SortStableFunc(p.Headers, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	p.Present |= format.HasHeaders
 	hash := sha256.New()
 	hash.Write(format.Encode(string(d.Content.Exchange()), string(d.Content.RoutingKey()), p, nil))
 	hash.Write(d.Content.Body())
 	if body := d.Lease.Spooled(); body != nil {
-		// A failure ends the source's connection, so the ledger never records the wrong ID.
+		// A read error closes the source's connection, so the ledger never records a wrong ID.
 		_, _ = io.Copy(hash, io.NewSectionReader(body, 0, int64(body.Len())))
 	}
 	copy(m.ID[:], hash.Sum(nil))
@@ -68,8 +69,9 @@ func newMessage(d client.Delivery) *message {
 // size returns the length of the complete content.
 func (m *message) size() int { return len(m.content) + m.lease.Spooled().Len() }
 
-// failuresIn returns the most failed deliveries that a redelivered message can have had. RabbitMQ 4.3 keeps
-// the publisher's delivery count until a delivery fails, but always sets the number of all deliveries.
+// failuresIn returns an upper bound on the failed deliveries of a redelivered message. RabbitMQ 4.3 passes on
+// a publisher's x-delivery-count until a delivery fails, so that header may be too high. It always sets
+// x-acquired-count, the number of all deliveries.
 func failuresIn(headers mq.Table) int64 {
 	failures, _ := headers.Int(deliveryCount)
 	if acquired, ok := headers.Int(acquiredCount); ok {

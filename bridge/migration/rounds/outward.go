@@ -14,12 +14,15 @@ import (
 // growthWait is how long RabbitMQ's queue may take to show the messages of an interrupted round.
 const growthWait = 5 * time.Second
 
-// receiptKey routes a publish to the ledger. The link puts it in BCC, which consumers do not see, so a message
-// that they republish to its exchange leaves no receipt. Dead letters keep the key, so it is too long for *.*.*.
+// receiptKey is the routing key that sends a copy of a publish (a receipt) to the ledger. The link puts it in
+// the BCC header, which consumers do not see, so a message that a consumer republishes to the link's exchange
+// leaves no receipt. Dead letters keep the key, so it has too many words to match topic patterns such as
+// *.*.*.
 const receiptKey = Prefix + "receipt._._._._._._._._._._._._._"
 
-// verifyReceipts marks a manifest as unreliable if the queue is too short for its receipts. A queue process that
-// restarts, or that is cut off, loses unconfirmed messages while the ledger keeps their receipts.
+// verifyReceipts marks a manifest as unreliable if the queue has grown by fewer messages than there are
+// receipts. A queue process that restarts, or that is cut off, loses unconfirmed messages while the ledger
+// keeps their receipts.
 func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int) error {
 	if m == nil || m.length == nil || receipts == 0 {
 		return nil
@@ -37,9 +40,9 @@ func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int)
 	return nil
 }
 
-// recordLength sets the length for the next manifest.
+// recordLength reads the length of RabbitMQ's queue into s.length, for the next manifest.
 func (s *session) recordLength(ctx context.Context) error {
-	if s.length = nil; s.ledger.Extended() { // a Warren node repeats a publish until the queue has it
+	if s.length = nil; s.ledger.Extended() { // not needed: a Warren node retries a publish until the queue has it
 		return nil
 	}
 	found, err := s.lookUp(ctx, s.ledger.Channel)
@@ -49,8 +52,9 @@ func (s *session) recordLength(ctx context.Context) error {
 	return err
 }
 
-// binding binds a queue to the link's exchange. It has no hops left, so federation does not pass it to an
-// upstream, whose messages would reach the queue and count as receipts.
+// binding returns the operation that binds a queue to the link's exchange. Its arguments mark the federation
+// hop limit as used up, so federation does not propagate it to an upstream. Messages from an upstream would
+// reach the queue and count as receipts.
 func (s *session) binding(queue, key string) mq.Op {
 	return mq.QueueBind{Queue: queue, Exchange: s.Exchange, RoutingKey: key, Args: mq.Table{
 		{Key: format.BoundFrom, Value: []any{mq.Table{{Key: "hops", Value: int16(1)}}}},
@@ -61,7 +65,8 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 	if s.health.Alarm {
 		return errAlarm
 	}
-	// Confirms, because RabbitMQ commits a transaction even if a quorum queue refuses its messages.
+	// Use confirms instead of transactions, because RabbitMQ commits a transaction even if a quorum queue
+	// refuses its messages.
 	if err := s.ledger.SelectConfirms(ctx); err != nil {
 		return err
 	}
@@ -123,7 +128,8 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	if len(sending) == 0 {
 		return nil
 	}
-	// The ledger makes every message routable, so the flag mandatory cannot reveal a deleted queue.
+	// Every message is routed to the ledger, so the mandatory flag cannot reveal that the queue was deleted.
+	// Binding the queue again does.
 	if _, err := s.ledger.Change(ctx, s.binding(s.Queue, "#")); err != nil {
 		return err
 	}
@@ -150,8 +156,8 @@ func (s *session) send(ctx context.Context, sending []*message) (err error) {
 	})
 }
 
-// replaceReceipts replaces the receipts with the list of confirmed messages, since a refused message has a
-// receipt too.
+// replaceReceipts replaces the receipts with a manifest that lists the confirmed messages. Receipts alone
+// would mislead the next session, because a refused message has a receipt too.
 func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 	refused := 0
 	for _, m := range sent {

@@ -13,7 +13,7 @@ import (
 // rulesMaxAge is how old the rules of RabbitMQ's queue may be when a round begins.
 const rulesMaxAge = 5 * time.Second
 
-// Rules are the ways in which a queue discards messages. A negative number means no limit.
+// Rules describes how a queue may discard messages. A negative number means no limit.
 type Rules struct {
 	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
 	Length, Bytes int64
@@ -36,7 +36,7 @@ type Rules struct {
 	NoRoute error
 }
 
-// Obstacle returns why no message may move from one queue to another, or nil.
+// Obstacle returns an error that explains why no message may move from source to destination, or nil.
 func Obstacle(source, destination Rules) error {
 	return cmp.Or(source.NoDrain, destination.checkSource(source))
 }
@@ -52,7 +52,7 @@ func (r Rules) checkSource(source Rules) error {
 	return r.NoFill
 }
 
-// rules returns those of the source and of the destination.
+// rules returns the rules of the source queue and of the destination queue.
 func (s *session) rules() (source, destination Rules) {
 	if s.direction == Inward {
 		return s.remoteRules, s.LocalRules()
@@ -60,8 +60,9 @@ func (s *session) rules() (source, destination Rules) {
 	return s.LocalRules(), s.remoteRules
 }
 
-// refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure does not
-// end the session, because that would count as a failed delivery. The link only stops filling the queue.
+// refreshRules reads the rules of RabbitMQ's queue if they are older than maxAge. A failure does not end the
+// session, because RabbitMQ would count the disconnect as a failed delivery. The link only stops publishing
+// to that queue.
 func (s *session) refreshRules(ctx context.Context, maxAge time.Duration) {
 	if time.Since(s.rulesReadAt) >= maxAge {
 		_ = step(ctx, s.readRules)
@@ -78,8 +79,8 @@ func (s *session) readRules(ctx context.Context) error {
 	return err
 }
 
-// admit returns the first messages of a round that the destination can take without discarding any.
-// If there are none, it returns the reason.
+// admit returns the longest prefix of a round that the destination can accept without discarding messages. If
+// that prefix is empty, it returns the reason.
 func (s *session) admit(ctx context.Context, round []*message) (_ []*message, refusal error) {
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
@@ -87,7 +88,7 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 		length, bytes, refusal = s.capacity(ctx, destination, length)
 	}
 	for i, m := range round {
-		if m.accepted { // by RabbitMQ, in an earlier session
+		if m.accepted { // RabbitMQ accepted it in an earlier session
 			continue
 		}
 		size := int64(m.size())
@@ -129,8 +130,8 @@ func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (len
 	}
 	if length, bytes = wanted, -1; limits.Length >= 0 {
 		length = limits.Length - int64(found.Messages)
-		// An interrupted round can be repeated only while a slot is free, so the last slot gets its own
-		// round.
+		// An interrupted round can be published again only while the queue has room for at least one message.
+		// The message that fills the queue therefore gets a round of its own.
 		if s.direction == Inward && length > 1 {
 			length--
 		}

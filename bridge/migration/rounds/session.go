@@ -14,7 +14,7 @@ const (
 	// roundMax and roundBytesMax bound a round. A larger message travels alone.
 	roundMax      = 512
 	roundBytesMax = 4 << 20
-	// recoveredMax bounds the entries of earlier sessions.
+	// recoveredMax limits the number of entries that a session takes over from earlier sessions.
 	recoveredMax = 8 * roundMax
 
 	// tick is the longest wait between two checks of the wanted direction.
@@ -23,10 +23,11 @@ const (
 	stepTimeout = 30 * time.Second
 	// stopGrace is the time to complete a round after the context has ended.
 	stopGrace = 2 * time.Second
-	// refreshInterval keeps the unacknowledged manifest below RabbitMQ's consumer timeout.
+	// refreshInterval is how often the manifest is rewritten, so that it never stays unacknowledged for as
+	// long as RabbitMQ's consumer timeout.
 	refreshInterval = 30 * time.Second
-	// redeliveryWait is how long a session expects another message of an interrupted round, and
-	// leavingWait is the same for a session that has to end.
+	// redeliveryWait is how long a session waits for the next redelivery of an interrupted round. leavingWait
+	// replaces it if the session has to end because the wanted direction has changed.
 	redeliveryWait = time.Minute
 	leavingWait    = 5 * time.Second
 	// refusalWait is how long a message near its delivery limit is offered to this cluster.
@@ -41,31 +42,33 @@ type session struct {
 	direction Direction
 	health    Health
 	ledger    ledger
-	local     Channel // inward it is nil after a failure
+	local     Channel // the channel to this cluster; in the inward direction, nil after a failure
 	intake    intake
 
-	remoteRules Rules     // of RabbitMQ's queue
-	rulesReadAt time.Time // when they were read
+	remoteRules Rules     // the rules of RabbitMQ's queue
+	rulesReadAt time.Time // when remoteRules were read
 	consumeErr  error     // why the link does not consume
 
-	recovered        []entry       // of earlier sessions; their messages have not been delivered again yet
-	waited           time.Duration // for the next of those messages
-	sawFirstDelivery bool          // the source has delivered a message for the first time
+	recovered        []entry       // entries of earlier sessions whose messages have not been redelivered yet
+	waited           time.Duration // time spent waiting for the next of those redeliveries
+	sawFirstDelivery bool          // the source has delivered a message that is not a redelivery
 	held             []*message
-	lastNumber       uint64 // the latest of a message
+	lastNumber       uint64 // the latest message.number that was assigned
 	moved            uint64
 	recent           int // see header.Recent
 	writtenAt        time.Time
 	length           *int64 // see manifest.length
-	// refusal is why the destination did not accept the latest round, and refused is when the refusals began.
+	// refusal is why the destination did not accept the latest round, and refusedSince is when the refusals
+	// began.
 	refusal      error
 	refusedSince time.Time
 	// refusing is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
 	refusing bool
 }
 
-// Run moves messages in one direction. It first completes a round that an earlier session left,
-// in that round's direction. It returns nil once another direction is wanted and it holds no message.
+// Run moves messages in one direction. If an earlier session left a round incomplete, Run first completes it,
+// in that round's direction. Run returns nil once cfg.Wanted returns another direction and the session holds
+// no message.
 func Run(ctx context.Context, cfg Config) error {
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -109,7 +112,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.health, err = s.Inspect(ctx); err != nil { // after open, so that it covers the previous channel's whole life
+	if s.health, err = s.Inspect(ctx); err != nil { // must follow open, so that the result covers the previous channel's whole lifetime
 		return err
 	}
 	if err := s.readRules(ctx); err != nil {
@@ -148,7 +151,7 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 		return 0
 	}
 	s.refusing = last.Refusing
-	last.Refusing = last.Refusing || s.remoteRules.Bounded // the limit may be newer than the manifest
+	last.Refusing = last.Refusing || s.remoteRules.Bounded // the queue may have got its length limit after the manifest was written
 	s.recovered, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
 	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
 	dropped := max(0, len(s.recovered)-recoveredMax)
@@ -168,7 +171,7 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 
 // advance receives messages and moves one round. It reports whether the session is complete.
 func (s *session) advance(ctx context.Context) (done bool, err error) {
-	// A slow step does not count in full, because the link does not receive messages meanwhile.
+	// Add at most one tick to the time waited, because the link receives no messages during a slow step.
 	defer func(began time.Time) { s.waited += min(time.Since(began), tick) }(time.Now())
 	leaving := s.Wanted() != s.direction
 	if err := step(ctx, func(ctx context.Context) error { return s.maintain(ctx, leaving) }); err != nil {
@@ -225,7 +228,8 @@ func (s *session) move(ctx context.Context) error {
 // maintain does the periodic work between rounds.
 func (s *session) maintain(ctx context.Context, leaving bool) error {
 	if len(s.recovered) > 0 && s.waited.Milliseconds() > s.redeliveryTimeoutMs(leaving) {
-		// The messages have expired or gone to another consumer, or they come too late.
+		// Give up on the redeliveries. The messages have expired, have gone to another consumer, or will
+		// arrive too late.
 		if err := s.Record(ctx, len(s.recovered)); err != nil {
 			return err
 		}
@@ -244,9 +248,9 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 	return s.writeManifest(ctx, nil)
 }
 
-// redeliveryTimeoutMs returns how long the session waits for another message of an interrupted round. A
-// disconnect starts the source's retry delay. A session that has to end waits out only a short delay, because
-// it holds up the change of direction.
+// redeliveryTimeoutMs returns how long the session waits for the next redelivery of an interrupted round. The
+// time includes the source's retry delay, which a disconnect starts. If the session has to end (leaving), the
+// delay is capped, because waiting holds up the change of direction.
 func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
 	source, _ := s.rules()
 	if leaving {
@@ -255,14 +259,16 @@ func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
 	return redeliveryWait.Milliseconds() + source.DelayMs
 }
 
-// hold accepts a delivery from the source, and recognises it if an earlier session left it open.
+// hold adds a delivery from the source to s.held. If an earlier session left the message unacknowledged, it
+// gets that session's entry.
 //
-// Without an identity, equal content may stand in for the message of an entry. That loses nothing:
-// the entry's own message then finds no entry, and is published in the other's place.
+// A message without an identity is matched by its content, so it may take the entry of another message with
+// equal content. That loses nothing: the other message then finds no entry, and is published instead.
 func (s *session) hold(d client.Delivery) {
 	m := newMessage(d)
 	s.held = append(s.held, m)
-	// A quorum queue of RabbitMQ puts an interrupted round behind all messages that were returned before it.
+	// RabbitMQ's quorum queues redeliver an interrupted round after all messages that were requeued before
+	// it, so keep waiting for as long as only redeliveries arrive.
 	if s.sawFirstDelivery = s.sawFirstDelivery || !d.Redelivered; !s.sawFirstDelivery && s.direction == Inward {
 		s.waited = 0
 	}
@@ -275,13 +281,16 @@ func (s *session) hold(d client.Delivery) {
 	}
 }
 
-// nextRound returns the oldest messages. After a refusal it returns one, which keeps the others in order. A
-// disconnect adds the round to the carried entries, so rounds shrink as those fill up: fifty disconnects fit.
-// New messages never join the rest of a refused round, because their numbers would displace its keys.
+// nextRound returns the oldest held messages. After a refusal it returns a single message, which keeps the
+// others in order.
+//
+// Each disconnect adds the current round to s.recovered. Rounds therefore shrink as that list fills up, so
+// that it has room for fifty disconnects. New messages never join the remainder of a refused round, because
+// their higher numbers would push its keys out of the deduplication window.
 func (s *session) nextRound() []*message {
 	n, bytes, capacity := 1, s.held[0].size(), recoveredMax-len(s.recovered)
 	for _, m := range s.held {
-		if m.inManifest { // a disconnect would carry it again
+		if m.inManifest { // a disconnect would put it back into s.recovered
 			capacity--
 		}
 	}
@@ -308,12 +317,13 @@ func (s *session) acknowledge(round []*message) {
 	s.moved += uint64(s.recent)
 }
 
-// writeManifest records the open messages in the ledger, and those about to be sent to RabbitMQ.
+// writeManifest records in the ledger the unacknowledged messages, and the messages that are about to be sent
+// to RabbitMQ.
 func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 	s.writtenAt = time.Now()
 	if s.health.Alarm {
-		// A publish would block the connection. The next session finds no manifest, and counts one round as
-		// in doubt.
+		// During an alarm, a publish would block the connection, so only clear the ledger. The next session
+		// then finds no manifest, and counts one round as in doubt.
 		return s.ledger.clear(ctx)
 	}
 	m := manifest{open: slices.Clone(s.recovered), header: header{
