@@ -63,13 +63,13 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	}
 }
 
-// cutAPI fails each request whose URL contains lost.
-type cutAPI struct {
+// failingAPI fails each request whose URL contains lost.
+type failingAPI struct {
 	fixedAPI
 	lost string
 }
 
-func (a cutAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a failingAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.Contains(r.URL.String(), a.lost) {
 		return nil, io.ErrUnexpectedEOF
 	}
@@ -85,7 +85,7 @@ func TestLostRequestIsNotLeaderChange(t *testing.T) {
 		status:            `[{"Term":3}]`,
 	}
 	leader := func(lost string) (uint64, error) {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: cutAPI{paths, lost}}}
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: failingAPI{paths, lost}}}
 		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		return h.Leader, err
 	}

@@ -80,10 +80,10 @@ func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 	}
 }
 
-// limitedNode refuses all policies.
-type limitedNode struct{ *managementtest.Node }
+// policyRejectingNode refuses all policies.
+type policyRejectingNode struct{ *managementtest.Node }
 
-func (limitedNode) CheckChange(op meta.Op) error {
+func (policyRejectingNode) CheckChange(op meta.Op) error {
 	if _, is := op.(meta.PolicySet); is {
 		return errors.New("unsupported")
 	}
@@ -99,7 +99,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 		{`"bindings":[{"vhost":"/","source":"amq.fanout","destination":"q","destination_type":"queue"}]`, "'q' does not exist", false},
 		{`"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"alternate-exchange":"x"}}]`, "policy 'p'", true},
 	} {
-		n := limitedNode{&managementtest.Node{}}
+		n := policyRejectingNode{&managementtest.Node{}}
 		n.AllowLinks()
 		theirs, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
 		if err != nil {

@@ -121,7 +121,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 		}
 	}
-	if b.DedupKey != "" && !st.recordsKey(b) {
+	if b.DedupKey != "" && !st.filledUnderKey(b) {
 		if _, err := pump.Change(ctx, c, mq.QueueDeclare{Name: b.Queue, Passive: true}); err == nil {
 			b.DedupKey = "" // see forwardUnkeyed
 		} else if !pump.IsAbsent(err) {
@@ -146,7 +146,7 @@ func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *
 	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
 		return nil
 	}
-	st.replace(b)
+	st.setBuffer(b)
 	st.User = s.user
 	return st.save(ctx, h)
 }

@@ -87,8 +87,8 @@ func (b *buffer) warn(h bridge.Host, message string, err error) {
 	h.Log().Warn(message, "queue", b.Queue, "uri", b.uris(), "err", safetext.Redact(err.Error()))
 }
 
-// awaitFormer returns true when the broker of a former buffer responds, or when it is time to give up.
-func (s *shovel) awaitFormer(ctx context.Context, h bridge.Host, former []*buffer) bool {
+// awaitFormerBroker returns true when the broker of a former buffer responds, or when it is time to give up.
+func (s *shovel) awaitFormerBroker(ctx context.Context, h bridge.Host, former []*buffer) bool {
 	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].Failed), retireDelayMin), retireDelayMax)) {
 		for _, b := range former {
 			if time.Since(b.Failed) > retireTimeout || withConn(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
@@ -145,7 +145,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 	return withConn(ctx, h, uris, func(c *client.Conn) error {
 		err := deleteEmpty(ctx, h, c, b.Queue)
 		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // a stream, which may have gained messages since the count
-			if late, failure := s.backlogOf(ctx, h, c, b); failure != nil || late > 0 {
+			if remaining, failure := s.backlogOf(ctx, h, c, b); failure != nil || remaining > 0 {
 				return cmp.Or(failure, pump.ErrNotEmpty)
 			}
 		}
@@ -241,9 +241,9 @@ func Former(record *meta.Link) *bridge.Link {
 func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures error) {
 	for _, b := range slices.Backward(buffers) { // the latest is the likeliest to respond
 		err := withConn(ctx, h, b.uris(), func(c *client.Conn) error {
-			locking := lock(ctx, h, c, b.Queue)
-			if locking != nil && !pump.HasCode(locking, mq.AccessRefused) {
-				return locking
+			lockErr := lock(ctx, h, c, b.Queue)
+			if lockErr != nil && !pump.HasCode(lockErr, mq.AccessRefused) {
+				return lockErr
 			}
 			if err := b.unbind(ctx, c); err != nil {
 				return err

@@ -58,24 +58,24 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	if b := st.Buffer; b != nil {
 		helpers.Go(func() { s.keepBound(ctx, h, b) })
 	}
-	for again := false; ; again = true {
-		if err := s.retireAll(ctx, h, st, again); err != nil {
+	for retryFailed := false; ; retryFailed = true {
+		if err := s.retireAll(ctx, h, st, retryFailed); err != nil {
 			return err
 		}
-		reading, interrupt := context.WithCancelCause(ctx)
+		readCtx, interrupt := context.WithCancelCause(ctx)
 		if former := slices.Clone(st.Former); len(former) > 0 {
 			helpers.Go(func() {
-				if s.awaitFormer(reading, h, former) {
+				if s.awaitFormerBroker(readCtx, h, former) {
 					interrupt(errRetire)
 				}
 			})
 		}
-		err := s.pumpSource(reading, h, st, len(st.Former) > 0)
+		err := s.pumpSource(readCtx, h, st, len(st.Former) > 0)
 		if err == errKeyed || err == errStream {
-			err = s.pumpSource(reading, h, st, false)
+			err = s.pumpSource(readCtx, h, st, false)
 		}
 		interrupt(nil)
-		if context.Cause(reading) != errRetire || !errors.Is(err, context.Canceled) {
+		if context.Cause(readCtx) != errRetire || !errors.Is(err, context.Canceled) {
 			return err
 		}
 		if st.Remaining == 0 {

@@ -23,7 +23,7 @@ func (s *shovel) sourceHash() string {
 	for _, u := range s.source.uris {
 		text = fmt.Appendf(text, " %q %q", u.Address(), u.VHost())
 	}
-	if tracking, stated := s.consumerArgs.Get(mq.StreamTrackingArg); stated {
+	if tracking, hasTrackingArg := s.consumerArgs.Get(mq.StreamTrackingArg); hasTrackingArg {
 		text = fmt.Appendf(text, " %v %q", tracking, s.consumerName)
 	}
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))
@@ -72,13 +72,13 @@ func (s *shovel) readerConfig() *pump.Config {
 // StoreStart stores the start offset in a stream for a shovel that has not been created yet, unless the
 // stream already has one. If the stream is newer than the shovel, the start is its first message. It does
 // nothing for an invalid definition.
-func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p meta.Parameter, newer bool) error {
+func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p meta.Parameter, streamIsNewer bool) error {
 	d, err := parse([]byte(p.Value))
 	if err != nil {
 		return nil
 	}
 	reader := (&shovel{id: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, definition: d}).readerConfig()
-	reader.Resumed = newer
+	reader.Resumed = streamIsNewer
 	if err := reader.StoreStart(ctx, view, source); !pump.HasCode(err, mq.PreconditionFailed) {
 		return err
 	}

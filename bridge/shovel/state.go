@@ -44,14 +44,14 @@ func decodeState(stored []byte) (*state, error) {
 	if deleted {
 		st.Terms, st.Started = "", ""
 		if st.Buffer != nil {
-			st.replace(nil)
+			st.setBuffer(nil)
 		}
 	}
 	return st, nil
 }
 
-// replace makes b the current buffer.
-func (st *state) replace(b *buffer) {
+// setBuffer makes b the current buffer.
+func (st *state) setBuffer(b *buffer) {
 	if st.Buffer != nil {
 		st.Former = append(st.Former, st.Buffer)
 	}
@@ -61,8 +61,8 @@ func (st *state) replace(b *buffer) {
 	}
 }
 
-// recordsKey reports whether the state shows that b's queue has been filled only under b's DedupKey.
-func (st *state) recordsKey(b *buffer) (found bool) {
+// filledUnderKey reports whether the state shows that b's queue has been filled only under b's DedupKey.
+func (st *state) filledUnderKey(b *buffer) (found bool) {
 	if b.equal(st.Buffer) {
 		return b.DedupKey == st.Buffer.DedupKey
 	}

@@ -35,7 +35,7 @@ const (
 	crash                          // RabbitMQ restarts, with a part of the frame's effects
 )
 
-type stored struct {
+type storedMessage struct {
 	content     mq.Content
 	serial      uint64
 	redelivered bool
@@ -45,7 +45,7 @@ type stored struct {
 }
 
 type modelQueue struct {
-	ready    []*stored
+	ready    []*storedMessage
 	unacked  int
 	limit    int64 // of deliveries, or negative
 	capacity int   // 0 is unlimited
@@ -65,7 +65,7 @@ func (q *modelQueue) rules() Rules {
 	}
 }
 
-func (q *modelQueue) requeue(m *stored, failed bool) {
+func (q *modelQueue) requeue(m *storedMessage, failed bool) {
 	q.unacked--
 	m.due = time.Now().Add(q.delay)
 	if m.redelivered = true; failed && q.limit >= 0 {
@@ -76,9 +76,9 @@ func (q *modelQueue) requeue(m *stored, failed bool) {
 	} else if q.limit >= 0 {
 		m.requeues++
 	}
-	at, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *stored) int { return int(a.serial) - int(b.serial) })
+	at, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *storedMessage) int { return int(a.serial) - int(b.serial) })
 	if q.quorum {
-		if at = slices.IndexFunc(q.ready, func(m *stored) bool { return !m.redelivered }); at < 0 {
+		if at = slices.IndexFunc(q.ready, func(m *storedMessage) bool { return !m.redelivered }); at < 0 {
 			at = len(q.ready)
 		}
 	}
@@ -115,7 +115,7 @@ func (w *model) enqueue(q *modelQueue, content mq.Content) bool {
 		return false
 	}
 	w.serial++
-	q.ready = append(q.ready, &stored{content: content, serial: w.serial})
+	q.ready = append(q.ready, &storedMessage{content: content, serial: w.serial})
 	return true
 }
 
@@ -125,7 +125,7 @@ func (w *model) config(wanted func() Direction) Config {
 			if w.dead {
 				return nil, errCut
 			}
-			ch := &modelChannel{w: w, local: local, held: map[uint64]held{}}
+			ch := &modelChannel{w: w, local: local, held: map[uint64]unackedMessage{}}
 			w.channels = append(w.channels, ch)
 			return ch, nil
 		}
@@ -148,8 +148,8 @@ func (w *model) config(wanted func() Direction) Config {
 	}
 }
 
-type held struct {
-	*stored
+type unackedMessage struct {
+	*storedMessage
 	from *modelQueue
 	by   *consumer
 }
@@ -165,12 +165,12 @@ type modelChannel struct {
 	cut, lingering bool
 	transactional  bool
 	consumers      []*consumer
-	held           map[uint64]held
+	held           map[uint64]unackedMessage
 	tag, seq       uint64
 	publishes      []func() // uncommitted
 	settlements    []func()
 	confirms       []client.Confirm
-	unstable       []*stored // in RabbitMQ's queue, but not confirmed
+	unstable       []*storedMessage // in RabbitMQ's queue, but not confirmed
 }
 
 // frame applies the effect of a frame, subject to the fault of this step.
@@ -218,7 +218,7 @@ func (ch *modelChannel) restartLedger(effect func()) {
 	for _, other := range w.channels {
 		for _, h := range other.held {
 			if h.from == &w.ledger {
-				kept = append(kept, h.stored)
+				kept = append(kept, h.storedMessage)
 			}
 		}
 	}
@@ -226,8 +226,8 @@ func (ch *modelChannel) restartLedger(effect func()) {
 	for _, other := range w.channels {
 		other.Disconnect()
 	}
-	slices.SortFunc(kept, func(a, b *stored) int { return int(a.serial) - int(b.serial) })
-	w.ledger.ready = slices.DeleteFunc(kept, func(m *stored) bool {
+	slices.SortFunc(kept, func(a, b *storedMessage) int { return int(a.serial) - int(b.serial) })
+	w.ledger.ready = slices.DeleteFunc(kept, func(m *storedMessage) bool {
 		p, _ := format.Decode(m.content)
 		return p.DeliveryMode == 1
 	})
@@ -242,7 +242,7 @@ func (w *model) crash(at *modelChannel, effect func()) {
 	effect()
 	for _, ch := range w.channels {
 		if !ch.local {
-			w.rabbit.ready = slices.DeleteFunc(w.rabbit.ready, func(m *stored) bool { return slices.Contains(ch.unstable, m) })
+			w.rabbit.ready = slices.DeleteFunc(w.rabbit.ready, func(m *storedMessage) bool { return slices.Contains(ch.unstable, m) })
 			ch.Disconnect()
 		}
 	}
@@ -288,14 +288,14 @@ func (ch *modelChannel) Cancel(context.Context) error {
 }
 
 func (ch *modelChannel) Ack(tag uint64, _ bool) {
-	ch.settle(tag, func(h held) { h.from.unacked-- })
+	ch.settle(tag, func(h unackedMessage) { h.from.unacked-- })
 }
 
 func (ch *modelChannel) Requeue(tag uint64, _ bool) {
-	ch.settle(tag, func(h held) { h.from.requeue(h.stored, false) })
+	ch.settle(tag, func(h unackedMessage) { h.from.requeue(h.storedMessage, false) })
 }
 
-func (ch *modelChannel) settle(tag uint64, do func(held)) {
+func (ch *modelChannel) settle(tag uint64, do func(unackedMessage)) {
 	_ = ch.frame(func() {
 		ch.atCommit(&ch.settlements, func() {
 			h := ch.held[tag]
@@ -374,7 +374,7 @@ func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (delive
 func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 	m := c.queue.ready[0]
 	c.queue.ready, c.queue.unacked, c.unacked, ch.tag = c.queue.ready[1:], c.queue.unacked+1, c.unacked+1, ch.tag+1
-	ch.held[ch.tag] = held{m, c.queue, c}
+	ch.held[ch.tag] = unackedMessage{m, c.queue, c}
 	ch.w.maxHeld = max(ch.w.maxHeld, c.unacked*len(m.content))
 	d := client.Delivery{Tag: ch.tag, Redelivered: m.redelivered || m.failures > 0, Content: m.content}
 	if ch.local {
@@ -394,7 +394,7 @@ func (ch *modelChannel) Disconnect() {
 		return
 	}
 	for _, tag := range slices.Sorted(maps.Keys(ch.held)) {
-		ch.held[tag].from.requeue(ch.held[tag].stored, true)
+		ch.held[tag].from.requeue(ch.held[tag].storedMessage, true)
 	}
 	ch.held, ch.consumers, ch.unstable = nil, nil, nil
 }
