@@ -34,7 +34,8 @@ func TestRedeliveryWithDifferentBCCDeduplicated(t *testing.T) {
 	})
 }
 
-// The link holds messages whose keys the upstream has masked for a binding that is then replaced.
+// The link holds messages whose BCC keys the upstream has masked according to one binding. That binding is
+// then replaced.
 func TestBlockedLinkKeepsBCCAcrossRebind(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 10

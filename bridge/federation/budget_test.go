@@ -42,8 +42,9 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 	return status.Budget[slices.IndexFunc(status.Budget, func(a api.BudgetAccount) bool { return a.Holder == "links" })]
 }
 
-// testLinksUnderAlarm gives several links a backlog while their node has the smallest budget and a memory alarm.
-// prepare declares the federated object of a name downstream, and returns a function that receives its messages.
+// testLinksUnderAlarm gives several links a backlog while their node has the smallest budget and a memory
+// alarm. prepare declares the named federated exchange or queue downstream, and returns a function that
+// receives its messages.
 func testLinksUnderAlarm(t *testing.T, address func(name string) (exchange, key string), prepare func(t *testing.T, down *linktest.Cluster, name string) func() []amqp091.Delivery) {
 	meter := meteredNetwork{bytes: new(atomic.Int64), dials: new(atomic.Int64)}
 	configure := func(_ int, cfg *node.Config) {
@@ -79,7 +80,7 @@ func testLinksUnderAlarm(t *testing.T, address func(name string) (exchange, key 
 				t.Errorf("%s did not get each message once and in order", name)
 			}
 		}
-		down.Await("an empty account", func() bool { return linksAccount(down).Used == 0 })
+		down.Await("the links to release their memory", func() bool { return linksAccount(down).Used == 0 })
 	})
 }
 

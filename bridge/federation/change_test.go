@@ -45,7 +45,7 @@ func TestUpstreamClusterChangeDeletesQueue(t *testing.T) {
 	})
 }
 
-// Both links replace the same relays, with various offsets between them.
+// Both links replace the same relay exchanges. The test varies the delay between the two links.
 func TestTwoLinksToSameUpstreamLoseNothing(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
@@ -85,7 +85,8 @@ func TestLinkRunsAfterQueueArgumentsChange(t *testing.T) {
 	})
 }
 
-// The refused binding leaves an incomplete relay A beside the complete relay B. The next link has no state.
+// The refused binding leaves an incomplete relay exchange A next to the complete relay B. The renamed
+// upstream's link starts without saved state.
 func TestRenamedUpstreamKeepsCompleteRelay(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const key, refused = "a.longer.key", "#.#.#"
@@ -121,7 +122,7 @@ func (n slowNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	return n.Host.Dial(ctx, address)
 }
 
-// The successor is defined, and runs, while the removal of the former link is connecting.
+// A new link is defined, and starts to run, while the removal of the former link is still connecting.
 func TestSlowRemovalKeepsSuccessorQueue(t *testing.T) {
 	var slow atomic.Value
 	configure := func(_ int, cfg *node.Config) { cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slow} }

@@ -92,7 +92,7 @@ func TestExchangeLinkLifecycle(t *testing.T) {
 		awaitRelayed(up, "b")
 
 		down.Do(http.MethodDelete, "/api/policies/%2F/federate", nil, nil)
-		up.Await("the clean-up", func() bool {
+		up.Await("the link's resources to be deleted", func() bool {
 			return up.Ready(queue) == -1 && !hasExchange(up, queue+" A") && !hasExchange(up, queue+" B")
 		})
 	})
@@ -115,7 +115,7 @@ func TestUpstreamRenameKeepsBacklog(t *testing.T) {
 	})
 }
 
-// All three clusters have the default name, and the limit of hops would allow a second round.
+// All three clusters have the default name, and max-hops would let a message travel around the ring twice.
 func TestRingDeliversOncePerCluster(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		connect := func(maxHops int, relayed ...[]string) {
@@ -176,7 +176,7 @@ func publishWhile(t *testing.T, c *linktest.Cluster, interval time.Duration, dis
 
 func expectEachOnce(t *testing.T, c *linktest.Cluster, count int) {
 	t.Helper()
-	c.Await("all messages", func() bool { return c.Ready("out") >= count })
+	c.Await("all messages to arrive", func() bool { return c.Ready("out") >= count })
 	<-time.After(5 * time.Second)
 	if got := c.Ready("out"); got != count {
 		t.Errorf("%d messages arrived, want %d", got, count)
@@ -200,7 +200,7 @@ func TestExchangeLinkFailoverExactlyOnce(t *testing.T) {
 			down.Kill(host)
 			down.Reset(up)
 			repair()
-			up.Await("the other relay", func() bool { return hasExchange(up, queue+" A") && !hasExchange(up, queue+" B") })
+			up.Await("relay A to replace relay B", func() bool { return hasExchange(up, queue+" A") && !hasExchange(up, queue+" B") })
 		})
 		expectEachOnce(t, down, count)
 	})

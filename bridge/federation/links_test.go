@@ -127,7 +127,7 @@ func TestInternalObjectsAreNotFederated(t *testing.T) {
 		}
 	}
 	if !slices.Equal(names, []string{"x", "q"}) {
-		t.Errorf("links for %q", names)
+		t.Errorf("federated objects = %q", names)
 	}
 }
 

@@ -27,9 +27,9 @@ func clearPolicy(c *linktest.Cluster, name string) {
 
 func TestLinkRemovalKeepsBacklog(t *testing.T) {
 	for name, end := range map[string]func(up, down *linktest.Cluster){
-		"another exchange": func(up, down *linktest.Cluster) { federate(down, up, object{"exchange": "y"}) },
-		"no policy":        func(_, down *linktest.Cluster) { clearPolicy(down, "federate") },
-		"no upstream": func(up, down *linktest.Cluster) {
+		"upstream exchange changed": func(up, down *linktest.Cluster) { federate(down, up, object{"exchange": "y"}) },
+		"policy deleted":            func(_, down *linktest.Cluster) { clearPolicy(down, "federate") },
+		"upstream deleted": func(up, down *linktest.Cluster) {
 			federate(down, up, object{"resource-cleanup-mode": "never"})
 			down.ClearParameter("federation-upstream", "up")
 		},
@@ -53,7 +53,8 @@ func TestLinkRemovalKeepsBacklog(t *testing.T) {
 	}
 }
 
-// The removal cannot connect before the mode is set, so the link's own definition lacks it.
+// The removal cannot connect until after resource-cleanup-mode has been set, so the removed link's own
+// definition lacks that setting.
 func TestRemovalUsesCurrentCleanupMode(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
@@ -135,7 +136,8 @@ func TestDeclaredAutoDeleteUpstreamRemovedWithLocalQueue(t *testing.T) {
 	})
 }
 
-// A polling link is no consumer, so the upstream queue looks empty and unused while it holds a message.
+// A polling link has no consumer, so the upstream queue looks empty and unused while the link holds a
+// message.
 func TestRemovalKeepsQueueWithUnackedMessage(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, declarer, holder := c[0], c[1], c[2]
@@ -195,7 +197,7 @@ func TestBCCMatchForwarded(t *testing.T) {
 			t.Errorf("got %+v", d)
 		}
 
-		// A reader of the link's queue learns only words that its own bindings contain.
+		// A consumer of the link's queue sees only those words of a BCC key that the link's bindings contain.
 		clearPolicy(down, "federate")
 		<-time.After(5 * time.Second)
 		publish("other")

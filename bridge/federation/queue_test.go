@@ -85,13 +85,13 @@ func TestMutuallyFederatedQueuesDoNotBounce(t *testing.T) {
 		<-time.After(5 * time.Second)
 		for _, d := range receive(t, deliveries, 10) {
 			if len(hops(d)) > 0 {
-				t.Fatalf("message %s has travelled: %v", d.Body, hops(d))
+				t.Fatalf("message %s was forwarded, hops: %v", d.Body, hops(d))
 			}
 		}
 		c[0].Publish("", "q", linktest.Numbered(10)...)
 		for _, d := range receive(t, deliveries, 10) {
 			if h := hops(d); len(h) != 1 || h[0].(amqp091.Table)["visit-count"] != int64(1) {
-				t.Fatalf("message %s has travelled: %v", d.Body, h)
+				t.Fatalf("message %s was forwarded, hops: %v", d.Body, h)
 			}
 		}
 	})
@@ -111,7 +111,7 @@ func TestQueueLinkFailover(t *testing.T) {
 		<-time.After(time.Second)
 		repair := down.Stall(up) // messages arrive, and their acknowledgements are lost
 		up.Publish("", "q", linktest.Numbered(20)...)
-		down.Await("the messages", func() bool { return down.Ready("q") > 0 })
+		down.Await("the messages to arrive", func() bool { return down.Ready("q") > 0 })
 		down.Kill(host)
 		down.Reset(up)
 		repair()
@@ -142,7 +142,8 @@ func TestQueueLinkRecordsOriginalAddress(t *testing.T) {
 	})
 }
 
-// Shovels of one name read local exchanges through queues of one name, in any cluster.
+// Shovels with the same name use buffer queues with the same name in every cluster, so federation would
+// connect those queues.
 func TestShovelBufferNotFederated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]

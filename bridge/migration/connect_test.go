@@ -24,7 +24,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 		{location{"classic", "a"}, "b", false, true, true},
 		{location{"quorum", "a"}, "b", false, true, true},
 		{location{"quorum", "a"}, "b", true, false, true},
-		{location{"classic", "b"}, "a", false, false, false}, // a connection to b has to declare it
+		{location{"classic", "b"}, "a", false, false, false}, // only a connection to node b may declare the ledger
 	} {
 		queues := map[string]location{"orders": c.queue}
 		if c.inUse {
@@ -94,7 +94,7 @@ func TestLostRequestIsNotLeaderChange(t *testing.T) {
 		t.Errorf("through the second node: got the leader %d and the error %v, want %d", after, err, before)
 	}
 	if after, err := leader(status); err == nil && after != before {
-		t.Errorf("a cut request changed the leader from %d to %d", before, after)
+		t.Errorf("a failed request changed the leader from %d to %d", before, after)
 	}
 	delete(paths, status)
 	if _, err := leader("//b"); err != nil {
@@ -117,7 +117,7 @@ func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// A proxy reports a cut connection to RabbitMQ by a status.
+// A proxy reports a lost connection to RabbitMQ as an HTTP error status.
 func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 	const path = "/api/queues/quorum/v/q/status"
 	leader := func(status int) (uint64, error) {
@@ -147,7 +147,8 @@ func TestHealthSkipsTermWhileNodeDown(t *testing.T) {
 	}
 }
 
-// A session writes the leader that it began with into each manifest, also long after the node has returned.
+// A session writes the leader value from its start into each manifest, even long after a stopped node has
+// returned.
 func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 	leader := func(running string) uint64 {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
@@ -166,8 +167,9 @@ func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 	}
 }
 
-// A link trusts the receipts of an interrupted round unless Rules.Bounded is set, and a refused message has a
-// receipt too. The statistics lack the policy of a new queue, and are slow to show a new policy.
+// A link trusts the receipts of an interrupted round unless Rules.Bounded is set, although a refused message
+// has a receipt too. Bounded must therefore not depend on RabbitMQ's statistics, which lack the policy of a
+// new queue and are slow to show a new policy.
 func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	const definition = `{"max-length":5,"overflow":"reject-publish"}`
 	for _, kind := range []string{"classic", "quorum"} {
@@ -187,7 +189,7 @@ func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	}
 }
 
-// currentAPI has the path "current" for requests that bypass the statistics.
+// currentAPI serves the response stored under "current" for requests that bypass the statistics.
 type currentAPI struct{ fixedAPI }
 
 func (a currentAPI) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -202,7 +202,8 @@ func TestStartRejectsDiscardingPolicy(t *testing.T) {
 	})
 }
 
-// A queue remembers 65536 keys of closed channels, so a link must not close its channel at each refusal.
+// A queue remembers only 65536 deduplication keys of closed channels, so a link must not close its channel at
+// each refusal.
 func TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates(t *testing.T) {
 	run(t, func(p pair) {
 		const count, delay = 80_000, 10 * time.Minute
@@ -234,7 +235,7 @@ func TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates(t *testing.T) {
 	})
 }
 
-// RabbitMQ accepts the argument without the plugin, and then keeps the repetitions.
+// Without the deduplication plugin, RabbitMQ accepts the argument but keeps duplicates.
 func TestPlanWarnsOfDeduplicatingQueue(t *testing.T) {
 	run(t, func(p pair) {
 		p.old.DeclareQueue("unique", amqp.Table{"x-message-deduplication": true})

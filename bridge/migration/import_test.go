@@ -20,9 +20,9 @@ func TestRedeclaredQueueGetsBindings(t *testing.T) {
 		args     amqp.Table
 		onWarren func(pair, amqp.Table)
 	}{
-		"by the import":         {changed, func(pair, amqp.Table) {}},
-		"on both":               {changed, func(p pair, args amqp.Table) { p.new.DeclareQueue("orders", args) }},
-		"as the status advises": {nil, func(p pair, args amqp.Table) { <-time.After(10 * time.Second); p.new.DeclareQueue("orders", args) }},
+		"redeclared by the import":                 {changed, func(pair, amqp.Table) {}},
+		"redeclared on both brokers":               {changed, func(p pair, args amqp.Table) { p.new.DeclareQueue("orders", args) }},
+		"redeclared by the operator after a delay": {nil, func(p pair, args amqp.Table) { <-time.After(10 * time.Second); p.new.DeclareQueue("orders", args) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -94,7 +94,7 @@ func TestShovelEditedToTemporaryStopsWhileImportFails(t *testing.T) {
 		p.old.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders", "src-delete-after": 5,
 		})
-		p.new.Await("the end of the former definition", func() bool { return !exists(p.new, shovelPath) })
+		p.new.Await("the former shovel to be deleted", func() bool { return !exists(p.new, shovelPath) })
 	})
 }
 
@@ -156,7 +156,7 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 		p.old.AwaitShovel("s", "running")
 		deleteShovelQueues(p.old)
 		repair()
-		p.new.Await("the shovel", func() bool { return exists(p.new, shovelPath) })
+		p.new.Await("the shovel to be imported", func() bool { return exists(p.new, shovelPath) })
 		repair = p.new.Cut(p.old) // the shovel retries before the import does
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		<-time.After(10 * time.Second)
@@ -168,7 +168,7 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 		if audit.Type != "stream" {
 			t.Errorf("the destination is a %s queue", audit.Type)
 		}
-		p.new.Await("the shovel's own definition", func() bool { return len(p.status().PausedLinks) == 0 })
+		p.new.Await("the shovel to get its full definition", func() bool { return len(p.status().PausedLinks) == 0 })
 	})
 }
 
@@ -200,7 +200,7 @@ func TestShovelDeletedWhilePendingStaysDeleted(t *testing.T) {
 		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "audit"}))
 		p.old.AwaitShovel("s", "running")
 		deleteShovelQueues(p.old)
-		p.new.Await("the shovel", func() bool { return exists(p.new, shovelPath) })
+		p.new.Await("the shovel to be imported", func() bool { return exists(p.new, shovelPath) })
 		<-time.After(10 * time.Second)
 		p.old.ClearParameter("shovel", "s")
 		p.new.ClearParameter("shovel", "s")
@@ -226,7 +226,7 @@ func TestShovelDeletedWithPendingEditStaysDeleted(t *testing.T) {
 		p.breakImport()
 		definition["src-prefetch-count"] = 10
 		p.old.SetParameter("shovel", "s", definition)
-		p.new.Await("the edit", func() bool { return len(p.status().PausedLinks) == 1 })
+		p.new.Await("the edit to be recorded as paused", func() bool { return len(p.status().PausedLinks) == 1 })
 		p.old.ClearParameter("shovel", "s")
 		p.new.ClearParameter("shovel", "s")
 		p.old.Bind("orders", "", "amq.fanout")

@@ -20,7 +20,7 @@ const password = "s3cr3t/@#word"
 
 func TestMain(m *testing.M) { linktest.Main(m) }
 
-// pair is a migration between two simulated clusters.
+// pair is a migration between two simulated clusters. old stands in for RabbitMQ, and new runs the migration.
 type pair struct {
 	t        *testing.T
 	old, new *linktest.Cluster
@@ -186,7 +186,7 @@ func TestDefinitionsImportedOnceAcrossRestarts(t *testing.T) {
 		if exists(p.new, "/api/users/leaver") {
 			t.Error("a deleted user was imported again")
 		}
-		p.new.Await("the problem", func() bool { return strings.Contains(fmt.Sprint(p.status().Problems), "user 'leaver'") })
+		p.new.Await("the status to report the problem", func() bool { return strings.Contains(fmt.Sprint(p.status().Problems), "user 'leaver'") })
 	})
 }
 
@@ -335,7 +335,7 @@ func TestBindingImportedAfterFailedQueueImport(t *testing.T) {
 		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
 		p.old.DeclareQueue("audit", nil)
 		p.old.Bind("audit", "", "amq.fanout")
-		p.new.Await("the failure", func() bool { return len(p.status().Problems) > 0 })
+		p.new.Await("the status to report the failed import", func() bool { return len(p.status().Problems) > 0 })
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		p.awaitSide("audit", api.SideRabbitMQ)
 		p.new.Publish("amq.fanout", "", "routed")

@@ -18,7 +18,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// exemptOrders gives RabbitMQ a length limit for all queues, which a policy of higher priority hides from orders.
+// exemptOrders gives RabbitMQ a length limit for all queues, and a policy of higher priority that exempts the
+// queue "orders".
 func (p pair) exemptOrders(definition linktest.Object) {
 	p.old.Do(http.MethodPut, "/api/policies/%2F/orders", linktest.Object{"pattern": "^orders$", "priority": 1, "definition": definition}, nil)
 	p.old.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1})
@@ -31,7 +32,7 @@ func TestPoliciesImportedAtomically(t *testing.T) {
 		p.old.Publish("", "orders", linktest.Numbered(20)...)
 		p.new.AwaitReady("orders", 20)
 		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": ""}, nil)
-		p.new.Await("the user", func() bool { return exists(p.new, "/api/users/leaver") })
+		p.new.Await("the user to be imported", func() bool { return exists(p.new, "/api/users/leaver") })
 		<-time.After(time.Second)
 		p.new.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
 		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
@@ -43,17 +44,17 @@ func TestPoliciesImportedAtomically(t *testing.T) {
 func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 	unsupported := linktest.Object{"ha-mode": "all"}
 	for name, changes := range map[string]struct{ before, during func(pair) }{
-		"before the start": {func(p pair) { p.exemptOrders(unsupported) }, func(pair) {}},
-		"with the limit":   {func(pair) {}, func(p pair) { p.exemptOrders(unsupported) }},
-		"by an edit of its pattern": {
+		"exemption set before the start":        {func(p pair) { p.exemptOrders(unsupported) }, func(pair) {}},
+		"exemption set together with the limit": {func(pair) {}, func(p pair) { p.exemptOrders(unsupported) }},
+		"pattern of the exemption edited": {
 			func(p pair) { p.setPolicyWithPriority(p.old, "orders", "^invoices$", 1, unsupported) },
 			func(p pair) { p.exemptOrders(unsupported) },
 		},
-		"by an edit of its keys": {
+		"keys of the exemption edited": {
 			func(p pair) { p.exemptOrders(linktest.Object{"ha-mode": "all", "max-length": 1}) },
 			func(p pair) { p.exemptOrders(unsupported) },
 		},
-		"above a limit in force": {
+		"exemption added above an existing limit": {
 			func(p pair) { p.old.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1}) },
 			func(p pair) { p.exemptOrders(unsupported) },
 		},
@@ -73,10 +74,11 @@ func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 	}
 }
 
-// checkExemption waits for the limit of exemptOrders, and requires that orders keeps its 20 messages.
+// checkExemption waits until the limit set by exemptOrders is imported, and checks that the queue "orders"
+// keeps its 20 messages.
 func (p pair) checkExemption() {
 	p.t.Helper()
-	p.new.Await("the limit's policy", func() bool { return exists(p.new, "/api/policies/%2F/all") })
+	p.new.Await("the limiting policy to be imported", func() bool { return exists(p.new, "/api/policies/%2F/all") })
 	<-time.After(10 * time.Second)
 	if n := p.new.Ready("orders"); n != 20 {
 		p.t.Errorf("%d of 20 messages are left", n)
@@ -106,7 +108,7 @@ func TestLimitImportedWithNewQueue(t *testing.T) {
 		p.old.DeclareQueue("logs", nil)
 		p.old.SetPolicy("short", "^logs$", "queues", linktest.Object{"max-length": 5})
 		repair()
-		p.new.Await("the policy", func() bool { return exists(p.new, "/api/policies/%2F/short") })
+		p.new.Await("the policy to be imported", func() bool { return exists(p.new, "/api/policies/%2F/short") })
 	})
 }
 
@@ -115,7 +117,7 @@ func TestStatusReportsStricterLocalQueue(t *testing.T) {
 		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 5})
 		p.do("start", p.source)
 		p.old.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
-		p.new.Await("the problem", func() bool { return strings.Contains(fmt.Sprint(p.status()), "the max-length of queue 'orders'") })
+		p.new.Await("the status to report the problem", func() bool { return strings.Contains(fmt.Sprint(p.status()), "the max-length of queue 'orders'") })
 	})
 }
 
@@ -139,10 +141,10 @@ func TestVHostKeepsPoliciesWhileImportFails(t *testing.T) {
 		p.new.Await("the policy of the other vhost", func() bool { return exists(p.new, "/api/policies/other/p") })
 		p.expectRefusal("finish", nil, "vhost '/' keeps its former policies")
 		if exists(p.new, "/api/policies/%2F/orders") || exists(p.new, "/api/policies/%2F/all") {
-			t.Error("a policy has arrived")
+			t.Error("a policy was imported although the vhost's import fails")
 		}
 		p.new.Do(http.MethodDelete, "/api/vhost-limits/%2F/max-queues", nil, nil)
-		p.new.Await("the policies", func() bool { return exists(p.new, "/api/policies/%2F/all") })
+		p.new.Await("the policies to be imported", func() bool { return exists(p.new, "/api/policies/%2F/all") })
 	})
 }
 
@@ -220,7 +222,7 @@ func TestStartKeepsLocalDeadLetterExchange(t *testing.T) {
 	}
 }
 
-// declareRetry declares a queue whose policy leads its expired messages to orders.
+// declareRetry declares a queue whose policy dead-letters its expired messages to the queue "orders".
 func (p pair) declareRetry(c *linktest.Cluster, args amqp.Table, policy linktest.Object) {
 	policy["dead-letter-exchange"] = "amq.fanout"
 	p.setPolicyWithPriority(c, "dead-letters", "^(retry|audit)$", 0, policy)
@@ -228,7 +230,7 @@ func (p pair) declareRetry(c *linktest.Cluster, args amqp.Table, policy linktest
 	c.Bind("orders", "", "amq.fanout")
 }
 
-// checkRetried requires that 20 messages reach orders.
+// checkRetried checks that 20 messages reach the queue "orders".
 func (p pair) checkRetried() {
 	p.t.Helper()
 	<-time.After(2 * time.Minute)
@@ -266,7 +268,7 @@ func TestExpiringMessagesWaitForDeadLetterExchange(t *testing.T) {
 			run(t, func(p pair) {
 				p.old.DeclareQueue("audit", nil)
 				p.do("start", p.source)
-				p.declareRetry(p.new, args, linktest.Object{"max-length": 1000}) // back omits it, because it would limit audit
+				p.declareRetry(p.new, args, linktest.Object{"max-length": 1000}) // "back" does not export this policy, because it would limit the queue "audit"
 				var message amqp.Publishing
 				if args == nil {
 					message.Expiration = "30000"
@@ -304,7 +306,8 @@ func (n toVersion3) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return fromVersion3{conn}, nil
 }
 
-// internalExchanges matches a definitions file's exchanges if there is only an internal one, which RabbitMQ omits.
+// internalExchanges matches the exchange list of a definitions file if its only entry is an internal
+// exchange, which RabbitMQ would omit.
 var internalExchanges = regexp.MustCompile(`"exchanges":\[\{[^{]*"internal":true,"arguments":\{[^}]*\}\}\]`)
 
 type fromVersion3 struct{ net.Conn }
@@ -397,7 +400,7 @@ func TestStatusReportsHiddenAlternateExchange(t *testing.T) {
 		p.old.SetPolicy("rest", `^amq\.topic$`, "exchanges", linktest.Object{"alternate-exchange": "amq.fanout"})
 		p.do("start", p.source)
 		p.setPolicyWithPriority(p.new, "own", "^amq", 1, linktest.Object{"max-length": 1})
-		p.new.Await("the problem", func() bool {
+		p.new.Await("the status to report the problem", func() bool {
 			return strings.Contains(fmt.Sprint(p.status()), "the alternate-exchange of exchange 'amq.topic'")
 		})
 	})

@@ -13,8 +13,8 @@ import (
 	simnet "warren/test/sim/network"
 )
 
-// startWithRetries starts a migration whose source has 3 messages in the queue retry. After a minute
-// they reach the queue kept, through an exchange and its alternate exchange.
+// startWithRetries starts a migration whose source has 3 messages in the queue "retry". After a minute they
+// are dead-lettered to the queue "kept", through an exchange and its alternate exchange.
 func (p pair) startWithRetries(exchange string) {
 	p.old.DeclareExchange("dead", "direct")
 	p.old.DeclareExchange("rest", "fanout")
@@ -37,12 +37,12 @@ func TestSwitchLosesNoDeadLetters(t *testing.T) {
 		"missing binding":   {"dead", func(p pair) { remove(p, "bindings/%2F/e/rest/q/kept/key"); poll() }},
 		"recreated queue":   {"dead", func(p pair) { remove(p, "queues/%2F/kept"); p.new.DeclareQueue("kept", nil); poll() }},
 		"built-in exchange": {"amq.direct", func(p pair) { remove(p, "exchanges/%2F/rest"); poll() }},
-		"hidden alternate": {"dead", func(p pair) {
+		"hidden alternate exchange": {"dead", func(p pair) {
 			p.setPolicyWithPriority(p.new, "own", "^dead$", 1, linktest.Object{"max-length": 1})
 			poll()
 		}},
-		"before a poll": {"dead", func(p pair) { remove(p, "exchanges/%2F/rest") }},
-		"after back":    {"dead", func(p pair) { remove(p, "exchanges/%2F/rest"); poll(); p.do("back", api.MigrationSelection{}) }},
+		"exchange deleted before a poll":       {"dead", func(p pair) { remove(p, "exchanges/%2F/rest") }},
+		"exchange deleted before migrate back": {"dead", func(p pair) { remove(p, "exchanges/%2F/rest"); poll(); p.do("back", api.MigrationSelection{}) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(p pair) {
@@ -74,7 +74,8 @@ func TestBackWaitsForDeadLetterRoute(t *testing.T) {
 
 var deadShovel = linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "src-exchange-key": "retry", "dest-uri": "amqp://", "dest-queue": "kept"}
 
-// checkDeadLettersKept sends a request, which may be refused, and expects 3 dead letters in either queue kept.
+// checkDeadLettersKept sends a migration command, which may be refused, and expects a total of 3 dead letters
+// in the queues "kept" of the two brokers.
 func (p pair) checkDeadLettersKept(action string, body any) {
 	p.t.Helper()
 	status, text := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
@@ -257,7 +258,7 @@ func TestMissingRouteDoesNotDuplicateRound(t *testing.T) {
 		p.new.Bind("orders", "", "amq.fanout")
 		<-time.After(2 * time.Minute)
 		if p.new.Ready("work") != 1 {
-			t.Fatal("the cut has interrupted no round")
+			t.Fatal("the disconnect did not interrupt a round")
 		}
 		repair()
 		p.do("switch", api.MigrationSelection{})

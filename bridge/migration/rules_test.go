@@ -104,10 +104,10 @@ func TestClassicQueuePolicyDerived(t *testing.T) {
 		length               int64
 		unknown              bool
 	}{
-		"a new queue":          {limit, `[]`, 5, false},
-		"a deleted policy":     {``, `{"max-length":5}`, -1, false},
-		"a tie":                {limit + "," + other, `{"max-length":5}`, 5, false},
-		"a tie in a new queue": {limit + "," + other, `[]`, -1, true},
+		"a new queue":                      {limit, `[]`, 5, false},
+		"a deleted policy":                 {``, `{"max-length":5}`, -1, false},
+		"equal priorities":                 {limit + "," + other, `{"max-length":5}`, 5, false},
+		"equal priorities for a new queue": {limit + "," + other, `[]`, -1, true},
 	} {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/policies/v": "[" + c.policies + "]", "/api/operator-policies/v": `[]`,

@@ -17,16 +17,16 @@ import (
 
 var seeds = flag.Uint64("seeds", 10, "the number of schedules in TestShovelSchedules and TestPolicySchedules")
 
-// shovelModel follows a shovel from the stream events to the queue orders, and knows which of the
-// messages in Warren's stream it must forward.
+// shovelModel models a shovel from the stream "events" to the queue "orders". It tracks which of the messages
+// in Warren's stream the shovel must forward.
 type shovelModel struct {
 	pair
 	random *rand.Rand
 
 	defined     bool // RabbitMQ has the shovel
 	refusing    bool // Warren refuses connections
-	known       bool // Warren has listed it
-	mustForward bool // it was known before Warren had the stream, or it has run
+	known       bool // Warren has listed the shovel
+	mustForward bool // Warren knew the shovel before it had the stream, or the shovel has run
 	published   []string
 	required    []string
 }
@@ -103,7 +103,7 @@ func (m *shovelModel) step() {
 		{"refuse connections", func() { m.refusing = true; m.limit("max-connections", 0) }},
 		{"refuse queues", func() { m.limit("max-queues", 1) }}, {"lift the limits", m.liftLimits},
 		{"publish", m.publish}, {"publish", m.publish}, {"wait", m.wait}, {"wait", m.wait}, {"wait", m.wait},
-		{"cut the brokers apart", func() { defer m.new.Cut(m.old)(); m.wait() }},
+		{"partition the brokers", func() { defer m.new.Cut(m.old)(); m.wait() }},
 		{"crash Warren", m.crashWarren},
 	}
 	s := steps[m.random.IntN(len(steps))]
@@ -112,8 +112,9 @@ func (m *shovelModel) step() {
 	m.observe()
 }
 
-// In any order of edits, failed imports and crashes, a shovel forwards each message once, from the time
-// that it has run. If Warren knew the shovel before it had the stream, that includes all messages.
+// For any order of edits, failed imports and crashes, a shovel forwards exactly once each message that is
+// published after it first ran. If Warren knew the shovel before it had the stream, the shovel forwards all
+// messages.
 func TestShovelSchedules(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -127,12 +128,12 @@ func TestShovelSchedules(t *testing.T) {
 				m.liftLimits()
 				if !m.known {
 					m.define()
-					p.new.Await("the shovel", func() bool { m.observe(); return m.known })
+					p.new.Await("Warren to list the shovel", func() bool { m.observe(); return m.known })
 				}
 				m.declare(p.new)
 				m.publish()
 				m.undefine()
-				p.new.Await("finish", func() bool {
+				p.new.Await("the migration to finish", func() bool {
 					status, _ := p.new.Request(http.MethodPost, api.MigrationPath+"/finish", nil)
 					return status == http.StatusOK
 				})
@@ -144,7 +145,7 @@ func TestShovelSchedules(t *testing.T) {
 					return slices.Contains(got, m.published[len(m.published)-1])
 				})
 				if len(got) < len(m.required) || len(got) > len(m.published) || !slices.Equal(got, m.published[len(m.published)-len(got):]) {
-					t.Errorf("the shovel forwarded %q, want an end of %q that includes %q", got, m.published, m.required)
+					t.Errorf("the shovel forwarded %q, want a suffix of %q that includes %q", got, m.published, m.required)
 				}
 			})
 		})

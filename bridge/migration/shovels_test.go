@@ -18,7 +18,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// deleteShovelQueues deletes the queues that shovels have declared. RabbitMQ's are not among its definitions.
+// deleteShovelQueues deletes the queues that shovels have declared, because a real RabbitMQ does not list
+// such queues among its definitions.
 func deleteShovelQueues(c *linktest.Cluster) {
 	var queues []struct{ Name string }
 	c.Do(http.MethodGet, "/api/queues", nil, &queues)
@@ -82,7 +83,7 @@ func TestPausedShovelStartsWhenSourceIsStream(t *testing.T) {
 		p.do("start", p.source)
 		p.do("switch", api.MigrationSelection{})
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.new.Await("the stream", func() bool { return exists(p.new, "/api/queues/%2F/events") })
+		p.new.Await("the stream to be imported", func() bool { return exists(p.new, "/api/queues/%2F/events") })
 		<-time.After(time.Second)
 		p.new.Publish("", "events", "during")
 		p.new.AwaitReady("orders", 1)
@@ -123,7 +124,8 @@ func TestPausedShovelKeepsLocalShovelOfSameName(t *testing.T) {
 	})
 }
 
-// exchangeShovel returns a shovel from amq.fanout to orders, with more keys.
+// exchangeShovel returns the definition of a shovel from amq.fanout to the queue "orders", with additional
+// keys.
 func exchangeShovel(keys linktest.Object) linktest.Object {
 	definition := linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "orders"}
 	maps.Copy(definition, keys)
@@ -247,7 +249,7 @@ func TestNewStreamReadFromStartAfterFailedImport(t *testing.T) {
 		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil)
 		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.new.Await("the failure", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.new.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		p.new.Publish("", "events", "first")
 		p.new.AwaitShovel("s", "running")
@@ -286,7 +288,7 @@ func TestStreamReadFromStartAfterFailedShovelStart(t *testing.T) {
 			t.Fatalf("the shovel started: %s", notes)
 		}
 		p.do("switch", api.MigrationSelection{})
-		p.new.Await("the failure", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.new.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
 		p.new.Do(http.MethodDelete, limit, nil, nil)
 		p.new.Publish("", "events", "first")
 		p.new.AwaitShovel("s", "running")
@@ -393,7 +395,7 @@ func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 				p.new.Do(http.MethodDelete, limit, nil, nil)
 				<-time.After(10 * time.Second)
 				repair()
-				p.new.Await("the destination", func() bool { return exists(p.new, "/api/queues/%2F/audit") })
+				p.new.Await("the destination queue to be imported", func() bool { return exists(p.new, "/api/queues/%2F/audit") })
 				<-time.After(10 * time.Second)
 				var audit struct{ Type string }
 				p.new.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
@@ -448,7 +450,8 @@ func TestLocalProtocolShovelQueueNotLinked(t *testing.T) {
 	}
 }
 
-// RabbitMQ's shovel reads an exchange through a server-named queue, which a common pattern exempts.
+// RabbitMQ's shovel reads an exchange through a server-named queue. A common policy pattern exempts that
+// queue, but not the buffer of Warren's shovel.
 func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
@@ -492,7 +495,7 @@ func TestFederationDownstreamGetsWarrenPublishes(t *testing.T) {
 	})
 }
 
-// addVHost gives the source the vhost b, with the queue orders.
+// addVHost creates the vhost "b" at the source, with the queue "orders".
 func (p pair) addVHost() {
 	p.old.Do(http.MethodPut, "/api/vhosts/b", linktest.Object{}, nil)
 	for _, user := range []string{"mover", "guest"} {
@@ -501,7 +504,8 @@ func (p pair) addVHost() {
 	p.old.Do(http.MethodPut, "/api/queues/b/orders", linktest.Object{"durable": true}, nil)
 }
 
-// federateVHost federates the exchanges of a vhost of the source with those of another. Both are escaped.
+// federateVHost federates the exchanges of one vhost at the source with those of another. Both vhost names
+// must be URL-escaped.
 func (p pair) federateVHost(down, up, pattern string) {
 	p.federate(down, "exchanges", pattern, linktest.Object{"uri": "amqp:///" + up})
 }
@@ -513,7 +517,7 @@ func (p pair) federate(vhost, applyTo, pattern string, upstream linktest.Object)
 	}, nil)
 }
 
-// takeOrders empties the queue orders of the vhost b, and returns the bodies.
+// takeOrders empties the queue "orders" in the vhost "b", and returns the bodies.
 func takeOrders(c *linktest.Cluster) (bodies []string) {
 	var messages []struct{ Payload string }
 	c.Do(http.MethodPost, "/api/queues/b/orders/get", linktest.Object{"count": 100, "ackmode": "ack_requeue_false", "encoding": "auto"}, &messages)
@@ -574,7 +578,7 @@ func TestFederatedLinkExchangesAddNoLinks(t *testing.T) {
 	})
 }
 
-// The name of a federation link's queue contains that of its cluster.
+// The name of a federation link's queue contains the name of the downstream cluster.
 func TestVHostFederationResumesUnderOldClusterName(t *testing.T) {
 	runFromVersion3(t, func(p pair) {
 		p.addVHost()

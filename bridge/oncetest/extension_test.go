@@ -104,7 +104,8 @@ func TestEqualMessagesHaveDifferentIdentities(t *testing.T) {
 	})
 }
 
-// A recovery can take a queue back to an earlier state, so its seqs may then belong to other messages.
+// A recovery can take a queue back to an earlier state, so its sequence numbers may be reused for other
+// messages.
 func TestRecoveryChangesIdentities(t *testing.T) {
 	linktest.Run(t, []int{3}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
@@ -113,7 +114,7 @@ func TestRecoveryChangesIdentities(t *testing.T) {
 		c[0].Inject(fault.Fault{Kind: fault.Recover})
 		check(t, c[0].Heal())
 		if peek(t, c[0]).Identity == before.Identity {
-			t.Error("the identity is the same")
+			t.Error("the identity did not change after the recovery")
 		}
 	})
 }
@@ -153,7 +154,7 @@ func TestDirectPublishKeepsAddress(t *testing.T) {
 		c[0].Bind("bound", "key", "amq.direct")
 		publish := newPublisher(t, c[0], "guest", 1)
 		for _, p := range []client.Publishing{
-			{Content: content("amq.direct", "key")}, // its cached route must not apply to the next
+			{Content: content("amq.direct", "key")}, // the route cached for this message must not apply to the next one
 			{Content: content("amq.direct", "key"), Queue: "out"},
 			{Content: content("missing", "key", mq.Field{Key: "CC", Value: []any{"bound"}}), Queue: "out"},
 		} {

@@ -112,8 +112,8 @@ type fixture struct {
 	a, b      *linktest.Cluster
 	published []string
 	runs      uint64
-	epoch     atomic.Uint64 // the highest
-	level     int           // of the cluster that hosts the next run
+	epoch     atomic.Uint64 // the highest epoch so far
+	level     int           // the feature level of the cluster that hosts the next run
 }
 
 func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {

@@ -14,7 +14,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// manyWindows is a number of messages that replaces the destination's keys several times.
+// manyWindows is enough messages to fill the destination's deduplication window several times.
 const manyWindows = 20 * prefetch
 
 func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
@@ -111,7 +111,8 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 	})
 }
 
-// After a timeout and a delayed retry, a message would return when the destination has forgotten its key.
+// After a consumer timeout and a delayed retry, a message could be redelivered when the destination has
+// already forgotten its key.
 func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
 		r.a.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
@@ -128,7 +129,8 @@ func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 	})
 }
 
-// The new host's message is fresh, so the destination does not look for it among a former host's keys.
+// The new host receives the message as a first delivery, so the destination does not look for it among a
+// former host's keys.
 func TestStaleHostDoesNotDuplicateSuccessorMessage(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
 		former := r.startWarm(1)

@@ -47,7 +47,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 					peek(r.t, r.a)
 					r.a.AwaitReady("in", prefetch)
 				}
-				r.runs = 0 // a restored host repeats its epoch and its serials
+				r.runs = 0 // a restored host reuses its epoch and its connection serial numbers
 				r.start(1)
 				r.awaitSettled()
 				if got := r.b.Ready("out"); got != 2*prefetch {

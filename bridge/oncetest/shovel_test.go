@@ -9,8 +9,9 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// The stall withholds the confirms from a pushing shovel, and the acknowledgements from the source of a
-// pulling one. The messages are therefore in doubt at each kill.
+// The network stall withholds confirms from a shovel that runs at the source, and withholds the
+// acknowledgements of a shovel that runs at the destination. Some messages are therefore in doubt whenever a
+// node is killed.
 func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 	for _, mode := range []string{"push", "pull"} {
 		t.Run(mode, func(t *testing.T) {
@@ -51,7 +52,8 @@ func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 	t.Run("without keys", func(t *testing.T) { deleteEmptyDestination(t, false) }) // as from RabbitMQ
 }
 
-// The shovel declares the queue again.
+// deleteEmptyDestination deletes the destination queue while messages arrive. The shovel declares the queue
+// again.
 func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 	withFixture(t, 3, func(r *fixture) {
 		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
@@ -79,8 +81,8 @@ func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
 
 const deletionRounds = 40
 
-// publishDuringDeletion deletes a queue if it is empty, and requires that each message reaches "out" once.
-// In each round the deletion begins at another time around the arrival of the messages.
+// publishDuringDeletion deletes a queue if it is empty, and checks that each message reaches "out" once. The
+// round number shifts the time of the deletion relative to the arrival of the messages.
 func (r *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
 	r.a.AwaitShovel("s", "running")
 	r.b.Via = round % 3

@@ -27,7 +27,8 @@ func withStream(t *testing.T, test func(r *fixture, first *run)) {
 	})
 }
 
-// idle lets the clusters finish their work. The length of a stream does not show a reader's progress.
+// idle waits for the clusters to finish their work. There is no condition to wait for, because the length of
+// a stream does not show a reader's progress.
 func idle() { <-time.After(time.Second) }
 
 // checkStreamedOnce is checkExactlyOnce for a stream.

@@ -20,8 +20,8 @@ import (
 	"warren/mq/format"
 )
 
-// peer is a scripted broker. It responds to requests, and records the
-// rest. The pump's own channel has the number 1.
+// peer is a scripted broker. It responds to requests, and records all other methods. The pump's own channel
+// has the number 1.
 type peer struct {
 	out chan []byte
 	nc  net.Conn
@@ -30,7 +30,7 @@ type peer struct {
 	events    []string
 	published []mq.Content
 	written   int    // bytes that the pump has read
-	length    uint32 // of the queue
+	length    uint32 // the length of the queue
 	unused    bool   // the queue has no consumer
 	stream    bool   // the queue refuses basic.get
 	notFound  string // the text with which a passive declaration is refused
@@ -239,7 +239,7 @@ func (r *fixture) respond(m wire.Method) {
 
 func (r *fixture) confirm(seq uint64) { r.respond(&wire.BasicAck{DeliveryTag: seq, Multiple: true}) }
 
-// warmUp forwards three messages, after which four may await a confirm.
+// warmUp forwards three messages, which grows the pump's window to four unconfirmed messages.
 func (r *fixture) warmUp() {
 	r.deliver("123")
 	r.confirm(1)

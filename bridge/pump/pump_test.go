@@ -15,7 +15,7 @@ import (
 	"warren/mq/format"
 )
 
-// The race detector of Go 1.26 aborts when two threads use the timers of a bubble at once.
+// The race detector of Go 1.26 aborts when two threads use the timers of a synctest bubble at once.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	m.Run()
@@ -243,7 +243,7 @@ func TestMemoryBoundedWithoutConfirms(t *testing.T) {
 			for range 28 {
 				r.deliverContent(large, false)
 			}
-			<-time.After(time.Minute) // polls of the backlog must not let more in
+			<-time.After(time.Minute) // backlog polls must not make the pump read more deliveries
 			r.source.locked(func() {
 				if r.source.written > 25<<20 {
 					t.Errorf("%v: the pump has read %d bytes", mode, r.source.written)
@@ -259,7 +259,7 @@ func TestCommitResponseReadBehindDeliveries(t *testing.T) {
 		r.deliver("a")
 		r.confirm(1)
 		r.expectSourceEvents("ack ..1", "commit")
-		r.deliver("bc") // beyond the credit, as after a change of the source's leader
+		r.deliver("bc") // exceeds the prefetch, as after a change of the source's leader
 		large := message(strings.Repeat("x", 1<<20))
 		for range 24 {
 			r.deliverContent(large, false)

@@ -21,7 +21,7 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 
 func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
 	smallHost := func(cluster int, cfg *node.Config) {
-		if cluster == 0 { // it has the smallest budget, and no queues that its alarm could block
+		if cluster == 0 { // cluster 0 has the smallest budget, and no queues that its alarm could block
 			cfg.MemoryHighWatermarkBytes = 1
 		}
 	}
@@ -66,6 +66,6 @@ func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
 				t.Errorf("%s did not forward each message once and in order", name)
 			}
 		}
-		host.Await("an empty account", func() bool { return linksAccount(host).Used == 0 })
+		host.Await("the shovels to release their memory", func() bool { return linksAccount(host).Used == 0 })
 	})
 }

@@ -46,7 +46,7 @@ func TestQueueLengthIncludesUnackedOfOldConnection(t *testing.T) {
 	})
 }
 
-// A restore creates the original's queues and shovels in a cluster that has another id.
+// A restore creates the original cluster's queues and shovels in a cluster that has another ID.
 func TestRestoredShovelFindsBuffer(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		queue, restored := startBufferingShovel(c[0]), c[1]
@@ -91,7 +91,7 @@ func TestRetireRetriesKeepAutoDeleteSource(t *testing.T) {
 		expect(t, c.Drain("out", 2), "a", "b")
 
 		c.ClearParameter("shovel", "s")
-		c.Await("the source queue to end with the shovel", func() bool {
+		c.Await("the source queue to be deleted with the shovel", func() bool {
 			status, _ := c.Request(http.MethodGet, "/api/queues/%2F/in", nil)
 			return status == http.StatusNotFound
 		})

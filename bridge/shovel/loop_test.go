@@ -37,7 +37,7 @@ func TestSelfLoopDetected(t *testing.T) {
 
 				keys["dest-uri"] = c.URIs()
 				c.SetParameter("shovel", "s", keys)
-				c.Await("the edit", func() bool { return strings.Contains(fmt.Sprint(c.Shovels()[0]["dest_uri"]), hostOf(c)) })
+				c.Await("the edit to take effect", func() bool { return strings.Contains(fmt.Sprint(c.Shovels()[0]["dest_uri"]), hostOf(c)) })
 				c.Publish("amq.fanout", "", "looped")
 				awaitReason(c, "its own source")
 			})
@@ -100,7 +100,7 @@ func TestLoopDetectedOnAnyRoute(t *testing.T) {
 		} {
 			keys["src-queue"], keys["src-consumer-args"] = "in", object{"x-stream-offset": "first"}
 			c.SetParameter("shovel", name, local(keys))
-			c.Await("the end of "+name, func() bool {
+			c.Await("the termination of "+name, func() bool {
 				if n := c.Ready("in"); n > 1 {
 					t.Fatalf("%s: the stream has %d messages", name, n)
 				}
@@ -147,7 +147,7 @@ func TestMessagesHeldByLoopForwardedAfterEdit(t *testing.T) {
 		c.Publish("amq.fanout", "", "a", "b")
 		awaitReason(c, "its own source")
 		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
-		c.Await("the edit", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
+		c.Await("the edit to take effect", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
 		expect(t, c.Drain("out", 2), "a", "b")
 	})
 }

@@ -17,10 +17,10 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// delayedConn delays a method and all that follows it.
+// delayedConn delays the write of one AMQP method, and all later writes.
 type delayedConn struct {
 	net.Conn
-	method []byte // its class and id
+	method []byte // the class ID and method ID to delay
 	mu     sync.Mutex
 	held   []byte
 }

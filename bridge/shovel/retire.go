@@ -17,25 +17,29 @@ import (
 	"warren/mq"
 )
 
-// A shovel retires the buffers of its former definitions before it reads its current source: it unbinds each,
-// forwards its messages, and deletes it if it is empty. A deleted shovel does the same without forwarding. No
-// path deletes a buffer that holds messages.
+// A buffer is the queue through which a shovel reads an exchange. Before a shovel reads its current source,
+// it retires the buffers of its former definitions: it unbinds each buffer, forwards its messages, and
+// deletes it if it is empty. A deleted shovel does the same without forwarding. A buffer that holds messages
+// is never deleted.
 
 const (
-	// After a failure, the wait before the next attempt is the time since the first failure.
+	// After a failure, the wait before the next attempt equals the time since the first failure, within these
+	// bounds. After retireTimeout, the shovel abandons the buffer.
 	retireDelayMin = 5 * time.Second
 	retireDelayMax = 5 * time.Minute
 	retireTimeout  = 7 * 24 * time.Hour
 )
 
-// errRetire interrupts the current source when the broker of a former buffer is reachable again.
+// errRetire interrupts the reading of the current source when the broker of a former buffer is reachable
+// again.
 var errRetire = errors.New("a former queue can be retired")
 
-// forwardError is a failure to forward a buffer's messages. Unlike others, it ends the run.
+// forwardError is a failure to forward a buffer's messages. Unlike other errors from retire, it ends the run.
 type forwardError struct{ error }
 
-// inheritBuffer makes a new shovel of a local queue retire the buffer that a deleted one of its name has left.
-// A shovel of an exchange reads that buffer as its own.
+// inheritBuffer adopts the buffer that a deleted shovel of the same name has left, as a former buffer to
+// retire. It does so only if the new shovel reads a local queue. A shovel that reads an exchange uses that
+// buffer as its current one.
 func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	view, _ := h.View()
 	from, name := s.source.uris[0], s.bufferName(h)
@@ -87,7 +91,8 @@ func (b *buffer) warn(h bridge.Host, message string, err error) {
 	h.Log().Warn(message, "queue", b.Queue, "uri", b.uris(), "err", safetext.Redact(err.Error()))
 }
 
-// awaitFormerBroker returns true when the broker of a former buffer responds, or when it is time to give up.
+// awaitFormerBroker waits until the broker of a former buffer responds or retireTimeout has passed, and then
+// returns true. It returns false if ctx ends first.
 func (s *shovel) awaitFormerBroker(ctx context.Context, h bridge.Host, former []*buffer) bool {
 	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].Failed), retireDelayMin), retireDelayMax)) {
 		for _, b := range former {
@@ -112,7 +117,8 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 	err := withConn(ctx, h, uris, func(c *client.Conn) error {
 		err := lock(ctx, h, c, b.Queue)
 		if err == nil && sameName && !shared {
-			// Addresses cannot show whether two URIs lead to one broker, but the lock can.
+			// Addresses cannot show whether two URIs lead to the same broker. Check whether the lock is
+			// visible through the current source's URIs.
 			err = withConn(ctx, h, s.source.uris, func(other *client.Conn) (err error) {
 				shared, err = pump.IsLocked(ctx, other, b.Queue)
 				return err
@@ -144,7 +150,7 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 	}
 	return withConn(ctx, h, uris, func(c *client.Conn) error {
 		err := deleteEmpty(ctx, h, c, b.Queue)
-		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // a stream, which may have gained messages since the count
+		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // the buffer is a stream, which may have gained messages since they were counted
 			if remaining, failure := s.backlogOf(ctx, h, c, b); failure != nil || remaining > 0 {
 				return cmp.Or(failure, pump.ErrNotEmpty)
 			}
@@ -169,14 +175,14 @@ func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, b *bu
 	cfg := s.pumpConfig(h, ends)
 	cfg.Queue, cfg.Buffer, cfg.Args, cfg.Limit, cfg.UntilEmpty = b.Queue, true, nil, messages, true
 	if cfg.DedupKey != b.DedupKey {
-		cfg.DedupKey = "" // its values need not be unique in a former source
+		cfg.DedupKey = "" // the key's values need not be unique in a former source
 	}
 	defer h.Report(func(p *bridge.Progress) { p.Running, p.Remaining = false, -1 })
 	return pump.Run(ctx, h, ends, cfg)
 }
 
-// urisOf returns the URIs of a former buffer. It adds the current ones if they have the same address, because
-// the former password may no longer be valid.
+// urisOf returns the URIs of a former buffer. It adds the current source's URIs that have the same address,
+// because the former password may no longer be valid.
 func (s *shovel) urisOf(b *buffer) []uri.URI {
 	return append(b.uris(), s.urisAt(b)...)
 }
@@ -195,14 +201,14 @@ func (s *shovel) urisAt(b *buffer) []uri.URI {
 func withConn(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client.Conn) error) error {
 	c, _, err := h.Dial(ctx, uris)
 	if err != nil {
-		return errors.New("cannot connect: " + err.Error()) // a refused login is not permanent
+		return errors.New("cannot connect: " + err.Error()) // not wrapped, so that isPermanent does not match a refused login
 	}
 	defer c.Close()
 	return f(c)
 }
 
-// lock takes the lock of a buffer, and then confirms that this node still owns the link.
-// A later owner does not bind before c has closed.
+// lock takes the lock of a buffer, and then confirms that this node still hosts the link. A later host does
+// not bind the buffer before c has closed.
 func lock(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
 	if err := pump.Lock(ctx, c, queue); err != nil {
 		return err
@@ -239,7 +245,7 @@ func Former(record *meta.Link) *bridge.Link {
 
 // remove unbinds the buffers of a deleted shovel, and deletes those that are empty.
 func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures error) {
-	for _, b := range slices.Backward(buffers) { // the latest is the likeliest to respond
+	for _, b := range slices.Backward(buffers) { // the latest buffer's broker is the likeliest to respond
 		err := withConn(ctx, h, b.uris(), func(c *client.Conn) error {
 			lockErr := lock(ctx, h, c, b.Queue)
 			if lockErr != nil && !pump.HasCode(lockErr, mq.AccessRefused) {

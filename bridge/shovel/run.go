@@ -111,7 +111,8 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == queueLength
 		cfg.Resumed = st.Started == s.sourceHash()
 	} else {
-		// A buffer has no other consumers, and looks empty while its messages await a retry.
+		// UntilEmpty stays unset. A buffer has no other consumers, and it looks empty while its messages
+		// await a retry.
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
 	}
 	if cfg.Buffer && s.deleteAfter != never {
@@ -136,7 +137,8 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 		return s.forwardUnkeyed(ctx, h, st, ends, cfg)
 	}
 	if !cfg.Buffer && mayPoll {
-		// Each retry at a former buffer interrupts the pump, which must not delete its source.
+		// Each attempt to retire a former buffer interrupts the pump. If the source is auto-delete, ending a
+		// consumer would delete it, so the pump polls instead.
 		if cfg.Poll, err = s.source.isAutoDelete(ctx, ends.Source); err != nil {
 			return fmt.Errorf("cannot inspect src-queue: %w", err)
 		}
@@ -155,8 +157,8 @@ var errStream = errors.New("src-queue is a stream")
 // errKeyed ends pumpSource once the dedup-key applies to the buffer.
 var errKeyed = errors.New("the messages that precede dedup-key have been forwarded")
 
-// forwardUnkeyed forwards the backlog of a buffer that is older than the dedup-key. It does not use
-// the key, because its values need not be unique in those messages.
+// forwardUnkeyed forwards the messages that entered the buffer before dedup-key was set. It does not
+// deduplicate them, because the key's values need not be unique among those messages.
 func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, ends *pump.Ends, cfg pump.Config) error {
 	backlog, err := checkUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source))
 	if err != nil {

@@ -17,7 +17,8 @@ const Component = "shovel"
 
 var errAMQP10 = errors.New("AMQP 1.0 is not supported: set src-protocol and dest-protocol to amqp091")
 
-// Check validates the value of a parameter, and returns what the shovel needs. An error names the key.
+// Check validates the value of a parameter, and returns the URIs and permissions that the shovel needs. An
+// error names the invalid key.
 func Check(_, _ string, value []byte) (bridge.Needs, error) {
 	d, err := parse(value)
 	if err != nil {
@@ -80,7 +81,8 @@ func newLink(p *meta.Parameter) bridge.Link {
 	s := &shovel{id: link.ID, user: p.User, definition: d}
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
 	if d.source.exchange != nil {
-		// Used if the record names no buffer, as below meta.LevelRefusals. See Former.
+		// Remove is used only if the link's record names no buffer, which is the case below
+		// meta.LevelRefusals. Otherwise Former provides the clean-up.
 		link.Remove = func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{&d.destination, &d.source} {

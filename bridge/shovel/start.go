@@ -13,10 +13,11 @@ import (
 )
 
 // If src-queue is a stream, x-stream-offset selects only the initial position. The shovel asks the stream to
-// store that position, and records in its state that it has done so, or that the source is missing. If a
-// stream later lacks the offset, it is newer than the shovel, and so are all of its messages.
+// store that position. It then records in its state that it has done so, or that the source does not exist.
+// If the stream later has no offset for the shovel, it must have been created after the shovel, so the shovel
+// reads it from its first message.
 
-// sourceHash covers the settings that select the source queue and the shovel's offset in it.
+// sourceHash returns a hash of the settings that select the source queue and the shovel's offset in it.
 func (s *shovel) sourceHash() string {
 	start, _ := s.consumerArgs.Get(mq.StreamOffsetHeader)
 	text := fmt.Appendf(nil, "%q %q %#v", s.source.queue, s.originalCluster, start)
@@ -50,8 +51,8 @@ func (s *shovel) pinStartEarly(ctx context.Context, h bridge.Host, st *state) er
 	return fmt.Errorf("cannot connect to the source: %w", err)
 }
 
-// pinStart makes the source store the shovel's start offset, and records that. If the source refuses, nothing
-// is recorded, and the consumer later stores the offset or reports the error.
+// pinStart makes the source store the shovel's start offset, and records that in st. If the source refuses,
+// nothing is recorded, and the consumer later stores the offset or reports the error.
 func (s *shovel) pinStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
 	if !s.needsStart(h, st) {
 		return nil
@@ -82,5 +83,5 @@ func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p met
 	if err := reader.StoreStart(ctx, view, source); !pump.HasCode(err, mq.PreconditionFailed) {
 		return err
 	}
-	return nil // the shovel reports its invalid src-consumer-args
+	return nil // the shovel reports its invalid src-consumer-args when it runs
 }

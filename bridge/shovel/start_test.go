@@ -30,7 +30,7 @@ func TestEnablingOffsetTrackingSkipsHistory(t *testing.T) {
 		}))
 		c.AwaitShovel("s", "running")
 		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
-		c.Await("the edit", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
+		c.Await("the edit to take effect", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
 		c.Publish("", "in", "new")
 		expect(t, c.Drain("out", 1), "new")
 	})

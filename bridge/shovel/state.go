@@ -16,18 +16,19 @@ import (
 
 // state is what a shovel keeps across restarts and failovers. It is stored in the metadata as JSON.
 type state struct {
-	// Terms is a hash of the settings that Remaining and Deadline come from. Both start again
-	// when those settings change.
+	// Terms is a hash of the settings from which Remaining and Deadline were computed. Both are reset when
+	// those settings change.
 	Terms     string    `json:"terms"`
-	Remaining int64     `json:"remaining"` // a count, never or queueLength
+	Remaining int64     `json:"remaining"` // a count, or one of the constants never and queueLength
 	Deadline  time.Time `json:"deadline,omitzero"`
-	// Started is the sourceHash of the latest src-queue that has stored the shovel's start. Since meta.LevelStreams.
+	// Started is the sourceHash of the latest src-queue that has stored the shovel's start offset. It is set
+	// from meta.LevelStreams on.
 	Started string `json:"started,omitempty"`
 
-	Buffer *buffer   `json:"buffer,omitempty"` // of the latest definition that has reached its source
-	Former []*buffer `json:"former,omitempty"` // not yet retired, oldest first
-	User   string    `json:"user,omitempty"`   // whose permissions apply to their removal
-	// Binding is that of Buffer. Nodes of meta.LevelLinks store only this field.
+	Buffer *buffer   `json:"buffer,omitempty"` // the buffer of the latest definition that has reached its source
+	Former []*buffer `json:"former,omitempty"` // buffers that are not yet retired, oldest first
+	User   string    `json:"user,omitempty"`   // the user whose permissions apply to removing the buffers
+	// Binding is a copy of Buffer.Binding. Nodes at meta.LevelLinks store this field instead of Buffer.
 	Binding binding `json:"binding,omitzero"`
 }
 
@@ -50,7 +51,7 @@ func decodeState(stored []byte) (*state, error) {
 	return st, nil
 }
 
-// setBuffer makes b the current buffer.
+// setBuffer makes b the current buffer, and moves the previous one to Former.
 func (st *state) setBuffer(b *buffer) {
 	if st.Buffer != nil {
 		st.Former = append(st.Former, st.Buffer)
@@ -61,7 +62,8 @@ func (st *state) setBuffer(b *buffer) {
 	}
 }
 
-// filledUnderKey reports whether the state shows that b's queue has been filled only under b's DedupKey.
+// filledUnderKey reports whether the state shows that all messages in b's queue arrived while b's DedupKey
+// was set.
 func (st *state) filledUnderKey(b *buffer) (found bool) {
 	if b.equal(st.Buffer) {
 		return b.DedupKey == st.Buffer.DedupKey
@@ -86,7 +88,8 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	if st.Buffer == nil && st.Binding.Exchange != "" {
 		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
 		st.Binding, st.User = binding{}, s.user
-		// Only the definition locates that queue, and it may be edited before the source responds.
+		// Save at once. Until then only the definition tells where that queue is, and the definition may be
+		// edited before the source responds.
 		if err := st.save(ctx, h); err != nil {
 			return nil, err
 		}

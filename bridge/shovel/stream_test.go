@@ -154,7 +154,7 @@ func TestReplacementStreamReadFromStart(t *testing.T) {
 				c.DeclareQueue("other", amqp091.Table{"x-queue-type": "stream"})
 				c.Publish("", "other", "history")
 				c.SetParameter("shovel", "s", local(object{"src-queue": "other", "dest-queue": "out"}))
-				c.Await("the edit", func() bool { return c.AwaitShovel("s", "running")["src_queue"] == "other" })
+				c.Await("the edit to take effect", func() bool { return c.AwaitShovel("s", "running")["src_queue"] == "other" })
 				c.Publish("", "other", "new")
 				expect(t, c.Drain("out", 1), "new")
 			})

@@ -23,14 +23,14 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// storedHost runs a shovel of local URIs from a given state.
+// storedHost is a bridge.Host that runs a shovel with local URIs, starting from a given state.
 type storedHost struct {
 	bridge.Host
 	cluster *linktest.Cluster
 	state   []byte
 	down    bool
 	view    *meta.View              // nil means empty metadata
-	wrap    func(net.Conn) net.Conn // of each connection; may be nil
+	wrap    func(net.Conn) net.Conn // wraps each connection; may be nil
 }
 
 func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
@@ -74,7 +74,7 @@ func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
 	t.Log(shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: value}).Run(ctx, h))
 }
 
-// State stored at meta.LevelLinks has no URI, so only the definition locates its queue.
+// A state stored at meta.LevelLinks has no URI, so only the shovel's definition tells where its buffer is.
 func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	onNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)

@@ -15,8 +15,8 @@ import (
 	"warren/mq/format"
 )
 
-// This file models both brokers, in the goroutine of the session. Each frame from the link is a step, at
-// which a fault can be injected.
+// This file models both brokers. The model runs in the session's goroutine. Each frame from the link is a
+// step, at which a fault can be injected.
 
 const (
 	queueName  = "orders"
@@ -32,7 +32,7 @@ const (
 	lostResponse                   // the frame takes effect, and its connection ends
 	lateFrame                      // the link's node dies; RabbitMQ gets the frame after a successor has connected
 	ledgerRestart                  // the frame takes effect except on the ledger, whose process restarts, and its connection ends
-	crash                          // RabbitMQ restarts, with a part of the frame's effects
+	crash                          // RabbitMQ restarts, and keeps only part of the frame's effects
 )
 
 type storedMessage struct {
@@ -40,21 +40,21 @@ type storedMessage struct {
 	serial      uint64
 	redelivered bool
 	failures    int64
-	requeues    int64     // returns that were no failure
-	due         time.Time // of its next delivery
+	requeues    int64     // requeues that did not count as failed deliveries
+	due         time.Time // the earliest time of its next delivery
 }
 
 type modelQueue struct {
 	ready    []*storedMessage
 	unacked  int
-	limit    int64 // of deliveries, or negative
+	limit    int64 // the delivery limit; negative for none
 	capacity int   // 0 is unlimited
 	length   int   // Rules.Length; 0 is unlimited
 	stopped  bool  // it refuses all messages
 	keys     map[[16]byte]bool
 	dropped  int
 	noDrain  error
-	delay    time.Duration // of a redelivery
+	delay    time.Duration // the delay before a redelivery
 	quorum   bool          // a returned message waits behind those that were returned earlier
 }
 
@@ -90,17 +90,17 @@ type model struct {
 	relayed                bool // see Health
 	channels               []*modelChannel
 	serial                 uint64
-	started                time.Time // of RabbitMQ
+	started                time.Time // when RabbitMQ started
 	alarm                  bool
 
 	steps   int
 	faults  map[int]faultKind // by step
-	dead    bool              // the link's node
-	late    func()            // the rest of a lateFrame
+	dead    bool              // the link's node has died
+	late    func()            // applies the delayed effect of a lateFrame
 	onStep  func()
 	begun   bool
 	inDoubt int
-	maxHeld int // bytes
+	maxHeld int // the most bytes that the link has held at once
 }
 
 func newModel() *model {
@@ -233,8 +233,9 @@ func (ch *modelChannel) restartLedger(effect func()) {
 	})
 }
 
-// crash keeps the effects that are dangerous: half of a transaction's acknowledgements without its
-// manifest, and receipts without their messages. It marks all messages as redelivered.
+// crash restarts RabbitMQ, and keeps the most dangerous partial effects: half of a transaction's
+// acknowledgements without its manifest, and receipts without their messages. It marks all messages as
+// redelivered.
 func (w *model) crash(at *modelChannel, effect func()) {
 	if !at.local {
 		at.publishes, at.settlements = nil, at.settlements[:len(at.settlements)/2]

@@ -146,7 +146,8 @@ func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 	})
 }
 
-// The same holds if the messages expire instead.
+// A second consumer takes the messages of an interrupted round. The link would behave the same if they
+// expired.
 func TestSecondConsumerCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
@@ -322,8 +323,8 @@ func TestRatePredictsCompletion(t *testing.T) {
 	})
 }
 
-// A link that has to reverse waits only briefly for the messages of an interrupted round. Time spent on its
-// own work does not count.
+// A link that has to reverse its direction waits only briefly for the messages of an interrupted round. Time
+// that the link spends on its own work must not count towards that wait.
 func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
@@ -338,7 +339,8 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	})
 }
 
-// A RabbitMQ node counts its uptime long before its queues have started. Until then they refuse messages.
+// A RabbitMQ node reports a growing uptime long before its queues have started. Until they have, they refuse
+// messages.
 func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := range 30 {
@@ -389,7 +391,7 @@ func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 	})
 }
 
-// A queue that was declared again on another node is found only by the next session.
+// If a queue is declared again on another node, only the next session detects that.
 func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
@@ -403,7 +405,8 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 	})
 }
 
-// Each cut after the acknowledgement of a round leaves entries whose messages never return.
+// Each disconnect after the acknowledgement of a round leaves ledger entries whose messages are never
+// redelivered.
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFilledModel(Outward)
@@ -431,7 +434,7 @@ func TestLedgerRestartLosesNothing(t *testing.T) {
 	})
 }
 
-// The queue's process restarts during the round that a cut interrupts, so the link sees no refusal.
+// The queue's process restarts during the round that a disconnect interrupts, so the link sees no refusal.
 func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
@@ -476,7 +479,8 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 	})
 }
 
-// Only the message that fills the last slot cannot be repeated, because it might displace another.
+// Only the message that fills the queue to its limit cannot be published again, because it might displace
+// another message.
 func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
@@ -517,7 +521,8 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 	})
 }
 
-// The applications' consumers have returned their prefetch, and RabbitMQ puts the interrupted round behind that.
+// The applications' consumers have requeued their prefetched messages, and RabbitMQ redelivers the
+// interrupted round after those.
 func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 	for _, then := range []Direction{Inward, Outward} {
 		synctest.Test(t, func(t *testing.T) {
@@ -576,7 +581,8 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 	})
 }
 
-// RabbitMQ dead-letters the message instead, because a link consumes under a limit only with such a route.
+// The link must not publish a last delivery to a full queue. RabbitMQ dead-letters the message instead: a
+// link consumes under a delivery limit only if the queue has a dead-letter route.
 func TestLastDeliveryDisplacesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
@@ -589,7 +595,7 @@ func TestLastDeliveryDisplacesNothing(t *testing.T) {
 			}
 		}
 		if err := w.session(t, Inward); err == nil || w.rabbit.dropped != 1 {
-			t.Fatalf("got %v and %d dead letters, want a cut and 1", err, w.rabbit.dropped)
+			t.Fatalf("got %v and %d dead letters, want a disconnect and 1", err, w.rabbit.dropped)
 		}
 		if got := bodies(&w.warren); got != "old" {
 			t.Fatalf("a queue with the max-length 1 received %q", got)
