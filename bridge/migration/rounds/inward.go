@@ -40,9 +40,9 @@ func (s *session) openDestination(ctx context.Context) error {
 
 // moveInward moves a round from RabbitMQ to this cluster:
 //
-// 1. It gives each message a new deduplication key, and records the keys in the ledger.
-// 2. It publishes the messages with their keys. The queue accepts each key once.
-// 3. In one transaction, it acknowledges the messages and removes their keys from the ledger.
+//  1. It gives each message a new deduplication key, and records the keys in the ledger.
+//  2. It publishes the messages with their keys. The queue accepts each key once.
+//  3. In one transaction, it acknowledges the messages and removes their keys from the ledger.
 //
 // After an interruption, the ledger has a key if and only if RabbitMQ still has its message, so the message
 // is published under the same key again. A key is never used after its message has been acknowledged, so it
