@@ -184,7 +184,7 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 		printLive(printing, run, begin, o.progress(out), terminal)
 	}()
 	err = run.publish(ctx, publishers, begin)
-	published := time.Since(begin)
+	publishTime := time.Since(begin)
 	if err == nil && o.consumers > 0 {
 		run.drain(ctx)
 	}
@@ -193,9 +193,9 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	<-printed
 	run.close()
 	if o.json {
-		err = errors.Join(err, printJSON(out, run, published, total))
+		err = errors.Join(err, printJSON(out, run, publishTime, total))
 	} else {
-		printResult(out, run, published, total)
+		printResult(out, run, publishTime, total)
 	}
 	if !o.keep {
 		err = errors.Join(err, deleteQueues(urls[0], o))
@@ -305,16 +305,16 @@ func (r *run) close() {
 func (r *run) drain(ctx context.Context) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
-	begin, last, moved := time.Now(), r.counters.consumed.Load(), time.Now()
+	begin, last, lastProgress := time.Now(), r.counters.consumed.Load(), time.Now()
 	for r.counters.lost() > 0 {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
 			if n := r.counters.consumed.Load(); n != last {
-				last, moved = n, now
+				last, lastProgress = n, now
 			}
-			if now.Sub(moved) > drainIdleTimeout || now.Sub(begin) > drainTimeout {
+			if now.Sub(lastProgress) > drainIdleTimeout || now.Sub(begin) > drainTimeout {
 				return
 			}
 		}

@@ -166,7 +166,7 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 		due = r.counters.sinceStart()
 	}
 	if w != nil {
-		w.waiting <- due
+		w.sendTimes <- due
 	}
 	return due, true
 }
@@ -192,16 +192,16 @@ const confirmTimeout = 30 * time.Second
 
 // window tracks the unconfirmed messages of one publisher.
 type window struct {
-	slots   chan struct{}      // one per unconfirmed message; the publisher blocks when it is full
-	waiting chan time.Duration // scheduled send times, oldest first
-	done    chan struct{}      // closed when the confirm channel closes
+	slots     chan struct{}      // one per unconfirmed message; the publisher blocks when it is full
+	sendTimes chan time.Duration // scheduled send times, oldest first
+	done      chan struct{}      // closed when the confirm channel closes
 }
 
 func newWindow(messages int) *window {
 	return &window{
-		slots:   make(chan struct{}, messages),
-		waiting: make(chan time.Duration, messages+1), // plus the publish that finds the connection closed
-		done:    make(chan struct{}),
+		slots:     make(chan struct{}, messages),
+		sendTimes: make(chan time.Duration, messages+1), // plus the publish that finds the connection closed
+		done:      make(chan struct{}),
 	}
 }
 
@@ -215,7 +215,7 @@ func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
 	go func() {
 		defer close(w.done)
 		for c := range confirms {
-			r.confirm.add(r.counters.sinceStart() - <-w.waiting)
+			r.confirm.add(r.counters.sinceStart() - <-w.sendTimes)
 			<-w.slots
 			r.counters.recordConfirm(id, c.DeliveryTag-1, c.Ack)
 		}
@@ -241,13 +241,13 @@ func (w *window) wait() error {
 	defer timeout.Stop()
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
-	for len(w.waiting) > 0 {
+	for len(w.sendTimes) > 0 {
 		select {
 		case <-tick.C:
 		case <-w.done:
-			return fmt.Errorf("the connection closed with %d messages unconfirmed", len(w.waiting))
+			return fmt.Errorf("the connection closed with %d messages unconfirmed", len(w.sendTimes))
 		case <-timeout.C:
-			return fmt.Errorf("%d messages were not confirmed within %v", len(w.waiting), confirmTimeout)
+			return fmt.Errorf("%d messages were not confirmed within %v", len(w.sendTimes), confirmTimeout)
 		}
 	}
 	return nil

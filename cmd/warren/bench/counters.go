@@ -131,8 +131,8 @@ type histogram struct {
 }
 
 const (
-	histogramFine    = 5                                           // bits of precision below the most significant bit
-	histogramBuckets = (64 - histogramFine + 1) << (histogramFine) // for all of int64 in ns
+	histogramPrecisionBits = 5                                                             // bits of precision below the most significant bit
+	histogramBuckets       = (64 - histogramPrecisionBits + 1) << (histogramPrecisionBits) // for all of int64 in ns
 )
 
 func (h *histogram) add(d time.Duration) {
@@ -147,20 +147,20 @@ func (h *histogram) add(d time.Duration) {
 }
 
 func bucketOf(v uint64) int {
-	exponent := bits.Len64(v >> histogramFine) // 0 while every value has its bucket
+	exponent := bits.Len64(v >> histogramPrecisionBits) // 0 while every value has its bucket
 	if exponent == 0 {
 		return int(v)
 	}
-	return exponent<<histogramFine + int(v>>(exponent-1))&(1<<histogramFine-1)
+	return exponent<<histogramPrecisionBits + int(v>>(exponent-1))&(1<<histogramPrecisionBits-1)
 }
 
 // bucketTop is the highest value of a bucket.
 func bucketTop(i int) uint64 {
-	exponent, fine := i>>histogramFine, uint64(i&(1<<histogramFine-1))
+	exponent, fine := i>>histogramPrecisionBits, uint64(i&(1<<histogramPrecisionBits-1))
 	if exponent == 0 {
 		return fine
 	}
-	return (1<<histogramFine+fine+1)<<(exponent-1) - 1
+	return (1<<histogramPrecisionBits+fine+1)<<(exponent-1) - 1
 }
 
 // percentiles returns the values at the given quantiles (ascending, 0 to 1), or zeros if the histogram is

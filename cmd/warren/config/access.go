@@ -29,15 +29,15 @@ func (r *configReader) applyLegacyListener() error {
 		prefix, legacy["port"] = "management.ssl.", "15672" // also with TLS
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.values)) {
-		what, ok := strings.CutPrefix(key, legacyPrefix)
-		option, isTLS := strings.CutPrefix(what, "ssl_opts.")
+		suffix, ok := strings.CutPrefix(key, legacyPrefix)
+		option, isTLS := strings.CutPrefix(suffix, "ssl_opts.")
 		switch {
 		case !ok:
-		case strings.HasPrefix(what, "server.") && settings.IsPortOption(what[len("server."):]):
-			legacy[what[len("server."):]] = r.values[key]
+		case strings.HasPrefix(suffix, "server.") && settings.IsPortOption(suffix[len("server."):]):
+			legacy[suffix[len("server."):]] = r.values[key]
 		case isTLS && !secure:
 			r.cfg.Ignore(key)
-		case isTLS || what == "port" || what == "ip":
+		case isTLS || suffix == "port" || suffix == "ip":
 			legacy[option] = r.values[key]
 		}
 	}
@@ -45,12 +45,12 @@ func (r *configReader) applyLegacyListener() error {
 		r.cfg.Advice = append(r.cfg.Advice, legacyPrefix+"port is ignored because "+prefix+"port is set")
 		return nil
 	}
-	for _, what := range slices.Sorted(maps.Keys(legacy)) {
-		_, newer := r.values[prefix+what]
-		if _, listen := r.values[prefix+"listen"]; newer || listen && (what == "port" || what == "ip") {
+	for _, suffix := range slices.Sorted(maps.Keys(legacy)) {
+		_, newer := r.values[prefix+suffix]
+		if _, listen := r.values[prefix+"listen"]; newer || listen && (suffix == "port" || suffix == "ip") {
 			continue
 		}
-		if err := r.apply(prefix+what, legacy[what]); err != nil {
+		if err := r.apply(prefix+suffix, legacy[suffix]); err != nil {
 			return fmt.Errorf("%s*, read as %w", legacyPrefix, err)
 		}
 	}

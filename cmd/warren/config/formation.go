@@ -36,13 +36,13 @@ func (f *formation) apply(c *node.Config, host host) {
 		return
 	}
 	var hosts []string
-	size, alone := f.size, f.size == 1
-	listed := slices.Contains([]string{"", "classic_config", "classic", "config"}, f.backend)
-	if !listed && len(f.nodes) > 0 {
+	size, singleNode := f.size, f.size == 1
+	usesNodeList := slices.Contains([]string{"", "classic_config", "classic", "config"}, f.backend)
+	if !usesNodeList && len(f.nodes) > 0 {
 		c.Advice = append(c.Advice, fmt.Sprintf("cluster_formation.classic_config is ignored because the peer discovery backend is %s", f.backend))
 	}
 	switch {
-	case listed:
+	case usesNodeList:
 		for _, peer := range f.nodes {
 			_, name, named := strings.Cut(peer, "@")
 			if !named {
@@ -54,7 +54,7 @@ func (f *formation) apply(c *node.Config, host host) {
 			}
 			hosts = append(hosts, name)
 		}
-		size, alone = max(size, len(f.nodes)), len(f.nodes) == 1 && host.hasName(hosts[0])
+		size, singleNode = max(size, len(f.nodes)), len(f.nodes) == 1 && host.hasName(hosts[0])
 	case f.backend == "dns":
 		if hosts = api.ParseList(f.dns); len(hosts) == 0 {
 			c.Advice = append(c.Advice, "the dns peer discovery backend needs cluster_formation.dns.hostname")
@@ -62,14 +62,14 @@ func (f *formation) apply(c *node.Config, host host) {
 	case f.backend == "k8s" || f.backend == "kubernetes":
 		if _, service, ok := strings.Cut(host.long, "."); ok {
 			hosts = []string{service}
-			alone = alone && strings.HasSuffix(host.short, "-0") // otherwise a StatefulSet that grows would form several clusters
+			singleNode = singleNode && strings.HasSuffix(host.short, "-0") // otherwise a StatefulSet that grows would form several clusters
 		} else {
 			c.Advice = append(c.Advice, "k8s peer discovery cannot find the headless service, because the pod's host name has no domain: set cluster.join to the service's address")
 		}
 	default:
 		c.Advice = append(c.Advice, fmt.Sprintf("the peer discovery backend %s is not supported: set cluster.join to the addresses of the nodes, and cluster.bootstrap_expect to the number of initial nodes", f.backend))
 	}
-	if len(hosts) == 0 || alone {
+	if len(hosts) == 0 || singleNode {
 		return
 	}
 	_, port, err := net.SplitHostPort(c.ClusterListen)
@@ -83,7 +83,7 @@ func (f *formation) apply(c *node.Config, host host) {
 	case c.BootstrapExpect != expectUnset:
 	case size > 1:
 		c.BootstrapExpect = size
-	case size == 0 && !listed:
+	case size == 0 && !usesNodeList:
 		c.Advice = append(c.Advice, "this node can only join an existing cluster: to bootstrap a new one, set cluster_formation.target_cluster_size_hint to the number of initial nodes")
 	}
 }

@@ -155,10 +155,10 @@ func (r *configReader) imageListeners() ([]entry, error) {
 
 // imageTLS returns the options of a listener for TLS. There are none unless a variable or a file
 // gives the listener a certificate: Bitnami's chart sets the others in any case.
-func (r *configReader) imageTLS(variables, keys string) (all []entry, err error) {
-	configured := r.hasKeyWithPrefix(keys)
+func (r *configReader) imageTLS(variablePrefix, keyPrefix string) (all []entry, err error) {
+	configured := r.hasKeyWithPrefix(keyPrefix)
 	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
-		name := variables + strings.ToUpper(option)
+		name := variablePrefix + strings.ToUpper(option)
 		value := r.getenv(name)
 		if stem, isFile := strings.CutSuffix(name, "FILE"); isFile {
 			value = cmp.Or(value, r.getenv(stem+"_FILE"))
@@ -172,7 +172,7 @@ func (r *configReader) imageTLS(variables, keys string) (all []entry, err error)
 			value = strconv.FormatBool(on)
 		}
 		if value != "" {
-			all = append(all, entry{keys + option, value, name})
+			all = append(all, entry{keyPrefix + option, value, name})
 		}
 	}
 	if configured {
@@ -180,7 +180,7 @@ func (r *configReader) imageTLS(variables, keys string) (all []entry, err error)
 	}
 	for _, e := range all {
 		if e.value == "verify_peer" || e.value == "true" {
-			return nil, fmt.Errorf("environment variable %s requires client certificates, but TLS is not configured: set %sCERTFILE, %[2]sKEYFILE and %[2]sCACERTFILE", e.origin, variables)
+			return nil, fmt.Errorf("environment variable %s requires client certificates, but TLS is not configured: set %sCERTFILE, %[2]sKEYFILE and %[2]sCACERTFILE", e.origin, variablePrefix)
 		}
 	}
 	return nil, nil
@@ -210,24 +210,24 @@ func (r *configReader) imageLDAP() ([]entry, error) {
 // applyImageUser reads the default user and vhost. Applications often have variables of the same names, so
 // these replace guest and its password, but no other user that the configuration names.
 func (r *configReader) applyImageUser(defaults *node.Config) error {
-	const remote = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
+	const remoteAccessVariable = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
 	if c.DefaultVHost == defaults.DefaultVHost {
 		c.DefaultVHost = cmp.Or(r.getenv("RABBITMQ_VHOST"), c.DefaultVHost)
 	}
 	user, password := r.getenv("RABBITMQ_USERNAME"), r.getenv("RABBITMQ_PASSWORD")
-	named := r.values["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
+	hasUserName := r.values["default_user"]+r.getenv("RABBITMQ_DEFAULT_USER")+r.getenv("WARREN_DEFAULT_USER") != ""
 	hasPassword := c.DefaultPass != defaults.DefaultPass
 	switch {
 	case user != "" && c.DefaultUser != user && c.DefaultUser != defaults.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD are ignored because the default user is set to "+c.DefaultUser)
-		if allowed, err := r.boolVariable(remote); allowed || err != nil || r.getenv(remote) == "" {
+		if allowed, err := r.boolVariable(remoteAccessVariable); allowed || err != nil || r.getenv(remoteAccessVariable) == "" {
 			return err // it may restrict that user, but not lift a restriction
 		}
 		return c.SetLoopbackUser(c.DefaultUser, "true")
-	case user != "" && user != defaults.DefaultUser && password == "" && !hasPassword && !named && c.LoadDefinitions == "":
+	case user != "" && user != defaults.DefaultUser && password == "" && !hasPassword && !hasUserName && c.LoadDefinitions == "":
 		// loopback_users cannot guard a well-known password: the password is stored, and outlasts these variables.
-		if allowed, err := r.boolVariable(remote); !allowed {
+		if allowed, err := r.boolVariable(remoteAccessVariable); !allowed {
 			return cmp.Or(err, errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE"))
 		}
 		c.DefaultUser, c.DefaultPass = user, "bitnami"
@@ -239,7 +239,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 			c.DefaultPass = cmp.Or(password, c.DefaultPass)
 		}
 	case password != "" && password != defaults.DefaultPass && !hasPassword: // guest's own password is meant for guest
-		if c.DefaultPass = password; !named {
+		if c.DefaultPass = password; !hasUserName {
 			c.DefaultUser = "user" // Bitnami's default
 			c.Advice = append(c.Advice, "RABBITMQ_PASSWORD is set without a user name, so the default user is named \"user\", as in Bitnami's image: "+
 				"set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS to choose another name")
@@ -249,9 +249,9 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 		files, err := preload.Read(c.LoadDefinitions) // the node reports an error
 		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
 	}
-	allowed, err := r.boolVariable(remote)
+	allowed, err := r.boolVariable(remoteAccessVariable)
 	configured := r.values["loopback_users."+c.DefaultUser]+r.values["loopback_users"]+r.getenv("WARREN_LOOPBACK_USERS") != ""
-	if err != nil || r.getenv(remote) == "" || allowed && configured {
+	if err != nil || r.getenv(remoteAccessVariable) == "" || allowed && configured {
 		return err
 	}
 	return c.SetLoopbackUser(c.DefaultUser, strconv.FormatBool(!allowed))

@@ -37,7 +37,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 			s.advice = append(s.advice, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, named))
 		}
 	}
-	more, err := additionalFiles(cmp.Or(path, main), getenv("RABBITMQ_CONFIG_FILES"))
+	additional, err := additionalFiles(cmp.Or(path, main), getenv("RABBITMQ_CONFIG_FILES"))
 	if err != nil {
 		return s, err
 	}
@@ -50,14 +50,14 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 			return s, err
 		}
 	}
-	if s.plugins, err = findOne("enabled_plugins", "RABBITMQ_ENABLED_PLUGINS_FILE", getenv, main, path); err != nil {
+	if s.plugins, err = findUniqueFile("enabled_plugins", "RABBITMQ_ENABLED_PLUGINS_FILE", getenv, main, path); err != nil {
 		return s, err
 	}
 	s.findMain(main)
 	if main != "" && s.dotted == nil && s.erlang == "" {
 		optional := isDir(main) || main == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(main))
 		switch {
-		case optional && (len(more) > 0 || advanced != ""): // a container has only those mounted
+		case optional && (len(additional) > 0 || advanced != ""): // a container has only those mounted
 		case main == imageConfig && main == getenv("WARREN_CONFIG") && isDir(filepath.Dir(main)): // a mount hides the image's conf.d
 		case isDir(main):
 			return s, fmt.Errorf("there is no .conf file in %s", main)
@@ -69,9 +69,9 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		s.dotted = append(s.displacedFiles([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
 	}
 	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the variable may replace an unreadable conf.d
-		more = append(s.displacedFiles(defaults, more, "RABBITMQ_CONFIG_FILES"), more...)
+		additional = append(s.displacedFiles(defaults, additional, "RABBITMQ_CONFIG_FILES"), additional...)
 	}
-	s.dotted = append(s.dotted, slices.DeleteFunc(more, func(file string) bool { return slices.Contains(s.dotted, file) })...)
+	s.dotted = append(s.dotted, slices.DeleteFunc(additional, func(file string) bool { return slices.Contains(s.dotted, file) })...)
 	s.adviseUnreadFiles(main)
 	if s.erlang == "" {
 		s.erlang = advanced
@@ -171,7 +171,7 @@ func additionalFiles(main, named string) ([]string, error) {
 // one of the given paths.
 func advancedFile(getenv func(string) string, beside ...string) (string, error) {
 	const variable = "RABBITMQ_ADVANCED_CONFIG_FILE"
-	file, err := findOne("advanced.config", variable, getenv, beside...)
+	file, err := findUniqueFile("advanced.config", variable, getenv, beside...)
 	switch {
 	case err != nil || file == "" || exists(file):
 		return file, err
@@ -181,9 +181,9 @@ func advancedFile(getenv func(string) string, beside ...string) (string, error) 
 	return "", fmt.Errorf("%s: the file %s does not exist", variable, file)
 }
 
-// findOne returns the file that variable names, or else the file called name next to one of the given paths.
+// findUniqueFile returns the file that variable names, or else the file called name next to one of the given paths.
 // Two such files are an error, since either may hold a restriction.
-func findOne(name, variable string, getenv func(string) string, beside ...string) (found string, err error) {
+func findUniqueFile(name, variable string, getenv func(string) string, beside ...string) (found string, err error) {
 	if named := getenv(variable); named != "" {
 		return named, nil
 	}

@@ -40,7 +40,7 @@ func (r *configReader) parse(path, text string) ([]entry, error) {
 type line struct {
 	entry
 	literal bool // the value is the text of a file
-	hash    bool // the value has a # at which RabbitMQ would end it
+	hasHash bool // the value has a # at which RabbitMQ would end it
 }
 
 var (
@@ -71,7 +71,7 @@ func (r *configReader) split(path, text string, depth int) (all []line, err erro
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", origin, err)
 		}
-		if l.hash {
+		if l.hasHash {
 			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s: the value of %s includes a #, which RabbitMQ would read as the start of a comment: "+
 				"put the value in single quotes, or add a space before the comment", origin, l.key))
 		}
@@ -207,7 +207,7 @@ func parseLine(text string) (l line, err error) {
 		value = found[1]
 	}
 	l.value = strings.TrimSpace(comment.ReplaceAllString(value, ""))
-	l.hash = strings.Contains(l.value, "#")
+	l.hasHash = strings.Contains(l.value, "#")
 	return l, nil
 }
 

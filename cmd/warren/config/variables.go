@@ -25,7 +25,7 @@ var envFileVariables = strings.Fields(`NODE_IP_ADDRESS NODE_PORT CONFIG_FILE CON
 // file's variables that have no effect.
 func completeEnv(path string, getenv func(string) string) (complete func(string) string, unused []string, err error) {
 	added := map[string]string{}
-	file, err := findOne("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
+	file, err := findUniqueFile("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
 	if err != nil {
 		return nil, nil, err
 	}

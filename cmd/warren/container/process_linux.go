@@ -56,7 +56,7 @@ func isMountPoint(dir string) bool {
 // dropPrivileges switches from root to the user who owns the data, or to the image's user if there is no data
 // yet. It changes the owner of dir and, if parent is set, of its parent, but of no file. After an error the
 // process is still root and can use the directory.
-func dropPrivileges(dir string, parent bool) error {
+func dropPrivileges(dir string, chownParent bool) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -71,7 +71,7 @@ func dropPrivileges(dir string, parent bool) error {
 	if err := syscall.Setgroups(append(otherGroups(), gid)); err != nil {
 		return fmt.Errorf("change groups: %w", err)
 	}
-	if parent {
+	if chownParent {
 		if err := os.Lchown(filepath.Dir(dir), uid, gid); err != nil {
 			return err
 		}

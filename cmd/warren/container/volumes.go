@@ -42,8 +42,8 @@ func currentVolumes() *volumes {
 	return v
 }
 
-// variable returns the absolute path that a variable names; empty if it names none.
-func (v *volumes) variable(name string) string {
+// pathVariable returns the absolute path that a variable names; empty if it names none.
+func (v *volumes) pathVariable(name string) string {
 	if dir := v.getenv(name); path.IsAbs(dir) {
 		return path.Clean(dir)
 	}
@@ -66,7 +66,7 @@ func (v *volumes) nodeDirectories(base string) (dirs []string) {
 // cmd/own-volume repeats the fixed ones.
 func (v *volumes) roots() []string {
 	all := slices.Concat(
-		[]string{v.variable("RABBITMQ_MNESIA_DIR"), v.variable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesia),
+		[]string{v.pathVariable("RABBITMQ_MNESIA_DIR"), v.pathVariable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesia),
 		[]string{mnesia, rabbitMQ, "/bitnami/rabbitmq/mnesia", "/bitnami/rabbitmq", "/bitnami", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia", defaultVolume})
 	return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
 }
@@ -78,9 +78,9 @@ func (v *volumes) rabbitMQCandidates() (dirs []string) {
 		_, mounted := v.mounts[root]
 		switch {
 		case root == defaultVolume:
-		case mounted || root == v.variable("RABBITMQ_MNESIA_BASE") && root != mnesia:
+		case mounted || root == v.pathVariable("RABBITMQ_MNESIA_BASE") && root != mnesia:
 			dirs = append(dirs, path.Join(root, subdirName))
-		case root == v.variable("RABBITMQ_MNESIA_DIR"): // beside the directory, which is RabbitMQ's
+		case root == v.pathVariable("RABBITMQ_MNESIA_DIR"): // beside the directory, which is RabbitMQ's
 			dirs = append(dirs, root+"-"+subdirName)
 		}
 	}
@@ -101,18 +101,18 @@ func (v *volumes) durable(dir string) bool {
 // newNodeDir returns the directory for a node that has no data yet. RabbitMQ's mounts take precedence,
 // because an anonymous volume at defaultVolume cannot always be recognized.
 func (v *volumes) newNodeDir() string {
-	own := defaultVolume
+	fallback := defaultVolume
 	if len(v.nodeDirectories(defaultVolume))+len(v.nodeDirectories(defaultVolume+"/mnesia")) > 0 {
-		own = path.Join(defaultVolume, subdirName)
+		fallback = path.Join(defaultVolume, subdirName)
 	}
-	offered := v.rabbitMQCandidates()
-	if i := slices.IndexFunc(offered, v.durable); i >= 0 {
-		return offered[i]
+	candidates := v.rabbitMQCandidates()
+	if i := slices.IndexFunc(candidates, v.durable); i >= 0 {
+		return candidates[i]
 	}
-	if i := slices.IndexFunc(offered, v.writable); i >= 0 && !v.writable(defaultVolume) {
-		return offered[i]
+	if i := slices.IndexFunc(candidates, v.writable); i >= 0 && !v.writable(defaultVolume) {
+		return candidates[i]
 	}
-	return own
+	return fallback
 }
 
 // recordedDir is the directory that an earlier start wrote into locationFile; empty if there is none.

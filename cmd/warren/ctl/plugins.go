@@ -187,11 +187,11 @@ func (t *pluginTool) checkNames(named []string) error {
 		if _, builtIn := plugins.Find(name); builtIn {
 			continue
 		}
-		lack := fmt.Sprintf("%s is not a part of Warren: %s", name, plugins.Consequence(name))
+		unsupported := fmt.Sprintf("%s is not a part of Warren: %s", name, plugins.Consequence(name))
 		if !t.has("offline") {
-			return client.Fail(api.ExitSoftware, "%s", lack)
+			return client.Fail(api.ExitSoftware, "%s", unsupported)
 		}
-		fmt.Fprintln(t.stderr, "Warning:", lack)
+		fmt.Fprintln(t.stderr, "Warning:", unsupported)
 	}
 	return nil
 }
@@ -211,10 +211,10 @@ func (t *pluginTool) write(next []string, always bool) error {
 	if err == nil {
 		return nil
 	}
-	matters := func(p plugins.Plugin) bool {
+	changesBehavior := func(p plugins.Plugin) bool {
 		return !p.AlwaysRuns() && plugins.Enables(next, p.Name) != plugins.Enables(t.enabled, p.Name)
 	}
-	if slices.ContainsFunc(plugins.BuiltIn(), matters) || plugins.Check(t.enabled) != nil {
+	if slices.ContainsFunc(plugins.BuiltIn(), changesBehavior) || plugins.Check(t.enabled) != nil {
 		return client.Fail(api.ExitSoftware, "the list of plugins cannot be changed: %v", err)
 	}
 	fmt.Fprintln(t.stderr, "Warning: the list of plugins was not changed:", err)

@@ -55,20 +55,20 @@ continues after this command returns. RabbitMQ needs its management plugin.`,
 	f.StringVar(&o.nodes.Password, "password", "", "`password` for --user (WARREN_PASSWORD)")
 	f.BoolVar(&o.json, "json", false, "print the node's response as JSON")
 	for _, sub := range []*cobra.Command{
-		o.withSource("plan", "Show the backlog, disk space, clients and obstacles, and change nothing", o.plan),
-		o.withSource("start", "Import RabbitMQ's definitions and link its durable queues", o.start),
+		o.sourceCommand("plan", "Show the backlog, disk space, clients and obstacles, and change nothing", o.plan),
+		o.sourceCommand("start", "Import RabbitMQ's definitions and link its durable queues", o.start),
 		{Use: "status", Short: "Show each queue's side, backlog, time left and possible duplicates", Args: cobra.NoArgs, RunE: o.status},
-		o.withSelection("switch", "Carry the messages of the named queues, or of all, to Warren"),
-		o.withSelection("back", "Create new definitions in RabbitMQ, and carry the messages of the named queues, or of all, there"),
-		o.plain("finish", "End the migration once RabbitMQ has no clients or messages, and start shovels and federation"),
-		o.plain("abandon", "End the migration, and leave all messages where they are"),
+		o.selectionCommand("switch", "Carry the messages of the named queues, or of all, to Warren"),
+		o.selectionCommand("back", "Create new definitions in RabbitMQ, and carry the messages of the named queues, or of all, there"),
+		o.plainCommand("finish", "End the migration once RabbitMQ has no clients or messages, and start shovels and federation"),
+		o.plainCommand("abandon", "End the migration, and leave all messages where they are"),
 	} {
 		c.AddCommand(prepare(sub))
 	}
 	return c
 }
 
-func (o *options) withSource(name, short string, run func(*cobra.Command, api.MigrationSource) error) *cobra.Command {
+func (o *options) sourceCommand(name, short string, run func(*cobra.Command, api.MigrationSource) error) *cobra.Command {
 	var amqp []string
 	c := &cobra.Command{
 		Use: name + " URL...", Short: short, Args: cobra.MinimumNArgs(1),
@@ -112,7 +112,7 @@ func parseSource(urls, amqp []string) (api.MigrationSource, error) {
 	return source, nil
 }
 
-func (o *options) withSelection(name, short string) *cobra.Command {
+func (o *options) selectionCommand(name, short string) *cobra.Command {
 	var selection api.MigrationSelection
 	c := &cobra.Command{Use: name + " [QUEUE...]", Short: short, RunE: func(c *cobra.Command, queues []string) error {
 		if selection.Queues = queues; len(queues) > 0 {
@@ -124,7 +124,7 @@ func (o *options) withSelection(name, short string) *cobra.Command {
 	return c
 }
 
-func (o *options) plain(name, short string) *cobra.Command {
+func (o *options) plainCommand(name, short string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return o.runAction(c, name, struct{}{}) }}
 }
 

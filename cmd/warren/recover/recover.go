@@ -87,19 +87,19 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 		return fmt.Errorf("this node is already recovered: start it. The plan is in %s. If another survivor has been lost since then, "+
 			"move that file out of the data directory on each remaining node and repeat the recovery", filepath.Join(o.dir, "recovery.json"))
 	}
-	own, err := recovery.Inspect(ctx, o.dir, fatal, log)
+	localReport, err := recovery.Inspect(ctx, o.dir, fatal, log)
 	if err != nil {
 		return err
 	}
 	if p == nil { // otherwise an interrupted recovery is resumed
 		if o.report != "" {
-			b, err := json.MarshalIndent(own, "", "  ")
+			b, err := json.MarshalIndent(localReport, "", "  ")
 			if err != nil {
 				return err
 			}
 			return os.WriteFile(o.report, append(b, '\n'), 0o640)
 		}
-		if p, err = makePlan(own, o.with); err != nil {
+		if p, err = makePlan(localReport, o.with); err != nil {
 			return err
 		}
 		if err := printPlan(out, p); err != nil {
@@ -110,16 +110,16 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 			return err
 		}
 	}
-	if err := recovery.ApplyPlan(ctx, o.dir, own, p, fatal, log); err != nil {
+	if err := recovery.ApplyPlan(ctx, o.dir, localReport, p, fatal, log); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(out, "\nThis node is recovered. Recover any other survivors, then start all of them.")
 	return err
 }
 
-func makePlan(own recovery.Report, with []string) (*recovery.Plan, error) {
-	reports := []recovery.Report{own}
-	for _, path := range with {
+func makePlan(localReport recovery.Report, reportPaths []string) (*recovery.Plan, error) {
+	reports := []recovery.Report{localReport}
+	for _, path := range reportPaths {
 		b, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
@@ -146,22 +146,22 @@ func printPlan(out io.Writer, p *recovery.Plan) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "GROUP\tQUEUES\tRECOVERED FROM\tPOSSIBLE DATA LOSS")
 	for _, g := range p.Groups {
-		id, with, loss := fmt.Sprint(g.Group), "a majority of its replicas", "none"
+		id, recoveredFrom, loss := fmt.Sprint(g.Group), "a majority of its replicas", "none"
 		if g.Group == 0 {
 			id = "0 (metadata)"
 		}
 		switch {
 		case g.Gone:
-			with, loss = "no replica", "all messages; the queues are recreated empty"
+			recoveredFrom, loss = "no replica", "all messages; the queues are recreated empty"
 		case g.Old:
-			with, loss = "an outdated replica", "all changes since the group moved to the lost nodes"
+			recoveredFrom, loss = "an outdated replica", "all changes since the group moved to the lost nodes"
 			if g.Alone != "" {
-				with += " on " + nameOf(p, g.Alone)
+				recoveredFrom += " on " + nameOf(p, g.Alone)
 			}
 		case g.Alone != "":
-			with, loss = "the replica on "+nameOf(p, g.Alone), "recent changes that had not reached this replica"
+			recoveredFrom, loss = "the replica on "+nameOf(p, g.Alone), "recent changes that had not reached this replica"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", id, g.Queues, with, loss)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", id, g.Queues, recoveredFrom, loss)
 	}
 	return w.Flush()
 }

@@ -29,7 +29,7 @@ type procsTuner struct {
 }
 
 // next records a load sample and reports whether one processor is enough.
-func (p *procsTuner) next(load float64, now time.Time) (one bool) {
+func (p *procsTuner) next(load float64, now time.Time) (useOne bool) {
 	switch {
 	case load > loadHigh:
 		p.single, p.lowSince = false, time.Time{}
@@ -48,7 +48,7 @@ func tuneGOMAXPROCS(ctx context.Context) {
 	if runtime.GOMAXPROCS(0) == 1 {
 		return
 	}
-	p, one := procsTuner{}, false
+	p, usingOne := procsTuner{}, false
 	before, at := processorTime(), time.Now()
 	timer := time.NewTimer(busySampleInterval)
 	defer timer.Stop()
@@ -61,8 +61,8 @@ func tuneGOMAXPROCS(ctx context.Context) {
 		used, now := processorTime(), time.Now()
 		load := (used - before).Seconds() / now.Sub(at).Seconds()
 		before, at = used, now
-		if want := p.next(load, now); want != one {
-			if one = want; one {
+		if want := p.next(load, now); want != usingOne {
+			if usingOne = want; usingOne {
 				runtime.GOMAXPROCS(1)
 			} else {
 				runtime.SetDefaultGOMAXPROCS()

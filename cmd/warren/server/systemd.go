@@ -13,8 +13,8 @@ import (
 // show only that the process is scheduled; other hangs exit the process themselves (see exitDiskHung in
 // node). Without systemd it does nothing.
 type systemdNotifier struct {
-	log    *slog.Logger
-	served atomic.Bool // READY has been sent
+	log       *slog.Logger
+	readySent atomic.Bool // READY has been sent
 }
 
 // newSystemdNotifier returns a notifier that reports STOPPING when ctx ends.
@@ -32,7 +32,7 @@ func (s *systemdNotifier) notify(state string) {
 
 func (s *systemdNotifier) ready() {
 	s.notify(daemon.SdNotifyReady)
-	s.served.Store(true)
+	s.readySent.Store(true)
 	timeout, err := daemon.SdWatchdogEnabled(false)
 	if err != nil || timeout == 0 {
 		return
@@ -46,7 +46,7 @@ func (s *systemdNotifier) ready() {
 
 // reloading calls reload between the RELOADING and READY notifications.
 func (s *systemdNotifier) reloading(reload func()) {
-	if !s.served.Load() { // still starting, so READY would be premature
+	if !s.readySent.Load() { // still starting, so READY would be premature
 		reload()
 		return
 	}

@@ -33,7 +33,7 @@ func loopbackUsers(s *Setting, key string, t *erlang.Term) error {
 	if t.Is("none") {
 		t = &erlang.Term{Kind: erlang.List}
 	}
-	return set(Entry{key, "none"})(s, key, t)
+	return nameSet(Entry{key, "none"})(s, key, t)
 }
 
 // socketOptions converts the options of AMQP sockets.
@@ -89,8 +89,8 @@ func backend(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
 }
 
-// set converts a list of names to key.name = true, after an entry that removes the default.
-func set(remove Entry) converter {
+// nameSet converts a list of names to key.name = true, after an entry that removes the default.
+func nameSet(remove Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
 		s.add(remove.Key, remove.Value)
@@ -241,8 +241,8 @@ func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
 	return err
 }
 
-// bind converts as_user, anon or {DN, Password}.
-func bind(s *Setting, key string, t *erlang.Term) error {
+// ldapBind converts as_user, anon or {DN, Password}.
+func ldapBind(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return scalar(s, key, t)
 	}

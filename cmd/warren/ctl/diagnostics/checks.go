@@ -19,7 +19,7 @@ func readinessChecks() []command.Command {
 			Name: "check_running", Group: command.GroupChecks,
 			Help:    "Check that the node is ready to serve clients",
 			Details: "The check fails if, for example, the node cannot reach a majority or its replicas lag behind.",
-			Local:   whenReady(running),
+			Local:   whenReady(runningFormat),
 		},
 		{
 			Name: "node_health_check", Group: command.GroupChecks,
@@ -95,7 +95,7 @@ func clusterChecks() []command.Command {
 	}
 }
 
-const running = "Warren on node %s is fully booted and running"
+const runningFormat = "Warren on node %s is fully booted and running"
 
 // whenReady is a check that passes if the node is ready. The format gets the node's name.
 func whenReady(format string) func(context.Context, *command.Line) error {
@@ -113,7 +113,7 @@ func showBool(l *command.Line, is bool, text string) {
 }
 
 func isRunning(l *command.Line, s *command.NodeStatus) error {
-	text := fmt.Sprintf(running, s.Node)
+	text := fmt.Sprintf(runningFormat, s.Node)
 	if s.NotReady != "" {
 		text = fmt.Sprintf("Warren on node %s is not running or has not fully booted yet: %s", s.Node, s.NotReady)
 	}
