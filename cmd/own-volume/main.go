@@ -16,7 +16,7 @@ import (
 
 const (
 	user = 999
-	// paths are the fixed ones among the roots of cmd/warren/container.
+	// paths lists the fixed data paths. It repeats those of volumes.roots in cmd/warren/container.
 	paths = `/var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
 		/bitnami /bitnami/rabbitmq /bitnami/rabbitmq/mnesia /opt/bitnami/rabbitmq/.rabbitmq/mnesia`
 )
@@ -33,13 +33,14 @@ func main() {
 	}
 }
 
-// chownMount checks and changes one descriptor, so a rename cannot swap the directory in between.
+// chownMount changes the owner of path if it is an empty, root-owned mount point. It checks and changes the
+// directory through one file descriptor, so a rename cannot swap the directory in between.
 func chownMount(path string) error {
 	const flags, mayWrite = syscall.O_RDONLY | syscall.O_DIRECTORY | syscall.O_NOFOLLOW, 2
 	fd, err := syscall.Open("/", flags, 0)
 	for name := range strings.SplitSeq(path[1:], "/") {
 		if err == nil {
-			fd, err = syscall.Openat(fd, name, flags, 0) // the few parents stay open until the exit
+			fd, err = syscall.Openat(fd, name, flags, 0) // the few parent descriptors stay open until the process exits
 		}
 	}
 	if err != nil || syscall.Faccessat(fd, ".", mayWrite, 0) == nil {
@@ -51,7 +52,7 @@ func chownMount(path string) error {
 	if s := new(syscall.Stat_t); syscall.Fstat(fd, s) != nil || s.Uid != 0 {
 		return errors.New("does not belong to root")
 	}
-	// A directory's owner can replace its entries, except for mount points.
+	// Require an empty directory, because its new owner could replace any entry that is not a mount point.
 	dir := os.NewFile(uintptr(fd), path)
 	defer dir.Close()
 	names, err := dir.Readdirnames(0)

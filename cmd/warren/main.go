@@ -48,8 +48,8 @@ func main() {
 	}
 }
 
-// commandFor selects the command by the name under which the binary was invoked. Links give it the names of
-// RabbitMQ's commands and, in the image, those of rabbitmqadmin and curl.
+// commandFor selects the command by the name under which the binary was invoked. File system links provide
+// the names of RabbitMQ's commands and, in the container image, rabbitmqadmin and curl.
 func commandFor(path string) *cobra.Command {
 	switch name := strings.TrimSuffix(filepath.Base(path), ".exe"); name {
 	case "rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade":

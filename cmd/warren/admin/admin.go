@@ -1,6 +1,6 @@
-// Package admin is the image's `rabbitmqadmin`, for entry scripts that declare a topology. Each
-// command is one request to the HTTP API. It takes the syntax of version 1 (name=value) and of
-// version 2 (--name value), prints as version 1 does, and refuses every command that it lacks.
+// Package admin implements the container image's `rabbitmqadmin`, for entry scripts that declare a topology.
+// Each command is one request to the HTTP API. It accepts the syntax of rabbitmqadmin version 1 (name=value)
+// and of version 2 (--name value), prints results as version 1 does, and rejects unsupported commands.
 package admin
 
 import (
@@ -70,7 +70,7 @@ func (l *commandLine) send(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, method, l.base()+"/api/"+path, bytes.NewReader(body))
-	if err != nil { // its text could quote a password
+	if err != nil { // err is not returned, because it could quote a password
 		return nil, errors.New("the host, port or base URI is malformed")
 	}
 	if req.URL.User == nil || l.options["username"] != "" {
@@ -100,7 +100,7 @@ func (l *commandLine) base() string {
 		scheme, port = "https://", "15671"
 	}
 	root := cmp.Or(l.options["base-uri"], scheme+net.JoinHostPort(cmp.Or(l.options["host"], "localhost"), cmp.Or(l.options["port"], port)))
-	// The prefix of version 2 includes /api.
+	// The --path-prefix of rabbitmqadmin version 2 includes /api.
 	return strings.TrimSuffix(strings.TrimRight(strings.TrimRight(root, "/")+"/"+strings.Trim(l.options["path-prefix"], "/"), "/"), "/api")
 }
 

@@ -105,7 +105,8 @@ Commands:
 
 var placeholder = regexp.MustCompile(`\{\w+\}`)
 
-// route fills in the path. An empty name is refused, because the path would then be another resource.
+// route returns the command's HTTP method, and its path with the placeholders filled in. It rejects an empty
+// name, because the path would then refer to another resource.
 func (l *commandLine) route() (method, path string, err error) {
 	method, path, _ = strings.Cut(l.command.route, " ")
 	if l.options["vhost"] == "" {

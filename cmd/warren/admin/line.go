@@ -38,7 +38,7 @@ func canonicalName(name string) string {
 
 func containsWord(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
 
-// split separates options from words. Only a switch has no value.
+// split separates options from positional words. Every option except a switch takes a value.
 func split(args []string) (options []option, words []string, err error) {
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
@@ -82,7 +82,8 @@ func parse(args []string, getenv func(string) string) (*commandLine, error) {
 	if err := l.parseWords(words); err != nil {
 		return nil, err
 	}
-	// In version 1, --password is always the login's. In version 2 it can be a new user's.
+	// In the syntax of rabbitmqadmin version 1, --password is always the login password. In version 2, it can
+	// be the password of a user that is being declared.
 	isV1 := len(l.fields) > 0
 	for _, o := range options {
 		field := strings.ReplaceAll(o.name, "-", "_")
@@ -121,7 +122,7 @@ func (l *commandLine) parseWords(words []string) error {
 			l.columns = append(l.columns, word)
 		case l.command.hasField("file") && len(l.fields) == 0:
 			l.fields["file"] = word
-		case !isField: // the word could be a part of a password
+		case !isField: // do not quote the word, which could be part of a password
 			return fmt.Errorf("an argument does not have the form NAME=VALUE. %s", seeHelp)
 		case !l.command.hasField(field):
 			return fmt.Errorf("unknown field %s. %s", name, seeHelp)

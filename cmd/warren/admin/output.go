@@ -35,7 +35,7 @@ func (l *commandLine) show(out io.Writer, response []byte) error {
 		_, err := out.Write(response)
 		return err
 	case l.command.hasName("export"):
-		if err := os.WriteFile(l.fields["file"], response, 0o600); err != nil { // it has password hashes
+		if err := os.WriteFile(l.fields["file"], response, 0o600); err != nil { // private, because the export contains password hashes
 			return err
 		}
 	case l.command.hasName("publish"):

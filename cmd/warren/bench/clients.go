@@ -200,7 +200,7 @@ type window struct {
 func newWindow(messages int) *window {
 	return &window{
 		slots:     make(chan struct{}, messages),
-		sendTimes: make(chan time.Duration, messages+1), // plus the publish that finds the connection closed
+		sendTimes: make(chan time.Duration, messages+1), // one extra for a publish that finds the connection closed
 		done:      make(chan struct{}),
 	}
 }

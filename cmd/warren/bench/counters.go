@@ -147,7 +147,7 @@ func (h *histogram) add(d time.Duration) {
 }
 
 func bucketOf(v uint64) int {
-	exponent := bits.Len64(v >> histogramPrecisionBits) // 0 while every value has its bucket
+	exponent := bits.Len64(v >> histogramPrecisionBits) // 0 for small values, each of which has its own bucket
 	if exponent == 0 {
 		return int(v)
 	}

@@ -26,7 +26,7 @@ func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
 	secure, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
 	if secure {
-		prefix, legacy["port"] = "management.ssl.", "15672" // also with TLS
+		prefix, legacy["port"] = "management.ssl.", "15672" // the legacy listener's default port is the same with TLS
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.values)) {
 		suffix, ok := strings.CutPrefix(key, legacyPrefix)
@@ -82,7 +82,7 @@ func (r *configReader) bindInterfaces() error {
 	return nil
 }
 
-// withInterface narrows an address for all interfaces to that of ip, if ip names one.
+// withInterface replaces the wildcard host of address with ip, if ip is a specific IP address.
 func withInterface(address, ip string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || !isAnyHost(host) || net.ParseIP(ip) == nil || isAnyHost(ip) {
@@ -93,9 +93,9 @@ func withInterface(address, ip string) string {
 
 func isAnyHost(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
-// metricsPortsRestricted reports whether RabbitMQ's keys exclude clients from the metrics ports that can
-// reach the management port. RabbitMQ has no metrics on that port, so serving them without a login would
-// bypass those keys.
+// metricsPortsRestricted reports whether the configuration keeps some clients that can reach the management
+// port from reaching the metrics ports. RabbitMQ serves no metrics on the management port, so serving them
+// there without a login would bypass that restriction.
 func (r *configReader) metricsPortsRestricted() bool {
 	c := r.cfg
 	var open []string // the metrics ports that accept any client
@@ -122,7 +122,7 @@ func (r *configReader) metricsPortsRestricted() bool {
 	return false
 }
 
-// checkDefinitionsSource refuses a backend without a file.
+// checkDefinitionsSource returns an error if definitions.import_backend is set without a file to import.
 func (r *configReader) checkDefinitionsSource() error {
 	if r.values["definitions.import_backend"] != "" && r.cfg.LoadDefinitions == "" {
 		return errors.New("definitions.import_backend is set without a file: set definitions.local.path to the file or directory")

@@ -28,9 +28,9 @@ type configReader struct {
 	values map[string]string // the last value of each key
 	parsed map[string]string // like values, but filled when a file is parsed
 
-	tlsVersions []string           // of Erlang's ssl application
-	needsSecret bool               // Erlang's distribution was encrypted
-	refusals    map[string][]error // of Erlang parameters, by the prefix of their protocol
+	tlsVersions []string           // the default TLS versions of Erlang's ssl application
+	needsSecret bool               // RabbitMQ's inter-node traffic was encrypted, so a cluster secret is required
+	refusals    map[string][]error // errors in Erlang parameters, by the key prefix of their protocol
 }
 
 func newConfigReader(to *node.Config, getenv func(string) string) *configReader {
@@ -65,10 +65,12 @@ func (r *configReader) apply(key, value string) error {
 	return nil
 }
 
-// closedFamily matches the prefixes under which a typo is corrected within the same family.
+// closedFamily matches the key prefixes (families) under which an unknown key is an error, and the suggested
+// correction is taken from the same family.
 var closedFamily = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
 
-// familyKeys returns the documented keys in the family of a key, with its names for their placeholders.
+// familyKeys returns the documented keys that have the same family prefix as key. Their placeholders are
+// replaced by the corresponding parts of key.
 func (r *configReader) familyKeys(key string) (all []string) {
 	given := strings.Split(key, ".")
 	for _, row := range r.table.Rows {
@@ -107,8 +109,8 @@ func nearest(key string, all []string) string {
 	return slices.MinFunc(all, func(a, b string) int { return cmp.Compare(typo.Edits(key, a), typo.Edits(key, b)) })
 }
 
-// applyEnv reads the rows' variables. It skips empty ones, and does not look at others: a host may have
-// its own variables that begin with WARREN_.
+// applyEnv reads the environment variables that the settings table names, and skips empty ones. It does not
+// reject unknown variables that begin with WARREN_, because a host may have its own.
 func (r *configReader) applyEnv() error {
 	for _, row := range r.table.Rows {
 		for name := range strings.FieldsSeq(row.Env) {

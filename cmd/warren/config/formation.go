@@ -22,7 +22,7 @@ type formation struct {
 	size    int // target_cluster_size_hint; 0 if unset
 }
 
-// formation returns the settings of those keys.
+// formation returns the values of the cluster_formation.* keys.
 func (r *configReader) formation() *formation {
 	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
 	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
@@ -94,7 +94,7 @@ type host struct{ short, long string }
 // localHost returns the names of this machine. A StatefulSet pod has its fully qualified name in /etc/hosts;
 // RabbitMQ's charts and operator also set it in RABBITMQ_NODENAME.
 func localHost(getenv func(string) string) host {
-	short, _ := os.Hostname() // without one there is nothing to compare with
+	short, _ := os.Hostname() // on error the name is empty, and matches no peer
 	h := host{short: short, long: short}
 	if _, name, ok := strings.Cut(getenv("RABBITMQ_NODENAME"), "@"); ok && strings.HasPrefix(name, short+".") {
 		h.long = name

@@ -9,7 +9,7 @@ import (
 	"warren/node"
 )
 
-// documentedIgnoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
+// ignoredKeys are the keys of RabbitMQ's configuration files (4.3) that have no effect, because the feature
 // is absent or works differently. * matches one part of a key, and a trailing ** matches the rest.
 //
 // No key here restricts access: such a key is either supported or listed in restrictions. A wildcard is
@@ -124,15 +124,15 @@ func adviseOfConsequence(c *node.Config, key, value string) {
 	}
 }
 
-// openFamilies are the prefixes under which unknown keys are tolerated: files that earlier releases accepted
-// have keys there that RabbitMQ 4.3 lacks.
+// openFamilies are the key prefixes under which unknown keys are tolerated. Files that earlier Warren
+// releases accepted have keys under these prefixes that RabbitMQ 4.3 does not know.
 var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
-// typosIgnored matches the keys in those families whose misspellings earlier releases accepted, unless
-// they contained a word about access.
+// typosIgnored matches the keys in openFamilies whose misspellings earlier releases accepted, unless the
+// misspelled key contained a word that suggests access control.
 var typosIgnored = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
 
-// isToleratedKey reports whether an unknown key is in one of those families, and does not look like an attempt to
+// isToleratedKey reports whether an unknown key is in openFamilies, and does not look like an attempt to
 // restrict access.
 func (r *configReader) isToleratedKey(key, value string) bool {
 	for _, family := range openFamilies {

@@ -153,8 +153,9 @@ func (r *configReader) imageListeners() ([]entry, error) {
 	return append(amqp, http...), err
 }
 
-// imageTLS returns the options of a listener for TLS. There are none unless a variable or a file
-// gives the listener a certificate: Bitnami's chart sets the others in any case.
+// imageTLS returns the TLS entries of a listener from the variables that begin with variablePrefix. It
+// returns none unless a variable or a file gives the listener a certificate, because Bitnami's chart sets the
+// other TLS variables even if TLS is off.
 func (r *configReader) imageTLS(variablePrefix, keyPrefix string) (all []entry, err error) {
 	configured := r.hasKeyWithPrefix(keyPrefix)
 	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
@@ -207,8 +208,9 @@ func (r *configReader) imageLDAP() ([]entry, error) {
 	return all, err
 }
 
-// applyImageUser reads the default user and vhost. Applications often have variables of the same names, so
-// these replace guest and its password, but no other user that the configuration names.
+// applyImageUser reads the default user and vhost from Bitnami's variables. Applications often have variables
+// of the same names, so the variables replace only guest and its password, never another user that the
+// configuration names.
 func (r *configReader) applyImageUser(defaults *node.Config) error {
 	const remoteAccessVariable = "RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS"
 	c := r.cfg
@@ -222,11 +224,12 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 	case user != "" && c.DefaultUser != user && c.DefaultUser != defaults.DefaultUser:
 		c.Advice = append(c.Advice, "RABBITMQ_USERNAME and RABBITMQ_PASSWORD are ignored because the default user is set to "+c.DefaultUser)
 		if allowed, err := r.boolVariable(remoteAccessVariable); allowed || err != nil || r.getenv(remoteAccessVariable) == "" {
-			return err // it may restrict that user, but not lift a restriction
+			return err // the variable may restrict the configured user to loopback, but never lifts a restriction
 		}
 		return c.SetLoopbackUser(c.DefaultUser, "true")
 	case user != "" && user != defaults.DefaultUser && password == "" && !hasPassword && !hasUserName && c.LoadDefinitions == "":
-		// loopback_users cannot guard a well-known password: the password is stored, and outlasts these variables.
+		// Restricting the user with loopback_users would not make a well-known password safe: the password is
+		// stored in the cluster, and stays after these variables have changed.
 		if allowed, err := r.boolVariable(remoteAccessVariable); !allowed {
 			return cmp.Or(err, errors.New("environment variable RABBITMQ_USERNAME: the user needs a password: set RABBITMQ_PASSWORD or RABBITMQ_PASSWORD_FILE"))
 		}
@@ -238,7 +241,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 		if r.getenv("RABBITMQ_DEFAULT_PASS")+r.getenv("WARREN_DEFAULT_PASS") == "" || !hasPassword {
 			c.DefaultPass = cmp.Or(password, c.DefaultPass)
 		}
-	case password != "" && password != defaults.DefaultPass && !hasPassword: // guest's own password is meant for guest
+	case password != "" && password != defaults.DefaultPass && !hasPassword: // the password "guest" is taken to be meant for the user guest
 		if c.DefaultPass = password; !hasUserName {
 			c.DefaultUser = "user" // Bitnami's default
 			c.Advice = append(c.Advice, "RABBITMQ_PASSWORD is set without a user name, so the default user is named \"user\", as in Bitnami's image: "+
@@ -246,7 +249,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 		}
 	}
 	if on, _ := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS"); on && password != "" {
-		files, err := preload.Read(c.LoadDefinitions) // the node reports an error
+		files, err := preload.Read(c.LoadDefinitions) // the node reports any error when it starts
 		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
 	}
 	allowed, err := r.boolVariable(remoteAccessVariable)

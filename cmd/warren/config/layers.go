@@ -54,14 +54,15 @@ func (r *configReader) readConfig(path string) error {
 	return errors.Join(r.table.SetTLSVersions(r.tlsVersions), r.applyPlugins(enabled))
 }
 
-// pluginList is the list of enabled plugins. Its origin, a file or a variable, is empty if there is none.
+// pluginList is the list of enabled plugins. origin names the file or variable that it comes from, and is
+// empty if there is no list.
 type pluginList struct {
 	names  []string
 	origin string
 }
 
-// readPlugins reads that list. RabbitMQ writes the file, so it may be missing, and Docker mounts a missing
-// file as a directory.
+// readPlugins reads the list of enabled plugins. The file may be missing, because RabbitMQ creates it itself.
+// It may also be a directory, because Docker mounts a missing file as one.
 func (r *configReader) readPlugins(path string) (l pluginList, err error) {
 	hasFile := exists(path) && !isDir(path)
 	l.names, l.origin = plugins.FromEnvironment(r.getenv, hasFile)
@@ -83,7 +84,8 @@ func (r *configReader) readPlugins(path string) (l pluginList, err error) {
 	return l, nil
 }
 
-// applyPlugins sets the keys of the enabled plugins, and names the plugins that a node lacks.
+// applyPlugins sets the keys that the enabled plugins imply, and warns of the plugins that Warren does not
+// support.
 func (r *configReader) applyPlugins(l pluginList) error {
 	var on []entry
 	for _, name := range l.names {
@@ -145,8 +147,8 @@ func (r *configReader) readDotted(paths []string) (defaults, all []entry, err er
 	return defaults, all, nil
 }
 
-// prependArguments puts the runtime's arguments before the entries of files, unless those set the
-// same parameter.
+// prependArguments puts the settings from the Erlang runtime's arguments before the entries from files. It
+// omits an argument if a file sets the same parameter.
 func (r *configReader) prependArguments(files []entry) (all []entry, err error) {
 	for _, name := range argumentVariables {
 		if strings.HasPrefix(name, "ERL_") && !strings.Contains(r.getenv(name), "-rabbit") {
@@ -190,7 +192,7 @@ func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) 
 // warrenOnlyKeys look like parts of an Erlang parameter, but RabbitMQ lacks them, so no parameter replaces them.
 var warrenOnlyKeys = strings.Fields(`*.*.listen ssl_options.certificates.** *.ssl.certificates.** definitions.keep_default_user`)
 
-// overlay replaces the entries that set an Erlang parameter.
+// overlay removes from all the entries that set the same Erlang parameter as s, and appends the entries of s.
 func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) []entry {
 	var replaced []string
 	all = slices.DeleteFunc(all, func(e entry) bool {
@@ -221,7 +223,8 @@ func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) [
 	return all
 }
 
-// checkDistribution refuses plain traffic between nodes where RabbitMQ's was encrypted.
+// checkDistribution returns an error if RabbitMQ's inter-node traffic was configured to use TLS and Warren's
+// would be unencrypted.
 func (r *configReader) checkDistribution() error {
 	if r.needsSecret && len(r.cfg.Secret) == 0 {
 		return errors.New("-proto_dist requires TLS between nodes: set cluster.secret_file, which encrypts and authenticates that traffic")

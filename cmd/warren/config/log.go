@@ -17,7 +17,7 @@ func (r *configReader) finalizeLog() {
 	c := r.cfg
 	r.resolveLogFile()
 	if c.NoConsoleLog && c.LogFile == "" && (r.values["log.syslog"] == "true" || r.values["log.journald"] == "true") {
-		c.NoConsoleLog = false // or there would be no log
+		c.NoConsoleLog = false // otherwise there would be no log at all
 	}
 	// If no console level is set, a category may be more verbose than the default level.
 	levels := append(slices.Collect(maps.Values(c.Log.Categories)), slog.LevelInfo)

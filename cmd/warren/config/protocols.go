@@ -13,10 +13,11 @@ import (
 type protocol struct {
 	plugin, prefix string
 	ports          string // patterns of the keys that open a port
-	// defaultPort is the entry that the plugin implies, unless a file has a key with the prefix replacedBy.
+	// defaultPort is the entry that enabling the plugin implies, unless a file has a key that begins with
+	// replacedBy.
 	defaultPort entry
 	replacedBy  string
-	servedBy    string // prefix of another protocol that also uses the keys
+	servedBy    string // the prefix of another protocol that also uses this protocol's keys
 }
 
 var protocols = []protocol{
@@ -36,8 +37,9 @@ var protocols = []protocol{
 
 // selectProtocols adds the default ports of the enabled plugins to the entries of the files.
 //
-// As in RabbitMQ, the files open no port for a plugin that the list of plugins omits. Without a list, they
-// do. A protocol without any port loses all its entries, so that its keys cannot stop a node from starting.
+// As in RabbitMQ, a protocol's keys open no port if the list of enabled plugins omits its plugin. If there is
+// no such list, the keys do open their ports. All entries of a protocol without any port are dropped, so that
+// an error in them cannot keep the node from starting.
 func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry, error) {
 	all = r.closeWebSTOMP(all)
 	served := map[string]bool{}
@@ -59,8 +61,8 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 	return all, nil
 }
 
-// closeWebSTOMP lets "web_stomp.tcp.listener = none" override the keys for a part of the address, whatever
-// their order, as in RabbitMQ.
+// closeWebSTOMP drops the Web STOMP keys for the port and IP address if "web_stomp.tcp.listener = none" is
+// set. As in RabbitMQ, the order of the keys does not matter.
 func (r *configReader) closeWebSTOMP(all []entry) []entry {
 	closed := false
 	for _, e := range all {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// restriction is a group of keys that can restrict access and that set nothing in a Config.
+// restriction is a group of RabbitMQ keys that can restrict access, and that Warren does not implement.
 type restriction struct {
 	keys string // patterns, as in ignoredKeys
 	// allowed lists the values that every node already satisfies. Any other value is rejected.
@@ -15,7 +15,8 @@ type restriction struct {
 	advice  string
 }
 
-// restrictions returns the table that is consulted first, so that no other table can ignore these keys.
+// restrictions returns all restrictions. They are checked before any other table, so that no other table can
+// ignore their keys.
 func restrictions() []restriction {
 	return []restriction{
 		{
@@ -52,8 +53,8 @@ func restrictions() []restriction {
 			`prevent_startup_if_node_was_reset`,
 			"false", "remove this key; to stop an empty node from bootstrapping a new cluster, set cluster.join and cluster.bootstrap_expect = 0",
 		},
-		// Every node satisfies both values of these: it has no API reference page, it rejects a token without
-		// exp, and it reaches a provider on another host only by HTTPS.
+		// Warren satisfies both values of these keys: it has no API reference page, it rejects a token
+		// without exp, and it connects to a provider on another host only by HTTPS.
 		{
 			`management.require_auth_for_api_reference auth_oauth2.require_exp auth_oauth2.resource_servers.*.require_exp
 			auth_oauth2.discovery.verify_https_endpoints auth_oauth2.oauth_providers.*.discovery.verify_https_endpoints`,
@@ -67,7 +68,7 @@ var errUnsupported = errors.New("this setting restricts access and is not suppor
 
 // checkRestriction reports whether key is in restrictions, and returns an error if value is not allowed.
 func checkRestriction(key, value string) (known bool, err error) {
-	if key == "anonymous_login_user" && value == "none" { // ANONYMOUS is never offered; a name would allow it
+	if key == "anonymous_login_user" && value == "none" { // always satisfied: Warren never offers the ANONYMOUS mechanism
 		return true, nil
 	}
 	for _, r := range restrictions() {

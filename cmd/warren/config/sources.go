@@ -57,18 +57,18 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 	if main != "" && s.dotted == nil && s.erlang == "" {
 		optional := isDir(main) || main == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(main))
 		switch {
-		case optional && (len(additional) > 0 || advanced != ""): // a container has only those mounted
+		case optional && (len(additional) > 0 || advanced != ""): // a container may have only the additional or advanced files mounted
 		case main == imageConfig && main == getenv("WARREN_CONFIG") && isDir(filepath.Dir(main)): // a mount hides the image's conf.d
 		case isDir(main):
 			return s, fmt.Errorf("there is no .conf file in %s", main)
 		default:
-			s.dotted = []string{main} // reading it reports the error
+			s.dotted = []string{main} // the file is missing; reading it later reports the error
 		}
 	}
 	if main != path && exists(path) {
 		s.dotted = append(s.displacedFiles([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
 	}
-	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the variable may replace an unreadable conf.d
+	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the error is ignored, because the variable may replace an unreadable conf.d
 		additional = append(s.displacedFiles(defaults, additional, "RABBITMQ_CONFIG_FILES"), additional...)
 	}
 	s.dotted = append(s.dotted, slices.DeleteFunc(additional, func(file string) bool { return slices.Contains(s.dotted, file) })...)
@@ -81,7 +81,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 	return s, nil
 }
 
-// adviseUnreadFiles names the files of a conf.d beside the main file that are not read.
+// adviseUnreadFiles warns of the files in a conf.d directory next to the main file that are not read.
 func (s *sources) adviseUnreadFiles(main string) {
 	for _, file := range filesIn(findBeside(main, "conf.d"), ".conf") {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dotted, file) {
@@ -136,13 +136,13 @@ func isErlang(path string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 		return filepath.Ext(path) == ".config"
 	}
-	text, _ := readFile(path) // the error comes again when the file is read
+	text, _ := readFile(path) // an error is reported when the file is read again later
 	text = strings.TrimSpace(text)
 	return strings.HasPrefix(text, "[") || strings.HasPrefix(text, "%") || text == "" && filepath.Ext(path) == ".config"
 }
 
-// additionalFiles finds the files that RABBITMQ_CONFIG_FILES names by a directory or a pattern, or
-// else those in conf.d.
+// additionalFiles returns the files selected by named, the directory or pattern in RABBITMQ_CONFIG_FILES. If
+// named is empty, it returns the files in the conf.d directory next to main.
 func additionalFiles(main, named string) ([]string, error) {
 	dir, extension := named, ""
 	switch {
@@ -217,8 +217,8 @@ func findBeside(path, name string) string {
 	return ""
 }
 
-// filesIn lists the files of a directory with an extension, by name. Without an extension it lists
-// all but the hidden ones.
+// filesIn lists the files in dir that have the given extension, sorted by name. If extension is empty, it
+// lists all files that are not hidden.
 func filesIn(dir, extension string) (files []string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -230,8 +230,8 @@ func filesIn(dir, extension string) (files []string) {
 	return files
 }
 
-// exists also returns true for a broken link and for a file that cannot be looked up, so that reading it
-// fails instead of its settings being skipped.
+// exists reports whether path exists. It also returns true for a broken link and for a file that cannot be
+// looked up, so that reading the file fails instead of its settings being skipped.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, os.ErrNotExist)

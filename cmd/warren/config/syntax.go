@@ -40,7 +40,7 @@ func (r *configReader) parse(path, text string) ([]entry, error) {
 type line struct {
 	entry
 	literal bool // the value is the text of a file
-	hasHash bool // the value has a # at which RabbitMQ would end it
+	hasHash bool // the value contains a #, which RabbitMQ would treat as the start of a comment
 }
 
 var (
@@ -82,8 +82,8 @@ func (r *configReader) split(path, text string, depth int) (all []line, err erro
 	return all, nil
 }
 
-// readValue returns the value that a file holds. An empty file is an error, like an empty variable:
-// a secret that was not filled in would turn its protection off.
+// readValue returns the value that a file holds. An empty file is an error, like an empty variable, because
+// an accidentally empty secret would disable the protection that it provides.
 func readValue(path string) (string, error) {
 	text, err := readFile(path)
 	if text = strings.TrimSuffix(text, "\n"); err == nil && text == "" {
@@ -179,7 +179,7 @@ var (
 	comment = regexp.MustCompile(`(^|\s)#.*`)
 	// notText matches a number, an address or a keyword before a #.
 	notText = regexp.MustCompile(`^([0-9:][0-9.:]*[A-Za-z]{0,3}|true|false|none|infinity|debug|info|warning|error|verify_peer|verify_none)#`)
-	// textKey matches the keys whose values are text even if they begin like that.
+	// textKey matches the keys whose values are free text even if they match notText.
 	textKey = regexp.MustCompile(`(pass|password|secret|user|vhost|name|pattern|regexp|configure|write|read|_id)$`)
 )
 

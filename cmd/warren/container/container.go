@@ -25,7 +25,8 @@ const (
 
 func inImage() bool { return exists(imageFile) }
 
-// Client makes a command that talks to a node find the node's data directory in the image.
+// Client makes c, a command that connects to a node, locate the node's data directory when it runs in the
+// image.
 func Client(c *cobra.Command) *cobra.Command {
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !inImage() || os.Getenv(dataVariable) != "" {
@@ -36,7 +37,7 @@ func Client(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// Server makes the server command choose its data directory in the image.
+// Server makes the server command c choose its data directory when it runs in the image.
 func Server(c *cobra.Command) *cobra.Command {
 	c.PreRunE = func(c *cobra.Command, _ []string) error { return prepare(c, false) }
 	return c
@@ -56,7 +57,7 @@ func RabbitMQServer(c *cobra.Command, args []string) *cobra.Command {
 	c.SetErr(os.Stdout)
 	serve := c.RunE
 	c.RunE = func(c *cobra.Command, words []string) error {
-		chownVolume(c) // before the check of -detached, which needs a writable directory
+		chownVolume(c) // first, because the configuration check for -detached needs a writable directory
 		if len(rest) < len(args) {
 			return detach(rest)
 		}

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// pidFile is the file that scripts pass to `rabbitmqctl wait`; empty if there is none. RabbitMQ's
-// default is used only in the image, and not among RabbitMQ's own data.
+// pidFile returns the path of the file that scripts pass to `rabbitmqctl wait`, or "" if there is none.
+// RabbitMQ's default path is used only in the image, and only if no volume holds RabbitMQ's own data.
 func pidFile() string {
 	if named := os.Getenv("RABBITMQ_PID_FILE"); named != "" || !inImage() {
 		return named
@@ -20,7 +20,7 @@ func pidFile() string {
 	}
 	name := cmp.Or(os.Getenv("RABBITMQ_NODENAME"), "rabbit")
 	if !strings.Contains(name, "@") {
-		host, _ := os.Hostname() // RabbitMQ has no default without one either
+		host, _ := os.Hostname() // the error is ignored: without a host name, RabbitMQ has no default either
 		if os.Getenv("RABBITMQ_USE_LONGNAME") != "true" {
 			host, _, _ = strings.Cut(host, ".")
 		}
@@ -48,9 +48,9 @@ func writePID(path string) (remove func(), err error) {
 	if err := replaceFile(path, strconv.Itoa(os.Getpid())); err != nil {
 		return remove, err
 	}
-	release, _ = lock(path) // without the lock the file still serves scripts
+	release, _ = lock(path) // if locking fails, scripts can still read the file
 	return func() {
-		_ = os.Remove(path) // the next start replaces a file that stays
+		_ = os.Remove(path) // if this fails, the next start replaces the file
 		release()
 	}, nil
 }

@@ -26,7 +26,8 @@ func reapOrphans() {
 
 func newSessionAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
 
-// openLog follows no link, since root may write into another user's directory.
+// openLog opens a log file for appending. It does not follow a symbolic link, since root may be writing to
+// another user's directory.
 func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY|syscall.O_NOFOLLOW, 0o644)
 }
@@ -67,7 +68,8 @@ func dropPrivileges(dir string, chownParent bool) error {
 	if err != nil {
 		return err
 	}
-	// Changing the groups needs the same kind of privilege as changing the user, and does no harm.
+	// Change the groups first, to test for the privilege that changing the user needs. If a later step fails,
+	// the changed groups do no harm.
 	if err := syscall.Setgroups(append(otherGroups(), gid)); err != nil {
 		return fmt.Errorf("change groups: %w", err)
 	}
@@ -84,7 +86,7 @@ func dropPrivileges(dir string, chownParent bool) error {
 
 // otherGroups are the groups that the container was given besides root's, such as an fsGroup.
 func otherGroups() (groups []int) {
-	all, _ := os.Getgroups() // without them the node reports the file that it cannot read
+	all, _ := os.Getgroups() // on error, the node later reports any file that it cannot read
 	for _, g := range all {
 		if g != 0 {
 			groups = append(groups, g)
@@ -93,7 +95,8 @@ func otherGroups() (groups []int) {
 	return groups
 }
 
-// ownerOfData returns the user other than root who owns every file of a node in dir.
+// ownerOfData returns the non-root user and the group that own the node's files in dir, or the image's user
+// if there is no data. It fails if a file belongs to root or to another user.
 func ownerOfData(dir string) (uid, gid int, err error) {
 	info, err := os.Lstat(filepath.Join(dir, "node.json"))
 	if errors.Is(err, os.ErrNotExist) {

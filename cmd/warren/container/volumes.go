@@ -42,7 +42,7 @@ func currentVolumes() *volumes {
 	return v
 }
 
-// pathVariable returns the absolute path that a variable names; empty if it names none.
+// pathVariable returns the absolute path in an environment variable, or "" if it holds none.
 func (v *volumes) pathVariable(name string) string {
 	if dir := v.getenv(name); path.IsAbs(dir) {
 		return path.Clean(dir)
@@ -50,7 +50,7 @@ func (v *volumes) pathVariable(name string) string {
 	return ""
 }
 
-// nodeDirectories lists the directories in base that are named like a node of RabbitMQ.
+// nodeDirectories lists the directories in base whose names look like RabbitMQ node names.
 func (v *volumes) nodeDirectories(base string) (dirs []string) {
 	entries, _ := os.ReadDir(v.root + base) // serverDir reports an unreadable volume
 	for _, e := range entries {
@@ -62,8 +62,8 @@ func (v *volumes) nodeDirectories(base string) (dirs []string) {
 	return dirs
 }
 
-// roots are the directories at which set-ups mount a broker's data, the most specific first.
-// cmd/own-volume repeats the fixed ones.
+// roots returns the directories at which deployments mount a broker's data, the most specific first.
+// cmd/own-volume has a copy of the fixed ones.
 func (v *volumes) roots() []string {
 	all := slices.Concat(
 		[]string{v.pathVariable("RABBITMQ_MNESIA_DIR"), v.pathVariable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesia),
@@ -80,7 +80,7 @@ func (v *volumes) rabbitMQCandidates() (dirs []string) {
 		case root == defaultVolume:
 		case mounted || root == v.pathVariable("RABBITMQ_MNESIA_BASE") && root != mnesia:
 			dirs = append(dirs, path.Join(root, subdirName))
-		case root == v.pathVariable("RABBITMQ_MNESIA_DIR"): // beside the directory, which is RabbitMQ's
+		case root == v.pathVariable("RABBITMQ_MNESIA_DIR"): // use a sibling, because the directory itself belongs to RabbitMQ
 			dirs = append(dirs, root+"-"+subdirName)
 		}
 	}
@@ -121,8 +121,8 @@ func (v *volumes) recordedDir() string {
 	return strings.TrimSpace(string(text))
 }
 
-// candidates are all directories that may hold a node's data, also after a volume was mounted at
-// another of the roots.
+// candidates returns all directories that may hold a node's data, even if its volume has since been mounted
+// at a different root.
 func (v *volumes) candidates() (dirs []string) {
 	for _, root := range append(v.roots(), defaultVolume+"/mnesia") {
 		dirs = append(dirs, root, path.Join(root, subdirName))
@@ -133,8 +133,8 @@ func (v *volumes) candidates() (dirs []string) {
 	return append(dirs, v.rabbitMQCandidates()...)
 }
 
-// dirsWithData lists the directories that hold a node's data. One that is mounted twice is listed once,
-// by a writable path if it has one.
+// dirsWithData lists the directories that hold a node's data. A directory that is mounted twice is listed
+// once, under a writable path if it has one.
 func (v *volumes) dirsWithData() (dirs []string) {
 	var seen []os.FileInfo
 	for _, dir := range v.candidates() {
@@ -197,7 +197,8 @@ func (v *volumes) create(dir string) error {
 	case err != nil:
 		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, defaultVolume, rabbitMQ)
 	}
-	// Errors are ignored: if defaultVolume is read-only, a new node cannot use it by mistake either.
+	// Errors are ignored. The record keeps a node from starting empty in defaultVolume by mistake, and that
+	// cannot happen if defaultVolume is read-only.
 	if dir == defaultVolume {
 		_ = os.Remove(v.root + locationFile)
 	} else if v.recordedDir() != dir {

@@ -30,7 +30,8 @@ func autocomplete(prefix string, out io.Writer) error {
 	return nil
 }
 
-// completer returns the shell completion of a cobra command that implies some leading words.
+// completer returns the shell completion function of a cobra command. implied are the ctl arguments that the
+// command stands for, such as "restore".
 func completer(implied ...string) cobra.CompletionFunc {
 	return func(c *cobra.Command, words []string, partial string) ([]string, cobra.ShellCompDirective) {
 		if c.PreRunE != nil && c.PreRunE(c, words) != nil { // in the image, it selects the data directory
@@ -42,7 +43,7 @@ func completer(implied ...string) cobra.CompletionFunc {
 
 // complete returns the candidates for the partial word that follows words.
 func complete(ctx context.Context, words []string, partial string) ([]string, cobra.ShellCompDirective) {
-	option := "" // whose value is being typed
+	option := "" // the option whose value is being typed
 	if name, value, ok := strings.Cut(partial, "="); ok && strings.HasPrefix(name, "-") {
 		option, partial = name, value
 	} else if last := len(words) - 1; last >= 0 && needsValue(words[last]) {
@@ -133,7 +134,8 @@ func (r *parser) values(ctx context.Context, placeholder string) []string {
 	return strings.Split(placeholder, "|")
 }
 
-// plainName matches names that no shell interprets. Clients choose the names of queues, so others are not offered.
+// plainName matches names without shell metacharacters. Other names are not offered, because untrusted
+// clients choose the names of queues.
 var plainName = regexp.MustCompile(`^[\pL\pN_/][\pL\pN_/.:@+-]*$`)
 
 // lookUp returns a column of a list from a local node. It never contacts another machine or sends a password.
@@ -149,7 +151,7 @@ func (r *parser) lookUp(ctx context.Context, list, column string) (names []strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	rows, _ := l.List(ctx, list, r.option("vhost"), columns...) // no response, no names
+	rows, _ := l.List(ctx, list, r.option("vhost"), columns...) // on error, offer no names
 	for _, row := range rows {
 		if name, _ := row[column].(string); plainName.MatchString(name) {
 			names = append(names, name)

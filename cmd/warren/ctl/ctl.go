@@ -45,7 +45,7 @@ func Command(name string) *cobra.Command {
 			return run(c.Context(), c.CommandPath(), args, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
-	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = help(c.CommandPath(), "", c.OutOrStdout()) }) // cobra takes no error here
+	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = help(c.CommandPath(), "", c.OutOrStdout()) }) // cobra's help function cannot return an error
 	return c
 }
 
@@ -110,7 +110,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	l := r.line(in, out)
-	var warned sync.Map // a report is many commands with the same warning
+	var warned sync.Map // the report command runs many commands that give the same warning
 	l.Warn = func(text string) {
 		if _, repeated := warned.LoadOrStore(text, true); !repeated {
 			fmt.Fprintln(warnings, safetext.Message(text))
@@ -154,8 +154,8 @@ func (r *parser) nodes() client.Nodes {
 	return n
 }
 
-// resolveUserOption decides whether --user is the login or the command's own option of that name. It is the
-// login only if a password requires it.
+// resolveUserOption decides whether --user names the login user or is the command's own --user option. It
+// names the login user only if a password is given and no other login user is set.
 func (r *parser) resolveUserOption(l *command.Line) {
 	switch login := r.flags.Lookup("user").DefValue; {
 	case l.Explicit["user"] && l.Nodes.Password == "":

@@ -42,8 +42,8 @@ func (t *pluginTool) state(name string) string {
 
 func (t *pluginTool) wantsJSON() bool { return t.flags.Lookup("formatter").Value.String() == "json" }
 
-// list prints the built-in plugins whose names match. It contacts no node: running means that a node with
-// this list has the feature.
+// list prints the built-in plugins whose names match pattern. It contacts no node: a plugin is shown as
+// running if a node with this list of enabled plugins would provide its feature.
 func (t *pluginTool) list(pattern string) error {
 	matching, err := regexp.Compile(pattern)
 	if err != nil {

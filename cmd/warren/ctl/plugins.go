@@ -60,8 +60,8 @@ type pluginTool struct {
 	flags       *pflag.FlagSet
 	out, stderr io.Writer
 	file        string
-	enabled     []string // as the file or a variable lists them, also those that are not built in
-	variable    string   // replaces the file; empty if none does
+	enabled     []string // the plugins that the file or a variable lists, including those that are not built in
+	variable    string   // the environment variable that replaces the file, if any
 }
 
 func (t *pluginTool) has(flag string) bool { return t.flags.Lookup(flag).Value.String() == "true" }
@@ -177,8 +177,8 @@ func (t *pluginTool) change(verb string, named []string) error {
 	return nil
 }
 
-// checkNames refuses plugins that are not built in. With --offline RabbitMQ only warns of a missing
-// plugin, so that an image can be built; the node names it again at its start.
+// checkNames rejects plugins that are not built in. With --offline it only warns, as RabbitMQ does for a
+// missing plugin, so that an image can still be built. The node warns again when it starts.
 func (t *pluginTool) checkNames(named []string) error {
 	if err := plugins.Check(named); err != nil {
 		return client.Fail(api.ExitSoftware, "%v", err)
@@ -206,7 +206,7 @@ func (t *pluginTool) write(next []string, always bool) error {
 	if t.variable != "" {
 		err = fmt.Errorf("%s replaces the file", t.variable)
 	} else if err = os.WriteFile(t.file, []byte(plugins.Format(next)), 0o644); err == nil {
-		_ = os.Chmod(t.file, 0o644) // against the umask, as the node may run as another user; only the owner can
+		_ = os.Chmod(t.file, 0o644) // overrides the umask, because the node may run as another user; fails unless this user owns the file
 	}
 	if err == nil {
 		return nil

@@ -35,7 +35,7 @@ func unavailableError(name string) error {
 func parseFailure(path string, words []string, err error) error {
 	var c *command.Command
 	for _, word := range words {
-		if err := unavailableError(word); err != nil { // the options of an absent command are unknown, too
+		if err := unavailableError(word); err != nil { // an unsupported command's options are unknown too, so report the command
 			return err
 		}
 		if c == nil {

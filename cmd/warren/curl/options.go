@@ -106,7 +106,7 @@ func (o *options) request(ctx context.Context, body []byte) (*http.Request, erro
 	}
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(o.method, method), url, bytes.NewReader(body))
 	switch {
-	case err != nil: // its text would quote a password
+	case err != nil: // err is not shown, because it would quote a password
 		return nil, fail(exitURL, "the URL or the method is malformed")
 	case req.URL.Scheme != "http" && req.URL.Scheme != "https":
 		return nil, fail(exitProtocol, "this curl is a part of Warren, and supports only http and https")

@@ -16,9 +16,9 @@ import (
 type Options struct {
 	Nodes      int
 	DataDir    string // contains a directory for each node
-	BasePort   int    // for AMQP, of the first node
-	STOMPPort  int    // of the first node; 0 for none
-	StreamPort int    // likewise, for the stream protocol
+	BasePort   int    // the first node's AMQP port
+	STOMPPort  int    // the first node's STOMP port; 0 for none
+	StreamPort int    // the first node's stream protocol port; 0 for none
 	LogLevel   string
 	TLS        *TLS // nil for none
 }
@@ -27,25 +27,25 @@ type Options struct {
 // cluster typically shares a laptop's disk.
 const ballast = "32MiB"
 
-// webSTOMPOffset is the distance from a node's STOMP port to its Web STOMP port. RabbitMQ's
-// port for Web STOMP, 15674, is the third node's HTTP port.
+// webSTOMPOffset is the distance from a node's STOMP port to its Web STOMP port. RabbitMQ's default Web STOMP
+// port, 15674, cannot be used because it is the third node's HTTP port.
 const webSTOMPOffset = 100
 
 // Node is the configuration of a node that has not been started.
 type Node struct {
 	Name     string
 	DataDir  string
-	AMQP     string // host:port, like the next two
-	amqp6    string // the IPv6 equivalent, or ""; some clients resolve localhost to it
+	AMQP     string // host:port, as are all addresses below
+	amqp6    string // the IPv6 equivalent of AMQP, or ""; some clients resolve localhost to it
 	http     string
 	metrics  string // "" if the node has none
 	cluster  string
-	AMQPS    string // "" without TLS, like the next one
+	AMQPS    string // AMQPS and HTTPS are "" without TLS
 	HTTPS    string
-	STOMP    string // "" without STOMP, like the next one
+	STOMP    string // STOMP and WebSTOMP are "" without STOMP
 	WebSTOMP string
 	Stream   string   // "" without the stream protocol
-	args     []string // of the binary
+	args     []string // the node's command-line arguments
 }
 
 func (o Options) check() error {
@@ -85,7 +85,7 @@ func Plan(o Options) ([]Node, error) {
 		if o.Nodes <= listener.MetricsPortOffset-listener.HTTPPortOffset { // otherwise they would collide with other nodes' HTTP ports
 			plan[i].metrics = at(listener.MetricsPortOffset)
 		}
-		if o.TLS != nil { // below the others: 5671, 5670 and so on
+		if o.TLS != nil { // the TLS ports count down from the base port: 5671, 5670 and so on
 			below := func(offset int) string { return at(offset - 2*i - 1) }
 			plan[i].AMQPS, plan[i].HTTPS = below(0), below(listener.HTTPPortOffset)
 		}

@@ -92,7 +92,8 @@ The password is read from ` + passwordVariable + `, or else from standard input.
 	return c
 }
 
-// parseSource separates the login from the URLs. Its errors do not quote them.
+// parseSource separates the login from the URLs. Its errors do not quote the URLs, which may contain a
+// password.
 func parseSource(urls, amqp []string) (api.MigrationSource, error) {
 	source := api.MigrationSource{AMQP: amqp}
 	for _, text := range urls {
@@ -156,7 +157,7 @@ func (o *options) runAction(c *cobra.Command, action string, body any) error {
 	return err
 }
 
-// request sends an action to a node, or asks for the status if there is none, and prints the response.
+// request sends an action to a node, or requests the status if action is empty, and prints the response.
 func request[Result any](o *options, c *cobra.Command, action string, body any, show func(io.Writer, Result)) (result Result, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), requestTimeout)
 	defer cancel()
@@ -168,7 +169,7 @@ func request[Result any](o *options, c *cobra.Command, action string, body any, 
 	if action == "" {
 		response, err = nodes.Get(ctx, api.MigrationPath)
 	} else {
-		text, _ := json.Marshal(body) // it consists of strings
+		text, _ := json.Marshal(body) // cannot fail: body contains only strings
 		response, err = nodes.Upload(ctx, api.MigrationPath+"/"+action, text)
 	}
 	if err != nil {

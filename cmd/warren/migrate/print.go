@@ -85,7 +85,7 @@ func printTable(w io.Writer, title, head string, rows [][]any) {
 		fmt.Fprintf(w, "\n%s: none\n", title)
 		return
 	}
-	var text strings.Builder // w must receive whole characters
+	var text strings.Builder // buffered, so that no write to w splits a UTF-8 character
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "  %s\n", head)
 	for _, row := range rows {
@@ -108,7 +108,7 @@ func printList(w io.Writer, title string, lines []string) {
 	}
 }
 
-// oneLine keeps a name from adding rows or columns.
+// oneLine escapes newlines and tabs, so that a name cannot add rows or columns.
 func oneLine(text string) string { return strings.NewReplacer("\n", `\n`, "\t", `\t`).Replace(text) }
 
 func formatCount(n int64) string {

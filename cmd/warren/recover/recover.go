@@ -158,6 +158,7 @@ func printPlan(out io.Writer, p *recovery.Plan) error {
 			if g.Alone != "" {
 				recoveredFrom += " on " + nameOf(p, g.Alone)
 			}
+		// Alone is the ID of the one node whose replica the group is recovered from.
 		case g.Alone != "":
 			recoveredFrom, loss = "the replica on "+nameOf(p, g.Alone), "recent changes that had not reached this replica"
 		}

@@ -36,7 +36,7 @@ func (o *outputs) open(cfg *node.Config) error {
 		return err
 	}
 	rotation := cfg.Log.Rotation
-	if sameFile(cfg.LogFile, cfg.AuditFile) { // a rotation would delete the audit trail, and the file that it is written to
+	if sameFile(cfg.LogFile, cfg.AuditFile) { // rotation would eventually delete the file that holds the audit trail
 		rotation = logging.Rotation{}
 	}
 	log, err := openFile("log.file", cfg.LogFile, rotation)
@@ -80,7 +80,7 @@ func openFile(key, path string, rotation logging.Rotation) (*logging.File, error
 // output writes lines to the console, a file, both or neither.
 type output struct {
 	mu      sync.Mutex    // guards what follows
-	console io.Writer     // nil if nothing is shown
+	console io.Writer     // nil if console output is off
 	file    *logging.File // nil if there is none
 }
 

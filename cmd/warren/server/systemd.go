@@ -10,8 +10,8 @@ import (
 )
 
 // systemdNotifier reports readiness, reloads and shutdown to systemd, and sends watchdog pings. The pings
-// show only that the process is scheduled; other hangs exit the process themselves (see exitDiskHung in
-// node). Without systemd it does nothing.
+// show only that the process is being scheduled. For other hangs, the node exits by itself (see exitDiskHung
+// in package node). Without systemd, the notifier does nothing.
 type systemdNotifier struct {
 	log       *slog.Logger
 	readySent atomic.Bool // READY has been sent

@@ -23,7 +23,7 @@ const unitName = "warren.service"
 type systemd struct {
 	root    string // replaces / in tests; otherwise empty
 	program string
-	args    []string // of the program
+	args    []string // the program's arguments
 }
 
 func (s *systemd) unit() string { return filepath.Join(s.root, "/etc/systemd/system", unitName) }
@@ -61,7 +61,7 @@ func (s *systemd) Install() error {
 	if err := os.Chown(data, uid, gid); err != nil {
 		return err
 	}
-	if err := os.Chown(configuration, -1, gid); err != nil { // it may have passwords
+	if err := os.Chown(configuration, -1, gid); err != nil { // the file may contain passwords, so it is readable only through the group
 		return err
 	}
 	if err := os.WriteFile(s.unit(), []byte(text), 0o644); err != nil {

@@ -4,15 +4,15 @@ import "strings"
 
 // application describes how the parameters of an Erlang application are translated.
 type application struct {
-	prefix   string // of the dotted keys
-	scalars  string // parameters whose dotted key is their name after prefix
+	prefix   string // the prefix of the application's dotted keys
+	scalars  string // parameters whose dotted key is prefix followed by their name
 	rules    map[string]rule
 	ignored  string // parameters that have no effect and restrict no access; see matchesName
-	optional bool   // a protocol that a node serves only if it is enabled
+	optional bool   // the application is a protocol that a node serves only if it is enabled
 }
 
-// rule translates a parameter. keys is a space-separated list: the first is passed to the converter, and the
-// others set the same parameter.
+// rule translates a parameter. keys is a space-separated list of dotted keys. The first is passed to the
+// converter. The others are further keys that set the same parameter.
 type rule struct {
 	keys    string
 	convert converter
@@ -26,8 +26,9 @@ func (a *application) rule(name string) (rule, bool) {
 	return r, ok
 }
 
-// ignoredApplications implement protocols and features that a node lacks, or parts of the Erlang
-// runtime. None of their parameters restricts access to a port of a node.
+// ignoredApplications lists the Erlang applications whose parameters are ignored. They implement protocols
+// and features that Warren lacks, or parts of the Erlang runtime. None of their parameters restricts access
+// to a node's ports.
 const ignoredApplications = `amqp_client amqp10_client aten cowboy credentials_obfuscation khepri lager logger mnesia os_mon osiris
 	prometheus ra ranch sasl stdlib syslog sysmon_handler autocluster rabbitmq_clusterer rabbitmq_amqp1_0 rabbitmq_aws
 	rabbitmq_consistent_hash_exchange rabbitmq_delayed_message_exchange rabbitmq_exchange_federation
@@ -204,13 +205,13 @@ func ldap() application {
 			"topic_access_query":    {"auth_ldap.queries.topic_access", verbatim},
 			"tag_queries":           {"auth_ldap.queries.tags", verbatim},
 		},
-		ignored: "ssl_hostname_verification anon_auth", // the second allows more, if true
+		ignored: "ssl_hostname_verification anon_auth", // anon_auth can only widen access, so ignoring it is safe
 	}
 }
 
 func oauth() application {
 	const prefix = "auth_oauth2."
-	// These are the same at the top, and for each resource server or provider.
+	// These options are the same at the top level, and for each resource server or provider.
 	shared := fields{
 		"extra_scopes_source":       renamed("additional_scopes_key", joined(" ")),
 		"scope_aliases":             indexed("alias", aliasScopes),

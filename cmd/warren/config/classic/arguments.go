@@ -9,9 +9,9 @@ import (
 	"warren/internal/erlang"
 )
 
-// Arguments are the command line of the Erlang runtime.
+// Arguments holds the settings from the command line of the Erlang runtime.
 type Arguments struct {
-	// Settings come from -application parameter value.
+	// Settings come from arguments of the form "-application parameter value".
 	Settings []Setting
 	// SecureDistribution reports whether the nodes must use TLS between them.
 	SecureDistribution bool
@@ -20,7 +20,8 @@ type Arguments struct {
 // flag matches the beginning of a flag.
 var flag = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
 
-// ignoredFlags only tune the runtime, as do all flags that begin with a plus.
+// ignoredFlags lists the flags that only tune the Erlang runtime. All flags that begin with a plus sign are
+// ignored too.
 const ignoredFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
 	no_epmd connect_all dist_listen init_debug boot ssl_dist_opt*`
 

@@ -36,8 +36,8 @@ type Setting struct {
 	keys []string // the dotted keys that make up the parameter, or their prefixes
 }
 
-// Covers reports whether a dotted key sets the same parameter, or a part of it. RabbitMQ does not
-// merge the two: one replaces the other.
+// Covers reports whether a dotted key sets the same parameter as s, or a part of it. RabbitMQ does not merge
+// a dotted key with an Erlang parameter: one replaces the other.
 func (s *Setting) Covers(key string) bool {
 	return slices.ContainsFunc(s.keys, func(own string) bool { return key == own || strings.HasPrefix(key, own+".") })
 }
@@ -74,7 +74,7 @@ func ParseFile(text string) (all []Setting, err error) {
 	return all, nil
 }
 
-// errUnknown refuses a setting that is in no table and may restrict access.
+// errUnknown is the error for an unknown setting that may restrict access.
 var errUnknown = errors.New("this setting is unknown and may restrict access: correct it, or remove it if the node may run without it")
 
 // translate translates one parameter.
@@ -103,8 +103,9 @@ func translate(app, name string, value *erlang.Term) (Setting, error) {
 	return s, err
 }
 
-// mayRestrict reports whether an unknown parameter may be a mistyped or misplaced restriction, or one of
-// a plugin. RabbitMQ skips every unknown parameter, so working files have harmless ones.
+// mayRestrict reports whether an unknown parameter may be an access restriction that is mistyped, is
+// misplaced or belongs to a plugin. Other unknown parameters must be accepted: RabbitMQ skips them all, so
+// working files often contain harmless ones.
 func mayRestrict(app, name string, value *erlang.Term) bool {
 	var known []string
 	for _, a := range applications() {

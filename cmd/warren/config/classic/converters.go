@@ -63,7 +63,8 @@ func unsupported(advice string) converter {
 	}
 }
 
-// renamed gives the last part of the key another name, or drops that part.
+// renamed returns a converter that calls f with the last part of the key replaced by name. If name is empty,
+// that part is dropped.
 func renamed(name string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return f(s, strings.TrimSuffix(key[:strings.LastIndex(key, ".")+1]+name, "."), t)
@@ -150,8 +151,8 @@ func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error)
 // fields maps option names to converters. A key may hold several space-separated names.
 type fields map[string]converter
 
-// options converts named options to key.name. Options that are not in special are scalars; the reader of
-// dotted keys rejects the unknown ones.
+// options returns a converter that maps named options to key.name. Options that are not in special are
+// converted as scalars. Unknown names are rejected later, when the dotted keys are read.
 func options(special fields) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {

@@ -45,8 +45,9 @@ func socketOptions(s *Setting, key string, t *erlang.Term) error {
 	return options(fields{"linger": linger, "binary packet reuseaddr active inet inet6": unused})(s, key, t)
 }
 
-// tuningOptions are the socket options of Linux, as level/number, that restrict no access: buffers,
-// keepalives, priorities and timeouts. Others bind to a device, filter packets or require a signature.
+// tuningOptions lists the Linux socket options, as level/number, that do not restrict access: buffers,
+// keepalives, priorities and timeouts. Other options may bind to a device, filter packets or require a
+// signature.
 const tuningOptions = "0/1 1/2 1/7 1/8 1/9 1/12 1/13 1/15 6/1 6/2 6/3 6/4 6/5 6/6 6/7 6/8 6/9 6/10 6/12 6/13 6/18 6/23 6/25"
 
 // withoutRaw removes {raw, Level, Option, Value} from a list of socket options.
@@ -89,7 +90,8 @@ func backend(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
 }
 
-// nameSet converts a list of names to key.name = true, after an entry that removes the default.
+// nameSet returns a converter that maps a list of names to key.name = true. It first adds the entry remove,
+// which clears the default.
 func nameSet(remove Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
@@ -191,7 +193,7 @@ func tlsOptions(more fields) converter {
 		"sni_hosts sni_fun":                 unsupported("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
 		"hibernate_after session_tickets":   unused,
 		"handshake_timeout crl_cache":       unused, // crl_check is refused
-		"cowboy_opts":                       unused, // a key of its own, so that more can replace it
+		"cowboy_opts":                       unused, // listed separately, so that more can override it
 		"protocol_options":                  unused,
 		"num_acceptors compress keep_alive": unused,
 	}

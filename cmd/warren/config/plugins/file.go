@@ -8,7 +8,8 @@ import (
 	"warren/internal/erlang"
 )
 
-// FileName is the name of the list of plugins beside the configuration, and FileVariable names another path.
+// FileName is the name of the file that lists the enabled plugins, in the configuration's directory.
+// FileVariable is the environment variable that overrides its path.
 const (
 	FileName     = "enabled_plugins"
 	FileVariable = "RABBITMQ_ENABLED_PLUGINS_FILE"
@@ -16,7 +17,8 @@ const (
 
 const trustStore = "rabbitmq_trust_store"
 
-// ErrTrustStore refuses the one plugin that restricts clients without any setting.
+// ErrTrustStore is the error for rabbitmq_trust_store, the only plugin that restricts clients just by being
+// enabled.
 var ErrTrustStore = errors.New(trustStore + " restricts access and is not supported: restrict clients with ssl_options.cacertfile, and remove the plugin")
 
 // Check returns an error if a node must not start with these plugins.
@@ -58,9 +60,9 @@ func Format(names []string) string {
 	return "[" + strings.Join(atoms, ",") + "].\n"
 }
 
-// FromEnvironment returns the plugins in the RabbitMQ or Bitnami variable that replaces the file, and that
-// variable's name, or "" if none applies. As in Bitnami's image, its variable applies only if there is no
-// file.
+// FromEnvironment returns the plugins listed in the environment variable that replaces the file, and that
+// variable's name. The name is "" if no variable applies. As in Bitnami's image, RABBITMQ_PLUGINS applies
+// only if there is no file.
 func FromEnvironment(getenv func(string) string, hasFile bool) (names []string, variable string) {
 	variables := []string{"RABBITMQ_ENABLED_PLUGINS"}
 	if !hasFile {

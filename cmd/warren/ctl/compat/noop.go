@@ -85,7 +85,8 @@ func vhostExists(ctx context.Context, l *command.Line) error {
 	return err
 }
 
-// joinCluster never leaves a cluster: that would discard the node's messages, users and votes.
+// joinCluster succeeds only if the two nodes are already in the same cluster. It never makes a node leave its
+// cluster, which would discard the node's messages, users and Raft votes.
 func joinCluster(ctx context.Context, l *command.Line) error {
 	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {

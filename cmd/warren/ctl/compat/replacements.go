@@ -9,7 +9,8 @@ import (
 // unlike the shrink of ctl.
 const InsteadOfQueuesShrink = "Queue replicas are placed automatically. To remove a node from the cluster permanently, use 'warren ctl shrink <node>'."
 
-// Instead returns what to use in place of a command of RabbitMQ's tools that Warren lacks, or "".
+// Instead returns advice on what to use in place of a RabbitMQ command that Warren lacks. It returns "" for
+// any other name.
 func Instead(name string) string {
 	for _, r := range Replacements() {
 		if slices.Contains(strings.Fields(r.Names), name) {

@@ -176,7 +176,8 @@ func checkAlarms(local bool) func(context.Context, *command.Line) error {
 	})
 }
 
-// checkMetadata relies on a node rejecting list commands until it has metadata.
+// checkMetadata returns a check that passes if the node has the cluster's metadata. It lists the vhosts,
+// which a node refuses to do until it has metadata.
 func checkMetadata(withData bool) func(context.Context, *command.Line) error {
 	return func(ctx context.Context, l *command.Line) error {
 		vhosts, err := l.VHosts(ctx)

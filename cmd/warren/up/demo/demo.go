@@ -24,7 +24,7 @@ const (
 // Cluster describes the nodes that the demo runs on.
 type Cluster struct {
 	AMQP           []string // host:port of each node
-	DataDir        string   // of one running node, whose secret authorizes the setup
+	DataDir        string   // the data directory of one running node, whose secret authorizes the setup
 	User, Password string
 }
 
