@@ -49,12 +49,12 @@ func changedFields(a, b node.Config) (paths []string) {
 	return paths
 }
 
-// keyless matches the fields that the loader or the program sets.
-var keyless = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|HoldMemory|FreeMemory|Network|Files|Fatal|Begun|Served|Tuning)$|` +
+// fieldsWithoutKey matches the fields that the loader or the program sets.
+var fieldsWithoutKey = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|HoldMemory|FreeMemory|Network|Files|Fatal|Begun|Served|Tuning)$|` +
 	`^WebAMQP\.Options\.(Binary|HTTPAuth)$|\.(SecretIsCookie|IssuersFile|Subprotocols)$|^HTTP\.\w+\.(PathPrefix|MetricsPath|Origins|PreflightSeconds|BodyBytesMax)$`)
 
-// unprinted matches the fields that `server --check` does not print.
-var unprinted = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|Logins\.TLS\.Depth$|^MetricsTLS\.Listen$`)
+// unprintedFields matches the fields that `server --check` does not print.
+var unprintedFields = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|Logins\.TLS\.Depth$|^MetricsTLS\.Listen$`)
 
 func TestEveryConfigFieldRoundTrips(t *testing.T) {
 	tr := newKeyLoader(t)
@@ -64,13 +64,13 @@ func TestEveryConfigFieldRoundTrips(t *testing.T) {
 		changed, lost := changedFields(set, unset), changedFields(set, readBack(t, &set))
 		for _, path := range changed {
 			delete(missing, path)
-			if slices.Contains(lost, path) && !keyless.MatchString(path) && !unprinted.MatchString(path) && !strings.Contains(key, ".certificates.") {
+			if slices.Contains(lost, path) && !fieldsWithoutKey.MatchString(path) && !unprintedFields.MatchString(path) && !strings.Contains(key, ".certificates.") {
 				t.Errorf("%s = %s changes Config.%s, but the printed settings do not", key, row.Example, path)
 			}
 		}
 	})
 	for path := range missing {
-		if !keyless.MatchString(path) {
+		if !fieldsWithoutKey.MatchString(path) {
 			t.Errorf("no row's example changes Config.%s: add a row in node/settings", path)
 		}
 	}

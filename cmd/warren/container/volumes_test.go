@@ -12,22 +12,22 @@ import (
 )
 
 // Lines of mountinfo, by the kind of their source.
-func bound(point string) string { return line("/srv/data", point, "rw", "ext4") }
-func anonymous(point string) string {
-	return line("/var/lib/docker/volumes/"+strings.Repeat("a1", 32)+"/_data", point, "rw", "ext4")
+func bindMount(point string) string { return mountinfoLine("/srv/data", point, "rw", "ext4") }
+func anonymousVolume(point string) string {
+	return mountinfoLine("/var/lib/docker/volumes/"+strings.Repeat("a1", 32)+"/_data", point, "rw", "ext4")
 }
 func emptyDir(point string) string {
-	return line("/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data", point, "rw", "ext4")
+	return mountinfoLine("/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data", point, "rw", "ext4")
 }
 
-func line(source, point, options, system string) string {
+func mountinfoLine(source, point, options, system string) string {
 	return fmt.Sprintf("40 30 8:1 %s %s %s,relatime master:1 - %s /dev/sda1 rw\n", source, point, options, system)
 }
 
 // containerWith returns volumes with the given mounts, empty files and NAME=value variables.
 func containerWith(t *testing.T, mounted, files string, env ...string) *volumes {
 	t.Helper()
-	v := &volumes{root: t.TempDir(), mounts: parseMounts(line("/", "/", "rw", "overlay") + mounted)}
+	v := &volumes{root: t.TempDir(), mounts: parseMounts(mountinfoLine("/", "/", "rw", "overlay") + mounted)}
 	v.getenv = func(name string) string {
 		for _, e := range env {
 			if value, ok := strings.CutPrefix(e, name+"="); ok {
@@ -56,27 +56,27 @@ func must(t *testing.T, err error) {
 func TestDataDirSelection(t *testing.T) {
 	for name, c := range map[string]struct{ mounts, files, env, want string }{
 		"no mount":                                    {want: defaultVolume},
-		"an anonymous volume":                         {mounts: anonymous(defaultVolume), want: defaultVolume},
-		"RabbitMQ's path":                             {mounts: anonymous(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"an unrecognised volume":                      {mounts: bound(defaultVolume) + bound(rabbitMQ), want: rabbitMQ + "/warren"},
-		"mnesia":                                      {mounts: anonymous(defaultVolume) + bound(mnesia), want: mnesia + "/warren"},
-		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQ) + bound(mnesia), want: mnesia + "/warren"},
-		"one node's directory":                        {mounts: bound(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
-		"Bitnami's path":                              {mounts: bound("/bitnami"), want: "/bitnami/warren"},
-		"only the cookie":                             {mounts: line("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
-		"an emptyDir beside a volume":                 {mounts: bound(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
-		"a tmpfs beside a volume":                     {mounts: bound(defaultVolume) + line("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
+		"an anonymous volume":                         {mounts: anonymousVolume(defaultVolume), want: defaultVolume},
+		"RabbitMQ's path":                             {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), want: rabbitMQ + "/warren"},
+		"an unrecognised volume":                      {mounts: bindMount(defaultVolume) + bindMount(rabbitMQ), want: rabbitMQ + "/warren"},
+		"mnesia":                                      {mounts: anonymousVolume(defaultVolume) + bindMount(mnesia), want: mnesia + "/warren"},
+		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQ) + bindMount(mnesia), want: mnesia + "/warren"},
+		"one node's directory":                        {mounts: bindMount(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
+		"Bitnami's path":                              {mounts: bindMount("/bitnami"), want: "/bitnami/warren"},
+		"only the cookie":                             {mounts: mountinfoLine("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
+		"an emptyDir beside a volume":                 {mounts: bindMount(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
+		"a tmpfs beside a volume":                     {mounts: bindMount(defaultVolume) + mountinfoLine("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
 		"only an emptyDir":                            {mounts: emptyDir(rabbitMQ), want: rabbitMQ + "/warren"},
-		"a read-only mount":                           {mounts: bound(defaultVolume) + line("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
-		"a base in a mount":                           {mounts: bound(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
-		"a node's directory in a mount":               {mounts: bound("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
-		"a base outside every mount":                  {mounts: anonymous(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
-		"RabbitMQ's data in the default volume":       {mounts: bound(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
-		"data in the default volume":                  {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
-		"data without node.json":                      {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
-		"default volume moved to RabbitMQ's path":     {mounts: anonymous(defaultVolume) + bound(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
-		"RabbitMQ's volume moved to the default path": {mounts: bound(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
-		"the parent of mnesia":                        {mounts: bound(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
+		"a read-only mount":                           {mounts: bindMount(defaultVolume) + mountinfoLine("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
+		"a base in a mount":                           {mounts: bindMount(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
+		"a node's directory in a mount":               {mounts: bindMount("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
+		"a base outside every mount":                  {mounts: anonymousVolume(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
+		"RabbitMQ's data in the default volume":       {mounts: bindMount(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
+		"data in the default volume":                  {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
+		"data without node.json":                      {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
+		"default volume moved to RabbitMQ's path":     {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
+		"RabbitMQ's volume moved to the default path": {mounts: bindMount(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
+		"the parent of mnesia":                        {mounts: bindMount(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
 	} {
 		v := containerWith(t, c.mounts, c.files, c.env)
 		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {
@@ -86,7 +86,7 @@ func TestDataDirSelection(t *testing.T) {
 }
 
 func TestMultipleDataDirsRejected(t *testing.T) {
-	v := containerWith(t, bound(defaultVolume)+bound(rabbitMQ), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQ+"/warren/node.json")
+	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQ), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQ+"/warren/node.json")
 	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), rabbitMQ+"/warren and in "+defaultVolume) {
 		t.Errorf("got %v, want both directories named", err)
 	}
@@ -96,7 +96,7 @@ func TestMultipleDataDirsRejected(t *testing.T) {
 }
 
 func TestSameVolumeAtTwoPaths(t *testing.T) {
-	v := containerWith(t, bound(defaultVolume), defaultVolume+"/node.json")
+	v := containerWith(t, bindMount(defaultVolume), defaultVolume+"/node.json")
 	must(t, os.Symlink("warren", v.root+rabbitMQ))
 	if got, err := v.serverDir(); got != defaultVolume || err != nil {
 		t.Errorf("got %q, %v", got, err)
@@ -104,7 +104,7 @@ func TestSameVolumeAtTwoPaths(t *testing.T) {
 }
 
 func TestMissingVolumeRejected(t *testing.T) {
-	v := containerWith(t, bound(defaultVolume)+bound(rabbitMQ), "")
+	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQ), "")
 	must(t, v.create(rabbitMQ+"/warren"))
 	if _, err := v.serverDir(); err != nil {
 		t.Errorf("with an emptied volume: %v", err)
@@ -116,7 +116,7 @@ func TestMissingVolumeRejected(t *testing.T) {
 }
 
 func TestClientUsesRecordedDataDir(t *testing.T) {
-	v := containerWith(t, bound(defaultVolume)+bound("/data"), "/data/warren/node.json")
+	v := containerWith(t, bindMount(defaultVolume)+bindMount("/data"), "/data/warren/node.json")
 	must(t, v.create("/data/warren"))
 	if got := v.clientDir(); got != "/data/warren" {
 		t.Errorf("got %s", got)
@@ -124,7 +124,7 @@ func TestClientUsesRecordedDataDir(t *testing.T) {
 }
 
 func TestRabbitMQDataDetection(t *testing.T) {
-	v := containerWith(t, bound(rabbitMQ)+bound("/data"),
+	v := containerWith(t, bindMount(rabbitMQ)+bindMount("/data"),
 		mnesia+"/rabbit@a/msg_stores/x "+mnesia+"/rabbit@a-plugins-expand/x "+mnesia+"/rabbit@b.pid "+mnesia+"/rabbit@c/warren/node.json "+
 			mnesia+"/rabbit@d-warren/node.json /data/msg_stores/x", "RABBITMQ_MNESIA_DIR=/data")
 	if got, want := v.rabbitMQData(), []string{"/data", mnesia + "/rabbit@a"}; !slices.Equal(got, want) {

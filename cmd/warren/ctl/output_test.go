@@ -47,8 +47,8 @@ func sampleArguments(dir string) map[string]string {
 	return all
 }
 
-// mocked lists the commands that need state that the test node lacks, or that would stop it.
-const mocked = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
+// commandsNeedingMock lists the commands that need state that the test node lacks, or that would stop it.
+const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cancel_move cancel_delayed_message send_delayed_message close_connection
 	delete_queue move_queue check_port_listener join_cluster restart_shovel delete_shovel restart_federation_link list_stream_group_consumers reset_offset`
 
 func TestStdoutContainsOnlyData(t *testing.T) {
@@ -69,7 +69,7 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 				continue
 			}
 			out, exit, errText := "", 0, ""
-			if slices.Contains(strings.Fields(mocked), c.Name) {
+			if slices.Contains(strings.Fields(commandsNeedingMock), c.Name) {
 				args := append([]string{form, c.Name}, slices.Repeat([]string{"1"}, c.NumArgs.Min)...)
 				if c.Name == "shutdown" {
 					args = append(args, "--no-wait")

@@ -18,12 +18,12 @@ import (
 	"warren/cmd/warren/local"
 )
 
-// fakeNode is the variable that makes the test binary act as a node: "ready" serves /readyz until its parent
+// fakeNodeVariable is the variable that makes the test binary act as a node: "ready" serves /readyz until its parent
 // stops it, and "broken" logs an error and exits.
-const fakeNode = "WARREN_TEST_FAKE_NODE"
+const fakeNodeVariable = "WARREN_TEST_FAKE_NODE"
 
 func TestMain(m *testing.M) {
-	switch os.Getenv(fakeNode) {
+	switch os.Getenv(fakeNodeVariable) {
 	case "":
 		os.Exit(m.Run())
 	case "broken":
@@ -123,7 +123,7 @@ func startUp(t *testing.T, o local.Options) (out *outputBuffer, stop func(), res
 }
 
 func TestUpPrintsAndStopsNodes(t *testing.T) {
-	t.Setenv(fakeNode, "ready")
+	t.Setenv(fakeNodeVariable, "ready")
 	o := local.Options{Nodes: 3, DataDir: t.TempDir(), BasePort: freeBasePort(t, 3)}
 	out, stop, result := startUp(t, o)
 	out.await(t, "The cluster is ready")
@@ -152,7 +152,7 @@ func TestUpPrintsAndStopsNodes(t *testing.T) {
 }
 
 func TestUpReportsExitedNode(t *testing.T) {
-	t.Setenv(fakeNode, "ready")
+	t.Setenv(fakeNodeVariable, "ready")
 	o := local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: freeBasePort(t, 2)}
 	out, stop, result := startUp(t, o)
 	out.await(t, "The cluster is ready")
@@ -185,7 +185,7 @@ func pidOf(t *testing.T, table, name string) int {
 }
 
 func TestUpReportsStartupFailure(t *testing.T) {
-	t.Setenv(fakeNode, "broken")
+	t.Setenv(fakeNodeVariable, "broken")
 	_, _, result := startUp(t, local.Options{Nodes: 1, DataDir: t.TempDir(), BasePort: freeBasePort(t, 1)})
 	err := <-result
 	if err == nil || !strings.Contains(err.Error(), "the disk is on fire") || !strings.Contains(err.Error(), "exit status 3") {
