@@ -24,7 +24,7 @@ func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
 	for n := range uint64(199) {
 		tl.recordConsumed(0, n)
 	}
-	if got := tl.lost(); got != 1 { // 199
+	if got := tl.lost(); got != 1 { // message 199 is lost
 		t.Errorf("all but one consumed: lost %d, want 1", got)
 	}
 	tl.recordConsumed(0, 199)
@@ -50,7 +50,7 @@ func TestUnlimitedRateExcludesWindowWait(t *testing.T) {
 			if want := time.Duration(number) * time.Second; !ok || due != want {
 				t.Errorf("message %d was due after %v (%t), want %v", number, due, ok, want)
 			}
-			time.AfterFunc(time.Second, func() { <-w.slots }) // its confirm
+			time.AfterFunc(time.Second, func() { <-w.slots }) // simulates the confirm that frees the slot
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestHistogramPrecision(t *testing.T) {
 		}
 	}
 	if got[2] != time.Second {
-		t.Errorf("the highest is %v, want 1s exactly", got[2])
+		t.Errorf("maximum = %v, want 1s exactly", got[2])
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"warren/node"
 )
 
-// vars maps names of variables or files to their contents, in which DIR stands for the directory of the
-// files.
+// vars maps the names of environment variables or files to their contents. In the contents, DIR stands for
+// the directory that holds the files.
 type vars = map[string]string
 
 // runCheck simulates `server --check` in the image, with files mounted.

@@ -281,7 +281,7 @@ func documentedIgnoredKeys() []string {
 	return all
 }
 
-// ignoredTLSOptions leaves out the options that the HTTP ports honour.
+// ignoredTLSOptions returns the ignored TLS options, except those that the HTTP ports honour.
 func ignoredTLSOptions() []string {
 	return slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(settings.IgnoredTLSOptions), settings.IsPortOption)))
 }

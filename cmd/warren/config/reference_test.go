@@ -95,7 +95,7 @@ func newKeyLoader(t *testing.T) keyLoader {
 	return keyLoader{t, dir}
 }
 
-// load leaves the key out if value is empty.
+// load loads a configuration with the key and its prerequisites. It omits the key if value is empty.
 func (tr keyLoader) load(key, value string) (node.Config, error) {
 	lines := prerequisites(key)
 	if value != "" {
@@ -141,7 +141,7 @@ func TestDocumentedKeysTakeEffect(t *testing.T) {
 			return
 		}
 		running := tr.loadWithout(key)
-		if sameSettings(running, next) && key != "definitions.import_backend" { // it has only one valid source
+		if sameSettings(running, next) && key != "definitions.import_backend" { // that key has only one valid value
 			t.Errorf("%s = %s changes nothing", key, example)
 		}
 		running.Reload(&next)

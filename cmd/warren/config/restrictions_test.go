@@ -77,7 +77,8 @@ func TestRabbitMQKeyClassification(t *testing.T) {
 func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 	// In these families no key restricts access to a port of this node.
 	harmless := regexp.MustCompile(`^(cluster_formation|default_policies|definitions|log)\.` +
-		// Neither do the HTTP server options, and earlier releases accepted any spelling of them.
+		// The HTTP server options restrict no access either, and earlier releases accepted any spelling of
+		// them.
 		`|^(management|prometheus)\.(path|cors\.|http\.max_body_size|listener\.server\.|tcp\.(compress|max_|\w+_timeout))`)
 	for key, class := range schemaKeys(t) {
 		if class == "meaningless" || harmless.MatchString(key) {
@@ -146,10 +147,10 @@ func TestEncryptedValuesRejected(t *testing.T) {
 		}
 	}
 	if _, err := loadText(t, "", map[string]string{"RABBITMQ_DEFAULT_PASS": "encrypted:c2VjcmV0"}); err == nil {
-		t.Error("an encrypted password is taken from the environment")
+		t.Error("an encrypted password in the environment was accepted")
 	}
 	if _, err := loadText(t, "default_pass = encrypted:a\nstomp.default_pass = encrypted:b", map[string]string{"RABBITMQ_DEFAULT_PASS": "a:b"}); err != nil {
-		t.Errorf("values that are not used stop the start: %v", err)
+		t.Errorf("unused encrypted values were rejected: %v", err)
 	}
 }
 

@@ -49,7 +49,7 @@ func changedFields(a, b node.Config) (paths []string) {
 	return paths
 }
 
-// fieldsWithoutKey matches the fields that the loader or the program sets.
+// fieldsWithoutKey matches the fields that no configuration key sets, because the loader or the program does.
 var fieldsWithoutKey = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelVar|Audit|HoldMemory|FreeMemory|Network|Files|Fatal|Begun|Served|Tuning)$|` +
 	`^WebAMQP\.Options\.(Binary|HTTPAuth)$|\.(SecretIsCookie|IssuersFile|Subprotocols)$|^HTTP\.\w+\.(PathPrefix|MetricsPath|Origins|PreflightSeconds|BodyBytesMax)$`)
 

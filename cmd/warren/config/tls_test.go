@@ -65,7 +65,7 @@ ssl_cert_login_san_index = 1
 		t.Errorf("AMQP is served in the clear on %s", c.AMQPListen)
 	}
 	if want := (certificate.Naming{From: certificate.SubjectAlternativeName, Alternative: certificate.Email, Index: 1}); c.Certificates != want {
-		t.Errorf("users are named by %+v, want %+v", c.Certificates, want)
+		t.Errorf("certificate login settings = %+v, want %+v", c.Certificates, want)
 	}
 	if want := []string{"PLAIN", "EXTERNAL"}; !slices.Equal(c.Mechanisms, want) {
 		t.Errorf("mechanisms %q, want %q", c.Mechanisms, want)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Lines of mountinfo, by the kind of their source.
+// These functions return a line of /proc/self/mountinfo for each kind of mount.
 func bindMount(point string) string { return mountinfoLine("/srv/data", point, "rw", "ext4") }
 func anonymousVolume(point string) string {
 	return mountinfoLine("/var/lib/docker/volumes/"+strings.Repeat("a1", 32)+"/_data", point, "rw", "ext4")
@@ -91,7 +91,7 @@ func TestMultipleDataDirsRejected(t *testing.T) {
 		t.Errorf("got %v, want both directories named", err)
 	}
 	if got := v.clientDir(); got != defaultVolume {
-		t.Errorf("a client has %s, want the directory of the running node", got)
+		t.Errorf("clientDir() = %s, want the directory of the running node", got)
 	}
 }
 

@@ -330,7 +330,7 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := amqp091.Table{"x-queue-type": "quorum"} // one: the client sends several in any order
+	args := amqp091.Table{"x-queue-type": "quorum"} // a single argument, because the client sends several in random order
 	if _, err := ch.QueueDeclare("q", true, false, false, false, args); err != nil {
 		t.Fatal(err)
 	}
@@ -405,7 +405,7 @@ func TestPasswordFromStdin(t *testing.T) {
 	defer srv.Close()
 	dir := t.TempDir()
 	writeControlFile(t, filepath.Join(dir, "a"), "gone", "http://127.0.0.1:1", "s1")
-	writeControlFile(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // another node has its address now
+	writeControlFile(t, filepath.Join(dir, "b"), "killed", srv.URL, "s2") // a stale control file, whose address another node has taken over
 	writeControlFile(t, filepath.Join(dir, "c"), "here", srv.URL, "s3")
 	if out, exit, errText := runCtl(t, "top secret\n", "--data-dir", dir, "add_user", "bob"); exit != 0 {
 		t.Fatalf("exit %d: %s%s", exit, out, errText)

@@ -155,7 +155,8 @@ func (r *parser) nodes() client.Nodes {
 }
 
 // resolveUserOption decides whether --user names the login user or is the command's own --user option. It
-// names the login user only if a password is given and no other login user is set.
+// names the login user only if there is a password that belongs to it: one from --password, or one from the
+// environment while WARREN_USER is unset.
 func (r *parser) resolveUserOption(l *command.Line) {
 	switch login := r.flags.Lookup("user").DefValue; {
 	case l.Explicit["user"] && l.Nodes.Password == "":

@@ -19,7 +19,7 @@ const definitions = `{"users":[{"name":"u","password_hash":"","tags":[]}],"vhost
 "queues":[{"vhost":"/","name":"q","durable":true},{"vhost":"/","name":"log","durable":true,"arguments":{"x-queue-type":"stream"}}],
 "exchanges":[{"vhost":"/","name":"x","type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}]}`
 
-// sampleArguments are for the commands that need some, in a cluster with the definitions above.
+// sampleArguments returns arguments for the commands that require them. They refer to the definitions above.
 func sampleArguments(dir string) map[string]string {
 	all := map[string]string{}
 	for names, args := range map[string]string{

@@ -51,8 +51,8 @@ func awaitEcho(t *testing.T, tty *os.File, enabled bool) {
 
 func TestInterruptedPromptRestoresEcho(t *testing.T) {
 	ptmx, tty := openPTY(t)
-	// The bubble waits for the goroutine that is still reading. Otherwise it could read from the next test's
-	// terminal, which would reuse the file descriptor.
+	// The synctest bubble waits for the goroutine that is still reading. That goroutine could otherwise read
+	// from the next test's terminal, which would reuse the file descriptor.
 	synctest.Test(t, func(t *testing.T) {
 		c := Command("rabbitmqctl")
 		c.SetIn(tty)

@@ -15,13 +15,13 @@ import (
 	"warren/test/harness/client"
 )
 
-// The modules of community.rabbitmq 1.6 send these command lines and read these forms.
+// The Ansible modules of community.rabbitmq 1.6 send these command lines, and parse these output formats.
 func TestAnsibleCompatibility(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
 	for _, s := range []step{
 		{"await_startup", 0, ""},
-		// rabbitmq_vhost_limits takes the first line, which has to exist, and compares -1 as well.
+		// rabbitmq_vhost_limits reads the first line, which must exist, and also compares limits of -1.
 		{"-q -p / list_vhost_limits", 0, ""},
 		{`-q -p / set_vhost_limits '{"max-connections": -1, "max-queues": 3}'`, 0, ""},
 		{"-q -p / list_vhost_limits", 0, `{"max-connections":-1,"max-queues":3}`},
@@ -46,7 +46,7 @@ func TestAnsibleCompatibility(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"-q -p / list_vhost_limits":         "\n",
-		"-q -n rabbit status":               "\nRabbitMQ version: " + api.RabbitMQVersion + "\n", // else the columns of RabbitMQ 3.6 are assumed
+		"-q -n rabbit status":               "\nRabbitMQ version: " + api.RabbitMQVersion + "\n", // without this line, Ansible assumes the columns of RabbitMQ 3.6
 		"--formatter json status -n rabbit": `"is_under_maintenance":false`,
 		"list_feature_flags -q":             "\nmaintenance_mode_status\tenabled\n",
 	} {
@@ -122,7 +122,7 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 		{"check_running", 69, "Error:\nnode1 does not serve clients: " + api.AppStopped},
 		{"is_booting", 0, "Warren on node node1 is fully booted (check with is_running), stopped..."},
 		{"-q drain", 64, "Error:\n" + api.AppStopped},
-		{"-q revive", 0, ""}, // which must not let clients in
+		{"-q revive", 0, ""}, // revive must not undo stop_app
 		{"reset", 69, "Error:\nCommand 'reset' is not available in Warren. A running node never discards its data. To form a cluster..."},
 		{"join_cluster node1", 70, "Error:\nError: cannot cluster node with itself: node1"},
 		{"join_cluster rabbit@first", 69, "Error:\nnode1 is not in the same cluster as rabbit@first..."},

@@ -67,7 +67,7 @@ func TestShutdownWaitsForTheProcess(t *testing.T) {
 	select {
 	case <-p.ended:
 	case <-time.After(time.Minute):
-		t.Error("the process is still there")
+		t.Error("the process is still running")
 	}
 }
 
@@ -85,7 +85,7 @@ func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 	select {
 	case <-p.ended:
 	case <-time.After(time.Minute):
-		t.Error("the process is still there")
+		t.Error("the process is still running")
 	}
 }
 

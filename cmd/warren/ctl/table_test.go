@@ -26,7 +26,7 @@ func TestCommandDefinitionsValid(t *testing.T) {
 		if c.NumArgs.Max >= 0 && c.NumArgs.Min > c.NumArgs.Max || c.Password > 0 && c.Password != c.NumArgs.Max {
 			t.Errorf("%s: a password that comes from the standard input is the last of %+v arguments", c.Name, c.NumArgs)
 		}
-		for _, o := range c.Options { // the command line reads them before it knows the command
+		for _, o := range c.Options { // options are parsed before the command is known
 			o.Value, o.Help = "", ""
 			if other, known := options[o.Name]; known && other != o {
 				t.Errorf("%s takes --%s in another form than other commands", c.Name, o.Name)

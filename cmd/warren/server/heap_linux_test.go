@@ -8,8 +8,9 @@ import (
 	"testing/synctest"
 )
 
-// The loader of a position-independent executable changes pages of the program, and then makes
-// them read-only. They look like pages that could be read from the file again.
+// The loader of a position-independent executable relocates pages of the program, and then makes them
+// read-only. Such pages look as if they could be discarded and read from the file again, which would undo the
+// relocation.
 func TestTrimmingKeepsRelocatedPagesOfTheProgram(t *testing.T) {
 	program, err := os.Open("/proc/self/exe")
 	if err != nil {

@@ -156,7 +156,7 @@ func TestServerArgsUseAbsolutePaths(t *testing.T) {
 }
 
 func TestUnitHasLogDirectory(t *testing.T) {
-	for _, line := range []string{"LogsDirectory=warren", "WorkingDirectory=/var/log/warren"} { // the second is for log.file = rabbit.log
+	for _, line := range []string{"LogsDirectory=warren", "WorkingDirectory=/var/log/warren"} { // WorkingDirectory makes a relative path such as log.file = rabbit.log work
 		if !strings.Contains(deploy.Unit, "\n"+line+"\n") {
 			t.Errorf("the unit lacks %s", line)
 		}
