@@ -109,7 +109,7 @@ const prefetch = 5
 // fixture has the queue "in" in one cluster, and the queue "out" in another.
 type fixture struct {
 	t         *testing.T
-	a, b      *linktest.Cluster
+	src, dst  *linktest.Cluster
 	published []string
 	runs      uint64
 	epoch     atomic.Uint64 // the highest epoch so far
@@ -119,7 +119,7 @@ type fixture struct {
 func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {
 	c[0].DeclareQueue("in", nil)
 	c[1].DeclareQueue("out", nil)
-	return &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+	return &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 }
 
 func withFixture(t *testing.T, size int, test func(r *fixture)) {
@@ -131,27 +131,27 @@ func (r *fixture) publish(count int) {
 	for i := range count {
 		r.published = append(r.published, fmt.Sprintf("%04d", first+i))
 	}
-	r.a.Publish("", "in", r.published[first:]...)
+	r.src.Publish("", "in", r.published[first:]...)
 }
 
 // forward publishes messages, and waits until the destination has as many as were published.
 func (r *fixture) forward(count int) {
 	r.t.Helper()
 	r.publish(count)
-	r.b.Await("the messages to arrive", func() bool { return r.b.Ready("out") >= len(r.published) })
+	r.dst.Await("the messages to arrive", func() bool { return r.dst.Ready("out") >= len(r.published) })
 }
 
 // awaitSettled waits until the source queue has neither ready nor unacknowledged messages.
 func (r *fixture) awaitSettled() {
 	r.t.Helper()
-	r.a.Await("the source to be empty", func() bool { return describe(r.a, "in").Messages == 0 })
+	r.src.Await("the source to be empty", func() bool { return fetchQueueInfo(r.src, "in").Messages == 0 })
 }
 
 // checkExactlyOnce checks that the destination has each published message once.
 func (r *fixture) checkExactlyOnce() {
 	r.t.Helper()
 	r.awaitSettled()
-	if got := slices.Sorted(slices.Values(linktest.Bodies(r.b.Drain("out", 0)))); !slices.Equal(got, r.published) {
+	if got := slices.Sorted(slices.Values(linktest.Bodies(r.dst.Drain("out", 0)))); !slices.Equal(got, r.published) {
 		r.t.Errorf("%d messages arrived, want %d: %v", len(got), len(r.published), got)
 	}
 }
@@ -161,7 +161,7 @@ type queueInfo struct {
 	Node     string
 }
 
-func describe(c *linktest.Cluster, queue string) (q queueInfo) {
+func fetchQueueInfo(c *linktest.Cluster, queue string) (q queueInfo) {
 	c.Do("GET", "/api/queues/%2F/"+queue, nil, &q)
 	return q
 }
@@ -197,8 +197,8 @@ func (r *fixture) startWith(epoch uint64, cfg pump.Config) *run {
 	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(r.level)}))
 	check(r.t, err)
 	x, ends := &run{fixture: r, view: state.View(), epoch: epoch}, &pump.Ends{}
-	ends.Source, x.source = connect(r.t, r.a, "guest", r.runs)
-	ends.Destination, x.destination = connect(r.t, r.b, "guest", r.runs)
+	ends.Source, x.source = connect(r.t, r.src, "guest", r.runs)
+	ends.Destination, x.destination = connect(r.t, r.dst, "guest", r.runs)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {

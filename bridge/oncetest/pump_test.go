@@ -39,7 +39,7 @@ func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 				first := r.startWarm(1)
 				first.destination.hold()
 				r.publish(prefetch)
-				r.a.AwaitReady("in", 0)
+				r.src.AwaitReady("in", 0)
 				first.stop()
 
 				r.start(epoch)
@@ -57,8 +57,8 @@ func TestStaleHostLosesNothing(t *testing.T) {
 		r.startWarm(2)
 		former := r.start(1)
 		r.publish(manyWindows)
-		r.a.AwaitReady("in", 0)
-		r.b.AwaitReady("out", len(r.published)-prefetch)
+		r.src.AwaitReady("in", 0)
+		r.dst.AwaitReady("out", len(r.published)-prefetch)
 		former.stop()
 		r.checkExactlyOnce()
 	})
@@ -66,9 +66,9 @@ func TestStaleHostLosesNothing(t *testing.T) {
 
 func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		r.b.DeclareQueue("small", amqp091.Table{"x-max-length": 3, "x-overflow": "reject-publish"})
-		r.b.Bind("small", "", "amq.fanout")
-		r.b.Bind("out", "", "amq.fanout")
+		r.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 3, "x-overflow": "reject-publish"})
+		r.dst.Bind("small", "", "amq.fanout")
+		r.dst.Bind("out", "", "amq.fanout")
 		r.startWith(1, pump.Config{Transform: func(m *pump.Message) bool {
 			m.Content = format.WithAddress(m.Content, "amq.fanout", "")
 			return true
@@ -76,7 +76,7 @@ func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 		r.publish(6 * prefetch)
 		var small []string
 		for len(small) < len(r.published) {
-			small = append(small, linktest.Bodies(r.b.Drain("small", 1))...)
+			small = append(small, linktest.Bodies(r.dst.Drain("small", 1))...)
 		}
 		slices.Sort(small)
 		if !slices.Equal(small, r.published) {
@@ -91,20 +91,20 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		r := newFixture(t, c)
 		r.publish(manyWindows)
-		for leader := r.a.NodeNamed(describe(r.a, "in").Node); r.a.Node(r.a.Via) != leader; {
-			r.a.Via++
+		for leader := r.src.NodeNamed(fetchQueueInfo(r.src, "in").Node); r.src.Node(r.src.Via) != leader; {
+			r.src.Via++
 		}
 		isolated := make(chan struct{})
 		first := r.startWith(1, pump.Config{ToQueue: "out", Transform: func(*pump.Message) bool {
 			<-isolated
 			return true
 		}})
-		r.a.AwaitReady("in", manyWindows-prefetch)
+		r.src.AwaitReady("in", manyWindows-prefetch)
 		time.AfterFunc(time.Millisecond, func() { close(isolated) })
-		time.AfterFunc(time.Second, func() { r.a.Kill(r.a.Node(r.a.Via))() })
-		r.a.Inject(fault.Fault{Kind: fault.Isolate, Node: r.a.Via, Lasts: 5 * time.Second})
+		time.AfterFunc(time.Second, func() { r.src.Kill(r.src.Node(r.src.Via))() })
+		r.src.Inject(fault.Fault{Kind: fault.Isolate, Node: r.src.Via, Lasts: 5 * time.Second})
 		first.stop()
-		check(t, r.a.Heal())
+		check(t, r.src.Heal())
 
 		r.start(2)
 		r.checkExactlyOnce()
@@ -115,7 +115,7 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 // already forgotten its key.
 func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		r.a.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
+		r.src.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
 			"consumer-timeout": 1000, "delayed-retry-type": "all", "delayed-retry-min": 10000,
 		}}, nil)
 		slow := make(chan struct{})
@@ -138,7 +138,7 @@ func TestStaleHostDoesNotDuplicateSuccessorMessage(t *testing.T) {
 		<-time.After(time.Second)
 		successor.destination.hold()
 		r.publish(2) // one for each host
-		r.b.AwaitReady("out", len(r.published)-1)
+		r.dst.AwaitReady("out", len(r.published)-1)
 		successor.source.Conn.Close()
 		<-time.After(time.Second)
 		successor.destination.deliverHeld(r.t)

@@ -12,14 +12,14 @@ import (
 
 // publishIdentical publishes messages with the same body, and the same id.
 func (r *fixture) publishIdentical(id string) {
-	want := r.a.Ready("in") + prefetch
-	r.a.With(func(ch *amqp091.Channel) (err error) {
+	want := r.src.Ready("in") + prefetch
+	r.src.With(func(ch *amqp091.Channel) (err error) {
 		for i := 0; i < prefetch && err == nil; i++ {
 			err = ch.Publish("", "in", false, false, amqp091.Publishing{MessageId: id, Body: []byte("{}")})
 		}
 		return err
 	})
-	r.a.AwaitReady("in", want)
+	r.src.AwaitReady("in", want)
 }
 
 // A restored source reuses its sequence numbers for new messages.
@@ -33,24 +33,24 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, 1, func(r *fixture) {
-				restore := cluster.Copy(r.a.Cluster)
-				check(r.t, r.a.Heal())
+				restore := cluster.Copy(r.src.Cluster)
+				check(r.t, r.src.Heal())
 				r.publishIdentical("old")
 				first := r.start(1)
 				r.awaitSettled()
 				first.stop()
 
 				restore()
-				check(r.t, r.a.Heal())
+				check(r.t, r.src.Heal())
 				r.publishIdentical(c.id)
 				if c.redelivered {
-					peek(r.t, r.a)
-					r.a.AwaitReady("in", prefetch)
+					peek(r.t, r.src)
+					r.src.AwaitReady("in", prefetch)
 				}
 				r.runs = 0 // a restored host reuses its epoch and its connection serial numbers
 				r.start(1)
 				r.awaitSettled()
-				if got := r.b.Ready("out"); got != 2*prefetch {
+				if got := r.dst.Ready("out"); got != 2*prefetch {
 					r.t.Errorf("%d messages arrived, want %d", got, 2*prefetch)
 				}
 			})
@@ -61,20 +61,20 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 // The restarts raise the link's epoch, and the restore lowers it.
 func TestShovelResumesAfterRestore(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		r.a.SetParameter("shovel", "s", linktest.Object{
-			"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "reconnect-delay": 1,
+		r.src.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-queue": "out", "reconnect-delay": 1,
 		})
-		restore := cluster.Copy(r.a.Cluster)
+		restore := cluster.Copy(r.src.Cluster)
 		for range 2 {
-			check(r.t, r.a.Heal())
-			r.a.Kill(r.a.Node(0))()
+			check(r.t, r.src.Heal())
+			r.src.Kill(r.src.Node(0))()
 		}
-		check(r.t, r.a.Heal())
+		check(r.t, r.src.Heal())
 		r.forward(prefetch)
 		r.awaitSettled()
 
 		restore()
-		check(r.t, r.a.Heal())
+		check(r.t, r.src.Heal())
 		r.forward(prefetch)
 		r.checkExactlyOnce()
 	})

@@ -21,10 +21,10 @@ var toExchange = pump.Config{Transform: func(m *pump.Message) bool {
 func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
 		queues := linktest.Numbered(8)
-		r.b.DeclareExchange("x", "x-random")
+		r.dst.DeclareExchange("x", "x-random")
 		for _, queue := range queues {
-			r.b.DeclareQueue(queue, nil)
-			r.b.Bind(queue, "", "x")
+			r.dst.DeclareQueue(queue, nil)
+			r.dst.Bind(queue, "", "x")
 		}
 		first := r.startWith(1, toExchange)
 		r.publish(2 * prefetch)
@@ -38,7 +38,7 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 		r.awaitSettled()
 		var got []string
 		for _, queue := range queues {
-			got = append(got, linktest.Bodies(r.b.Drain(queue, 0))...)
+			got = append(got, linktest.Bodies(r.dst.Drain(queue, 0))...)
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, r.published) {
@@ -49,22 +49,22 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 
 func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		r.b.With(func(ch *amqp091.Channel) error {
+		r.dst.With(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-message-deduplication", true, false, false, false, amqp091.Table{"x-cache-size": 100})
 		})
-		r.b.DeclareQueue("small", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "amq.fanout"})
-		r.b.Bind("small", "", "x")
-		r.b.DeclareQueue("dead", nil)
-		r.b.Bind("dead", "", "amq.fanout")
+		r.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "amq.fanout"})
+		r.dst.Bind("small", "", "x")
+		r.dst.DeclareQueue("dead", nil)
+		r.dst.Bind("dead", "", "amq.fanout")
 		r.startWith(1, toExchange)
 		r.publish(2)
 		<-time.After(time.Second)
-		got := linktest.Bodies(r.b.Drain("small", 1))
+		got := linktest.Bodies(r.dst.Drain("small", 1))
 		r.awaitSettled()
-		if got = append(got, linktest.Bodies(r.b.Drain("small", 0))...); !slices.Equal(got, r.published) {
+		if got = append(got, linktest.Bodies(r.dst.Drain("small", 0))...); !slices.Equal(got, r.published) {
 			t.Errorf("the queue had %v, want %v", got, r.published)
 		}
-		if dead := linktest.Bodies(r.b.Drain("dead", 0)); len(dead) > 0 {
+		if dead := linktest.Bodies(r.dst.Drain("dead", 0)); len(dead) > 0 {
 			t.Errorf("attempts that the link repeated were dead-lettered: %v", dead)
 		}
 	})

@@ -16,9 +16,9 @@ func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 	for _, mode := range []string{"push", "pull"} {
 		t.Run(mode, func(t *testing.T) {
 			withFixture(t, 3, func(r *fixture) {
-				host, shovel := r.a, linktest.Object{"src-uri": "amqp://", "dest-uri": r.b.URIs()}
+				host, shovel := r.src, linktest.Object{"src-uri": "amqp://", "dest-uri": r.dst.URIs()}
 				if mode == "pull" {
-					host, shovel = r.b, linktest.Object{"src-uri": r.a.URIs(), "dest-uri": "amqp://"}
+					host, shovel = r.dst, linktest.Object{"src-uri": r.src.URIs(), "dest-uri": "amqp://"}
 				}
 				shovel["src-queue"], shovel["dest-queue"], shovel["reconnect-delay"] = "in", "out", 1
 				host.SetParameter("shovel", "s", shovel)
@@ -27,16 +27,16 @@ func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 					name func() string
 				}{
 					{host, func() string { return host.AwaitShovel("s", "running")["node"].(string) }},
-					{r.a, func() string { return describe(r.a, "in").Node }},
-					{r.b, func() string { return describe(r.b, "out").Node }},
+					{r.src, func() string { return fetchQueueInfo(r.src, "in").Node }},
+					{r.dst, func() string { return fetchQueueInfo(r.dst, "out").Node }},
 				} {
 					r.forward(2 * prefetch)
 					r.awaitSettled()
 					node := victim.in.NodeNamed(victim.name())
-					repair := r.b.Stall(r.a)
+					repair := r.dst.Stall(r.src)
 					r.forward(prefetch)
 					restart := victim.in.Kill(node)
-					r.a.Reset(r.b)
+					r.src.Reset(r.dst)
 					repair()
 					restart()
 					check(r.t, victim.in.Heal())
@@ -56,7 +56,7 @@ func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 // again.
 func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 	withFixture(t, 3, func(r *fixture) {
-		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
+		r.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
 		for round := range deletionRounds {
 			r.publishDuringDeletion(t, "out", round)
 		}
@@ -65,13 +65,13 @@ func deleteEmptyDestination(t *testing.T, deduplicate bool) {
 
 func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
 	withFixture(t, 3, func(r *fixture) {
-		r.b.Bind("out", "", "amq.fanout")
-		r.a.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.b.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
+		r.dst.Bind("out", "", "amq.fanout")
+		r.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
 		for round := range deletionRounds {
-			r.b.DeclareQueue("subscriber", nil)
-			r.b.Bind("subscriber", "", "amq.fanout")
+			r.dst.DeclareQueue("subscriber", nil)
+			r.dst.Bind("subscriber", "", "amq.fanout")
 			r.publishDuringDeletion(t, "subscriber", round)
-			r.b.With(func(ch *amqp091.Channel) error {
+			r.dst.With(func(ch *amqp091.Channel) error {
 				_, err := ch.QueueDelete("subscriber", false, false, false)
 				return err
 			})
@@ -84,9 +84,9 @@ const deletionRounds = 40
 // publishDuringDeletion deletes a queue if it is empty, and checks that each message reaches "out" once. The
 // round number shifts the time of the deletion relative to the arrival of the messages.
 func (r *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
-	r.a.AwaitShovel("s", "running")
-	r.b.Via = round % 3
-	publisher, operator, done := r.a.Channel(), r.b.Channel(), make(chan struct{})
+	r.src.AwaitShovel("s", "running")
+	r.dst.Via = round % 3
+	publisher, operator, done := r.src.Channel(), r.dst.Channel(), make(chan struct{})
 	go func() {
 		defer close(done)
 		<-time.After(time.Duration(round) * time.Millisecond)

@@ -18,7 +18,7 @@ func withStream(t *testing.T, test func(r *fixture, first *run)) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := r.start(1)
 		idle()
 		r.forward(2 * prefetch)
@@ -36,7 +36,7 @@ func (r *fixture) checkStreamedOnce() {
 	r.t.Helper()
 	r.forward(1)
 	idle()
-	if got := linktest.Bodies(r.b.Drain("out", 0)); !slices.Equal(got, r.published) {
+	if got := linktest.Bodies(r.dst.Drain("out", 0)); !slices.Equal(got, r.published) {
 		r.t.Errorf("%d messages arrived, want %d: %v", len(got), len(r.published), got)
 	}
 }
@@ -84,16 +84,16 @@ func TestInDoubtMessagesEnterStreamOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[1].DeclareQueue("out", streamType)
-		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := r.startWarm(1)
 		first.destination.dropReads.Store(true)
 		r.forward(prefetch)
 		first.stop()
-		r.b.Kill(r.b.Node(0))()
-		check(t, r.b.Heal())
+		r.dst.Kill(r.dst.Node(0))()
+		check(t, r.dst.Heal())
 		r.start(1)
 		r.awaitSettled()
-		r.b.AwaitReady("out", len(r.published))
+		r.dst.AwaitReady("out", len(r.published))
 	})
 }
 
@@ -102,21 +102,21 @@ func TestStreamExactlyOnceWhenOffsetNotStored(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &fixture{t: t, a: c[0], b: c[1], level: meta.LevelNewest}
+		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 		first := r.start(1)
 		idle()
 		first.destination.hold()
 		r.publish(manyWindows)
 		idle()
-		restarts := []func(){r.a.Kill(r.a.Node(1)), r.a.Kill(r.a.Node(2))}
+		restarts := []func(){r.src.Kill(r.src.Node(1)), r.src.Kill(r.src.Node(2))}
 		first.destination.release(t)
 		idle()
-		restarts = append(restarts, r.a.Kill(r.a.Node(0)))
+		restarts = append(restarts, r.src.Kill(r.src.Node(0)))
 		first.stop()
 		for _, restart := range restarts {
 			restart()
 		}
-		check(t, r.a.Heal())
+		check(t, r.src.Heal())
 		r.start(1)
 		r.checkStreamedOnce()
 	})

@@ -23,7 +23,7 @@ const (
 	ledgerName = Prefix + "test"
 )
 
-var errCut = errors.New("cut")
+var errDisconnected = errors.New("cut")
 
 type faultKind int
 
@@ -93,14 +93,14 @@ type model struct {
 	started                time.Time // when RabbitMQ started
 	alarm                  bool
 
-	steps   int
-	faults  map[int]faultKind // by step
-	dead    bool              // the link's node has died
-	late    func()            // applies the delayed effect of a lateFrame
-	onStep  func()
-	begun   bool
-	inDoubt int
-	maxHeld int // the most bytes that the link has held at once
+	steps          int
+	faults         map[int]faultKind // by step
+	dead           bool              // the link's node has died
+	applyLateFrame func()            // applies the delayed effect of a lateFrame
+	onStep         func()
+	begun          bool
+	inDoubt        int
+	maxHeld        int // the most bytes that the link has held at once
 }
 
 func newModel() *model {
@@ -123,7 +123,7 @@ func (w *model) config(wanted func() Direction) Config {
 	open := func(local bool) func(context.Context) (Channel, error) {
 		return func(context.Context) (Channel, error) {
 			if w.dead {
-				return nil, errCut
+				return nil, errDisconnected
 			}
 			ch := &modelChannel{w: w, local: local, held: map[uint64]unackedMessage{}}
 			w.channels = append(w.channels, ch)
@@ -140,7 +140,7 @@ func (w *model) config(wanted func() Direction) Config {
 		},
 		Record: func(_ context.Context, doubtful int) error {
 			if w.dead {
-				return errCut
+				return errDisconnected
 			}
 			w.begun, w.inDoubt = true, w.inDoubt+doubtful
 			return nil
@@ -177,7 +177,7 @@ type modelChannel struct {
 func (ch *modelChannel) frame(effect func()) error {
 	w := ch.w
 	if ch.cut {
-		return errCut
+		return errDisconnected
 	}
 	if w.steps++; w.onStep != nil {
 		w.onStep()
@@ -192,8 +192,8 @@ func (ch *modelChannel) frame(effect func()) error {
 	case kind == lateFrame:
 		w.dead = true
 		for _, other := range w.channels {
-			if other.cut = true; !other.local && !other.lingering && w.late == nil && len(other.consumers) > 0 {
-				other.lingering, w.late = true, func() {
+			if other.cut = true; !other.local && !other.lingering && w.applyLateFrame == nil && len(other.consumers) > 0 {
+				other.lingering, w.applyLateFrame = true, func() {
 					if other == ch {
 						effect()
 					}
@@ -206,10 +206,10 @@ func (ch *modelChannel) frame(effect func()) error {
 		ch.restartLedger(effect)
 	case kind == crash:
 		w.crash(ch, effect)
-		return errCut
+		return errDisconnected
 	}
 	ch.Disconnect()
-	return errCut
+	return errDisconnected
 }
 
 // restartLedger leaves the ledger with the persistent messages that it had before a frame.

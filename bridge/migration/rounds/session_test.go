@@ -49,7 +49,7 @@ func bodies(q *modelQueue) string {
 // session runs one session, which stops once the source is empty.
 func (w *model) session(t *testing.T, direction Direction) error {
 	source, _ := w.ends(direction)
-	late := w.late
+	late := w.applyLateFrame
 	w.dead = false
 	err := Run(t.Context(), w.config(func() Direction {
 		if len(source.ready)+source.unacked == 0 {
@@ -61,7 +61,7 @@ func (w *model) session(t *testing.T, direction Direction) error {
 		if err == nil {
 			t.Fatal("a session ran while RabbitMQ still had the previous channel")
 		}
-		w.late = nil
+		w.applyLateFrame = nil
 		late()
 	}
 	return err
@@ -638,7 +638,7 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 		cfg := w.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
 			if since := time.Since(began); since > 0 && since < outage {
-				return Rules{}, errCut
+				return Rules{}, errDisconnected
 			}
 			return w.rabbit.rules(), nil
 		}
