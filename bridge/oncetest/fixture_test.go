@@ -106,7 +106,7 @@ func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*cl
 // prefetch is small, so that a few messages fill the destination's window.
 const prefetch = 5
 
-// fixture has the queue "in" in one cluster, and the queue "out" in another.
+// fixture has the queue "in" in the cluster src, and the queue "out" in the cluster dst.
 type fixture struct {
 	t         *testing.T
 	src, dst  *linktest.Cluster
@@ -166,7 +166,7 @@ func fetchQueueInfo(c *linktest.Cluster, queue string) (q queueInfo) {
 	return q
 }
 
-// run is one run of a pump, and its host.
+// run is one run of a pump. It also serves as the pump's bridge.Host.
 type run struct {
 	bridge.Host
 	fixture             *fixture
