@@ -332,7 +332,7 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 func TestRepliesWithinCreditSurviveFullBacklog(t *testing.T) {
 	withStalledLender(t, func(t *testing.T, home, lender *testNode, _ func()) {
 		s := home.open(t)
-		_, name := s.awaitingFetch(t, lender, discardingSink{})
+		_, name := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
 		for range 20 {
 			s.reply(t, name, strings.Repeat("x", 200<<10), false)
 		}
