@@ -215,7 +215,7 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
 // dropUnsent discards a held delivery that will not be sent. It queues an item that makes the writer return
-// the delivery's flow-control credit to the broker. The caller holds the lock.
+// the delivery's link credit to the broker. The caller holds the lock.
 func (o *writeQueue) dropUnsent(c *consumer, d *mq.Delivery) {
 	o.add(&item{kind: itemDropped, consumerID: d.Consumer, content: d.Content, consumer: c})
 	o.releaseMemory(d)

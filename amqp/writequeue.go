@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// writeQueue holds all output of a connection. Deliveries are bounded by their consumers' flow-control
+// writeQueue holds all output of a connection. Deliveries are bounded by their consumers' link
 // credit. Confirms take one item per channel. Replies, returns and basic.get messages are bounded by
 // frontend.UncreditedBytesMax.
 //
@@ -26,7 +26,7 @@ const (
 	itemGetOk
 	itemReturn   // a non-zero tag is confirmed after the return
 	itemConfirms // the channel's unsent confirms
-	itemDropped  // a delivery that is not sent; only its flow-control credit is returned
+	itemDropped  // a delivery that is not sent; only its link credit is returned
 )
 
 type item struct {

@@ -52,7 +52,7 @@ type Session interface {
 	// Settle acknowledges, requeues or discards deliveries. Blocked publishes never delay it.
 	Settle(ctx context.Context, s mq.Settlement) error
 	// Drained reports the number and content size of deliveries that were written to the socket or dropped.
-	// This returns flow-control credit to the queue, which stops delivering when the credit runs out. Callers
+	// This returns link credit to the queue, which stops delivering when the credit runs out. Callers
 	// should batch these calls.
 	Drained(c mq.ConsumerID, messages, bytes int)
 	// OpenStream opens a stream, which the caller must close. It returns mq.AccessRefused without the

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// UncreditedBytesMax limits uncredited output: output that the consumers' flow-control credit does not
+	// UncreditedBytesMax limits uncredited output: output that the consumers' link credit does not
 	// bound, such as responses. Above the limit, the reader blocks.
 	UncreditedBytesMax = 1 << 20
 	// ItemBytes is the size accounted for a queued item in addition to its content.
@@ -150,7 +150,7 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 }
 
 // WaitQueuedBelow blocks until fewer message bytes than limit are queued and no output is spooled, or ctx
-// ends. It bounds the deliveries of a protocol that does not use the broker's flow-control credit.
+// ends. It bounds the deliveries of a protocol that does not use the broker's link credit.
 func (q *queueState) WaitQueuedBelow(ctx context.Context, limit int) error {
 	q.Lock()
 	defer q.Unlock()

@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// creditSession counts the flow-control credit that is returned to it. Its other methods panic.
+// creditSession counts the link credit that is returned to it. Its other methods panic.
 type creditSession struct {
 	BrokerSession
 	messages, bytes int

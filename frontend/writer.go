@@ -11,7 +11,7 @@ const (
 )
 
 // Writer is the output of a protocol's encoder. It writes to the socket. Once the socket has taken a
-// delivery, the Writer returns its flow-control credit ("link credit") to the broker, which allows further
+// delivery, the Writer returns its link credit to the broker, which allows further
 // deliveries. It belongs to the goroutine that calls WriteQueue.Run.
 type Writer struct {
 	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.

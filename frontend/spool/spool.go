@@ -2,7 +2,7 @@
 //
 // Output that waits for a socket is charged to one memory account. While that account is under pressure, a
 // write that blocks is interrupted, and the connection's output goes to a file instead. The protocol then
-// drops its messages from memory as if they were written, but returns their flow-control credit only when the
+// drops its messages from memory as if they were written, but returns their link credit only when the
 // socket has taken the spooled bytes. Credit therefore bounds the size of the file, and spooling is invisible
 // to the client.
 //

@@ -79,7 +79,7 @@ func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
 	})
 }
 
-// Each new consumer gets its own flow-control credit, even while the previous consumer's messages still wait
+// Each new consumer gets its own link credit, even while the previous consumer's messages still wait
 // for the socket, so credit alone does not bound the memory.
 func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, b testCluster) {

@@ -8,14 +8,14 @@ import (
 
 const (
 	// backlogBytes is charged as uncredited output for each ended subscription that still has unsent
-	// messages. Each new consumer gets its own flow-control credit, so without the charge a client that
+	// messages. Each new consumer gets its own link credit, so without the charge a client that
 	// subscribes and unsubscribes repeatedly could queue unlimited output.
 	backlogBytes = frontend.UncreditedBytesMax / 8
 	// scratchCapMax is the largest capacity of a scratch slice that a connection retains.
 	scratchCapMax = 64
 )
 
-// writeQueue orders all frames for the client. The consumers' flow-control credit bounds the queued messages.
+// writeQueue orders all frames for the client. The consumers' link credit bounds the queued messages.
 // frontend.UncreditedBytesMax bounds the responses, including those that wait for the broker. It is safe for
 // concurrent use.
 type writeQueue struct {
