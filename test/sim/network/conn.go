@@ -107,8 +107,8 @@ func (c *conn) nextEvent() time.Time {
 	return c.readDeadline
 }
 
-// arrived returns the next segment that can be read, or nil.
-func (c *conn) arrived(now time.Time) *segment {
+// nextReadable returns the next segment that can be read, or nil.
+func (c *conn) nextReadable(now time.Time) *segment {
 	if len(c.in) == 0 || c.in[0].blocked || c.in[0].arrives.After(now) {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer mu.Unlock()
 	for {
 		now := time.Now()
-		switch s := c.arrived(now); {
+		switch s := c.nextReadable(now); {
 		case c.closed:
 			return 0, c.opError("read", net.ErrClosed)
 		case expired(c.readDeadline, now):
@@ -151,7 +151,7 @@ func (c *conn) Read(b []byte) (int, error) {
 
 // readArrived fills b with the data that has arrived.
 func (c *conn) readArrived(b []byte, now time.Time) (total int) {
-	for s := c.arrived(now); s != nil && s.end == nil && total < len(b); s = c.arrived(now) {
+	for s := c.nextReadable(now); s != nil && s.end == nil && total < len(b); s = c.nextReadable(now) {
 		n := copy(b[total:], s.data)
 		total += n
 		s.data = s.data[n:]
@@ -228,7 +228,7 @@ func (c *conn) close(silently bool) {
 	if c.closed {
 		return
 	}
-	switch s := c.arrived(time.Now()); {
+	switch s := c.nextReadable(time.Now()); {
 	case silently:
 		c.stream.dead = true
 		c.stream.linksChanged()

@@ -15,8 +15,8 @@ import (
 
 const testWindow = 8
 
-// connected returns a connection from machine 1 to machine 2, and the host of the latter.
-func connected(t *testing.T, n *Network) (client, server net.Conn, host *Host) {
+// newConnPair returns a connection from machine 1 to machine 2, and the host of the latter.
+func newConnPair(t *testing.T, n *Network) (client, server net.Conn, host *Host) {
 	t.Helper()
 	host = n.Host(2)
 	host.SetWindow(1, testWindow)
@@ -40,7 +40,7 @@ func TestOrderedDeliveryAfterRepair(t *testing.T) {
 	}{{Impairment{Cut: true}, userTimeout / 2}, {Impairment{Held: true}, 2 * userTimeout}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := New(1)
-			client, server, _ := connected(t, n)
+			client, server, _ := newConnPair(t, n)
 			link := []fault.Link{{From: 1, To: 2}}
 			time.AfterFunc(c.lasts/2, n.Impair(link, c.Impairment))
 			time.AfterFunc(c.lasts, n.Impair(link, c.Impairment))
@@ -72,7 +72,7 @@ func TestEOFOnlyAfterProcessExit(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := New(1)
-			client, _, host := connected(t, n)
+			client, _, host := newConnPair(t, n)
 			c.do(n, host)
 			if _, err := client.Read(make([]byte, 1)); !errors.Is(err, c.want) {
 				t.Errorf("%s: the peer reads %v, want %v", c.name, err, c.want)
@@ -83,7 +83,7 @@ func TestEOFOnlyAfterProcessExit(t *testing.T) {
 
 func TestWriteBlocksOnFullWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, server, _ := connected(t, New(1))
+		client, server, _ := newConnPair(t, New(1))
 		if err := server.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestWriteBlocksOnFullWindow(t *testing.T) {
 func TestResetLosesWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(1)
-		client, server, _ := connected(t, n)
+		client, server, _ := newConnPair(t, n)
 		n.Impair([]fault.Link{{From: 1, To: 2}}, Impairment{Reset: 1})
 		if _, err := io.WriteString(client, "lost"); err != nil {
 			t.Fatal(err)

@@ -77,7 +77,7 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, leftover bool) {
 	since, consume := p.Now(), wire.BasicConsume{Queue: q.Queue}
 	if p.IsStream(q) {
-		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.unread}}
+		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.nextOffset}}
 	}
 	s, err := p.connect(q.Side, node, wire.TxSelect{}, wire.BasicQos{PrefetchCount: uint16(prefetch)}, consume)
 	if err != nil {
@@ -128,7 +128,7 @@ func (p *program) receive(s *remote.Session, d *model.Delivery) error {
 		return err
 	}
 	if offset, _ := properties.Headers.Int(mq.StreamOffsetHeader); p.IsStream(d.Place) {
-		p.unread = offset + 1
+		p.nextOffset = offset + 1
 	}
 	header, _ := properties.Headers.Get("x-received-from")
 	hops, _ := header.([]any)

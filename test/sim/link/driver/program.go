@@ -25,8 +25,8 @@ type program struct {
 	// gate is the port at which the link reaches a LateDestination, once opened is set.
 	gate   int
 	opened atomic.Bool
-	// unread is the next offset of a destination stream. Only the final consumer uses it.
-	unread int64
+	// nextOffset is the next offset of a destination stream. Only the final consumer uses it.
+	nextOffset int64
 }
 
 func newProgram(w *workload, p ops.Program, number int) *program {

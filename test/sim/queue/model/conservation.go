@@ -280,7 +280,7 @@ func (f *messageChecker) survives(s *stay, deletion write) bool {
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.
 func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 	for _, c := range f.consumers[s.name] {
-		exposed := f.maybeSubscribed(c).Intersect(ready)
+		exposed := f.possibleSubscriptionSpan(c).Intersect(ready)
 		broken := c.Ending == history.Crashed || c.Ending == history.Lost
 		if c.Start.NoAck && !exposed.Empty() && (broken || !f.faults.noBreakdown(exposed)) {
 			return true
@@ -294,7 +294,7 @@ func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 // mayBeHeldUnseen reports whether the queue may have dispatched a message during a span that its
 // client never received, or received late.
 func (m *model) mayBeHeldUnseen(queue string, during span) bool {
-	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.maybeSubscribed(c).Overlaps(during) }) ||
+	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.possibleSubscriptionSpan(c).Overlaps(during) }) ||
 		slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool {
 			return r.Queue == queue && (r.Outcome == history.Unknown || !m.faults.undisturbed(r.Span))
 		})

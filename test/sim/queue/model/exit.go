@@ -216,7 +216,7 @@ func (m *model) maxFailures(s *stay) (n int) {
 	}
 	// The message may have been in flight to a client that ended.
 	for _, c := range m.consumers[s.name] {
-		if failed(c.Ending) && !counted[c.Start] && m.maybeSubscribed(c).To >= s.firstArrival() {
+		if failed(c.Ending) && !counted[c.Start] && m.possibleSubscriptionSpan(c).To >= s.firstArrival() {
 			n++
 		}
 	}

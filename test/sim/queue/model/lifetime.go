@@ -70,14 +70,14 @@ func (m *model) autoDeletions(queue string) (all register) {
 		}
 		end := m.faults.effectSpan(c.End, history.Unknown)
 		outlived := slices.ContainsFunc(m.consumers[queue], func(other *history.Consumer) bool {
-			sure := m.subscribed(other)
+			sure := m.certainSubscriptionSpan(other)
 			return sure.From < c.End.From && sure.To > end.To
 		})
 		if c.End.From != never && c.Ending != history.Revoked && !outlived {
 			all = append(all, write{span: end, connection: c.Start.Channel.Connection, retried: true})
 		}
 		for _, d := range m.faults.disruptions {
-			if d.Overlaps(m.maybeSubscribed(c)) {
+			if d.Overlaps(m.possibleSubscriptionSpan(c)) {
 				all = append(all, write{span: d, retried: true})
 			}
 		}
@@ -97,7 +97,7 @@ func (m *model) expiries(queue string) (all register) {
 	}
 	for _, c := range m.consumers[queue] {
 		if c.Start.Outcome == history.Done {
-			uses = append(uses, use{c.Start.To, max(c.Start.From, m.subscribed(c).To)})
+			uses = append(uses, use{c.Start.To, max(c.Start.From, m.certainSubscriptionSpan(c).To)})
 		}
 	}
 	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.begun, b.begun) })
@@ -124,15 +124,15 @@ func (m *model) indexConsumers() {
 	}
 }
 
-// subscribed returns the span in which a queue certainly has the consumer. It may be empty.
-func (m *model) subscribed(c *history.Consumer) span {
+// certainSubscriptionSpan returns the span in which a queue certainly has the consumer. It may be empty.
+func (m *model) certainSubscriptionSpan(c *history.Consumer) span {
 	if c.Start.Outcome != history.Done {
 		return span{From: never, To: -never}
 	}
 	return span{From: c.Start.To, To: min(c.End.From, m.faults.nextDisruption(c.Start.From))}
 }
 
-// maybeSubscribed returns the span in which a queue may have the consumer.
-func (m *model) maybeSubscribed(c *history.Consumer) span {
+// possibleSubscriptionSpan returns the span in which a queue may have the consumer.
+func (m *model) possibleSubscriptionSpan(c *history.Consumer) span {
 	return span{From: c.Start.From, To: m.faults.deadline(c.End.To)}
 }

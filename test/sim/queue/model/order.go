@@ -44,7 +44,7 @@ func (m *model) checkOrder() {
 // briefly hold a message that the channel cannot accept, and return it (docs/reference/compatibility.md).
 func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	during := span{From: w.enter.From, To: w.next.At}
-	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.maybeSubscribed(c).Overlaps(during) })
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.possibleSubscriptionSpan(c).Overlaps(during) })
 }
 
 // mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before it
@@ -56,7 +56,7 @@ func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
 	}
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 		ended := c.Ending > history.Revoked && c.End.From < w.next.At && (w.previous == nil || c.Start.Channel != w.previous.channel || c.End.From > from)
-		return ended && m.maybeSubscribed(c).Overlaps(span{From: from, To: t})
+		return ended && m.possibleSubscriptionSpan(c).Overlaps(span{From: from, To: t})
 	}) && !m.singleActive(w.name)
 }
 
@@ -154,7 +154,9 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 	}
 	during := span{From: w.enter.From, To: w.next.At}
 	return !slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool { return r.Queue == w.name }) &&
-		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c != d.Consumer && m.maybeSubscribed(c).Overlaps(during) })
+		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+			return c != d.Consumer && m.possibleSubscriptionSpan(c).Overlaps(during)
+		})
 }
 
 // requeuesInPlace reports whether messages return to their position in a queue without a delay, and only at a

@@ -76,7 +76,7 @@ func (m *model) checkResponse(r *history.Request) {
 func (m *model) consumersAt(r *history.Request) (n int) {
 	others := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
 	for _, c := range m.consumers[r.Queue] {
-		sure := m.subscribed(c)
+		sure := m.certainSubscriptionSpan(c)
 		if c.Ending == history.Revoked && c.End.To > r.From { // by this request, unless there is another deletion
 			sure.To = m.faults.nextDisruption(c.Start.From)
 		}

@@ -19,7 +19,7 @@ func (m *model) checkReplies() {
 			m.addViolation(Uniqueness, "direct reply %d was delivered %d times", reply.ID, len(received))
 		case len(received) == 1 && (received[0].Consumer != reply.Requester || reply.Outcome == history.Refused):
 			m.addViolation(Origin, "direct reply %d was delivered to another consumer, or after a rollback", reply.ID)
-		case len(received) == 0 && reply.Outcome == history.Done && m.subscribed(reply.Requester).To > reply.To+readDelay &&
+		case len(received) == 0 && reply.Outcome == history.Done && m.certainSubscriptionSpan(reply.Requester).To > reply.To+readDelay &&
 			m.faults.noBreakdown(span{From: reply.From, To: reply.To + readDelay}): // it may be in transit from a node that fails
 			m.addViolation(Conservation, "direct reply %d is missing, although its requester was reading", reply.ID)
 		}
