@@ -29,15 +29,15 @@ type Config struct {
 	Configure func(*node.Config)
 }
 
-// Cluster is a set of machines and their network. It is safe for concurrent use.
-// Nodes are numbered from 1, except in the later clusters of StartAll. A number is never reused.
+// Cluster is a set of machines and their network. It is safe for concurrent use. Nodes are numbered from 1,
+// except that each further cluster started by StartAll has its own range. A number is never reused.
 type Cluster struct {
 	cfg        Config
 	base       int    // its node numbers start at base+1
 	dir        string // real directory that holds the directories of all machines
 	logStore   string
 	secretMode secretMode
-	window     int // of connections to AMQP and STOMP clients, in bytes
+	window     int // flow control window of connections to AMQP and STOMP clients, in bytes
 	net        *network.Network
 	clients    *network.Host
 	web        *http.Client
@@ -60,7 +60,7 @@ type Cluster struct {
 	bootstrapped       bool                 // Start has succeeded
 	watching           bool                 // watchRecovery is running
 	memberChangeFailed bool                 // a membership change did not finish
-	groups             []uint32             // of queues and streams, at the last health check
+	groups             []uint32             // IDs of the queue and stream groups at the last health check
 	violations         []string
 }
 

@@ -14,7 +14,7 @@ import (
 
 const (
 	syncMax   = 2 * time.Millisecond // on a healthy disk
-	stallMax  = 4 * time.Second      // the longest stall that a node tolerates
+	stallMax  = 4 * time.Second      // stallMax is the longest stall that a node tolerates
 	hangLasts = 7 * time.Second      // longer than a node tolerates
 	walDir    = "wal"
 )
@@ -45,7 +45,7 @@ type disk struct {
 	mu         sync.Mutex
 	rnd        *rand.Rand
 	stalled    time.Time // syncs wait until then
-	failing    time.Time // the next sync before then fails
+	failing    time.Time // the next sync before this time fails
 	hasFaulted bool      // a sync has failed or hung, so the node may exit
 	faultCrash crashMode // how the machine crashes after such an exit
 }

@@ -45,7 +45,8 @@ func (c *Cluster) awaitHealth(limit time.Duration) error {
 	}
 }
 
-// watchRecovery polls the cluster's health while an ended fault has no To.
+// watchRecovery polls the cluster's health until every fault that has ended has its recovery time
+// (Disturbance.To) set.
 func (c *Cluster) watchRecovery() {
 	for {
 		_ = c.awaitHealth(healMax) // Heal reports the error
@@ -61,8 +62,8 @@ func (c *Cluster) watchRecovery() {
 }
 
 // checkHealth requests each member's status once. If the cluster is healthy, it closes the disturbances that
-// ended before the check. Under load a follower is always slightly behind, so replicas must only reach the
-// commit indexes of the previous call, which committed holds.
+// ended before the check. Under load a follower is always slightly behind, so replicas only have to reach the
+// commit indexes seen by the previous call. The map committed carries those indexes between calls.
 func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	began := time.Now()
 	all, err := c.statuses()
@@ -154,7 +155,7 @@ func (c *Cluster) status(m *machine, p *process) (s api.Status, err error) {
 	return s, err
 }
 
-// checkStatus compares the status of a node with the expected members, and with the status of the first one.
+// checkStatus compares the status of a node with the expected members and with the first member's status.
 func checkStatus(s, first *api.Status, members []*machine) error {
 	if s.NotReady != "" {
 		return errors.New(s.NotReady)

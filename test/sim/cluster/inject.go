@@ -77,7 +77,7 @@ func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 	return d
 }
 
-// endFault records the end of a fault. Its To is set once the cluster is healthy.
+// endFault records the end of a fault. The disturbance's To field is set later, once the cluster is healthy.
 func (c *Cluster) endFault(d *disturbance) {
 	c.journal.note("end %v", d.Fault)
 	c.mu.Lock()
@@ -91,8 +91,8 @@ func (c *Cluster) endFault(d *disturbance) {
 
 func (c *Cluster) skipFault(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
 
-// noteEnded adds a node to Ended in each open disturbance, because overlapping faults share their effects.
-// The caller holds c.mu.
+// noteEnded records in each open disturbance that the process of m has ended, because the effects of
+// overlapping faults cannot be told apart. The caller holds c.mu.
 func (c *Cluster) noteEnded(m *machine) {
 	for _, d := range c.disturbances {
 		if d.To.IsZero() && !slices.Contains(d.Ended, m.number) {
@@ -110,7 +110,7 @@ func (c *Cluster) machinesFrom(index int) []*machine {
 	return slices.Concat(all[first:], all[:first])
 }
 
-// peerOf returns the member at an index, or the next one if that is m.
+// peerOf returns the member at index, or the next member if the member at index is m.
 func (c *Cluster) peerOf(m *machine, index int) *machine {
 	if peer := c.member(index); peer != m {
 		return peer
@@ -163,7 +163,7 @@ func (c *Cluster) restart(f fault.Fault, machines ...*machine) {
 	}
 }
 
-// shutDown stops or kills machines, and keeps them down until release.
+// shutDown stops or kills machines, and keeps them down until release is called.
 func (c *Cluster) shutDown(orderly bool, machines ...*machine) {
 	if orderly {
 		c.stop(machines...)

@@ -41,8 +41,8 @@ func httpAddress(node int) string {
 // machine runs the processes of one node, one after another. Its disk is in memory, except for bolt files and
 // small files, which are in a real directory. Cluster.mu guards it.
 //
-// A goroutine cannot be killed. A crash therefore gives the machine copies of the disk and the directory, and
-// disconnects the old process, which then stops without any effect.
+// A simulated process consists of goroutines, which cannot be killed. A crash therefore gives the machine
+// copies of the disk and the directory, and disconnects the old process, whose shutdown then affects nothing.
 type machine struct {
 	number  int
 	name    string
@@ -52,11 +52,11 @@ type machine struct {
 	crashes int
 	disk    *disk
 	process *process // nil while none runs
-	holds   int      // faults that keep the machine down
+	holds   int      // number of faults that keep the machine down
 	leaving bool     // it is being removed from the cluster
 	retired bool     // it never starts again
 	lags    []*lag
-	offset  atomic.Int64 // of the wall clock
+	offset  atomic.Int64 // offset of the machine's wall clock
 
 	changedSecret bool // its latest process started after the cluster was bootstrapped
 }
@@ -192,8 +192,9 @@ func (c *Cluster) handleFailure(m *machine, p *process, err error) {
 	})
 }
 
-// quiesce calls do with c.mu held, at an instant when no node is running: the clock of a bubble advances only
-// when all goroutines are blocked, and no other timer is due after this odd delay.
+// quiesce calls do with c.mu held, at an instant when no node is running. It first sleeps for an unusual
+// duration, so that no other timer expires at the same instant. The clock of a synctest bubble advances only
+// when all goroutines are blocked, so all nodes are blocked when the sleep ends.
 func (c *Cluster) quiesce(do func()) {
 	c.crashing.lock()
 	defer c.crashing.unlock()
@@ -203,7 +204,7 @@ func (c *Cluster) quiesce(do func()) {
 	do()
 }
 
-// crash ends the processes of machines at one instant, and keeps them down until release.
+// crash ends the processes of machines at one instant, and keeps the machines down until release is called.
 func (c *Cluster) crash(how crashMode, machines ...*machine) {
 	c.quiesce(func() {
 		for _, m := range machines {
@@ -247,7 +248,7 @@ func (m *machine) detach(how crashMode) {
 	p.cancel()
 }
 
-// stop gracefully stops the processes of machines, and keeps them down until release.
+// stop gracefully stops the processes of machines, and keeps the machines down until release is called.
 func (c *Cluster) stop(machines ...*machine) {
 	stopping := map[*machine]*process{}
 	c.mu.Lock()

@@ -15,9 +15,9 @@ import (
 
 const membersMax = 6
 
-// changeMembers injects Grow, Shrink, Forget and Recover, one at a time. Each ends only when the cluster is
-// healthy. When the next one begins, every group therefore has as many voters as it can, and the loss of one
-// node of three or more leaves a majority.
+// changeMembers injects the faults Grow, Shrink, Forget and Recover, one at a time. A change ends only when
+// the cluster is healthy. At the start of the next change, every group therefore has its full number of
+// voters, and a cluster of three or more nodes keeps a majority if it loses one node.
 func (c *Cluster) changeMembers(f fault.Fault) {
 	if !c.changingMembers.tryLock() {
 		c.skipFault(f, "the members are changing already")
@@ -80,7 +80,7 @@ func (c *Cluster) join(count int) bool {
 	return true
 }
 
-// removeMember repeats a command on via until it has removed m from the cluster.
+// removeMember repeats a command on the machine via until m has been removed from the cluster.
 func (c *Cluster) removeMember(verb string, m, via *machine) bool {
 	return c.retry(verb+" "+m.name, func() error {
 		err := c.command(via, verb, m.name)

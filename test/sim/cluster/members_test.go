@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// An operator may switch a node off as soon as shrink has succeeded, on that node or on the other one.
+// An operator may switch a node off as soon as shrink has succeeded, regardless of which of the two nodes ran
+// the command.
 func TestLastNodeRestartsAfterShrink(t *testing.T) {
 	for leaves := range 2 {
 		for via := range 2 {
@@ -29,7 +30,8 @@ func TestLastNodeRestartsAfterShrink(t *testing.T) {
 	}
 }
 
-// Two of four voters are not a majority, but two of the remaining three are.
+// Two running nodes are not a majority of four voters, but they are a majority of the three voters that
+// remain after a removal.
 func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
@@ -79,8 +81,9 @@ func TestRemovalWithNonvoterDown(t *testing.T) {
 	}
 }
 
-// A leader notices only after a timeout that it has lost its majority. A removal that began meanwhile would be
-// committed when the node returns, and leave a group of two with a voter that may be switched off.
+// A leader notices only after a timeout that it has lost its majority. A removal that began before the
+// timeout would be committed when the stopped node returns. That would leave a group of two voters, one of
+// which the operator may have switched off.
 func TestForgetRejectedWithoutMajority(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 2, Groups: 1}, func(t *testing.T, c *Cluster) {
 		remaining, stopped := c.member(0), c.member(1)
@@ -97,7 +100,8 @@ func TestForgetRejectedWithoutMajority(t *testing.T) {
 	})
 }
 
-// Without a secret, a node admits the members that it has recorded. It forgets allow_join when it restarts.
+// Without a cluster secret, a node accepts connections from the members that it has recorded on disk. The
+// effect of allow_join does not survive a restart.
 func TestJoinSurvivesSoleMemberCrash(t *testing.T) {
 	simulate(t, Config{Seed: 2, Nodes: 1, Groups: 1}, func(t *testing.T, c *Cluster) {
 		if c.secretMode != noSecret {

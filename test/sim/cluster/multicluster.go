@@ -16,8 +16,8 @@ const (
 	clustersMax       = 5
 )
 
-// StartAll starts clusters on one network, whose delays follow the seed of the first. The nodes of
-// each cluster are named from node1, and have numbers that no other cluster uses: see Node.
+// StartAll starts clusters on one network, which draws its delays from the first cluster's seed. Node names
+// start at node1 in each cluster, but node numbers are unique across all clusters; see Node.
 func StartAll(configs ...Config) ([]*Cluster, error) {
 	if len(configs) < 1 || len(configs) > clustersMax {
 		return nil, fmt.Errorf("%d clusters: must be 1 to %d", len(configs), clustersMax)
@@ -102,8 +102,9 @@ func (c *Cluster) Kill(node int) (restart func()) {
 	}
 }
 
-// Copy kills all members of a cluster, copies their data directories, and starts them again.
-// restore, which may be called once, does the same but puts the copies back.
+// Copy kills all members of a cluster, copies their data directories, and restarts the members. The returned
+// function kills the members again, replaces their data with the copies, and restarts them. It may be called
+// once.
 func Copy(c *Cluster) (restore func()) {
 	members := c.currentMembers()
 	whileDown := func(do func(i int, m *machine)) {

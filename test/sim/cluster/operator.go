@@ -56,7 +56,7 @@ func (c *Cluster) command(m *machine, verb string, args ...string) error {
 	return err
 }
 
-// commandOnce runs a command that has to succeed unless another fault overlaps with d.
+// commandOnce runs a command without retrying. The command must succeed unless another fault overlaps with d.
 func (c *Cluster) commandOnce(d *disturbance, m *machine, verb string, args ...string) {
 	err := c.command(m, verb, args...)
 	c.mu.Lock()
@@ -111,8 +111,9 @@ func (c *Cluster) drain(f fault.Fault, m *machine) {
 	})
 }
 
-// reviveIfStillDrained ends a maintenance that has outlasted its fault. A drain whose outcome was unknown can
-// commit after its revive, and a recovery can lose the revive.
+// reviveIfStillDrained revives a node that is still in maintenance mode after its Drain fault has ended. This
+// can happen because a drain command with an unknown outcome can commit after the revive command, and because
+// a recovery can lose the revive command.
 func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
 	resting := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
 	if !resting || c.isLeaving(m) {

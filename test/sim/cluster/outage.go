@@ -16,12 +16,12 @@ const (
 	// progressMax is how long a running majority may take to make progress, once no other fault interferes.
 	progressMax = 30 * time.Second
 	// statusWaitMax is how long an outage waits for a process to serve its status. A joining process may be
-	// unable to while the others are down.
+	// unable to serve it while the other nodes are down.
 	statusWaitMax = 2 * time.Second
 )
 
-// outage injects Outage and OutageInTurn. Only outages detect a cluster that recovers only when all of its
-// nodes are back.
+// outage injects the faults Outage and OutageInTurn. They are the only faults that detect a cluster which
+// needs all of its nodes, rather than a majority, to make progress.
 func (c *Cluster) outage(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
 	down := []*machine{m}
@@ -59,8 +59,8 @@ func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
 	}
 }
 
-// approvesStop sends the request that await_online_quorum_plus_one repeats. It ignores the approval of a node
-// that sees no other node.
+// approvesStop reports whether a node considers it safe to stop, using the request that
+// await_online_quorum_plus_one polls. It ignores the approval of a node that sees no other node.
 func (c *Cluster) approvesStop(m *machine, p *process) bool {
 	s, err := c.status(m, p)
 	if err != nil || !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Alive && other.ID != s.NodeID }) {
@@ -87,7 +87,8 @@ func (c *Cluster) processes() map[*machine]*process {
 }
 
 // hasInterferingFault reports whether an active fault may keep running nodes from cooperating. Such faults
-// end on their own, whereas the others may wait for an outage. The caller holds c.mu.
+// end on their own, so an outage can wait for them. Other faults may themselves be waiting for the outage to
+// end. The caller holds c.mu.
 func (c *Cluster) hasInterferingFault() bool {
 	harmless := []fault.Kind{
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
@@ -142,8 +143,9 @@ func (c *Cluster) statusesOf(running map[*machine]*process) map[string]api.Statu
 	return all
 }
 
-// checkProgress returns an error for the first group that should make progress and does not. No group has to
-// if the metadata group lacks a majority. committed holds the commit indexes of the previous call.
+// checkProgress returns an error for the first group that should make progress and does not. No group is
+// required to make progress if the metadata group lacks a majority. committed holds the commit indexes seen
+// by the previous call.
 func checkProgress(all map[string]api.Status, proposed map[string]proposals, committed map[uint64]uint64, approved bool) (err error) {
 	groups := map[uint64]replicas{}
 	for node, s := range all {
@@ -173,9 +175,9 @@ func checkProgress(all map[string]api.Status, proposed map[string]proposals, com
 // replicas is one group as the running nodes see it, by node id.
 type replicas map[string]api.Group
 
-// majority returns a replica with the highest commit index, and reports whether a majority runs
-// in the configuration of each such replica and in those that may be in a log. The other replicas
-// may have missed a change of members.
+// majority returns a replica with the highest commit index. It also reports whether a majority of voters is
+// running, both in the configuration of every replica with that index and in the proposed configurations p.
+// Replicas with a lower index are ignored, because they may have missed a membership change.
 func (r replicas) majority(p proposals) (newest api.Group, has bool) {
 	for _, g := range r {
 		if g.Voters != nil && g.CommitIndex >= newest.CommitIndex {

@@ -10,8 +10,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// StreamFiles returns the contents of the segment files that the members serve, by node name. The inner
-// keys are the folder of a group and the name of a file. Files that only snapshots hold are left out.
+// StreamFiles returns the contents of the segment files that the members serve, by node name. Each inner key
+// is a group's directory and a file name. Files that are referenced only by snapshots are omitted.
 func StreamFiles(c *Cluster) map[string]map[[2]string]string {
 	all := map[string]map[[2]string]string{}
 	c.quiesce(func() {

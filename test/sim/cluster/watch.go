@@ -38,11 +38,11 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	}
 }
 
-// proposals are the voters in the latest changes of a group's members. A change counts as soon as
-// it is in a log, but a status shows it only once it is applied.
+// proposals holds the voters of a group's last two membership changes. They are tracked because a change
+// takes effect as soon as it is in a log, whereas a node's status shows it only once it is applied.
 type proposals struct{ last, previous []string }
 
-// votersOf returns the node ids of the voters in a lineReconfiguring.
+// votersOf returns the node IDs of the voters listed in a lineReconfiguring log line.
 func votersOf(l *logLine) (ids []string) {
 	for _, rest := range strings.Split(l.value("servers"), "Suffrage:Voter ID:")[1:] {
 		id, _, _ := strings.Cut(rest, " ")

@@ -76,8 +76,8 @@ func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Co
 	})
 }
 
-// awaitLevel waits until each member's feature level permits links. A follower can be ready before the level
-// has been raised.
+// awaitLevel waits until each member's feature level permits links. A follower can report that it is ready
+// before the feature level has been raised.
 func (c *Cluster) awaitLevel() {
 	for c.Via = range c.Size() {
 		c.Await("the newest feature level", func() bool {

@@ -20,7 +20,7 @@ type conn struct {
 	peer          *conn
 	host          *Host
 	local, remote netip.AddrPort
-	window        int // limit of peer.unread; 0 for none
+	window        int // maximum of peer.unread; 0 means unlimited
 
 	in                          []segment // in flight to this end, or arrived but unread
 	unread                      int       // total bytes of in
@@ -35,7 +35,7 @@ type segment struct {
 	arrives time.Time
 	data    []byte
 	end     error
-	blocked bool // until the link is repaired
+	blocked bool // the segment cannot arrive until the link is repaired
 }
 
 // waiter parks one goroutine until a time that other goroutines can change.
@@ -44,7 +44,7 @@ type waiter struct {
 	parked bool
 }
 
-// park releases mu until the given time, or without limit if that is zero.
+// park unlocks mu and blocks until the given time. The zero time means no timeout.
 func (w *waiter) park(mu *sync.Mutex, until time.Time) {
 	if w.timer == nil {
 		w.timer = time.NewTimer(time.Hour)

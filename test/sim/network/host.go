@@ -32,8 +32,8 @@ type Host struct {
 
 var _ port.Network = (*Host)(nil)
 
-// Host returns the interface for a new process on a machine. If the machine had lost power, it resets the old
-// connections of clients, and those on which the peer retransmits.
+// Host returns the interface for a new process on a machine. If the machine had lost power, Host resets the
+// machine's old client connections, and any other old connection on which the peer is retransmitting.
 func (n *Network) Host(machine int) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,9 +61,9 @@ func (h *Host) Expose(port uint16) {
 	h.exposed[port] = true
 }
 
-// SetWindow makes writes on connections accepted at a port block while the peer has that many unread bytes.
-// Other writes never block: a writer may hold a mutex, and the clock of a bubble stops while a goroutine
-// waits for one.
+// SetWindow sets the flow control window of connections accepted at a port: writes block while the peer has
+// that many unread bytes. Writes on other connections never block, because a writer may hold a mutex, and the
+// clock of a synctest bubble stops while a goroutine waits for a mutex.
 func (h *Host) SetWindow(port uint16, bytes int) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()

@@ -12,7 +12,7 @@ type stream struct {
 	net            *Network
 	ends           [2]*conn    // ends[0] is the dialer
 	dead           bool        // the machine of one end has lost power
-	unacknowledged bool        // the other end has written since then
+	unacknowledged bool        // the surviving end has written since the power loss
 	timeout        *time.Timer // runs while the stream is cut
 }
 
@@ -54,7 +54,7 @@ func (s *stream) linksChanged() {
 		s.timeout = time.AfterFunc(userTimeout, func() {
 			s.net.mu.Lock()
 			defer s.net.mu.Unlock()
-			if s.timeout != nil { // otherwise it was repaired at this instant
+			if s.timeout != nil { // otherwise the link was repaired just as the timer fired
 				s.fail(syscall.ETIMEDOUT)
 			}
 		})

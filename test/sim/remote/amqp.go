@@ -131,7 +131,8 @@ func (s *Session) Publish(exchange, key string, p format.Properties, body []byte
 	s.Put(wire.AppendBody(frames, 1, body, frameMax))
 }
 
-// AwaitConfirms empties unconfirmed, whose keys are delivery tags, and calls outcome for each message.
+// AwaitConfirms reads confirms until unconfirmed, which is keyed by delivery tag, is empty. It removes each
+// confirmed message and calls outcome for it.
 func AwaitConfirms[M any](s *Session, unconfirmed map[uint64]M, outcome func(m M, stored bool)) error {
 	for len(unconfirmed) > 0 {
 		s.Allow(ResponseWait)

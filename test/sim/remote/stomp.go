@@ -19,7 +19,7 @@ type STOMPFrame struct {
 // ErrNoNUL is a violation of the protocol, unlike the other errors of ReadSTOMP.
 var ErrNoNUL = errors.New("a frame does not end where its content-length declares")
 
-// ReadSTOMP reads a frame that has content-length if it has a body.
+// ReadSTOMP reads one frame. A frame with a body must have a content-length header.
 func ReadSTOMP(r *bufio.Reader) (f STOMPFrame, err error) {
 	f.Headers = map[string]string{}
 	for {

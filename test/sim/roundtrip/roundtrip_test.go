@@ -41,7 +41,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// One round trip goes to the leader, and one to its followers.
+// A confirm takes two round trips: one from the client's node to the leader, and one from the leader to its
+// followers.
 func TestConfirmRoundTrips(t *testing.T) {
 	checkRoundTrips(t, 2.5, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		check(t, ch.Confirm(false))
@@ -56,8 +57,8 @@ func TestConfirmRoundTrips(t *testing.T) {
 	})
 }
 
-// Each of the three changes goes to the leader, is committed, and is then applied on all nodes.
-// Without the lease on the View, each would take two more round trips.
+// Each of the subscriber's three metadata changes is sent to the leader, committed, and then applied on all
+// nodes. Without the lease on the View, each change would take two more round trips.
 func TestSubscriberLifecycleRoundTrips(t *testing.T) {
 	checkRoundTrips(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		for range 15 {

@@ -59,7 +59,8 @@ func profileOf(w Workload) profile {
 	}
 }
 
-// generator builds one schedule. Until Generate returns, Steps holds only the steps among which faults may occur.
+// generator builds one schedule. Until Generate returns, Steps omits the set-up steps, so that no fault is
+// inserted among them.
 type generator struct {
 	*Schedule
 	rnd    *rand.Rand
@@ -80,7 +81,8 @@ func Default(seed uint64) *Schedule {
 	return Generate(seed, Queue)
 }
 
-// Generate returns the schedule of a seed for the given workloads. The first one determines the size of side 0.
+// Generate returns the schedule of a seed for the given workloads. The first workload determines the size of
+// the first cluster (side 0).
 func Generate(seed uint64, workloads ...Workload) *Schedule {
 	g := &generator{Schedule: &Schedule{Seed: seed}, rnd: rand.New(rand.NewPCG(seed, 0)), kinds: map[Workload][]fault.Kind{}}
 	g.addCluster(workloads[0])

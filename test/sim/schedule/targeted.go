@@ -33,7 +33,7 @@ func (g *generator) targetCommits() {
 	if !g.chance(0.6) {
 		return
 	}
-	// Each operation is listed about as often as it has commits.
+	// Each operation is repeated in the list roughly once per commit that it needs, which weights the choice.
 	op := pick(g,
 		queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue,
 		queueops.MoveMessages, queueops.MoveMessages, queueops.Backup, queueops.Restore, queueops.DeleteVHost,
@@ -82,7 +82,7 @@ func (g *generator) targetLinks() {
 			g.loseConfirms(pick(g, all...))
 		}
 	}
-	// A run without faults stays so, because the model is stricter for it.
+	// Add no fault to a schedule that has none, because the model checks fault-free runs more strictly.
 	if p := g.Links[last]; (p.FromStream || p.ToStream) && len(StepsOf[*Fault](g.Schedule)) > 0 {
 		isPublish := func(s *linkops.Step) bool { return s.Op == linkops.Publish && s.Program == last }
 		if all := indexesOf(g, isPublish); len(all) > 0 {
@@ -90,7 +90,8 @@ func (g *generator) targetLinks() {
 			g.loseConfirms(pick(g, indexesOf(g, isPublish)...))
 		}
 	}
-	// A migration keeps the URLs that it was started with, so one of those nodes must remain.
+	// A migration keeps the URLs that it was started with, so at least one of the original nodes must remain
+	// a member.
 	g.Steps = slices.DeleteFunc(g.Steps, func(step Step) bool {
 		f, ok := step.(*Fault)
 		return ok && g.Links[0].Kind == linkops.Migration && f.Side == g.Links[0].From &&

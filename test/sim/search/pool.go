@@ -18,8 +18,8 @@ import (
 // outputMax bounds the log of a crash or a hang.
 const outputMax = 4 << 20
 
-// starvationMax is the multiple of a job's CPU time limit after which, in real time, the pool kills its
-// worker.
+// starvationMax limits a job's wall-clock time, as a multiple of its CPU time limit. The pool kills a worker
+// that exceeds it.
 const starvationMax = 10
 
 // Pool runs jobs in copies of the test binary, each with one CPU.

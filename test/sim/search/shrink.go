@@ -12,7 +12,7 @@ func Shrink[S any](steps []S, fails func([]S) bool, budget time.Duration) []S {
 	deadline := time.Now().Add(budget)
 	for size := (len(steps) + 1) / 2; len(steps) > 0; {
 		before := len(steps)
-		// From the end, because later steps depend on earlier ones.
+		// Remove chunks from the end first, because later steps depend on earlier ones.
 		for end := len(steps); end > 0; end -= size {
 			if !time.Now().Before(deadline) {
 				return steps

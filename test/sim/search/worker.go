@@ -57,9 +57,9 @@ const (
 // reported as hung. A deadlock uses no CPU time, and is detected by counting ticks.
 const (
 	watchdogTick = 500 * time.Millisecond
-	stalledTicks = 16  // of CPU time without an allocation
-	jobTicks     = 240 // of CPU time in all
-	blockedTicks = 120 // that the watchdog has received without an allocation
+	stalledTicks = 16  // CPU time without an allocation
+	jobTicks     = 240 // total CPU time of a job
+	blockedTicks = 120 // ticks received by the watchdog without an allocation
 	raceSlowdown = 5
 	memoryMax    = 2 << 30
 )
@@ -133,7 +133,7 @@ type usage struct {
 type watchdog struct {
 	tick, cpuMax time.Duration
 	progress     usage // at the last tick that saw an allocation
-	stalled      int   // ticks since then
+	stalled      int   // ticks since the last allocation
 }
 
 // observe takes the usage at a tick, and returns why the job counts as hung, or "".

@@ -52,8 +52,8 @@ func (p *program) migrationStatuses(node int) ([]status, error) {
 	return all, nil
 }
 
-// repairMigration returns nil once the link runs towards side To, so that the final consumers do not compete
-// with it.
+// repairMigration returns nil once the migration link moves messages towards side To. Otherwise the link
+// would compete with the consumers of the final drain.
 func (p *program) repairMigration() error {
 	all, err := p.migrationStatuses(0)
 	switch {

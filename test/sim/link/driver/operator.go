@@ -37,7 +37,7 @@ func (p *program) control(side, node int, verb string, args ...string) error {
 	return p.request(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
 }
 
-// uris returns the URIs with which a link on side host reaches a side.
+// uris returns the URIs that a link running in the cluster host uses to connect to the cluster side.
 func (p *program) uris(host, side int) []string {
 	if host == side {
 		return []string{"amqp:///" + p.vhost}

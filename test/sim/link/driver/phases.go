@@ -41,7 +41,8 @@ func (p *program) await(try func() error) error {
 	}
 }
 
-// setUp creates the vhost on both sides, with its queues and exchanges, and starts the link unless it is late.
+// setUp creates the vhost on both sides, with its queues and exchanges. It also starts the link, unless
+// Program.Late is set.
 func (p *program) setUp() (err error) {
 	for side := range p.Clusters {
 		err = errors.Join(err, p.put(side, 0, "/api/vhosts/"+p.vhost, object{}))
@@ -70,8 +71,7 @@ func (p *program) setUp() (err error) {
 	return p.await(func() error { return p.checkLinks(1) })
 }
 
-// checkLinks requires that all members of each host side report the same running links, and that there are
-// count of them.
+// checkLinks checks that, on each side that hosts a link, all members report the same count running links.
 func (p *program) checkLinks(count int) error {
 	for _, host := range p.Hosts() {
 		var first []status

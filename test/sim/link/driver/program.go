@@ -20,12 +20,14 @@ type program struct {
 	ops.Program
 	vhost     string
 	history   model.History
-	failure   error // of a phase before or after the faults
+	failure   error // error of the set-up or verification phase
 	sequencer runner.Sequencer
-	// gate is the port at which the link reaches a LateDestination, once opened is set.
+	// gate is the port to which the link connects if Program.LateDestination is set. The port accepts
+	// connections once opened is set.
 	gate   int
 	opened atomic.Bool
-	// nextOffset is the next offset of a destination stream. Only the final consumer uses it.
+	// nextOffset is the next offset to read from a destination stream. Only the consumer of the final drain
+	// uses it.
 	nextOffset int64
 }
 
@@ -49,7 +51,8 @@ func (p *program) historySatisfies(test func(*model.History) bool) (result bool)
 	return result
 }
 
-// lastHost returns the node of a side that has last connected for the link, or "".
+// lastHost returns the name of the node on the given side that most recently opened a connection for the
+// link, or "".
 func (p *program) lastHost(side int) (name string) {
 	p.record(func(h *model.History) {
 		for _, c := range h.Connections {

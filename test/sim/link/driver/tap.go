@@ -14,7 +14,8 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstGate is the gate port of the first program. A tap forwards an open gate to the AMQP port.
+	// firstGate is the first program's gate: the port to which its link connects if the destination opens
+	// late. Once a gate is open, tap redirects its connections to the AMQP port.
 	firstGate = 6000
 )
 

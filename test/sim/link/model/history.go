@@ -39,7 +39,7 @@ type Message struct {
 	Span
 	ID, Side, Priority, Bytes int
 	Key                       string
-	// Stream is the ID of the first message of its connection.
+	// Stream identifies the publishing connection, by the ID of the first message published on it.
 	Stream int
 }
 
@@ -54,7 +54,7 @@ type Delivery struct {
 	Redelivered bool
 	// Hops is the length of the header x-received-from.
 	Hops int
-	// Since is when its consumer began.
+	// Since is when the consumer that received the delivery started.
 	Since time.Duration
 	// Acked is set if an acknowledgement was sent. Committed is when tx.commit-ok confirmed it, or Never.
 	Acked     bool
@@ -69,7 +69,7 @@ type Request struct {
 	Span
 	ops.Step
 	Error string
-	// Scheduled distinguishes the steps of the schedule from the requests of the set-up and the end.
+	// Scheduled is set for steps of the schedule, and false for requests made during set-up and verification.
 	Scheduled bool
 }
 

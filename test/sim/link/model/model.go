@@ -130,9 +130,9 @@ func (j *checker) checkUniqueness(m *Message, r route) {
 	}
 }
 
-// mayRaceWithLink reports whether a client may have consumed a message from the link's source that the link
-// had forwarded but, because of a fault, not acknowledged. After the clusters have healed, clients consume
-// from a source only if the link is two-way or has finished.
+// mayRaceWithLink reports whether d may be a message that a client consumed from the link's source after the
+// link had forwarded it. This happens if a fault kept the link from acknowledging the message. After the
+// clusters have healed, clients consume from a source only if the link is two-way or has finished.
 func (j *checker) mayRaceWithLink(d *Delivery) bool {
 	p := &j.Program
 	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.Healed || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
@@ -165,7 +165,8 @@ func (j *checker) checkOrder(m *Message, r route) {
 // mayReorder reports whether later messages may have overtaken one before its delivery.
 func (j *checker) mayReorder(m *Message, d *Delivery) bool {
 	p := &j.Program
-	// A client that competes with the link returns the messages that it holds, and a second link moves messages back.
+	// Messages can be reordered when a client that competes with the link requeues them, or when a second
+	// link moves them back.
 	competes := p.Reads(d.Place) || slices.ContainsFunc(j.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
 	return competes || j.mayBeErased(m) || j.faulted(Span{m.From, d.At})
 }

@@ -13,7 +13,8 @@ const recoveryTime = 10 * time.Second
 
 // route is a set of queues that together receive one copy of a message.
 type route struct {
-	// end is where the message arrives while the link works. The other places precede it.
+	// end is the queue in which the message arrives while the link works. The route's other queues come
+	// before it.
 	end    ops.Place
 	places []ops.Place
 	// linked is set if the message can cross the link.
@@ -112,8 +113,9 @@ func (j *checker) mustArrive(m *Message, r route) bool {
 	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.linked && p.Late)):
 		return true
 	}
-	// Bindings reach the other side with a delay, and a link notices a dead connection late. An
-	// earlier message of the same connection proves that the route was complete.
+	// Bindings reach the other side with a delay, and a link is slow to notice a dead connection. The message
+	// is therefore required only if an earlier message of the same connection arrived, which proves that the
+	// route existed.
 	return slices.ContainsFunc(j.Messages[m.Stream:m.ID], func(earlier *Message) bool {
 		return earlier.Stream == m.Stream && slices.ContainsFunc(j.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
 	})

@@ -6,7 +6,7 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// precedes reports whether a is before b in a source stream that has both.
+// precedes reports whether a is stored before b, given that the source stream contains both messages.
 func precedes(a, b *Message) bool { return a.To < b.From || a.Stream == b.Stream && a.ID < b.ID }
 
 func (h *History) recovered() bool {

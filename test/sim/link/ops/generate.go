@@ -17,8 +17,9 @@ type Workload struct {
 	Steps    []Step
 }
 
-// Generate returns a workload with the given number of programs, and often one more shovel from or to
-// a stream. If alone is set, no other workload shares the clusters, and it may return a migration instead.
+// Generate returns a workload with the given number of programs. It often adds a shovel whose source or
+// destination is a stream. alone means that no other workload shares the clusters; in that case Generate may
+// return a single migration instead.
 func Generate(rnd *rand.Rand, programs int, alone bool) *Workload {
 	g, w := generator{rnd}, new(Workload)
 	for range programs {

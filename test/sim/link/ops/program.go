@@ -30,7 +30,7 @@ const (
 	Source = "source" // the direct exchange that a shovel reads, or the federated one on both sides
 	Target = "target" // the fanout exchange that a shovel publishes to
 
-	FirstKey = "a" // is bound from the start
+	FirstKey = "a" // the key that is bound during set-up
 )
 
 // The values of Program.Start.
@@ -72,7 +72,7 @@ type Program struct {
 	Tracked bool   `json:",omitempty"`
 	// LateSource defers the declaration of the stream In to a step.
 	LateSource bool `json:",omitempty"`
-	// LateDestination makes the destination refuse the shovel's connections until a step opens it.
+	// LateDestination makes the destination refuse the shovel's connections until an OpenDestination step.
 	LateDestination bool `json:",omitempty"`
 
 	Priorities bool `json:",omitempty"`

@@ -21,8 +21,8 @@ const (
 	RestartLink Op = "restart_link"
 	DeleteLink  Op = "delete_link" // or tries to finish the migration
 	MoveQueue   Op = "move_queue"  // to another Raft group
-	Switch      Op = "switch"      // the consumers' side of a migration to Program.To
-	Back        Op = "back"        // and to Program.From
+	Switch      Op = "switch"      // moves a migration's consumers to the side Program.To
+	Back        Op = "back"        // moves a migration's consumers back to the side Program.From
 
 	OpenDestination Op = "open_destination" // see Program.LateDestination
 )

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// These connections and names fill more than one page of a list between nodes. JSON needs six bytes for
-	// each character of the padding.
+	// The number of connections and the length of their names are chosen so that a listing needs more than
+	// one page when it is sent between nodes. JSON needs six bytes for each character of the padding.
 	listedConnections = 32
 	listedNameBytes   = 7000
 )
@@ -58,7 +58,8 @@ func (d *Driver) listConnections(s ops.Step) {
 	}
 }
 
-// readList records how often a list of the vhost shows each of the opened channels, or its connection.
+// readList requests a listing of the vhost's channels or connections, and records how often each opened
+// channel or its connection appears in it.
 func (d *Driver) readList(node int, kind string, opened map[string]*channel) {
 	d.mu.Lock()
 	from := d.now()

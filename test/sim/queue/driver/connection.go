@@ -51,8 +51,9 @@ type connection struct {
 	resumeAt    time.Time // the client reads nothing until then
 }
 
-// connect logs in for a client, or for a probe as the restricted user if c is nil. It records the logins of
-// that user. On failure, refused distinguishes a refusal from a node failure.
+// connect opens a connection for the client c. If c is nil, it only tests the restricted user's login. All
+// logins of that user are recorded. On failure, refused reports whether the broker rejected the login, as
+// opposed to the node failing.
 func (d *Driver) connect(node int, c *client, stompVersion, password string) (conn *connection, refused bool) {
 	restricted := c == nil || c.Restricted
 	user, login := d.name, new(history.Request)

@@ -113,9 +113,9 @@ func (ch *channel) get(s ops.Step) {
 	}
 }
 
-// recoverHeld requeues all unsettled deliveries. A delivery that arrives before the response may or may not
-// be included, so the client could not settle it safely. Therefore only a channel without consumers sends
-// basic.recover.
+// recoverHeld requeues all unsettled deliveries with basic.recover. A delivery that arrives before the
+// response may or may not have been requeued, so the client could not settle it safely. For that reason the
+// method is sent only on a channel without consumers.
 func (ch *channel) recoverHeld(s ops.Step) {
 	ch.driver.mu.Lock()
 	unsafe := len(ch.consumers) > 0 || ch.record.Transactional

@@ -12,7 +12,7 @@ const resourceLocked = 405
 
 // BeginDrain makes all clients acknowledge the messages that they hold and receive from now on.
 func (d *Driver) BeginDrain() {
-	// Steps may have failed, or been removed by the shrinker.
+	// Repeat the set-up, because its steps may have failed or been removed when the schedule was shrunk.
 	d.runCommand(ops.Step{Op: ops.AddVHost})
 	if d.hasUser() {
 		d.runCommand(ops.Step{Op: ops.SetPermissions, Pattern: ".*"})
@@ -34,8 +34,8 @@ func (d *Driver) hasUser() bool {
 	return d.password != ""
 }
 
-// Drain starts a consumer on each existing queue that has none. It adds no second consumer, so that messages
-// which a stalled consumer does not receive count as missing.
+// Drain starts a consumer on each existing queue that has no consumer. It never adds a second consumer,
+// because that would hide an existing consumer that has stalled.
 func (d *Driver) Drain(queues []string) {
 	for _, q := range queues {
 		step := ops.Step{Op: ops.Consume, Queue: q}

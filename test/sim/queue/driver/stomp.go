@@ -25,7 +25,7 @@ type stomp struct {
 	reader   *bufio.Reader
 	receipts int       // how many were requested
 	awaited  []receipt // in the order of their frames
-	ackIDs   []string  // the header that names each delivery; its tag is the index
+	ackIDs   []string  // ack header of each delivery, indexed by delivery tag
 }
 
 // receipt is a RECEIPT that the client has requested.
@@ -33,7 +33,7 @@ type receipt struct {
 	id        string
 	sent      history.Time
 	onArrival func()
-	// refusable is set for a frame that has no effect if the broker responds with an error.
+	// refusable is set if an ERROR response proves that the frame had no effect.
 	refusable bool
 }
 

@@ -11,7 +11,8 @@ import (
 	"warren/test/sim/remote"
 )
 
-// optional returns the header if present is true, or else one that remote.AppendSTOMP omits.
+// optional returns the header "name:value" if present is true. Otherwise it returns an empty header, which
+// remote.AppendSTOMP omits.
 func optional(present bool, name string, value any) string {
 	if !present {
 		return ""
@@ -19,7 +20,8 @@ func optional(present bool, name string, value any) string {
 	return fmt.Sprint(name, ":", value)
 }
 
-// destination returns the header for an exchange and a key. It declares no queue in a SEND.
+// destination returns the destination header for an exchange and a routing key. A SEND to this destination
+// does not declare a queue.
 func destination(exchange, key string) string {
 	key = strings.ReplaceAll(key, "/", "%2F")
 	if exchange == "" {

@@ -121,7 +121,8 @@ func (w *workload) Report(result *search.Result) {
 	}
 }
 
-// drainAll drains the queues that may be full last, to check that they do not delay messages for other queues.
+// drainAll drains all queues. Queues that may be full are drained last, to check that they do not delay
+// messages for other queues.
 func (p *program) drainAll() []model.Violation {
 	p.driver.BeginDrain()
 	queues, refusing := queuesOf(p.steps)

@@ -71,11 +71,12 @@ type Request struct {
 	// Saved are the messages in a backup. Source is the backup that a restore reads.
 	Saved  []Saved
 	Source *Request
-	// Accepted is when the response to the start of a user's move arrived, or 0. During each span of
-	// Progress, at least one step of the move that moved messages has ended.
+	// Accepted is when the broker confirmed the start of a user's move, or 0. Progress holds spans in each of
+	// which the move completed at least one step that moved messages.
 	Accepted Time
 	Progress []Span
-	// Retried is the origin and reason of the group that a move retries. Its count arrived at Counted.
+	// Retried is the origin queue and reason of the dead-letter group that a move retries. Counted is when
+	// the client received the group's message count.
 	Retried Death
 	Counted Time
 }
@@ -128,7 +129,8 @@ type Connection struct {
 	Restricted bool
 	// Error is the reason that the broker gave for closing it.
 	Error string
-	// End lasts from the earliest time at which the broker may have seen the end until the client saw it.
+	// End spans from the earliest time at which the broker may have seen the connection end to the time at
+	// which the client saw it end.
 	End Span
 }
 
@@ -170,8 +172,8 @@ type Delivery struct {
 	// Request is the basic.get or the basic.consume. Consumer is nil for the former.
 	Request  *Request
 	Consumer *Consumer
-	// Settlement is Hold until the client has sent one; in a transaction, until it has sent tx.commit.
-	// A delivery without acknowledgement is settled by Ack when it arrives.
+	// Settlement is Hold until the client has sent a settlement or, in a transaction, until it has sent
+	// tx.commit. A no-ack delivery is recorded as Ack when it arrives.
 	Settlement ops.Settlement
 	SettledAt  Time
 	// CommittedAt is the time of tx.commit-ok or of the RECEIPT for the settlement, or 0.

@@ -9,7 +9,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// messageChecker checks the stays of one message against its deliveries.
+// messageChecker checks the stays of one message against its deliveries. A stay is a period that the message
+// may have spent in one queue or exchange.
 type messageChecker struct {
 	*model
 	exitsOf        map[*stay][]exit
@@ -17,7 +18,8 @@ type messageChecker struct {
 	accountedCache map[*stay]bool
 }
 
-// checkMessage checks conservation, and that each copy leaves by one exit.
+// checkMessage checks that a message is not lost, and that each of its copies leaves its queue in only one
+// way.
 func (m *model) checkMessage(message *history.Message) {
 	f := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reached: map[location]span{}, accountedCache: map[*stay]bool{}}
 	first := m.initialStays(message)
@@ -81,8 +83,8 @@ func (f *messageChecker) isProven(s *stay) bool {
 	return f.hasSingleCopy(s.location) && len(f.deliveries[s.location]) > 0
 }
 
-// mustRestore reports whether a restore must create the stay. It need not after an earlier restore of the
-// same backup, which the queue remembers.
+// mustRestore reports whether a restore must create the stay. It is not required to if the same backup was
+// restored earlier, because the queue remembers that restore.
 func (f *messageChecker) mustRestore(s *stay) bool {
 	earlier := slices.ContainsFunc(f.requests(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
 		return r != s.cause && r.Source == s.cause.Source
@@ -91,7 +93,7 @@ func (f *messageChecker) mustRestore(s *stay) bool {
 		!slices.ContainsFunc(f.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 
-// findMissing returns a stay that must occur and is not accounted for, or nil.
+// findMissing returns a stay that must have occurred but whose end the history does not explain, or nil.
 func (f *messageChecker) findMissing(from fork) *stay {
 	for _, some := range from.must {
 		if !slices.ContainsFunc(some, f.isAccountedFor) {
@@ -132,7 +134,8 @@ func (f *messageChecker) mayBeRefused(s *stay) bool {
 	if f.isProven(s) {
 		return false
 	}
-	// A message that never fits waits forever. A dead letter is dropped when too many are waiting.
+	// A message that never fits into the queue waits forever, and a dead letter is dropped when too many dead
+	// letters are waiting.
 	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.enter), func(x setting) bool {
 		waiting := len(f.inQueue[s.name])
 		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.truncated))
@@ -198,8 +201,9 @@ func (f *messageChecker) mayHaveAccepted(queue string, message *history.Message)
 	})
 }
 
-// mayHaveEntered returns false for a publish that was never delivered, and that can have left its queue only
-// by being refused. A confirm proves nothing, because a filtered message is also confirmed.
+// mayHaveEntered reports whether the queue may have accepted the message. It returns false for a published
+// message that was never delivered and that the queue cannot have removed in another way. A confirm proves
+// nothing, because a message dropped as a duplicate is also confirmed.
 func (f *messageChecker) mayHaveEntered(s *stay) bool {
 	if s.parent != nil || s.exchangeType != "" || f.truncated || f.unchecked[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.location]) > 0 {
 		return true
@@ -249,8 +253,9 @@ func (f *messageChecker) mayBeRemoved(s *stay) bool {
 	})
 }
 
-// missedAt returns the time of the first basic.get that found the queue empty, although the message had no
-// exit and no client can have held it. A later removal does not explain its loss.
+// missedAt returns the time of the first basic.get that found the queue empty, although the message cannot
+// have left the queue or been held by a client. The message was already lost at that time, so a later removal
+// does not explain the loss.
 func (f *messageChecker) missedAt(s *stay) timestamp {
 	if s.parent != nil || s.exchangeType != "" || !f.hasSingleCopy(s.location) || len(f.deliveries[s.location]) > 0 || len(f.exitsOf[s]) > 0 {
 		return never
@@ -263,8 +268,8 @@ func (f *messageChecker) missedAt(s *stay) timestamp {
 	return never
 }
 
-// survives reports whether a deletion of the queue cannot have removed the message: it had been
-// rejected before, or it was ready and the deletion was for an empty queue.
+// survives reports whether a deletion of the queue cannot have removed the message. That is the case if the
+// message had been rejected earlier, or if it was ready and the deletion had the if-empty flag.
 func (f *messageChecker) survives(s *stay, deletion write) bool {
 	if !f.hasSingleCopy(s.location) {
 		return false

@@ -23,8 +23,8 @@ type content struct {
 	delayed              bool          // a delayed exchange would hold it
 	noHistory            bool          // a history exchange would not store it
 	deaths               []death       // latest first
-	// moved is set if an operator has moved the message since it was last dead-lettered. The next death
-	// starts a new list.
+	// moved is set if an operator has moved the message since it was last dead-lettered. The next
+	// dead-lettering then starts a new x-death list.
 	moved bool
 }
 
@@ -82,8 +82,8 @@ func (c content) deadLetter(queue, reason string, s setting) content {
 	return c
 }
 
-// wouldCycle reports whether a dead letter would return to a queue without having been rejected since it left
-// it.
+// wouldCycle reports whether routing the dead letter to queue would form a cycle: the message was in that
+// queue before, and no client has rejected it since.
 func (c content) wouldCycle(queue string) bool {
 	for _, d := range c.deaths {
 		if d.Reason == rejected {

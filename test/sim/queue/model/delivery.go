@@ -53,7 +53,8 @@ func (m *model) indexDeliveries() {
 		d := &delivery{Delivery: record, channel: record.Request.Channel, earliest: record.Request.From}
 		timeouts := m.mayHave(d.Request.Queue, always(), hasArgument("x-consumer-timeout"))
 		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !timeouts {
-			// The consumer had credit for it only after enough settlements.
+			// The consumer's prefetch limit permitted this delivery only after enough earlier deliveries had
+			// been settled.
 			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
 				d.earliest = slices.Sorted(slices.Values(earlier[c]))[n]
 			}
@@ -125,6 +126,6 @@ func (d *delivery) tookEffectBefore(c *history.Connection, t timestamp) bool {
 	return d.settled && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
 }
 
-// readDelay bounds the time from a dispatch until a healthy client reads the delivery: it may stop
-// reading for a second.
+// readDelay bounds the time from a dispatch until a healthy client reads the delivery. A client may stop
+// reading for up to a second.
 const readDelay = 1500 * time.Millisecond

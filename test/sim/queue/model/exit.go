@@ -19,13 +19,14 @@ const runTail = 3 * time.Minute
 // handoverTime bounds the time that a dead letter waits behind others while there is no fault.
 const handoverTime = time.Second
 
-// exit is a way in which a message may leave a stay. If no stay must follow, the message may be dropped.
+// exit is a way in which a message may leave a stay, that is, its presence in one queue or exchange. If the
+// exit requires no subsequent stay, the message may be dropped.
 type exit struct {
 	fork
 	reason string
 	// copies is set if the message also remains where it is.
 	copies bool
-	// needsTarget is set if the message remains unless one of the following stays occurs.
+	// needsTarget is set if the message remains in place unless it reaches one of the exit's destinations.
 	needsTarget bool
 }
 
@@ -70,7 +71,7 @@ func (m *model) deadLetterExits(s *stay, reason string, during span, applies fun
 		candidates := []setting{x}
 		if x.keepsDeadLetters() { // an unroutable dead letter waits, and follows a new policy
 			candidates = append(candidates, m.settingsOf(s, since(x.From))...)
-		} else if reason == maxLength && x.rejectsPublishes() { // the address is chosen once the refusal is committed
+		} else if reason == maxLength && x.rejectsPublishes() { // the dead-letter exchange is looked up after the refusal is committed
 			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(min(x.To, s.enter.To))})...)
 		} else if reason == rejected && !m.faults.undisturbed(during) { // a lagging leader routes it long after the reject is committed
 			candidates = append(candidates, m.settingsOf(s, span{From: x.From, To: m.faults.deadline(during.To)})...)
@@ -98,7 +99,7 @@ func (m *model) deadLetterExit(s *stay, reason string, x setting) exit {
 	}
 	r := m.route(exchange, next.content.keys(), next.content, next.enter, next.content.wouldCycle)
 	if inMemory(x.declaration) && !m.faults.undisturbed(next.enter) {
-		r.must = nil // it is lost with its node
+		r.must = nil // the dead letter may be lost if its node fails
 	}
 	return exit{fork: m.fork(next, r), reason: reason}
 }
@@ -162,7 +163,8 @@ func (m *model) mayOverflow(s *stay, x setting, w window) bool {
 	return m.hasEnoughBehind(s, x) && m.isEverTooLong(s.name, x)
 }
 
-// hasEnoughBehind reports whether a message and those that may be behind it exceed a length limit.
+// hasEnoughBehind reports whether the message, together with the messages that may be behind it in the queue,
+// exceeds a length limit.
 func (m *model) hasEnoughBehind(s *stay, x setting) bool {
 	messages, bytes := 0, 0
 	reordered := x.hasPriorities() || m.mayHave(s.name, always(), hasArgument("x-delayed-retry-min"))
@@ -228,7 +230,8 @@ func (m *model) maxFailures(s *stay) (n int) {
 	return n
 }
 
-// firstArrival returns enter.From, or that of the original if the message was restored with its counts.
+// firstArrival returns the earliest time at which the message entered the queue. A restored message keeps its
+// delivery counts, so for it this is the arrival of the original.
 func (s *stay) firstArrival() timestamp {
 	if s.restored {
 		return s.parent.firstArrival()

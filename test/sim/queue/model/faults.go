@@ -16,11 +16,12 @@ const recoveryTime = 2500 * time.Millisecond
 // rebalanceWait is how long after recoveryTime the cluster may still transfer leaderships to balance them.
 const rebalanceWait = 5 * time.Second
 
-// faultSpans holds the spans that faults affect, and bounds the time at which a request takes effect.
-//
-// During a disturbance, requests may be delayed. During a breakdown, nodes or links may also fail and lose
-// no-ack deliveries; clients of the other nodes lose nothing else. During a disruption, the cluster may also
-// declare a node down before its clients notice.
+// faultSpans holds the time spans that faults affect, and bounds the time at which a request takes effect. It
+// distinguishes three levels of severity:
+//   - During a disturbance, requests may be delayed.
+//   - During a breakdown, nodes or network links may also fail. Clients of the surviving nodes may lose
+//     no-ack deliveries, but nothing else.
+//   - During a disruption, the cluster may also declare a node down before that node's clients notice.
 type faultSpans struct {
 	all                                   []history.Fault
 	latency                               time.Duration // Broker.Latency
@@ -135,8 +136,8 @@ func (fs *faultSpans) clockError() time.Duration {
 	return sum
 }
 
-// mayBeRolledBack reports whether `warren recover` may have undone a change that ended at t. The
-// survivor has all changes from before the faults that led up to it.
+// mayBeRolledBack reports whether `warren recover` may have undone a change that ended at t. The surviving
+// node has every change that was made before the faults that preceded the recovery.
 func (fs *faultSpans) mayBeRolledBack(t timestamp) bool {
 	return fs.mayBeRolledBackBefore(span{From: t, To: t}, never)
 }
@@ -148,8 +149,8 @@ func (fs *faultSpans) mayBeRolledBackBefore(change span, t timestamp) bool {
 	})
 }
 
-// beforeDataLoss reports whether `warren recover` ended after t. It can lose whole groups, and the
-// acknowledgements of any earlier message.
+// beforeDataLoss reports whether a run of `warren recover` ended after t. A recovery can lose whole groups,
+// and the acknowledgements of any earlier message.
 func (fs *faultSpans) beforeDataLoss(t timestamp) bool {
 	return slices.ContainsFunc(fs.all, func(f history.Fault) bool { return f.LosesData && t <= f.To })
 }

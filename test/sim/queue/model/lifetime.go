@@ -87,7 +87,8 @@ func (m *model) autoDeletions(queue string) (all register) {
 
 // expiries returns the possible deletions of a queue that was unused for its x-expires.
 func (m *model) expiries(queue string) (all register) {
-	// A use has started by begun at the latest, and the queue is idle again from idleFrom at the earliest.
+	// use is one use of the queue. begun is the latest time at which it started, and idleFrom is the earliest
+	// time at which the queue became idle again.
 	type use struct{ begun, idleFrom timestamp }
 	var uses []use
 	for _, r := range m.Requests {

@@ -19,7 +19,7 @@ type Broker struct {
 	Latency time.Duration
 	// DeadLettersKept is how many dead letters of one queue can wait for capacity in a full queue.
 	DeadLettersKept int
-	// DeadLettersFree is how many of them do not count towards the length of their own queue.
+	// DeadLettersFree is how many waiting dead letters do not count towards the length of their source queue.
 	DeadLettersFree int
 	// Overtakes is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
@@ -45,7 +45,8 @@ const (
 	Conservation Property = "conservation"
 	// Origin: a delivered message was published, is intact, and took a permitted route.
 	Origin Property = "origin"
-	// Uniqueness: there are no duplicates beyond at-least-once delivery, and redelivered=false is true.
+	// Uniqueness: there are no duplicates beyond those of at-least-once delivery, and a message with
+	// redelivered=false has not been delivered before.
 	Uniqueness Property = "uniqueness"
 	// Order: a ready message is not overtaken by a later one, a basic.get or a purge.
 	Order Property = "order"

@@ -14,8 +14,9 @@ type readyPeriod struct {
 	previous, next *delivery
 }
 
-// checkOrder checks published messages and the dead letters of rejects, if they have a single copy in their
-// queue. A later delivery proves that such a message was still there.
+// checkOrder checks the delivery order of published messages and of messages that were dead-lettered by a
+// reject. It considers only messages with a single copy in their queue, because a later delivery then proves
+// that the message was still in the queue.
 func (m *model) checkOrder() {
 	for _, queue := range sortedKeys(m.inQueue) {
 		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
@@ -47,8 +48,9 @@ func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.possibleSubscriptionSpan(c).Overlaps(during) })
 }
 
-// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before it
-// was written. It is then requeued unobserved. The successor of a single active consumer waits for it.
+// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before the
+// delivery was written to the socket. The message is then requeued without any client seeing it. The next
+// single active consumer is not activated until the message has been requeued.
 func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
 	from := w.enter.From
 	if w.previous != nil {
@@ -133,8 +135,8 @@ func (m *model) readyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
 	}
 	returned := p.Settlement != ops.Hold && p.tookEffectBefore(connection, t) ||
 		p.Settlement == ops.Hold && p.channel.Ending == history.Closed && m.faults.deadline(p.channel.End.To) < t
-	// Only a consumer that ends can have held the message unobserved. A cancelled one has returned it by
-	// cancel-ok.
+	// Only a consumer that ends can have held the message without its client seeing it. A cancelled consumer
+	// has requeued the message by the time of basic.cancel-ok.
 	return returned && !slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 		return c.Ending == history.Cancelled && c.End.Overlaps(span{From: t, To: w.next.At}) ||
 			c.Ending > history.Cancelled && m.faults.effectSpan(c.End, history.Unknown).Overlaps(span{From: min(t, p.SettledAt), To: w.next.At}) ||

@@ -30,9 +30,10 @@ type version struct {
 	value *ops.Step
 }
 
-// versions returns all values. A value may be current from the start of its write until the end of a certain
-// write that began after it. A version whose span lies within that of an equal one is omitted, because
-// combining settings multiplies the versions of several registers.
+// versions returns all values that the register may have had. A value may be current from the start of its
+// write until the end of a later write that certainly took effect. A version is omitted if another version
+// has the same value and a span that contains its span. This keeps the result small, which matters because
+// combineSettings iterates over every combination of the versions of several registers.
 func (r register) versions() (all []version) {
 	initial := write{span: span{From: -never, To: -never}}
 	for _, w := range append(register{initial}, r...) {
@@ -49,8 +50,8 @@ func (r register) versions() (all []version) {
 	return all
 }
 
-// possibleValues returns the distinct values of the versions that overlap s. It is called for every stay, so
-// it avoids the quadratic cost of versions.
+// possibleValues returns the distinct values that the register may have had during s. It is called very
+// often, so it avoids calling versions, which takes quadratic time.
 func (r register) possibleValues(s span) (values []*ops.Step) {
 	overwritten := -never // the writes that ended before this are no longer current in s
 	for _, w := range r {

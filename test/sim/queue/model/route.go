@@ -26,7 +26,8 @@ type target struct {
 	name string
 	// exchangeType is the type of the exchange that stores the message. It is empty for a queue.
 	exchangeType string
-	// filtered is set if the route may pass a deduplicating exchange. filter names one that it must pass.
+	// filtered is set if the route may pass through a deduplicating exchange. filter names such an exchange
+	// if the route must pass through it.
 	filtered bool
 	filter   string
 	// chosenBy names the exchange that picks one of its bindings, if every route depends on that choice.

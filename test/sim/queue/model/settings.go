@@ -68,8 +68,8 @@ func (m *model) combineSettings(name string, declarations register, prefix strin
 			}
 		}
 	}
-	// Of several equal routes into a queue, only the first counts towards its length, so it must be the
-	// earliest.
+	// Sort by time. If several settings give the same route into a queue, only the first is counted towards
+	// the queue's length, so the first must be the earliest.
 	slices.SortStableFunc(all, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
 	return all
 }

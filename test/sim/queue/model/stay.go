@@ -16,8 +16,9 @@ const staysMax = 200
 // comparedMax bounds the stays of one queue that are compared with each other, which takes quadratic time.
 const comparedMax = 2000
 
-// stay is a possible presence of a message in a queue, or in an exchange that stores it. A publish leads to
-// stays, and each exit from a stay leads to further ones.
+// stay is a period that a message may have spent in a queue, or in an exchange that stores messages. A
+// publish creates the first stays of a message. Each way of leaving a stay (an exit), such as dead-lettering,
+// can create further stays.
 type stay struct {
 	target
 	location location
@@ -27,9 +28,10 @@ type stay struct {
 	enter span
 	// expires is the earliest time at which its TTL may end.
 	expires timestamp
-	// goneBy is the time by which it has left. It is set for the stays in model.inQueue.
+	// goneBy is the latest time at which the message leaves the queue. It is set only for the stays in
+	// model.inQueue.
 	goneBy timestamp
-	// lengthOnEntry is the length of the queue at enter.From. It is set for the same stays.
+	// lengthOnEntry is the length of the queue at enter.From. It is set only for the stays in model.inQueue.
 	lengthOnEntry length
 	// origin identifies the copy by the exits and locations that precede this stay.
 	origin string
@@ -105,8 +107,9 @@ func (m *model) initialStays(message *history.Message) fork {
 	return m.fork(s, r)
 }
 
-// findStays lists the stays of all messages, ignoring their deliveries. This yields the number of copies that
-// each location can have. Deliveries narrow a stay only if there is a single copy.
+// findStays lists the possible stays of all messages, ignoring their deliveries. This yields the number of
+// copies that each location can have. Deliveries are used to shorten a stay only if its location has a single
+// copy.
 func (m *model) findStays() {
 	m.stays, m.inQueue, m.copies, m.unchecked = map[location][]*stay{}, map[string][]*stay{}, map[location]int{}, map[int]bool{}
 	for _, message := range m.Messages {
@@ -169,8 +172,9 @@ type window struct {
 	exact bool
 }
 
-// widestWindow ends a stay only at the certain deletion of its queue. A declaration is visible on all nodes
-// only after its response, so an earlier deletion may find no queue.
+// widestWindow returns a window that ends only when the stay's queue has certainly been deleted. A
+// declaration is visible on all nodes only after its response, so a deletion that was sent before that
+// response may have had no effect.
 func (m *model) widestWindow(s *stay) window {
 	present := since(s.enter.From)
 	for _, w := range m.registerOf(s).deletions() {
@@ -182,7 +186,8 @@ func (m *model) widestWindow(s *stay) window {
 	return window{present: present, ready: present}
 }
 
-// narrowestWindow also uses the deliveries: the message leaves after the last one.
+// narrowestWindow returns a window that also takes the deliveries into account: the message leaves the queue
+// after its last delivery.
 func (m *model) narrowestWindow(s *stay) window {
 	w := m.widestWindow(s)
 	w.exact = true

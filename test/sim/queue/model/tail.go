@@ -6,12 +6,12 @@ import (
 	"warren/test/sim/queue/history"
 )
 
-// checkTails checks that a tail shows only published messages, without their BCC header, and each
-// position of a queue once. The other checks ignore tails, and so prove that they disturb nothing.
+// checkTails checks that a live tail shows only published messages, without their BCC header, and shows each
+// queue position at most once. The other checks ignore tails, so they fail if a tail affects any message.
 func (m *model) checkTails() {
 	reusesPositions := slices.ContainsFunc(m.Faults, func(f history.Fault) bool { return f.LosesData })
 	for _, t := range m.Tails {
-		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // with the message at each
+		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // positions maps a queue position to its message
 		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
 		for _, x := range t.Shown {
 			switch earlier, shown := positions[x.Position]; {

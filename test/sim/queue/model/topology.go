@@ -63,7 +63,8 @@ func (m *model) buildTopology() {
 	}
 }
 
-// writeOf returns the write of a request, as a deletion.
+// writeOf returns the register write for a request. Its value is nil, which means a deletion, unless the
+// caller sets it.
 func (m *model) writeOf(r *history.Request) write {
 	w := write{span: m.faults.effectSpan(r.Span, r.Outcome), certain: r.Outcome == history.Done && !m.faults.mayBeRolledBack(r.To), ifEmpty: r.IfEmpty}
 	if r.Channel != nil {

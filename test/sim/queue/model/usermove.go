@@ -36,8 +36,9 @@ func (m *model) mayMove(r *history.Request, during span, hasKey bool) bool {
 	return m.permitted(during) && m.tag.mayMatch(during, func(s *ops.Step) bool { return s.Tag != "" })
 }
 
-// inGroup reports whether a message can belong to the group of dead letters that r retries: the broker wrote its
-// deaths, the one at index origin has the group's queue and reason, and it can have arrived before the count.
+// inGroup reports whether a message can belong to the group of dead letters that r retries. This requires
+// that the broker wrote its x-death entries, that the entry at index origin has the group's queue and reason,
+// and that the message can have arrived before the group was counted.
 func inGroup(s *stay, origin int, r *history.Request) bool {
 	d := s.content.deaths[origin]
 	return !s.content.moved && d.Queue == r.Retried.Queue && d.Reason == r.Retried.Reason && s.enter.From <= r.Counted

@@ -2,7 +2,8 @@ package ops
 
 import "fmt"
 
-// addBulk gives a few workloads a large import, or a list of several pages. Each costs more than a whole program.
+// addBulk occasionally adds a large import, or a listing of several pages, to the workload. Both are rare
+// because each takes longer to simulate than a whole program.
 func (g *generator) addBulk(w *Workload) {
 	switch n := g.rnd.IntN(100); {
 	case n < 4:

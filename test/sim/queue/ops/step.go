@@ -53,7 +53,7 @@ const (
 	Login     Op = "connection.open" // Count attempts as the restricted user
 	HTTPLogin Op = "http.login"
 	Tail      Op = "http.tail" // Count polls of a live tail of Queue, or of Exchange with the pattern Key
-	List      Op = "http.list" // of many connections of its own, and of their channels
+	List      Op = "http.list" // lists the connections and channels that the step itself opens
 )
 
 // Commands of operators.
@@ -169,7 +169,8 @@ type Message struct {
 	// DedupKey is the deduplication header. A value of UniqueKey gives each message its own.
 	DedupKey                        string `json:",omitempty"`
 	Mandatory, Transient, NoHistory bool   `json:",omitempty"`
-	// NoReceipt makes a STOMP client disconnect after the step. Only that receipt confirms the messages.
+	// NoReceipt makes a STOMP client send its messages without requesting receipts, and then disconnect. The
+	// receipt for the DISCONNECT confirms the messages.
 	NoReceipt bool `json:",omitempty"`
 }
 

@@ -58,8 +58,9 @@ func (g *generator) stompWorker(w *Workload, dead map[string]bool) []Step {
 	return steps
 }
 
-// splitClient adds a STOMP client, and moves the steps of an AMQP client to it where possible. A step
-// that acts on the state of a connection goes to both, once the AMQP client may have such state.
+// splitClient adds a STOMP client, and moves the steps of an AMQP client to it where possible. A step that
+// acts on connection state is given to both clients if an earlier step may have created such state in the
+// AMQP client.
 func (g *generator) splitClient(w *Workload, client int, dead map[string]bool) {
 	twin := w.Clients[client]
 	twin.STOMP = pick(g, "1.2", "1.2", "1.1")
@@ -87,7 +88,8 @@ func (g *generator) splitClient(w *Workload, client int, dead map[string]bool) {
 	w.Steps = steps
 }
 
-// toSTOMP replaces the parts of a step that STOMP lacks but can approximate, and draws STOMP's own choices.
+// toSTOMP converts a step for a STOMP client. It approximates the options that STOMP lacks, and draws the
+// options that only STOMP has.
 func (g *generator) toSTOMP(s Step, c Client, dead map[string]bool) Step {
 	s.Global, s.Message.Mandatory, s.Settlements = false, false, slices.Clone(s.Settlements)
 	for i := range s.Settlements {

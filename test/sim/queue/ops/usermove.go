@@ -2,8 +2,8 @@ package ops
 
 import "slices"
 
-// addUserMoves may add a move by the restricted user, who loses a permission before or during it,
-// and a retry of one group of dead letters.
+// addUserMoves may add two scenarios: a move by the restricted user, who loses a permission before or during
+// the move, and a retry of one group of dead letters.
 func (g *generator) addUserMoves(w *Workload) {
 	if g.enabled[messageMoves] && g.chance(0.7) {
 		g.insert(w, g.userMove()...)

@@ -175,7 +175,8 @@ func (b *publisher) run() error {
 	return b.awaitConfirms(n, from, 0)
 }
 
-// resend returns the index of the first entry that it has sent again.
+// resend sends earlier entries again on a new connection, and returns the index of the first entry that it
+// resent.
 func (b *publisher) resend(n *nativeConn) (from int) {
 	b.record(func(*model.History) {
 		for from+1 < len(b.entries) && b.entries[from].messages[0].To != model.Never && b.entries[from+1].messages[0].To != model.Never {
@@ -213,8 +214,8 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	return e.StreamEntry
 }
 
-// awaitConfirms waits until at most ahead of the entries starting at index from are unconfirmed on this
-// connection.
+// awaitConfirms waits for confirms on this connection. It considers the entries starting at index from, and
+// returns when the number of unconfirmed entries is no greater than the parameter ahead.
 func (b *publisher) awaitConfirms(n *nativeConn, from, ahead int) error {
 	for len(b.confirmed) < len(b.entries)-from-ahead {
 		n.setTimeout(remote.ResponseWait)

@@ -18,7 +18,7 @@ import (
 
 type object = map[string]any
 
-// limits returns the keys of a policy, or with the prefix "x-" the arguments.
+// limits returns the retention limits as policy keys, or as queue arguments if prefix is "x-".
 func limits(prefix string, r ops.Retention) (all mq.Table) {
 	if r.Bytes > 0 {
 		all = append(all, mq.Field{Key: prefix + "max-length-bytes", Value: int64(r.Bytes)})
@@ -104,7 +104,8 @@ func (p *program) deleteStream(node int, route ops.Route) error {
 	return remote.Change(p.cluster, node, p.vhost, amqp.QueueDelete{Queue: streamName})
 }
 
-// replace records a break around the deletion of the stream and its creation. It repeats each until it succeeds.
+// replace deletes the stream and creates it again, retrying each operation until it succeeds. It records the
+// whole period as the model.Break b.
 func (p *program) replace(s ops.Step, b *model.Break, create func(node int) error) error {
 	b.Span = p.begin()
 	p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })

@@ -201,7 +201,8 @@ func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
 	})
 }
 
-// acknowledge calls send for the latest delivery, unless the reader has ended or withholds that one.
+// acknowledge calls send to acknowledge the latest delivery, unless the reader has ended or deliberately
+// leaves that delivery unacknowledged.
 func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()) {
 	p.record(func(*model.History) { // the lock orders the acknowledgement before the close
 		count := len(r.Deliveries)

@@ -95,7 +95,8 @@ type Delivery struct {
 // NumberOp is an operation on a number that a stream keeps under a name.
 type NumberOp string
 
-// The operations. A Store ends when a query has returned its value, which no other Store has.
+// The operations. Each Store writes a unique value, and counts as complete when a query has returned that
+// value.
 const (
 	Store         NumberOp = "store"
 	Reset         NumberOp = "reset" // stores 0

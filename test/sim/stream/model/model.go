@@ -167,8 +167,9 @@ func (l *generation) checkOrder() {
 	}
 }
 
-// checkConservation requires that each confirmed message that no reader has seen fits an offset that no
-// reader has seen either. checkReaders checks whether the readers were allowed to miss that offset.
+// checkConservation checks that each confirmed message that no reader received can be placed at an offset
+// that no reader received. checkReaders separately checks whether the readers were allowed to miss that
+// offset.
 func (l *generation) checkConservation() {
 	for _, m := range l.Messages {
 		_, seen := l.offsets[m]

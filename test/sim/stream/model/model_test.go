@@ -20,7 +20,8 @@ func validHistory() *History {
 	return h
 }
 
-// reads sets the messages that the reader gets, from offset 0 on. With -2 it misses an offset.
+// reads returns a function that sets the IDs of the messages that the reader receives, starting at offset 0.
+// The ID -2 makes the reader skip an offset.
 func reads(ids ...int) func(*History) {
 	return func(h *History) {
 		r := h.Readings[0]
