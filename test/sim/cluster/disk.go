@@ -14,7 +14,7 @@ import (
 
 const (
 	syncMax   = 2 * time.Millisecond // on a healthy disk
-	stallMax  = 4 * time.Second      // stallMax is the longest stall that a node tolerates
+	stallMax  = 4 * time.Second      // the longest stall that a node tolerates
 	hangLasts = 7 * time.Second      // longer than a node tolerates
 	walDir    = "wal"
 )

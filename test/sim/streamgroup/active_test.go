@@ -11,7 +11,8 @@ import (
 	"warren/test/harness/fault"
 )
 
-// soon is less than the interval of the nodes' reports, so a change within it did not wait for one.
+// soon is shorter than the interval between the nodes' periodic reports. A change that occurs within this
+// time did not wait for a periodic report.
 const soon = 300 * time.Millisecond
 
 // createSuperStream creates the super stream s, and returns the node that leads its partition s-1, and the
@@ -74,7 +75,8 @@ func TestUnresponsiveConsumerReplaced(t *testing.T) {
 	})
 }
 
-// The predecessor's node is slow to commit, but the successor must still find the offset.
+// The previous active consumer's node is slow to commit the stored offset, but the next active consumer must
+// still read that offset.
 func TestSuccessorReadsStoredOffset(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		leader, second, third := w.createSuperStream()
@@ -141,7 +143,8 @@ func TestConsumerOnLostNodeReplaced(t *testing.T) {
 	}
 }
 
-// The new leader's metadata lack the node of the active consumer, and that node cannot report.
+// The new leader's metadata does not yet list the active consumer's node, and that node cannot report its
+// consumers.
 func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		const joined, lasts = 4, 15 * time.Second
@@ -156,7 +159,7 @@ func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
 		w.consume("a", joined, "s-1", "s", 0)
 		w.expect(soon, "b- a+")
 
-		// The other node misses an entry, so that the lagging one wins the election.
+		// Make the other node miss an entry, so that the node with lagging metadata wins the election.
 		c := w.connect(leader)
 		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: other - 1, Lasts: 100 * time.Millisecond})
 		<-time.After(time.Millisecond)
@@ -189,7 +192,8 @@ func TestNewLeaderWaitsForRestartedNode(t *testing.T) {
 	})
 }
 
-// The operator removes the leader, which is only cut off, while its consumer still has a lease.
+// The operator removes a leader that is isolated but still running, while the active consumer on that node
+// still has a lease.
 func TestNewLeaderWaitsForRemovedNode(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		lost, second, third := w.createSuperStream()

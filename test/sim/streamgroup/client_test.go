@@ -25,7 +25,8 @@ import (
 
 const streamPort = 5552
 
-// TestMain uses one thread, because the race detector cannot share a bubble's timers between two.
+// TestMain runs the tests on one thread, because the race detector aborts when two threads use the timers of
+// a synctest bubble at once.
 func TestMain(m *testing.M) {
 	runtime.GOMAXPROCS(1)
 	m.Run()
@@ -83,7 +84,7 @@ func (w *fixture) request(node int, method, path, body string) (status int, resp
 	return resp.StatusCode, must(io.ReadAll(resp.Body))
 }
 
-// ctl runs a command on node 1. The words that have an equals sign are options.
+// ctl runs a `warren ctl` command on node 1. Arguments that contain an equals sign are passed as options.
 func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	req := api.Request{Verb: verb, VHost: "/", Options: map[string]string{}}
 	for _, word := range words {
@@ -97,7 +98,7 @@ func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
 }
 
-// rows returns some columns of a list.
+// rows runs a list command and returns the given columns of its result.
 func (w *fixture) rows(columns, verb string, words ...string) string {
 	r, _ := w.ctl(verb, words...)
 	var rows []string

@@ -13,8 +13,8 @@ import (
 	"warren/test/harness/fault"
 )
 
-// A publisher that continues after the queried sequence must lose no message to entries that its
-// predecessor has left on an isolated node.
+// A new publisher queries the last stored sequence and continues after it. It must lose no message when
+// entries that the previous publisher left on an isolated node arrive later.
 func TestLateEntriesAreFenced(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		_, second, third := w.createSuperStream()
@@ -54,7 +54,7 @@ func TestLateEntriesAreFenced(t *testing.T) {
 		}
 		w.equal("messages", got, "[old1 new2 new3 new4 new5]")
 
-		// A later declaration ends the publisher.
+		// A later declaration with the same reference closes the publisher.
 		other := w.connect(second)
 		must(c.Call(&wire.Unsubscribe{}))
 		must(other.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
@@ -70,8 +70,9 @@ func TestLateEntriesAreFenced(t *testing.T) {
 	})
 }
 
-// isolateWithPendingEntries leaves the IDs 2 to 4 of the reference "p" on a node that is isolated for another 30 seconds.
-// It returns a client of another node.
+// isolateWithPendingEntries isolates a node that holds uncommitted messages with the publishing IDs 2 to 4
+// from the publisher named "p". The isolation lasts another 30 seconds. It returns a client that is connected
+// to another node.
 func (w *fixture) isolateWithPendingEntries() *wire.Client {
 	_, second, third := w.createSuperStream()
 	old, socket := w.login(second, "guest")
@@ -110,7 +111,8 @@ func TestDeclareFailsAfterStaleSequence(t *testing.T) {
 	})
 }
 
-// A proxy or a retransmission can deliver the frames of a dead connection after its successor has begun.
+// A proxy or a retransmission can deliver the frames of a dead connection after the publisher has
+// reconnected.
 func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
 	simulate(t, 1, func(w *fixture) {
 		publish := func(id uint64) *wire.Publish {

@@ -10,7 +10,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// liveBytes excludes pooled buffers, which take two collections.
+// liveBytes returns the size of the live heap. It runs the garbage collector twice, which also frees pooled
+// buffers.
 func liveBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()

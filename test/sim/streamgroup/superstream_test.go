@@ -87,7 +87,8 @@ func TestConcurrentCreateKeepsWinnerStreams(t *testing.T) {
 	})
 }
 
-// Clients would publish to a partition of the loser, and lose confirmed messages when it is removed again.
+// When two requests create the same super stream, the failing request must not add partitions. Otherwise
+// clients could publish to such a partition, and lose confirmed messages when it is removed.
 func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		const lag = 300 * time.Millisecond
@@ -113,7 +114,7 @@ func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
 	})
 }
 
-// The results are those of RabbitMQ 4.3.
+// The expected results match RabbitMQ 4.3.
 func TestSuperStreamPermissions(t *testing.T) {
 	simulate(t, 1, func(w *fixture) {
 		w.ctl("add_user", "u", "u")
@@ -195,7 +196,8 @@ func TestLargeResponseBackpressure(t *testing.T) {
 	})
 }
 
-// The entry repeats the arguments for each partition, so a small request could take gigabytes of memory.
+// The log entry repeats the arguments for each partition, so without a limit a small request could use
+// gigabytes of memory.
 func TestPartitionArgumentsSizeLimit(t *testing.T) {
 	simulate(t, 1, func(w *fixture) {
 		for partitions, want := range map[int]int{2: http.StatusNoContent, 20: http.StatusBadRequest} {

@@ -2,14 +2,15 @@ package ops
 
 import "slices"
 
-// extension adds steps for one program. They take no time, so the other steps keep their timing.
+// extension adds steps to one program. The added steps cause no delay, so the existing steps keep their
+// timing.
 type extension struct {
 	generator
 	*Workload
 	program int
 }
 
-// extend adds STOMP readers, resets of offsets, a super stream and the clients of a restore.
+// extend may add STOMP readers, offset resets, a super stream, and clients that run during a restore.
 func (g generator) extend(w *Workload, program int) {
 	e := extension{g, w, program}
 	for range pick(g, 0, 1, 2) {
@@ -52,7 +53,7 @@ func (e extension) stompReader() Step {
 	return s
 }
 
-// addReset resets an offset that a client has stored, and then uses it.
+// addReset adds steps that reset an offset stored by a client, and then use the offset.
 func (e extension) addReset() {
 	const name = "rewound"
 	tracked := Step{Op: Read, Route: Direct, Start: Tracked, Name: name, Credit: 10, LastsMs: 200}
@@ -65,7 +66,8 @@ func (e extension) addReset() {
 	e.insert(e.rnd.IntN(at+1), Step{Op: StoreOffset, Name: "offset-a"})
 }
 
-// addSuperStream makes the stream a partition, whose active consumer changes as others join and leave.
+// addSuperStream makes the stream a partition of a super stream. The partition's active consumer changes as
+// other consumers join and leave.
 func (e extension) addSuperStream() {
 	e.Programs[e.program].Partition = pick(e.generator, 1, 1, 2)
 	for range pick(e.generator, 2, 3, 4) {

@@ -23,7 +23,7 @@ type Workload struct {
 // AdjustLimits adapts the limits of a cluster to the stream workload.
 func AdjustLimits(rnd *rand.Rand, limits *tuning.Limits) {
 	g := generator{rnd}
-	if g.chance(0.6) { // a short absence makes a replica need a snapshot
+	if g.chance(0.6) { // with these limits, a replica needs a snapshot after a short outage
 		limits.QueueSnapshotEntries, limits.QueueTrailingEntries = pick(g, 2, 5, 20), pick(g, 1, 2, 8)
 	}
 	if limits.BackupPageBytes > 0 { // otherwise a backup of large messages exceeds its request timeout

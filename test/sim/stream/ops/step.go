@@ -5,10 +5,10 @@ package ops
 type Program struct {
 	SegmentBytes int       `json:",omitempty"`
 	FilterBytes  int       `json:",omitempty"`
-	Retention    Retention `json:",omitzero"` // by arguments
+	Retention    Retention `json:",omitzero"` // set by the stream's arguments
 	// Witness adds a reader that follows the stream from its start, and resumes after each failure.
 	Witness bool `json:",omitempty"`
-	// Trimmed ends the program with a policy that must leave one segment.
+	// Trimmed sets a retention policy at the end of the program, after which only one segment must remain.
 	Trimmed bool `json:",omitempty"`
 	// Partition is the stream's index in a super stream. With 0, there is no super stream.
 	Partition int `json:",omitempty"`
@@ -33,7 +33,7 @@ const (
 	SetPolicy   Op = "set_policy"
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
-	Backup      Op = "backup"    // the end of the run restores the latest one
+	Backup      Op = "backup"    // the latest backup is restored at the end of the run
 )
 
 // Route is the path by which a message enters the stream.
@@ -44,7 +44,7 @@ const (
 	Native     Route = "native" // the stream protocol
 	Direct     Route = "direct"
 	Fanout     Route = "fanout"      // through an exchange that also reaches a queue
-	DeadLetter Route = "dead-letter" // into a queue in which it expires at once
+	DeadLetter Route = "dead-letter" // through a queue in which the message expires at once
 	STOMP      Route = "stomp"       // only for readers
 )
 
@@ -61,8 +61,8 @@ const (
 	Next   Start = "next"
 	Offset Start = "offset" // at Step.Offset
 	Time   Start = "time"   // Step.AgoMs before the step
-	// Tracked makes the broker store the offset of the AMQP consumer Name, which acknowledges all deliveries
-	// except the one with the number Count.
+	// Tracked makes the broker store the offset of the AMQP consumer named Step.Name. The consumer
+	// acknowledges every delivery except delivery number Step.Count.
 	Tracked Start = "tracked"
 	// Active joins the single active consumers called Name, which resume at their stored offset.
 	Active Start = "active"
@@ -77,8 +77,8 @@ type Step struct {
 	// PauseMs is the delay before the step. The next step waits for this one unless it is Async.
 	PauseMs int  `json:",omitempty"`
 	Async   bool `json:",omitempty"`
-	// RestoredPercent defers the step until the final restore has sent that share of its pieces, rounded
-	// down. PauseMs then applies after the step has begun. A publisher ends the restore.
+	// RestoredPercent defers the step until the final restore has sent that percentage of its pieces, rounded
+	// down. PauseMs then applies after the step has begun. A step that publishes aborts the restore.
 	RestoredPercent int `json:",omitempty"`
 
 	// Route is also the protocol of a reader: Native, Direct or STOMP.
@@ -107,7 +107,7 @@ type Step struct {
 	LastsMs int   `json:",omitempty"`
 	// OrNext starts a Tracked reader without a stored offset at Next instead of First.
 	OrNext bool `json:",omitempty"`
-	// Super makes an Active reader name the super stream.
+	// Super makes an Active reader specify the super stream when it subscribes.
 	Super bool `json:",omitempty"`
 
 	Retention Retention `json:",omitzero"`
