@@ -112,8 +112,8 @@ func publishTo(queue string) func(*amqp.Channel) error {
 	}
 }
 
-// holdsBatch checks that a queue holds exactly one batch, in order. The messages stay in the queue.
-func holdsBatch(queue string) func(*amqp.Channel) error {
+// checkSingleBatch checks that a queue holds exactly one batch, in order. The messages stay in the queue.
+func checkSingleBatch(queue string) func(*amqp.Channel) error {
 	return func(ch *amqp.Channel) error {
 		for i := 0; ; i++ {
 			message, ok, err := ch.Get(queue, false)
@@ -138,7 +138,7 @@ func (l *lab) publish(node, url, queue string) {
 
 func (l *lab) wantMessages(node, url, queue string) {
 	l.t.Helper()
-	l.eventually(func() error { return l.withChannel(node, url, amqp.Config{}, holdsBatch(queue)) })
+	l.eventually(func() error { return l.withChannel(node, url, amqp.Config{}, checkSingleBatch(queue)) })
 }
 
 // wantError asserts that an action has failed, as the manual documents.

@@ -31,7 +31,7 @@ func enableTLS(l *lab) {
 	for i, name := range threeNodes {
 		address := fmt.Sprintf("app:change-me@10.0.0.%d/", i+1)
 		l.eventually(func() error {
-			return l.withChannel(workstation, "amqps://"+address, l.tlsConfig(name), holdsBatch("orders"))
+			return l.withChannel(workstation, "amqps://"+address, l.tlsConfig(name), checkSingleBatch("orders"))
 		})
 		l.wantError("plain AMQP", l.login(workstation, "amqp://"+address))
 		_, err := l.find(workstation).run("curl http://"+name+":15672/readyz", nil)
