@@ -122,13 +122,13 @@ func (im *image) run(t *testing.T, o options) *container {
 		script += fmt.Sprintf("mkdir -p %s; mount --bind %s %[1]s\n", root+to, from)
 	}
 	for path := range im.Config.Volumes {
-		if o.mounts[path] == "" { // an anonymous volume begins as a copy
+		if o.mounts[path] == "" { // an anonymous volume starts as a copy of the image's directory
 			anonymous := t.TempDir() + "/volume"
 			runOnHost(t, "cp", "-a", root+path, anonymous)
 			bind(anonymous, path)
 		}
 	}
-	for _, to := range slices.Sorted(maps.Keys(o.mounts)) { // a parent comes first
+	for _, to := range slices.Sorted(maps.Keys(o.mounts)) { // sorted, so that parents are mounted first
 		bind(o.mounts[to], to)
 	}
 	script += fmt.Sprintf("mount -t tmpfs dev %s/dev; mknod -m 666 %[1]s/dev/null c 1 3\n", root)
@@ -143,7 +143,7 @@ func (im *image) run(t *testing.T, o options) *container {
 	if o.noNewPrivileges {
 		script += "setpriv --no-new-privs "
 	}
-	if o.withoutCapabilities { // unshare needs these three, and loses them with root
+	if o.withoutCapabilities { // unshare needs these three capabilities, and drops them when it leaves root
 		script += "setpriv --bounding-set -all,+sys_chroot,+setuid,+setgid "
 	}
 	script += fmt.Sprintf(`unshare --root %s --wd %s --setgid %s --setuid %[3]s "$@"`, root, im.Config.WorkingDir, c.user)

@@ -58,8 +58,8 @@ func testSize(t *testing.T, im *image) {
 	}
 }
 
-// testNoUnusedMethods looks for two methods in the program's table of function names: one that
-// crypto/x509 calls, and one of the same type that nothing calls.
+// testNoUnusedMethods checks that the linker removes unused methods. It looks up two methods of one type in
+// the binary's table of function names: one that crypto/x509 calls, and one that is never called.
 func testNoUnusedMethods(t *testing.T, im *image) {
 	const used, unused = "math/big.(*Int).SetBytes", "math/big.(*Int).Binomial"
 	program, err := os.ReadFile(im.root + "/usr/bin/warren")
@@ -112,7 +112,8 @@ func testHealthChecks(t *testing.T, im *image) {
 	}
 }
 
-// testDataPersists mounts one volume at each path in turn, beginning with each of them.
+// testDataPersists checks that data survives when one volume is mounted at each supported path in turn. It
+// repeats this with each path as the first.
 func testDataPersists(t *testing.T, im *image) {
 	paths := []string{home, rabbitMQ, rabbitMQ + "/mnesia"}
 	for i, first := range paths {

@@ -23,7 +23,7 @@ func (l *lab) createCluster() {
 	}
 }
 
-// createClusterWithMessages also fills the queue orders.
+// createClusterWithMessages creates the cluster and publishes messages to the queue "orders".
 func (l *lab) createClusterWithMessages() {
 	l.t.Helper()
 	l.createCluster()
@@ -122,7 +122,8 @@ func drainAndUpgrade(l *lab) {
 	l.wantMessages("node3", guest, "orders")
 }
 
-// wantRestart asserts that steps replace a node's process, and that the node then serves the messages of orders.
+// wantRestart asserts that steps restarts a node's process, and that the node then serves the messages in the
+// queue "orders".
 func (l *lab) wantRestart(name string, steps func()) {
 	l.t.Helper()
 	before := l.find(name).service.process()

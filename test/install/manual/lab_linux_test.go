@@ -23,7 +23,7 @@ var (
 	schedulePattern = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 )
 
-// lab is an isolated network of machines on which a recipe follows the manual.
+// lab is an isolated network of machines. A recipe (a test scenario) runs the manual's commands on them.
 type lab struct {
 	t      *testing.T
 	manual *manual
@@ -113,7 +113,8 @@ func (l *lab) ip(args ...string) {
 	}))
 }
 
-// sh runs a script of the test itself, for a step that a page describes in prose or for a check.
+// sh runs a script that is not taken from the manual: either a check, or a step that the manual describes
+// only in prose.
 func (l *lab) sh(name, script string) string {
 	l.t.Helper()
 	out, err := l.find(name).run(script, nil)
@@ -137,7 +138,7 @@ func (l *lab) eventually(check func() error) {
 	}
 }
 
-// script returns the commands that carry out a block.
+// script returns the shell commands that apply a code block of the manual.
 func (b block) script() (string, error) {
 	switch b.language {
 	case "ini":

@@ -141,7 +141,8 @@ func (m *machine) dial(network, address string) (conn net.Conn, err error) {
 	return conn, err
 }
 
-// startAgent starts the server behind the stubs. find returns another machine of the lab, or nil.
+// startAgent starts the server that the systemctl and ssh stubs call. find returns the machine with a given
+// name, or nil.
 func (m *machine) startAgent(find func(name string) *machine) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /systemctl", func(w http.ResponseWriter, r *http.Request) {

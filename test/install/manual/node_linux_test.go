@@ -54,7 +54,7 @@ func configure(l *lab) {
 			grep -i '^Access-Control-Allow-Origin: https://app.example.com'`)
 }
 
-// migrate follows the steps on Warren's side, with files as RabbitMQ writes them.
+// migrate performs the Warren steps of the migration guide, using input files in RabbitMQ's formats.
 func migrate(l *lab) {
 	l.install("node1")
 	l.sh("node1", `printf '%s\n' 'heartbeat = 17' 'queue_index_embed_msgs_below = 4096' >rabbitmq.conf

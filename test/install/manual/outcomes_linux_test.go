@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// guest connects to the node on the same machine.
+	// guest is the URL of the node on the client's own machine.
 	guest = "amqp://guest:guest@127.0.0.1/"
 	// batchSize is the number of messages that publish sends.
 	batchSize = 20

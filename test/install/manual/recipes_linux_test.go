@@ -115,7 +115,8 @@ func TestRecipes(t *testing.T) {
 	}
 }
 
-// checkSettings validates ini blocks. A block without a path in its first line may continue the earlier ones of its page.
+// checkSettings validates ini blocks. A block that names no file in its first line may depend on the earlier
+// blocks of its page.
 func checkSettings(l *lab, blocks []block) {
 	const check = "cat >warren.conf; LDAP_PASSWORD=secret warren server --check --config warren.conf"
 	earlier := map[string]string{ // starts with the settings that a page introduces after its first block

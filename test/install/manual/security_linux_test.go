@@ -11,7 +11,8 @@ import (
 
 const createUsers = "security/access-control.md#create-users"
 
-// tlsConfig returns a client's configuration that verifies a node's certificate with the CA of the TLS page.
+// tlsConfig returns a client configuration that verifies a node's certificate against the CA created by the
+// manual's TLS page.
 func (l *lab) tlsConfig(node string) amqp.Config {
 	l.t.Helper()
 	roots := x509.NewCertPool()
@@ -86,7 +87,7 @@ func rotateSecret(l *lab) {
 			l.t.Fatalf("%s has warnings after the rotation: %q", name, warnings)
 		}
 	}
-	l.addNode("node4") // with the new secret alone
+	l.addNode("node4") // the new node knows only the new secret
 	l.wantMessages("node4", guest, "orders")
 }
 

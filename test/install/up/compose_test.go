@@ -125,7 +125,7 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		harness.Await(t, url+" to be ready", func() bool { code, _ := get(t, url+"/readyz"); return code == http.StatusOK }, nil)
 	}
 	_, metrics := get(t, web[0]+"/metrics")
-	if members := strings.Count(metrics, "\nwarren_raft_leader{"); members != 7 { // the metadata, and twice as many groups as nodes
+	if members := strings.Count(metrics, "\nwarren_raft_leader{"); members != 7 { // the metadata group, plus two queue groups per node
 		t.Errorf("node has replicas of %d groups, want 7", members)
 	}
 	_, queueMetrics := get(t, web[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
@@ -147,10 +147,10 @@ func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
 		if name == "warren_certificate_ends_timestamp_seconds" { // exported only with TLS
 			continue
 		}
-		if strings.HasPrefix(name, "warren_link_") && bytes.Contains(reference, []byte("`"+name+"`")) { // without links they have no series
+		if strings.HasPrefix(name, "warren_link_") && bytes.Contains(reference, []byte("`"+name+"`")) { // link metrics have no series without links
 			continue
 		}
-		if strings.Contains(queueMetrics, "# TYPE "+name+" ") { // without queues they have no series
+		if strings.Contains(queueMetrics, "# TYPE "+name+" ") { // queue metrics have no series without queues
 			continue
 		}
 		if !strings.Contains(metrics, "\n"+name+" ") && !strings.Contains(metrics, "\n"+name+"{") {
