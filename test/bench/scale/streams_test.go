@@ -61,7 +61,7 @@ func TestStreams(t *testing.T) {
 	if !slices.Contains(parts, "readers") && !slices.Contains(parts, "length") {
 		return
 	}
-	before := b.resident()
+	before := b.maxResidentMB()
 	long, remove := b.create(0, 0)
 	messages := b.fill(long, length)
 	if slices.Contains(parts, "length") {
@@ -98,8 +98,8 @@ func (b *streamBench) recordPIDs() {
 	}
 }
 
-// resident returns the memory of the largest process of the broker, in MB.
-func (b *streamBench) resident() (most int64) {
+// maxResidentMB returns the memory of the largest process of the broker, in MB.
+func (b *streamBench) maxResidentMB() (most int64) {
 	for _, pid := range b.pids {
 		most = max(most, harness.Memory(pid, "VmRSS")/1e6)
 	}
@@ -125,8 +125,8 @@ func diskRate(t *testing.T, total int) float64 {
 	return float64(written) / time.Since(began).Seconds()
 }
 
-// rate measures streams that each have a publisher on the leader's node, and a reader on the next node.
-func (b *streamBench) rate(bodyBytes int) rates {
+// measureRate measures streams that each have a publisher on the leader's node, and a reader on the next node.
+func (b *streamBench) measureRate(bodyBytes int) rates {
 	l := b.newLoad()
 	for i := range b.streams {
 		name, remove := b.create(i, retentionBytes)
@@ -140,7 +140,7 @@ func (b *streamBench) rate(bodyBytes int) rates {
 
 func (b *streamBench) measureRates(disk float64) {
 	b.logf("the disk writes %.0f MB/s sequentially", disk/1e6)
-	small, large := b.rate(100), b.rate(1024)
+	small, large := b.measureRate(100), b.measureRate(1024)
 	b.logf("100 B: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", small.in, small.out, small.microseconds)
 	b.logf("1 KiB: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", large.in, large.out, large.microseconds)
 	if b.c == nil {
@@ -164,7 +164,7 @@ func (b *streamBench) fill(stream string, length int) uint64 {
 }
 
 func (b *streamBench) measureLength(stream string, before int64) {
-	b.logf("resident memory of the largest node: %d MB before the stream, %d MB after filling it", before, b.resident())
+	b.logf("resident memory of the largest node: %d MB before the stream, %d MB after filling it", before, b.maxResidentMB())
 	if b.c == nil {
 		return
 	}
@@ -180,21 +180,21 @@ func (b *streamBench) measureLength(stream string, before int64) {
 	}
 	took := time.Since(began)
 	b.reportGoal("kill, start, and read on all nodes", took.Round(time.Millisecond).String(), "<= 5s", took <= 5*time.Second)
-	started := b.resident()
+	started := b.maxResidentMB()
 	<-time.After(b.duration)
-	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.resident(), b.duration)
+	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.maxResidentMB(), b.duration)
 }
 
 // measureOldReaders alternates between publishers alone and publishers with readers of old data.
 func (b *streamBench) measureOldReaders(stream string, messages uint64) {
 	for range envInt("ROUNDS", 3) {
-		alone := b.rate(1024).in
+		alone := b.measureRate(1024).in
 		for _, limit := range []int{oldReaderRate, 0} {
 			l, began := b.newLoad(), time.Now()
 			for i := range oldReaders {
 				l.read(i, stream, messages, limit)
 			}
-			beside := b.rate(1024).in
+			beside := b.measureRate(1024).in
 			read := float64(l.received.Load()) / time.Since(began).Seconds()
 			l.stop()
 			b.logf("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
