@@ -111,7 +111,7 @@ func TestSubscriberStorm(t *testing.T) {
 		done, before := make(chan error, 1), received(c)
 		go func() {
 			for tick := time.Tick(10 * time.Millisecond); received(c) <= before && t.Context().Err() == nil; {
-				<-tick // otherwise the publisher would connect in the storm
+				<-tick // let the publisher connect before the subscribers reconnect
 			}
 			began := time.Now()
 			err := reconnect(c.URLs(), subscribers)

@@ -15,8 +15,9 @@ import (
 const (
 	messagesEnv         = "MESSAGES"
 	defaultDelayedCount = 2000
-	// The first message is due after publishing at leadRate plus leadMin for the restart. The rest are spread
-	// so that they fire at fireRate, over at least fireMin.
+	// The first message is due after the time needed to publish all messages at leadRate per second, plus
+	// leadMin for the restart. The other messages become due at fireRate per second, over a period of at
+	// least fireMin.
 	leadRate, leadMin = 8000, 45 * time.Second
 	fireRate, fireMin = 5000, 10 * time.Second
 	defaultLead       = 10 * time.Second

@@ -69,7 +69,8 @@ func TestLargeMessageLatency(t *testing.T) {
 	}
 }
 
-// declareIn declares a queue and returns its group. If want is nonzero and differs, the queue is deleted.
+// declareIn declares a queue and returns the ID of its group. If want is nonzero and the queue is in a
+// different group, the queue is deleted again.
 func declareIn(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name string, want uint64) (group uint64) {
 	t.Helper()
 	if _, err := ch.QueueDeclare(name, true, false, false, false, nil); err != nil {

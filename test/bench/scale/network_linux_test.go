@@ -18,7 +18,7 @@ import (
 const roundTripsEnv = "RTT"
 
 // A relay in front of each cluster port delays the traffic between the nodes, because not every kernel has
-// netem. The relay costs CPU time, so compare each figure with that of the round-trip time 0.
+// netem. The relay costs CPU time, so compare each result with the result for a round-trip time of 0.
 func TestLoadsOnADelayedNetwork(t *testing.T) {
 	if os.Getenv(roundTripsEnv) == "" {
 		t.Skip("run make bench-network")
@@ -55,7 +55,8 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 	}
 }
 
-// The login takes longer than the run, so a clock that starts before it leaves no time to publish.
+// The delayed login takes longer than the whole run. If the benchmark started its clock before the login, it
+// would have no time left to publish.
 func TestBenchExcludesConnectTime(t *testing.T) {
 	c, front := startCluster(t), harness.FreeAddress(t)
 	relayStreams(t, front, c.Node(1).AMQP(), 60*time.Millisecond)
@@ -129,8 +130,9 @@ func copyDelayed(to, from net.Conn, delay time.Duration) {
 	}
 }
 
-// fineTimer waits in Go's poller. Go's own timers round up to a millisecond, and a sleeping system call
-// keeps its processor from the other relays for up to 10 ms.
+// fineTimer is a sub-millisecond timer that waits in Go's network poller. Go's own timers round up to a
+// millisecond, and a sleeping system call would hold its processor for up to 10 ms, which delays the other
+// relays.
 type fineTimer struct {
 	*os.File
 	fd int

@@ -17,7 +17,7 @@ import (
 	"warren/test/harness/client"
 )
 
-// shovelGoal is how many times as fast as RabbitMQ's shovel Warren's should be.
+// shovelGoal is the target ratio of Warren's shovel throughput to RabbitMQ's.
 const shovelGoal = 3
 
 // shovelEnds are the URLs, with credentials, of one node in each of two clusters.

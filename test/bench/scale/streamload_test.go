@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// A publisher sends frames of frameMessages, and has at most framesInFlight unconfirmed.
+	// A publisher sends frameMessages messages per frame, and has at most framesInFlight unconfirmed frames.
 	frameMessages, framesInFlight = 200, 50
 	chunkCredit                   = 10
 	streamTimeout                 = time.Minute
@@ -81,7 +81,7 @@ type streamLoad struct {
 	ctx                            context.Context
 	cancel                         context.CancelFunc
 	clients                        sync.WaitGroup
-	confirmed, delivered, received atomic.Int64 // messages, messages and bytes
+	confirmed, delivered, received atomic.Int64 // confirmed and delivered count messages; received counts bytes
 }
 
 func (b *streamBroker) newLoad() *streamLoad {
@@ -125,7 +125,7 @@ func (c streamConn) nextFrame(cmd wire.Command) error {
 	return wire.DecodeInto(f, cmd)
 }
 
-// publish adds a publisher of AMQP 1.0 messages with bodies of a size.
+// publish adds a publisher that sends AMQP 1.0 messages with bodies of bodyBytes bytes.
 func (l *streamLoad) publish(node int, stream string, bodyBytes int) {
 	c := l.connect(node, &wire.DeclarePublisher{Stream: stream})
 	entry := chunk.AppendEntry(nil, append(binary.BigEndian.AppendUint32([]byte("\x00\x53\x75\xb0"), uint32(bodyBytes)), make([]byte, bodyBytes)...))

@@ -29,7 +29,7 @@ const (
 // streamBench measures three new nodes of Warren, or the broker at the addresses in BROKER.
 type streamBench struct {
 	*streamBroker
-	*meter   // without a cluster for another broker
+	*meter   // has no cluster if an external broker is measured
 	duration time.Duration
 	streams  int
 }
@@ -185,7 +185,7 @@ func (b *streamBench) measureLength(stream string, before int64) {
 	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.maxResidentMB(), b.duration)
 }
 
-// measureOldReaders alternates between publishers alone and publishers with readers of old data.
+// measureOldReaders measures the publishers alternately with and without concurrent readers of old data.
 func (b *streamBench) measureOldReaders(stream string, messages uint64) {
 	for range envInt("ROUNDS", 3) {
 		alone := b.measureRate(1024).in
@@ -203,7 +203,7 @@ func (b *streamBench) measureOldReaders(stream string, messages uint64) {
 	}
 }
 
-// measureDeletion waits until the nodes have returned most of a deleted stream's space.
+// measureDeletion waits until the nodes have freed most of a deleted stream's disk space.
 func (b *streamBench) measureDeletion(length int64) {
 	const logs = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
 	began := time.Now()
