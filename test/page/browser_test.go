@@ -30,8 +30,8 @@ type browser struct {
 	violations []string
 }
 
-// chromium returns the program's path, or skips the test. It also makes the test parallel, because a
-// browser mostly waits for the next poll.
+// chromium returns the path of the Chromium binary, or skips the test. It also marks the test as parallel,
+// because browser tests spend most of their time waiting for the page's next poll.
 func chromium(t *testing.T) string {
 	t.Helper()
 	t.Parallel()

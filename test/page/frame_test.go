@@ -81,7 +81,8 @@ func (g *testProxy) requestsMatching(part string) []string {
 	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, part) })
 }
 
-// fakeClock makes pass(ms) advance the page's clock and run its timers that are due.
+// fakeClock is a script that defines pass(ms), which advances the page's clock and runs the timers that are
+// due.
 const fakeClock = `{
 	const [set, clear, now] = [setTimeout.bind(window), clearTimeout.bind(window), Date.now];
 	const timers = new Map();
@@ -142,7 +143,8 @@ func TestPageShell(t *testing.T) {
 	}
 }
 
-// Times vary with the machine's load, so this bounds their causes: the bytes and the sequential round trips.
+// Load times vary with the machine's load, so this test limits what determines them: the bytes transferred
+// and the number of sequential round trips.
 func testFirstPaint(t *testing.T, b *browser, g *testProxy) {
 	const paintBytesMax, startBytesMax = 16 << 10, 64 << 10
 	release := g.hold(".js")
@@ -243,7 +245,7 @@ func testStaleData(_ *testing.T, b *browser, g *testProxy) {
 
 	g.setDown(true)
 	b.wait("(pass(5000), " + stale + ")")
-	b.run("location.hash = '#/refusals'") // its file has not been loaded
+	b.run("location.hash = '#/refusals'") // the script of this view has not been loaded yet
 	b.wait("!document.querySelector('.view') && document.querySelector('.notice')")
 	g.setDown(false)
 	b.wait("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")

@@ -41,7 +41,7 @@ func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r d
 			status = e.ExitCode()
 		}
 		r = diagnosis.Report{}
-		text := out[max(0, strings.Index(out, "{")):] // warnings surround it
+		text := out[max(0, strings.Index(out, "{")):] // the JSON is surrounded by warnings
 		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, headline) && status == exit
 	}, func() string { return out })
 	o.run("document.dispatchEvent(new Event('visibilitychange'))") // reloads at once

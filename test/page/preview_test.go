@@ -73,7 +73,7 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	b.visit("#/exchanges/%2F/later?tab=delayed")
 	waiting := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
 	b.wait(waiting + "'first,second,third'")
-	b.press("Send now") // the first
+	b.press("Send now") // the first button with this label
 	b.waitForText("Sent the message")
 	b.wait(waiting + "'second,third'")
 	b.press("Drop")
