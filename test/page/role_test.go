@@ -88,16 +88,16 @@ func TestVisibleLinksAreAuthorized(t *testing.T) {
 		}
 		for _, view := range views {
 			if !slices.Contains(visited, view) {
-				t.Errorf("no link leads %s to %s", user, view)
+				t.Errorf("user %s cannot reach %s by following links", user, view)
 			}
 		}
 		for _, view := range []string{"#/users", "#/definitions", "#/nodes", "#/users/guest", "#/nodes/node1"} {
 			if slices.Contains(visited, view) && (user != "mona" || !strings.HasPrefix(view, "#/nodes")) {
-				t.Errorf("a link leads %s to %s", user, view)
+				t.Errorf("user %s sees a link to the forbidden view %s", user, view)
 			}
 		}
 		if all := listRefusals(t, n, user); len(all) > 0 {
-			t.Errorf("%s was refused %v", user, all)
+			t.Errorf("refusals for user %s = %v, want none", user, all)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestVHostAdministrator(t *testing.T) {
 	b.press("Close 2 connections")
 	b.waitForText("Closed")
 	if all := listRefusals(t, n, "eve"); len(all) > 0 {
-		t.Errorf("eve was refused %v", all)
+		t.Errorf("unexpected refusals for user eve: %v", all)
 	}
 
 	b = openBrowser(t, exe)

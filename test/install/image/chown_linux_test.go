@@ -63,13 +63,13 @@ func testChownOnlyTopDirectory(t *testing.T, im *image) {
 func testChownRefusesOtherDirectories(t *testing.T, im *image) {
 	// Each fill script populates a root-owned directory, which is then mounted at the given path.
 	for name, c := range map[string]struct{ at, fill, before, want string }{
-		"a link":           {at: "/mnt", before: "rmdir " + mnesia + "; ln -s /mnt " + mnesia, want: mnesia + ": not a directory"},
-		"a link above":     {at: "/mnt/mnesia", before: "rm -r /bitnami/rabbitmq; ln -s /mnt /bitnami/rabbitmq", want: "/bitnami/rabbitmq/mnesia: not a directory"},
-		"no mount point":   {at: rabbitMQ, fill: "chown 999 .; mkdir mnesia", want: mnesia + ": not a mount point"},
-		"another's":        {at: rabbitMQ, fill: "chown 1000 .", want: rabbitMQ + ": does not belong to root"},
-		"not empty":        {at: rabbitMQ, fill: "touch .erlang.cookie", want: rabbitMQ + ": not empty"},
-		"already writable": {at: rabbitMQ, fill: "chmod 1777 ."},
-		"another path":     {at: "/var/log/rabbitmq"},
+		"symlink":               {at: "/mnt", before: "rmdir " + mnesia + "; ln -s /mnt " + mnesia, want: mnesia + ": not a directory"},
+		"symlink in a parent":   {at: "/mnt/mnesia", before: "rm -r /bitnami/rabbitmq; ln -s /mnt /bitnami/rabbitmq", want: "/bitnami/rabbitmq/mnesia: not a directory"},
+		"no mount point":        {at: rabbitMQ, fill: "chown 999 .; mkdir mnesia", want: mnesia + ": not a mount point"},
+		"owned by another user": {at: rabbitMQ, fill: "chown 1000 .", want: rabbitMQ + ": does not belong to root"},
+		"not empty":             {at: rabbitMQ, fill: "touch .erlang.cookie", want: rabbitMQ + ": not empty"},
+		"already writable":      {at: rabbitMQ, fill: "chmod 1777 ."},
+		"not a data path":       {at: "/var/log/rabbitmq"},
 	} {
 		data := newVolume(t, 0)
 		runOnHost(t, "sh", "-ec", "cd "+data+"\n"+c.fill)

@@ -243,7 +243,7 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 	pods[0].start()
 	pods[0].await(k.StartupProbe)
 	if !pods[0].passes(k.LivenessProbe) || pods[0].passes(k.ReadinessProbe) {
-		t.Error("a pod that waits for the others must be alive and not ready")
+		t.Error("a pod waiting for its peers must pass the liveness probe and fail the readiness probe")
 	}
 	if err := pods[0].preStop(t.Context()); err != nil {
 		t.Errorf("preStop of a pod that waits for the others: %v", err)
@@ -257,7 +257,7 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 
 	pods[2].signal(syscall.SIGSTOP)
 	if pods[2].passes(k.LivenessProbe) {
-		t.Error("a pod that hangs must not be alive")
+		t.Error("a hung pod must fail the liveness probe")
 	}
 	pods[2].kill()
 	harness.Await(t, "preStop blocks for a pod that the majority needs", func() bool {

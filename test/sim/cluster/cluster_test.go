@@ -145,7 +145,7 @@ func TestTriggers(t *testing.T) {
 		c.Inject(fault.Fault{Kind: fault.Grow})
 		for _, event := range events {
 			if !slices.ContainsFunc(c.Disturbances(), func(d fault.Disturbance) bool { return d.Fault.When.Event == event }) {
-				t.Errorf("no fault has begun when a node was %s", event)
+				t.Errorf("event %s triggered no fault", event)
 			}
 		}
 	})

@@ -105,7 +105,7 @@ func TestForgetRejectedWithoutMajority(t *testing.T) {
 func TestJoinSurvivesSoleMemberCrash(t *testing.T) {
 	simulate(t, Config{Seed: 2, Nodes: 1, Groups: 1}, func(t *testing.T, c *Cluster) {
 		if c.secretMode != noSecret {
-			t.Fatalf("the seed gives the cluster %s", c.secretMode)
+			t.Fatalf("secret mode = %s, want a seed without a secret", c.secretMode)
 		}
 		first := c.member(0)
 		c.mu.Lock()

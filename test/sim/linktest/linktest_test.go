@@ -37,7 +37,7 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		}
 		repair := c[0].Cut(c[1])
 		if reaches() {
-			t.Error("a request crossed the cut")
+			t.Error("a request succeeded while the clusters were disconnected")
 		}
 		repair()
 		if !reaches() {

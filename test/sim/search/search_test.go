@@ -129,7 +129,7 @@ func TestShrink(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		if got := Shrink(steps, fails, 0); len(got) != len(steps) {
-			t.Errorf("%d steps are left without a budget", len(got))
+			t.Errorf("Shrink with no budget left %d steps, want all", len(got))
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 		stall := func(cause string) {
 			<-time.After(10 * time.Second)
 			if grown := liveBytes() - before; grown > 4<<20 {
-				t.Errorf("subscriptions without %s keep %d KiB", cause, grown>>10)
+				t.Errorf("subscriptions stalled for lack of %s retain %d KiB, want at most 4 MiB", cause, grown>>10)
 			}
 		}
 		for _, credit := range []uint16{1, chunks - 1} {

@@ -104,7 +104,7 @@ func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
 		for range 100 {
 			if r, _ := c.Call(&wire.Partitions{SuperStream: "s"}); slices.Contains(r.Names, "s-1") {
 				w.confirm(2, "s-1")
-				t.Error("the loser's partition has confirmed a message")
+				t.Error("a partition of the failed create request confirmed a message")
 				break
 			}
 			<-time.After(lag / 10)

@@ -50,7 +50,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			}
 			s.publish("q")
 		}},
-		{"a lag loses no delivery without acknowledgement", Conservation, func(s *historyBuilder, wrong bool) {
+		{"a lagging node loses no no-ack delivery", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack).Request.NoAck = true
@@ -77,7 +77,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.get("dead", s.publish("dead").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
 		}},
-		{"a purge explains no earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
+		{"a purge does not excuse an earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			if wrong {
@@ -154,7 +154,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 
 func TestRecoveryMayUndoDeletion(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"the queue is missing until then", Progress, func(s *historyBuilder, wrong bool) {
+		{"deleted queue may be missing until the recovery", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.next()
 			s.addFault(fault.Kill)
@@ -190,11 +190,11 @@ func TestResendToRedeclaredQueue(t *testing.T) {
 		s.get("dead", 0, ops.Ack, rejectedIn("q"))
 	}
 	checkPairs(t, []historyPair{
-		{"unless it can be dropped", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"resend requires at-least-once dead-lettering", Uniqueness, func(s *historyBuilder, wrong bool) {
 			twice(s, either(wrong, "at-least-once", "at-most-once"), true, true)
 		}},
-		{"only after a failover", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
-		{"but not the same queue", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
+		{"resend requires a failover", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
+		{"resend requires a redeclared destination", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
 	})
 }
 
@@ -206,7 +206,7 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 		move.To = s.now + time.Second
 	}
 	checkPairs(t, []historyPair{
-		{"a purge misses it, but not after the move", Order, func(s *historyBuilder, wrong bool) {
+		{"purge may miss the message during the move but not after it", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			purge := func() { s.do(ops.Step{Op: ops.Purge, Queue: "q"}) }
@@ -216,7 +216,7 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack)
 		}},
-		{"a later message overtakes it, but not during a copy", Order, func(s *historyBuilder, wrong bool) {
+		{"message may be overtaken during a move but not during a copy", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.publish("q")
@@ -228,7 +228,7 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 
 func TestSettlementEffectAndOrder(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"a committed ack survives a loss of power", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"a committed ack survives a power failure", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.channel.Transactional = wrong
 			d := s.get("q", s.publish("q").ID, ops.Ack)
@@ -287,7 +287,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 
 func TestDirectReplyLostOnNodeFailure(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"allowed after a kill but not after a lag", Conservation, func(s *historyBuilder, wrong bool) {
+		{"reply may be lost after a kill but not when a group lags", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			requester := &history.Consumer{Start: s.do(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
 			reply := s.publish("nowhere")

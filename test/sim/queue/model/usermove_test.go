@@ -20,10 +20,10 @@ func TestUserMovePermissions(t *testing.T) {
 			progress []span
 			violates bool
 		}{
-			"a step was in flight":  {during(10, 11), []span{during(21, 22)}, false},
-			"two steps came after":  {during(10, 11), []span{during(21, 22), during(23, 24)}, true},
-			"it began concurrently": {during(19, 22), nil, false},
-			"it began after":        {during(21, 22), nil, true},
+			"one step ends after the revocation": {during(10, 11), []span{during(21, 22)}, false},
+			"two steps end after the revocation": {during(10, 11), []span{during(21, 22), during(23, 24)}, true},
+			"move starts during the revocation":  {during(19, 22), nil, false},
+			"move starts after the revocation":   {during(21, 22), nil, true},
 		} {
 			h := &history.History{}
 			for i, s := range []ops.Step{
@@ -40,7 +40,7 @@ func TestUserMovePermissions(t *testing.T) {
 			})
 			found := Check(h, Broker{Latency: time.Millisecond})
 			if slices.ContainsFunc(found, func(v Violation) bool { return v.Property == Access }) != c.violates {
-				t.Errorf("%s, %s: got %v", revocation.Op, name, found)
+				t.Errorf("%s, %s: unexpected result of the access check: %v", revocation.Op, name, found)
 			}
 		}
 	}
@@ -56,7 +56,7 @@ func TestRetryMovesOnlyCountedGroup(t *testing.T) {
 		s.get("q", 0, ops.Ack, rejectedIn("q"))
 	}
 	checkPairs(t, []historyPair{
-		{"not another reason", Origin, func(s *historyBuilder, wrong bool) { retry(s, either(wrong, "rejected", "expired"), false) }},
-		{"not a later arrival", Origin, func(s *historyBuilder, wrong bool) { retry(s, "rejected", wrong) }},
+		{"dead letter with another reason is not retried", Origin, func(s *historyBuilder, wrong bool) { retry(s, either(wrong, "rejected", "expired"), false) }},
+		{"dead letter that arrives after the count is not retried", Origin, func(s *historyBuilder, wrong bool) { retry(s, "rejected", wrong) }},
 	})
 }
