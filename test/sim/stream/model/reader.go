@@ -74,8 +74,8 @@ func (l *generation) wasReset(earlier, later *Reading) bool {
 		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.Ended <= n.From && n.To <= later.From })
 }
 
-// firstSentAfter returns the lowest offset of the messages sent after t. If there is no such message, it
-// returns the first offset that the reader received.
+// firstSentAfter returns the lowest offset of the messages sent after t, or the first offset that the reader
+// received if that is lower.
 func (l *generation) firstSentAfter(r *Reading, t time.Duration) int {
 	first := r.Deliveries[0].Offset
 	for offset, m := range l.log {
