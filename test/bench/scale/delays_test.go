@@ -35,7 +35,7 @@ func dueScheduleFor(count int) dueSchedule {
 	return dueSchedule{leadMin + time.Duration(count)*time.Second/leadRate, max(fireMin, time.Duration(count)*time.Second/fireRate)}
 }
 
-func TestDelayedMessagesSurviveARestartAndComeInTime(t *testing.T) {
+func TestDelayedMessagesTimingAfterRestart(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
 	m.watch()
