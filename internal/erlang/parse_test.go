@@ -38,7 +38,7 @@ func TestSyntaxErrorHasLineButNoInputText(t *testing.T) {
 	}
 }
 
-func FuzzFormattedTermsAreReadBack(f *testing.F) {
+func FuzzTermRoundTrip(f *testing.F) {
 	f.Add(`[{a, "b\n", <<"c">>, #{1 => 2.0}, fun m:f/1, 'x y'}].`)
 	f.Fuzz(func(t *testing.T, text string) {
 		first, err := Parse(text)

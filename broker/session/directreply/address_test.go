@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func FuzzReplyNameIsReadAsItWasWritten(f *testing.F) {
+func FuzzAddressRoundTrip(f *testing.F) {
 	f.Add(Prefix + strings.Repeat("A", 38))
 	f.Add(Prefix)
 	f.Fuzz(func(t *testing.T, name string) {

@@ -60,7 +60,7 @@ type build struct {
 	runs      []measurements
 }
 
-func TestTwoBuildsBearTheSameLoads(t *testing.T) {
+func TestTwoBuildsComparison(t *testing.T) {
 	requireProc(t)
 	now := harness.Binary(t)
 	before := &build{name: "itself", exe: now}

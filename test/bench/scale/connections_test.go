@@ -17,7 +17,7 @@ const (
 	heartbeatWindow = time.Minute
 )
 
-func TestIdleConnectionsStayAndCostLittle(t *testing.T) {
+func TestIdleConnectionsResourceUsage(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
 	count := envInt(connectionsEnv, defaultConnections)

@@ -36,7 +36,7 @@ func parallelFor(count int, do func(client, i int)) {
 	all.Wait()
 }
 
-func TestManyQueuesAreDeclaredFilledAndComeBack(t *testing.T) {
+func TestManyQueuesDeclareFillAndRestart(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
 	m.watch()
