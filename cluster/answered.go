@@ -25,15 +25,15 @@ const ackedPeersFile = "answered"
 // its responses. A node is saved before its first response, for use by the next process.
 type ackedPeers struct {
 	dir string
-	// earlier lists the nodes that a previous process may have responded to recently. known is false if that
+	// priorPeers lists the nodes that a previous process may have responded to recently. known is false if that
 	// is unknown, because older builds do not write the file.
-	earlier []string
-	known   bool
+	priorPeers []string
+	priorKnown bool
 
-	mu             sync.Mutex // deliberately held across the fsync, like Identity.saving
-	nodes          map[string]bool
-	onDisk         []string // sorted; nil if there is no file
-	earlierExpired bool     // the responses of earlier processes support no lease any more
+	mu           sync.Mutex // deliberately held across the fsync, like Identity.saving
+	nodes        map[string]bool
+	onDisk       []string // sorted; nil if there is no file
+	priorExpired bool     // the responses of earlier processes support no lease any more
 }
 
 func openAckedPeers(dir string) (*ackedPeers, error) {
@@ -43,12 +43,12 @@ func openAckedPeers(dir string) (*ackedPeers, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		_, statErr := os.Stat(filepath.Join(dir, identity.GroupsDir))
-		a.known = statErr != nil // a new node has sent no responses
+		a.priorKnown = statErr != nil // a new node has sent no responses
 	case err != nil:
 		return nil, fmt.Errorf("read the list of acknowledged peers: %w", err)
 	case string(sum) == checksumOf(ids):
-		a.earlier, a.known = strings.Fields(string(ids)), true
-		a.onDisk = append([]string{}, a.earlier...)
+		a.priorPeers, a.priorKnown = strings.Fields(string(ids)), true
+		a.onDisk = append([]string{}, a.priorPeers...)
 	}
 	return a, a.save()
 }
@@ -67,22 +67,22 @@ func (a *ackedPeers) add(id string) error {
 	return a.save()
 }
 
-// expireEarlier drops the nodes of earlier processes.
-func (a *ackedPeers) expireEarlier() error {
+// expirePrior drops the nodes of earlier processes.
+func (a *ackedPeers) expirePrior() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.earlierExpired = true
+	a.priorExpired = true
 	return a.save()
 }
 
 // save writes the file if it is out of date, or removes it if it would be incomplete. a.mu must be held.
 func (a *ackedPeers) save() error {
 	ids := slices.Collect(maps.Keys(a.nodes))
-	if !a.earlierExpired {
-		if !a.known {
+	if !a.priorExpired {
+		if !a.priorKnown {
 			return a.remove()
 		}
-		ids = append(ids, a.earlier...)
+		ids = append(ids, a.priorPeers...)
 	}
 	slices.Sort(ids)
 	ids = slices.Compact(ids)

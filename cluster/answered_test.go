@@ -25,8 +25,8 @@ func TestAckedPeersSurviveRestart(t *testing.T) {
 	checkReopened := func(when string, want ...string) {
 		t.Helper()
 		a = reopenAckedPeers(t, dir)
-		if !a.known || !slices.Equal(a.earlier, want) {
-			t.Errorf("%s: known %v, %q; want %q", when, a.known, a.earlier, want)
+		if !a.priorKnown || !slices.Equal(a.priorPeers, want) {
+			t.Errorf("%s: known %v, %q; want %q", when, a.priorKnown, a.priorPeers, want)
 		}
 	}
 	checkReopened("new node")
@@ -36,7 +36,7 @@ func TestAckedPeersSurviveRestart(t *testing.T) {
 	clustertest.Must(t, a.add("z"))
 	checkReopened("peers of all earlier processes", "x", "y", "z")
 	clustertest.Must(t, a.add("x"))
-	clustertest.Must(t, a.expireEarlier())
+	clustertest.Must(t, a.expirePrior())
 	checkReopened("after expiry", "x")
 }
 
@@ -51,14 +51,14 @@ func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
 		clustertest.Must(t, a.add("x"))
 		clustertest.Must(t, tamper(a.path()))
 		for range 2 { // the second restart happens before the unknown peers' leases expire
-			if a = reopenAckedPeers(t, dir); a.known {
-				t.Fatalf("%s: known to be %q", name, a.earlier)
+			if a = reopenAckedPeers(t, dir); a.priorKnown {
+				t.Fatalf("%s: known to be %q", name, a.priorPeers)
 			}
 			clustertest.Must(t, a.add("y"))
 		}
-		clustertest.Must(t, a.expireEarlier())
-		if a = reopenAckedPeers(t, dir); !a.known || !slices.Equal(a.earlier, []string{"y"}) {
-			t.Errorf("%s: later known %v, %q", name, a.known, a.earlier)
+		clustertest.Must(t, a.expirePrior())
+		if a = reopenAckedPeers(t, dir); !a.priorKnown || !slices.Equal(a.priorPeers, []string{"y"}) {
+			t.Errorf("%s: later known %v, %q", name, a.priorKnown, a.priorPeers)
 		}
 	}
 }

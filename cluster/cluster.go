@@ -54,7 +54,7 @@ type Cluster struct {
 	lifelines    *crash.Lifelines
 	bootstrapper *member.Bootstrapper
 	priorLeases  *priorLeases
-	overwritten  overwritten
+	overwritten  overwrittenCopies
 	advertised   atomic.Pointer[string] // set by Start; status queries may come earlier
 	bulkRate     *transport.Limiter
 	fetches      transport.FetchCounters
@@ -102,7 +102,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.addresses = member.NewAddresses(id, c.log)
 	c.openGate()
 	c.client = rpc.NewClient(c.dial)
-	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
+	c.groups = groupTable{groups: map[uint64]*raftgroup.Group{}, transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}}
 	c.lanes = lane.New(c.id, c.log, func(ctx context.Context, id string) (net.Conn, error) { return c.dial(ctx, id, port.RoleLane) })
 	c.inspector = &inspector{id: c.id, identity: id, addresses: c.addresses, groups: &c.groups, hasGroup: c.HasGroup, peers: c.Peers, call: c.Call, forget: c.Forget}
 	c.initRelaying()

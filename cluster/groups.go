@@ -27,18 +27,18 @@ type groupTable struct {
 	mu         sync.Mutex
 	groups     map[uint64]*raftgroup.Group // nil while the group is being opened
 	transports map[uint64]*transport.Transport
-	ran        map[uint64]bool // whether this process has run a group's Raft before
+	hasRun     map[uint64]bool // whether this process has run a group's Raft before
 }
 
 // lastRun returns the latest time at which a group's previous run of Raft can have ended, and whether it was
 // in this process. A run in another process had ended when this one locked the data directory.
-func (t *groupTable) lastRun(gid uint64, locked time.Time) (ended time.Time, own bool) {
+func (t *groupTable) lastRun(gid uint64, lockedAt time.Time) (ended time.Time, inThisProcess bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.ran[gid] {
+	if t.hasRun[gid] {
 		return time.Now(), true
 	}
-	return locked, false
+	return lockedAt, false
 }
 
 // allTransports returns the transports of all active runs.
@@ -99,7 +99,7 @@ func (t *groupTable) register(tr *transport.Transport) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.transports[tr.Group] = tr
-	t.ran[tr.Group] = true
+	t.hasRun[tr.Group] = true
 }
 
 // deregister removes tr, unless a later run's transport has replaced it.
@@ -114,11 +114,11 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 // newTransport creates and registers the transport for one run of a group's Raft. The previous run may have
 // promised its vote to a leader that this run does not know, but has received nothing since it ended. locked
 // is the time since which no other process has run this replica, or zero if none ever did.
-func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time, snapshots *snapshot.Store) *transport.Transport {
-	ended, own := c.groups.lastRun(gid, locked)
+func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store) *transport.Transport {
+	ended, inThisProcess := c.groups.lastRun(gid, lockedAt)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
 	p.ShortLeases = c.shortLeases
-	if !own {
+	if !inThisProcess {
 		p.PriorReleased = c.priorLeases.releasedSince
 	}
 	voters, buffers := p.Voters, c.entryBuffers()
@@ -127,7 +127,7 @@ func (c *Cluster) newTransport(gid uint64, s *transport.Health, locked time.Time
 		buffers = nil // its log is always a log.bolt
 	}
 	t := transport.New(transport.Options{
-		Group: gid, Node: c.id, Health: s, Votes: p, Client: c.client, OnClose: c.groups.deregister,
+		Group: gid, Node: c.id, Health: health, Votes: p, Client: c.client, OnClose: c.groups.deregister,
 		CallTimeout: max(c.cfg.HeartbeatTimeout, time.Second), Log: c.log.With("group", gid),
 		Reachable: c.crashes.LaneUp, Voters: voters, Buffers: buffers,
 		Stamps:    func() bool { return c.cfg.Stamps > 0 && c.identity.Level() >= c.cfg.Stamps },
@@ -147,16 +147,16 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 		return nil, err
 	}
 	dir := c.folder()
-	var locked time.Time
+	var lockedAt time.Time
 	if dir.Has(gid) && len(o.Bootstrap) != 1 {
-		locked = c.identity.LockedAt
+		lockedAt = c.identity.LockedAt
 	}
 	env := c.environment()
 	env.Heartbeat, env.Report, env.Terms = c.cfg.HeartbeatTimeout, c.requestReport, c.newestTerm
 	env.SaveCopy = c.saveOverwritten
 	env.Tuning, env.Memory = c.cfg.Tuning, c.cfg.LogMemory
 	env.Transport = func(gid uint64, s *transport.Health, snapshots *snapshot.Store) raftgroup.Transport {
-		return c.newTransport(gid, s, locked, snapshots)
+		return c.newTransport(gid, s, lockedAt, snapshots)
 	}
 	g, err := raftgroup.Open(context.WithoutCancel(c.ctx), env, gid, m, o)
 	c.groups.put(gid, g)

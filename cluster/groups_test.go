@@ -12,7 +12,7 @@ import (
 func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		const gid, opening = 7, 300 * time.Millisecond
-		groups := groupTable{transports: map[uint64]*transport.Transport{}, ran: map[uint64]bool{}}
+		groups := groupTable{transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}}
 		locked := time.Now()
 		clustertest.Pause(opening)
 		newPromise := func(gid uint64, locked time.Time) *transport.VotePromise {

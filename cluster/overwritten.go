@@ -16,8 +16,8 @@ import (
 // overwritten. Each folder in it is a data directory for warren recover. Only the operator removes them.
 const overwrittenDir = "overwritten"
 
-// overwritten tracks the directory in which this process saves replicas.
-type overwritten struct {
+// overwrittenCopies tracks the directory in which this process saves replicas.
+type overwrittenCopies struct {
 	mu    sync.Mutex
 	dir   string          // "" before the first one
 	saved map[uint64]bool // the groups that were saved in it before they were overwritten

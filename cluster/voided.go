@@ -74,7 +74,7 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	if !await.For(ctx, l.remaining()) {
 		return
 	}
-	if err := l.acked.expireEarlier(); err != nil {
+	if err := l.acked.expirePrior(); err != nil {
 		l.log.Warn("failed to update the list of acknowledged peers; voting may be delayed after the next start", "err", err)
 	}
 }
@@ -86,11 +86,11 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 // A leader acts shortly after it has checked its lease. The result therefore includes the same margin as lies
 // between the end of a lease and the end of its promises.
 func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) {
-	if !l.acked.known {
+	if !l.acked.priorKnown {
 		return since, false
 	}
 	self := l.identity.Get()
-	ids := slices.Concat(l.acked.earlier, voters, slices.Collect(maps.Keys(self.Members)))
+	ids := slices.Concat(l.acked.priorPeers, voters, slices.Collect(maps.Keys(self.Members)))
 	last, ok := l.confirmedBy(slices.DeleteFunc(ids, func(id string) bool { return id == self.ID }))
 	return last.Add(transport.Share(l.heartbeat, transport.PromiseShare-transport.LeaseShare)), ok
 }

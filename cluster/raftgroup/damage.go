@@ -106,7 +106,7 @@ func (r *raftRun) mayPanic(index uint64) bool {
 func (r *raftRun) fail(g *Group, why error) {
 	g.markDamaged(why, transport.LogLost)
 	g.leaders.requestRestart(restartReason{why: why.Error()})
-	r.failing.Do(func() { close(r.failed) }) // last, so that waiters see the state set above
+	r.failOnce.Do(func() { close(r.failed) }) // last, so that waiters see the state set above
 }
 
 // failAndExit is fail for errors on which Raft would panic. It exits the calling goroutine, which is Raft's.
@@ -123,7 +123,7 @@ func (r *raftRun) failAndExit(g *Group, why error) {
 // next run starts from the actual end; the deleted entries were never committed.
 func (r *raftRun) abortAfterTruncation(g *Group, why error) {
 	g.leaders.requestRestart(restartReason{why: "the log was truncated, and the replacement entries were not stored: " + why.Error()})
-	r.failing.Do(func() { close(r.failed) })
+	r.failOnce.Do(func() { close(r.failed) })
 	runtime.Goexit() // as in failAndExit
 }
 

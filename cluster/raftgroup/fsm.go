@@ -43,7 +43,7 @@ type fsm struct {
 	restoreErr error       // the restore errors during NewRaft
 	config     atomic.Pointer[configuration]
 	applied    atomic.Uint64 // newest index that the Machine has applied
-	seen       entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
+	lastSeen   entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
 	growth     growth        // of the log since the last snapshot
 	// base is the last entry of the newest snapshot that was taken of the Machine or restored into it.
 	base atomic.Pointer[entryID]
@@ -105,7 +105,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	}
 	flush()
 	last := logs[len(logs)-1]
-	f.seen = entryID{last.Index, last.Term}
+	f.lastSeen = entryID{last.Index, last.Term}
 	f.waiting.Release(min(bytes, f.waiting.Bytes()))
 	f.growth.add(bytes, int64(count))
 	if last.Index > applied {
@@ -153,16 +153,16 @@ func (f *fsm) watch() (uint64, <-chan struct{}) {
 
 // Snapshot captures the Machine for Raft.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.seen.index < f.applied.Load() {
+	if f.lastSeen.index < f.applied.Load() {
 		return nil, errReplaying
 	}
 	s, err := f.machine.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	at, last := f.growth.mark(), f.seen
+	at, last := f.growth.mark(), f.lastSeen
 	return capturedSnapshot{s, func() {
-		f.growth.cover(at)
+		f.growth.markCovered(at)
 		if old := f.base.Load(); old == nil || old.index < last.index { // a leader's may have been restored meanwhile
 			f.base.CompareAndSwap(old, &last)
 		}
@@ -209,9 +209,9 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	if n != 0 {
 		return true, fmt.Errorf("restore snapshot %s: the machine left %d bytes unread", meta.ID, n)
 	}
-	f.seen = entryID{meta.Index, meta.Term}
+	f.lastSeen = entryID{meta.Index, meta.Term}
 	f.config.Store(&configuration{meta.ConfigurationIndex, meta.Configuration.Servers})
-	f.growth.cover(f.growth.mark())
+	f.growth.markCovered(f.growth.mark())
 	f.setApplied(meta.Index)
 	after()
 	f.base.Store(&entryID{meta.Index, meta.Term}) // last, because after may report that the log contradicts it
@@ -235,7 +235,7 @@ func snapshotReader(rc io.ReadCloser) (*snapshot.Reader, bool) {
 // capturedSnapshot adapts a Snapshot to raft.FSMSnapshot.
 type capturedSnapshot struct {
 	Snapshot
-	written func() // called once it is on disk
+	onPersisted func() // called once it is on disk
 }
 
 // Persist writes the state. Raft closes or cancels the sink again afterwards, which the sink tolerates.
@@ -246,6 +246,6 @@ func (c capturedSnapshot) Persist(sink raft.SnapshotSink) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
-	c.written()
+	c.onPersisted()
 	return nil
 }

@@ -32,9 +32,9 @@ type history struct {
 // conflict is an index at which a leader's log differs from committed entries of this replica.
 type conflict struct {
 	index uint64
-	// hidden is true if both entries have the same term, so that Raft treats them as identical. A replica
+	// sameTerm is true if both entries have the same term, so that Raft treats them as identical. A replica
 	// that has lost its vote can elect a second leader in a term.
-	hidden bool
+	sameTerm bool
 }
 
 // checkHistory is called with each of a leader's requests before Raft gets it. An error rejects the request.
@@ -57,18 +57,18 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft rejects the request, and it proves nothing
 			return nil
 		}
-		if at.hidden {
+		if at.sameTerm {
 			at.index = g.termStart(at.index) // two leaders of a term have none of its entries in common
 		}
 		if err := g.resolveConflict(r, string(c.ID), at, mark); err != nil {
 			return err
 		}
-		if term, named := termAt(c, at.index-1); at.index <= mark.index && named { // the log is replaced from there on
+		if term, hasTerm := termAt(c, at.index-1); at.index <= mark.index && hasTerm { // the log is replaced from there on
 			g.committed.lower(entryID{at.index - 1, term})
-		} else if at.index <= mark.index && at.hidden {
+		} else if at.index <= mark.index && at.sameTerm {
 			g.committed.lower(entryID{})
 		}
-		if at.hidden {
+		if at.sameTerm {
 			r.superseded.Store(true)
 			g.leaders.requestRestart(restartReason{why: errSuperseded.Error(), truncateFrom: at.index})
 			return errSuperseded
@@ -148,7 +148,7 @@ func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found b
 	at.index = theirs.Index
 	var ours raft.Log
 	inLog := g.stores.log.GetLog(theirs.Index, &ours) == nil
-	if at.hidden = inLog && ours.Term == theirs.Term && stampsDiffer(&ours, theirs); at.hidden {
+	if at.sameTerm = inLog && ours.Term == theirs.Term && stampsDiffer(&ours, theirs); at.sameTerm {
 		return at, true
 	}
 	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.

@@ -21,9 +21,9 @@ type leadership struct {
 	group *Group
 	woken chan struct{} // cap 1
 
-	led      atomic.Uint64 // the term in which the Machine leads; 0 if it follows
-	since    atomic.Pointer[time.Time]
-	restarts atomic.Uint64
+	leadingTerm atomic.Uint64 // the term in which the Machine leads; 0 if it follows
+	since       atomic.Pointer[time.Time]
+	restarts    atomic.Uint64
 
 	restart atomic.Pointer[restartReason]
 }
@@ -35,7 +35,7 @@ type restartReason struct {
 	truncateFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
 }
 
-func (l *leadership) term() uint64 { return l.led.Load() }
+func (l *leadership) term() uint64 { return l.leadingTerm.Load() }
 func (l *leadership) wake()        { await.Wake(l.woken) }
 
 // requestRestart makes the leadership goroutine restart Raft on the same stores.
@@ -79,10 +79,10 @@ func (l *leadership) reconcile(ctx context.Context) {
 	for {
 		r := l.group.raft.Load()
 		term, leads := r.leaderTerm()
-		if led := l.led.Load(); led != 0 && (!leads || led != term) {
+		if led := l.leadingTerm.Load(); led != 0 && (!leads || led != term) {
 			l.follow()
 		}
-		if !leads || l.led.Load() == term || l.group.closing.Load() || l.restart.Load() != nil {
+		if !leads || l.leadingTerm.Load() == term || l.group.closing.Load() || l.restart.Load() != nil {
 			return // requestRestart wakes run
 		}
 		index, err := l.barrier(ctx, r)
@@ -140,12 +140,12 @@ func (l *leadership) lead(term uint64) {
 	l.group.log.Debug("became Raft leader", "term", term)
 	now := time.Now()
 	l.since.Store(&now)
-	l.led.Store(term) // first, so that the Machine has its lease in Lead
+	l.leadingTerm.Store(term) // first, so that the Machine has its lease in Lead
 	l.group.machine.Lead(term)
 }
 
 func (l *leadership) follow() {
-	if term := l.led.Swap(0); term != 0 {
+	if term := l.leadingTerm.Swap(0); term != 0 {
 		l.group.log.Debug("lost Raft leadership", "term", term)
 		l.group.machine.Follow()
 		l.group.CheckLeader()

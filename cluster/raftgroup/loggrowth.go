@@ -24,9 +24,9 @@ func (g *growth) add(bytes, count int64) {
 // mark returns the current totals. Only the goroutine that calls add may call it.
 func (g *growth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
 
-// cover records that a snapshot taken at m is on disk. A newer one may exist already, if a leader sent it
+// markCovered records that a snapshot taken at m is on disk. A newer one may exist already, if a leader sent it
 // while this one was being written.
-func (g *growth) cover(m growthMark) {
+func (g *growth) markCovered(m growthMark) {
 	g.coverMu.Lock()
 	defer g.coverMu.Unlock()
 	g.coveredBytes.Store(max(m.bytes, g.coveredBytes.Load()))

@@ -26,7 +26,7 @@ type raftRun struct {
 	startDone  chan struct{} // closed when Raft has started, or has failed to
 	ended      chan struct{} // closed when this run is being shut down
 	failed     chan struct{} // closed by fail
-	failing    sync.Once
+	failOnce   sync.Once
 	scanned    atomic.Bool // Raft has finished its initial log scan; see scanDetector
 	truncated  atomic.Bool // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
 	superseded atomic.Bool // see errSuperseded
@@ -63,7 +63,7 @@ func (g *Group) startRun(replay bool) error {
 		close(run.startDone)
 		return errors.Join(err, run.transport.Close())
 	}
-	g.fsm.seen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft is set
+	g.fsm.lastSeen, g.fsm.memoryOf = entryID{}, run.transport.MemoryOf // Raft may apply entries before g.raft is set
 	g.fsm.starting.Store(true)
 	err := run.start(g, conf)
 	g.fsm.starting.Store(false)

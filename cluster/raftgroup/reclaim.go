@@ -9,30 +9,30 @@ const (
 	reclaimEvery = 10 * time.Second
 	// reclaimBytes is the amount held only by snapshots that triggers a snapshot regardless of load.
 	reclaimBytes = 256 << 20
-	// reclaimBytesMin triggers a snapshot if it is cheap: the log has grown by at most 1/reclaimFlow of the
+	// reclaimBytesMin triggers a snapshot if it is cheap: the log has grown by at most 1/reclaimGrowthRatio of the
 	// gain since the last check, so that a busy group waits for SnapshotBytes, and the messages that the
 	// snapshot must write amount to less than half of it.
-	reclaimBytesMin = 16 << 20
-	reclaimFlow     = 16
+	reclaimBytesMin    = 16 << 20
+	reclaimGrowthRatio = 16
 )
 
 // reclaimCheck is the result of a check for reclaimable space.
 type reclaimCheck struct {
-	applied, taken uint64 // the applied index, and the number of snapshots
-	bytes          int64  // of log since the last snapshot
-	unchanged      bool   // since the previous check
-	reclaims       bool   // older snapshots, and most of the log, should be deleted
-	fresh          bool   // the newest snapshot is current, so no new one is needed
+	applied, taken  uint64 // the applied index, and the number of snapshots
+	bytes           int64  // of log since the last snapshot
+	unchanged       bool   // since the previous check
+	shouldReclaim   bool   // older snapshots, and most of the log, should be deleted
+	snapshotCurrent bool   // the newest snapshot is current, so no new one is needed
 }
 
 // checkReclaimable checks the group for reclaimable space. An idle group is examined only once more, and
 // costs nothing after that.
 func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 	now := reclaimCheck{applied: g.fsm.applied.Load(), taken: g.snapshots.taken.Load(), bytes: g.fsm.growth.bytesSince()}
-	now.fresh = g.fsm.growth.countSince() == 0
+	now.snapshotCurrent = g.fsm.growth.countSince() == 0
 	now.unchanged = now.applied == last.applied && now.taken == last.taken
-	m, links := g.machine.(Linker)
-	if !links || !g.health.MayLead() || now.unchanged && last.unchanged {
+	m, isLinker := g.machine.(Linker)
+	if !isLinker || !g.health.MayLead() || now.unchanged && last.unchanged {
 		return now
 	}
 	linked, err := g.stores.snapshots.LinkedBytes()
@@ -40,18 +40,18 @@ func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 		g.log.Warn("failed to list old snapshots", "err", err)
 		return reclaimCheck{}
 	}
-	flow := now.bytes - last.bytes
-	if flow < 0 { // there was a snapshot
-		flow = now.bytes
+	recentGrowth := now.bytes - last.bytes
+	if recentGrowth < 0 { // there was a snapshot
+		recentGrowth = now.bytes
 	}
-	now.reclaims = worthSnapshot(linked-m.LinkedBytes(), now.bytes, flow, m.BodyBytes())
+	now.shouldReclaim = worthSnapshot(linked-m.LinkedBytes(), now.bytes, recentGrowth, m.BodyBytes())
 	return now
 }
 
 // worthSnapshot reports whether a snapshot frees enough space. held is the bytes that only snapshots hold,
 // log the log bytes since the last snapshot, flow the part of that since the last check, and bodies the size
 // of the messages. At most log bytes of the bodies can be outside segments.
-func worthSnapshot(held, log, flow, bodies int64) bool {
-	gain := held + log - 2*min(bodies, log)
-	return held > reclaimBytes || gain > reclaimBytesMin && gain > reclaimFlow*flow
+func worthSnapshot(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {
+	gain := heldBytes + logBytes - 2*min(bodyBytes, logBytes)
+	return heldBytes > reclaimBytes || gain > reclaimBytesMin && gain > reclaimGrowthRatio*recentGrowth
 }

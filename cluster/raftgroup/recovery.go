@@ -137,15 +137,15 @@ func (s *groupStores) replay(m Machine) error {
 // padding no-op entries follow. Queues are identified by the index of the entry that declared them. A queue
 // that only lost nodes knew may have messages in another group, which must not be attributed to a new queue
 // with the same index.
-func (f Folder) ForceSingleMember(env Environment, was ReplicaState, meta bool, term uint64, padding int, log *slog.Logger) error {
-	stores, err := openStores(env, was.Group, meta, log)
+func (f Folder) ForceSingleMember(env Environment, inspected ReplicaState, meta bool, term uint64, padding int, log *slog.Logger) error {
+	stores, err := openStores(env, inspected.Group, meta, log)
 	if err != nil {
 		return err
 	}
-	return errors.Join(stores.forceSingleMember(env.Node, was, term, padding), stores.close())
+	return errors.Join(stores.forceSingleMember(env.Node, inspected, term, padding), stores.close())
 }
 
-func (s *groupStores) forceSingleMember(node string, was ReplicaState, term uint64, padding int) error {
+func (s *groupStores) forceSingleMember(node string, inspected ReplicaState, term uint64, padding int) error {
 	last, lastTerm, err := s.lastEntry()
 	if err != nil {
 		return err
@@ -153,8 +153,8 @@ func (s *groupStores) forceSingleMember(node string, was ReplicaState, term uint
 	if lastTerm == term { // already done
 		return nil
 	}
-	if last != was.LastIndex || lastTerm != was.LastTerm || term < was.Term { // term equals was.Term if an earlier call was interrupted
-		return fmt.Errorf("group %d has changed: its newest entry is %d of term %d, and was %d of term %d", was.Group, last, lastTerm, was.LastIndex, was.LastTerm)
+	if last != inspected.LastIndex || lastTerm != inspected.LastTerm || term < inspected.Term { // term equals was.Term if an earlier call was interrupted
+		return fmt.Errorf("group %d has changed: its newest entry is %d of term %d, and was %d of term %d", inspected.Group, last, lastTerm, inspected.LastIndex, inspected.LastTerm)
 	}
 	end, err := s.log.LastIndex()
 	if err == nil && end < last { // the log that a newer snapshot has left would make a gap

@@ -23,7 +23,7 @@ func (g *Group) skipSnapshotted(a *raft.AppendEntriesRequest) {
 	if base == nil || a.PrevLogEntry > base.index || a.PrevLogEntry == 0 && len(a.Entries) == 0 {
 		return
 	}
-	if term, named := termAt(a, base.index); named && term != base.term || !g.logContinues(*base) {
+	if term, ok := termAt(a, base.index); ok && term != base.term || !g.logContinues(*base) {
 		return
 	}
 	covered := min(base.index-a.PrevLogEntry, uint64(len(a.Entries)))
@@ -39,7 +39,7 @@ func (g *Group) logContinues(base entryID) bool {
 }
 
 // termAt is the term that a request gives for an index, as that of an entry or of the entry before them.
-func termAt(a *raft.AppendEntriesRequest, index uint64) (term uint64, named bool) {
+func termAt(a *raft.AppendEntriesRequest, index uint64) (term uint64, ok bool) {
 	switch {
 	case index == a.PrevLogEntry:
 		return a.PrevLogTerm, true

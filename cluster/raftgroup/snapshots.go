@@ -35,10 +35,10 @@ type snapshotCounters struct {
 // snapshot is always retried. A node's groups are staggered by their number.
 func (g *Group) runSnapshots(ctx context.Context) {
 	every := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
-	aged := time.NewTicker(every)
-	defer aged.Stop()
-	reclaimable := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
-	defer reclaimable.Stop()
+	periodic := time.NewTicker(every)
+	defer periodic.Stop()
+	reclaimTicker := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
+	defer reclaimTicker.Stop()
 	var check reclaimCheck
 	var retry <-chan time.Time // nil unless a snapshot has failed
 	var backoff time.Duration
@@ -54,24 +54,24 @@ func (g *Group) runSnapshots(ctx context.Context) {
 			if !g.snapshotDue() {
 				continue
 			}
-		case <-aged.C:
+		case <-periodic.C:
 			if g.fsm.growth.countSince() < snapshotEntriesMin {
 				continue
 			}
-		case <-reclaimable.C:
-			if check = g.checkReclaimable(check); !check.reclaims {
+		case <-reclaimTicker.C:
+			if check = g.checkReclaimable(check); !check.shouldReclaim {
 				continue
 			}
-			if trim = true; check.fresh {
+			if trim = true; check.snapshotCurrent {
 				g.trimSnapshots()
 				continue
 			}
-		case <-g.stores.pinned: // old entries occupy space that is needed
+		case <-g.stores.spaceNeeded: // old entries occupy space that is needed
 			if err := g.stores.corruptionErr(); err != nil {
 				g.markDamaged(err, transport.LogLost)
 				continue
 			}
-		case <-g.stores.aged:
+		case <-g.stores.recycleWanted:
 			if !g.worthRecycling() {
 				continue
 			}

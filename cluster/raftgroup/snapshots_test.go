@@ -100,8 +100,8 @@ func TestOlderSnapshotDoesNotLowerCoverage(t *testing.T) {
 	g.add(100, 2)
 	older := g.mark()
 	g.add(50, 1)
-	g.cover(g.mark())
-	g.cover(older)
+	g.markCovered(g.mark())
+	g.markCovered(older)
 	g.add(7, 1)
 	if b, n := g.bytesSince(), g.countSince(); b != 7 || n != 1 {
 		t.Errorf("%d bytes of %d entries", b, n)

@@ -29,8 +29,8 @@ type groupLog interface {
 type groupStores struct {
 	log           groupLog
 	stable        *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
-	pinned        <-chan struct{}
-	aged          <-chan struct{} // nil for a log.bolt
+	spaceNeeded   <-chan struct{}
+	recycleWanted <-chan struct{} // nil for a log.bolt
 	corruptionErr func() error    // checked when pinned is signaled
 	snapshots     *snapshot.Store
 }
@@ -87,7 +87,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 		if err != nil {
 			return err
 		}
-		s.log, s.stable, s.pinned = b, b, b.Pinned()
+		s.log, s.stable, s.spaceNeeded = b, b, b.Pinned()
 		s.corruptionErr = func() error { return nil } // it was verified when it was opened
 		return nil
 	}
@@ -108,7 +108,7 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	if err != nil {
 		return err
 	}
-	s.log, s.stable, s.pinned, s.aged, s.corruptionErr = g, b, g.Pinned(), g.Aged(), g.CorruptionErr
+	s.log, s.stable, s.spaceNeeded, s.recycleWanted, s.corruptionErr = g, b, g.Pinned(), g.Aged(), g.CorruptionErr
 	return nil
 }
 

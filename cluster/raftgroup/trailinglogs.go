@@ -40,26 +40,26 @@ type tailSizer interface {
 
 // trailingCount returns how many entries to keep after a snapshot of a state with the given bytes of
 // messages.
-func trailingCount(log tailSizer, state int64) uint64 {
+func trailingCount(log tailSizer, stateBytes int64) uint64 {
 	least := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
-	return max(least, log.CountNewestWithin(min(state/trailingDivisor, trailingBytesMax), trailingEntriesMax))
+	return max(least, log.CountNewestWithin(min(stateBytes/trailingDivisor, trailingBytesMax), trailingEntriesMax))
 }
 
 // updateTrailingLogs sets the number of entries that Raft keeps at the next snapshot.
 func (g *Group) updateTrailingLogs(r *raftRun) error {
 	log, hasSizes := g.stores.log.(tailSizer)
-	m, links := g.machine.(Linker)
+	m, isLinker := g.machine.(Linker)
 	if !hasSizes || g.opts.Meta {
 		return nil
 	}
-	state := int64(0)
-	if links {
-		state = m.BodyBytes()
+	stateBytes := int64(0)
+	if isLinker {
+		stateBytes = m.BodyBytes()
 	}
 	g.reloading.Lock()
 	defer g.reloading.Unlock()
 	c := r.ReloadableConfig() // all fields: Raft applies zero values too
-	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, state))
+	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, stateBytes))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)
 	}

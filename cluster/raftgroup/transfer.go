@@ -24,7 +24,7 @@ func (g *Group) TransferTo(ctx context.Context, id string) error { return g.tran
 func (g *Group) StepDownTo(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
 
 // transfer is the only caller of Raft's leadership transfer, so that transferLog sees every offer.
-func (g *Group) transfer(ctx context.Context, id string, must bool) error {
+func (g *Group) transfer(ctx context.Context, id string, mustStepDown bool) error {
 	r := g.raft.Load()
 	if r == nil {
 		return ErrClosed
@@ -33,8 +33,8 @@ func (g *Group) transfer(ctx context.Context, id string, must bool) error {
 	if !leads {
 		return raft.ErrNotLeader
 	}
-	_, replicates := r.transport.Progress(id, term)
-	if !g.transfers.try(term, id, replicates && (must || g.Damaged() != nil)) {
+	_, isReplicating := r.transport.Progress(id, term)
+	if !g.transfers.try(term, id, isReplicating && (mustStepDown || g.Damaged() != nil)) {
 		return ErrTransferTried
 	}
 	r.transport.SkipDelay() // Raft rejects proposals until id has caught up

@@ -12,8 +12,8 @@ const (
 // worthRecycling reports whether a snapshot is cheap compared to the log that it frees.
 func (g *Group) worthRecycling() bool {
 	log, hasSizes := g.stores.log.(tailSizer)
-	m, links := g.machine.(Linker)
-	if !hasSizes || !links {
+	m, isLinker := g.machine.(Linker)
+	if !hasSizes || !isLinker {
 		return false
 	}
 	bodies := m.BodyBytes()

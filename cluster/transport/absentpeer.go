@@ -59,10 +59,10 @@ func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) 
 
 // awaitPeer waits after a failure until the peer is reachable or, if its replica was absent, until that may
 // be open. It returns false after d.
-func (t *Transport) awaitPeer(id string, failed error, d time.Duration) bool {
+func (t *Transport) awaitPeer(id string, sendErr error, d time.Duration) bool {
 	ctx, cancel := t.context(d)
 	defer cancel()
-	if isReplicaAbsent(failed) {
+	if isReplicaAbsent(sendErr) {
 		select {
 		case <-t.opened.next(id):
 			return true

@@ -115,18 +115,18 @@ func decodeFetch(b []byte, files []snapshot.File) (fetchRequest, error) {
 type fetcher struct {
 	conn     net.Conn
 	gid      uint64
-	arrival  *snapshot.Receiver
+	receiver *snapshot.Receiver
 	timeout  time.Duration
 	rate     *Limiter // nil if only the sender limits the rate
 	counters *FetchCounters
 
-	missing []snapshot.MissingFile
-	stored  fetchPosition  // everything before it is stored
-	next    fetchPosition  // everything before it is requested
-	pending []pendingFetch // requests in flight, in order
-	corr    uint64
-	tries   int
-	buf     []byte
+	missing          []snapshot.MissingFile
+	stored           fetchPosition  // everything before it is stored
+	next             fetchPosition  // everything before it is requested
+	pending          []pendingFetch // requests in flight, in order
+	correlation      uint64
+	checksumFailures int
+	buf              []byte
 }
 
 // fetchPosition is a position in fetcher.missing.
@@ -137,12 +137,12 @@ type fetchPosition struct {
 
 type pendingFetch struct {
 	fetchRequest
-	corr    uint64
-	discard bool // follows a corrupt chunk, and is requested again
+	correlation uint64
+	discard     bool // follows a corrupt chunk, and is requested again
 }
 
 func (f *fetcher) run(ctx context.Context) error {
-	if f.missing = f.arrival.Missing(); len(f.missing) == 0 {
+	if f.missing = f.receiver.Missing(); len(f.missing) == 0 {
 		return nil
 	}
 	f.stored = fetchPosition{0, f.missing[0].From}
@@ -172,11 +172,11 @@ func (f *fetcher) sendRequests(ctx context.Context) error {
 		} else if !f.rate.allow(q.bytes) {
 			return nil
 		}
-		f.corr++
-		if err := rpc.Write(f.conn, rpc.Head{Type: rpc.TypeFetch, Group: f.gid, Correlation: f.corr}, q.append(nil)); err != nil {
+		f.correlation++
+		if err := rpc.Write(f.conn, rpc.Head{Type: rpc.TypeFetch, Group: f.gid, Correlation: f.correlation}, q.append(nil)); err != nil {
 			return err
 		}
-		f.pending = append(f.pending, pendingFetch{fetchRequest: q, corr: f.corr})
+		f.pending = append(f.pending, pendingFetch{fetchRequest: q, correlation: f.correlation})
 		f.next = f.advance(f.next, q.bytes)
 	}
 	return nil
@@ -205,8 +205,8 @@ func (f *fetcher) readResponse() error {
 	a := f.pending[0]
 	f.pending = f.pending[1:]
 	switch {
-	case h.Type != rpc.TypeFetch || h.Correlation != a.corr:
-		return fmt.Errorf("%w: type %d, answer to %d instead of %d", errBulkProtocol, h.Type, h.Correlation, a.corr)
+	case h.Type != rpc.TypeFetch || h.Correlation != a.correlation:
+		return fmt.Errorf("%w: type %d, answer to %d instead of %d", errBulkProtocol, h.Type, h.Correlation, a.correlation)
 	case h.Flags&rpc.FlagError != 0:
 		return &rpc.RemoteError{Text: string(body)}
 	case len(body) != checksumBytes+a.bytes:
@@ -218,15 +218,15 @@ func (f *fetcher) readResponse() error {
 	if crc32.Checksum(data, castagnoli) != binary.BigEndian.Uint32(body) {
 		return f.refetch(a)
 	}
-	f.tries = 0
+	f.checksumFailures = 0
 	return f.store(a, data)
 }
 
 // refetch rewinds to f.stored after a checksum failure.
 func (f *fetcher) refetch(a pendingFetch) error {
 	f.counters.badChecksums.Add(1)
-	if f.tries++; f.tries >= fetchTriesMax {
-		return fmt.Errorf("%w: %d bytes at %d of file %d, %d times", errFetchChecksum, a.bytes, a.off, a.file, f.tries)
+	if f.checksumFailures++; f.checksumFailures >= fetchTriesMax {
+		return fmt.Errorf("%w: %d bytes at %d of file %d, %d times", errFetchChecksum, a.bytes, a.off, a.file, f.checksumFailures)
 	}
 	for i := range f.pending {
 		f.pending[i].discard = true
@@ -236,7 +236,7 @@ func (f *fetcher) refetch(a pendingFetch) error {
 }
 
 func (f *fetcher) store(a pendingFetch, data []byte) error {
-	if err := f.arrival.WriteAt(a.file, data, a.off); err != nil {
+	if err := f.receiver.WriteAt(a.file, data, a.off); err != nil {
 		return err
 	}
 	f.counters.fetched.Add(uint64(len(data)))
@@ -244,7 +244,7 @@ func (f *fetcher) store(a pendingFetch, data []byte) error {
 	if f.stored = f.advance(f.stored, len(data)); f.stored.index == at {
 		return nil
 	}
-	if err := f.arrival.Finish(a.file); err != nil {
+	if err := f.receiver.Finish(a.file); err != nil {
 		return err
 	}
 	f.counters.fetchedFiles.Add(1)

@@ -15,13 +15,13 @@ const progressAgeMax = 3 * time.Second
 // not count: a follower that accepts no entries still accepts them.
 type progress struct {
 	mu        sync.Mutex
-	followers map[string]outcome
+	followers map[string]replicationResult
 }
 
-type outcome struct {
-	term     uint64
-	match    uint64    // the follower's log matches the leader's up to here
-	accepted time.Time // zero if the request failed or was refused
+type replicationResult struct {
+	term       uint64
+	match      uint64    // the follower's log matches the leader's up to here
+	acceptedAt time.Time // zero if the request failed or was refused
 }
 
 // recordProgress records the result of a replication request.
@@ -29,12 +29,12 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	p := &t.progress
 	p.mu.Lock()
 	if p.followers == nil {
-		p.followers = map[string]outcome{}
+		p.followers = map[string]replicationResult{}
 	}
-	old, now := p.followers[to], outcome{term: a.Term}
+	old, now := p.followers[to], replicationResult{term: a.Term}
 	switch {
 	case err == nil && r.Success:
-		now.match, now.accepted = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
+		now.match, now.acceptedAt = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
 	case old.term == a.Term && err == nil:
 		now.match = min(old.match, r.LastLog)
 	case old.term == a.Term:
@@ -54,5 +54,5 @@ func (t *Transport) Progress(follower string, term uint64) (match uint64, accept
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()
 	o := t.progress.followers[follower]
-	return o.match, o.term == term && !o.accepted.IsZero() && time.Since(o.accepted) < progressAgeMax
+	return o.match, o.term == term && !o.acceptedAt.IsZero() && time.Since(o.acceptedAt) < progressAgeMax
 }

@@ -25,7 +25,7 @@ func (l *Limiter) wait(ctx context.Context, n int) error {
 	}
 	now := time.Now()
 	l.mu.Lock()
-	l.availableAt = l.timeFor(now, n)
+	l.availableAt = l.availableAfter(now, n)
 	delay := l.availableAt.Sub(now)
 	l.mu.Unlock()
 	if delay > 0 && !await.For(ctx, delay) {
@@ -42,7 +42,7 @@ func (l *Limiter) allow(n int) bool {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at := l.timeFor(now, n)
+	at := l.availableAfter(now, n)
 	if at.After(now) {
 		return false
 	}
@@ -50,8 +50,8 @@ func (l *Limiter) allow(n int) bool {
 	return true
 }
 
-// timeFor returns when n more bytes are covered. Unused time counts up to burst. l.mu must be held.
-func (l *Limiter) timeFor(now time.Time, n int) time.Time {
+// availableAfter returns when n more bytes are covered. Unused time counts up to burst. l.mu must be held.
+func (l *Limiter) availableAfter(now time.Time, n int) time.Time {
 	from := l.availableAt
 	if earliest := now.Add(-burst); from.Before(earliest) {
 		from = earliest
@@ -62,17 +62,17 @@ func (l *Limiter) timeFor(now time.Time, n int) time.Time {
 // burst is the longest idle time for which a Limiter accumulates credit.
 const burst = 50 * time.Millisecond
 
-// allowance exempts a snapshot transfer from the Limiter by twice the bytes that its group replicates
+// rateExemption exempts a snapshot transfer from the Limiter by twice the bytes that its group replicates
 // meanwhile. The follower then gains on a stream of any rate, and each further snapshot that it needs is less
 // than half as large as the previous one.
-type allowance struct {
+type rateExemption struct {
 	replicated *atomic.Uint64
 	start      uint64 // the initial value of replicated
 	spent      uint64
 }
 
 // charge returns how many of n bytes the Limiter has to count.
-func (l *allowance) charge(n int) int {
+func (l *rateExemption) charge(n int) int {
 	if l == nil {
 		return n
 	}

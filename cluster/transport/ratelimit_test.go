@@ -32,7 +32,7 @@ func TestLimiterRate(t *testing.T) {
 func TestAllowanceExemptsTwiceReplicatedBytes(t *testing.T) {
 	var replicated atomic.Uint64
 	replicated.Store(5000) // before the transfer
-	l := &allowance{replicated: &replicated, start: replicated.Load()}
+	l := &rateExemption{replicated: &replicated, start: replicated.Load()}
 	for i, step := range []struct{ replicated, sent, charged int }{{0, 100, 100}, {80, 100, 0}, {0, 100, 40}, {0, 100, 100}} {
 		replicated.Add(uint64(step.replicated))
 		if got := l.charge(step.sent); got != step.charged {

@@ -133,7 +133,7 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *sn
 	t.Fetches.skipped.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
 		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", need, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, arrival: a, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missing: missing}
+		p := fetcher{conn: c, gid: t.Group, receiver: a, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missing: missing}
 		if t.Retains {
 			p.rate = nil
 		}

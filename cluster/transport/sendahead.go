@@ -42,15 +42,15 @@ type sentAhead struct {
 // aheadFollower is the state of a follower that has all of this leader's entries of its term, or will have
 // them when the requests in flight arrive.
 type aheadFollower struct {
-	term uint64
-	end  uint64         // the newest entry sent; 0 if unknown
-	sent []aheadRequest // not yet claimed by Raft
+	term     uint64
+	lastSent uint64         // the newest entry sent; 0 if unknown
+	sent     []aheadRequest // not yet claimed by Raft
 }
 
 // aheadRequest is a request that was sent ahead. Its response may have arrived.
 type aheadRequest struct {
 	*rpc.PendingCall
-	at      time.Time
+	sentAt  time.Time
 	timeout time.Duration
 	prev    uint64 // the index before the first entry
 	// onSuccess is what a success proves: that the follower has the last of the entries.
@@ -74,16 +74,16 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, f := range s.followers {
-		if f.term != a.Term || f.end != prev || len(f.sent) >= aheadMax || t.spares.isSpare(id, a.Term) {
+		if f.term != a.Term || f.lastSent != prev || len(f.sent) >= aheadMax || t.spares.isSpare(id, a.Term) {
 			continue
 		}
 		if body == nil {
 			body, data = encodeAppend(&a)
 		}
-		q := aheadRequest{at: time.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
+		q := aheadRequest{sentAt: time.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
 		q.onSuccess.PrevLogEntry, q.onSuccess.Entries = last.Index, nil
 		if q.PendingCall = t.Client.TrySend(id, port.RoleData, t.head(), body, data, aheadPendingMax); q.PendingCall != nil {
-			f.end = last.Index
+			f.lastSent = last.Index
 			f.sent = append(f.sent, q)
 		}
 	}
@@ -96,9 +96,9 @@ func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r 
 	if !ok {
 		return false
 	}
-	ctx, cancel := t.context(time.Until(q.at.Add(q.timeout)))
+	ctx, cancel := t.context(time.Until(q.sentAt.Add(q.timeout)))
 	defer cancel()
-	if err := t.awaitResponse(ctx, to, q.PendingCall, &q.onSuccess, q.at, r); err != nil || !r.Success {
+	if err := t.awaitResponse(ctx, to, q.PendingCall, &q.onSuccess, q.sentAt, r); err != nil || !r.Success {
 		t.ahead.reset(to)
 		return false
 	}
@@ -137,7 +137,7 @@ func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 	}
 	f.reset()
 	if last := a.Entries[len(a.Entries)-1]; last.Term == a.Term {
-		f.term, f.end = a.Term, last.Index
+		f.term, f.lastSent = a.Term, last.Index
 	}
 }
 

@@ -43,11 +43,11 @@ var (
 
 // sender sends one snapshot.
 type sender struct {
-	conn     net.Conn
-	timeout  time.Duration
-	rate     *Limiter
-	exempt   *allowance // may be nil
-	counters *FetchCounters
+	conn      net.Conn
+	timeout   time.Duration
+	rate      *Limiter
+	exemption *rateExemption // may be nil
+	counters  *FetchCounters
 }
 
 // send sends the snapshot in data. A snapshot.Reader pins its files while it is open, and so for the whole
@@ -125,7 +125,7 @@ func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, bod
 	if err != nil {
 		return out, err
 	}
-	if err := s.rate.wait(ctx, s.exempt.charge(q.bytes)); err != nil {
+	if err := s.rate.wait(ctx, s.exemption.charge(q.bytes)); err != nil {
 		return out, err
 	}
 	out = out[:rpc.HeadBytes+checksumBytes+q.bytes]

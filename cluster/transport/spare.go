@@ -72,11 +72,11 @@ func (t *Transport) Replicated(term uint64) uint64 {
 
 // delayIfSpare is called when a follower has accepted a request that started at mark. It sleeps if the
 // follower is spare.
-func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, mark uint64) {
+func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startBytes uint64) {
 	if t.Voters == nil {
 		return
 	}
-	wake := t.spares.recordAck(to, t.Node, a, mark, t.Voters())
+	wake := t.spares.recordAck(to, t.Node, a, startBytes, t.Voters())
 	if wake == nil || t.ahead.hasPending(to) { // Raft collects those responses first
 		return
 	}
@@ -89,8 +89,8 @@ func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, mark u
 	}
 }
 
-// mark returns the value to pass to recordAck. It is called when a request starts.
-func (s *spareTracker) mark() uint64 {
+// appendedBytes returns the value to pass to recordAck. It is called when a request starts.
+func (s *spareTracker) appendedBytes() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.bytes
@@ -98,7 +98,7 @@ func (s *spareTracker) mark() uint64 {
 
 // recordAck records that a follower has accepted a request. If the response should be delayed, it returns the
 // channel that ends the delay early.
-func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest, mark uint64, voters []string) (wake <-chan struct{}) {
+func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest, startBytes uint64, voters []string) (wake <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
@@ -109,7 +109,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		f = &followerStatus{wake: make(chan struct{}, 1)}
 		s.followers[to] = f
 	}
-	f.term, f.match, f.startBytes = a.Term, a.Entries[len(a.Entries)-1].Index, mark
+	f.term, f.match, f.startBytes = a.Term, a.Entries[len(a.Entries)-1].Index, startBytes
 	others := 0
 	for _, id := range voters {
 		// Raft may not have seen a spare follower's response yet.

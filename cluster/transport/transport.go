@@ -54,22 +54,22 @@ type Transport struct {
 	Options
 	replicated atomic.Uint64 // entry bytes that followers have accepted; counted only with Retains
 
-	rpcs     chan raft.RPC
-	inbox    chan inbound
-	closed   chan struct{}
-	once     sync.Once
-	consumed chan struct{} // closed by the first call of Consumer
-	consume  sync.Once
-	work     sync.WaitGroup
-	acks     ackTable
-	ahead    sentAhead
-	spares   spareTracker
-	progress progress
-	recycler recycleQueue
-	opened   openNotifier
-	slot     *installSlot // for incoming snapshots
-	pacer    atomic.Pointer[Pacer]
-	notifier CommitNotifier
+	rpcs        chan raft.RPC
+	inbox       chan inbound
+	closed      chan struct{}
+	once        sync.Once
+	consumed    chan struct{} // closed by the first call of Consumer
+	consumeOnce sync.Once
+	work        sync.WaitGroup
+	acks        ackTable
+	ahead       sentAhead
+	spares      spareTracker
+	progress    progress
+	recycler    recycleQueue
+	opened      openNotifier
+	slot        *installSlot // for incoming snapshots
+	pacer       atomic.Pointer[Pacer]
+	notifier    CommitNotifier
 }
 
 // Options are the dependencies of a Transport.
@@ -247,7 +247,7 @@ func (t *Transport) Close() error {
 
 // Consumer returns the channel from which Raft reads requests, including heartbeats.
 func (t *Transport) Consumer() <-chan raft.RPC {
-	t.consume.Do(func() { close(t.consumed) })
+	t.consumeOnce.Do(func() { close(t.consumed) })
 	return t.rpcs
 }
 
@@ -297,7 +297,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 	if len(a.Entries) > 0 && t.isStaleTerm(a.Term) {
 		return errTermOver
 	}
-	mark := t.spares.mark()
+	startBytes := t.spares.appendedBytes()
 	var err error
 	if len(a.Entries) == 0 || !t.useAheadResponse(string(to), a, r) {
 		err = t.appendInParts(string(to), a, r)
@@ -310,7 +310,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 		for i := 0; t.Retains && i < len(a.Entries); i++ {
 			t.replicated.Add(uint64(len(a.Entries[i].Data)))
 		}
-		t.delayIfSpare(string(to), a, mark)
+		t.delayIfSpare(string(to), a, startBytes)
 	}
 	return err
 }
@@ -474,7 +474,7 @@ func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *r
 	defer context.AfterFunc(await.Closed(t.closed), func() { c.Close() })()
 	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
 	if t.Retains {
-		s.exempt = &allowance{replicated: &t.replicated, start: t.replicated.Load()}
+		s.exemption = &rateExemption{replicated: &t.replicated, start: t.replicated.Load()}
 	}
 	b, err := s.send(await.Closed(t.closed), t.Group, q, data)
 	c.Close()
