@@ -20,9 +20,10 @@ func (c *Cluster) openGate() {
 	c.handlers.On(rpc.KindAllow, c.onAllow)
 }
 
-// exchangePasses sends this node's passes to a member, and merges those in the response. It retries while the
-// lane is up, since one of the two nodes may not know yet that the other is a member. Nodes that require a
-// secret exchange passes too: a later start without that requirement would mistake the members for older
+// exchangePasses sends this node's passes (the random tokens by which members without a secret recognize each
+// other) to a member, and merges the passes in the response. It retries while the lane is up, since one of
+// the two nodes may not know yet that the other is a member. Nodes that require a secret exchange passes too.
+// Otherwise, after a restart without that requirement, they would mistake members without passes for older
 // builds.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
@@ -56,8 +57,8 @@ func (c *Cluster) mergePasses(from string, passes []byte) error {
 	return err
 }
 
-// AllowJoin admits hosts without a secret for admission.AllowFor, on this node and on the members that it is
-// connected to. Any one of them can then admit a new node.
+// AllowJoin admits the given hosts without a secret for the duration admission.AllowFor, on this node and on
+// the members that it is connected to. Any of those nodes can then admit a new node.
 func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
 	if !c.gate.AllowsPlain() || c.gate.Adopting() {
 		return ErrSecretRequired
@@ -103,7 +104,8 @@ func (c *Cluster) UsesSecret(id string) bool {
 // AdoptsSecret reports whether this node has a secret, and still admits members without it.
 func (c *Cluster) AdoptsSecret() bool { return c.gate.Adopting() }
 
-// RequireSecret ends the adoption of a secret. A member without it is locked out from then on.
+// RequireSecret ends the transition to a cluster secret. From then on, members without the secret are
+// refused.
 func (c *Cluster) RequireSecret() {
 	c.gate.RequireSecret()
 	c.log.Info("all members use the cluster secret; connections without it are now refused")

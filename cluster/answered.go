@@ -21,19 +21,20 @@ import (
 // followed by one id per line.
 const ackedPeersFile = "answered"
 
-// ackedPeers is the set of nodes whose Raft requests this node responds to. Only their leases can depend on
-// its responses. A node is saved before its first response, for use by the next process.
+// ackedPeers is the set of nodes whose Raft requests this node responds to. Only the leases of those nodes
+// can depend on this node's responses. A peer is saved to disk before it gets its first response, so that the
+// set is available after a restart.
 type ackedPeers struct {
 	dir string
-	// priorPeers lists the nodes that a previous process may have responded to recently. known is false if that
-	// is unknown, because older builds do not write the file.
+	// priorPeers lists the nodes that a previous process may have responded to recently. priorKnown is false
+	// if that list is unavailable, for example because an older build did not write the file.
 	priorPeers []string
 	priorKnown bool
 
 	mu           sync.Mutex // deliberately held across the fsync, like Identity.saving
 	nodes        map[string]bool
 	onDisk       []string // sorted; nil if there is no file
-	priorExpired bool     // the responses of earlier processes support no lease any more
+	priorExpired bool     // no lease depends on the responses of previous processes any more
 }
 
 func openAckedPeers(dir string) (*ackedPeers, error) {
@@ -59,7 +60,7 @@ func checksumOf(ids []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(ids, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// add records a node. After an error, its requests must not be served.
+// add records a peer. If it fails, the peer's requests must not be served.
 func (a *ackedPeers) add(id string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -67,7 +68,7 @@ func (a *ackedPeers) add(id string) error {
 	return a.save()
 }
 
-// expirePrior drops the nodes of earlier processes.
+// expirePrior drops the peers that only previous processes responded to.
 func (a *ackedPeers) expirePrior() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -185,8 +185,8 @@ func (c *Cluster) openWAL() error {
 // RecordLevel durably records the cluster's feature level, so that older builds refuse to start here.
 func (c *Cluster) RecordLevel(used int) error { return c.identity.RecordLevel(used) }
 
-// shortLeases reports whether all leaders use this build's lease duration. The level is durable by then, so
-// an older build can no longer start here.
+// shortLeases reports whether all leaders use this build's lease duration. It checks the feature level that
+// is stored on disk, so once it returns true, an older build cannot start on this node.
 func (c *Cluster) shortLeases() bool {
 	return c.cfg.ShortLeases > 0 && c.identity.Level() >= c.cfg.ShortLeases
 }
@@ -270,13 +270,13 @@ func (c *Cluster) serveRoles(m *port.Port) {
 	m.Accept[port.RoleControl], m.Accept[port.RoleData] = raft, raft
 	m.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		if c.addresses.IsForgotten(h.ID) {
-			return // it learns of its removal by a call
+			return // a removed node learns of its removal through a call instead
 		}
 		notifier := port.NotifyOnClose(conn)
 		c.lanes.Accept(c.ctx, notifier, h.ID)
 		select { // the port closes the connection when this function returns
 		case <-notifier.Closed:
-		case <-c.ctx.Done(): // the lane may never take it
+		case <-c.ctx.Done(): // the lane may never take over the connection
 		}
 	}
 	m.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
@@ -301,7 +301,7 @@ func (c *Cluster) receiveRaft(q rpc.Request) {
 	t := c.groups.transport(q.Head.Group)
 	if t == nil {
 		c.waitingPeers.add(q.Head.Group, q.From)
-		t = c.groups.transport(q.Head.Group) // the group may have opened before it could see the record
+		t = c.groups.transport(q.Head.Group) // the group may have opened before the peer was recorded as waiting
 	}
 	if t == nil {
 		q.Respond(nil, fmt.Errorf("%w: %d", transport.ErrNoGroup, q.Head.Group))
@@ -471,11 +471,11 @@ func (c *Cluster) checkLeaders() {
 // Dead reports whether a node's process has certainly exited.
 func (c *Cluster) Dead(id string) bool { return c.crashes.HasCrashed(id) }
 
-// Absent reports whether a node is Dead, and a new probe shows that it has not restarted.
+// Absent reports whether a node's process has exited, and a new probe shows that it has not restarted.
 func (c *Cluster) Absent(ctx context.Context, id string) bool { return c.crashes.IsAbsent(ctx, id) }
 
-// UnreachableFor returns how long this node has had no connection to another, direct or relayed, or 0 if it
-// has one. For a node that exited before this one started, nothing more is known.
+// UnreachableFor returns how long this node has had no connection to node id, direct or relayed, or 0 if it
+// has one. For a node that exited before this node started, this is the only evidence that it is down.
 func (c *Cluster) UnreachableFor(id string) time.Duration { return c.crashes.UnreachableFor(id) }
 
 // DisconnectedFor returns how long another node has been trying to reconnect to this one. It is 0 if they are
@@ -493,15 +493,15 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.MarkAlive(id)
 }
 
-// ConnectMember opens the lane to a member, and calls Remember. Gossip does not report a member that stopped
-// before this node started.
+// ConnectMember opens the lane to a member, and calls Remember. It is needed because gossip does not report a
+// member that stopped before this node started.
 func (c *Cluster) ConnectMember(id string) error {
 	c.openLane(id)
 	return c.Remember(id)
 }
 
-// Remember durably records a member's address, if that is known. After a restart, this node may need that member's
-// vote to read the metadata, so it has to dial and admit it by node.json alone.
+// Remember durably records a member's address, if the address is known. After a restart, this node may need
+// the member's vote before it can read the metadata, so node.json must suffice to dial and admit the member.
 func (c *Cluster) Remember(id string) error {
 	if id == c.id {
 		return nil

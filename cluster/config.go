@@ -41,10 +41,10 @@ type Config struct {
 	// neither opens the data directory nor is admitted to the cluster. Default: 0, unspecified.
 	Level int
 	// ShortLeases is the feature level from which no leader's lease is longer than this build's, so that vote
-	// promises can be shorter. Default: 0, none.
+	// promises can be shorter. Default: 0, which disables the shorter promises.
 	ShortLeases int
-	// Stamps is the feature level from which all nodes decode stamps (transport.Pacer.Stamp). Default: 0,
-	// none.
+	// Stamps is the feature level from which all nodes can decode the timestamps in replication requests
+	// (transport.Pacer.Stamp). Default: 0, which disables the timestamps.
 	Stamps int
 	Access
 	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. Leases and the wait for a
@@ -62,8 +62,8 @@ type Config struct {
 	// FetchBytesPerSecond limits the rate at which this node fetches or serves snapshot files. Default: 64
 	// MiB.
 	FetchBytesPerSecond int64
-	// Retains, if set, reports whether a group's state keeps all that is written to it. The snapshots of
-	// such a group exceed FetchBytesPerSecond as far as a follower needs to catch up.
+	// Retains, if set, reports whether a group's state keeps all data that is written to it. The snapshot
+	// transfers of such a group may exceed FetchBytesPerSecond by as much as a follower needs to catch up.
 	Retains func(gid uint64) bool
 	// Network connects the nodes. Default: the operating system's.
 	Network port.Network

@@ -21,8 +21,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// groupTable holds the node's open groups, and the transports to which requests are routed. A group without a
-// transport is between two runs of its Raft.
+// groupTable holds the node's open groups, and the transports to which requests are routed. A group's Raft
+// instance can be restarted in place; each lifetime of it is called a run. Between two runs, the group has no
+// transport.
 type groupTable struct {
 	mu         sync.Mutex
 	groups     map[uint64]*raftgroup.Group // nil while the group is being opened
@@ -112,8 +113,9 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 }
 
 // newTransport creates and registers the transport for one run of a group's Raft. The previous run may have
-// promised its vote to a leader that this run does not know, but has received nothing since it ended. locked
-// is the time since which no other process has run this replica, or zero if none ever did.
+// promised its vote to a leader that the new run does not know, so the promise is timed from the end of the
+// previous run. lockedAt is the time since which no other process has run this replica, or zero if none ever
+// did.
 func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store) *transport.Transport {
 	ended, inThisProcess := c.groups.lastRun(gid, lockedAt)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
@@ -124,7 +126,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 	voters, buffers := p.Voters, c.entryBuffers()
 	if gid == 0 {
 		voters = nil  // a change of the metadata waits for every node
-		buffers = nil // its log is always a log.bolt
+		buffers = nil // the metadata group's log is always a Bolt file, which never returns buffers
 	}
 	t := transport.New(transport.Options{
 		Group: gid, Node: c.id, Health: health, Votes: p, Client: c.client, OnClose: c.groups.deregister,
@@ -161,7 +163,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	g, err := raftgroup.Open(context.WithoutCancel(c.ctx), env, gid, m, o)
 	c.groups.put(gid, g)
 	if err == nil {
-		g.CheckLeader() // it missed any earlier notifications
+		g.CheckLeader() // the group missed any notifications while it was opening
 	}
 	return g, err
 }
@@ -217,15 +219,15 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 }
 
 // Rebuild durably records that this node's replica of a group must be rebuilt from its peers, and reports
-// whether this starts the rebuild. The next OpenGroup removes the log and snapshots, and the leader refills
-// them. A crash does not cancel the rebuild.
+// whether this call starts the rebuild. The next OpenGroup removes the log and snapshots, and the leader
+// refills them. A crash does not cancel the rebuild.
 //
 // The replica may have lost entries that were committed with its acknowledgement. This is safe because it
-// neither votes nor campaigns until it has them again. So every leader is elected by a majority without it,
-// which intersects every committing majority in another replica that has the entry. It keeps its term and its
-// vote. And it becomes healthy only after it has applied the newest entry that a leader had after the rebuild
-// started (Group.awaitRebuilt): every entry that it can be counted for is at or below that one.
-// docs/internals/adr has the full argument.
+// neither votes nor campaigns until it has those entries again. Every leader is therefore elected by a
+// majority of other replicas, at least one of which has each committed entry. The replica keeps its term and
+// its vote. It becomes healthy only after it has applied the newest entry that a leader had after the rebuild
+// started (Group.awaitRebuilt), which covers every entry that it acknowledged before. docs/internals/adr has
+// the full argument.
 func (c *Cluster) Rebuild(gid uint64, why error) (started bool, err error) {
 	started, err = c.folder().MarkForRebuild(gid, why)
 	if started {

@@ -16,20 +16,20 @@ import (
 // overwritten. Each folder in it is a data directory for warren recover. Only the operator removes them.
 const overwrittenDir = "overwritten"
 
-// overwrittenCopies tracks the directory in which this process saves replicas.
+// overwrittenCopies tracks the directory in which this process saves copies of replicas.
 type overwrittenCopies struct {
 	mu    sync.Mutex
-	dir   string          // "" before the first one
-	saved map[uint64]bool // the groups that were saved in it before they were overwritten
+	dir   string          // "" until the first replica is saved
+	saved map[uint64]bool // the groups that were saved in dir before they were overwritten
 }
 
-// saveOverwritten is raftgroup.Environment.SaveCopy. A queue group is useless without the metadata that names
-// its queues, so the metadata group is saved with it.
+// saveOverwritten implements raftgroup.Environment.SaveCopy. A queue group is useless without the metadata
+// that names its queues, so the metadata group is saved with it.
 func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
 	o := &c.overwritten
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, err := os.Stat(o.dir); err != nil || o.saved[g.ID()] { // there is none yet, or the operator has deleted it
+	if _, err := os.Stat(o.dir); err != nil || o.saved[g.ID()] { // dir does not exist, or already holds a copy of this group
 		dir, err := c.newOverwrittenDir()
 		if err != nil {
 			return "", err

@@ -67,8 +67,9 @@ func (in *inspector) CanRemove(ctx context.Context, gid uint64, node string) err
 	return in.checkOthers(ctx, gid, node, absenceLeave)
 }
 
-// CanForget is CanRemove for a node that is down, and may never take part in its removal. So the others must
-// also be a majority of the current voters. A leader does not prove that: it steps down only after a timeout.
+// CanForget is like CanRemove, for a node that is down and may never take part in its removal. The other
+// nodes must therefore also be a majority of the current voters. The existence of a leader does not prove
+// that, because a leader without a majority steps down only after a timeout.
 func (in *inspector) CanForget(ctx context.Context, gid uint64, node string) error {
 	return in.checkOthers(ctx, gid, node, absenceDown)
 }
@@ -82,9 +83,9 @@ const (
 	absenceDown                   // the node is removed without its help
 )
 
-// checkOthers returns nil if a group has a leader, and a majority of healthy voters without a node's
-// replica. Future voters do not count, nor does a leader that does not report itself. The node
-// itself adds to the size of the majority only if it stays a member.
+// checkOthers returns nil if a group has a leader, and a majority of healthy voters without the given node's
+// replica. Replicas that are not voters yet do not count, and a leader counts only if it reports itself as
+// the leader. The given node is included in the number of voters only if it stays a member.
 func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, why absence) error {
 	healthy := map[string]bool{}
 	var leader string
@@ -131,9 +132,10 @@ func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, w
 // ErrNoMajority means that the running nodes cannot elect a group's leader, however long they wait.
 var ErrNoMajority = errors.New("too few of the group's replicas are running to elect a leader")
 
-// lacksMajority reports whether too few replicas have responded, healthy or not. Like warren recover, it uses
-// the voters of the longest log, so recover accepts any group for which it returns true. Replicas that are
-// all damaged may look intact to recover, so they count as long as none is healthy.
+// lacksMajority reports whether too few voters have responded, or too few are healthy, to elect a leader. The
+// caller passes the voters of the longest log, as warren recover does, so that recover accepts any group for
+// which the result is true. If no replica is healthy, the damaged ones count as running, because they may
+// look intact to recover.
 func lacksMajority(voters []string, healthy map[string]bool) bool {
 	running, intact := countRunning(voters, healthy)
 	return running <= len(voters)/2 || intact > 0 && intact <= len(voters)/2
@@ -221,12 +223,12 @@ func (in *inspector) newestTerm(ctx context.Context, gid uint64) (term uint64, e
 	return term, nil
 }
 
-// learnForgotten forgets disconnected nodes that a peer has forgotten. The metadata record which nodes
-// were removed, but this node may have lost its metadata.
+// learnForgotten forgets each disconnected node that a peer has forgotten. Removed nodes are recorded in the
+// metadata, but this node may have lost its metadata.
 //
-// One peer's response is enough: it forgets a node only when the removal is committed, and no removal
-// is undone. So this node would do the same with intact metadata. Terms are requested afterwards,
-// and include all that the others learned from that node while it was a member.
+// One peer's response is enough, because a peer forgets a node only when the removal is committed, and no
+// removal is undone. This node would do the same if its metadata were intact. newestTerm requests the terms
+// afterwards, so they include any term that the others learned from the removed node while it was a member.
 func (in *inspector) learnForgotten(ctx context.Context, ids []string) {
 	peers := in.peers()
 	for _, id := range ids {

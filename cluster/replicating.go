@@ -21,8 +21,9 @@ const (
 	replicatingPoll = 10 * time.Millisecond
 )
 
-// Replicating asks a group's leader for the voters, and for those of them that replicate: the leader itself,
-// and each follower that accepts its requests and has acknowledged every entry that it had when asked.
+// Replicating asks a group's leader for the voters, and for the voters that are replicating. The latter are
+// the leader itself, and each follower that accepts requests and has acknowledged every entry that the leader
+// had at the time of the call.
 func (in *inspector) Replicating(ctx context.Context, gid uint64, leader string) (voters, replicating []string, err error) {
 	r, err := in.report(ctx, leader, gid)
 	if err != nil {
@@ -77,8 +78,8 @@ func (in *inspector) onReplicating(ctx context.Context, _ string, req []byte) ([
 	}
 }
 
-// votersUpToDate returns the voters that are in a leader's term and have a log as long as its own. That
-// is the only evidence while the leader runs a build that does not record its followers' progress.
+// votersUpToDate returns the voters that are in the leader's term and whose log is at least as long as the
+// leader's. It is the fallback for a leader on an older build, which does not record its followers' progress.
 func (in *inspector) votersUpToDate(ctx context.Context, gid uint64, leader raftgroup.Report) []string {
 	peers := append(in.peers(), in.id)
 	return slices.DeleteFunc(slices.Clone(leader.Voters), func(id string) bool {

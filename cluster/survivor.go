@@ -69,11 +69,12 @@ type RecoveryPlan struct {
 	Lost        []string                 // the nodes that are no longer members
 }
 
-// metadataPadding is the number of metadata entries that only the lost nodes can have had.
+// metadataPadding is the number of indexes that a recovery skips in the metadata log, because the lost nodes
+// may have used them for entries that no survivor has.
 const metadataPadding = 1 << 12
 
-// Recover applies a plan to the data directory. The groups are changed first: a node that is interrupted
-// keeps its former members, and the same call finishes the work.
+// Recover applies a plan to the data directory. The groups are changed before node.json, so after an
+// interruption the node still has its former members, and repeating the call finishes the work.
 func (s Survivor) Recover(n RecoveryPlan) error {
 	for _, g := range n.SoleMember {
 		padding := 0

@@ -79,12 +79,13 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	}
 }
 
-// releasedSince returns the time from which a group has no prior lease, or false if that is unknown. The
-// nodes in acked must have confirmed, and so must the group's voters and the cluster's members: an older
-// build may have run since that file was written.
+// releasedSince returns the time from which no lease in a group depends on a previous process of this node,
+// or false if that is unknown. The peers in l.acked must have confirmed the invalidation. The group's voters
+// and the cluster's members must have confirmed too, because an older build, which does not update l.acked,
+// may have run in the meantime.
 //
-// A leader acts shortly after it has checked its lease. The result therefore includes the same margin as lies
-// between the end of a lease and the end of its promises.
+// A leader acts shortly after it has checked its lease. The result therefore includes the usual margin
+// between the end of a lease and the end of the vote promises.
 func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) {
 	if !l.acked.priorKnown {
 		return since, false

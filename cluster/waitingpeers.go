@@ -13,8 +13,9 @@ import (
 // waitingGroupsMax limits the groups for which waiting peers are recorded.
 const waitingGroupsMax = 1024
 
-// waitingPeers records the nodes that have sent requests to groups that are not open here. They are notified
-// when the group opens; earlier versions find out through their heartbeats.
+// waitingPeers records the nodes that have sent requests to groups that are not open on this node. They are
+// notified when the group opens. Older builds ignore the notification, and detect the open group through
+// their heartbeats.
 type waitingPeers struct {
 	mu      sync.Mutex
 	byGroup map[uint64][]string

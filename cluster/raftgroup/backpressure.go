@@ -7,19 +7,20 @@ import (
 )
 
 // Raft reads committed entries from the log as soon as it learns of them, and queues up to 128 batches for
-// the Machine, which may be the whole log during a replay. A Machine that writes bodies to disk is slower
-// than that. So Raft learns of entries only as the Machine approaches them, and the queue is limited in
-// bytes.
+// the Machine. During a replay, that can be the whole log, because a Machine that writes message bodies to
+// disk is slower than Raft's reads. To limit the queue in bytes, Raft is given entries only when the Machine
+// is close to applying them.
 //
-// A follower's commit index is held back, which Raft tolerates at any time, and its main loop keeps handling
-// heartbeats. A leader computes the commit index itself, all at once, so its main loop is blocked in GetLog.
-// It has nothing else to do until the Machine can lead, and other goroutines send its heartbeats.
+// On a follower, the commit index is held back, which Raft tolerates at any time, and Raft's main loop keeps
+// handling heartbeats. A leader computes the commit index itself, so its main loop is blocked in GetLog
+// instead. That is harmless: the loop has nothing else to do until the Machine has caught up, and other
+// goroutines send the heartbeats.
 const (
 	// commitAheadBytes limits the unapplied entries that a follower knows to be committed, and readAheadBytes
 	// those that a leader reads.
 	commitAheadBytes = 32 << 20
 	readAheadBytes   = 48 << 20
-	// aheadMin is the floor of both limits while the node's entry memory is in use.
+	// aheadMin is the value to which both limits can drop when the node's memory for entries is exhausted.
 	aheadMin = 512 << 10
 	// backpressureTimeout is how long a leader waits for a stalled Machine before it reads the next entry
 	// anyway.
@@ -44,17 +45,17 @@ func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	return to
 }
 
-// allowance returns how many bytes of entries may wait for the Machine: half of the node's entry memory that
-// the cache and the other groups leave, up to limit.
+// allowance returns how many bytes of entries may wait for the Machine: half of the node's memory for entries
+// that is not used by the cache or by other groups, at least aheadMin, and at most limit.
 func (g *Group) allowance(limit int64) int64 {
 	others := max(g.env.Memory.Used()-g.fsm.waiting.Bytes(), 0)
 	return min(limit, max(aheadMin, (g.env.Memory.Limit()-others)/2))
 }
 
-// throttleRead blocks Raft's read of an entry to be applied while too much waits for the Machine, and reports
-// whether the entry is read to be applied. Reads for replication are not blocked: followers must learn the
-// commit index even if the leader's Machine lags. Once the Machine leads, Raft applies entries from memory,
-// and reads only what a follower lacks.
+// throttleRead reports whether Raft reads the entry at index in order to apply it. If so, it first blocks
+// while too many bytes wait for the Machine. Reads for replication are not blocked, because followers must
+// learn the commit index even if the leader's Machine lags. Nothing is blocked after Machine.Lead: from then
+// on Raft applies entries from memory, and reads the log only for followers that lag.
 func (g *Group) throttleRead(index uint64) bool {
 	r := g.raft.Load()
 	if r == nil || g.leaders.term() != 0 || index > r.CommitIndex() || !r.appliesNext(index) {
@@ -86,8 +87,9 @@ func (g *Group) awaitReadable(r *raftRun, index uint64) {
 	}
 }
 
-// appliesNext reports whether index is the next entry that Raft reads to apply, which it does in order. A
-// goroutine that reads the same entry for replication also waits, but no longer.
+// appliesNext reports whether index is the next entry that Raft reads in order to apply it. Raft reads those
+// entries in order. A goroutine that reads the same entry for replication is indistinguishable, so it is
+// throttled too, but not for longer than the main loop.
 func (r *raftRun) appliesNext(index uint64) bool {
 	return index == max(r.lastRead.Load(), r.AppliedIndex())+1
 }
@@ -98,9 +100,9 @@ func (r *raftRun) markRead(index uint64) {
 	}
 }
 
-// mayRead reports whether an entry may be read. Raft holds up to a batch that it has not passed on, which
-// must not be waited for. A follower ignores a drop in its allowance since it learned the commit index,
-// because it could not respond to its leader while waiting.
+// mayRead reports whether Raft may read an entry now. One batch is always allowed, because Raft collects a
+// batch before it passes any of it to the Machine. A follower uses the fixed limit even if its allowance has
+// dropped since it learned the commit index, because it could not respond to its leader while blocked.
 func (g *Group) mayRead(r *raftRun, index uint64) bool {
 	if index <= g.fsm.applied.Load()+batchEntries {
 		return true

@@ -50,7 +50,7 @@ func (m *committedMark) raise(to entryID) {
 	}
 }
 
-// lower moves the mark back to an entry after which the log is being replaced.
+// lower moves the mark back to an earlier entry, because the log after that entry is being replaced.
 func (m *committedMark) lower(to entryID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +84,8 @@ func (g *Group) recordCommitted(ctx context.Context) {
 	}
 }
 
-// saveCommitted writes the mark. A failure, as on a full disk, leaves an older one.
+// saveCommitted writes the mark to committedFile. After a failure, as on a full disk, the file keeps an older
+// mark.
 func (g *Group) saveCommitted(durably bool) {
 	id := g.committed.get()
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id.index), id.term)

@@ -27,8 +27,8 @@ func wrapDamaged(err error) error {
 }
 
 // MarkDamaged records that the Machine has lost data while the log is intact. This node stops campaigning,
-// and if it leads, Damaged signals that it should transfer leadership. It keeps voting and acknowledging
-// until it is rebuilt, because the log still backs its promises.
+// and if it leads, Damaged signals that it should transfer leadership. The replica keeps voting and
+// acknowledging entries until it is rebuilt, because both depend only on the log.
 func (g *Group) MarkDamaged(why error) { g.markDamaged(why, transport.Damaged) }
 
 func (g *Group) markDamaged(why error, to int32) {
@@ -109,18 +109,19 @@ func (r *raftRun) fail(g *Group, why error) {
 	r.failOnce.Do(func() { close(r.failed) }) // last, so that waiters see the state set above
 }
 
-// failAndExit is fail for errors on which Raft would panic. It exits the calling goroutine, which is Raft's.
-// Its deferred calls run, so the rest of Raft shuts down normally, and nothing is falsely reported as stored,
-// voted for or applied.
+// failAndExit is like fail, for errors on which Raft would panic. It also exits the calling goroutine, which
+// belongs to Raft. The goroutine's deferred calls run, so the rest of Raft shuts down normally, and nothing
+// is falsely reported as stored, voted for or applied.
 func (r *raftRun) failAndExit(g *Group, why error) {
 	r.fail(g, why)
 	runtime.Goexit()
 }
 
 // abortAfterTruncation stops a run whose last index is wrong. Raft v1.8.0 first deletes entries that conflict
-// with the leader's. If storing the new ones then fails, as on a full disk, it keeps reporting the deleted
-// last index: it could be elected for it, and leave a gap in the log. So this run sends nothing more. The
-// next run starts from the actual end; the deleted entries were never committed.
+// with the leader's. If storing the new entries then fails, as on a full disk, Raft keeps reporting the
+// deleted last index. The node could win an election with that index, and leave a gap in the log. The run
+// therefore sends nothing more. The next run starts from the actual end of the log; the deleted entries were
+// never committed.
 func (r *raftRun) abortAfterTruncation(g *Group, why error) {
 	g.leaders.requestRestart(restartReason{why: "the log was truncated, and the replacement entries were not stored: " + why.Error()})
 	r.failOnce.Do(func() { close(r.failed) })
@@ -181,22 +182,22 @@ func (w guardedLog) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// guardedStable wraps the term and vote for one run of Raft. If they cannot be read or written, no vote is
-// granted.
+// guardedStable wraps the store of the term and vote for one run of Raft. If they cannot be read or written,
+// no vote is granted.
 //
 // Raft v1.8.0 stores a vote's term and then its candidate. A crash in between attributes an older vote's
 // candidate to the new term, and Raft then grants that candidate the vote again without checking its log
-// (hashicorp/raft #661). So the vote is stored and reported differently:
+// (hashicorp/raft #661). guardedStable therefore stores and reports votes differently:
 //
-//   - The candidate is stored first. Raft stores the new term as the current one before it votes, and grants
-//     nothing in an older one. So with the previous vote's term the candidate has no effect, and the vote is
-//     still free. No response has been sent yet. Older builds read it the same way.
-//   - A stored vote is reported as cast for noCandidate, since an older build may have left a partial one,
-//     which is undetectable. That costs nothing: a candidate asks once per term, and the next term has new
-//     votes.
-//   - So noCandidate is what is stored, and only with the first vote, because clients wait for the syncs of
-//     an election. This is safe: as long as any candidate is stored, the vote's term alone makes Raft reject
-//     a second vote, also in older builds.
+//   - The candidate is stored before the vote's term. After a crash in between, the candidate is paired with
+//     the previous vote's term and has no effect, because Raft has already stored the new current term and
+//     grants no vote in an older term. No response has been sent yet, so the node may still vote. Older
+//     builds read this state the same way.
+//   - A stored vote is reported as cast for noCandidate, since an older build may have left a partially
+//     written vote, which is undetectable. This is harmless, because a candidate asks only once per term.
+//   - Since the real candidate is never read, noCandidate is stored instead, and only with the first vote.
+//     This saves a sync in each later election, while clients wait. It is safe: as long as any candidate is
+//     stored, the vote's term alone makes Raft reject a second vote, also in older builds.
 type guardedStable struct {
 	raft.StableStore
 	group *Group
@@ -274,7 +275,7 @@ func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 // startFirstRun starts Raft on stores that were just opened. Raft falls back to an older snapshot if it
 // cannot restore the newest, so the replica's last index is checked again.
 func (g *Group) startFirstRun() error {
-	newest, err := g.stores.snapshots.HighestIndex() // first: a leader may send one as soon as Raft runs
+	newest, err := g.stores.snapshots.HighestIndex() // read before Raft starts, because a leader may then send a newer snapshot
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,9 @@ import (
 const (
 	// electionStagger is the delay between the turns of successive voters.
 	electionStagger = 200 * time.Millisecond
-	// firstStagger is that delay in a new group's first election. The initial members open the group at
-	// different times, and the last one should lead as many groups as the others.
+	// firstStagger replaces electionStagger in a new group's first election. It is longer because the initial
+	// members open the group at different times, and the slowest member should lead as many groups as the
+	// others.
 	firstStagger = time.Second
 	// firstTerm is the term of a group that has had no election.
 	firstTerm = 1
@@ -26,21 +27,21 @@ const (
 	pollDivisor = 10
 	// timerLateMax is the timer delay above which the process is considered to have been paused.
 	timerLateMax = 100 * time.Millisecond
-	// pollFirstWait is the timeout for the first response, and pollNextWait for each further one: the last
-	// leader may be unreachable.
+	// pollFirstWait is the timeout for the first response to a poll, and pollNextWait for each further
+	// response. The latter is short because the previous leader may be unreachable.
 	pollFirstWait = 500 * time.Millisecond
 	pollNextWait  = 50 * time.Millisecond
 )
 
 // election is this node's state in the search for a group's next leader: after a start or a crash, or when
-// the leader has been silent for too long or has stepped down. Raft's own timers would get there too, but
-// wait up to two heartbeat timeouts before the first attempt and after each failure.
+// the leader has been silent for too long or has stepped down. Raft's own timers would also elect a leader,
+// but they wait up to two heartbeat timeouts before the first attempt and after each failure.
 //
 // A voter without an active promise (transport.VotePromise) polls the others with pre-votes, and campaigns
-// once a majority would elect it. So no node campaigns while others still have contact with their leader, or
-// with a log that is behind; either would depose a healthy leader. Raft's vote still decides. The order of
-// turns depends on the group, which spreads leaderships over the nodes. If a voter does not campaign in its
-// turn, the next one does.
+// once a majority would elect it. As a result, no node campaigns while the others still have contact with
+// their leader, or while its own log is behind; either would depose a healthy leader. Raft's vote still
+// decides. Voters take turns, in an order that depends on the group, which spreads leaderships over the
+// nodes. If a voter does not campaign in its turn, the next one does.
 type election struct {
 	began        time.Time     // when this node found the group leaderless; zero if it has a leader
 	term         uint64        // this node's term at the last step
@@ -116,13 +117,14 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 	return transport.ElectionMax
 }
 
-// mayCampaign reports whether this node is a voter, or must campaign although its log says that it is not. If
-// the leader fails when only this node has the entry that demotes it, the other voters still count it, and
-// its longer log denies them its vote. A voter's pre-vote request with a shorter log shows that. This node
-// then campaigns without its own vote, commits the entry, and steps down (Ongaro's dissertation, 4.2.2).
+// mayCampaign reports whether this node is a voter, or must campaign although its log has demoted it. The
+// second case arises if the leader fails when only this node has the demoting entry: the other voters still
+// count this node as a voter, but it cannot vote for them because its log is longer. This node detects the
+// case when a voter with a shorter log requests a pre-vote. It then campaigns without its own vote, commits
+// the entry, and steps down (Ongaro's dissertation, 4.2.2).
 //
-// It does not campaign once Raft knows that the entry is committed. A majority of the remaining voters has
-// the entry then and needs no help, and Raft v1.8.0 would never make this node step down.
+// A demoted node does not campaign once Raft knows that the entry is committed. A majority of the remaining
+// voters then has the entry and can elect a leader, and Raft v1.8.0 would never make this node step down.
 func (g *Group) mayCampaign(r *raftRun, voters []string) bool {
 	if slices.Contains(voters, g.env.Node) {
 		return true

@@ -115,9 +115,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return results
 }
 
-// nextPart returns the entries to apply next: all, unless the test hook has blocked. Then it is
-// one entry, so that a lagging node shows each intermediate state. Raft may end a batch after
-// any entry, so a Machine cannot tell the difference.
+// nextPart returns the entries to apply next. Normally that is all of them. If the test hook beforeApply has
+// blocked, it is a single entry, so that a lagging node shows each intermediate state. Raft may end a batch
+// after any entry, so a Machine cannot tell the difference.
 func (f *fsm) nextPart(entries []Entry) []Entry {
 	if f.beforeApply == nil {
 		return entries
@@ -163,7 +163,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	at, last := f.growth.mark(), f.lastSeen
 	return capturedSnapshot{s, func() {
 		f.growth.markCovered(at)
-		if old := f.base.Load(); old == nil || old.index < last.index { // a leader's may have been restored meanwhile
+		if old := f.base.Load(); old == nil || old.index < last.index { // a newer snapshot from a leader may have been restored meanwhile
 			f.base.CompareAndSwap(old, &last)
 		}
 	}}, nil
@@ -177,7 +177,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	replaced, err := f.restore(rc)
 	switch {
 	case err == nil:
-		f.onRestored(nil) // also during NewRaft: a leader may have sent it
+		f.onRestored(nil) // also during NewRaft, since the stored snapshot may have come from a leader
 	case f.starting.Load():
 		f.restoreErr = errors.Join(f.restoreErr, err)
 	case replaced: // the old state is gone
@@ -214,7 +214,7 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	f.growth.markCovered(f.growth.mark())
 	f.setApplied(meta.Index)
 	after()
-	f.base.Store(&entryID{meta.Index, meta.Term}) // last, because after may report that the log contradicts it
+	f.base.Store(&entryID{meta.Index, meta.Term}) // stored last, because the callback may first record that the log contradicts the snapshot
 	return true, nil
 }
 
@@ -235,7 +235,7 @@ func snapshotReader(rc io.ReadCloser) (*snapshot.Reader, bool) {
 // capturedSnapshot adapts a Snapshot to raft.FSMSnapshot.
 type capturedSnapshot struct {
 	Snapshot
-	onPersisted func() // called once it is on disk
+	onPersisted func() // called once the snapshot is on disk
 }
 
 // Persist writes the state. Raft closes or cancels the sink again afterwards, which the sink tolerates.

@@ -58,9 +58,9 @@ func (q *futureWaits) spawn(f func()) bool {
 	return !q.closed
 }
 
-// awaitFuture calls submit, which may block until Raft's main loop takes the request, and waits for the
-// result, for ctx, or for the end of the run. onResult, if not nil, gets the result even then, on another
-// goroutine.
+// awaitFuture calls submit, which may block until Raft's main loop takes the request. It waits until the
+// result arrives, ctx is done or the run ends. onResult, if not nil, is called with the result on another
+// goroutine, even if awaitFuture has already returned.
 func (r *raftRun) awaitFuture(ctx context.Context, submit func() raft.Future, onResult func(error)) error {
 	result := make(chan error, 1)
 	started := r.futures.spawn(func() {

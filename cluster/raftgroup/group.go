@@ -51,8 +51,8 @@ type Group struct {
 	health    transport.Health
 	reloading sync.Mutex            // held from reading Raft's reloadable config to changing it
 	damage    atomic.Pointer[error] // why health is Damaged or LogLost
-	rebuilt   atomic.Bool           // since it was opened
-	wipeDue   atomic.Bool           // the log contradicts an installed snapshot, until Raft is restarted
+	rebuilt   atomic.Bool           // a rebuild has completed since the group was opened
+	wipeDue   atomic.Bool           // the log contradicts an installed snapshot; cleared when Raft is restarted
 
 	proposing   sync.Mutex // keeps proposals in the order of their ApplyLog calls
 	closing     atomic.Bool
@@ -88,7 +88,7 @@ type Stats struct {
 	Snapshots          uint64 // taken since the start
 	SnapshotErrors     uint64
 	SnapshotBytes      int64  // size of the newest one, without linked files
-	BytesSinceSnapshot int64  // entry bytes applied since
+	BytesSinceSnapshot int64  // bytes of the entries applied since the newest snapshot
 	Proposals          uint64 // passed to Raft since the start
 	ProposalErrors     uint64
 	CommitLatency      time.Duration // of the newest proposal
@@ -147,8 +147,8 @@ func (f failedApply) Error() error  { return f.err }
 func (f failedApply) Response() any { return nil }
 func (f failedApply) Index() uint64 { return 0 }
 
-// Lease reports whether this node leads, and a quorum responded so recently that no other node can. A leader
-// may deliver messages while it has the lease.
+// Lease reports whether this node leads, and a quorum responded so recently that no other node can have been
+// elected. A leader may deliver messages while it has the lease.
 func (g *Group) Lease() bool {
 	r := g.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -296,9 +296,10 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 		}
 		return func() {}, err
 	}
-	// A leader sent the snapshot. If the log has a different entry at its index, the entries after that were
-	// never committed. But Raft keeps them, rejects the leader's next entries, and receives the same snapshot
-	// forever (hashicorp/raft #697). So Raft is restarted without that tail.
+	// A leader sent the snapshot. If the log has a different entry at the snapshot's index, the entries after
+	// that index were never committed. But Raft keeps them, rejects the leader's next entries, and receives
+	// the same snapshot forever (hashicorp/raft #697). To prevent that, Raft is restarted without those
+	// entries.
 	var at raft.Log
 	if err := g.stores.log.GetLog(m.Index, &at); err == nil && at.Term != m.Term {
 		return func() {
@@ -327,7 +328,7 @@ func (g *Group) afterRestore(err error) {
 // afterApply runs on Raft's apply goroutine.
 func (g *Group) afterApply(entries int, last *raft.Log) {
 	if r := g.raft.Load(); r == nil || last.Index >= r.lastRead.Load() {
-		g.fsm.waiting.ReleaseAll() // also what was read and skipped
+		g.fsm.waiting.ReleaseAll() // includes entries that were read but not passed to the Machine
 	}
 	if g.snapshotDue() {
 		await.Wake(g.logGrown)
@@ -336,7 +337,7 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 		g.announceCommit(last)
 	}
 	g.committed.raise(entryID{last.Index, last.Term})
-	if g.history.copying.TryLock() { // otherwise the next batch does it
+	if g.history.copying.TryLock() { // if Export holds the lock, the next batch evicts these entries
 		g.uncache(last.Index)
 		g.history.copying.Unlock()
 	}

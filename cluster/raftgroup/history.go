@@ -18,13 +18,14 @@ import (
 // errDiverged means that the Machine has applied entries that the group's leader does not have.
 var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
 
-// errSuperseded rejects requests until a hidden conflict is truncated from the log, between two runs of Raft.
-// The truncation removes nothing that the leader counts: the leader has none of those entries.
+// errSuperseded rejects requests after a same-term conflict was found, until Raft has been restarted and the
+// conflicting entries truncated. The leader has none of those entries, so it has not counted them toward a
+// commit.
 var errSuperseded = errors.New("the log has entries of another leader of the same term, which are being removed")
 
 // history is the state of checkHistory.
 type history struct {
-	saved entryID // the mark for which a copy was saved; owned by the transport's goroutine
+	saved entryID // the committed mark at which a copy was last saved; owned by the transport's goroutine
 	// copying prevents the reuse of entry buffers while Export reads them.
 	copying sync.RWMutex
 }
@@ -32,8 +33,8 @@ type history struct {
 // conflict is an index at which a leader's log differs from committed entries of this replica.
 type conflict struct {
 	index uint64
-	// sameTerm is true if both entries have the same term, so that Raft treats them as identical. A replica
-	// that has lost its vote can elect a second leader in a term.
+	// sameTerm is true if both entries have the same term, so that Raft treats them as identical. This can
+	// happen because a replica that has lost the record of its vote can elect a second leader in a term.
 	sameTerm bool
 }
 
@@ -54,7 +55,7 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 			return nil
 		}
 		at, found := g.firstConflict(c, prevStamp, mark)
-		if !found || c.PrevLogTerm > c.Term { // no leader has such an entry: Raft rejects the request, and it proves nothing
+		if !found || c.PrevLogTerm > c.Term { // no valid log has an entry of a future term, so Raft rejects the request
 			return nil
 		}
 		if at.sameTerm {
@@ -92,8 +93,9 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 // entries.
 func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.started.Load().CurrentTerm() }
 
-// firstConflict compares the entries that a request names with this replica's. After the mark only a hidden
-// conflict counts: Raft replaces any other uncommitted tail by itself.
+// firstConflict returns the first conflict between a request's entries, including its previous entry, and
+// this replica's log. mark is the newest entry known to be committed. After mark, only a same-term conflict
+// counts, because Raft replaces any other uncommitted entries by itself.
 func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time, mark entryID) (at conflict, found bool) {
 	prev := &raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm, AppendedAt: prevStamp}
 	for _, theirs := range append([]*raft.Log{prev}, a.Entries...) {
@@ -130,7 +132,7 @@ func (g *Group) termStart(index uint64) uint64 {
 	return index
 }
 
-// stampOf is transport.Pacer.Stamp.
+// stampOf returns the time at which the entry at index was appended. It implements transport.Pacer.Stamp.
 func (g *Group) stampOf(index uint64) time.Time {
 	var l raft.Log
 	if g.stores.log.GetLog(index, &l) != nil {

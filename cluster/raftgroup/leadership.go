@@ -15,8 +15,9 @@ import (
 // barrierRetry is the delay between attempts to commit a new leader's barrier.
 const barrierRetry = 20 * time.Millisecond
 
-// leadership calls the Machine's Lead and Follow. Raft's notifications only wake it, and the state is read
-// from Raft, because notifications arrive late, and a loss followed by a gain looks like no change.
+// leadership calls the Machine's Lead and Follow. It uses Raft's notifications only as wake-ups, and reads
+// the actual state from Raft, because notifications arrive late, and losing and regaining leadership would
+// look like no change.
 type leadership struct {
 	group *Group
 	woken chan struct{} // cap 1
@@ -87,7 +88,7 @@ func (l *leadership) reconcile(ctx context.Context) {
 		}
 		index, err := l.barrier(ctx, r)
 		if now, still := r.leaderTerm(); !still || now != term {
-			continue // a term is led only once, so the barrier's result is obsolete
+			continue // this node cannot lead that term again, so the barrier's result is obsolete
 		}
 		if err == nil {
 			// Followers that have just started have no commit index, and would otherwise get it only after
@@ -111,8 +112,9 @@ func (l *leadership) reconcile(ctx context.Context) {
 	}
 }
 
-// barrier commits and applies a no-op, and returns its index. Unlike Raft's Barrier it is a command, so it
-// advances the applied index of every replica past the leader's first entry, which no Machine sees.
+// barrier commits and applies a no-op, and returns its index. Unlike Raft's Barrier, the no-op is a command
+// entry. It therefore advances the applied index of every replica past the entry that Raft appends for a new
+// leader, which is never passed to the FSM.
 func (l *leadership) barrier(ctx context.Context, r *raftRun) (index uint64, err error) {
 	var f raft.ApplyFuture // valid only after a result
 	err = r.awaitFuture(ctx, func() raft.Future {

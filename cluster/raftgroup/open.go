@@ -30,10 +30,11 @@ type Options struct {
 	CheckFile func(f io.ReaderAt, bytes int64, id string) error
 	// Verifier checks the contents of the files that a snapshot's transfer copies.
 	Verifier snapshot.Verifier
-	// Meta marks the metadata group. Its followers apply an entry within a round trip instead of with the
-	// next entry, and its log keeps more trailing entries.
+	// Meta marks the metadata group. Its followers apply an entry within a round trip of its commit, instead
+	// of when the next entry arrives, and its log keeps more trailing entries.
 	Meta bool
-	// FollowerReads marks a group whose followers serve readers, so they too apply an entry within a round trip.
+	// FollowerReads marks a group whose followers serve readers. As with Meta, they apply an entry within a
+	// round trip of its commit.
 	FollowerReads bool
 }
 
@@ -52,8 +53,9 @@ type Transport interface {
 	Promise() *transport.VotePromise
 	// AnnounceCommit sends the commit index to each follower as soon as it has the entry.
 	AnnounceCommit(n transport.CommitNotice)
-	// SendAhead sends the entries that Raft has just passed to the leader's log to the followers that have
-	// all earlier ones. The response is used for Raft's own request. It never blocks.
+	// SendAhead sends entries to the up-to-date followers while the leader is still writing them to its own
+	// log. When Raft later replicates those entries, it is given the response to this request. SendAhead
+	// never blocks.
 	SendAhead(entries []*raft.Log, commit uint64)
 	// SkipDelay briefly sends entries to all followers without delay, including spare ones.
 	SkipDelay()
@@ -65,8 +67,8 @@ type Transport interface {
 	Progress(follower string, term uint64) (match uint64, accepts bool)
 	// MemoryOf returns the buffer that holds an entry's data if Recycle may release it, and otherwise nil.
 	MemoryOf(l *raft.Log) *buffer.Shared
-	// Recycle calls uncache, and releases the buffers of the entries up to upTo, which must be applied. term
-	// returns this replica's term.
+	// Recycle calls uncache, and releases the buffers of the entries through index upTo, which must be
+	// applied. The term callback returns this replica's current term.
 	Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64)
 	// SetPacer routes requests to Raft through p. Call it before Raft starts.
 	SetPacer(p *transport.Pacer)
@@ -84,7 +86,7 @@ type Environment struct {
 	Heartbeat time.Duration   // Raft's heartbeat, election and leader lease timeout
 	CacheMax  int64           // bytes of the newest entries that each group keeps in memory
 	Memory    *budget.Account // counts and limits the entries of all groups that wait to be applied; may be nil
-	aheadMax  int64           // 0: commitAheadBytes and readAheadBytes
+	aheadMax  int64           // if not 0, overrides commitAheadBytes and readAheadBytes
 
 	WAL *raftlog.WAL // the shared log of all queue groups; nil if each has a log.bolt
 	// Report queries another node's replica of a group. Terms returns the newest term that any other node

@@ -74,8 +74,9 @@ func (ps *proposals) len() int {
 	return len(ps.waiting)
 }
 
-// push queues a proposal, and never blocks. Proposals that found the queue full are queued too, as failures,
-// so that callbacks stay in order. Their number is limited because each caller has waited for a second.
+// push queues a proposal, and never blocks. A proposal that was rejected because the queue was full is queued
+// too, with a failed future, so that callbacks stay in order. There cannot be many of those, because each
+// caller has first waited for proposeWaitMax.
 func (ps *proposals) push(p proposal) {
 	ps.pushed.Add(1)
 	ps.mu.Lock()
@@ -84,7 +85,7 @@ func (ps *proposals) push(p proposal) {
 		ps.waiting = append(ps.waiting, p)
 	}
 	ps.mu.Unlock()
-	if closed { // nothing precedes it, and run has exited
+	if closed { // no earlier callback is pending, and the run goroutine has exited
 		ps.failed.Add(1)
 		go p.done(nil, ErrClosed)
 		return
@@ -99,7 +100,7 @@ func (ps *proposals) run() {
 	ps.mu.Unlock()
 	for {
 		ps.mu.Lock()
-		if ps.epoch != epoch || ps.closed { // it may start after the last flush
+		if ps.epoch != epoch || ps.closed { // this goroutine may have started after the last flush
 			ps.mu.Unlock()
 			await.Wake(ps.added) // the signal may have been for the next run
 			return
@@ -178,8 +179,8 @@ func (ps *proposals) drain(d time.Duration) {
 	}
 }
 
-// flush fails the remaining proposals with err, in order. Call it after Raft has stopped. The current run
-// exits, so flush starts another one, unless last is set.
+// flush fails the remaining proposals with err, in order. Call it after Raft has stopped. It makes the
+// current run goroutine exit, and starts a new one unless last is set.
 func (ps *proposals) flush(err error, last bool) {
 	ps.completing.Lock()
 	defer ps.completing.Unlock()

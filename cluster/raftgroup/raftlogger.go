@@ -18,9 +18,9 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 	return l
 }
 
-// isRoutineLogMessage reports whether a message is harmless regardless of its level. It reports either an
-// unresponsive peer, many times a second per group, which the lane logs once; or a new leader, as after each
-// restart.
+// isRoutineLogMessage reports whether a message is harmless regardless of its level. Such a message reports
+// either an unresponsive peer or a new leader. Raft logs the former many times a second per group, and the
+// lane already logs it once. The latter follows every restart.
 func isRoutineLogMessage(msg string) bool {
 	for _, prefix := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
 		if strings.HasPrefix(msg, prefix) {

@@ -21,7 +21,7 @@ type raftRun struct {
 	transport  Transport
 	pacer      transport.Pacer
 	lastRead   atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
-	sent       atomic.Uint64 // the newest entry that followers may have before this log; see Report
+	sent       atomic.Uint64 // the newest entry sent to followers before it was stored in this log; see Report
 	notify     chan bool
 	startDone  chan struct{} // closed when Raft has started, or has failed to
 	ended      chan struct{} // closed when this run is being shut down
@@ -80,7 +80,8 @@ func (g *Group) startRun(replay bool) error {
 	return nil
 }
 
-// start starts Raft on a separate goroutine, because damaged stores may exit it.
+// start calls raft.NewRaft and waits for it. The call runs on a separate goroutine, because a damaged store
+// exits the calling goroutine (failAndExit).
 func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 	go func() {
 		defer close(r.startDone)
@@ -177,8 +178,8 @@ func (g *Group) restartInPlace(why restartReason) {
 	}
 	g.log.Error("restarting the Raft group on this node", "reason", why.why, "wipe_log", why.wipeLog)
 	g.leaders.restarts.Add(1)
-	// DiscardUnrestored a snapshot that was received but not restored: the next run would assume that the Machine has
-	// it.
+	// Discard a snapshot that was received but not restored: the next run would assume that the Machine has
+	// its state.
 	err := g.stores.snapshots.DiscardUnrestored(true)
 	if err == nil {
 		err = g.stores.check()

@@ -119,9 +119,10 @@ func dropStores(env Environment, gid uint64, meta bool, log *slog.Logger) error 
 }
 
 // recoverTerm replaces a lost term and vote. Any node that this replica voted for, or learned a term from,
-// was in that term. So the newest term of all other nodes is at least as new as any in which it made a
-// promise. It records a vote for itself in that term, and so grants no other. Asking a majority would not be
-// enough: the node that it voted for may be outside it.
+// has reached that term. The newest term among all other nodes is therefore at least as new as any term in
+// which this replica voted or acknowledged entries. recoverTerm records a vote for this node in that term, so
+// that the replica cannot vote in it again. Asking a majority would not be enough, because the node that the
+// replica voted for may be outside that majority.
 func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, log *slog.Logger) error {
 	term, err := env.Terms(ctx, gid)
 	if err != nil {
@@ -154,16 +155,19 @@ func recoverTerm(ctx context.Context, env Environment, gid uint64, meta bool, lo
 	return err
 }
 
-// awaitRebuilt waits until this replica has every entry that it can be counted for, and then lets it vote
-// again.
+// awaitRebuilt waits until this replica has every entry that it may have acknowledged before the rebuild, and
+// then lets it vote again.
 //
-// That is the case when it has applied the newest entry of a leader that was asked after the old log was
-// deleted, and whose term is not older than its own. Entries that were committed with its acknowledgement in
-// an earlier term are in that leader's log, because the electing majority intersected theirs in another
-// replica. Entries of the leader's own term that it acknowledged earlier are included, since the leader
-// reports the newest that it has sent. The leader still counts it for those, and from now on correctly. The
-// commit index alone would not be enough: a leader that counts it for an entry may commit that entry a moment
-// later.
+// It asks a leader, whose term is not older than the replica's, for its newest entry, and waits until that
+// entry is applied. The request is made after the old log was deleted, so the entry covers both cases:
+//
+//   - Entries that were committed in an earlier term are in the leader's log, because the majority that
+//     elected the leader includes another replica that had them.
+//   - Entries of the leader's own term are included, because the leader reports the newest entry that it has
+//     sent. The leader still counts the replica's old acknowledgements of them, which are then true again.
+//
+// The leader's commit index would not be enough: the leader may commit an entry a moment later, based on an
+// old acknowledgement.
 func (g *Group) awaitRebuilt(ctx context.Context) {
 	for {
 		last, term, err := g.leaderLastIndex(ctx)
@@ -211,7 +215,8 @@ func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err err
 	return r.last, r.Term, nil
 }
 
-// endRebuild ends the rebuild. A crash before the marker is removed only makes the replica abstain once more.
+// endRebuild ends the rebuild. After a crash before the marker is removed, the replica merely waits again
+// before it votes.
 func (g *Group) endRebuild(last uint64) {
 	if !g.health.State.CompareAndSwap(transport.Rebuilding, transport.Healthy) {
 		return // it was damaged again

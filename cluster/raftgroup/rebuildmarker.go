@@ -25,7 +25,7 @@ const (
 	stepVoteLost rebuildStep = "forgotten"
 	// stepDrop: the log and the snapshots must be removed.
 	stepDrop rebuildStep = "drop"
-	// stepRefill: they are removed; all current data came from a leader since.
+	// stepRefill: the log and the snapshots were removed; all current data has come from a leader since then.
 	stepRefill rebuildStep = "refill"
 	// stepLeft: the group continues without this node; see Leave. A build that does not know this step treats
 	// it as stepDrop, which is also correct.

@@ -7,11 +7,13 @@ import "time"
 // has been compacted.
 const (
 	reclaimEvery = 10 * time.Second
-	// reclaimBytes is the amount held only by snapshots that triggers a snapshot regardless of load.
+	// reclaimBytes is the size of the files held only by snapshots at which a snapshot is taken regardless of
+	// load.
 	reclaimBytes = 256 << 20
-	// reclaimBytesMin triggers a snapshot if it is cheap: the log has grown by at most 1/reclaimGrowthRatio of the
-	// gain since the last check, so that a busy group waits for SnapshotBytes, and the messages that the
-	// snapshot must write amount to less than half of it.
+	// reclaimBytesMin is the gain in free space at which a snapshot is taken, if it is cheap. The gain is
+	// reduced by twice the size of the messages that the snapshot must write. It must also exceed
+	// reclaimGrowthRatio times the log's growth since the last check, so that a busy group waits for
+	// SnapshotBytes instead.
 	reclaimBytesMin    = 16 << 20
 	reclaimGrowthRatio = 16
 )
@@ -19,8 +21,8 @@ const (
 // reclaimCheck is the result of a check for reclaimable space.
 type reclaimCheck struct {
 	applied, taken  uint64 // the applied index, and the number of snapshots
-	bytes           int64  // of log since the last snapshot
-	unchanged       bool   // since the previous check
+	bytes           int64  // the log's growth since the last snapshot
+	unchanged       bool   // applied and taken are the same as at the previous check
 	shouldReclaim   bool   // older snapshots, and most of the log, should be deleted
 	snapshotCurrent bool   // the newest snapshot is current, so no new one is needed
 }
@@ -48,9 +50,10 @@ func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
 	return now
 }
 
-// worthSnapshot reports whether a snapshot frees enough space. held is the bytes that only snapshots hold,
-// log the log bytes since the last snapshot, flow the part of that since the last check, and bodies the size
-// of the messages. At most log bytes of the bodies can be outside segments.
+// worthSnapshot reports whether a snapshot frees enough space. heldBytes is the size of the files that only
+// snapshots hold, logBytes the log's growth since the last snapshot, recentGrowth its growth since the last
+// check, and bodyBytes the size of the stored messages. The snapshot writes only the messages that are not in
+// segments yet, which amount to at most logBytes.
 func worthSnapshot(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {
 	gain := heldBytes + logBytes - 2*min(bodyBytes, logBytes)
 	return heldBytes > reclaimBytes || gain > reclaimBytesMin && gain > reclaimGrowthRatio*recentGrowth

@@ -126,17 +126,17 @@ func (s *groupStores) replay(m Machine) error {
 }
 
 // ForceSingleMember makes this node the only member of a group whose majority is permanently lost. The
-// replica must be closed, and unchanged since Inspect returned was.
+// replica must be closed, and its state must still be inspected, the result of Inspect.
 //
-// This is as safe as it can be. The replica's data is untouched: the new configuration is one more entry,
-// which also commits any uncommitted ones. term is newer than any that a member can have reached, so no log
+// The replica's data is untouched: the new configuration is appended as one more entry, which also commits
+// any uncommitted entries. term must be newer than any term that a member can have reached, so that no log
 // has another entry with that term and index, even if lost nodes return. The other survivors have only older
 // entries, and catch up like any lagging replica. The term is stored before the entry, because Raft rejects a
 // log that is ahead of its term.
 //
-// padding no-op entries follow. Queues are identified by the index of the entry that declared them. A queue
-// that only lost nodes knew may have messages in another group, which must not be attributed to a new queue
-// with the same index.
+// padding is the number of no-op entries to append after the configuration. They prevent the reuse of queue
+// ids, which are the indexes of the declaring entries: a queue that only lost nodes knew may have messages in
+// another group, and those must not be attributed to a new queue.
 func (f Folder) ForceSingleMember(env Environment, inspected ReplicaState, meta bool, term uint64, padding int, log *slog.Logger) error {
 	stores, err := openStores(env, inspected.Group, meta, log)
 	if err != nil {
@@ -153,11 +153,11 @@ func (s *groupStores) forceSingleMember(node string, inspected ReplicaState, ter
 	if lastTerm == term { // already done
 		return nil
 	}
-	if last != inspected.LastIndex || lastTerm != inspected.LastTerm || term < inspected.Term { // term equals was.Term if an earlier call was interrupted
+	if last != inspected.LastIndex || lastTerm != inspected.LastTerm || term < inspected.Term { // the terms are equal if an earlier call was interrupted
 		return fmt.Errorf("group %d has changed: its newest entry is %d of term %d, and was %d of term %d", inspected.Group, last, lastTerm, inspected.LastIndex, inspected.LastTerm)
 	}
 	end, err := s.log.LastIndex()
-	if err == nil && end < last { // the log that a newer snapshot has left would make a gap
+	if err == nil && end < last { // the log ends before the newest snapshot, so appending would leave a gap
 		err = s.wipeLog()
 	}
 	if err != nil {

@@ -34,8 +34,9 @@ func (g *Group) Report() (Report, error) {
 		return Report{}, ErrNotOpen
 	}
 	r := Report{exists: true, Healthy: g.health.MayLead(), Term: run.CurrentTerm(), Voters: run.voters()}
-	// No entry is sent to a follower before it is in the log or in run.sent, and a term is led only once. So
-	// every entry sent in this term so far is at or below last.
+	// No entry is sent to a follower before it is in the log or in run.sent, and a node leads a term only
+	// once. If this node leads the same term before and after r.last is read, r.last covers every entry sent
+	// in that term.
 	term, leads := run.leaderTerm()
 	r.last = max(run.LastIndex(), run.sent.Load())
 	if now, still := run.leaderTerm(); leads && still && now == term && g.Lease() {

@@ -9,15 +9,16 @@ import (
 // entryID identifies a log entry.
 type entryID struct{ index, term uint64 }
 
-// skipSnapshotted removes the part of a leader's request that this replica's snapshot covers.
+// skipSnapshotted removes the entries that this replica's snapshot covers from a leader's request.
 //
-// Raft v1.8.0 looks up the entry before a request's first one in the log alone, unless it is the newest.
-// A replica that has installed a snapshot and stored further entries therefore refuses a request that
-// the leader repeats after a lost response. The leader sends the snapshot again, which changes nothing.
+// Raft v1.8.0 looks for a request's previous entry only in the log, unless it is the replica's newest entry.
+// After a replica has installed a snapshot and stored further entries, it therefore rejects a request that
+// the leader repeats because the response was lost. The leader then sends the snapshot again, which does not
+// help.
 //
-// Skipping is safe: a snapshot covers committed entries, which every later leader has too, and Raft
-// refuses an earlier leader by its term. Where the request names the snapshot's last entry, its term
-// is compared. Raft compares the entries after it with the log as usual.
+// Skipping is safe: a snapshot covers committed entries, which every later leader has too, and Raft rejects
+// an earlier leader by its term. If the request includes the snapshot's last entry, the terms are compared.
+// Raft compares the later entries with the log as usual.
 func (g *Group) skipSnapshotted(a *raft.AppendEntriesRequest) {
 	base := g.fsm.base.Load()
 	if base == nil || a.PrevLogEntry > base.index || a.PrevLogEntry == 0 && len(a.Entries) == 0 {
@@ -38,7 +39,8 @@ func (g *Group) logContinues(base entryID) bool {
 	return !g.wipeDue.Load() && (errors.Is(err, raft.ErrLogNotFound) || err == nil && at.Term == base.term)
 }
 
-// termAt is the term that a request gives for an index, as that of an entry or of the entry before them.
+// termAt returns the term of the entry at index, if that is one of the request's entries or its previous
+// entry.
 func termAt(a *raft.AppendEntriesRequest, index uint64) (term uint64, ok bool) {
 	switch {
 	case index == a.PrevLogEntry:

@@ -31,8 +31,9 @@ type snapshotCounters struct {
 	lastBytes                atomic.Int64
 }
 
-// runSnapshots takes a snapshot when the log has grown or aged, or pins space that is needed. A failed
-// snapshot is always retried. A node's groups are staggered by their number.
+// runSnapshots takes a snapshot when the log has grown enough, periodically, and when old entries occupy
+// space that is needed. A failed snapshot is always retried. The timers of a node's groups are staggered by
+// group number.
 func (g *Group) runSnapshots(ctx context.Context) {
 	every := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
 	periodic := time.NewTicker(every)
@@ -45,7 +46,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 	for {
 		trim, grown := false, g.logGrown
 		if retry != nil {
-			grown = nil // it is signaled for every entry
+			grown = nil // ignored during the backoff, because it is signaled for every entry
 		}
 		select {
 		case <-retry:

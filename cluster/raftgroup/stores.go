@@ -30,8 +30,8 @@ type groupStores struct {
 	log           groupLog
 	stable        *raftlog.Bolt // term and vote; the same as log if the group has a log.bolt
 	spaceNeeded   <-chan struct{}
-	recycleWanted <-chan struct{} // nil for a log.bolt
-	corruptionErr func() error    // checked when pinned is signaled
+	recycleWanted <-chan struct{} // signaled when a snapshot would let the WAL reuse a file; nil for a log.bolt
+	corruptionErr func() error    // checked when spaceNeeded is signaled
 	snapshots     *snapshot.Store
 }
 
@@ -61,8 +61,8 @@ func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*grou
 	return s, nil
 }
 
-// makeFolder creates a group's directory durably. Votes and entries would be lost with it in a power cut, and
-// each directory on its path may be new, so all are synced.
+// makeFolder creates a group's directory durably, since losing the directory in a power cut would lose its
+// votes and entries. Each directory on the path may be new, so all are synced.
 func makeFolder(fs vfs.FS, all Folder, dir string) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
@@ -148,11 +148,11 @@ func checkEnd(last, newest uint64) error {
 
 // bootstrap writes a group's initial configuration into stores that have no entry yet.
 //
-// raft.BootstrapCluster stores the first term before that entry, and treats a stored term as a bootstrapped
-// group. After a crash in between, the group would have no members and never a leader. So here the log
-// decides, regardless of the term. This is safe: every initial member starts with the same entry, so it is
-// the first entry of any leader's log; and the term and the vote, in which this replica may have made
-// promises, are kept.
+// raft.BootstrapCluster stores the first term before that entry, and treats a stored term as proof that the
+// group is bootstrapped. After a crash in between, the group would have no members and could never elect a
+// leader. bootstrap therefore checks only whether the log is empty, and ignores the term. This is safe: every
+// initial member starts with the same entry, so it is the first entry of any leader's log, and a stored term
+// and vote are kept.
 func (s *groupStores) bootstrap(members []string) error {
 	if len(members) == 0 {
 		return nil
@@ -210,12 +210,14 @@ func (s *groupStores) wipeLog() error {
 	return s.log.DeleteRange(first, last)
 }
 
-// finishWipe empties a log that contradicts the newest snapshot, as after a crash between the installation of a
-// leader's snapshot and wipeLog. A recovery would commit its entries on top of the snapshot.
+// finishWipe empties a log that contradicts the newest snapshot, as after a crash between the installation of
+// a leader's snapshot and wipeLog. Otherwise a disaster recovery would commit the log's entries on top of the
+// snapshot.
 //
-// This is safe because the snapshot's last entry is committed. No committed entry follows another entry at that
-// index, and none after that index has an earlier term. Raft may have compacted the log up to the index, so the
-// next entry is checked too. A crash during the wipe leaves a log that is wiped again, or that the snapshot covers.
+// This is safe because the snapshot's last entry is committed. If the log has a different entry at that
+// index, or an entry of an earlier term after it, then none of the log's later entries is committed. Raft may
+// have compacted the log up to the index, so the next entry is checked too. A crash during the wipe leaves a
+// log that is wiped again, or that the snapshot covers.
 func (s *groupStores) finishWipe() error {
 	list, err := s.snapshots.List()
 	if err != nil || len(list) == 0 {

@@ -7,22 +7,24 @@ import (
 )
 
 // A snapshot compacts the log, except for its trailing entries, from which a briefly absent follower can
-// catch up. Without them it gets the snapshot, and fetches the files that it links. Which is cheaper depends
-// on the size of the state, so that size determines how much of the log is kept: a drained shard has almost
-// nothing to send, and keeps almost nothing.
+// catch up. Without those entries, the follower receives the snapshot and fetches the linked files. Which is
+// cheaper depends on the size of the state, so that size determines how much of the log is kept: a drained
+// shard has a very small snapshot, and keeps very few entries.
 //
-// The trailing entries always exceed a follower's uncommitted tail, because a snapshot that ends within such
-// a tail is installed forever (hashicorp/raft #697). A leader has only a few entries in flight. beforeRestore
-// detects the exception, in which a leader has just restarted its log from a snapshot.
+// More entries are kept than a follower can have uncommitted, because Raft reinstalls a snapshot forever if
+// it ends among a follower's uncommitted entries (hashicorp/raft #697). A leader has only a few entries in
+// flight. The exception is a leader that has just replaced its own log with a snapshot; beforeRestore detects
+// that case.
 const (
 	// trailingEntries are kept, unless they exceed trailingBytes or pin an old file. trailingEntriesMin are
 	// always kept, which is more than a leader may have in flight.
 	trailingEntries    = 256
 	trailingBytes      = 32 << 20
 	trailingEntriesMin = 16
-	// A large state keeps entries up to its size divided by trailingDivisor: for a follower that lacks more,
-	// the snapshot is as cheap. The maximum is a few seconds of a disk's throughput, and never most of its
-	// content. Each kept entry also uses memory.
+	// A group with a large state keeps entries up to the state's size divided by trailingDivisor. For a
+	// follower that lacks more than that, the snapshot is about as cheap. trailingBytesMax amounts to a few
+	// seconds of disk throughput and a small part of a disk. trailingEntriesMax limits the memory that the
+	// kept entries use.
 	trailingDivisor    = 2
 	trailingBytesMax   = 256 << 20
 	trailingEntriesMax = 64 << 10

@@ -16,11 +16,12 @@ const (
 	transferRetryMin = 10 * time.Second
 )
 
-// TransferTo transfers leadership to a voter. It tries once per peer and term, or again after
-// transferRetryMin if this replica is damaged.
+// TransferTo transfers leadership to a voter. It makes one offer per peer and term. A damaged replica may
+// repeat the offer after transferRetryMin, if the peer is accepting entries.
 func (g *Group) TransferTo(ctx context.Context, id string) error { return g.transfer(ctx, id, false) }
 
-// StepDownTo is TransferTo for a node that must stop leading. It may always retry after transferRetryMin.
+// StepDownTo is like TransferTo, for a node that must stop leading. Even a healthy replica may repeat the
+// offer after transferRetryMin, if the peer is accepting entries.
 func (g *Group) StepDownTo(ctx context.Context, id string) error { return g.transfer(ctx, id, true) }
 
 // transfer is the only caller of Raft's leadership transfer, so that transferLog sees every offer.
@@ -41,7 +42,7 @@ func (g *Group) transfer(ctx context.Context, id string, mustStepDown bool) erro
 	err := r.awaitFuture(ctx, func() raft.Future {
 		return r.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
 	}, nil)
-	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // to another peer, so this one got no offer
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) { // a transfer to another peer is in progress, so id got no offer
 		g.transfers.forget(term, id)
 	}
 	return err

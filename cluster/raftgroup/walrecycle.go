@@ -1,7 +1,7 @@
 package raftgroup
 
-// The WAL writes faster to recycled files, and requests snapshots that free old ones. A group takes one if it
-// frees much more of the log than it has to write.
+// The WAL writes faster to recycled files, so it asks groups for snapshots that would free its old files. A
+// group takes such a snapshot only if it frees many more bytes of log than it has to write.
 const (
 	// recycleGainMin is the minimum ratio of freed to written bytes.
 	recycleGainMin = 32

@@ -15,16 +15,16 @@ import (
 )
 
 // Raft doubles its backoff after each failed request, up to ten seconds, and nothing ends a backoff early. A
-// follower that was away for some seconds, or opened its group late, would get no entries for as long again,
-// and could not help if another node crashed meanwhile. So a request that fails because the peer or its
-// replica is absent waits here for its return, and Raft rarely sees a failure. Heartbeats have their own
-// backoff, which stays short.
+// follower that was down for some seconds, or opened its group late, would get no entries for about as long
+// after its return, and could not help to commit if another node crashed meanwhile. To avoid that, a request
+// that fails because the peer or its replica is absent is held until the peer returns, so Raft rarely sees a
+// failure. Heartbeats have their own backoff, which stays short.
 const (
 	// absentWait is how long a request waits before its failure is returned to Raft. It is shorter for a
 	// snapshot, which stays pinned on disk meanwhile.
 	absentWait         = 10 * time.Minute
 	absentWaitSnapshot = time.Minute
-	// absentRetry is how often the request is resent anyway, in case the peer is reachable unnoticed.
+	// absentRetry is how often a held request is resent, in case the peer's return was not detected.
 	absentRetry = 10 * time.Second
 	// absentPoll is how often the peer's reachability is checked.
 	absentPoll = 100 * time.Millisecond
@@ -57,8 +57,8 @@ func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) 
 	}
 }
 
-// awaitPeer waits after a failure until the peer is reachable or, if its replica was absent, until that may
-// be open. It returns false after d.
+// awaitPeer waits after sendErr until the peer is reachable or, if the peer's replica was absent, until the
+// replica may have been opened. It returns false if that takes longer than d.
 func (t *Transport) awaitPeer(id string, sendErr error, d time.Duration) bool {
 	ctx, cancel := t.context(d)
 	defer cancel()

@@ -9,18 +9,18 @@ import (
 	"warren/internal/buffer"
 )
 
-// A follower's entries stay in the buffer that their request was read into. These buffers are most of a
+// A follower's entries stay in the buffer that their request was read into. These buffers would be most of a
 // follower's garbage, so they are reused for later requests once they have no readers.
 //
-// This is safe because each possible reader has finished before Recycle releases a buffer:
+// This is safe because Recycle releases a buffer only when each possible reader has finished:
 //
-//   - Raft and the log, while they process the request: the response has been sent.
-//   - The Machine: it has applied the entries, and holds a reference if it keeps any data.
-//   - Later readers of the log's cache: the entries have been evicted.
-//   - This node as a later leader, which may still be sending entries that it took from the cache: its term
-//     is still that of the request, in which another node leads.
-//   - This node as an earlier leader. Raft does not wait for its replication goroutines when it steps down,
-//     and one may read the log once more, but what it reads is not sent. See isStaleTerm.
+//   - Raft and the log have finished with the request, because its response has been sent.
+//   - The Machine has applied the entries, and holds a reference if it keeps any data.
+//   - No later reader finds the entries in the log's cache, because they have been evicted.
+//   - This node has not become the leader and taken the entries from the cache to send them, because it is
+//     still in the request's term, which another node leads.
+//   - If this node led an earlier term, one of its replication goroutines may read the log once more, because
+//     Raft does not wait for them when it steps down. The data that it reads is not sent; see isStaleTerm.
 //
 // In any other case the buffer is left to the garbage collector.
 const (
@@ -97,9 +97,9 @@ func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 	return nil
 }
 
-// Recycle implements raftgroup.Transport. The lock keeps requests from being marked as accepted meanwhile,
-// whose entries could enter the cache after uncache. The term is read last: if this node leads after that, it
-// finds none of the entries in the cache.
+// Recycle implements raftgroup.Transport. It holds the lock throughout, so that no request whose entries
+// enter the cache after uncache is marked as accepted meanwhile. The term is read after uncache, so if this
+// node becomes the leader later, it finds none of the released entries in the cache.
 func (t *Transport) Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64) {
 	q := &t.recycler
 	q.mu.Lock()

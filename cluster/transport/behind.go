@@ -6,8 +6,8 @@ import (
 )
 
 // behindSet holds the nodes that requested a pre-vote in a term with a shorter log than this node's. They are
-// unlikely to get its vote, so other candidates need not wait for their turn. The set affects who campaigns
-// first, and whether a non-voter must campaign, but never who is elected.
+// unlikely to get this node's vote, so this node need not wait for their turn to campaign. The set affects
+// which node campaigns first, and whether a non-voter must campaign, but never the result of a vote.
 type behindSet struct {
 	mu   sync.Mutex
 	term uint64

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// noticeTries and noticeRetryDelay limit the retries of a notice. In total they take less time than a
-	// metadata change waits for a node that does not apply it.
+	// noticeTries and noticeRetryDelay limit the retries of a notice. All retries together take less time
+	// than the timeout for which a metadata change waits for a lagging node.
 	noticeTries      = 8
 	noticeRetryDelay = 50 * time.Millisecond
 )
@@ -19,11 +19,11 @@ const (
 // work, at the cost of another write on every node, so the leader's transport sends a notice instead.
 
 // CommitNotifier sends the commit index to each follower as soon as the follower has the entry, unless a
-// request from Raft has already carried it.
+// request from Raft has already carried that index.
 //
-// A notice is an AppendEntries without entries that names the committed entry as the previous one. So Raft's
-// rules keep it safe whenever it arrives: a follower rejects it if it is in a newer term, or has another
-// entry or none at that index. Raft's next request makes up for a lost notice.
+// A notice is an AppendEntries without entries whose previous entry is the committed entry. Raft's rules make
+// it safe whenever it arrives: a follower rejects it if the follower is in a newer term, or does not have
+// that entry. If a notice is lost, Raft's next request carries the commit index.
 type CommitNotifier struct {
 	// Send sends a request and reports whether the follower accepted it. It runs on its own goroutine.
 	Send func(to string, a *raft.AppendEntriesRequest) (bool, error)

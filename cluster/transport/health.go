@@ -14,11 +14,11 @@ type Health struct{ State atomic.Int32 }
 const (
 	// Healthy: no restrictions.
 	Healthy int32 = iota
-	// Damaged: the log is intact, so its votes and acknowledgements are valid, but the state machine has lost
-	// data. It must not lead.
+	// Damaged: the log is intact, so the replica's votes and acknowledgements are valid, but the state
+	// machine has lost data. The replica must not lead.
 	Damaged
-	// Rebuilding: it may have lost entries that it acknowledged. It acknowledges new entries, but neither
-	// votes nor campaigns.
+	// Rebuilding: the replica may have lost entries that it acknowledged. It acknowledges new entries, but
+	// neither votes nor campaigns.
 	Rebuilding
 	// LogLost: the log is damaged. The replica does nothing.
 	LogLost
@@ -33,7 +33,7 @@ var (
 func (h *Health) MayVote() bool { return h.State.Load() < Rebuilding }
 func (h *Health) MayLead() bool { return h.State.Load() == Healthy }
 
-// Degrade raises the state to to, and reports whether it changed.
+// Degrade sets the state to the given one if that is more severe, and reports whether the state changed.
 func (h *Health) Degrade(to int32) bool {
 	for {
 		now := h.State.Load()

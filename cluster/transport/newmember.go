@@ -10,7 +10,7 @@ import (
 // down during a membership change would reject the new member forever: it needs a leader to learn of the
 // change, and the new member needs its vote to lead.
 //
-// So the membership check applies only to candidates whose log is not newer than the receiver's. A newer log
+// The membership check is thus applied only to candidates whose log is not newer than the receiver's. A newer log
 // may hold a configuration that the receiver lacks. This is safe:
 //
 //   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for a log

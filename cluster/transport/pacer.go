@@ -25,18 +25,18 @@ type Pacer struct {
 	Stamp func(index uint64) time.Time
 	// Trim, if set, removes the part of a request that Raft cannot, and need not, compare with its log.
 	Trim func(a *raft.AppendEntriesRequest)
-	// Snapshotting, if set, has capacity 1, and is full while Raft takes or installs a snapshot. Raft v1.8.0
-	// does both concurrently, and treats the one that finishes last as its newest. If that is its own, older
-	// one, it cannot name the entry before its log, and as a leader it would resend the same snapshot to a
-	// follower forever.
+	// Snapshotting, if set, is a semaphore of capacity 1 that is held while Raft takes or installs a
+	// snapshot. Raft v1.8.0 can do both concurrently, and treats the snapshot that finishes last as its
+	// newest. If that is the older, local snapshot, Raft cannot find the term of the entry that precedes its
+	// log, and as a leader it would resend the same snapshot to a follower forever.
 	Snapshotting chan struct{}
 	// Committed is an index that is committed, and up to which this log matched the leader's. It may
 	// therefore be passed to Raft with any request, in any term. Other goroutines read it.
 	Committed atomic.Uint64
 
 	lastCommit  uint64                    // the commit index of the last request that Raft accepted
-	repeatable  raft.AppendEntriesRequest // a heartbeat of that request's leader
-	repeatUntil time.Time                 // zero unless that request was the last one, and CommitLimit lowered its commit index
+	repeatable  raft.AppendEntriesRequest // a heartbeat with the leader and term of that request
+	repeatUntil time.Time                 // zero unless no other request has followed that request, and CommitLimit lowered its commit index
 }
 
 // Forward passes a request to Raft through send, unless Check rejects it, and returns the response.
@@ -70,11 +70,13 @@ func (p *Pacer) Repeating() bool {
 	return p != nil && !p.repeatUntil.IsZero() && p.lastCommit < p.Committed.Load() && time.Now().Before(p.repeatUntil)
 }
 
-// Repeat raises Raft's commit index if CommitLimit has advanced. Otherwise a follower with a small allowance
-// would apply only that much per heartbeat.
+// Repeat sends Raft a copy of the leader's heartbeat with a higher commit index, if CommitLimit has advanced.
+// Without it, a follower with little memory for entries would apply only one Allowance of entries per
+// heartbeat.
 //
-// This is safe because Raft sees a heartbeat that the network could have delayed by RepeatFor: it names the
-// leader and term of the last request. Any other request, such as a vote request, ends the repetitions.
+// This is safe because the copy has the leader and term of the last request, so Raft cannot tell it from a
+// heartbeat that the network delayed by up to RepeatFor. Any other request, such as a vote request, ends the
+// repetitions.
 func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
 	if !p.Repeating() || p.CommitLimit(p.Committed.Load()) <= p.lastCommit {
 		return
@@ -128,15 +130,15 @@ func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RP
 	return r
 }
 
-// skipRedundantSnapshot responds to a snapshot whose last entry the replica already has. A leader sends one
-// if it has lost the responses to the entries. Raft v1.8.0 would install it: the state and the members would
-// revert to the snapshot's, and the later entries would stay in the log, so that a membership change among
-// them would not be read again.
+// skipRedundantSnapshot responds to a snapshot whose last entry the replica already has. A leader sends such
+// a snapshot if the responses to its entries were lost. Raft v1.8.0 would install it: the state and the
+// members would revert to the snapshot's, while the later entries would stay in the log, and a membership
+// change among them would not be read again.
 //
-// So Raft first gets a request without entries that names the snapshot's last entry. If it succeeds, success
-// is a safe response to the snapshot: the replica's log durably matches the leader's up to there, and the
-// leader concludes nothing more. A snapshot covers only committed entries, so the request may carry that
-// commit index.
+// To detect this case, Raft first gets an empty AppendEntries whose previous entry is the snapshot's last
+// entry. If Raft accepts it, the snapshot can safely be acknowledged: the replica's log durably matches the
+// leader's up to that entry, which is all that the leader infers. A snapshot covers only committed entries,
+// so the request may use the snapshot's index as its commit index.
 func (p *Pacer) skipRedundantSnapshot(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, skipped bool) {
 	r := p.append(&raft.AppendEntriesRequest{
 		RPCHeader: s.RPCHeader, Term: s.Term, PrevLogEntry: s.LastLogIndex, PrevLogTerm: s.LastLogTerm, LeaderCommitIndex: s.LastLogIndex,

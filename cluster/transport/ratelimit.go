@@ -15,7 +15,7 @@ type Limiter struct {
 	BytesPerSecond int64
 
 	mu          sync.Mutex
-	availableAt time.Time // when all reserved bytes are covered by the rate
+	availableAt time.Time // the time at which the rate permits all bytes reserved so far
 }
 
 // wait blocks until n bytes may be transferred.
@@ -50,7 +50,8 @@ func (l *Limiter) allow(n int) bool {
 	return true
 }
 
-// availableAfter returns when n more bytes are covered. Unused time counts up to burst. l.mu must be held.
+// availableAfter returns the time at which the rate permits n more bytes. Idle time is credited up to burst.
+// l.mu must be held.
 func (l *Limiter) availableAfter(now time.Time, n int) time.Time {
 	from := l.availableAt
 	if earliest := now.Add(-burst); from.Before(earliest) {
@@ -62,9 +63,9 @@ func (l *Limiter) availableAfter(now time.Time, n int) time.Time {
 // burst is the longest idle time for which a Limiter accumulates credit.
 const burst = 50 * time.Millisecond
 
-// rateExemption exempts a snapshot transfer from the Limiter by twice the bytes that its group replicates
-// meanwhile. The follower then gains on a stream of any rate, and each further snapshot that it needs is less
-// than half as large as the previous one.
+// rateExemption lets a snapshot transfer exceed the Limiter's rate by twice the bytes that its group
+// replicates during the transfer. The follower then catches up with a stream of any write rate, because each
+// further snapshot that it needs is less than half as large as the previous one.
 type rateExemption struct {
 	replicated *atomic.Uint64
 	start      uint64 // the initial value of replicated

@@ -28,8 +28,8 @@ import (
 const (
 	// aheadMax limits the requests per follower that are ahead of Raft's own.
 	aheadMax = pipeline.DepthMax
-	// aheadPendingMax is the most queued bytes at which a follower is still sent entries ahead. A slower
-	// follower gets larger batches through Raft's own requests.
+	// aheadPendingMax is the size of a follower's send queue above which no entries are sent ahead to it.
+	// Such a slow follower gets larger batches through Raft's own requests.
 	aheadPendingMax = requestBytesMax
 )
 
@@ -44,7 +44,7 @@ type sentAhead struct {
 type aheadFollower struct {
 	term     uint64
 	lastSent uint64         // the newest entry sent; 0 if unknown
-	sent     []aheadRequest // not yet claimed by Raft
+	sent     []aheadRequest // requests whose responses Raft has not used yet
 }
 
 // aheadRequest is a request that was sent ahead. Its response may have arrived.
@@ -53,7 +53,8 @@ type aheadRequest struct {
 	sentAt  time.Time
 	timeout time.Duration
 	prev    uint64 // the index before the first entry
-	// onSuccess is what a success proves: that the follower has the last of the entries.
+	// onSuccess is recorded as accepted if the request succeeds. It has no entries, and its previous entry is
+	// the last entry that was sent.
 	onSuccess raft.AppendEntriesRequest
 }
 
@@ -141,7 +142,7 @@ func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 	}
 }
 
-// hasPending reports whether a follower has requests that Raft has not claimed.
+// hasPending reports whether a follower has requests whose responses Raft has not used yet.
 func (s *sentAhead) hasPending(to string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

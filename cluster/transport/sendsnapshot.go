@@ -159,8 +159,8 @@ type openFile struct {
 	recent []int // the files of the chunks that the receiver may not have accepted yet
 }
 
-// verifyRecent verifies the files that may have made the receiver abort, because its error does not always
-// arrive.
+// verifyRecent checks the most recently sent files for corruption. A corrupt file makes the receiver abort
+// the transfer, but the receiver's error does not always reach the sender.
 func (o *openFile) verifyRecent(ctx context.Context) error {
 	for _, file := range slices.Compact(o.recent) {
 		if err := o.src.Verify(ctx, file); err != nil {

@@ -70,14 +70,14 @@ func (t *Transport) Replicated(term uint64) uint64 {
 	return all
 }
 
-// delayIfSpare is called when a follower has accepted a request that started at mark. It sleeps if the
-// follower is spare.
+// delayIfSpare is called when a follower has accepted a request, and sleeps if the follower is spare.
+// startBytes is the result of appendedBytes when the request started.
 func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startBytes uint64) {
 	if t.Voters == nil {
 		return
 	}
 	wake := t.spares.recordAck(to, t.Node, a, startBytes, t.Voters())
-	if wake == nil || t.ahead.hasPending(to) { // Raft collects those responses first
+	if wake == nil || t.ahead.hasPending(to) { // Raft must first collect the responses to the requests sent ahead
 		return
 	}
 	delay := time.NewTimer(spareDelay)
@@ -89,7 +89,7 @@ func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startB
 	}
 }
 
-// appendedBytes returns the value to pass to recordAck. It is called when a request starts.
+// appendedBytes returns the total size of the entries passed to the log so far.
 func (s *spareTracker) appendedBytes() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

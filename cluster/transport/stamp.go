@@ -8,9 +8,10 @@ import (
 )
 
 // Raft treats two entries with the same index and term as identical. They can differ after a node that was
-// restored from an old copy has voted twice in a term. So until a follower has accepted a request, the leader
-// also sends the time at which the previous entry was appended. This stamp follows the request on the wire,
-// and is held in its Leader field, which Raft ignores in favour of the header.
+// restored from an old copy has voted twice in a term. To detect that, the leader also sends the time at
+// which a request's previous entry was appended, until the follower has accepted a request. This timestamp,
+// the stamp, follows the request on the wire. In memory it is held in the request's Leader field, which Raft
+// ignores in favour of the header.
 
 // stampBytes is the size of a stamp: a zero byte, which no address starts with, and the time in nanoseconds.
 const stampBytes = 9

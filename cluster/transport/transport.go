@@ -94,7 +94,7 @@ type Options struct {
 	Snapshots   *snapshot.Store        // stores incoming snapshots
 	BulkTimeout time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
 	Rate        *Limiter               // shared by the node
-	Retains     bool                   // the group retains all its data, so a transfer must outrun its writes; see allowance
+	Retains     bool                   // the group retains all its data, so a transfer must be faster than its writes; see rateExemption
 	Fetches     *FetchCounters         // shared by the node
 	FreeBytes   func() (uint64, error) // free disk space
 }
@@ -144,7 +144,7 @@ func (t *Transport) serve() {
 // AnnounceCommit implements raftgroup.Transport.
 func (t *Transport) AnnounceCommit(n CommitNotice) { t.notifier.Announce(n) }
 
-// sendNotice is CommitNotifier.Send.
+// sendNotice implements CommitNotifier.Send.
 func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
 	a.RPCHeader = t.header()
 	body, _ := encodeAppend(a)
@@ -169,7 +169,7 @@ func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
 		t.pacer.Load().stopRepeating()
 		return r
 	}
-	if isReplication(rpc.Command) { // it can arrive before the group has set its Pacer, and must not bypass it
+	if isReplication(rpc.Command) { // the request can arrive before the group has set its Pacer, which it must not bypass
 		select {
 		case <-t.consumed:
 		case <-t.closed:
@@ -283,9 +283,10 @@ func (t *Transport) context(timeout time.Duration) (context.Context, context.Can
 // AppendEntries sends entries, or a heartbeat if there are none. Heartbeats use their own connection, so that
 // entries never delay them.
 //
-// Raft limits a request only by its number of entries. They are sent sequentially, in requests of at most
-// requestBytesMax unless a single entry is larger. Raft gets one response for all of them: the last, or the
-// first failure, after which it resends them all. Entries that the peer already has cost it no write.
+// Raft limits a request only by its number of entries, so the entries are split into sequential requests of
+// at most requestBytesMax, unless a single entry is larger. Raft gets a single response: that to the last
+// request, or the first failure. After a failure Raft resends all the entries, and the peer does not rewrite
+// those that it already has.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if isHeartbeat(a) {
 		err := t.append(string(to), a, r)

@@ -8,16 +8,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// VotePromise is a voter's promise to its leader: it votes for no other node for as long as the leader's
-// lease may depend on its responses.
+// VotePromise is a voter's promise to its leader not to vote for another node while the leader's lease may
+// depend on the voter's responses.
 //
 // A leader has a lease while a majority has accepted requests that it sent within LeaseShare of the heartbeat
-// timeout (raftgroup.Group.Lease). A voter grants a vote only PromiseShare of that timeout after its leader's
-// last request, so none of its responses supports the lease any more. Older builds have longer leases, so the
-// promise lasts for OldPromiseShare while they may be present (ShortLeases). Every electing majority
-// intersects every majority that supports a lease, so the lease has expired when the next leader starts.
-// There are two exceptions. A leader whose process has exited (crash.Lifelines) needs no lease. And a leader
-// that transfers leadership gives up its lease first, which the target states in its vote requests.
+// timeout (raftgroup.Group.Lease). A voter grants a vote only when PromiseShare of that timeout has passed
+// since the leader's last request, by which time none of its responses supports the lease. Older builds have
+// longer leases, so the promise lasts for OldPromiseShare while such builds may be present (ShortLeases).
+// Every electing majority intersects every majority that supports a lease, so the lease has expired when the
+// next leader starts. There are two exceptions. A leader whose process has exited (crash.Lifelines) needs no
+// lease. A leader that transfers leadership gives up its lease first, and the target of the transfer flags
+// its vote requests accordingly.
 //
 // Raft v1.8.0 has no such rule: it rejects candidates while it knows a leader, for one to two heartbeat
 // timeouts, and trusts any candidate that claims a leadership transfer.
@@ -48,9 +49,9 @@ type VotePromise struct {
 	lastVote    atomic.Pointer[nodeEvent] // this node's last vote; may be nil
 
 	behind behindSet
-	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft.
+	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft starts.
 	OnBehind func()
-	// LastEntry returns the newest entry of this replica's log or snapshot. Set it before Raft.
+	// LastEntry returns the newest entry of this replica's log or snapshot. Set it before Raft starts.
 	LastEntry func() (index, term uint64, err error)
 }
 
@@ -65,10 +66,10 @@ const (
 	PromiseShare = 0.7
 	// OldPromiseShare is for builds whose leases lasted 0.75 of the heartbeat timeout.
 	OldPromiseShare = 0.8
-	// transferClaimMax is how long after TimeoutNow a node may claim a leadership transfer. Together with a
-	// lease it fits into leaseSuspension, during which the old leader has no lease. A node that hung and
-	// receives TimeoutNow later may still be trusted; the leader then keeps its lease until its next
-	// heartbeat sees the new term.
+	// transferClaimMax is how long after TimeoutNow a node may claim a leadership transfer. This time plus
+	// the duration of a lease fits into leaseSuspension, during which the old leader has no lease. A node
+	// that hung, and therefore receives TimeoutNow late, may still be trusted by the voters; the old leader
+	// then keeps its lease until a heartbeat response shows the new term.
 	transferClaimMax = time.Second
 	// logFailureShare is the fraction of the heartbeat timeout for which a node does not campaign after a log
 	// failure. If it was the leader, the other voters' promises last for PromiseShare.
@@ -122,7 +123,7 @@ func (p *VotePromise) Observe(from string, cmd any) {
 // RecordLeader records contact with a leader. It ignores leaders of earlier terms than this node's.
 func (p *VotePromise) RecordLeader(id string, term uint64) {
 	r := p.Raft.Load()
-	if r == nil { // Raft responds once it runs, and only then is the leader known
+	if r == nil { // the sender is only a possible leader until Raft has started and responded
 		p.recordEarlyLeader(id)
 		return
 	}
@@ -158,7 +159,7 @@ func (p *VotePromise) LastLeader() string {
 }
 
 // RejectedByTerm returns the term of the follower that last deposed this node, or 0. Raft steps down without
-// adopting that term, and would be deposed after each election until it has reached it.
+// adopting that term, so this node would be deposed after each election until its own term had caught up.
 func (p *VotePromise) RejectedByTerm() uint64 { return p.rejectedByTerm.Load() }
 
 // lastLeaderTerm returns the term of the newest leader seen, or 0.
