@@ -42,18 +42,18 @@ type Gossip interface {
 
 // Gate implements port.Gate. It is safe for concurrent use.
 type Gate struct {
-	policy    Policy
-	id        *identity.Identity
-	forgotten func(id string) bool
-	gossip    atomic.Pointer[Gossip]
-	trusted   *trustedHosts
-	file      *stateFile
+	policy      Policy
+	id          *identity.Identity
+	isForgotten func(id string) bool
+	gossip      atomic.Pointer[Gossip]
+	trusted     *trustedHosts
+	file        *stateFile
 
 	// adopting is true while the node has a secret that some members of its cluster may not have yet.
 	adopting atomic.Bool
 
-	expel    sync.Once
-	expelled chan struct{}
+	expelOnce sync.Once
+	expelled  chan struct{}
 
 	mu       sync.Mutex
 	lastPeer map[netip.Addr]port.Peer // the node of the last handshake with each host
@@ -64,11 +64,11 @@ type Gate struct {
 func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, log *slog.Logger) *Gate {
 	file := openFile(id.Dir, log)
 	g := &Gate{
-		policy: policy, id: id, forgotten: forgotten, trusted: newTrustedHosts(policy.Join),
+		policy: policy, id: id, isForgotten: forgotten, trusted: newTrustedHosts(policy.Join),
 		file: file, expelled: make(chan struct{}), lastPeer: map[netip.Addr]port.Peer{},
 	}
-	optional, was := !policy.Secret || policy.Plain, file.get().Secret
-	g.adopting.Store(!optional && id.Get().ClusterID != "" && (was == secretNone || was == secretUnknown && policy.Cookie))
+	optional, storedSecret := !policy.Secret || policy.Plain, file.get().Secret
+	g.adopting.Store(!optional && id.Get().ClusterID != "" && (storedSecret == secretNone || storedSecret == secretUnknown && policy.Cookie))
 	return g
 }
 
@@ -101,25 +101,25 @@ func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain ||
 
 // Decide implements port.Gate. It resolves names only for an unknown peer.
 func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
-	own := g.id.Get().ClusterID
-	ours := own != "" && peer.ClusterID == own
+	ownCluster := g.id.Get().ClusterID
+	sameCluster := ownCluster != "" && peer.ClusterID == ownCluster
 	switch {
-	case !g.AllowsPlain() || g.Adopting() && !ours:
+	case !g.AllowsPlain() || g.Adopting() && !sameCluster:
 		return port.RequireSecret
 	case g.policy.AnyHost || peer.Host.IsLoopback():
 		return port.Admit
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
-	case ours && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
+	case sameCluster && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
 		return port.Admit // an older build, which has no pass
 	}
 	g.trusted.refresh(ctx)
 	switch {
 	case g.trusted.has(peer.Host):
 		return port.Admit
-	case ours && g.forgotten(peer.ID):
+	case sameCluster && g.isForgotten(peer.ID):
 		return port.Expelled
-	case ours:
+	case sameCluster:
 		return port.Challenge // it may have joined while this node was down
 	}
 	return port.Refuse
@@ -145,7 +145,7 @@ func (g *Gate) OnHandshake(peer port.Peer) {
 }
 
 // Expel implements port.Gate.
-func (g *Gate) Expel() { g.expel.Do(func() { close(g.expelled) }) }
+func (g *Gate) Expel() { g.expelOnce.Do(func() { close(g.expelled) }) }
 
 // Expelled returns a channel that is closed when a peer reports that this node was removed from the cluster.
 func (g *Gate) Expelled() <-chan struct{} { return g.expelled }
@@ -158,14 +158,14 @@ func (g *Gate) isMember(id string) bool {
 	f := g.id.Get()
 	_, remembered := f.Members[id]
 	m, alive := g.aliveMember(id)
-	return !g.forgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
+	return !g.isForgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
 }
 
 // isKnown reports whether a node is a member or was admitted by one. A new node therefore needs admission by
 // a single member, regardless of which node leads.
 func (g *Gate) isKnown(id string) bool {
 	_, alive := g.aliveMember(id)
-	return alive && !g.forgotten(id) || g.isMember(id)
+	return alive && !g.isForgotten(id) || g.isMember(id)
 }
 
 // aliveMember returns a node that is alive according to gossip.
@@ -181,9 +181,9 @@ func (g *Gate) aliveMember(id string) (member.Member, bool) {
 // isPeerHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
 func (g *Gate) isPeerHost(host netip.Addr) bool {
 	g.mu.Lock()
-	last, met := g.lastPeer[host]
+	last, ok := g.lastPeer[host]
 	g.mu.Unlock()
-	if met && g.isKnown(last.ID) {
+	if ok && g.isKnown(last.ID) {
 		return true
 	}
 	gossip := g.gossip.Load()

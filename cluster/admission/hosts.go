@@ -25,28 +25,28 @@ type trustedHosts struct {
 	join      []string
 	resolving chan struct{} // cap 1: full during a lookup
 
-	mu       sync.Mutex
-	listed   map[netip.Addr]bool
-	resolved time.Time
-	allowed  map[netip.Addr]time.Time // expiry times
+	mu           sync.Mutex
+	listed       map[netip.Addr]bool
+	resolvedAt   time.Time
+	allowedUntil map[netip.Addr]time.Time // expiry times
 }
 
 func newTrustedHosts(join []string) *trustedHosts {
-	return &trustedHosts{join: join, resolving: make(chan struct{}, 1), allowed: map[netip.Addr]time.Time{}}
+	return &trustedHosts{join: join, resolving: make(chan struct{}, 1), allowedUntil: map[netip.Addr]time.Time{}}
 }
 
 func (t *trustedHosts) has(host netip.Addr) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.listed[host] && time.Since(t.resolved) < resolvedFor || time.Now().Before(t.allowed[host])
+	return t.listed[host] && time.Since(t.resolvedAt) < resolvedFor || time.Now().Before(t.allowedUntil[host])
 }
 
 func (t *trustedHosts) allow(host netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(t.allowed, func(_ netip.Addr, until time.Time) bool { return until.Before(now) })
-	t.allowed[host.Unmap().WithZone("")] = now.Add(AllowFor)
+	maps.DeleteFunc(t.allowedUntil, func(_ netip.Addr, until time.Time) bool { return until.Before(now) })
+	t.allowedUntil[host.Unmap().WithZone("")] = now.Add(AllowFor)
 }
 
 // refresh resolves the join list, at most once per resolveEvery. A name that does not resolve admits no host.
@@ -58,7 +58,7 @@ func (t *trustedHosts) refresh(ctx context.Context) {
 		return
 	}
 	t.mu.Lock()
-	recent := time.Since(t.resolved) < resolveEvery
+	recent := time.Since(t.resolvedAt) < resolveEvery
 	t.mu.Unlock()
 	if recent {
 		return
@@ -78,5 +78,5 @@ func (t *trustedHosts) refresh(ctx context.Context) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.listed, t.resolved = listed, time.Now()
+	t.listed, t.resolvedAt = listed, time.Now()
 }

@@ -50,6 +50,6 @@ func (g *Gate) MergePasses(from string, b []byte) (bool, error) {
 				s.Passes[id] = pass
 			}
 		}
-		maps.DeleteFunc(s.Passes, func(id string, _ []byte) bool { return g.forgotten(id) })
+		maps.DeleteFunc(s.Passes, func(id string, _ []byte) bool { return g.isForgotten(id) })
 	}), nil
 }

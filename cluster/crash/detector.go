@@ -27,14 +27,14 @@ const (
 // down, and its port refuses connections, so that no new process is running. A peer that hangs or is
 // unreachable has not crashed.
 type Detector struct {
-	log     *slog.Logger
-	Name    func(id string) string // for the log
-	Addrs   func(id string) []string
-	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	LaneUp  func(id string) bool
-	Ended   func(id string) bool                 // reports whether the lifeline ended with the process
-	OnCrash func(ctx context.Context, id string) // once per crash, on a goroutine of its own
-	refuses func(ctx context.Context, id string) bool
+	log                *slog.Logger
+	Name               func(id string) string // for the log
+	Addrs              func(id string) []string
+	Dial               func(ctx context.Context, addr string) (net.Conn, error)
+	LaneUp             func(id string) bool
+	Ended              func(id string) bool                 // reports whether the lifeline ended with the process
+	OnCrash            func(ctx context.Context, id string) // once per crash, on a goroutine of its own
+	refusesConnections func(ctx context.Context, id string) bool
 
 	mu         sync.Mutex
 	hasCrashed map[string]bool
@@ -47,7 +47,7 @@ type Detector struct {
 // NewDetector returns a Detector. The caller must set its function fields.
 func NewDetector(log *slog.Logger) *Detector {
 	m := &Detector{log: log, hasCrashed: map[string]bool{}, downSince: map[string]time.Time{}, watching: map[string]chan struct{}{}}
-	m.refuses = m.allRefuse
+	m.refusesConnections = m.allRefuse
 	return m
 }
 
@@ -61,7 +61,7 @@ func (d *Detector) HasCrashed(id string) bool {
 // IsAbsent reports whether a node has crashed and still has no process. Unlike HasCrashed, it probes the
 // node, which may have restarted out of this node's reach.
 func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
-	return d.HasCrashed(id) && d.refuses(ctx, id)
+	return d.HasCrashed(id) && d.refusesConnections(ctx, id)
 }
 
 // UnreachableFor returns how long the lane to a peer has been down, or 0 if it is up.
@@ -123,7 +123,7 @@ func (d *Detector) endWatch(id string, again <-chan struct{}) bool {
 
 func (d *Detector) probe(ctx context.Context, id string, again <-chan struct{}) {
 	for n := 0; !d.LaneUp(id); n++ {
-		if d.Ended(id) && d.refuses(ctx, id) {
+		if d.Ended(id) && d.refusesConnections(ctx, id) {
 			if d.markCrashed(id) {
 				d.log.Warn("peer is down: its process has exited", "peer", id, "name", d.Name(id))
 				d.work.Go(func() { d.OnCrash(ctx, id) })

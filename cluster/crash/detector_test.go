@@ -23,7 +23,7 @@ func watchPeer() *watchedPeer {
 	p.Name = func(string) string { return "node2" }
 	p.LaneUp = func(string) bool { return p.up.Load() }
 	p.Ended = func(string) bool { return !p.alive.Load() }
-	p.refuses = func(context.Context, string) bool { return p.refusing.Load() }
+	p.refusesConnections = func(context.Context, string) bool { return p.refusing.Load() }
 	p.OnCrash = func(context.Context, string) { p.crashes <- time.Now() }
 	return p
 }

@@ -29,12 +29,12 @@ type Lifelines struct {
 	OnExit      func(id string)                  // a lifeline ended with its process; must not block
 	Incarnation func(id string) port.Incarnation // the newest known process of a node
 
-	mu      sync.Mutex
-	running map[string]bool             // a goroutine of Keep is running
-	last    map[string]lifelineState    // the state of the last lifeline to each node
-	ended   map[string]port.Incarnation // the process whose exit ended it
-	closed  bool
-	work    sync.WaitGroup
+	mu            sync.Mutex
+	running       map[string]bool             // a goroutine of Keep is running
+	last          map[string]lifelineState    // the state of the last lifeline to each node
+	exitedProcess map[string]port.Incarnation // the process whose exit ended it
+	closed        bool
+	work          sync.WaitGroup
 }
 
 // lifelineState is the state of one lifeline.
@@ -55,7 +55,7 @@ const (
 
 // NewLifelines returns an empty Lifelines. The caller must set its function fields.
 func NewLifelines() *Lifelines {
-	return &Lifelines{running: map[string]bool{}, last: map[string]lifelineState{}, ended: map[string]port.Incarnation{}}
+	return &Lifelines{running: map[string]bool{}, last: map[string]lifelineState{}, exitedProcess: map[string]port.Incarnation{}}
 }
 
 // Keep maintains a lifeline to a node for as long as its lane is up.
@@ -107,7 +107,7 @@ func (l *Lifelines) setState(id string, state lifelineState) {
 	defer l.mu.Unlock()
 	l.last[id] = state
 	if state == lifelineExited {
-		l.ended[id] = l.Incarnation(id)
+		l.exitedProcess[id] = l.Incarnation(id)
 	}
 }
 
@@ -116,7 +116,7 @@ func (l *Lifelines) setState(id string, state lifelineState) {
 func (l *Lifelines) state(id string) lifelineState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.last[id] == lifelineExited && l.Incarnation(id) != l.ended[id] {
+	if l.last[id] == lifelineExited && l.Incarnation(id) != l.exitedProcess[id] {
 		return lifelineLost
 	}
 	return l.last[id]

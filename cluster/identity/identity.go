@@ -105,14 +105,14 @@ func lockDir(dir string) (*os.File, error) {
 
 // Check returns the error that Open or CheckLevel would return for dir. It writes nothing and takes no lock,
 // so a node may be running there.
-func Check(dir string, known int) error {
+func Check(dir string, supportedLevel int) error {
 	if err := vfs.CheckWritableDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	if _, _, err := read(dir); err != nil {
 		return err
 	}
-	return (&Identity{Dir: dir}).CheckLevel(known)
+	return (&Identity{Dir: dir}).CheckLevel(supportedLevel)
 }
 
 func (i *Identity) load() error {

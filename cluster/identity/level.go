@@ -18,7 +18,7 @@ const levelFile = "feature_level"
 
 // CheckLevel fails if the cluster has used a feature level above known, because this build may be unable to
 // read the logs. Such a build exits before it contacts other nodes.
-func (i *Identity) CheckLevel(known int) error {
+func (i *Identity) CheckLevel(supported int) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()
 	b, err := os.ReadFile(filepath.Join(i.Dir, levelFile))
@@ -29,8 +29,8 @@ func (i *Identity) CheckLevel(known int) error {
 	if _, err := fmt.Sscanf(string(b), "%d", &used); err == nil && string(b) == levelText(used) {
 		i.level.Store(int64(used))
 	}
-	if i.Level() > known {
-		return fmt.Errorf("the data directory %s belongs to a cluster at feature level %d, but this version supports only level %d: run a newer version of Warren", i.Dir, i.Level(), known)
+	if i.Level() > supported {
+		return fmt.Errorf("the data directory %s belongs to a cluster at feature level %d, but this version supports only level %d: run a newer version of Warren", i.Dir, i.Level(), supported)
 	}
 	return nil
 }

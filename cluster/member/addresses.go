@@ -24,10 +24,10 @@ const hintsMax = 4
 // gossip and node.json. Gossip lags when a node returns at another address, so it only adds to a confirmed
 // address and never replaces it.
 type Addresses struct {
-	id    *identity.Identity
-	log   *slog.Logger
-	dirty chan struct{} // cap 1: node.json is out of date
-	fresh chan struct{} // cap 1: there is an untried address
+	id         *identity.Identity
+	log        *slog.Logger
+	dirty      chan struct{} // cap 1: node.json is out of date
+	newAddress chan struct{} // cap 1: there is an untried address
 
 	mu        sync.Mutex
 	addrs     map[string][]string // by id, the most likely address first
@@ -37,7 +37,7 @@ type Addresses struct {
 // NewAddresses returns a table initialized from node.json.
 func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 	b := &Addresses{id: id, log: log, dirty: make(chan struct{}, 1),
-		fresh: make(chan struct{}, 1), addrs: map[string][]string{}, forgotten: map[string]bool{}}
+		newAddress: make(chan struct{}, 1), addrs: map[string][]string{}, forgotten: map[string]bool{}}
 	for id, addr := range id.Get().Members {
 		b.addrs[id] = []string{addr}
 	}
@@ -82,7 +82,7 @@ func (a *Addresses) learn(id, addr string, change func(old []string) []string) b
 	if changed {
 		a.MarkDirty()
 		select {
-		case a.fresh <- struct{}{}:
+		case a.newAddress <- struct{}{}:
 		default:
 		}
 	}

@@ -44,8 +44,8 @@ func portOf(addr string) string {
 // others map the host's own name that way, while other hosts resolve it differently.
 func isImplicitLoopback(name string, addr netip.Addr) bool {
 	host, _, _ := net.SplitHostPort(name)
-	_, literal := netip.ParseAddr(host)
-	return addr.IsLoopback() && literal != nil && host != "localhost"
+	_, parseErr := netip.ParseAddr(host)
+	return addr.IsLoopback() && parseErr != nil && host != "localhost"
 }
 
 // outboundAddr returns this host's address for other nodes. route returns the local address for a

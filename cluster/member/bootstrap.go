@@ -36,8 +36,8 @@ const (
 )
 
 // beginAttempt makes this node the coordinator of a new attempt, and saves its own promise.
-func (f *Bootstrapper) beginAttempt(list []string) {
-	p := &identity.BootstrapAttempt{ClusterID: newClusterID(list), InitialMembers: slices.Clone(list)}
+func (f *Bootstrapper) beginAttempt(members []string) {
+	p := &identity.BootstrapAttempt{ClusterID: newClusterID(members), InitialMembers: slices.Clone(members)}
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.ClusterID != "" || n.Prepared != nil {
 			return false
@@ -51,8 +51,8 @@ func (f *Bootstrapper) beginAttempt(list []string) {
 }
 
 // newClusterID generates the id for one attempt of these initial members.
-func newClusterID(list []string) string {
-	h := sha256.Sum256([]byte(identity.NewID() + "\n" + strings.Join(list, "\n")))
+func newClusterID(members []string) string {
+	h := sha256.Sum256([]byte(identity.NewID() + "\n" + strings.Join(members, "\n")))
 	return hex.EncodeToString(h[:identity.IDBytes/2])
 }
 
@@ -61,15 +61,15 @@ func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAtte
 	req := encodeAttempt(p)
 	f.Gossip.announce()
 	for deadline := time.Now().Add(prepareTimeout); ; {
-		refused, missing := f.prepareAll(ctx, p, req)
-		if refused == nil && missing == nil {
+		refused, unreachable := f.prepareAll(ctx, p, req)
+		if refused == nil && unreachable == nil {
 			break
 		}
 		if ctx.Err() != nil {
 			return // the promise remains, and the next start continues
 		}
 		if refused != nil || time.Now().After(deadline) {
-			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refused, missing))
+			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refused, unreachable))
 			f.endAttempt(p, false)
 			await.For(ctx, formTick)
 			return
@@ -89,7 +89,7 @@ func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAtte
 }
 
 // prepareAll asks every other initial member for its promise. refused is final for the attempt.
-func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refused, missing error) {
+func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refused, unreachable error) {
 	for _, id := range p.InitialMembers[1:] {
 		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
 		_, err := f.call(cctx, id, rpc.KindPrepare, req)
@@ -106,14 +106,14 @@ func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAtte
 }
 
 // endAttempt ends the promise p: it commits the attempt if member is true, and abandons it otherwise.
-func (f *Bootstrapper) endAttempt(p *identity.BootstrapAttempt, member bool) bool {
+func (f *Bootstrapper) endAttempt(p *identity.BootstrapAttempt, commit bool) bool {
 	ended := false
 	err := f.id.Update(func(n *identity.File) bool {
 		if n.Prepared == nil || n.Prepared.ClusterID != p.ClusterID || n.ClusterID != "" {
 			return false
 		}
 		n.Prepared = nil
-		if member {
+		if commit {
 			n.ClusterID, n.InitialMembers = p.ClusterID, p.InitialMembers
 		}
 		ended = true

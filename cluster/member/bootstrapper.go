@@ -76,8 +76,8 @@ func (f *Bootstrapper) Register(h *rpc.Handlers) {
 // Run runs until the node belongs to a cluster or has failed permanently.
 func (f *Bootstrapper) Run(ctx context.Context) {
 	joined := false
-	var list []string // the candidates, unchanged since the time in since
-	var since, loggedAt time.Time
+	var candidateIDs []string // the candidates, unchanged since the time in since
+	var stableSince, loggedAt time.Time
 	loggedAt = time.Now()
 	if f.id.Get().IsStandalone() {
 		f.Discovery.awaitFirstRound(ctx)
@@ -93,7 +93,7 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 			return
 		}
 		members, changed := f.Gossip.Members()
-		f.waiting.Store(f.progress(members))
+		f.waiting.Store(f.waitingReason(members))
 		switch now := time.Now(); {
 		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
 			f.coordinate(ctx, self.Prepared)
@@ -114,11 +114,11 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 				f.Failed <- err
 				return
 			}
-			if c := f.candidates(members); !slices.Equal(c, list) {
-				list, since = c, now
+			if c := f.candidates(members); !slices.Equal(c, candidateIDs) {
+				candidateIDs, stableSince = c, now
 			}
-			if len(list) == f.expect && list[0] == self.ID && now.Sub(since) >= stableFor {
-				f.beginAttempt(list)
+			if len(candidateIDs) == f.expect && candidateIDs[0] == self.ID && now.Sub(stableSince) >= stableFor {
+				f.beginAttempt(candidateIDs)
 				continue
 			}
 		}
@@ -165,8 +165,8 @@ func (f *Bootstrapper) anyFormed(members []Member) bool {
 // candidates returns the expect lowest ids among the visible fresh nodes, one per name. The rest join later.
 func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
-		taken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })
-		if m.Alive && m.ClusterID == "" && !m.Prepared && !taken && len(ids) < f.expect {
+		nameTaken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })
+		if m.Alive && m.ClusterID == "" && !m.Prepared && !nameTaken && len(ids) < f.expect {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -202,8 +202,8 @@ func (f *Bootstrapper) Waiting() string {
 	return waiting
 }
 
-// progress returns the text of Waiting for a membership view.
-func (f *Bootstrapper) progress(members []Member) string {
+// waitingReason returns the text of Waiting for a membership view.
+func (f *Bootstrapper) waitingReason(members []Member) string {
 	switch {
 	case f.anyFormed(members):
 		return "this node has not joined the cluster yet: it is waiting for the members to admit it"

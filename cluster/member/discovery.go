@@ -79,7 +79,7 @@ func (d *Discovery) Run(ctx context.Context) {
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
-		case <-d.addresses.fresh:
+		case <-d.addresses.newAddress:
 		case <-ctx.Done():
 			t.Stop()
 			return

@@ -110,10 +110,10 @@ func (d *Discovery) checkJoinTargets(self *identity.File) error {
 	var found *foreignPeer
 	mayFindPeer := len(members) > 1
 	for _, name := range d.names {
-		f, missed := d.failures[name]
+		f, failed := d.failures[name]
 		if st := asForeignPeer(f.err); st != nil {
 			found = st
-		} else if missed {
+		} else if failed {
 			mayFindPeer = true
 		}
 	}

@@ -113,12 +113,12 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 // Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if it
 // is the only such node: a group may have lost two, and a failure of several at once may be temporary.
 func Replaceable(nodes []Node, groups []Group) (ids []string) {
-	holds := newPlan(nodes, groups).replicaCount
+	replicaCount := newPlan(nodes, groups).replicaCount
 	var holders []string
 	for _, n := range nodes {
 		switch {
 		case n.Alive:
-		case holds[loadKey{n.ID, false}]+holds[loadKey{n.ID, true}] > 0:
+		case replicaCount[loadKey{n.ID, false}]+replicaCount[loadKey{n.ID, true}] > 0:
 			holders = append(holders, n.ID)
 		default:
 			ids = append(ids, n.ID)

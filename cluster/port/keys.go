@@ -46,8 +46,8 @@ type keyring struct {
 
 // peerKey is the key to use with a peer.
 type peerKey struct {
-	key    *secretKey
-	proven bool // a handshake has succeeded with it; otherwise it is the next one to try
+	key       *secretKey
+	confirmed bool // a handshake has succeeded with it; otherwise it is the next one to try
 }
 
 func newKeyring(secrets [][]byte, id string) (*keyring, error) {
@@ -112,7 +112,7 @@ func (p *Port) keyFor(id string) *secretKey {
 // UsesCurrentSecret reports whether the last handshake with a peer used the current secret.
 func (p *Port) UsesCurrentSecret(id string) bool {
 	peer, _ := p.keys.getPeerKey(id)
-	return peer.proven && peer.key != nil && peer.key == p.keys.all[0]
+	return peer.confirmed && peer.key != nil && peer.key == p.keys.all[0]
 }
 
 // GossipKeys returns the gossip keys of all of this node's secrets.

@@ -41,9 +41,9 @@ func limitRetransmitBackoff(fd uintptr) {
 // for half a minute, while its heartbeats succeed on another connection. Other congestion controls have no
 // such state, but have less throughput than BBR under loss.
 func (p *Port) watchPacing(ctx context.Context) {
-	system := ""
-	withSocket(p.listener, func(fd int) { system = bbrName(fd) })
-	for system != "" && await.For(ctx, pacingCheckInterval) {
+	defaultBBR := ""
+	withSocket(p.listener, func(fd int) { defaultBBR = bbrName(fd) })
+	for defaultBBR != "" && await.For(ctx, pacingCheckInterval) {
 		p.mu.Lock()
 		conns := slices.Collect(maps.Keys(p.conns))
 		p.mu.Unlock()

@@ -325,7 +325,7 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 
 // recordHandshake records a completed handshake.
 func (p *Port) recordHandshake(peer Peer, key *secretKey) {
-	p.keys.setPeerKey(peer.ID, peerKey{key: key, proven: true})
+	p.keys.setPeerKey(peer.ID, peerKey{key: key, confirmed: true})
 	p.gate.OnHandshake(peer)
 }
 

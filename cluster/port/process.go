@@ -113,9 +113,9 @@ func (p *Port) checkIncarnation(ctx context.Context, id string, current Incarnat
 func (p *Port) isAlive(ctx context.Context, id string, k peerProcess) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	connect, connected := context.WithTimeout(ctx, probeConnectTimeout)
-	defer connected()
-	raw, err := p.open(connect, k.addr)
+	connectCtx, cancelConnect := context.WithTimeout(ctx, probeConnectTimeout)
+	defer cancelConnect()
+	raw, err := p.open(connectCtx, k.addr)
 	if err != nil {
 		return false
 	}

@@ -417,16 +417,16 @@ func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended boo
 		return false
 	}
 	to.broken, to.suspectUntil, to.restoredAt = false, time.Time{}, now
-	lane := false
+	laneRelayed := false
 	for c := range to.conns {
-		lane = lane || c.role == port.RoleLane && c.via != ""
+		laneRelayed = laneRelayed || c.role == port.RoleLane && c.via != ""
 	}
 	d.mu.Unlock()
 	d.log.Info("peer is directly reachable again", "peer", id)
 	d.closeMatching(func(c *dialedConn) bool {
 		return c.id == id && c.via != "" && c.role != port.RoleBulk && c.role != port.RoleLane
 	})
-	if lane {
+	if laneRelayed {
 		d.Redial(id)
 	}
 	return true

@@ -57,12 +57,12 @@ type Relay struct {
 
 	Active atomic.Int64
 
-	mu   sync.Mutex
-	ends map[net.Conn][2]string // the relayed connections, with the ids of their two nodes
+	mu        sync.Mutex
+	endpoints map[net.Conn][2]string // the relayed connections, with the ids of their two nodes
 }
 
 // NewRelay returns a Relay. The caller must set its function fields.
-func NewRelay() *Relay { return &Relay{ends: map[net.Conn][2]string{}} }
+func NewRelay() *Relay { return &Relay{endpoints: map[net.Conn][2]string{}} }
 
 // Serve is the Port.Accept handler for RoleRelay.
 func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
@@ -86,11 +86,11 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 	conn.SetDeadline(time.Time{})
 	port.SetRelayedRole(conn, port.Role(b[0]))
 	r.mu.Lock()
-	r.ends[target] = [2]string{h.ID, identity.ReadID(b[1:])}
+	r.endpoints[target] = [2]string{h.ID, identity.ReadID(b[1:])}
 	r.mu.Unlock()
 	forward(conn, target)
 	r.mu.Lock()
-	delete(r.ends, target)
+	delete(r.endpoints, target)
 	r.mu.Unlock()
 }
 
@@ -99,7 +99,7 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 func (r *Relay) OnLaneLost(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for target, ends := range r.ends {
+	for target, ends := range r.endpoints {
 		if ends[0] == id || ends[1] == id {
 			target.Close()
 		}

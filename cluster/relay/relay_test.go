@@ -20,7 +20,7 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 			target <- there
 			return here, nil
 		}
-		v := &Relay{Connect: connect, ends: map[net.Conn][2]string{}, Addrs: func(string) []string { return []string{"b:1"} }, Reaches: func(string) bool { return true }}
+		v := &Relay{Connect: connect, endpoints: map[net.Conn][2]string{}, Addrs: func(string) []string { return []string{"b:1"} }, Reaches: func(string) bool { return true }}
 		here, there := net.Pipe()
 		done := make(chan struct{})
 		go func() { v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA}); close(done) }()

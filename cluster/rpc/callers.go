@@ -253,7 +253,7 @@ func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 		}
 		select {
 		case <-dialing:
-			if err := p.failure(s); err != nil {
+			if err := p.lastDialError(s); err != nil {
 				return nil, err
 			}
 		case <-ctx.Done():
@@ -262,7 +262,7 @@ func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 	}
 }
 
-func (p *Client) failure(s *callerSlot) error {
+func (p *Client) lastDialError(s *callerSlot) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return s.err

@@ -65,7 +65,7 @@ func (q *SendQueue) writeNow() bool {
 func (g *batchWriter) flushNow() bool {
 	g.commitScratch()
 	bufs := g.bufs
-	if g.checked {
+	if g.checksummed {
 		g.records.encode(g.bufs)
 		bufs = g.records.bufs
 	}

@@ -190,14 +190,14 @@ func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool)
 
 // batchWriter collects slices for one vectored write.
 type batchWriter struct {
-	conn    net.Conn
-	scratch []byte // bufs point into it, or into an earlier, smaller allocation
-	from    int    // start of the part of scratch that is not in bufs yet
-	bufs    net.Buffers
-	bytes   int
-	written int // frame bytes since the last Swap
-	records recordWriter
-	checked bool // conn uses records
+	conn        net.Conn
+	scratch     []byte // bufs point into it, or into an earlier, smaller allocation
+	from        int    // start of the part of scratch that is not in bufs yet
+	bufs        net.Buffers
+	bytes       int
+	written     int // frame bytes since the last Swap
+	records     recordWriter
+	checksummed bool // conn uses records
 
 	tcp       socket.VectorWriter // the socket beneath the records; nil with TLS
 	rest      net.Buffers         // the remainder of a non-blocking write
@@ -208,7 +208,7 @@ func newBatchWriter(c net.Conn) *batchWriter {
 	g := &batchWriter{conn: Unwrap(c)}
 	inner := g.conn
 	if s, ok := inner.(*ChecksumConn); ok {
-		inner, g.checked = s.Conn, true
+		inner, g.checksummed = s.Conn, true
 	}
 	g.tcp, _ = socket.Wrap(inner).(socket.VectorWriter)
 	return g
