@@ -1,8 +1,8 @@
 // Package admission decides which peers may use the cluster port without a secret, and when a cluster that
 // adopts a secret starts to require it. The handshake is in package port.
 //
-// Its checks stop a host that can merely reach the port. Only a secret stops one that can forge addresses,
-// read traffic or take over the address of a member.
+// These checks keep out a host that can merely reach the port. Only a secret keeps out a host that can forge
+// addresses, read traffic or take over the address of a member.
 package admission
 
 import (
@@ -27,8 +27,8 @@ type Policy struct {
 	Join []string
 	// AnyHost admits every host, unless the secret is required.
 	AnyHost bool
-	// Secret is true if the node has a secret, and Cookie if that is the Erlang cookie, which older builds
-	// ignored.
+	// Secret is true if the node has a secret. Cookie is true if that secret is the Erlang cookie, which
+	// older builds did not use as a secret.
 	Secret, Cookie bool
 	// Plain lets a node with a secret also accept peers that have none.
 	Plain bool
@@ -89,8 +89,8 @@ func (g *Gate) SetGossip(gossip Gossip) { g.gossip.Store(&gossip) }
 // Adopting reports whether the node has a secret, and still admits members without it.
 func (g *Gate) Adopting() bool { return g.adopting.Load() }
 
-// RequireSecret durably ends the adoption of a secret. If the node crashes before that is saved, it adopts
-// the secret again until it has connected to all members.
+// RequireSecret durably ends the transition to a secret. If the node crashes before that is saved, it again
+// admits members without the secret after its restart, until it has connected to all members.
 func (g *Gate) RequireSecret() {
 	g.adopting.Store(false)
 	g.file.update(func(s *state) { s.Secret = secretRequired })
@@ -111,7 +111,7 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
 	case sameCluster && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
-		return port.Admit // an older build, which has no pass
+		return port.Admit // a member on an older build, which has no pass (membership key)
 	}
 	g.trusted.refresh(ctx)
 	switch {
@@ -178,7 +178,8 @@ func (g *Gate) aliveMember(id string) (member.Member, bool) {
 	return m, ok && m.Alive
 }
 
-// isPeerHost reports whether a known node is on a host. Any known node counts, since members relay for each other.
+// isPeerHost reports whether any known node is on a host. It need not be the connecting node, since members
+// relay connections for each other.
 func (g *Gate) isPeerHost(host netip.Addr) bool {
 	g.mu.Lock()
 	last, ok := g.lastPeer[host]

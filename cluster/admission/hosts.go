@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// AllowFor is how long an administrator's permission for a host lasts. A node that has joined needs none.
+	// AllowFor is how long a host stays admitted after allow_join. A node that has joined by then needs no
+	// further permission.
 	AllowFor = time.Hour
 	// resolveEvery limits how often unknown peers can make a node resolve its join list.
 	resolveEvery = 500 * time.Millisecond
@@ -20,7 +21,7 @@ const (
 	lookupTimeout = 2 * time.Second
 )
 
-// trustedHosts are the hosts that an operator has named: in the join list, or in a permission.
+// trustedHosts are the hosts that an operator has named, in the join list or with allow_join.
 type trustedHosts struct {
 	join      []string
 	resolving chan struct{} // cap 1: full during a lookup

@@ -9,9 +9,10 @@ import (
 	"warren/internal/fields"
 )
 
-// A member that connects from an unknown address must prove its membership, since its ids are public: metrics
-// and the HTTP API show them. So each node generates a random key, its pass. Members exchange all passes that
-// they have, and a node challenges such a peer to prove that it has the node's pass.
+// A member that connects from an unknown address must prove its membership. Its node and cluster ids are no
+// proof, because metrics and the HTTP API show them. Each node therefore generates a random key, called its
+// pass, and members exchange all passes that they have. A node challenges a peer at an unknown address to
+// prove that it has the challenging node's pass.
 const passBytes = 32
 
 var errNotMember = errors.New("passes are exchanged between members only")
@@ -30,8 +31,9 @@ func (g *Gate) PassesFor(to string) (b []byte) {
 	return b
 }
 
-// MergePasses stores the passes that a member has sent, and reports whether any is new. Only its owner can
-// replace a pass, so the exchange terminates even if a node has lost its pass and generated another.
+// MergePasses stores the passes that a member has sent, and reports whether any is new. A stored pass is
+// replaced only if its owner sends it, so the exchange terminates even if a node has lost its pass and
+// generated another.
 func (g *Gate) MergePasses(from string, b []byte) (bool, error) {
 	if g.id.Get().ClusterID == "" || !g.isMember(from) {
 		return false, errNotMember

@@ -58,8 +58,8 @@ func (d *Detector) HasCrashed(id string) bool {
 	return d.hasCrashed[id]
 }
 
-// IsAbsent reports whether a node has crashed and still has no process. Unlike HasCrashed, it probes the
-// node, which may have restarted out of this node's reach.
+// IsAbsent reports whether a node has crashed and has not restarted. Unlike HasCrashed, it probes the node,
+// which may have restarted without having connected to this node.
 func (d *Detector) IsAbsent(ctx context.Context, id string) bool {
 	return d.HasCrashed(id) && d.refusesConnections(ctx, id)
 }
@@ -90,7 +90,7 @@ func (d *Detector) Watch(ctx context.Context, id string) {
 	if d.closed {
 		return
 	}
-	// A lane that comes up calls MarkAlive afterwards, which waits for the mutex.
+	// If the lane comes up concurrently, its MarkAlive call waits for the mutex and then clears downSince.
 	if _, down := d.downSince[id]; !down && !d.LaneUp(id) {
 		d.downSince[id] = time.Now()
 	}

@@ -15,13 +15,13 @@ import (
 // Lifelines detect that the process of another node has exited.
 //
 // A lifeline is a connection that carries no data. A process keeps its end open until it has closed its
-// groups, or dies. Linux closes a process's files when its last thread reaches exit_files, and the peer then
-// reads io.EOF: the process runs no more code. Nothing else causes io.EOF. A rejecting firewall or a service
-// without endpoints resets the connection; a partition or a power loss causes a timeout.
+// groups, or dies. Linux closes a process's files when its last thread reaches exit_files, after which the
+// process runs no more code. The peer then reads io.EOF. Nothing else causes io.EOF: a rejecting firewall or
+// a service without endpoints resets the connection, and a partition or a power loss causes a timeout.
 //
-// So io.EOF proves a crash, and one observer is enough. Without it a node is merely silent, regardless of how
-// its port responds. A lifeline must not pass through a relay or another proxy, which would close the
-// connection in the same way.
+// An io.EOF therefore proves a crash, even if only one node observes it. Without an io.EOF, a node counts
+// only as unreachable, regardless of how its port responds. A lifeline must not pass through a relay or
+// another proxy, because the proxy closing the connection would look like a crash.
 type Lifelines struct {
 	Dial func(ctx context.Context, id string) (net.Conn, error)
 	// Up reports whether the lane to a member is up. An unreachable member needs no lifeline.
@@ -32,7 +32,7 @@ type Lifelines struct {
 	mu            sync.Mutex
 	running       map[string]bool             // a goroutine of Keep is running
 	last          map[string]lifelineState    // the state of the last lifeline to each node
-	exitedProcess map[string]port.Incarnation // the process whose exit ended it
+	exitedProcess map[string]port.Incarnation // the process whose exit ended the last lifeline
 	closed        bool
 	work          sync.WaitGroup
 }
@@ -111,8 +111,8 @@ func (l *Lifelines) setState(id string, state lifelineState) {
 	}
 }
 
-// state returns the state of the last lifeline to a node. One that has ended does not apply to the node's
-// next process, which may be reachable only through a relay.
+// state returns the state of the last lifeline to a node. An observed exit does not apply once the node has a
+// newer process, which may have no lifeline because it is reachable only through a relay.
 func (l *Lifelines) state(id string) lifelineState {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -36,7 +36,7 @@ type BootstrapAttempt struct {
 // File is the content of node.json. A value is immutable once published.
 type File struct {
 	ID             string            `json:"id"`
-	ClusterID      string            `json:"cluster_id,omitempty"` // empty: fresh or prepared
+	ClusterID      string            `json:"cluster_id,omitempty"` // empty until the node has joined or bootstrapped a cluster
 	Incarnation    uint32            `json:"incarnation"`          // incremented by a recovery, to exclude the lost nodes
 	InitialMembers []string          `json:"founders,omitempty"`   // empty: this node joined later
 	Bootstrapped   bool              `json:"founded,omitempty"`    // the initial groups exist on this node

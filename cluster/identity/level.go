@@ -12,12 +12,12 @@ import (
 )
 
 // levelFile, in the data directory, holds the highest feature level that the cluster has used, and its
-// CRC-32C, so that a flipped bit cannot prevent a start. It is separate from node.json, which older builds
-// could otherwise not read.
+// CRC-32C, so that a flipped bit cannot prevent a start. The level is not stored in node.json, because older
+// builds could not read that file with an additional field.
 const levelFile = "feature_level"
 
-// CheckLevel fails if the cluster has used a feature level above known, because this build may be unable to
-// read the logs. Such a build exits before it contacts other nodes.
+// CheckLevel fails if the cluster has used a feature level above supported, because this build may be unable
+// to read the logs. The node then exits before it contacts other nodes.
 func (i *Identity) CheckLevel(supported int) error {
 	i.saving.Lock()
 	defer i.saving.Unlock()

@@ -69,8 +69,8 @@ type Lanes struct {
 	log     *slog.Logger
 	Handler Handler
 	dial    func(ctx context.Context, id string) (net.Conn, error)
-	// OnUp and OnDown notify crash detection. OnLost reports that the network path to a peer may be broken,
-	// or certainly is if silent is true. They must not block.
+	// OnUp and OnDown notify crash detection. OnLost reports that the network path to a peer may be broken;
+	// silent is true if the path is known to have failed. The callbacks must not block.
 	OnUp, OnDown func(id string)
 	OnLost       func(id string, silent bool)
 	// Buffers is the pool for frames. The handler may return frames to it.
@@ -218,7 +218,8 @@ func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	return time.Since(l.connectedAt)
 }
 
-// DisconnectedFor returns the minimum time for which a peer has known that its last connection ended.
+// DisconnectedFor returns a lower bound on how long a peer has known that its last connection to this node
+// ended.
 func (ls *Lanes) DisconnectedFor(id string) time.Duration {
 	l := ls.get(id)
 	if l == nil {
@@ -237,7 +238,7 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 		c.Close() // stopping, or this node is the one that dials
 		return
 	}
-	before := l.current() // read first: c itself may be current a moment later
+	before := l.current() // read before c is handed over, because c may then become the current connection
 	wasUp := l.out.Load() != nil
 	for {
 		select {

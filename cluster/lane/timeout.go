@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// timeoutReader fails when no data, not even a ping, arrives for silenceMax. Time between reads does not
-// count. The timeout is measured in steps, each with a new read, so that a pause of this process is not
-// blamed on the peer.
+// timeoutReader fails when no data, not even a ping, arrives for silenceMax. Time between calls of Read does
+// not count. The timeout is measured in steps, each with a new read, so that a pause of this process is not
+// mistaken for silence of the peer.
 //
-// After a pause longer than silenceMax, the peer has abandoned the connection, and its data is stale: it has
-// reassigned the messages since.
+// If this process was paused for longer than silenceMax, Read fails even if data has arrived. That data is
+// stale, because the peer has abandoned the connection and reassigned its messages.
 type timeoutReader struct {
 	conn          net.Conn
 	silenceMax    func() time.Duration
@@ -25,8 +25,8 @@ var (
 )
 
 // peerNoticeDelay returns how much later than this node a peer may notice that their connection has ended. If
-// only this node's packets are rejected, the peer notices by its read timeout. That matters if the peer is
-// the dialer: until then it does not redial, and assumes that its frames arrive.
+// only this node's packets are rejected, the peer notices only when its read times out. The delay matters if
+// the peer is the dialer, because until then it does not redial, and assumes that its frames arrive.
 func (l *lane) peerNoticeDelay(err error) time.Duration {
 	if l.id > l.owner.self || errors.Is(err, errSilent) || errors.Is(err, errPaused) {
 		return 0

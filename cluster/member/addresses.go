@@ -20,9 +20,9 @@ const saveEvery = 500 * time.Millisecond
 // hintsMax bounds the addresses that are tried for one node.
 const hintsMax = 4
 
-// Addresses tracks the addresses of nodes. They come from a successful connection or a hello, or else from
-// gossip and node.json. Gossip lags when a node returns at another address, so it only adds to a confirmed
-// address and never replaces it.
+// Addresses tracks the addresses of nodes. An address is confirmed if it comes from a successful connection
+// or a hello, and is a hint if it comes from gossip or node.json. Gossip lags when a node returns at another
+// address, so a hint is added after a confirmed address and never replaces it.
 type Addresses struct {
 	id         *identity.Identity
 	log        *slog.Logger

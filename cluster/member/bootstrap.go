@@ -20,22 +20,25 @@ import (
 
 // A bootstrap is a two-phase commit.
 //
-// The lowest id of N stable new nodes coordinates. It generates a cluster id for the attempt, durably saves
-// (id, initial members) as its own promise, and asks the others for theirs. A node promises one attempt at a
-// time. When all have promised, the coordinator makes its membership durable: that is the commit point, and
-// only the coordinator can reach it. It notifies the others, which also poll for the outcome. A coordinator
-// that aborts drops its promise first. An aborted attempt is never resumed, since the next one has a new id.
-// So a participant that polls gets statusFormed, statusTrying or, permanently, statusNo. A crash at any point
-// leaves one of these three states.
+// When the expected number of new nodes has been visible for a while, the one with the lowest id coordinates.
+// It generates a cluster id for the attempt, prepares the attempt by durably saving that id and the initial
+// members, and asks the other nodes to prepare it too. A node prepares only one attempt at a time. When all
+// have prepared, the coordinator durably records its own membership, which is the commit point. It then
+// notifies the other nodes, which also poll for the outcome. To abort, the coordinator deletes its prepared
+// attempt. An aborted attempt is never resumed, since the next one has a new id. A participant that polls
+// therefore gets statusFormed, statusTrying, or statusNo, which is final. A crash at any point leaves one of
+// these three states.
 
 const (
-	// prepareTimeout is how long a coordinator waits for promises before it abandons an attempt.
+	// prepareTimeout is how long a coordinator waits for the other nodes to prepare before it abandons an
+	// attempt.
 	prepareTimeout = 5 * time.Second
 	// InitialMembersMax limits the nodes that bootstrap a cluster together.
 	InitialMembersMax = 256
 )
 
-// beginAttempt makes this node the coordinator of a new attempt, and saves its own promise.
+// beginAttempt makes this node the coordinator of a new attempt, and durably prepares the attempt on this
+// node.
 func (f *Bootstrapper) beginAttempt(members []string) {
 	p := &identity.BootstrapAttempt{ClusterID: newClusterID(members), InitialMembers: slices.Clone(members)}
 	err := f.id.Update(func(n *identity.File) bool {
@@ -66,7 +69,7 @@ func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAtte
 			break
 		}
 		if ctx.Err() != nil {
-			return // the promise remains, and the next start continues
+			return // the attempt stays prepared, and the next start continues it
 		}
 		if refused != nil || time.Now().After(deadline) {
 			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refused, unreachable))
@@ -88,7 +91,8 @@ func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAtte
 	}
 }
 
-// prepareAll asks every other initial member for its promise. refused is final for the attempt.
+// prepareAll asks every other initial member to prepare the attempt. A refusal ends the attempt, while an
+// unreachable node may be retried.
 func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refused, unreachable error) {
 	for _, id := range p.InitialMembers[1:] {
 		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
@@ -105,7 +109,7 @@ func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAtte
 	return nil, nil
 }
 
-// endAttempt ends the promise p: it commits the attempt if member is true, and abandons it otherwise.
+// endAttempt commits or abandons the prepared attempt p, and reports whether it did.
 func (f *Bootstrapper) endAttempt(p *identity.BootstrapAttempt, commit bool) bool {
 	ended := false
 	err := f.id.Update(func(n *identity.File) bool {
@@ -127,7 +131,8 @@ func (f *Bootstrapper) endAttempt(p *identity.BootstrapAttempt, commit bool) boo
 	return ended
 }
 
-// pollAttempt asks for the outcome of another coordinator's attempt: that node first, then the others.
+// pollAttempt asks for the outcome of an attempt that another node coordinates. It asks the coordinator
+// first, and then the other initial members.
 func (f *Bootstrapper) pollAttempt(ctx context.Context, p *identity.BootstrapAttempt) {
 	self := f.id.Get().ID
 	for i, id := range p.InitialMembers {

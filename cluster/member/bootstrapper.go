@@ -19,7 +19,7 @@ const (
 	stableFor = 500 * time.Millisecond
 	// formTick is how often a node without a cluster checks its peers.
 	formTick = 100 * time.Millisecond
-	// logEvery is how often it logs why it is waiting.
+	// logEvery is how often such a node logs why it is waiting.
 	logEvery        = 10 * time.Second
 	formCallTimeout = 2 * time.Second
 )
@@ -76,7 +76,7 @@ func (f *Bootstrapper) Register(h *rpc.Handlers) {
 // Run runs until the node belongs to a cluster or has failed permanently.
 func (f *Bootstrapper) Run(ctx context.Context) {
 	joined := false
-	var candidateIDs []string // the candidates, unchanged since the time in since
+	var candidateIDs []string // unchanged since stableSince
 	var stableSince, loggedAt time.Time
 	loggedAt = time.Now()
 	if f.id.Get().IsStandalone() {
@@ -162,7 +162,8 @@ func (f *Bootstrapper) anyFormed(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Alive && m.ClusterID != "" })
 }
 
-// candidates returns the expect lowest ids among the visible fresh nodes, one per name. The rest join later.
+// candidates returns the ids of the nodes that would bootstrap the cluster: the f.expect lowest ids among the
+// visible nodes without a cluster, at most one per name. Any other nodes join later.
 func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
 		nameTaken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })

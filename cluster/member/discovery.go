@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	discoverFast = 200 * time.Millisecond // interval while addresses are unreached, at first
-	discoverSlow = time.Second            // the same after discoverFastFor
+	discoverFast = 200 * time.Millisecond // initial interval while some addresses are unreached
+	discoverSlow = time.Second            // replaces discoverFast after discoverFastFor
 	discoverIdle = 5 * time.Second        // interval when no address is left to reach
-	// discoverFastFor is the period in which nodes count as started together.
+	// discoverFastFor is how long after its start a node searches quickly, for nodes that were started with
+	// it.
 	discoverFastFor     = 10 * time.Second
 	lookupTimeout       = 2 * time.Second
 	discoverConcurrency = 16 // addresses tried concurrently
@@ -158,8 +159,8 @@ func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
 	case err == nil:
 		conn.Close()
 		if w.ClusterID == "" && !slices.Contains(d.names, name) {
-			// Nodes in gossip are trusted, so a member's former address must not bring an unknown node into
-			// it.
+			// Nodes in gossip are trusted, so an unknown node that has taken over a member's former address
+			// must not be added to gossip.
 			return fmt.Errorf("the node at %s is not in a cluster yet", addr)
 		}
 		_, err = d.gossip.list.Join([]string{addr})
@@ -189,9 +190,9 @@ func (d *Discovery) isOwnAddr(addr string) bool {
 	return d.ownAddrs[addr]
 }
 
-// isLocalAddr reports whether addr has this node's port number and an address of this host. If nothing
-// listens there, it is probably an alias of this node. But another node may listen there later, as on
-// 127.0.0.2, so a node that needs peers does not rely on it.
+// isLocalAddr reports whether addr has this node's port number and an IP address of this host. If nothing
+// listens there, addr is probably an alias of this node. But another node may listen there later, as on
+// 127.0.0.2, so only a standalone node relies on the result.
 func (d *Discovery) isLocalAddr(addr string) bool {
 	a, err := netip.ParseAddrPort(addr)
 	if err != nil || portOf(addr) != portOf(d.gossip.transport.port.Addr().String()) {

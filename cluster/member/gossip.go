@@ -97,8 +97,9 @@ type Gossip struct {
 	list      *memberlist.Memberlist
 	transport *gossipTransport
 
-	// announcing serializes UpdateNode, which is not safe for concurrent use and waits for a timer.
-	// Waiting for a mutex would stop the virtual clock of a simulation.
+	// announcing is a semaphore that serializes UpdateNode, which is not safe for concurrent use and waits
+	// for a timer. It is not a mutex, because a goroutine that waits for a mutex stops the virtual clock of a
+	// simulation.
 	announcing chan struct{}
 
 	mu      sync.Mutex

@@ -21,7 +21,7 @@ const joinTimeout = 30 * time.Second
 // Joiner is a node that wants to join.
 type Joiner struct {
 	ID, Name, Addr string
-	Level          int // Config.Level of its build; 0 if that is too old to send it
+	Level          int // the node's Config.Level; 0 if its build is too old to send it
 }
 
 // JoinHandler decides on the metadata leader whether a node may join, and makes it a member. It may
@@ -41,7 +41,7 @@ type Refusal struct{ Why string }
 // Error implements error.
 func (r *Refusal) Error() string { return r.Why }
 
-// Responses to KindAdmit and, except for the last, to KindJoin.
+// Responses to KindAdmit and KindJoin. joinRefused is sent only for KindAdmit.
 const (
 	joinAccepted = iota
 	joinRedirected

@@ -96,10 +96,10 @@ func (d *Discovery) awaitFirstRound(ctx context.Context) {
 	}
 }
 
-// checkJoinTargets returns an error if the node must not continue with its join list. A standalone node that
-// is pointed at another cluster fails, because its operator expects replication that would not happen. A
-// fresh node fails if it can find only foreign peers. A member of a larger cluster never fails: it is needed
-// there, even if an address was reassigned.
+// checkJoinTargets returns an error if the node must not continue with its join list. A standalone node whose
+// join list names another cluster fails, because its operator expects replication that would not happen. A
+// new node fails if it can find only foreign peers. A member of a larger cluster never fails, because its
+// cluster needs it even if a join address was reassigned.
 func (d *Discovery) checkJoinTargets(self *identity.File) error {
 	if self.Prepared != nil || self.ClusterID != "" && !self.IsStandalone() {
 		return nil

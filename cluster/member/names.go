@@ -15,9 +15,9 @@ func (m Member) NameInUse() *Refusal {
 		"Start this node with a unique name (--name or WARREN_NAME). To replace the other node, stop it first", m.Name, m.ID, m.Addr)}
 }
 
-// checkName fails if another initial node has this node's name and takes precedence: candidates keeps the lowest id of
-// each name. Gossip lists a crashed node for some seconds, and this node may be its successor with an empty data
-// directory. So the other node has to respond.
+// checkName fails if another initial node has this node's name and a lower id, which gives it precedence (see
+// candidates). The other node must also respond to a call, because gossip lists a crashed node for some
+// seconds, and this node may be its replacement with an empty data directory.
 func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 	self := f.Gossip.localMember()
 	for _, m := range members {
@@ -28,7 +28,7 @@ func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 		_, err := f.call(call, m.ID, rpc.KindStatus, encodeAttempt(&identity.BootstrapAttempt{}))
 		cancel()
 		responded := err == nil || errors.As(err, new(*rpc.RemoteError))
-		if now := f.id.Get(); responded && now.Prepared == nil && now.ClusterID == "" { // a promise must be kept
+		if now := f.id.Get(); responded && now.Prepared == nil && now.ClusterID == "" { // a node that has prepared an attempt must finish it
 			return fmt.Errorf("cannot bootstrap the cluster: %w", m.NameInUse())
 		}
 	}

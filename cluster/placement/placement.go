@@ -13,8 +13,8 @@ type Node struct {
 	Alive bool
 	// Cordoned nodes are alive, but get no leaderships and no new replicas.
 	Cordoned bool
-	// Leaving is true if the node's replicas must move to other nodes. A node that is down may come back, so
-	// it keeps the replicas that no other node can take, and other leaving nodes wait for it.
+	// Leaving is true if the node's replicas must move to other nodes. A leaving node that is down may come
+	// back, so it keeps the replicas that no other node can take, and other leaving nodes wait for it.
 	Leaving bool
 }
 
@@ -23,7 +23,8 @@ type Group struct {
 	ID       uint64
 	Replicas []string
 	Leader   string
-	// Streams is the group's kind. Replicas and leaders are balanced separately for each kind.
+	// Streams is true for a stream group, and false for a queue group. Replicas and leaders are balanced
+	// separately for the two kinds.
 	Streams bool
 }
 
@@ -85,8 +86,8 @@ func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []strin
 //
 // A group grows to rf replicas one live node at a time. If no group can grow, one replica is moved: off a
 // leaving node, or, if all nodes are available, from the most to the least loaded node. At most one
-// leadership transfer is planned per kind, from the node that leads most to the group's replica that leads
-// least, if that improves the balance.
+// leadership transfer is planned per kind of group, from a node that leads many groups to a replica that
+// leads fewer, if that improves the balance.
 func Plan(nodes []Node, groups []Group, rf int) []Move {
 	p := newPlan(nodes, groups)
 	var moves []Move
@@ -110,8 +111,9 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 	return moves
 }
 
-// Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if it
-// is the only such node: a group may have lost two, and a failure of several at once may be temporary.
+// Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if no
+// other node with replicas is down. Otherwise a group may have lost two replicas, and a failure of several
+// nodes at once may be temporary.
 func Replaceable(nodes []Node, groups []Group) (ids []string) {
 	replicaCount := newPlan(nodes, groups).replicaCount
 	var holders []string
@@ -130,9 +132,9 @@ func Replaceable(nodes []Node, groups []Group) (ids []string) {
 	return ids
 }
 
-// Blockers returns the nodes that a leaving node must wait for: those that are down and share a group with
-// it, since the group cannot lose both, and those that are down or cordoned, if no other node can take one of
-// its replicas.
+// Blockers returns the nodes that a leaving node must wait for. A node that is down and shares a group with
+// the leaving node blocks it, since the group cannot lose both replicas. If no eligible node can take one of
+// the leaving node's replicas, the down or cordoned nodes that could take it later block it too.
 func Blockers(nodes []Node, groups []Group, leaving string) (ids []string) {
 	p := newPlan(nodes, groups)
 	for _, g := range p.groups {
@@ -204,8 +206,8 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	return p
 }
 
-// downFirst orders nodes that are down before live ones. A group that has lost a replica cannot give up
-// another, so the live nodes would otherwise wait forever.
+// downFirst orders nodes that are down before live ones, so that their replicas are moved first. A group that
+// has lost a replica cannot give up another, so a live leaving node would otherwise wait forever.
 func downFirst(a, b Node) int {
 	if a.Alive != b.Alive {
 		if b.Alive {
@@ -226,8 +228,8 @@ func (p *plan) grow(g Group, rf int) (Move, bool) {
 	return replaceReplica(g, "", to), true
 }
 
-// evacuate moves a replica off a leaving node. The group gets a replacement, unless all staying nodes have
-// one.
+// evacuate moves a replica off a leaving node. If all staying nodes already have a replica of the group, the
+// replica is removed without a replacement.
 func (p *plan) evacuate() (Move, bool) {
 	for _, n := range p.leaving {
 		for _, g := range p.groups {
@@ -241,7 +243,8 @@ func (p *plan) evacuate() (Move, bool) {
 }
 
 // balanceReplicas moves a replica between the two nodes whose replica counts differ most, preferring a group
-// that the source does not lead. It requires all nodes, so that a brief absence moves nothing.
+// that the source does not lead. It does nothing unless all nodes are eligible, so that a brief outage moves
+// no replicas.
 func (p *plan) balanceReplicas() (Move, bool) {
 	var best Move
 	gap, leads := 1, false
@@ -257,7 +260,7 @@ func (p *plan) balanceReplicas() (Move, bool) {
 	return best, p.allEligible && best.From != ""
 }
 
-// leastLoaded returns the eligible node with the fewest replicas that has none of g, or "".
+// leastLoaded returns the eligible node with the fewest replicas among those without a replica of g, or "".
 func (p *plan) leastLoaded(g Group) (best string) {
 	for _, id := range p.ids {
 		if !slices.Contains(g.Replicas, id) && (best == "" || p.replicaCount[g.key(id)] < p.replicaCount[g.key(best)]) {
@@ -285,7 +288,7 @@ func replaceReplica(g Group, from, to string) Move {
 // balanceLeaders returns the transfer that best balances the leaders of one kind.
 func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 	var best Move
-	gap := 1 // moving one from a to b helps only if a leads at least two more
+	gap := 1 // a transfer helps only if the source leads at least two more groups than the target
 	for _, g := range p.groups {
 		if g.Streams != streams || !slices.Contains(p.ids, g.Leader) {
 			continue // also if the group has no eligible leader

@@ -26,7 +26,7 @@ type Verdict uint8
 const (
 	Refuse        Verdict = iota
 	Admit                 // the hello is checked like any other
-	Challenge             // admit the peer if it has this node's pass
+	Challenge             // admit the peer if it proves that it has this node's pass (see Gate.Pass)
 	Expelled              // refuse the peer, and report that it was removed from the cluster
 	RequireSecret         // refuse the peer, and report that it needs the secret
 )
@@ -66,7 +66,7 @@ func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error 
 		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
 		return ErrNoSecret
 	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
-		w = HelloResponse{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // no permission would help
+		w = HelloResponse{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // allow_join would not help a node of another cluster
 	}
 	sendRefusal(c, w)
 	return notAdmitted(peer.Host)

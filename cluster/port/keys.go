@@ -66,7 +66,7 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 }
 
 // byServerName returns the key that a TLS client requests. Older builds send no name and get the oldest key.
-// So does a client with an unknown secret, which then rejects the certificate.
+// A client with an unknown secret also gets that key, and then rejects the certificate.
 func (r *keyring) byServerName(name string) *secretKey {
 	for _, key := range r.all {
 		if key.name == name {

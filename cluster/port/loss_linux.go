@@ -36,10 +36,10 @@ func limitRetransmitBackoff(fd uintptr) {
 
 // watchPacing restarts BBR on throttled connections until ctx is done.
 //
-// BBR mistakes 20% packet loss for a traffic policer, and keeps the rate of that period for 48 round trips
-// (bbr_lt_bw_sampling in tcp_bbr.c). That can be a few kilobytes per second, so a follower receives no entry
-// for half a minute, while its heartbeats succeed on another connection. Other congestion controls have no
-// such state, but have less throughput than BBR under loss.
+// BBR mistakes 20% packet loss for a traffic policer, and keeps the rate of the lossy period for 48 round
+// trips (bbr_lt_bw_sampling in tcp_bbr.c). That rate can be a few kilobytes per second, so a follower
+// receives no entry for half a minute, while its heartbeats succeed on another connection. Other congestion
+// controls do not have this problem, but have less throughput than BBR under loss.
 func (p *Port) watchPacing(ctx context.Context) {
 	defaultBBR := ""
 	withSocket(p.listener, func(fd int) { defaultBBR = bbrName(fd) })

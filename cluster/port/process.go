@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// Only one process may run as a given node. The data directory is locked, but a copy of it, or of the
-// machine, has the same id, and both processes would vote and acknowledge under that id. So each process
-// picks a random Incarnation, and sends it in hellos and their responses, in the bits above flagChecksums. A
-// node that sees a new incarnation of a peer probes the known one at its address. A restarted node also has a
-// new incarnation, but then the old one does not respond.
+// Only one process may run as a given node. The data directory is locked, but a copy of the directory or of
+// the machine has the same id, and both processes would vote and acknowledge under that id. To detect this,
+// each process picks a random Incarnation, and sends it in hellos and their responses, in the bits above
+// flagChecksums. A node that sees a new incarnation of a peer probes the previously known incarnation at its
+// address. If that responds, the new process is a duplicate; otherwise the peer has restarted.
 const (
 	incarnationShift = 1
 	// peersMax limits the tables of peers, because a peer without a secret can claim any id.

@@ -17,8 +17,8 @@ const (
 	// path failed recently.
 	headStart       = 200 * time.Millisecond
 	headStartBroken = 50 * time.Millisecond
-	// helloWait is the head start once the peer has accepted the connection: any further delay is due to its
-	// process, not the network.
+	// helloWait replaces headStart once the peer has accepted the connection. It is longer because any
+	// further delay is caused by the peer's process, which a relay would not avoid.
 	helloWait = time.Second
 	// suspectFor is how long a path is presumed broken after its lane was lost.
 	suspectFor = 2 * time.Second
@@ -31,8 +31,9 @@ const (
 	// unsupportedFor is how long a peer whose build cannot relay is skipped.
 	unsupportedFor = time.Minute
 
-	// probeInterval is how often a broken path is probed. It must work for holdMin before connections return
-	// to it. The hold time doubles, up to holdMax, if the path breaks again within ten hold times.
+	// probeInterval is how often a broken direct path is probed. The path must work for a hold time,
+	// initially holdMin, before connections return to it. The hold time doubles, up to holdMax, if the path
+	// breaks again within ten hold times.
 	probeInterval = 2 * time.Second
 	probeTimeout  = time.Second
 	holdMin       = 4 * time.Second
@@ -338,9 +339,10 @@ func (d *Dialer) OnLaneUp() {
 	}
 }
 
-// OnLaneLost is called when the lane to a peer has ended. The peer may be alive but unreachable, so its
-// responses and closes may never arrive. Connections to it and through it are closed, so that their users
-// redial. Its own lane is closed already, and snapshot transfers continue unless the peer is silent.
+// OnLaneLost is called when the lane to a peer has ended. The peer may be alive but unreachable, so other
+// connections might wait for it indefinitely. Connections to the peer and relayed through it are therefore
+// closed, so that their users redial. The exceptions are the peer's lane, which is closed already, and
+// snapshot transfers, which continue unless silent is true.
 func (d *Dialer) OnLaneLost(id string, silent bool) {
 	d.mu.Lock()
 	d.pathTo(id).suspectUntil = time.Now().Add(suspectFor)

@@ -38,8 +38,8 @@ const (
 
 var errNoRelay = errors.New("no other node can relay the connection")
 
-// canRelay reports whether connections of a role may be relayed. A lifeline must not be, because its end is
-// proof that a process has exited.
+// canRelay reports whether connections of a role may be relayed. A lifeline must not be relayed, because the
+// end of a lifeline is taken as proof that the peer's process has exited.
 func canRelay(r port.Role) bool {
 	switch r {
 	case port.RoleControl, port.RoleData, port.RoleLane, port.RoleBulk, port.RoleCall:

@@ -170,7 +170,8 @@ type callerSlot struct {
 	failedAt time.Time
 }
 
-// redialAfter is the delay after a failed dial, so that not every group dials a failing peer.
+// redialAfter is how long calls fail without a new dial after a failed dial, so that the groups do not each
+// dial a failing peer.
 const redialAfter = 50 * time.Millisecond
 
 // NewClient returns a Client that connects with dial.

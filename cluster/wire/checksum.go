@@ -12,10 +12,11 @@ import (
 	"warren/internal/socket"
 )
 
-// Without a secret, only TCP's 16-bit checksum protects replicated entries from faulty network hardware. So
-// if both hellos set flagChecksums, all further data is sent in records: u16 length, u16 complement of the
-// length, u32 CRC-32C of the payload, payload. A corrupt record closes the connection before any of it is
-// delivered. Data in flight is resent, as after any lost connection.
+// Without a cluster secret there is no TLS, so only TCP's 16-bit checksum would protect replicated entries
+// from faulty network hardware. If both hellos set flagChecksums, all further data is therefore sent in
+// records: u16 length, u16 complement of the length, u32 CRC-32C of the payload, payload. A corrupt record
+// closes the connection before any of its data is delivered. Data in flight is resent, as after any lost
+// connection.
 const (
 	recordHeadBytes = 8
 	// recordBytesMax limits the data that is buffered until its checksum is verified.

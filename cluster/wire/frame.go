@@ -10,8 +10,8 @@ import (
 	"warren/internal/fields"
 )
 
-// ReadBytes is the size of the buffer for reading frames. Records and TLS have larger buffers beneath it, and
-// longer reads bypass it.
+// ReadBytes is the size of the buffer for reading frames. It can be small because checksummed and TLS
+// connections have their own larger buffers, and longer reads bypass it.
 const ReadBytes = 4 << 10
 
 // ErrTooLong is returned for a frame that exceeds its size limit.
@@ -21,8 +21,8 @@ var ErrTooLong = errors.New("frame longer than allowed")
 // the pool.
 const pooledBytesMin = 1 << 10
 
-// ReadBody reads n bytes, into memory from pool if pool is not nil. It allocates at most step bytes, or as
-// many as it has received, ahead of the data.
+// ReadBody reads n bytes, into memory from pool if pool is not nil. It does not trust n: it first allocates
+// at most step bytes, and then at most doubles the buffer each time the data has filled it.
 func ReadBody(r io.Reader, n, step int, pool *buffer.Pool) ([]byte, error) {
 	if n < pooledBytesMin || n > step {
 		pool = nil

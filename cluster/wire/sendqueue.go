@@ -16,8 +16,8 @@ const (
 	scratchBytes = 64 << 10
 	// copyBytesMax is the largest slice that is copied. Larger ones are written in place.
 	copyBytesMax = 4 << 10
-	// WriteTimeout limits one write of at most flushBytes plus one frame. It is extended by a second for each
-	// BytesPerSecondMin.
+	// WriteTimeout limits one write of at most flushBytes plus one frame. It is extended by a second for
+	// every BytesPerSecondMin bytes in the write.
 	WriteTimeout = 10 * time.Second
 	// BytesPerSecondMin is the lowest throughput that timeouts allow for.
 	BytesPerSecondMin = 1 << 20
@@ -197,7 +197,7 @@ type batchWriter struct {
 	bytes       int
 	written     int // frame bytes since the last Swap
 	records     recordWriter
-	checksummed bool // conn uses records
+	checksummed bool // conn is a ChecksumConn
 
 	tcp       socket.VectorWriter // the socket beneath the records; nil with TLS
 	rest      net.Buffers         // the remainder of a non-blocking write
