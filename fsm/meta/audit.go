@@ -152,9 +152,9 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
-		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAudited(op.Name) // omits the value, which may be secret
+		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAuditedSetting(op.Name) // omits the value, which may be secret
 	case SettingDelete:
-		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAudited(op.Name)
+		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAuditedSetting(op.Name)
 	case ExchangeDeclare:
 		a = Audit{Action: "exchange.declare", VHost: op.VHost, Name: op.Name, Detail: op.Type + " " + formatTable(op.Args)}
 	case ExchangeDeclareWithQueue:
@@ -177,8 +177,8 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	return a, true
 }
 
-// isAudited reports whether a setting is changed by its own request, not as part of another change.
-func isAudited(setting string) bool {
+// isAuditedSetting reports whether a setting is changed by its own request, not as part of another change.
+func isAuditedSetting(setting string) bool {
 	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix)
 }

@@ -94,9 +94,9 @@ func (s *State) ReportEdits(on bool) {
 }
 
 func reportEdits[T any](s *State, t *table[*T]) {
-	t.edited = nil
+	t.onEdit = nil
 	if s.reportsEdits {
-		t.edited = func(old, next *T) { s.emit(Edited[T]{old, next, s.author}) }
+		t.onEdit = func(old, next *T) { s.emit(Edited[T]{old, next, s.author}) }
 	}
 }
 

@@ -57,14 +57,14 @@ func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareWithQueue) Result {
 
 // removeInternalQueue removes the internal queue of a deleted exchange, if it has one.
 func (s *State) removeInternalQueue(x *Exchange) {
-	if q, ok := s.internal.get(nameKey(x.VHost, x.Name)); ok {
+	if q, ok := s.internalQueues.get(nameKey(x.VHost, x.Name)); ok {
 		s.removeQueue(q)
 	}
 }
 
 // InternalQueueOf returns the internal queue of an exchange, or nil.
 func (v *View) InternalQueueOf(vhost, exchange string) *Queue {
-	return find(v.internal, nameKey(vhost, exchange))
+	return find(v.internalQueues, nameKey(vhost, exchange))
 }
 
 // AllQueues iterates over the queues of all vhosts, including internal queues, oldest first.

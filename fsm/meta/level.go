@@ -121,11 +121,11 @@ func CheckStreamsLevel(v *View) error {
 const LevelSetting = "feature_level"
 
 // CheckLevel returns an error if a build that supports level known cannot run in a cluster at level used.
-func CheckLevel(used, known int) error {
-	if used <= known {
+func CheckLevel(used, supported int) error {
+	if used <= supported {
 		return nil
 	}
-	return fmt.Errorf("the cluster uses feature level %d, but this version supports only level %d: run a newer version of Warren", used, known)
+	return fmt.Errorf("the cluster uses feature level %d, but this version supports only level %d: run a newer version of Warren", used, supported)
 }
 
 // Level returns the cluster's feature level.

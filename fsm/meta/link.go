@@ -74,10 +74,10 @@ func LinkChanges(a, b *View) (rules, topology bool) {
 	return !isSame(&a.parameters, &b.parameters) || !isSame(&a.policies, &b.policies), !isSame(&a.queues, &b.queues) || !isSame(&a.exchanges, &b.exchanges)
 }
 
-// epoch returns the epoch of an assignment in the entry being applied. Index and term never decrease within
+// nextEpoch returns the epoch of an assignment in the entry being applied. Index and term never decrease within
 // one log. A recovery can lose the end of the log, so that indexes repeat, but it raises the term by about
 // 2^20. That outweighs 2^44 lost entries, so a peer never sees a link's epoch decrease.
-func (s *State) epoch() uint64 { return s.term<<24 + s.index }
+func (s *State) nextEpoch() uint64 { return s.term<<24 + s.index }
 
 func (s *State) applyLinkOp(op Op) Result {
 	switch op := op.(type) {
@@ -112,7 +112,7 @@ func (s *State) linkAssign(op LinkAssign) Result {
 	if _, live := s.incarnationIDs.get(numberKey(uint64(op.Owner))); l.Epoch != op.Epoch || op.Owner != 0 && !live {
 		return Result{Value: false}
 	}
-	l.Owner, l.Epoch = op.Owner, s.epoch()
+	l.Owner, l.Epoch = op.Owner, s.nextEpoch()
 	s.links.put(l.ID.key(), &l)
 	return Result{Value: true}
 }
@@ -158,7 +158,7 @@ func (s *State) resetLink(id LinkID) {
 	if !ok {
 		return
 	}
-	reset := &Link{ID: id, Owner: l.Owner, Epoch: s.epoch()}
+	reset := &Link{ID: id, Owner: l.Owner, Epoch: s.nextEpoch()}
 	if id.Kind == "shovel" && l.State != "" && s.level() >= LevelRefusals {
 		reset.State = DeletedShovel + strings.TrimPrefix(l.State, DeletedShovel)
 	}

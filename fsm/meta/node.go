@@ -28,8 +28,8 @@ func (s *State) nodePut(op NodePut) Result {
 	n := &Node{ID: op.ID, Name: op.Name, Addr: op.Addr}
 	switch {
 	case !ok:
-		s.nodesUsed++
-		n.Number = s.nodesUsed
+		s.lastNodeNumber++
+		n.Number = s.lastNodeNumber
 	case old.Name == op.Name && old.Addr == op.Addr:
 		return Result{Value: old.Number}
 	default:

@@ -35,7 +35,7 @@ type Policy struct {
 	// pattern is the compiled Pattern. It is not serialized.
 	pattern *Pattern
 	// Also derived: whether Definition has a key that is only for queues, or only for streams.
-	queueKeys, streamKeys bool
+	hasQueueOnlyKeys, hasStreamOnlyKeys bool
 }
 
 func (p *Policy) appendTo(dst []byte) []byte {
@@ -99,11 +99,11 @@ func (s *State) policyClear(op PolicyClear) Result {
 
 // Compile prepares a policy for AppliesToKind and Matches. After an error, the policy matches nothing.
 func (p *Policy) Compile() (err error) {
-	p.queueKeys, p.streamKeys = false, false
+	p.hasQueueOnlyKeys, p.hasStreamOnlyKeys = false, false
 	for _, f := range p.Definition {
 		row := queuearg.PolicyKey(f.Key)
-		p.queueKeys = p.queueKeys || row.Streams == queuearg.QueuesOnly
-		p.streamKeys = p.streamKeys || row.Support == queuearg.StreamsOnly
+		p.hasQueueOnlyKeys = p.hasQueueOnlyKeys || row.Streams == queuearg.QueuesOnly
+		p.hasStreamOnlyKeys = p.hasStreamOnlyKeys || row.Support == queuearg.StreamsOnly
 	}
 	p.pattern, err = CompilePattern(p.Pattern)
 	return err
@@ -118,13 +118,13 @@ func (s *State) putPolicy(p *Policy) {
 }
 
 // policyRanking holds the policies of one vhost in matching order. The slices are immutable.
-type policyRanking struct{ users, operators []*Policy }
+type policyRanking struct{ regular, operator []*Policy }
 
 func (ps *policyRanking) list(operator bool) *[]*Policy {
 	if operator {
-		return &ps.operators
+		return &ps.operator
 	}
-	return &ps.users
+	return &ps.regular
 }
 
 // outranks reports whether p takes precedence over other.
@@ -176,7 +176,7 @@ func KindOf(args mq.Table) string {
 // policy with a queue-only key does not apply to streams, and vice versa. Stream-only keys are not proposed
 // below LevelStreams.
 func (p *Policy) AppliesToKind(kind string) bool {
-	if kind == ApplyToStreams && p.queueKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.streamKeys {
+	if kind == ApplyToStreams && p.hasQueueOnlyKeys || (kind == ApplyToClassic || kind == ApplyToQuorum) && p.hasStreamOnlyKeys {
 		return false
 	}
 	return p.ApplyTo == kind || p.ApplyTo == ApplyToAll || p.ApplyTo == ApplyToQueues && kind != ApplyToExchanges
@@ -198,7 +198,7 @@ func firstMatch(ps []*Policy, kind, name string) *Policy {
 
 // match returns the policies that apply to a queue or an exchange.
 func (ps policyRanking) match(kind, name string) appliedPolicies {
-	return appliedPolicies{firstMatch(ps.users, kind, name), firstMatch(ps.operators, kind, name)}
+	return appliedPolicies{firstMatch(ps.regular, kind, name), firstMatch(ps.operator, kind, name)}
 }
 
 // applyPolicies recomputes the policies of every queue and exchange in a vhost. The result is cached in their

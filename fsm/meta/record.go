@@ -186,14 +186,14 @@ func (q *Queue) appendTo(dst []byte) []byte {
 
 func (d *decoder) queue() *Queue {
 	q := &Queue{ID: mq.QueueID(d.Uint()), VHost: d.Text(), Name: d.Text()}
-	var delayed, recent, seen, leaving, arrived bool
-	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recent, &seen, &leaving, &arrived)
+	var delayed, recentHistory, deduplication, leaving, relocated bool
+	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &leaving, &relocated)
 	switch {
 	case delayed:
 		q.Role = RoleDelayed
-	case recent:
+	case recentHistory:
 		q.Role = RoleRecentHistory
-	case seen:
+	case deduplication:
 		q.Role = RoleDeduplication
 	}
 	q.Args = d.table()
@@ -203,7 +203,7 @@ func (d *decoder) queue() *Queue {
 	if leaving {
 		q.Leaving = &Leaving{To: mq.GroupID(d.Uint()), Attempt: d.Uint()}
 	}
-	if arrived {
+	if relocated {
 		q.Arrived = d.Uint()
 	}
 	return q

@@ -174,7 +174,7 @@ func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
 	if c.view.Level() < LevelExpectations {
 		return QueueLeave{ID: q.ID, To: to}
 	}
-	return QueueLeaveIf{q.expected(), to}
+	return QueueLeaveIf{q.location(), to}
 }
 
 // DeleteOp returns the operation with which a group's leader deletes q, a queue of this View.
@@ -182,10 +182,10 @@ func (c Current) DeleteOp(q *Queue) Op {
 	if c.view.Level() < LevelExpectations {
 		return QueueDelete{IfID: q.ID}
 	}
-	return QueueDeleteIf{q.expected(), q.expiresMs(), q.Redeclared}
+	return QueueDeleteIf{q.location(), q.expiresMs(), q.Redeclared}
 }
 
-func (q *Queue) expected() Expected { return Expected{q.ID, q.Group, q.Arrived} }
+func (q *Queue) location() Expected { return Expected{q.ID, q.Group, q.Arrived} }
 
 func (q *Queue) expiresMs() int64 {
 	if ms, ok := q.Effective().Int("x-expires"); ok {
@@ -224,14 +224,14 @@ func (d *decoder) expected() Expected {
 }
 
 func (s *State) queueLeaveIf(op QueueLeaveIf) Result {
-	if q := s.queueByID(op.ID); q == nil || q.expected() != op.Expected {
+	if q := s.queueByID(op.ID); q == nil || q.location() != op.Expected {
 		return Result{Value: false}
 	}
 	return s.queueLeave(QueueLeave{ID: op.ID, To: op.To})
 }
 
 func (s *State) queueDeleteIf(op QueueDeleteIf) Result {
-	if q := s.queueByID(op.ID); q == nil || q.expected() != op.Expected || q.expiresMs() != op.ExpiresMs || q.Redeclared != op.Redeclared {
+	if q := s.queueByID(op.ID); q == nil || q.location() != op.Expected || q.expiresMs() != op.ExpiresMs || q.Redeclared != op.Redeclared {
 		return Result{Value: false}
 	}
 	return s.queueDelete(QueueDelete{IfID: op.ID})

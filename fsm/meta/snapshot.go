@@ -11,7 +11,7 @@ import (
 
 // The snapshot format:
 //
-//	u8 0xB5 | u8 version | uvarint index | varint NowMs | cluster id | uvarint nodesUsed
+//	u8 0xB5 | u8 version | uvarint index | varint NowMs | cluster id | uvarint lastNodeNumber
 //	vhosts, users, permissions, exchanges, queues, bindings, nodes, incarnations, groups, settings
 //	since version 2: topic permissions, policies, tracing
 //	since version 3: old passwords
@@ -49,12 +49,12 @@ func (v *View) AppendTo(dst []byte) []byte {
 	dst = fields.AppendUint(dst, v.index)
 	dst = binary.AppendVarint(dst, v.nowMs)
 	dst = fields.AppendString(dst, v.clusterID)
-	dst = fields.AppendUint(dst, uint64(v.nodesUsed))
+	dst = fields.AppendUint(dst, uint64(v.lastNodeNumber))
 	dst = appendRecords(dst, v.vhosts)
 	dst = appendRecords(dst, v.users)
 	dst = appendRecords(dst, v.permissions)
 	dst = appendRecords(dst, v.exchanges)
-	dst = appendRecords(dst, v.queues, v.internal)
+	dst = appendRecords(dst, v.queues, v.internalQueues)
 	dst = appendRecords(dst, v.bindings)
 	dst = appendRecords(dst, v.nodes)
 	dst = appendRecords(dst, v.incarnations)
@@ -127,7 +127,7 @@ func (s *State) Restore(b []byte) error {
 	n.index = d.Uint()
 	n.nowMs = d.Int()
 	n.clusterID = d.Text()
-	n.nodesUsed = uint32(d.Uint())
+	n.lastNodeNumber = uint32(d.Uint())
 	restoreRecords(&d, (*decoder).vhost, func(v *VHost) { n.vhosts.put([]byte(v.Name), v) })
 	restoreRecords(&d, (*decoder).user, func(u *User) { n.users.put([]byte(u.Name), u) })
 	restoreRecords(&d, (*decoder).permission, func(p *Permission) { n.permissions.put(permissionKey(p.User, p.VHost), p) })

@@ -13,10 +13,10 @@ type State struct {
 	view *View     // cached View at index; nil after Apply
 	edit *cow.Edit // owns the nodes that no View shares yet
 
-	index     uint64
-	nowMs     int64
-	clusterID string
-	nodesUsed uint32
+	index          uint64
+	nowMs          int64
+	clusterID      string
+	lastNodeNumber uint32
 
 	vhosts         table[*VHost]
 	users          table[*User]
@@ -25,7 +25,7 @@ type State struct {
 	exchanges      table[*Exchange]
 	queues         table[*Queue]
 	queueIDs       numberedQueues
-	internal       table[*Queue] // by exchange name
+	internalQueues table[*Queue] // by exchange name
 	queueGroups    numberedQueues
 	leaving        numberedQueues // queues with a pending relocation
 	bindings       table[*Binding]
@@ -48,12 +48,12 @@ type State struct {
 
 	// State of the operation being applied.
 
-	stamp            uint64 // index << 12 | number of the operation
-	term             uint64 // of the entry
-	incarnationBegun bool   // the entry's index is already in use as an incarnation ID
-	author           string
-	orphans          []*Exchange
-	changes          []Change
+	stamp                uint64 // index << 12 | number of the operation
+	term                 uint64 // of the entry
+	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
+	author               string
+	autoDeleteCandidates []*Exchange
+	changes              []Change
 }
 
 // New returns the state before the first entry.
@@ -67,7 +67,7 @@ func New() *State {
 		exchanges:      newTable[*Exchange](),
 		queues:         newTable[*Queue](),
 		queueIDs:       newQueueSet(),
-		internal:       newTable[*Queue](),
+		internalQueues: newTable[*Queue](),
 		queueGroups:    newQueueSet(),
 		leaving:        newQueueSet(),
 		bindings:       newTable[*Binding](),
@@ -93,10 +93,10 @@ func (s *State) View() *View {
 	if s.view == nil {
 		s.edit = new(cow.Edit)
 		s.view = &View{
-			index: s.index, nowMs: s.nowMs, clusterID: s.clusterID, nodesUsed: s.nodesUsed,
+			index: s.index, nowMs: s.nowMs, clusterID: s.clusterID, lastNodeNumber: s.lastNodeNumber,
 			vhosts: s.vhosts.freeze(), users: s.users.freeze(), oldPasswords: s.oldPasswords.freeze(), permissions: s.permissions.freeze(),
 			exchanges: s.exchanges.freeze(),
-			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, leaving: s.leaving, internal: s.internal.freeze(),
+			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, leaving: s.leaving, internalQueues: s.internalQueues.freeze(),
 			bindings: s.bindings.freeze(), bindingsTo: s.bindingsTo.freeze(),
 			nodes: s.nodes.freeze(), incarnations: s.incarnations.freeze(), incarnationIDs: s.incarnationIDs.freeze(),
 			groups: s.groups.freeze(), settings: s.settings.freeze(),
@@ -118,14 +118,14 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	if index <= s.index {
 		return nil, nil, fmt.Errorf("entry %d is applied after entry %d", index, s.index)
 	}
-	decided, nowMs, ops, err := parseEntry(entry)
+	decidedTerm, nowMs, ops, err := parseEntry(entry)
 	if err != nil {
 		return nil, nil, fmt.Errorf("metadata entry %d: %w", index, err)
 	}
 	s.view = nil
 	s.index = index
 	results = make([]Result, len(ops))
-	if decided != term {
+	if decidedTerm != term {
 		for i := range results {
 			results[i].Stale = true
 		}
@@ -140,7 +140,7 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		results[i] = s.apply(ops[i])
 		s.deleteOrphans()
 		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
-			for range min(c.guarded(), uint64(len(ops)-1-i)) {
+			for range min(c.guardedCount(), uint64(len(ops)-1-i)) {
 				i++
 				results[i] = results[i-1]
 			}

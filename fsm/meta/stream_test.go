@@ -39,7 +39,7 @@ func TestGroupKindMismatchRefused(t *testing.T) {
 	misplacedStream.Group, misplacedQueue.Group = queue.Group, stream.Group
 	for _, op := range []Op{
 		misplacedStream, misplacedQueue, ExchangeDeclareWithQueue{fanout("x"), RoleRecentHistory, stream.Group},
-		QueueLeave{ID: queue.ID, To: stream.Group}, QueueLeave{ID: stream.ID, To: queue.Group}, QueueLeaveIf{stream.expected(), queue.Group},
+		QueueLeave{ID: queue.ID, To: stream.Group}, QueueLeave{ID: stream.ID, To: queue.Group}, QueueLeaveIf{stream.location(), queue.Group},
 	} {
 		if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.PreconditionFailed {
 			t.Errorf("%+v: got %v, want 406", op, r.Err)

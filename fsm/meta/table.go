@@ -14,10 +14,10 @@ import (
 )
 
 // tree is an ordered map. Copies share their nodes. It has no methods, for the reason given at cow.SetField.
-type tree[T any] struct{ items cow.SetField[keyed] }
+type tree[T any] struct{ items cow.SetField[treeItem] }
 
-// keyed is not generic, so that all trees share the code of one B-tree.
-type keyed struct {
+// treeItem is not generic, so that all trees share the code of one B-tree.
+type treeItem struct {
 	key   []byte
 	value any
 }
@@ -28,7 +28,7 @@ func sizeOf[T any](t *tree[T]) int { return cow.Of(&t.items).Len() }
 func isSame[T any](t, other *tree[T]) bool { return cow.Of(&t.items).Same(cow.Of(&other.items)) }
 
 func lookUp[T any](t *tree[T], key []byte) (T, bool) {
-	item, ok := cow.Of(&t.items).Search(func(item keyed) int { return bytes.Compare(item.key, key) })
+	item, ok := cow.Of(&t.items).Search(func(item treeItem) int { return bytes.Compare(item.key, key) })
 	value, _ := item.value.(T) // the zero value for a key that is absent
 	return value, ok
 }
@@ -36,7 +36,7 @@ func lookUp[T any](t *tree[T], key []byte) (T, bool) {
 // valuesOf returns the values whose keys have a prefix, in the order of the keys.
 func valuesOf[T any](t *tree[T], prefix []byte) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for item := range cow.Of(&t.items).From(keyed{key: prefix}) {
+		for item := range cow.Of(&t.items).From(treeItem{key: prefix}) {
 			if !bytes.HasPrefix(item.key, prefix) || !yield(item.value.(T)) {
 				return
 			}
@@ -58,11 +58,11 @@ type table[T any] struct {
 	tree[T]
 	edit *cow.Edit // for the writes since the last freeze
 	// edited, if set, receives each change, with the zero value for a key that is absent.
-	edited func(old, next T)
+	onEdit func(old, next T)
 }
 
 func newTable[T any]() table[T] {
-	return thaw(tree[T]{cow.NewSetField(func(a, b keyed) int { return bytes.Compare(a.key, b.key) })})
+	return thaw(tree[T]{cow.NewSetField(func(a, b treeItem) int { return bytes.Compare(a.key, b.key) })})
 }
 
 // thaw returns a table with the contents of t. Writes to it do not affect t.
@@ -87,12 +87,12 @@ func (t *table[T]) each(prefix []byte) iter.Seq[T] { return valuesOf(&t.tree, pr
 // put sets the value of a key, which the caller must not change afterwards.
 func (t *table[T]) put(key []byte, v T) {
 	var old T
-	if t.edited != nil {
+	if t.onEdit != nil {
 		old, _ = t.get(key)
 	}
-	cow.Of(&t.items).Put(t.currentEdit(), keyed{key, v})
-	if t.edited != nil {
-		t.edited(old, v)
+	cow.Of(&t.items).Put(t.currentEdit(), treeItem{key, v})
+	if t.onEdit != nil {
+		t.onEdit(old, v)
 	}
 }
 
@@ -101,10 +101,10 @@ func (t *table[T]) delete(key []byte) {
 	if !existed {
 		return
 	}
-	cow.Of(&t.items).Delete(t.currentEdit(), keyed{key: key})
-	if t.edited != nil {
+	cow.Of(&t.items).Delete(t.currentEdit(), treeItem{key: key})
+	if t.onEdit != nil {
 		var none T
-		t.edited(old, none)
+		t.onEdit(old, none)
 	}
 }
 

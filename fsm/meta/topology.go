@@ -8,7 +8,7 @@ import (
 
 // condition is an operation that guards a number of following operations. If it fails, they are skipped and
 // get its result. It needs LevelFreeNames.
-type condition interface{ guarded() uint64 }
+type condition interface{ guardedCount() uint64 }
 
 // IfNamesFree is a condition for Count operations. It is refused if the exchange or one of the queues exists.
 type IfNamesFree struct {
@@ -17,8 +17,8 @@ type IfNamesFree struct {
 	Count           uint64
 }
 
-func (IfNamesFree) code() opcode      { return opIfNamesFree }
-func (o IfNamesFree) guarded() uint64 { return o.Count }
+func (IfNamesFree) code() opcode           { return opIfNamesFree }
+func (o IfNamesFree) guardedCount() uint64 { return o.Count }
 
 func (o IfNamesFree) appendTo(dst []byte) []byte {
 	dst = appendStrings(fields.AppendString(fields.AppendString(dst, o.VHost), o.Exchange), o.Queues)
@@ -48,8 +48,8 @@ type IfSameExchange struct {
 	Version, Count uint64
 }
 
-func (IfSameExchange) code() opcode      { return opIfSameExchange }
-func (o IfSameExchange) guarded() uint64 { return o.Count }
+func (IfSameExchange) code() opcode           { return opIfSameExchange }
+func (o IfSameExchange) guardedCount() uint64 { return o.Count }
 
 func (o IfSameExchange) appendTo(dst []byte) []byte {
 	dst = fields.AppendString(fields.AppendString(dst, o.VHost), o.Name)
@@ -172,7 +172,7 @@ func (s *State) indexQueue(q *Queue) {
 // nameTable returns the table that indexes q by name.
 func (s *State) nameTable(q *Queue) *table[*Queue] {
 	if q.Role != ClientQueue {
-		return &s.internal
+		return &s.internalQueues
 	}
 	return &s.queues
 }
@@ -259,7 +259,7 @@ func (s *State) removeBinding(b *Binding) {
 	}
 	cow.Of(&x.bindings).Delete(s.edit, b)
 	if x.AutoDelete {
-		s.orphans = append(s.orphans, x)
+		s.autoDeleteCandidates = append(s.autoDeleteCandidates, x)
 	}
 }
 
@@ -283,9 +283,9 @@ func (s *State) mutableSource(b *Binding) *Exchange {
 // deleteOrphans deletes the auto-delete exchanges that lost their last outgoing binding (AMQP 0-9-1
 // §1.6.2.5, as RabbitMQ interprets it). Deletions can cascade.
 func (s *State) deleteOrphans() {
-	for len(s.orphans) > 0 {
-		x := s.orphans[len(s.orphans)-1]
-		s.orphans = s.orphans[:len(s.orphans)-1]
+	for len(s.autoDeleteCandidates) > 0 {
+		x := s.autoDeleteCandidates[len(s.autoDeleteCandidates)-1]
+		s.autoDeleteCandidates = s.autoDeleteCandidates[:len(s.autoDeleteCandidates)-1]
 		if _, ok := s.exchanges.get(nameKey(x.VHost, x.Name)); ok && !s.bindings.hasPrefix(fromPrefix(x.VHost, x.Name)) {
 			s.removeExchange(x)
 		}

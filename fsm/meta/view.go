@@ -11,10 +11,10 @@ import (
 // View is an immutable copy of the metadata at one log index. It is safe for concurrent use. The records that
 // it returns must not be modified.
 type View struct {
-	index     uint64
-	nowMs     int64
-	clusterID string
-	nodesUsed uint32 // the highest node number ever assigned
+	index          uint64
+	nowMs          int64
+	clusterID      string
+	lastNodeNumber uint32 // the highest node number ever assigned
 
 	vhosts         tree[*VHost]
 	users          tree[*User]
@@ -23,7 +23,7 @@ type View struct {
 	exchanges      tree[*Exchange]
 	queues         tree[*Queue]
 	queueIDs       numberedQueues // including internal queues
-	internal       tree[*Queue]
+	internalQueues tree[*Queue]
 	queueGroups    numberedQueues
 	leaving        numberedQueues
 	bindings       tree[*Binding] // by source
@@ -239,9 +239,9 @@ func find[T any](t tree[*T], key []byte) *T {
 // unaffected records with the result.
 func (v *View) With(op Op) (*View, Result) {
 	s := &State{
-		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, nodesUsed: v.nodesUsed,
+		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber,
 		vhosts: thaw(v.vhosts), users: thaw(v.users), oldPasswords: thaw(v.oldPasswords), permissions: thaw(v.permissions), exchanges: thaw(v.exchanges),
-		queues: thaw(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, leaving: v.leaving, internal: thaw(v.internal),
+		queues: thaw(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, leaving: v.leaving, internalQueues: thaw(v.internalQueues),
 		bindings: thaw(v.bindings), bindingsTo: thaw(v.bindingsTo), nodes: thaw(v.nodes), incarnations: thaw(v.incarnations), incarnationIDs: thaw(v.incarnationIDs),
 		groups: thaw(v.groups), settings: thaw(v.settings),
 		topicPermissions: thaw(v.topicPermissions), policies: thaw(v.policies), rankedPolicies: thaw(v.rankedPolicies), tracing: thaw(v.tracing),
