@@ -36,8 +36,8 @@ const (
 	auditPrefix = "audit:"
 	// AuditsKept is the number of recent audits that are retained.
 	AuditsKept = 500
-	// About one change in pruneInterval also deletes up to pruneBatch old audits, because finding the oldest
-	// costs more than recording a change.
+	// Finding the oldest audits costs more than recording a change, so only about one change in pruneInterval
+	// also deletes old audits, up to pruneBatch at a time.
 	pruneInterval = 32
 	pruneBatch    = 2 * pruneInterval
 	// auditDetailMax is the maximum length of Detail.
@@ -93,7 +93,8 @@ func (v *View) Audits() (all []Audit) {
 }
 
 // PruneAudits returns the operations that delete excess audits, to be proposed with an audited change. random
-// is any random number. It selects a few of many concurrent changes to prune, each at a different position.
+// is any random number. It decides whether this change prunes at all, and which audits it deletes, so that
+// concurrent changes rarely delete the same ones.
 func (v *View) PruneAudits(random uint64) (ops []Op) {
 	if random%pruneInterval != 0 || sizeOf(&v.settings) <= AuditsKept {
 		return nil
@@ -110,8 +111,8 @@ func (v *View) PruneAudits(random uint64) (ops []Op) {
 	return ops
 }
 
-// AuditOf describes a requested operation. ok is false if the operation is not audited, because its object
-// lasts no longer than a connection or a node.
+// AuditOf returns the audit for a requested operation. ok is false if the operation is not audited, for
+// example because its object lasts no longer than a connection or a node.
 func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	switch op := op.(type) {
 	case VHostPut:
@@ -177,7 +178,8 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	return a, true
 }
 
-// isAuditedSetting reports whether a setting is changed by its own request, not as part of another change.
+// isAuditedSetting reports whether changes of a setting are audited. Internal settings, which change only as
+// part of another request, are not.
 func isAuditedSetting(setting string) bool {
 	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix)

@@ -109,9 +109,10 @@ func (d *decoder) nodeID() mq.NodeID               { return mq.NodeID(d.Text()) 
 func (d *decoder) incarnationID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
 func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint()) }
 
-// givenKey is the key of an annotation that records the original form of a table's values, such as a number
-// given as text. The values themselves are stored normalized, and no rule reads the annotation. It cannot
-// make replicas diverge: an older build keeps the same bytes, as an unknown key.
+// givenKey is the key of an annotation that records a table's values as the client gave them, such as a
+// number given as text. The values themselves are stored normalized, and the annotation never affects the
+// result of an operation. It cannot make replicas diverge, because an older build stores the same bytes as an
+// unknown key.
 const givenKey = "x-warren-as-given"
 
 // WithGiven returns t annotated with the original form of its values. If given is empty, it returns t.

@@ -19,6 +19,6 @@ func Certify(v *View) Current { return Current{v} }
 // View returns the metadata. It is nil for the zero Current.
 func (c Current) View() *View { return c.view }
 
-// PastAttempt returns a relocation attempt number that this View covers, and that is lower than that of any
-// later attempt. See Leaving.
+// PastAttempt returns a relocation attempt number that belongs to this View's log index, and is therefore
+// lower than the number of any attempt that begins after this View. See Leaving.
 func (c Current) PastAttempt() uint64 { return c.view.index << 12 }

@@ -58,7 +58,7 @@ const LevelPasswords = 6
 // LevelBackups enables reading queues for a backup, and restoring messages with their delivery history.
 const LevelBackups = 6
 
-// LevelUnreported is the highest level that a joining node can have if it reports none.
+// LevelUnreported is the highest level that a joining node can support if it does not report its level.
 const LevelUnreported = 5
 
 // LevelPlacement enables moving replicas between running nodes, and adding groups.
@@ -78,7 +78,7 @@ const LevelStamps = 9
 // of the queue.
 const LevelExpectations = 9
 
-// LevelHandovers enables rejects, removal reasons and handovers with tickets in queue logs: queue.Reject,
+// LevelHandovers enables the queue log commands for rejects, removal reasons and handovers: queue.Reject,
 // queue.AppendRemove, queue.AppendHandover.
 const LevelHandovers = 9
 
@@ -120,7 +120,7 @@ func CheckStreamsLevel(v *View) error {
 // LevelSetting is the setting that holds the cluster's level. Builds of all levels can read it.
 const LevelSetting = "feature_level"
 
-// CheckLevel returns an error if a build that supports level known cannot run in a cluster at level used.
+// CheckLevel returns an error if the cluster's level, used, is above supported, the highest level of a build.
 func CheckLevel(used, supported int) error {
 	if used <= supported {
 		return nil

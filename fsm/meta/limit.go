@@ -39,8 +39,8 @@ func GlobalParameterName(setting string) (name string, ok bool) {
 
 const restoringPrefix = "restoring:"
 
-// Restoring returns the name of the setting that exists while a restore creates a queue and its bindings. The
-// names are hashed to fit.
+// Restoring returns the name of the setting that exists while a backup restore creates a queue and its
+// bindings. The vhost and queue names are hashed to limit the length of the result.
 func Restoring(vhost, queue string) string {
 	return fmt.Sprintf("%s%x", restoringPrefix, sha256.Sum256(nameKey(vhost, queue)))
 }

@@ -12,8 +12,8 @@ import (
 // LinkID identifies a link. Package bridge defines the kinds and the meaning of the names.
 type LinkID struct{ Kind, VHost, Name, Upstream string }
 
-// Link records which node runs a link. The links that should run follow from the parameters
-// and policies; the state machine does not know them.
+// Link records which node runs a link. The state machine does not decide which links should run; that is
+// derived from the parameters and policies.
 type Link struct {
 	ID LinkID
 	// Owner is the incarnation that runs the link. The link is unassigned if it is 0 or has ended.
@@ -29,11 +29,12 @@ const LinkStateBytesMax = 4 << 10
 
 // Operations on links. They must not be proposed below LevelLinks.
 //
-// Each names the Epoch that it expects of the record. With another epoch it changes nothing, and
-// the result's Value is false. A late or repeated operation therefore cannot undo an assignment.
+// Each operation carries the Epoch that it expects the link's record to have. If the epochs differ, it
+// changes nothing, and the result's Value is false. A late or repeated operation therefore cannot undo an
+// assignment.
 type (
-	// LinkAssign gives a link to an incarnation, or frees it if Owner is 0, and raises its epoch.
-	// Epoch 0 expects that there is no record. It also changes nothing if Owner has ended.
+	// LinkAssign assigns a link to an incarnation, or unassigns it if Owner is 0, and raises its epoch. An
+	// Epoch of 0 means that no record is expected. The operation has no effect if Owner has ended.
 	LinkAssign struct {
 		ID    LinkID
 		Epoch uint64
@@ -45,8 +46,8 @@ type (
 		Epoch uint64
 		State string
 	}
-	// LinkFinish removes the parameter that has the link's name and its kind as the component,
-	// if the parameter's value is Expected.
+	// LinkFinish removes the parameter that defines a link, if the parameter's value is Expected. The
+	// parameter's component is the link's Kind, and its name is the link's Name.
 	LinkFinish struct {
 		ID       LinkID
 		Epoch    uint64
@@ -74,9 +75,10 @@ func LinkChanges(a, b *View) (rules, topology bool) {
 	return !isSame(&a.parameters, &b.parameters) || !isSame(&a.policies, &b.policies), !isSame(&a.queues, &b.queues) || !isSame(&a.exchanges, &b.exchanges)
 }
 
-// nextEpoch returns the epoch of an assignment in the entry being applied. Index and term never decrease within
-// one log. A recovery can lose the end of the log, so that indexes repeat, but it raises the term by about
-// 2^20. That outweighs 2^44 lost entries, so a peer never sees a link's epoch decrease.
+// nextEpoch returns the epoch for an assignment in the entry being applied. Index and term never decrease
+// within one log. A disaster recovery can lose the end of the log, so that indexes repeat, but it raises the
+// term by about 2^20. That adds 2^44 to the epoch, far more than the lost entries subtract, so a link's epoch
+// never decreases.
 func (s *State) nextEpoch() uint64 { return s.term<<24 + s.index }
 
 func (s *State) applyLinkOp(op Op) Result {
@@ -144,15 +146,17 @@ func (s *State) linkDrop(op LinkDrop) Result {
 	return Result{Value: ok}
 }
 
-// DeletedShovel prefixes the state of a shovel whose parameter was removed. Since LevelRefusals.
+// DeletedShovel is the prefix of the state of a shovel whose parameter was removed. It is used from
+// LevelRefusals on.
 const DeletedShovel = "-"
 
-// resetLink discards the state of the link of a removed parameter, and raises its epoch. The
-// parameter may be set again before any node has seen the removal. The new link must neither
-// inherit the old one's count nor be finished by it.
+// resetLink discards a link's state and raises its epoch, after its parameter was removed. The parameter may
+// be set again before any node has seen the removal. The new link must not inherit the old link's message
+// count, and a late LinkFinish from the old link must not remove it.
 //
-// A shovel's state names the queues that it has yet to unbind, so it is marked instead of discarded.
-// The level is replicated state, so all nodes begin to do that at the same entry.
+// A shovel's state lists the queues that it still has to unbind, so that state is marked with DeletedShovel
+// instead of discarded. This depends on the feature level, which is replicated, so all nodes start doing it
+// at the same entry.
 func (s *State) resetLink(id LinkID) {
 	l, ok := s.links.get(id.key())
 	if !ok {

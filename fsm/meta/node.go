@@ -122,8 +122,9 @@ func (s *State) settingDelete(op SettingDelete) Result {
 	return Result{Value: true}
 }
 
-// forgottenPrefix is the prefix of the settings that mark permanently removed nodes. Builds of all levels can
-// read settings, and preserve these. They are never deleted, because the node may return years later.
+// forgottenPrefix is the prefix of the settings that mark permanently removed nodes. Settings are used
+// because builds of all levels read and preserve them. These settings are never deleted, because the node may
+// return years later.
 const forgottenPrefix = "forgotten_node/"
 
 // ForgetNode returns the operations that permanently remove a node. NodeRemove comes first, because the audit
@@ -134,10 +135,11 @@ func (v *View) ForgetNode(id mq.NodeID) []Op {
 	return slices.Concat(ops, v.dropReplicas(func(r mq.NodeID) bool { return r == id }), EndMaintenance(id))
 }
 
-// DropForgotten returns the operations that take removed nodes out of the members and of all groups. A
-// GroupSet lists all replicas unconditionally, so one that was decided before a removal and committed after
-// it brings the node back. So does a NodePut under a leader of an older build. A removal is never undone, so
-// the operations are valid in every later View.
+// DropForgotten returns the operations that remove permanently removed nodes from the member list and from
+// all groups. Such a node can reappear in two ways. A GroupSet lists all replicas unconditionally, so one
+// that was decided before the removal and committed after it restores the node's replica. A NodePut from a
+// leader on an older build restores its membership. A removal is never undone, so the returned operations are
+// valid in every later View.
 func (v *View) DropForgotten() (ops []Op) {
 	for _, n := range v.Nodes() {
 		if v.IsForgotten(n.ID) {
@@ -272,7 +274,8 @@ func (v *View) InitialMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 // recoveredPrefix is the prefix of the settings that mark finished recoveries, by term.
 const recoveredPrefix = "recovered/"
 
-// Recovered returns the operation that marks the recovery that began term as finished.
+// Recovered returns the operation that marks a disaster recovery as finished. term is the term that the
+// recovery started.
 func Recovered(term uint64) Op {
 	return SettingPut{Name: recoveredPrefix + strconv.FormatUint(term, 10), Value: "1"}
 }

@@ -13,8 +13,8 @@ type Parameter struct {
 	VHost, Component, Name string
 	// Value is JSON, and may contain passwords. The state machine does not interpret it.
 	Value string
-	// User is the user whose permissions apply to the local ends of the parameter's links.
-	// It is empty if none restrict them.
+	// User is the user whose permissions apply when the parameter's links access this cluster. It is empty if
+	// the links are unrestricted.
 	User string
 }
 
@@ -100,8 +100,8 @@ func (s *State) parameterSwap(op ParameterSwap) Result {
 	return Result{Value: true}
 }
 
-// deleteParameters removes the parameters of a vhost. The records of its links stay until their resources at
-// the peers have been removed.
+// deleteParameters removes the parameters of a vhost. The records of the vhost's links stay until the links'
+// resources on the remote brokers have been removed.
 func (s *State) deleteParameters(vhost string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.VHost == vhost {
@@ -110,8 +110,9 @@ func (s *State) deleteParameters(vhost string) {
 	}
 }
 
-// disownParameters keeps the links of a deleted user from logging in as a later user of the same name.
-// Parameters exist only from LevelLinks on, so nodes of all versions delete a user alike.
+// disownParameters renames the User of a deleted user's parameters, so that their links cannot log in as a
+// later user of the same name. Parameters exist only from LevelLinks on, so this cannot make older builds
+// diverge.
 func (s *State) disownParameters(user string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.User == user && user != "" {

@@ -34,7 +34,7 @@ type Policy struct {
 
 	// pattern is the compiled Pattern. It is not serialized.
 	pattern *Pattern
-	// Also derived: whether Definition has a key that is only for queues, or only for streams.
+	// These flags are derived from Definition by Compile.
 	hasQueueOnlyKeys, hasStreamOnlyKeys bool
 }
 
@@ -209,8 +209,8 @@ func (s *State) applyPolicies(vhost string) {
 	s.reassignPolicies(vhost, func(_ appliedPolicies, kind, name string) appliedPolicies { return ps.match(kind, name) })
 }
 
-// replacePolicy is applyPolicies after one policy has changed from old to next; either may be nil. Only
-// objects to which old applied are matched against all policies.
+// replacePolicy has the same effect as applyPolicies, after one policy has changed from old to next; either
+// may be nil. It is faster, because only the objects to which old applied are matched against all policies.
 func (s *State) replacePolicy(old, next *Policy) {
 	p := cmp.Or(next, old)
 	all := s.policiesOf(p.VHost)

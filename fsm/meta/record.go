@@ -168,8 +168,8 @@ func (q *Queue) appendTo(dst []byte) []byte {
 	dst = fields.AppendUint(dst, uint64(q.ID))
 	dst = fields.AppendString(dst, q.VHost)
 	dst = fields.AppendString(dst, q.Name)
-	// The flags for Role, Leaving and Arrived are 0 in older records. Older builds cannot read the extra
-	// fields of the last two, so QueueLeave needs a feature level.
+	// The flags for Role, Leaving and Arrived are 0 in older records. Leaving and Arrived add fields that
+	// older builds cannot read, so QueueLeave needs a feature level.
 	dst = appendFlags(dst, q.Durable, q.Exclusive, q.AutoDelete, q.Role == RoleDelayed, q.Role == RoleRecentHistory, q.Role == RoleDeduplication, q.Leaving != nil, q.Arrived != 0)
 	dst = appendTable(dst, q.Args)
 	dst = fields.AppendUint(dst, uint64(q.Group))

@@ -142,10 +142,11 @@ func (s *State) queueByID(id mq.QueueID) *Queue {
 }
 
 // A group's leader decides to relocate or delete a queue based on a Current, but the metadata can change
-// before the operation commits. The operation therefore states what the decision assumed, and has no effect
-// otherwise. The check reads only the metadata, so it is deterministic.
+// before the operation commits. The operation therefore carries the assumptions of the decision, and has no
+// effect if they no longer hold. The check reads only the metadata, so it is deterministic.
 
-// Expected identifies one residence of a queue in a group.
+// Expected is the location that an operation expects a queue to have. Arrived distinguishes a queue that has
+// stayed in Group from one that has left and returned.
 type Expected struct {
 	ID      mq.QueueID
 	Group   mq.GroupID

@@ -19,7 +19,7 @@ import (
 //	since version 5: parameters, links
 //
 // Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
-// restored as empty. Versions 3 to 5 are written only if their tables have records. Those need a feature
+// restored as empty. Versions 3 to 5 are written only if their tables have records. Such records need a feature
 // level, so every member can read every snapshot during an upgrade.
 const (
 	snapshotMagic               = 0xB5
@@ -101,8 +101,9 @@ func (s *State) restoreRedeclared(d *decoder) {
 	}
 }
 
-// DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared. Old
-// passwords, redeclarations and links do not change it, because no older build can have any.
+// DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared.
+// Snapshot versions 3 to 5 did not raise it, because their records cannot exist while an older build is a
+// member.
 const DigestVersion = snapshotVersion
 
 // Hash returns a checksum of the view, for comparing nodes.

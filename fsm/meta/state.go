@@ -111,9 +111,10 @@ func (s *State) View() *View {
 // the changes that the node's other components must act on. An error means that the entry is malformed, in an
 // unknown format or already applied. The state is then unchanged, and the caller must stop.
 //
-// If the entry was decided in another term, it changes nothing and all results are Stale. A queued proposal
-// can outlive a loss and regain of leadership, so its View may be outdated. Rejecting it is safe: both terms
-// are in the log, so all nodes agree, and no client has had a reply yet.
+// An entry records the term in which the leader decided on its operations. If that is not term, the entry
+// changes nothing and all results are Stale: the proposal was queued while its node lost and regained
+// leadership, so it may be based on an outdated View. Rejecting it is safe, because both terms are in the
+// log, so all nodes agree, and no client has had a reply yet.
 func (s *State) Apply(index, term uint64, entry []byte) (results []Result, changes []Change, err error) {
 	if index <= s.index {
 		return nil, nil, fmt.Errorf("entry %d is applied after entry %d", index, s.index)

@@ -16,7 +16,7 @@ import (
 // tree is an ordered map. Copies share their nodes. It has no methods, for the reason given at cow.SetField.
 type tree[T any] struct{ items cow.SetField[treeItem] }
 
-// treeItem is not generic, so that all trees share the code of one B-tree.
+// treeItem is a key and its value. It is not generic, so that all trees share the code of one B-tree.
 type treeItem struct {
 	key   []byte
 	value any

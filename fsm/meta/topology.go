@@ -10,7 +10,8 @@ import (
 // get its result. It needs LevelFreeNames.
 type condition interface{ guardedCount() uint64 }
 
-// IfNamesFree is a condition for Count operations. It is refused if the exchange or one of the queues exists.
+// IfNamesFree is a condition that guards the next Count operations. It fails if the exchange or one of the
+// queues exists.
 type IfNamesFree struct {
 	VHost, Exchange string
 	Queues          []string
@@ -42,7 +43,8 @@ func (s *State) ifNamesFree(op IfNamesFree) Result {
 	return Result{}
 }
 
-// IfSameExchange is a condition for Count operations. It is refused if the exchange exists with another Version.
+// IfSameExchange is a condition that guards the next Count operations. It fails if the exchange exists with
+// another Version.
 type IfSameExchange struct {
 	VHost, Name    string
 	Version, Count uint64
@@ -137,8 +139,8 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 }
 
 // checkPlacement verifies that a new queue's location exists: a live incarnation, or a group of the right
-// kind. The check of the kind changes no result below LevelStreams, where no node proposes a stream or a
-// stream group.
+// kind (queues or streams). Older builds do not check the kind, but cannot diverge, because no node proposes
+// a stream or a stream group below LevelStreams.
 func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool) *mq.Error {
 	switch {
 	case g.Streams() && !stream:
@@ -177,8 +179,9 @@ func (s *State) nameTable(q *Queue) *table[*Queue] {
 	return &s.queues
 }
 
-// queueRedeclare orders a declare against the deletions by the queue's leaders, which name the
-// Redeclared that they have seen. It only ever prevents a deletion, so applying it twice is safe.
+// queueRedeclare records the index of a declare in Queue.Redeclared. A QueueDeleteIf carries the value that
+// the group's leader saw, so a deletion that was decided before the declare has no effect. The operation can
+// only prevent a deletion, so applying it twice is safe.
 func (s *State) queueRedeclare(op QueueRedeclare) Result {
 	q := s.queueByID(op.ID)
 	if q != nil {

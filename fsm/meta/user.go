@@ -18,7 +18,7 @@ func (s *State) userAdd(op UserAdd) Result {
 		return errResult(err)
 	}
 	if old, ok := s.users.get([]byte(op.Name)); ok {
-		if op.PasswordHash != "" && sameEncoding(old, op) { // a retry: the salt is unique
+		if op.PasswordHash != "" && sameEncoding(old, op) { // a retry of the same request, since the hash has a unique salt
 			return Result{Value: true}
 		}
 		return errResult(mq.Errorf(mq.PreconditionFailed, "User \"%s\" already exists", op.Name))
@@ -46,18 +46,21 @@ func (s *State) updateUser(name string, change func(*User)) Result {
 	return Result{Value: true}
 }
 
-// A User has no field that distinguishes it from a deleted user of the same name. Instead, creating a user
-// also stores, in a setting, a metadata index at which the name was free. That statement is true whether or
-// not the creation succeeds, so a user never appears newer than it is. Builds of every level can store
-// settings. A user that an older build created has none.
+// userAbsentPrefix is the prefix of the settings that distinguish a user from a deleted user of the same
+// name, because User has no field for that. A request that creates a user also stores a metadata index at
+// which the name was unused. The setting is accurate even if the creation fails, so a user never appears
+// newer than it is. Builds of every level can store settings, but a user that an older build created has no
+// such setting.
 const userAbsentPrefix = "user-absent:"
 
-// UserAbsent returns the name of that setting for a user. The user name is hashed to fit.
+// UserAbsent returns the name of a user's userAbsentPrefix setting. The user name is hashed to limit the
+// length of the result.
 func UserAbsent(user string) string {
 	return fmt.Sprintf("%s%x", userAbsentPrefix, sha256.Sum256([]byte(user)))
 }
 
-// MarkNewUser returns the operations that accompany op: the setting if op creates a user, else none.
+// MarkNewUser returns the operations to propose with op: if op creates a user, one that stores the UserAbsent
+// setting, and otherwise none.
 func (v *View) MarkNewUser(op Op) []Op {
 	var name string
 	switch op := op.(type) {
@@ -91,8 +94,8 @@ func NoVHost(name string) *mq.Error {
 // OldPassword is a second valid password, which lets clients switch to the current one gradually. It is
 // removed when the current password changes or the user is deleted.
 //
-// None is created below LevelPasswords, so older logs replay unchanged and older builds never have to read
-// one.
+// No OldPassword is created below LevelPasswords, so older logs replay unchanged and older builds never have
+// to read one.
 type OldPassword struct {
 	User string
 	Password
@@ -106,8 +109,9 @@ type (
 		Name, PasswordHash, Algorithm string
 		UntilMs                       int64
 	}
-	// OldPasswordPut replaces the OldPassword of an existing user. An empty hash removes it; if UntilMs is
-	// also set, only if it has expired by then. The result's Value is whether anything changed.
+	// OldPasswordPut replaces the OldPassword of an existing user. An empty hash removes the OldPassword; if
+	// UntilMs is also set, it is removed only if it has expired by that time. The result's Value is whether
+	// anything changed.
 	OldPasswordPut struct{ OldPassword }
 )
 
