@@ -133,9 +133,9 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	clustertest.Eventually(t, "two files are fetched", func() bool { return again.FetchStats().FetchedFiles == 2 })
 	again.crash(t)
 	again.stop(t)
-	had := again.FetchStats()
+	beforeCrash := again.FetchStats()
 	if files, _ := machines[again].restoredFiles(); files != 0 {
-		t.Fatalf("the fetch completed before the crash: %+v", had)
+		t.Fatalf("the fetch completed before the crash: %+v", beforeCrash)
 	}
 
 	last := start(t, cfg, nil)
@@ -147,8 +147,8 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	if files, fault := machines[last].restoredFiles(); files != len(snapshotFileSizes) || fault != nil {
 		t.Errorf("restored %d files, %v", files, fault)
 	}
-	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || had.FetchedBytes != 2<<10 {
-		t.Errorf("after %+v: %+v", had, got)
+	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || beforeCrash.FetchedBytes != 2<<10 {
+		t.Errorf("after %+v: %+v", beforeCrash, got)
 	}
 	if served := rest[0].FetchStats().ServedBytes + rest[1].FetchStats().ServedBytes; served < got.FetchedBytes {
 		t.Errorf("%d bytes were served", served)

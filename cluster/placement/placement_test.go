@@ -157,22 +157,22 @@ func TestPlanConverges(t *testing.T) {
 			g.Leader = m.To
 		}
 	}
-	holds, leads := map[string]int{}, map[string]int{}
+	replicaCount, leaderCount := map[string]int{}, map[string]int{}
 	for _, g := range groups {
 		if len(g.Replicas) != 3 {
 			t.Errorf("group %d has %v", g.ID, g.Replicas)
 		}
-		leads[g.Leader]++
+		leaderCount[g.Leader]++
 		for _, r := range g.Replicas {
-			holds[r]++
+			replicaCount[r]++
 		}
 	}
 	for _, n := range ns {
-		if leads[n.ID] < 2 || leads[n.ID] > 4 {
-			t.Errorf("%s leads %d of 12", n.ID, leads[n.ID])
+		if leaderCount[n.ID] < 2 || leaderCount[n.ID] > 4 {
+			t.Errorf("%s leads %d of 12", n.ID, leaderCount[n.ID])
 		}
-		if holds[n.ID] < 7 || holds[n.ID] > 8 {
-			t.Errorf("%s holds %d of 36", n.ID, holds[n.ID])
+		if replicaCount[n.ID] < 7 || replicaCount[n.ID] > 8 {
+			t.Errorf("%s holds %d of 36", n.ID, replicaCount[n.ID])
 		}
 	}
 }
@@ -205,8 +205,8 @@ func TestPlanConvergesRandomized(t *testing.T) {
 			m := moves[r.IntN(len(moves))] // groups and their leaders do not wait for each other
 			g := &groups[m.Group-1]
 			for _, n := range ns {
-				gets := m.To == n.ID || slices.Contains(m.Replicas, n.ID) && !slices.Contains(g.Replicas, n.ID)
-				if gets && (!n.Alive || n.Cordoned || n.Leaving) {
+				isTarget := m.To == n.ID || slices.Contains(m.Replicas, n.ID) && !slices.Contains(g.Replicas, n.ID)
+				if isTarget && (!n.Alive || n.Cordoned || n.Leaving) {
 					t.Fatalf("seed %d: %s, and %s should get nothing", seed, formatMoves(moves), n.ID)
 				}
 			}

@@ -61,8 +61,8 @@ func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.LogBuffer) {
 }
 
 func TestWrongSecretLoggedOncePerSide(t *testing.T) {
-	client, dialed := loggedPort(t, clustertest.SecretA)
-	server, accepted := loggedPort(t, clustertest.SecretB)
+	client, clientLog := loggedPort(t, clustertest.SecretA)
+	server, serverLog := loggedPort(t, clustertest.SecretB)
 	const attempts = 5
 	for range attempts {
 		if _, _, err := client.Dial(t.Context(), server.Addr().String(), "", RoleCall, func() {}); err == nil {
@@ -71,7 +71,7 @@ func TestWrongSecretLoggedOncePerSide(t *testing.T) {
 	}
 	clustertest.Eventually(t, "all attempts are refused", func() bool { return server.Refused.Load() == attempts })
 	server.Stop()
-	for _, log := range []string{dialed.String(), accepted.String()} {
+	for _, log := range []string{clientLog.String(), serverLog.String()} {
 		if strings.Count(log, "different cluster secret") != 1 || strings.Contains(log, "certificate") {
 			t.Errorf("logged:\n%s", log)
 		}

@@ -28,10 +28,10 @@ func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 	for i := range replayEntries {
 		c.mustPropose(l, strconv.Itoa(i)+strings.Repeat(".", replayData))
 	}
-	c.converged(l)
+	c.waitConverged(l)
 	want, _ = l.machine.Read()
 	c.stop()
-	c.ahead, c.applyGate = replayMax, make(chan struct{})
+	c.aheadLimit, c.applyGate = replayMax, make(chan struct{})
 	c.start()
 	return c, want
 }
@@ -92,7 +92,7 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 		defer c.stop()
 		l := c.leader()
 		c.mustProposeMany(l, strings.Repeat(".", entryBytes), entries)
-		c.converged(l)
+		c.waitConverged(l)
 		c.stop()
 		c.memory, c.applyGate = budget.NewAccount(limit), make(chan struct{})
 		c.start()
@@ -102,7 +102,7 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 			t.Errorf("%d bytes wait to be applied", used)
 		}
 		close(c.applyGate)
-		c.converged(c.leader())
+		c.waitConverged(c.leader())
 		c.eventually("the memory to be released", func() bool { return c.memory.Used() == 0 })
 	})
 }
@@ -156,17 +156,17 @@ func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 func TestEntryLargerThanLimitIsApplied(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
-		c.ahead = 1
+		c.aheadLimit = 1
 		c.start()
 		defer c.stop()
 		l := c.leader()
 		c.mustProposeMany(l, strings.Repeat("long", 1000), 3*batchEntries)
-		c.converged(l)
+		c.waitConverged(l)
 		c.stop()
 		c.start()
 		begin := time.Now()
 		l = c.leader()
-		c.converged(l)
+		c.waitConverged(l)
 		if took := time.Since(begin); took > time.Minute {
 			t.Errorf("took %s", took)
 		}

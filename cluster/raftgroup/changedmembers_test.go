@@ -30,7 +30,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 
 				clustertest.Must(t, c.open(lagging))
 				c.mustPropose(c.leader(added), "by two of three")
-				c.converged(added)
+				c.waitConverged(added)
 			})
 		})
 	}
@@ -110,11 +110,11 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 		rest := c.others(leader)
 		demoted, lagging, current := rest[0], rest[1], rest[2]
 		c.mustPropose(leader, "before")
-		c.converged(leader)
+		c.waitConverged(leader)
 		c.close(lagging)
 		clustertest.Must(t, leader.group.DemoteVoter(t.Context(), demoted.id, 0))
 		c.mustPropose(leader, "after")
-		c.converged(leader)
+		c.waitConverged(leader)
 		c.close(current)
 		leader.group.Propose([]byte("not committed"), func(any, error) {})
 		c.eventually("replication", func() bool { return demoted.group.LastIndex() > leader.group.CommitIndex() })

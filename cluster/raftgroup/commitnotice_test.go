@@ -14,7 +14,7 @@ func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
-		c.converged(l)
+		c.waitConverged(l)
 		f := c.others(l)[0]
 		last, term := f.group.LastIndex(), f.group.Term()
 		tr := l.group.raft.Load().transport.(*memTransport)

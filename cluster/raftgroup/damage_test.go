@@ -56,7 +56,7 @@ func newUncachedCluster(t *testing.T, meta bool) (c *memCluster, leader *memNode
 	c.start()
 	leader = c.leader()
 	c.mustProposeMany(leader, padding+"e", 60)
-	c.converged(leader)
+	c.waitConverged(leader)
 	return c, leader
 }
 
@@ -82,7 +82,7 @@ func (c *memCluster) rebuildAndConverge(n, leader *memNode) {
 	c.close(n)
 	c.rebuild(n)
 	c.waitRebuilt(n)
-	c.converged(leader)
+	c.waitConverged(leader)
 }
 
 var logKinds = []struct {
@@ -97,18 +97,18 @@ func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
-				bad := c.others(l)[0]
-				c.net.isolate(bad.id, true)
-				c.close(bad)
-				clustertest.Must(t, c.open(bad)) // it has no commit index yet
-				corruptInPlace(t, bad, k.pattern, "e37")
-				c.net.isolate(bad.id, false)
-				c.waitStoppedByDamage(bad)
-				if got, _ := bad.machine.Read(); len(got) > 37 {
+				damaged := c.others(l)[0]
+				c.net.isolate(damaged.id, true)
+				c.close(damaged)
+				clustertest.Must(t, c.open(damaged)) // it has no commit index yet
+				corruptInPlace(t, damaged, k.pattern, "e37")
+				c.net.isolate(damaged.id, false)
+				c.waitStoppedByDamage(damaged)
+				if got, _ := damaged.machine.Read(); len(got) > 37 {
 					t.Errorf("applied %d entries, past the corrupt one", len(got))
 				}
 				c.mustProposeMany(l, "f", 10)
-				c.rebuildAndConverge(bad, l)
+				c.rebuildAndConverge(damaged, l)
 			})
 		})
 	}
@@ -126,7 +126,7 @@ func TestCorruptEntryStopsLeader(t *testing.T) {
 			l := c.leader()
 			c.mustProposeMany(l, padding+"e", 60)
 			c.close(l)
-			c.net.scanned = func() { corruptInPlace(t, l, k.pattern, "e37") }
+			c.net.onScanned = func() { corruptInPlace(t, l, k.pattern, "e37") }
 			clustertest.Must(t, c.open(l))
 			defer c.close(l)
 			c.waitStoppedByDamage(l)
@@ -147,11 +147,11 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
-				bad := c.others(l)[0]
-				corruptInPlace(t, bad, k.pattern, "e37")
-				bad.group.leaders.requestRestart(restartReason{why: "for the test"})
-				c.waitStoppedByDamage(bad)
-				c.rebuildAndConverge(bad, l)
+				damaged := c.others(l)[0]
+				corruptInPlace(t, damaged, k.pattern, "e37")
+				damaged.group.leaders.requestRestart(restartReason{why: "for the test"})
+				c.waitStoppedByDamage(damaged)
+				c.rebuildAndConverge(damaged, l)
 			})
 		})
 	}
@@ -168,7 +168,7 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 				late, other := c.others(l)[0], c.others(l)[1]
 				c.close(late)
 				c.mustProposeMany(l, padding+"f", 60)
-				c.converged(l)
+				c.waitConverged(l)
 				corruptInPlace(t, l, k.pattern, "f37")
 				clustertest.Must(t, c.open(late))
 				c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
@@ -190,7 +190,7 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 		late, other := c.others(l)[0], c.others(l)[1]
 		c.close(late)
 		c.mustProposeMany(l, padding+"f", 60)
-		c.converged(l)
+		c.waitConverged(l)
 		corruptInPlace(t, l, "*/log.bolt", "f37")
 		clustertest.Must(t, c.open(late))
 		c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
@@ -217,13 +217,13 @@ func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, false)
 				defer c.stop()
-				bad, other := c.others(l)[0], c.others(l)[1]
-				corruptInPlace(t, bad, "*/"+stableFile, text)
+				damaged, other := c.others(l)[0], c.others(l)[1]
+				corruptInPlace(t, damaged, "*/"+stableFile, text)
 				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
 				c.leader(other)
-				c.waitStoppedByDamage(bad)
+				c.waitStoppedByDamage(damaged)
 				c.mustPropose(other, "more")
-				c.rebuildAndConverge(bad, other)
+				c.rebuildAndConverge(damaged, other)
 			})
 		})
 	}
@@ -233,15 +233,15 @@ func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, false)
 		defer c.stop()
-		bad := c.others(l)[0]
-		corruptInPlace(t, bad, "*/"+stableFile, "LastVoteTerm")
+		damaged := c.others(l)[0]
+		corruptInPlace(t, damaged, "*/"+stableFile, "LastVoteTerm")
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.id), Addr: []byte(l.id)}
-		q := &raft.RequestVoteRequest{RPCHeader: header, Term: bad.group.Term(), LastLogIndex: 1 << 30, LastLogTerm: 1 << 30, LeadershipTransfer: true}
+		q := &raft.RequestVoteRequest{RPCHeader: header, Term: damaged.group.Term(), LastLogIndex: 1 << 30, LastLogTerm: 1 << 30, LeadershipTransfer: true}
 		var r raft.RequestVoteResponse
-		if err := l.group.raft.Load().transport.RequestVote(raft.ServerID(bad.id), raft.ServerAddress(bad.id), q, &r); err == nil && r.Granted {
+		if err := l.group.raft.Load().transport.RequestVote(raft.ServerID(damaged.id), raft.ServerAddress(damaged.id), q, &r); err == nil && r.Granted {
 			t.Error("the vote was granted")
 		}
-		c.waitStoppedByDamage(bad)
-		c.rebuildAndConverge(bad, l)
+		c.waitStoppedByDamage(damaged)
+		c.rebuildAndConverge(damaged, l)
 	})
 }

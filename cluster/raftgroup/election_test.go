@@ -18,18 +18,18 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 	c.start()
 	l := c.leader()
 	c.mustProposeMany(l, "e", 10)
-	c.converged(l)
-	same := l.group.LastIndex()
+	c.waitConverged(l)
+	commonLast := l.group.LastIndex()
 	for _, n := range c.nodes {
-		same = min(same, n.group.LastIndex())
+		commonLast = min(commonLast, n.group.LastIndex())
 	}
 	c.stop()
 	for _, n := range c.nodes { // equalize the logs and terms, so that they do not decide the election
 		withStores(t, n, func(s *groupStores) {
 			last, err := s.log.LastIndex()
 			clustertest.Must(t, err)
-			if last > same {
-				clustertest.Must(t, s.log.DeleteRange(same+1, last))
+			if last > commonLast {
+				clustertest.Must(t, s.log.DeleteRange(commonLast+1, last))
 			}
 			clustertest.Must(t, s.stable.SetUint64([]byte("CurrentTerm"), 1000))
 		})
@@ -126,7 +126,7 @@ func newSlowTimerCluster(t *testing.T) (c *memCluster, leader *memNode, others [
 	c.start()
 	leader = c.leader()
 	c.mustProposeMany(leader, "e", 10)
-	c.converged(leader)
+	c.waitConverged(leader)
 	return c, leader, c.others(leader)
 }
 

@@ -101,7 +101,7 @@ func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 			clustertest.Must(t, c.open(late))
 			l := c.leader()
 			c.mustPropose(l, "x")
-			c.converged(l)
+			c.waitConverged(l)
 			if got := b.group.LastIndex(); got >= 50 {
 				t.Errorf("LastIndex = %d, want less than 50", got)
 			}
@@ -136,7 +136,7 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 		next := c.leader(others...)
 		disk.full.Store(false)
 		c.mustPropose(next, "x")
-		c.converged(next)
+		c.waitConverged(next)
 		if v := l.group.raft.Load().voters(); len(v) != 3 {
 			t.Errorf("voters = %v, want all three", v)
 		}
@@ -218,7 +218,7 @@ func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	proposeUntilConfirmed("after")
 	clustertest.Pause(time.Minute)
 	proposeUntilConfirmed("at last")
-	c.converged(c.leader())
+	c.waitConverged(c.leader())
 	got, _ := old.machine.Read()
 	for _, text := range confirmed {
 		if !slices.Contains(got, text) {
@@ -234,7 +234,7 @@ func TestLogGapIsDamage(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)
-		c.converged(l)
+		c.waitConverged(l)
 		bad := c.others(l)[0]
 		last := bad.group.LastIndex()
 		c.close(bad)
@@ -247,6 +247,6 @@ func TestLogGapIsDamage(t *testing.T) {
 		}
 		c.rebuild(bad)
 		c.waitRebuilt(bad)
-		c.converged(l)
+		c.waitConverged(l)
 	})
 }

@@ -23,7 +23,7 @@ func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 			t.Fatalf("result %v, %v", got, err)
 		}
 		c.mustProposeMany(l, "e", 300)
-		c.converged(l)
+		c.waitConverged(l)
 		if got, _ := l.machine.Read(); len(got) != 301 || got[300] != "e299" {
 			t.Errorf("%d entries, last %q", len(got), got[len(got)-1])
 		}
@@ -171,19 +171,19 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		c.mustProposeMany(l, "a", 20)
-		c.converged(l)
+		c.waitConverged(l)
 		for _, n := range c.nodes {
 			if err := n.group.Snapshot(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		c.mustProposeMany(l, "b", 20)
-		c.converged(l)
+		c.waitConverged(l)
 		want, _ := l.machine.Read()
 		c.stop()
 		c.start()
 		l = c.leader()
-		c.converged(l)
+		c.waitConverged(l)
 		if got, _ := l.machine.Read(); !slices.Equal(got, want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
@@ -207,7 +207,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 		if err := c.open(late); err != nil {
 			t.Fatal(err)
 		}
-		c.converged(l)
+		c.waitConverged(l)
 		if err := late.group.Snapshot(t.Context()); err != nil {
 			t.Errorf("snapshot after an installed one: %v", err)
 		}
@@ -233,7 +233,7 @@ func TestMembershipChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.converged(a)
+		c.waitConverged(a)
 		if err := a.group.AddVoter(t.Context(), b.id, index-1); err == nil {
 			t.Error("a change that builds on an old configuration was accepted")
 		}
@@ -244,7 +244,7 @@ func TestMembershipChanges(t *testing.T) {
 		if err := a.group.AddVoter(t.Context(), d.id, 0); err != nil {
 			t.Fatal(err)
 		}
-		c.converged(a)
+		c.waitConverged(a)
 		servers, _, _ := a.group.Servers()
 		if want := []Server{{"a", true}, {"b", true}, {"c", true}}; !slices.Equal(servers, want) {
 			t.Errorf("servers %v, want %v", servers, want)

@@ -18,7 +18,7 @@ import (
 func (n *memNode) copyFolder() Folder { return Folder(filepath.Join(n.dir, "overwritten")) }
 
 func (n *memNode) saveCopy(g *Group) (string, error) {
-	if n.full.Load() {
+	if n.diskFull.Load() {
 		return "", syscall.ENOSPC
 	}
 	n.copies.Add(1)
@@ -43,7 +43,7 @@ func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode))
 	t.Cleanup(c.stop)
 	witness = c.leader()
 	c.mustPropose(witness, "shared")
-	c.converged(witness)
+	c.waitConverged(witness)
 	absent, restored := c.others(witness)[0], c.others(witness)[1]
 	c.close(restored)
 	old := filepath.Join(t.TempDir(), "old")
@@ -73,9 +73,9 @@ func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 		clustertest.Bubble(t, func(t *testing.T) {
 			c, witness, leader := newLostCommitCluster(t, wal, func(*memNode) {})
 			clustertest.Must(t, c.open(witness))
-			c.converged(leader)
+			c.waitConverged(leader)
 			c.mustProposeMany(leader, "e", 5)
-			c.converged(leader)
+			c.waitConverged(leader)
 			wantSaved(t, witness)
 		})
 	}
@@ -90,7 +90,7 @@ func TestCommittedMarkSurvivesCrash(t *testing.T) {
 		})
 		clustertest.Must(t, os.WriteFile(filepath.Join(Folder(witness.dir).Dir(testGroup), committedFile), mark, 0o600))
 		clustertest.Must(t, c.open(witness))
-		c.converged(leader)
+		c.waitConverged(leader)
 		wantSaved(t, witness)
 	})
 }
@@ -98,11 +98,11 @@ func TestCommittedMarkSurvivesCrash(t *testing.T) {
 func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, witness, leader := newLostCommitCluster(t, true, func(*memNode) {})
-		witness.full.Store(true)
+		witness.diskFull.Store(true)
 		clustertest.Must(t, c.open(witness))
 		clustertest.Pause(30 * time.Second)
-		witness.full.Store(false)
-		c.converged(leader)
+		witness.diskFull.Store(false)
+		c.waitConverged(leader)
 		wantSaved(t, witness)
 	})
 }
@@ -155,7 +155,7 @@ func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
 
 func TestCheckHistoryDetectsConflicts(t *testing.T) {
 	type request func(last raft.Log) any
-	repeat := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
+	resend := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
 		return func(l raft.Log) any {
 			a := &raft.AppendEntriesRequest{Term: l.Term, PrevLogEntry: l.Index - 1, PrevLogTerm: l.Term, Entries: []*raft.Log{&l}}
 			change(&l, a)
@@ -163,25 +163,25 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 		}
 	}
 	var prevStamp time.Time
-	follow := func(a *raft.AppendEntriesRequest, l *raft.Log, later time.Duration) {
+	usePrevEntry := func(a *raft.AppendEntriesRequest, l *raft.Log, stampOffset time.Duration) {
 		a.PrevLogEntry, a.Entries = l.Index, nil
-		prevStamp = l.AppendedAt.Add(later)
+		prevStamp = l.AppendedAt.Add(stampOffset)
 	}
-	snapshot := func(ahead uint64, newer int) request {
+	snapshot := func(indexOffset uint64, termOffset int) request {
 		return func(l raft.Log) any {
-			return &raft.InstallSnapshotRequest{Term: l.Term + 1, LastLogIndex: l.Index + ahead, LastLogTerm: uint64(int(l.Term) + newer)}
+			return &raft.InstallSnapshotRequest{Term: l.Term + 1, LastLogIndex: l.Index + indexOffset, LastLogTerm: uint64(int(l.Term) + termOffset)}
 		}
 	}
 	for name, q := range map[string]struct {
 		request
 		conflict bool
 	}{
-		"the same entry":                  {repeat(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
-		"an entry of an earlier leader":   {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
-		"an entry of a later leader":      {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
-		"a second leader in the term":     {repeat(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
-		"the same entry before the first": {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { follow(a, l, 0) }), false},
-		"another entry before the first":  {repeat(func(l *raft.Log, a *raft.AppendEntriesRequest) { follow(a, l, 1) }), true},
+		"the same entry":                  {resend(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
+		"an entry of an earlier leader":   {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
+		"an entry of a later leader":      {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
+		"a second leader in the term":     {resend(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
+		"the same entry before the first": {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 0) }), false},
+		"another entry before the first":  {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 1) }), true},
 		"a snapshot of the same entry":    {snapshot(0, 0), false},
 		"a later snapshot":                {snapshot(9, 1), false},
 		"a snapshot of another entry":     {snapshot(0, 1), true},
@@ -229,7 +229,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 		c.mustProposeMany(next, "f", 3)
 		c.net.isolate(old.id, false)
 		clustertest.Must(t, c.open(old))
-		c.converged(next)
+		c.waitConverged(next)
 		if n := old.copies.Load(); n != 0 {
 			t.Errorf("%d copies were saved", n)
 		}
@@ -238,7 +238,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 
 // The snapshot has no stamps, but the trailing entries in the log do.
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
-	for name, later := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
+	for name, stampOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, leader := newConvergedCluster(t)
@@ -249,8 +249,8 @@ func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 				clustertest.Must(t, n.group.stores.log.GetLog(n.group.LastIndex(), &last))
 				next := &raft.Log{Index: last.Index + 1, Term: last.Term}
 				a := &raft.AppendEntriesRequest{Term: last.Term, PrevLogEntry: last.Index, PrevLogTerm: last.Term, Entries: []*raft.Log{next}}
-				err := n.checkRequest(a, last.AppendedAt.Add(later))
-				if conflict := later != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
+				err := n.checkRequest(a, last.AppendedAt.Add(stampOffset))
+				if conflict := stampOffset != 0; errors.Is(err, ErrDamaged) != conflict || (n.copies.Load() == 1) != conflict {
 					t.Errorf("%d copies, err = %v", n.copies.Load(), err)
 				}
 			})

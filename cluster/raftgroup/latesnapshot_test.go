@@ -43,7 +43,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		rest := c.others(leader)
 		muted, removed, third := rest[0], rest[1], rest[2]
 		c.mustPropose(leader, "acknowledged")
-		c.converged(leader)
+		c.waitConverged(leader)
 
 		c.net.muted.Store(muted.id)
 		c.mustProposeMany(leader, "in the snapshot ", 2)
@@ -58,7 +58,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		clustertest.Must(t, <-taken)
 		clustertest.Pause(time.Minute) // lets the request that was built before the compaction fail
 		c.net.muted.Store("")
-		c.converged(leader)
+		c.waitConverged(leader)
 
 		c.net.isolate(third.id, true)
 		c.mustPropose(leader, "on two replicas") // so only the muted one can be elected
@@ -78,7 +78,7 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		c.close(late)
 		clustertest.Must(t, c.open(late))
 		c.mustPropose(leader, "in its own snapshot")
-		c.converged(leader)
+		c.waitConverged(leader)
 		taken := make(chan error)
 		go func() { taken <- late.group.Snapshot(t.Context()) }()
 		<-writing
@@ -90,7 +90,7 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		clustertest.Pause(time.Minute) // the leader sends its snapshot
 		close(finish)
 		clustertest.Must(t, <-taken)
-		c.converged(leader)
+		c.waitConverged(leader)
 		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // as a leader it would resend its snapshot forever
 			t.Fatalf("LastIndex = %d, want %d", got, want)
 		}

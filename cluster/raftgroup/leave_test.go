@@ -15,7 +15,7 @@ func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, left *memNode) {
 	c.start()
 	leader = c.leader()
 	c.mustProposeMany(leader, "e", 10)
-	c.converged(leader)
+	c.waitConverged(leader)
 	left = c.others(leader)[0]
 	clustertest.Must(t, leader.group.RemoveServer(t.Context(), left.id, 0))
 	c.close(left)
@@ -72,7 +72,7 @@ func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 		clustertest.Must(t, leader.group.AddNonvoter(t.Context(), left.id, 0))
 		c.waitRebuilt(left)
 		clustertest.Must(t, leader.group.AddVoter(t.Context(), left.id, 0))
-		c.converged(leader)
+		c.waitConverged(leader)
 		if Folder(left.dir).HasLeft(testGroup) {
 			t.Error("HasLeft = true after rejoining")
 		}

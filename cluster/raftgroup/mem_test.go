@@ -37,7 +37,7 @@ type memNet struct {
 	// dead holds the nodes that are known to have exited.
 	dead map[string]bool
 	// scanned, if set, is called when Raft has finished its initial log scan.
-	scanned func()
+	onScanned func()
 	// uncommitted is added to the last index in reports.
 	uncommitted uint64
 	// muted is the id of a node whose responses to AppendEntries are lost.
@@ -97,8 +97,8 @@ func (t *memTransport) serve() {
 // SetHeartbeatHandler is Raft's last call before it runs.
 func (t *memTransport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.InmemTransport.SetHeartbeatHandler(f)
-	if t.net.scanned != nil {
-		t.net.scanned()
+	if t.net.onScanned != nil {
+		t.net.onScanned()
 	}
 }
 
@@ -329,8 +329,8 @@ type memNode struct {
 	fatal   chan error
 	wal     *raftlog.WAL // open while the node is up, if the cluster has wal
 	// copies counts the calls of saveCopy, which fail while full is set.
-	copies atomic.Int32
-	full   atomic.Bool
+	copies   atomic.Int32
+	diskFull atomic.Bool
 }
 
 // memCluster is one group on several nodes in one process.
@@ -341,11 +341,11 @@ type memCluster struct {
 	wal   bool // use a WAL instead of a Bolt file
 	nodes []*memNode
 
-	heartbeat time.Duration
-	cache     int64           // cache size in bytes; 0: the default, -1: none
-	memory    *budget.Account // of all nodes; may be nil
-	ahead     int64           // apply-ahead limit in bytes; 0: the default
-	applyGate chan struct{}   // if set, each Apply call first receives from it
+	heartbeat  time.Duration
+	cache      int64           // cache size in bytes; 0: the default, -1: none
+	memory     *budget.Account // of all nodes; may be nil
+	aheadLimit int64           // apply-ahead limit in bytes; 0: the default
+	applyGate  chan struct{}   // if set, each Apply call first receives from it
 	// wrapMachine, if set, returns the Machine to use instead of the node's journal.
 	wrapMachine func(n *memNode) Machine
 }
@@ -366,9 +366,9 @@ func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
 }
 
 // runningCluster starts a memCluster that runs until the end of the test, and returns it with its leader.
-func runningCluster(t *testing.T, n, founders int, meta bool) (c *memCluster, leader *memNode) {
+func runningCluster(t *testing.T, n, initial int, meta bool) (c *memCluster, leader *memNode) {
 	t.Helper()
-	c = newMemCluster(t, n, founders, meta)
+	c = newMemCluster(t, n, initial, meta)
 	c.start()
 	t.Cleanup(c.stop)
 	return c, c.leader()
@@ -395,7 +395,7 @@ func (c *memCluster) open(n *memNode) error {
 	g, err := Open(c.t.Context(), Environment{
 		Node: n.id, Folder: Folder(n.dir), Log: log,
 		Fatal:     func(err error) { n.fatal <- err },
-		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.ahead, Memory: c.memory,
+		Heartbeat: c.heartbeat, CacheMax: c.cache, aheadMax: c.aheadLimit, Memory: c.memory,
 		WAL:       n.wal,
 		Report:    c.report,
 		SaveCopy:  n.saveCopy,
@@ -506,7 +506,7 @@ func newConvergedCluster(t testing.TB) (c *memCluster, leader *memNode) {
 	c.start()
 	leader = c.leader()
 	c.mustProposeMany(leader, "e", 10)
-	c.converged(leader)
+	c.waitConverged(leader)
 	return c, leader
 }
 
@@ -575,8 +575,8 @@ func (c *memCluster) mustProposeMany(n *memNode, prefix string, count int) {
 	wg.Wait()
 }
 
-// converged waits until all nodes that are up have applied the same entries as n.
-func (c *memCluster) converged(n *memNode) {
+// waitConverged waits until all nodes that are up have applied the same entries as n.
+func (c *memCluster) waitConverged(n *memNode) {
 	c.t.Helper()
 	c.eventually("every replica has applied the same", func() bool {
 		want, _ := n.machine.Read()

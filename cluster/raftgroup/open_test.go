@@ -21,7 +21,7 @@ func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 				defer c.stop()
 				l := c.leader()
 				c.mustPropose(l, "x")
-				c.converged(l)
+				c.waitConverged(l)
 				if got := l.group.Term(); got <= term {
 					t.Errorf("leader's term = %d, want more than %d", got, term)
 				}

@@ -89,7 +89,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 			t.Fatalf("%s leads, whose log is older", l.id)
 		}
 		c.mustPropose(a, "new")
-		c.converged(a)
+		c.waitConverged(a)
 		if got, _ := b.machine.Read(); !slices.Equal(got, []string{"kept", "new"}) {
 			t.Errorf("b has %q", got)
 		}
@@ -105,11 +105,11 @@ func TestRepairedTailIsNotWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 2, 2, false)
 		c.mustProposeMany(l, "e", 10)
-		c.converged(l)
+		c.waitConverged(l)
 		b := c.others(l)[0]
 		clustertest.Must(t, b.group.Snapshot(t.Context()))
 		c.mustProposeMany(l, "acknowledged", 10)
-		c.converged(l)
+		c.waitConverged(l)
 		last := b.group.LastIndex()
 		c.close(l)
 		b.group.leaders.requestRestart(restartReason{why: "test", wipeLog: true})
@@ -159,7 +159,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 				c.eventually("the restart", func() bool { return l.group.Stats().Restarts == 1 })
 				next := c.leader()
 				c.mustProposeMany(next, "d", 30)
-				c.converged(next)
+				c.waitConverged(next)
 				if snapshots {
 					clustertest.Must(t, l.group.Snapshot(t.Context()))
 				}

@@ -80,26 +80,26 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 					count = 600 // more than the log keeps
 				}
 				c.mustProposeMany(l, "e", count)
-				c.converged(l)
-				bad := c.others(l)[0]
+				c.waitConverged(l)
+				damaged := c.others(l)[0]
 				if k.snap {
-					clustertest.Must(t, bad.group.Snapshot(t.Context()))
+					clustertest.Must(t, damaged.group.Snapshot(t.Context()))
 				}
-				c.close(bad)
-				k.corrupt(t, bad)
+				c.close(damaged)
+				k.corrupt(t, damaged)
 				for range 2 { // the error must persist
-					if err := c.open(bad); !errors.Is(err, ErrDamaged) {
+					if err := c.open(damaged); !errors.Is(err, ErrDamaged) {
 						t.Fatalf("opened with damage: %v", err)
 					}
 				}
-				c.rebuild(bad)
+				c.rebuild(damaged)
 				c.mustProposeMany(l, "f", 20)
-				c.waitRebuilt(bad)
-				c.converged(l)
+				c.waitRebuilt(damaged)
+				c.waitConverged(l)
 				c.close(l) // the rebuilt replica's vote is needed
 				next := c.leader(c.others(l)...)
 				c.mustPropose(next, "last")
-				c.converged(next)
+				c.waitConverged(next)
 				if got, _ := next.machine.Read(); len(got) != count+21 {
 					t.Errorf("%d entries", len(got))
 				}
@@ -136,7 +136,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 			t.Fatalf("%s leads, and only %s has everything", next.id, l.id)
 		}
 		c.waitRebuilt(wiped)
-		c.converged(l)
+		c.waitConverged(l)
 		if got, _ := wiped.machine.Read(); got[len(got)-1] != "acknowledged" {
 			t.Errorf("the wiped replica has %q", got)
 		}
@@ -153,7 +153,7 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 		c.close(wiped)
 		c.net.uncommitted = 5
 		c.rebuild(wiped)
-		c.converged(l)
+		c.waitConverged(l)
 		clustertest.Pause(10 * time.Second)
 		if wiped.group.health.MayVote() {
 			t.Error("MayVote = true while the leader may count the replica for a missing entry")
@@ -172,7 +172,7 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 		c.close(wiped)
 		c.net.uncommitted = 50
 		c.rebuild(wiped)
-		c.converged(l)
+		c.waitConverged(l)
 		clustertest.Pause(5 * time.Second)
 		c.net.mu.Lock()
 		c.net.uncommitted = 0
@@ -191,14 +191,14 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
-		bad := c.others(l)[0]
-		busy, err := bad.wal.Group(99)
+		damaged := c.others(l)[0]
+		busy, err := damaged.wal.Group(99)
 		clustertest.Must(t, err)
 		for i := uint64(1); i <= 20; i++ {
 			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
 		}
 		// Corrupt it last: the next write would have repaired the page in which it starts.
-		names, err := filepath.Glob(filepath.Join(bad.dir, "wal/*.wal"))
+		names, err := filepath.Glob(filepath.Join(damaged.dir, "wal/*.wal"))
 		clustertest.Must(t, err)
 		b, err := os.ReadFile(names[0])
 		clustertest.Must(t, err)
@@ -207,8 +207,8 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		_, err = f.WriteAt([]byte("E"), int64(bytes.Index(b, []byte("e7"))))
 		clustertest.Must(t, errors.Join(err, f.Close()))
 		clustertest.Must(t, busy.DeleteRange(1, 20))
-		c.eventually("the replica is damaged", func() bool { return bad.group.health.State.Load() == transport.LogLost })
-		if err := bad.group.Damaged(); !errors.Is(err, raftlog.ErrDamaged) {
+		c.eventually("the replica is damaged", func() bool { return damaged.group.health.State.Load() == transport.LogLost })
+		if err := damaged.group.Damaged(); !errors.Is(err, raftlog.ErrDamaged) {
 			t.Errorf("Damaged() = %v, want raftlog.ErrDamaged", err)
 		}
 	})
@@ -223,7 +223,7 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 			clustertest.Must(t, a.group.AddVoter(t.Context(), n.id, 0))
 		}
 		c.mustProposeMany(a, "e", 10)
-		c.converged(a)
+		c.waitConverged(a)
 		c.close(a)
 		l := c.leader(c.others(a)...)
 		c.net.isolate(l.id, true) // so that the new log stays empty
@@ -281,19 +281,19 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := runningCluster(t, 3, 3, false)
 				c.mustProposeMany(l, "e", 30)
-				c.converged(l)
+				c.waitConverged(l)
 				term := l.group.Term()
-				bad := c.others(l)[0]
-				clustertest.Must(t, bad.group.Snapshot(t.Context()))
-				c.close(bad)
-				k.crash(t, c.folder(bad))
-				clustertest.Must(t, c.open(bad))
-				c.waitRebuilt(bad)
-				c.converged(l)
-				if left, err := filepath.Glob(filepath.Join(c.folder(bad), "*"+damagedSuffix)); err != nil || len(left) > 0 {
+				damaged := c.others(l)[0]
+				clustertest.Must(t, damaged.group.Snapshot(t.Context()))
+				c.close(damaged)
+				k.crash(t, c.folder(damaged))
+				clustertest.Must(t, c.open(damaged))
+				c.waitRebuilt(damaged)
+				c.waitConverged(l)
+				if left, err := filepath.Glob(filepath.Join(c.folder(damaged), "*"+damagedSuffix)); err != nil || len(left) > 0 {
 					t.Errorf("leftover files: %v, %v", left, err)
 				}
-				if got := bad.group.Term(); got < term || l.group.Term() != term {
+				if got := damaged.group.Term(); got < term || l.group.Term() != term {
 					t.Errorf("rebuilt in term %d; the leader's term was %d and is %d", got, term, l.group.Term())
 				}
 			})
@@ -306,24 +306,24 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
 		c.mustPropose(l, "e")
-		c.converged(l)
-		bad, other := c.others(l)[0], c.others(l)[1]
-		c.close(bad)
-		clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(c.folder(bad)))
+		c.waitConverged(l)
+		damaged, other := c.others(l)[0], c.others(l)[1]
+		c.close(damaged)
+		clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(c.folder(damaged)))
 		c.net.isolate(other.id, true)
-		if err := c.open(bad); !errors.Is(err, ErrDamaged) || !errors.Is(err, errVoteLost) {
+		if err := c.open(damaged); !errors.Is(err, ErrDamaged) || !errors.Is(err, errVoteLost) {
 			t.Fatalf("got %v", err)
 		}
 		c.net.isolate(other.id, false)
-		clustertest.Must(t, c.open(bad))
-		term, err := bad.group.stores.stable.GetUint64([]byte("LastVoteTerm"))
+		clustertest.Must(t, c.open(damaged))
+		term, err := damaged.group.stores.stable.GetUint64([]byte("LastVoteTerm"))
 		clustertest.Must(t, err)
-		vote, err := bad.group.stores.stable.Get([]byte("LastVoteCand"))
+		vote, err := damaged.group.stores.stable.Get([]byte("LastVoteCand"))
 		clustertest.Must(t, err)
-		if term < l.group.Term() || string(vote) != bad.id {
+		if term < l.group.Term() || string(vote) != damaged.id {
 			t.Errorf("the vote in term %d is for %s", term, vote)
 		}
-		c.waitRebuilt(bad)
+		c.waitRebuilt(damaged)
 	})
 }
 
@@ -344,21 +344,21 @@ func TestReportFailsBetweenRuns(t *testing.T) {
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
-		bad, other := c.others(l)[0], c.others(l)[1]
-		bad.group.MarkDamaged(clustertest.Err)
-		if err := bad.group.Damaged(); !errors.Is(err, ErrDamaged) || !errors.Is(err, clustertest.Err) {
+		damaged, other := c.others(l)[0], c.others(l)[1]
+		damaged.group.MarkDamaged(clustertest.Err)
+		if err := damaged.group.Damaged(); !errors.Is(err, ErrDamaged) || !errors.Is(err, clustertest.Err) {
 			t.Errorf("Damaged() = %v", err)
 		}
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), bad.id); err == nil {
+		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), damaged.id); err == nil {
 			t.Error("the transfer to the damaged replica succeeded")
 		}
 		c.close(l)
-		if next := c.leader(bad, other); next != other {
+		if next := c.leader(damaged, other); next != other {
 			t.Fatalf("%s leads", next.id)
 		}
 		c.mustPropose(other, "x")
 		clustertest.Pause(time.Minute)
-		if _, leads := bad.group.Leading(); leads {
+		if _, leads := damaged.group.Leading(); leads {
 			t.Error("the damaged replica leads")
 		}
 	})
@@ -401,7 +401,7 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 			clustertest.Must(t, os.WriteFile(name, b, 0o600))
 		}
 		clustertest.Must(t, c.open(late))
-		c.converged(l)
+		c.waitConverged(l)
 	})
 }
 

@@ -68,14 +68,14 @@ func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 		c, all, l := bodyCluster(t, 3)
 		for i := range int64(2) { // the snapshots that are kept
 			c.mustPropose(l, "publish")
-			c.converged(l)
+			c.waitConverged(l)
 			for n, h := range all {
 				h.bodies.Store(40<<20 + i)
 				clustertest.Must(t, n.group.Snapshot(t.Context()))
 			}
 		}
 		c.mustPropose(l, "drain")
-		c.converged(l)
+		c.waitConverged(l)
 		for _, h := range all {
 			h.bodies.Store(0)
 		}
@@ -133,9 +133,9 @@ func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
 func TestWorthSnapshot(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
-		name                    string
-		held, log, flow, bodies int64 // MiB
-		want                    bool
+		name                            string
+		held, log, recentGrowth, bodies int64 // MiB
+		want                            bool
 	}{
 		{"an empty group", 0, 0, 0, 0, false},
 		{"little is held", 16, 0, 0, 0, false},
@@ -150,7 +150,7 @@ func TestWorthSnapshot(t *testing.T) {
 		{"a lightly loaded group", 100, 100, 12, 0, true},
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
-		if got := worthSnapshot(c.held*mib, c.log*mib, c.flow*mib, c.bodies*mib); got != c.want {
+		if got := worthSnapshot(c.held*mib, c.log*mib, c.recentGrowth*mib, c.bodies*mib); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

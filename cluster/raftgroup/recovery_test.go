@@ -33,9 +33,9 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)
 		openHooked(t, c, late, func(io.Reader) error { return nil })
-		c.converged(leader)
+		c.waitConverged(leader)
 		c.mustProposeMany(leader, "after-", 10)
-		c.converged(leader)
+		c.waitConverged(leader)
 		want, _ := late.machine.Read()
 		for _, n := range c.nodes {
 			c.close(n)
@@ -88,7 +88,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)
 		clustertest.Must(t, c.open(late))
-		c.converged(leader)
+		c.waitConverged(leader)
 		c.net.isolate(late.id, true)
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))

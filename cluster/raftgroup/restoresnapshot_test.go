@@ -21,7 +21,7 @@ func newLaggingCluster(t *testing.T) (c *memCluster, leader, late *memNode) {
 	c, leader = runningCluster(t, 3, 3, false)
 	late = c.others(leader)[0]
 	c.mustProposeMany(leader, "first-", laggingEntries)
-	c.converged(leader)
+	c.waitConverged(leader)
 	clustertest.Must(t, late.group.Snapshot(t.Context()))
 	c.close(late)
 	for i := range 2 { // more than the log keeps
@@ -101,7 +101,7 @@ func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 				c.mustPropose(leader, "meanwhile")
 				c.eventually("a restore has failed", func() bool { return late.group.Stats().SnapshotErrors >= 1 })
 				m.setHook(nil) // restores succeed again
-				c.converged(leader)
+				c.waitConverged(leader)
 				if restarts := late.group.Stats().Restarts; restarts > 0 || len(late.fatal) > 0 {
 					t.Errorf("%d restarts, and %d fatal errors", restarts, len(late.fatal))
 				}
@@ -118,7 +118,7 @@ func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 			once.Do(func() { corruptSnapshotState(t, late) })
 			return nil
 		})
-		c.converged(leader)
+		c.waitConverged(leader)
 		if failed := late.group.Stats().SnapshotErrors; failed != 1 || len(late.fatal) > 0 {
 			t.Errorf("%d snapshots could not be restored, and %d fatal errors", failed, len(late.fatal))
 		}
@@ -164,7 +164,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 				_, err := propose(next.group, "more")
 				return err == nil
 			})
-			c.converged(next)
+			c.waitConverged(next)
 		})
 	}
 }
@@ -197,7 +197,7 @@ func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, late := newLaggingCluster(t)
 		clustertest.Must(t, c.open(late))
-		c.converged(leader)
+		c.waitConverged(leader)
 		corruptSnapshotMeta(t, late)
 		late.group.leaders.requestRestart(restartReason{why: "test"})
 		clustertest.Pause(time.Millisecond)

@@ -13,7 +13,7 @@ func TestFollowerEvictsAppliedEntries(t *testing.T) {
 		c, _, l := bodyCluster(t, 3)
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 100)
 		f := c.others(l)[0]
-		c.converged(f)
+		c.waitConverged(f)
 		synctest.Wait()
 		if n := f.group.stores.log.Stats().CachedBytes; n > 2000 {
 			t.Errorf("CachedBytes = %d, want at most 2000", n)

@@ -27,7 +27,7 @@ type fakePeers struct {
 	broken      atomic.Bool   // dials to b hang
 	refuses     bool          // dials to b are refused
 	relayStatus map[string]byte
-	older       map[string]bool
+	olderBuild  map[string]bool
 	redials     atomic.Int32
 
 	mu       sync.Mutex
@@ -35,7 +35,7 @@ type fakePeers struct {
 }
 
 func newFakePeers(t *testing.T) *fakePeers {
-	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, older: map[string]bool{}, requests: map[string]int{}}
+	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, olderBuild: map[string]bool{}, requests: map[string]int{}}
 	f.Dialer = &Dialer{
 		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, ProbeInterval: probeInterval, Hold: holdMin,
 		Direct: f.connect,
@@ -54,7 +54,7 @@ func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, reached
 		f.mu.Lock()
 		f.requests[id]++
 		f.mu.Unlock()
-		if f.older[id] {
+		if f.olderBuild[id] {
 			return nil, port.ErrBadRole
 		}
 		here, there := net.Pipe()
@@ -123,7 +123,7 @@ func TestRelayBackoffWhenPeerDown(t *testing.T) {
 func checkRelayBackoff(t *testing.T, refuses bool) {
 	f := newFakePeers(t)
 	f.broken.Store(true)
-	f.relayStatus["c"], f.older["d"], f.refuses = relayUnreachable, true, refuses
+	f.relayStatus["c"], f.olderBuild["d"], f.refuses = relayUnreachable, true, refuses
 	var work sync.WaitGroup
 	for _, r := range []port.Role{port.RoleControl, port.RoleData, port.RoleLane, port.RoleCall} {
 		work.Go(func() {
