@@ -57,8 +57,8 @@ func (l lan) start(cfg Config) (*node, *clustertest.LogBuffer) {
 	}), log
 }
 
-// growCluster returns nodes on machines 1 to n that have exchanged passes. The first has no join list, and
-// the others name only the first.
+// growCluster returns nodes on machines 1 to n that have exchanged passes (membership keys). The first node
+// has no join list, and the join lists of the others name only the first.
 func (l lan) growCluster(n int, access Access) (nodes []*node) {
 	for machine := 1; machine <= n; machine++ {
 		cfg := l.config(machine)
@@ -100,7 +100,7 @@ func (l lan) restart(n *node, change func(*Config)) *node {
 	return next
 }
 
-// expectRefused waits until a new node logs a refusal, and checks that it has learned nothing.
+// expectRefused starts a node, waits until it logs the refusal why, and checks that it knows no other node.
 func (l lan) expectRefused(cfg Config, why string) *node {
 	l.t.Helper()
 	n, log := l.start(cfg)
@@ -143,7 +143,7 @@ func TestUnknownHostNeedsAllowJoin(t *testing.T) {
 	if len(nodes[0].Members()) != 2 {
 		t.Errorf("a member sees %v", nodes[0].Members())
 	}
-	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // not the node in its join list
+	if err := nodes[1].AllowJoin(t.Context(), []netip.Addr{network.Address(9)}); err != nil { // asks a member that is not in the outsider's join list
 		t.Fatal(err)
 	}
 	l.waitConverged(append(nodes, outsider))
@@ -166,7 +166,7 @@ func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 	l := newLAN(t)
 	nodes := l.growCluster(2, Access{})
-	first := l.restart(nodes[0], func(*Config) {}) // the restart clears the permission
+	first := l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
 	l.waitConverged([]*node{first, nodes[1]})
 	nodes[1].stop(t)
 	outsider := l.expectRefused(l.config(2, 1), "allow_join 192.0.2.2")
@@ -234,14 +234,14 @@ func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
 	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
 	if l.admitsIDs(l.restart(nodes[0], func(cfg *Config) { cfg.PreviouslyNone = true }), nodes[1], 9) {
-		t.Error("the ids suffice, although the member has not run an older build")
+		t.Error("a hello with only a member's ids was admitted, although the member has a pass")
 	}
 }
 
 func TestFormerMemberAddressNotTrusted(t *testing.T) {
 	l := newLAN(t)
 	nodes := l.growCluster(2, Access{})
-	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the restart clears the permission
+	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
 	l.waitConverged(nodes)
 	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.onMachine(*cfg, 12) })
 	l.waitConverged(nodes)
@@ -253,7 +253,7 @@ func TestFormerMemberAddressNotTrusted(t *testing.T) {
 		t.Error("the former address may send gossip")
 	}
 	if l.admitsIDs(nodes[0], nodes[1], 2) {
-		t.Error("the ids of the member suffice at its former address")
+		t.Error("a hello with only a member's ids was admitted from its former address")
 	}
 }
 
@@ -335,7 +335,7 @@ func TestRollingSecretAdoption(t *testing.T) {
 			nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.before(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
 			l.waitConverged(nodes)
 			if nodes[0].UsesSecret(nodes[1].id) {
-				t.Fatal("a member without the secret counts as one with it")
+				t.Fatal("UsesSecret = true for a member without the secret")
 			}
 			l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
 			l.rollingRestart(nodes, c.access, c.before(t))

@@ -42,8 +42,8 @@ func TestAckedPeersSurviveRestart(t *testing.T) {
 
 func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
 	for name, tamper := range map[string]func(path string) error{
-		"an older build": os.Remove,
-		"damage":         func(path string) error { return os.WriteFile(path, []byte("00000000\nx\n"), 0o600) },
+		"missing file": os.Remove,
+		"corrupt file": func(path string) error { return os.WriteFile(path, []byte("00000000\nx\n"), 0o600) },
 	} {
 		dir := t.TempDir()
 		a := reopenAckedPeers(t, dir)
@@ -52,13 +52,13 @@ func TestAckedPeersUnknownIfFileMissingOrCorrupt(t *testing.T) {
 		clustertest.Must(t, tamper(a.path()))
 		for range 2 { // the second restart happens before the unknown peers' leases expire
 			if a = reopenAckedPeers(t, dir); a.priorKnown {
-				t.Fatalf("%s: known to be %q", name, a.priorPeers)
+				t.Fatalf("%s: prior peers = %q, want unknown", name, a.priorPeers)
 			}
 			clustertest.Must(t, a.add("y"))
 		}
 		clustertest.Must(t, a.expirePrior())
 		if a = reopenAckedPeers(t, dir); !a.priorKnown || !slices.Equal(a.priorPeers, []string{"y"}) {
-			t.Errorf("%s: later known %v, %q", name, a.priorKnown, a.priorPeers)
+			t.Errorf("%s: after expiry: known = %v, prior peers = %q", name, a.priorKnown, a.priorPeers)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func editIdentity(t *testing.T, dir string, change func(*identity.File)) {
 	}
 }
 
-// threeIdentityDirs returns three such directories, sorted by id.
+// threeIdentityDirs returns three directories from newIdentityDir, sorted by node id.
 func threeIdentityDirs(t *testing.T) (dirs, ids []string) {
 	t.Helper()
 	byID := map[string]string{}
@@ -92,24 +92,24 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		crash   func(p *identity.BootstrapAttempt) [3]func(*identity.File)
-		commits bool // the attempt must have become the cluster
+		commits bool // the interrupted attempt must commit
 	}{
-		{"the coordinator has promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"coordinator prepared", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, nil}
 		}, true},
-		{"one other has promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"coordinator and one participant prepared", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, prepare(p)}
 		}, true},
-		{"all have promised", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"all prepared", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), prepare(p), prepare(p)}
 		}, true},
-		{"the coordinator has decided", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"coordinator committed", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), prepare(p), prepare(p)}
 		}, true},
-		{"one other has committed", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"coordinator and one participant committed", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){commit(p), commit(p), prepare(p)}
 		}, true},
-		{"the coordinator gave up and one other was not notified", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
+		{"coordinator aborted and one participant still prepared", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){nil, nil, prepare(p)}
 		}, false},
 	} {
@@ -123,7 +123,7 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 			}
 			id := startAll(t, dirs, []int{2, 0, 1})
 			if (id == clustertest.ClusterA) != c.commits {
-				t.Errorf("the cluster is %s", id)
+				t.Errorf("unexpected cluster id %s", id)
 			}
 		})
 	}

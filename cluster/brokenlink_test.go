@@ -70,8 +70,8 @@ func (w *faultyLinks) set(a, b *node, s linkState) {
 	w.broken[[2]string{b.id, a.Advertised()}] = s
 }
 
-// startThreeWithFaultyLinks starts three nodes whose links can be broken. They return to a direct link soon
-// after it is restored.
+// startThreeWithFaultyLinks starts three nodes whose network links can be broken. The nodes stop relaying
+// soon after a link is restored.
 func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *faultyLinks) {
 	t.Helper()
 	w := &faultyLinks{broken: map[[2]string]linkState{}}
@@ -83,8 +83,8 @@ func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *fa
 	return nodes, w
 }
 
-// faultyConn is the dialer's end of a connection over a link. During linkBlackhole no data passes, and it
-// resumes afterwards.
+// faultyConn is the dialer's end of a connection over a faulty link. No data passes while the link is in
+// state linkBlackhole, and the data flow resumes afterwards.
 type faultyConn struct {
 	net.Conn
 	links *faultyLinks

@@ -14,7 +14,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// corruptingProxy forwards connections to a node, and flips a bit in up to flips of the messages.
+// corruptingProxy forwards connections to a node, and flips a bit in the test's message. flips is the number
+// of messages that remain to be corrupted.
 type corruptingProxy struct {
 	to    atomic.Pointer[string]
 	flips atomic.Int32
@@ -112,7 +113,7 @@ func TestBitFlipInTransitIsDetected(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
-		clustertest.Eventually(t, "all have the message", func() bool {
+		clustertest.Eventually(t, "the node has applied the message", func() bool {
 			got, _ := machines[n][0].Read()
 			return slices.Equal(got, []string{"pay 100 to Bob"})
 		})

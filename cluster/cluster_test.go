@@ -238,7 +238,7 @@ func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
 		}
 	}
 	for _, to := range nodes {
-		clustertest.Eventually(t, "all frames", func() bool { return to.rec.count(nodes[1].id) == frames })
+		clustertest.Eventually(t, "all frames have arrived", func() bool { return to.rec.count(nodes[1].id) == frames })
 		to.rec.mu.Lock()
 		for i, f := range to.rec.frames[nodes[1].id] {
 			if got := binary.BigEndian.Uint64(f); got != uint64(i) || len(f) != 8+(i%5)*700 {
@@ -256,7 +256,7 @@ func TestLaneReconnectsOnBothSides(t *testing.T) {
 	for range 3 {
 		atA, atB := a.rec.upsOf(b.id), b.rec.upsOf(a.id)
 		a.lanes.Disconnect(b.id)
-		clustertest.Eventually(t, "down and up again", func() bool { return a.rec.upsOf(b.id) > atA && b.rec.upsOf(a.id) > atB })
+		clustertest.Eventually(t, "the lane has reconnected on both nodes", func() bool { return a.rec.upsOf(b.id) > atA && b.rec.upsOf(a.id) > atB })
 		before := b.rec.count(a.id)
 		clustertest.Eventually(t, "a frame on the new lane", func() bool {
 			a.Send(b.id, []byte("again"))
@@ -278,9 +278,9 @@ func TestLargeFrame(t *testing.T) {
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)
 	if !nodes[0].Send(nodes[1].id, big) {
-		t.Fatal("refused")
+		t.Fatal("Send refused the frame")
 	}
-	clustertest.Eventually(t, "the frame", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
+	clustertest.Eventually(t, "the frame has arrived", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
 	nodes[1].rec.mu.Lock()
 	defer nodes[1].rec.mu.Unlock()
 	if !slices.Equal(nodes[1].rec.frames[nodes[0].id][0], want) {
@@ -325,7 +325,7 @@ func TestRestartOnAnotherPort(t *testing.T) {
 		cfg.Join = nil // use only the addresses in node.json
 		again := start(t, cfg, nil)
 		if f := again.waitFormed(t); again.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
-			t.Errorf("came back as %s with %+v", again.id, f)
+			t.Errorf("restarted with id %s and formation %+v", again.id, f)
 		}
 		nodes[i] = again
 		waitConnected(t, nodes)

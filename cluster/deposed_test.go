@@ -10,7 +10,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// Raft alone would advance one term per election, and be deposed again each time.
+// A deposed leader must learn the follower's higher term. Raft alone would advance one term per election, and
+// the node would be deposed again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	t.Parallel() // mostly waits
 	nodes := startThree(t, nil)

@@ -46,7 +46,7 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		sameAddr bool // the copy advertises the original's address
-	}{{"at another address", false}, {"with the address copied, too", true}} {
+	}{{"at another address", false}, {"at the same address", true}} {
 		t.Run(c.name, func(t *testing.T) {
 			a, b := startTwo(t, nil)
 			cfg := copyIdentity(t, b)
@@ -68,7 +68,7 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 				return strings.Contains(why, "is already running") && strings.Contains(why, "start this process with an empty data directory")
 			})
 			if second.rec.upsOf(a.id) != 0 || a.rec.upsOf(b.id) != 1 || b.rec.upsOf(a.id) != 1 {
-				t.Error("a lane has changed")
+				t.Error("the duplicate connected, or made a lane reconnect")
 			}
 			if at := a.addresses.Find(b.id); len(at) == 0 || at[0] != b.Advertised() {
 				t.Errorf("addresses = %q, want the original's first", at)
@@ -77,8 +77,8 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 	}
 }
 
-// The old address may be the same as the new one, refuse connections, or be silent: a lost machine closes no
-// connection.
+// A restarted node must be accepted whether its old address is the same as the new one, refuses connections,
+// or does not respond, as after the loss of its machine.
 func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 	t.Parallel() // mostly waits
 	for _, c := range []struct {

@@ -141,14 +141,14 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	last := start(t, cfg, nil)
 	last.waitFormed(t)
 	open(last)
-	clustertest.Eventually(t, "all entries", func() bool { return appliedCount(&machines[last].journal) == entries })
-	clustertest.Eventually(t, "the rest of the files", func() bool { files, _ := machines[last].restoredFiles(); return files > 0 }) // a moment later
+	clustertest.Eventually(t, "all entries are applied", func() bool { return appliedCount(&machines[last].journal) == entries })
+	clustertest.Eventually(t, "the files are restored", func() bool { files, _ := machines[last].restoredFiles(); return files > 0 }) // recorded just after the entries
 	got := last.FetchStats()
 	if files, fault := machines[last].restoredFiles(); files != len(snapshotFileSizes) || fault != nil {
 		t.Errorf("restored %d files, %v", files, fault)
 	}
 	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || beforeCrash.FetchedBytes != 2<<10 {
-		t.Errorf("after %+v: %+v", beforeCrash, got)
+		t.Errorf("fetch stats = %+v before the crash, %+v after the restart", beforeCrash, got)
 	}
 	if served := rest[0].FetchStats().ServedBytes + rest[1].FetchStats().ServedBytes; served < got.FetchedBytes {
 		t.Errorf("%d bytes were served", served)

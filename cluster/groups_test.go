@@ -8,7 +8,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// The previous process had exited when this one locked the data directory.
+// The vote promise of a previous process is timed from when this process locked the data directory, because
+// the previous process had exited by then.
 func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		const gid, opening = 7, 300 * time.Millisecond

@@ -10,7 +10,8 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// A replica that cannot be saved does not follow its leader.
+// Saving must still work after the operator has deleted an earlier copy, because a replica that cannot be
+// saved stops replicating from its leader.
 func TestSaveOverwrittenAfterCopyDeleted(t *testing.T) {
 	t.Parallel()
 	n := start(t, loopbackConfig(t), nil)

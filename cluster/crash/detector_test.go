@@ -53,7 +53,7 @@ func TestWatchRestartsFastProbing(t *testing.T) {
 		p.up.Store(true)
 		p.MarkAlive("peer")
 		p.up.Store(false)
-		p.refusing.Store(false) // it closes its port last
+		p.refusing.Store(false) // the exiting process closes its port last
 		p.Watch(ctx, "peer")
 		await.For(ctx, 3*probeFastEvery+1)
 		p.refusing.Store(true)

@@ -45,18 +45,18 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a"}, "b")}, 2, "2 on a c"},
 		{"growth is spread within one plan", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a"}, ""), queueGroup(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
-		{"not onto a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{queueGroup(1, []string{"a"}, "a")}, 3, ""},
+		{"no replica is added to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{queueGroup(1, []string{"a"}, "a")}, 3, ""},
 		{"leaders are balanced", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a"), queueGroup(3, abc, "a")}, 3, "1 to b"},
-		{"a difference of one stays", nodes("a", "b"),
+		{"a leader imbalance of one is tolerated", nodes("a", "b"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
 		{"only replicas can lead", nodes("a", "b", "c")[:2],
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, "1 to b"},
-		{"not to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c"}},
+		{"no transfer to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c"}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
-		{"not from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
+		{"no transfer from a dead node", []Node{{ID: "a"}, {ID: "b", Alive: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
-		{"not to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Cordoned: true}, {ID: "c", Alive: true}},
+		{"no transfer to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Cordoned: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, "1 to c"},
 		{"a follower replica moves to the least loaded node", nodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
@@ -103,9 +103,9 @@ func TestBlockers(t *testing.T) {
 		replicas []string
 		want     string
 	}{
-		{"another node can take it", []string{"a", "b", "s"}, "[]"},
-		{"only down or cordoned nodes could take it", []string{"a", "b", "c", "s"}, "[x y]"},
-		{"one more replica is missing", []string{"a", "s", "x"}, "[x]"},
+		{"another node can take the replica", []string{"a", "b", "s"}, "[]"},
+		{"only down or cordoned nodes could take the replica", []string{"a", "b", "c", "s"}, "[x y]"},
+		{"another replica of the group is down", []string{"a", "s", "x"}, "[x]"},
 		{"no replica on the leaving node", []string{"a", "b", "c"}, "[]"},
 	} {
 		if got := fmt.Sprint(Blockers(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
@@ -169,10 +169,10 @@ func TestPlanConverges(t *testing.T) {
 	}
 	for _, n := range ns {
 		if leaderCount[n.ID] < 2 || leaderCount[n.ID] > 4 {
-			t.Errorf("%s leads %d of 12", n.ID, leaderCount[n.ID])
+			t.Errorf("%s leads %d of 12 groups", n.ID, leaderCount[n.ID])
 		}
 		if replicaCount[n.ID] < 7 || replicaCount[n.ID] > 8 {
-			t.Errorf("%s holds %d of 36", n.ID, replicaCount[n.ID])
+			t.Errorf("%s holds %d of 36 replicas", n.ID, replicaCount[n.ID])
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestPlanConvergesRandomized(t *testing.T) {
 			for _, n := range ns {
 				isTarget := m.To == n.ID || slices.Contains(m.Replicas, n.ID) && !slices.Contains(g.Replicas, n.ID)
 				if isTarget && (!n.Alive || n.Cordoned || n.Leaving) {
-					t.Fatalf("seed %d: %s, and %s should get nothing", seed, formatMoves(moves), n.ID)
+					t.Fatalf("seed %d: plan %s assigns to the unavailable node %s", seed, formatMoves(moves), n.ID)
 				}
 			}
 			if m.Kind == Transfer {

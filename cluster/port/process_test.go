@@ -8,7 +8,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// The delay is bounded regardless of the state of the previous process's address.
+// A restarted node is admitted after a bounded delay, regardless of the state of its previous process's
+// address.
 func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)

@@ -51,7 +51,8 @@ func (c *memCluster) raftLeader() (l *memNode) {
 	return l
 }
 
-// Entries that Raft queues for the Machine are in memory, and could be the whole log.
+// A replay must be throttled, because the entries that Raft queues for the Machine are in memory, and could
+// otherwise be the whole log.
 func TestReplayIsThrottled(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, want := newReplayingCluster(t)
@@ -71,14 +72,14 @@ func TestReplayIsThrottled(t *testing.T) {
 			if commit := n.group.raft.Load().CommitIndex(); commit == 0 || commit > 2*replayMax/replayData {
 				t.Errorf("%s: Raft's commit index = %d", n.id, commit)
 			}
-			if known := n.group.CommitIndex(); known <= replayEntries { // or it would count as caught up
+			if known := n.group.CommitIndex(); known <= replayEntries { // with a lower CommitIndex, the follower would appear to have caught up
 				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, known)
 			}
 		}
 		close(c.applyGate)
 		c.leader()
 		for _, n := range c.nodes {
-			c.eventually("all is applied", func() bool { got, _ := n.machine.Read(); return slices.Equal(got, want) })
+			c.eventually("all entries are applied", func() bool { got, _ := n.machine.Read(); return slices.Equal(got, want) })
 		}
 	})
 }
@@ -96,7 +97,7 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 		c.stop()
 		c.memory, c.applyGate = budget.NewAccount(limit), make(chan struct{})
 		c.start()
-		c.eventually("entries to wait", func() bool { return c.memory.Used() > limit })
+		c.eventually("unapplied entries to exceed the memory limit", func() bool { return c.memory.Used() > limit })
 		clustertest.Pause(backpressureTimeout / 2)
 		if used := c.memory.Used(); used > 3*(aheadMin+2*entryBytes) {
 			t.Errorf("%d bytes wait to be applied", used)
@@ -123,7 +124,7 @@ func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 			clustertest.Pause(backpressureTimeout / 8)
 		}
 		if _, leads := l.group.Leading(); leads {
-			t.Fatal("the leader's machine has applied all already")
+			t.Fatal("the leader's machine has already applied all entries")
 		}
 		for _, n := range c.others(l) {
 			if known := n.group.CommitIndex(); known <= replayEntries {
@@ -147,7 +148,7 @@ func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 		before := pending()
 		clustertest.Pause(2 * batchEntries * backpressureTimeout)
 		if after := pending(); after <= before {
-			t.Errorf("%d batches waited, now %d", before, after)
+			t.Errorf("pending batches went from %d to %d, want an increase", before, after)
 		}
 	})
 }

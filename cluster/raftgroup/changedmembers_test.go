@@ -29,14 +29,15 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 				c.close(leader)
 
 				clustertest.Must(t, c.open(lagging))
-				c.mustPropose(c.leader(added), "by two of three")
+				c.mustPropose(c.leader(added), "after failover")
 				c.waitConverged(added)
 			})
 		})
 	}
 }
 
-// The other two still count the removed replica, and its longer log denies them its vote.
+// The other two replicas still count the removed replica as a voter, but it cannot vote for them because its
+// log is longer.
 func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 4, 4, false)
@@ -122,7 +123,7 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 		c.close(leader)
 
 		clustertest.Must(t, c.open(lagging))
-		clustertest.Pause(5 * c.heartbeat) // it asks the demoted replica for a vote
+		clustertest.Pause(5 * c.heartbeat) // the lagging replica asks the demoted replica for a vote
 		c.net.cutLink(current.id, lagging.id)
 		clustertest.Must(t, c.open(current))
 		clustertest.Pause(10 * c.heartbeat)

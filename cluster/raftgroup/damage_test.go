@@ -63,7 +63,7 @@ func newUncachedCluster(t *testing.T, meta bool) (c *memCluster, leader *memNode
 // waitStoppedByDamage waits until n's Raft has stopped because of damage, and checks that no error was fatal.
 func (c *memCluster) waitStoppedByDamage(n *memNode) {
 	c.t.Helper()
-	c.eventually("the raft of "+n.id+" has ended", func() bool {
+	c.eventually("Raft has stopped on "+n.id, func() bool {
 		return n.group.raft.Load() == nil && n.group.health.State.Load() == transport.LogLost && n.group.Damaged() != nil
 	})
 	if err := n.group.Damaged(); !errors.Is(err, ErrDamaged) {
@@ -88,7 +88,7 @@ func (c *memCluster) rebuildAndConverge(n, leader *memNode) {
 var logKinds = []struct {
 	name, pattern string
 	meta          bool
-}{{"WAL", "wal/*.wal", false}, {"in a Bolt", "*/log.bolt", true}}
+}{{"WAL", "wal/*.wal", false}, {"Bolt", "*/log.bolt", true}}
 
 // Raft panics if it cannot read an entry to apply it.
 func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
@@ -157,8 +157,8 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 	}
 }
 
-// A leader cannot send an entry that it cannot read. It continues until another node leads, because the rest
-// of its log is intact.
+// A leader cannot send an entry that it cannot read. It keeps serving until another node leads, because the
+// rest of its log is intact.
 func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {

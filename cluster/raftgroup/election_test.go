@@ -111,7 +111,7 @@ func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
 		c.start()
 		begin := time.Now()
 		l := c.leader()
-		// The second may have been down when the third began its last term.
+		// The third node may win instead of the second, if the second missed the last term before the stop.
 		if took := time.Since(begin); l == order[0] || took > c.net.startPromise+2*electionStagger+100*time.Millisecond {
 			t.Errorf("%s leads after %s", l.id, took)
 		}
@@ -246,7 +246,7 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 	})
 }
 
-// The electable node was down while the other one campaigned without success.
+// The node with the longer log was down while the other node raised its term in failed elections.
 func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)

@@ -15,7 +15,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// faultyDisk simulates a disk that is full while full is set. The nth write sets it for five seconds.
+// faultyDisk simulates a disk that is full while full is set. The write that brings writesLeft to zero sets
+// full for five seconds.
 type faultyDisk struct {
 	writesLeft atomic.Int64
 	full       atomic.Bool
@@ -143,18 +144,19 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 	})
 }
 
-// Otherwise it would be reelected repeatedly: it has all entries, and campaigns first.
+// A leader with a full disk must yield. Otherwise it would be reelected repeatedly, because it has all
+// entries and campaigns first.
 func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		disk.full.Store(true)
-		_, _ = propose(l.group, "it refuses this")
+		_, _ = propose(l.group, "rejected")
 		begin := time.Now()
 		next := c.leader(c.others(l)...)
 		if _, now, _ := next.group.Leader(); time.Since(begin) > c.heartbeat || now > term+1 {
-			t.Errorf("%s leads after %s, and %d terms", next.id, time.Since(begin), now-term)
+			t.Errorf("%s leads after %s and %d new terms", next.id, time.Since(begin), now-term)
 		}
 		c.mustPropose(next, "x")
 	})
@@ -174,7 +176,7 @@ func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) { hit = runWithFullDiskAt(t, disks, at) })
 		}
 		if at < 4 {
-			t.Errorf("with %d disks, write %d was the last", disks, at-step)
+			t.Errorf("with %d disks, the scenario ended before write %d, want more writes", disks, at-step)
 		}
 	}
 }
@@ -228,8 +230,8 @@ func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 	return slices.ContainsFunc(all, func(d *faultyDisk) bool { return d.rejected.Load() > 0 })
 }
 
-// A gap is damage, but not fatal: entries that this replica may have acknowledged are missing, and the others
-// have them.
+// A gap in the log counts as damage, because entries that this replica may have acknowledged are missing. It
+// is not fatal, because the other replicas have those entries.
 func TestLogGapIsDamage(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)

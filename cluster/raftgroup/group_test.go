@@ -125,7 +125,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 			clustertest.Pause(time.Duration(i) * 7 * time.Millisecond)
 		}
 		if wrote := l.group.LastIndex() - before; wrote != 20 {
-			t.Errorf("20 entries became %d in the log", wrote)
+			t.Errorf("20 proposals wrote %d log entries, want 20", wrote)
 		}
 	})
 }

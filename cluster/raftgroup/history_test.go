@@ -35,7 +35,8 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 }
 
 // newLostCommitCluster returns a group whose leader lacks a committed entry, "confirmed", because one replica
-// was restored from an old copy. Only the witness has the entry. It is closed, after being passed to before.
+// was restored from an old copy. The witness is the only replica that has the entry. It is passed to the
+// before callback, and then closed.
 func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.wal = wal
@@ -111,12 +112,13 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
-		c.eventually("the damage", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
+		c.eventually("the witness is marked as damaged", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
 		wantSaved(t, witness)
 	})
 }
 
-// The restored replica has lost its vote, so the term of the witness's entries has a second leader.
+// A replica that was restored from an old copy can vote twice in a term, so two leaders can append different
+// entries with the same index and term.
 func TestSameTermConflictIsReplaced(t *testing.T) {
 	for name, committed := range map[string]bool{"committed": true, "uncommitted": false} {
 		t.Run(name, func(t *testing.T) {
@@ -176,16 +178,16 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 		request
 		conflict bool
 	}{
-		"the same entry":                  {resend(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
-		"an entry of an earlier leader":   {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
-		"an entry of a later leader":      {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
-		"a second leader in the term":     {resend(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
-		"the same entry before the first": {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 0) }), false},
-		"another entry before the first":  {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 1) }), true},
-		"a snapshot of the same entry":    {snapshot(0, 0), false},
-		"a later snapshot":                {snapshot(9, 1), false},
-		"a snapshot of another entry":     {snapshot(0, 1), true},
-		"a longer one of an earlier term": {snapshot(9, -1), true},
+		"the same entry":                       {resend(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
+		"an entry of an earlier leader":        {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
+		"an entry of a later leader":           {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
+		"a second leader in the term":          {resend(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
+		"the same previous entry":              {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 0) }), false},
+		"a different previous entry":           {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 1) }), true},
+		"a snapshot of the same entry":         {snapshot(0, 0), false},
+		"a later snapshot":                     {snapshot(9, 1), false},
+		"a snapshot of another entry":          {snapshot(0, 1), true},
+		"a longer snapshot of an earlier term": {snapshot(9, -1), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, wal := range []bool{true, false} {
@@ -236,7 +238,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 	})
 }
 
-// The snapshot has no stamps, but the trailing entries in the log do.
+// A snapshot does not store the entries' timestamps, but the trailing entries in the log still have them.
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 	for name, stampOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {

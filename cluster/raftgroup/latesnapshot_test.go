@@ -31,7 +31,7 @@ func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
 	return s.Snapshot.WriteTo(w)
 }
 
-// A leader that has lost a follower's responses sends it a snapshot that is older than its log.
+// A leader that has lost a follower's responses sends a snapshot that is older than the follower's log.
 func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		writing, finish := make(chan struct{}), make(chan struct{})
@@ -52,7 +52,7 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		<-writing
 		clustertest.Must(t, leader.group.RemoveServer(t.Context(), removed.id, 0))
 		c.close(removed)
-		c.eventually("the removal to arrive", func() bool { return muted.group.LastIndex() == leader.group.LastIndex() })
+		c.eventually("the muted follower to receive the removal", func() bool { return muted.group.LastIndex() == leader.group.LastIndex() })
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		close(finish)
 		clustertest.Must(t, <-taken)
@@ -61,14 +61,15 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		c.waitConverged(leader)
 
 		c.net.isolate(third.id, true)
-		c.mustPropose(leader, "on two replicas") // so only the muted one can be elected
+		c.mustPropose(leader, "on two replicas") // makes the muted follower the only electable replica
 		c.net.isolate(leader.id, true)
 		c.net.isolate(third.id, false)
-		c.mustPropose(c.leader(muted), "by two of three")
+		c.mustPropose(c.leader(muted), "after failover")
 	})
 }
 
-// Raft treats the snapshot that finished last as its newest, and needs it to name the entry before its log.
+// Raft treats the snapshot that finished last as its newest. If that were the older, local snapshot, Raft
+// could not find the term of the entry that precedes its log.
 func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 3, 3, false)
@@ -91,14 +92,14 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		close(finish)
 		clustertest.Must(t, <-taken)
 		c.waitConverged(leader)
-		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // as a leader it would resend its snapshot forever
+		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // with a wrong index, this node as leader would resend its snapshot forever
 			t.Fatalf("LastIndex = %d, want %d", got, want)
 		}
 
 		c.net.isolate(third.id, true)
-		c.mustPropose(leader, "on two replicas") // so only the late one can be elected
+		c.mustPropose(leader, "on two replicas") // makes the late follower the only electable replica
 		c.net.isolate(leader.id, true)
 		c.net.isolate(third.id, false)
-		c.mustPropose(c.leader(late), "by two of three")
+		c.mustPropose(c.leader(late), "after failover")
 	})
 }

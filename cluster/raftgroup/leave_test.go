@@ -55,7 +55,7 @@ func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 	})
 }
 
-// A candidate that missed both the removal and the return still requests the node's vote.
+// A candidate that missed both the node's removal and its return still requests the node's vote.
 func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader, left := newClusterAfterLeave(t)

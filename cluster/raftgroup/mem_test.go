@@ -328,7 +328,7 @@ type memNode struct {
 	group   *Group // nil while it is down
 	fatal   chan error
 	wal     *raftlog.WAL // open while the node is up, if the cluster has wal
-	// copies counts the calls of saveCopy, which fail while full is set.
+	// copies counts the calls of saveCopy, which fail while diskFull is set.
 	copies   atomic.Int32
 	diskFull atomic.Bool
 }
@@ -578,7 +578,7 @@ func (c *memCluster) mustProposeMany(n *memNode, prefix string, count int) {
 // waitConverged waits until all nodes that are up have applied the same entries as n.
 func (c *memCluster) waitConverged(n *memNode) {
 	c.t.Helper()
-	c.eventually("every replica has applied the same", func() bool {
+	c.eventually("every replica has applied the same entries", func() bool {
 		want, _ := n.machine.Read()
 		for _, o := range c.nodes {
 			if o.group == nil {

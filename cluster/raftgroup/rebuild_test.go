@@ -57,16 +57,16 @@ func (c *memCluster) waitRebuilt(n *memNode) {
 func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 	for _, k := range []struct {
 		name    string
-		meta    bool // its log is a Bolt
+		meta    bool // the log is a Bolt file
 		snap    bool // the log was compacted by a snapshot
 		corrupt func(t *testing.T, n *memNode)
 	}{
-		{"an entry", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "e7") }},
-		{"a file of the log", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "WARRNWAL") }},
-		{"an entry in a Bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "e7") }},
-		{"the vote", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/stable.bolt", "LastVoteTerm") }},
-		{"the vote in a Bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "LastVoteTerm") }},
-		{"the snapshot before the log", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/state.bin", "e7\n") }},
+		{"WAL entry", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "e7") }},
+		{"WAL file header", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "wal/*.wal", "WARRNWAL") }},
+		{"Bolt entry", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "e7") }},
+		{"vote in stable.bolt", false, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/stable.bolt", "LastVoteTerm") }},
+		{"vote in log.bolt", true, false, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/log.bolt", "LastVoteTerm") }},
+		{"snapshot state", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/state.bin", "e7\n") }},
 		{"a snapshot's metadata", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/meta.json", "Index") }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
@@ -108,15 +108,15 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 	}
 }
 
-// An entry is on the leader and on a replica that loses it. The third node must not be elected with that
-// replica's vote.
+// An entry is stored only on the leader and on a replica that then loses it. The third node, which lacks the
+// entry, must not be elected with that replica's vote.
 func TestWipedReplicaDoesNotVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped, behind := c.others(l)[0], c.others(l)[1]
 		c.close(behind)
-		c.mustPropose(l, "acknowledged") // by the leader and the one that will lose it
+		c.mustPropose(l, "acknowledged") // committed by the leader and the replica that will be wiped
 		c.close(wiped)
 		c.close(l)
 		c.rebuild(wiped)
@@ -133,7 +133,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 		clustertest.Must(t, c.open(wiped))
 		clustertest.Must(t, c.open(l))
 		if next := c.leader(); next != l {
-			t.Fatalf("%s leads, and only %s has everything", next.id, l.id)
+			t.Fatalf("leader = %s, want %s, which has all entries", next.id, l.id)
 		}
 		c.waitRebuilt(wiped)
 		c.waitConverged(l)
@@ -163,7 +163,8 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 	})
 }
 
-// The awaited entry may be lost with its leader. The next leader's last index applies then.
+// The entry that a rebuild waits for may be lost with its leader. The rebuild then waits for the next
+// leader's last index.
 func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -197,7 +198,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		for i := uint64(1); i <= 20; i++ {
 			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
 		}
-		// Corrupt it last: the next write would have repaired the page in which it starts.
+		// Corrupt the entry after those writes, which would have rewritten the page that contains it.
 		names, err := filepath.Glob(filepath.Join(damaged.dir, "wal/*.wal"))
 		clustertest.Must(t, err)
 		b, err := os.ReadFile(names[0])
@@ -214,8 +215,8 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 	})
 }
 
-// It must not elect itself in an early configuration of which it was the only member. Its timeouts are
-// restored afterwards.
+// A rebuilding replica must not elect itself in an early configuration of which it was the only member. Its
+// timeouts are restored after the rebuild.
 func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, a := runningCluster(t, 3, 1, false)
@@ -264,7 +265,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 			clustertest.Must(t, rebuildMarker{stepDrop, "x"}.write(dir))
 			clustertest.Must(t, os.WriteFile(filepath.Join(dir, stableFile), []byte("rubbish"), 0o600))
 		}},
-		{"the lost term is set aside", func(t *testing.T, dir string) {
+		{"the damaged term file is removed", func(t *testing.T, dir string) {
 			clustertest.Must(t, rebuildMarker{stepVoteLost, "x"}.write(dir))
 			clustertest.Must(t, os.Remove(filepath.Join(dir, stableFile)))
 		}},
@@ -301,7 +302,8 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 	}
 }
 
-// If the term and the vote are lost, any unreachable node may be the one that got the vote.
+// If a replica has lost its term and vote, it must reach all peers, because it may have voted for any of
+// them.
 func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
@@ -327,7 +329,8 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	})
 }
 
-// A node whose Raft is restarting does not know its term, and may be the one that got the vote.
+// A node whose Raft is restarting does not know its term, so it must not report one to a replica that is
+// recovering a lost vote.
 func TestReportFailsBetweenRuns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
@@ -405,8 +408,8 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 	})
 }
 
-// A rebuilt replica may vote once it has the entry that the leader reports. Until then, the leader may count
-// it for everything that it was sent.
+// A rebuilt replica may vote once it has the last entry that the leader reports. The report must therefore
+// include entries that were sent ahead, whose acknowledgements the leader may count.
 func TestReportIncludesEntriesSentAhead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l, _ := newSlowTimerCluster(t)

@@ -138,14 +138,14 @@ func TestWorthSnapshot(t *testing.T) {
 		want                            bool
 	}{
 		{"an empty group", 0, 0, 0, 0, false},
-		{"little is held", 16, 0, 0, 0, false},
+		{"snapshots hold too little", 16, 0, 0, 0, false},
 		{"a drained queue", 17, 0, 0, 0, true},
 		{"a drained queue that was never in a snapshot", 0, 17, 0, 0, true},
 		{"a queue that has just been filled", 0, 200, 0, 200, false},
-		{"half of it is left", 0, 200, 0, 90, true},
-		{"most of it is left", 0, 200, 0, 95, false},
+		{"a queue that is more than half drained", 0, 200, 0, 90, true},
+		{"a queue that is not drained enough", 0, 200, 0, 95, false},
 		{"a deep queue beside a drained one", 100, 10, 0, 10_000, true},
-		{"a deep queue that is filled", 0, 200, 0, 10_000, false},
+		{"a deep queue that is being filled", 0, 200, 0, 10_000, false},
 		{"a busy group", 100, 100, 13, 0, false},
 		{"a lightly loaded group", 100, 100, 12, 0, true},
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},

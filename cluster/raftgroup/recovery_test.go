@@ -63,7 +63,7 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 		}
 		withStoppedReplica(t, last, func(env Environment, _ ReplicaState, log *slog.Logger) {
 			stores, err := openStores(env, testGroup, false, log)
-			clustertest.Must(t, err) // the term is stored before the members
+			clustertest.Must(t, err) // simulates a call that was interrupted after storing the term
 			clustertest.Must(t, errors.Join(stores.stable.SetUint64(keyCurrentTerm, recoveredTerm), stores.close()))
 		})
 		for i := range 2 {
@@ -81,8 +81,8 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 	})
 }
 
-// The node's other groups can be recovered only if Inspect succeeds for this one, which must be reported as
-// unfit.
+// Inspect must report a replica with a corrupt snapshot as unfit instead of failing, so that the node's other
+// groups can still be recovered.
 func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
 	clustertest.Bubble(t, func(t *testing.T) {

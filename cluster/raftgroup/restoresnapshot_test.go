@@ -140,7 +140,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 			c.close(late)
 			c.applyGate = make(chan struct{})
 			clustertest.Must(t, c.open(late))
-			c.mustPropose(leader, "that it is stuck with")
+			c.mustPropose(leader, "blocked in Apply")
 			clustertest.Pause(time.Second)
 			c.net.isolate(late.id, true)
 			for i := range 2 { // more than the log keeps

@@ -50,7 +50,8 @@ func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 	clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term))
 }
 
-// A leader repeats a request whose response was lost. If that is refused, it sends the snapshot again.
+// A leader repeats a request whose response was lost. If the follower rejected the repeat, the leader would
+// send the snapshot again.
 func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
 	for _, wal := range []bool{true, false} {
 		clustertest.Bubble(t, func(t *testing.T) {
@@ -71,11 +72,11 @@ func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
 				terms          []uint64
 			}{
 				{"the first entries after the snapshot", 20, 3, []uint64{3, 4}},
-				{"the same again", 20, 3, []uint64{3, 4}},
+				{"a repeated request", 20, 3, []uint64{3, 4}},
 				{"no entries", 20, 3, nil},
 				{"entries within the snapshot", 10, 2, []uint64{2, 3}},
 				{"the first entries of the log", 0, 0, []uint64{1, 2}},
-				{"entries across its end", 18, 3, []uint64{3, 3, 3, 4, 4}},
+				{"entries across the end of the snapshot", 18, 3, []uint64{3, 3, 3, 4, 4}},
 			} {
 				if !l.send(q.prev, q.prevTerm, q.terms...) {
 					t.Fatalf("wal %v: refused: %s", wal, q.name)

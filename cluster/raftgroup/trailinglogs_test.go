@@ -52,7 +52,7 @@ func TestTrailingLogsScaleWithState(t *testing.T) {
 			s := l.group.Stats()
 			return s.LastIndex - s.FirstIndex + 1
 		}
-		// Half of that is the size of about 480 entries.
+		// Half of a 1 MiB state is the size of about 480 entries.
 		if n := kept(1 << 20); n < 400 || n > 600 {
 			t.Errorf("large state: %d entries kept", n)
 		}

@@ -28,8 +28,8 @@ func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 	clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term))
 }
 
-// An older build stored a vote's term before its candidate. The candidate of an earlier term, whose log is
-// behind, must not get the new vote as a result.
+// An older build stored a vote's term before its candidate, so a crash can pair the new term with the
+// candidate of an earlier term. That candidate, whose log is behind, must not get the vote.
 func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
@@ -74,8 +74,8 @@ func (s *crashingStore) SetUint64(k []byte, v uint64) error {
 	return s.StableStore.SetUint64(k, v)
 }
 
-// An older build may run on this data. It also reads an interrupted vote as one of an older term, in which it
-// grants nothing.
+// A vote that a crash interrupts must not appear as a vote for the previous candidate in the new term, even
+// to an older build, which reads the store directly.
 func TestInterruptedVoteIsNotCast(t *testing.T) {
 	n := newMemCluster(t, 1, 1, false).nodes[0]
 	withStores(t, n, func(s *groupStores) {
@@ -102,7 +102,8 @@ func TestInterruptedVoteIsNotCast(t *testing.T) {
 	})
 }
 
-// Raft refuses a second vote if it finds the term of the first one, and any candidate.
+// Only the first vote needs to store a candidate, because Raft refuses a second vote in a term if it finds
+// that term and any candidate.
 func TestLaterVotesTakeOneWrite(t *testing.T) {
 	withStores(t, newMemCluster(t, 1, 1, false).nodes[0], func(s *groupStores) {
 		for i, want := range []int{2, 1, 1} {

@@ -11,7 +11,8 @@ import (
 	"warren/cluster/port"
 )
 
-// Otherwise the endpoints would wait for a timeout, although the relay knows of the failure.
+// A relay closes a relayed connection when it loses its lane to either endpoint. Otherwise the endpoints
+// would wait for a timeout.
 func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 	for _, lost := range []string{clustertest.NodeA, clustertest.NodeB} {
 		target := make(chan net.Conn, 1)
