@@ -39,7 +39,7 @@ func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string))
 func noTamper(string) {}
 
 // startLongPromiseGroup starts three nodes with a group whose vote promises last for about half a minute.
-func startLongPromiseGroup(t *testing.T) (nodes []*node, promised time.Duration) {
+func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second
 	nodes = startThree(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
@@ -51,12 +51,12 @@ func startLongPromiseGroup(t *testing.T) (nodes []*node, promised time.Duration)
 
 func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes, promised := startLongPromiseGroup(t)
+	nodes, promiseDuration := startLongPromiseGroup(t)
 	begin := time.Now()
 	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
 	l := leaderOf(t, nodes, groups, 0)
-	if took := time.Since(begin); took >= promised {
-		t.Errorf("a leader after %s, and promises last %s", took, promised)
+	if took := time.Since(begin); took >= promiseDuration {
+		t.Errorf("a leader after %s, and promises last %s", took, promiseDuration)
 	}
 	// A leader may have checked its lease just before the confirmation.
 	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.Share(l.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) {

@@ -17,9 +17,9 @@ import (
 // recordingNotifier is a CommitNotifier that records the notices that it sends.
 type recordingNotifier struct {
 	CommitNotifier
-	refuse atomic.Bool
-	lose   atomic.Bool   // the connection is lost
-	hold   chan struct{} // if set, Send blocks on it
+	refuse   atomic.Bool
+	connLost atomic.Bool   // the connection is lost
+	hold     chan struct{} // if set, Send blocks on it
 
 	gotMu sync.Mutex
 	got   []string
@@ -37,7 +37,7 @@ func newRecordingNotifier() *recordingNotifier {
 		if h.hold != nil {
 			<-h.hold
 		}
-		if h.lose.Load() {
+		if h.connLost.Load() {
 			return false, clustertest.Err
 		}
 		return !h.refuse.Load(), nil
@@ -65,7 +65,7 @@ func (h *recordingNotifier) takeSent() (got []string) {
 	return got
 }
 
-func (h *recordingNotifier) want(t *testing.T, want ...string) {
+func (h *recordingNotifier) expectSent(t *testing.T, want ...string) {
 	t.Helper()
 	if got := h.takeSent(); !slices.Equal(got, want) {
 		t.Errorf("sent %q, want %q", got, want)
@@ -76,16 +76,16 @@ func TestCommitNoticeSentOnceFollowerHasEntry(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.announce(4, 9, 3)
-		h.want(t)
+		h.expectSent(t)
 		h.replicate(4, 8, 7)
-		h.want(t)
+		h.expectSent(t)
 		h.replicate(4, 9, 8)
-		h.want(t, "b: 9 of term 3 in term 4")
+		h.expectSent(t, "b: 9 of term 3 in term 4")
 		h.replicate(4, 10, 9)
 		h.announce(4, 9, 3)
-		h.want(t)
+		h.expectSent(t)
 		h.announce(4, 10, 4)
-		h.want(t, "b: 10 of term 4 in term 4")
+		h.expectSent(t, "b: 10 of term 4 in term 4")
 	})
 }
 
@@ -94,7 +94,7 @@ func TestCommitNoticeSkippedIfRaftSentCommit(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 10, 9)
 		h.announce(4, 9, 4)
-		h.want(t)
+		h.expectSent(t)
 	})
 }
 
@@ -106,10 +106,10 @@ func TestCommitNoticesCoalesce(t *testing.T) {
 		for i := range uint64(3) {
 			h.announce(4, 18+i, 4)
 		}
-		h.want(t, "b: 18 of term 4 in term 4")
+		h.expectSent(t, "b: 18 of term 4 in term 4")
 		close(h.hold)
 		synctest.Wait()
-		h.want(t, "b: 20 of term 4 in term 4")
+		h.expectSent(t, "b: 20 of term 4 in term 4")
 	})
 }
 
@@ -120,10 +120,10 @@ func TestRejectedCommitNoticeWaitsForReplication(t *testing.T) {
 		h.refuse.Store(true)
 		h.announce(4, 9, 4)
 		clustertest.Pause(time.Minute)
-		h.want(t, "b: 9 of term 4 in term 4")
+		h.expectSent(t, "b: 9 of term 4 in term 4")
 		h.refuse.Store(false)
 		h.replicate(4, 9, 0)
-		h.want(t, "b: 9 of term 4 in term 4")
+		h.expectSent(t, "b: 9 of term 4 in term 4")
 	})
 }
 
@@ -131,17 +131,17 @@ func TestCommitNoticeRetryLimit(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
-		h.lose.Store(true)
+		h.connLost.Store(true)
 		h.announce(4, 8, 4)
 		h.announce(4, 9, 4)
-		h.want(t, "b: 8 of term 4 in term 4")
+		h.expectSent(t, "b: 8 of term 4 in term 4")
 		clustertest.Pause(noticeRetryDelay + time.Millisecond)
-		h.want(t, "b: 9 of term 4 in term 4")
-		h.lose.Store(false)
+		h.expectSent(t, "b: 9 of term 4 in term 4")
+		h.connLost.Store(false)
 		clustertest.Pause(noticeRetryDelay)
-		h.want(t, "b: 9 of term 4 in term 4")
+		h.expectSent(t, "b: 9 of term 4 in term 4")
 		h.replicate(4, 10, 9)
-		h.lose.Store(true)
+		h.connLost.Store(true)
 		h.announce(4, 10, 4)
 		clustertest.Pause(time.Minute)
 		if tries := len(h.takeSent()); tries != 1+noticeTries {
@@ -155,11 +155,11 @@ func TestCommitNoticeIgnoresProgressOfEarlierTerm(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
 		h.announce(6, 9, 4)
-		h.want(t)
+		h.expectSent(t)
 		h.replicate(6, 8, 0)
-		h.want(t)
+		h.expectSent(t)
 		h.replicate(6, 9, 0)
-		h.want(t, "b: 9 of term 4 in term 6")
+		h.expectSent(t, "b: 9 of term 4 in term 6")
 	})
 }
 
@@ -169,6 +169,6 @@ func TestClosedNotifierSendsNothing(t *testing.T) {
 		h.replicate(4, 9, 0)
 		h.close()
 		h.announce(4, 9, 4)
-		h.want(t)
+		h.expectSent(t)
 	})
 }

@@ -239,7 +239,7 @@ func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) e
 	return err
 }
 
-func plain(c net.Conn) net.Conn { return c }
+func noWrap(c net.Conn) net.Conn { return c }
 
 // checkSnapshot checks that the newest snapshot has the given index and files.
 func (f *fakeFollower) checkSnapshot(index uint64, files ...snapshot.File) {
@@ -279,7 +279,7 @@ func TestFetchOnlyMissingData(t *testing.T) {
 	o, f := newLeaderStore(t), newFakeFollower(t)
 	a, b := clustertest.Segment(1, 2*FetchBytesMax+5), clustertest.Segment(2, 100)
 	o.takeSnapshot(10, a, b)
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(10, a, b)
@@ -288,7 +288,7 @@ func TestFetchOnlyMissingData(t *testing.T) {
 	}
 	c, grown := clustertest.Segment(3, 1000), clustertest.Segment(2, 300)
 	o.takeSnapshot(20, a, grown, c)
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(20, a, grown, c)
@@ -296,7 +296,7 @@ func TestFetchOnlyMissingData(t *testing.T) {
 		t.Errorf("a later snapshot: %+v", got)
 	}
 	o.takeSnapshot(30)
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(30)
@@ -358,7 +358,7 @@ func TestFetchResumesAfterDisconnect(t *testing.T) {
 		if metas, _ := f.store.List(); len(metas) != 0 || len(f.installs) != 0 {
 			t.Fatalf("cut after %d bytes: the snapshot reached Raft", at)
 		}
-		if err := f.fetchFrom(o, plain); err != nil {
+		if err := f.fetchFrom(o, noWrap); err != nil {
 			t.Fatalf("cut after %d bytes: the next try: %v", at, err)
 		}
 		f.checkSnapshot(10, a, b)
@@ -400,14 +400,14 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, 1000} }); err == nil || len(f.installs) != 0 {
 		t.Errorf("damaged each time: %v", err)
 	}
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(10, a)
 }
 
 // runScriptedSender sends an install request, runs play, and returns the follower's final error.
-func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), play func(c net.Conn) error) error {
+func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), script func(c net.Conn) error) error {
 	near, far := pipe()
 	defer near.Close()
 	done := f.serve(far)
@@ -421,8 +421,8 @@ func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raf
 		body = appendFiles(body, files)
 	}
 	err := rpc.Write(near, rpc.Head{Type: rpc.TypeInstall, Group: groupID}, body)
-	if err == nil && play != nil {
-		err = play(near)
+	if err == nil && script != nil {
+		err = script(near)
 	}
 	if err == nil {
 		s := sender{conn: near, timeout: 20 * time.Second}
@@ -476,14 +476,14 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 	a := clustertest.Segment(1, 5000)
 	o.takeSnapshot(10, a)
 	f.free = freeSpaceMin + 5000 + testStateBytes - 1
-	if err := f.fetchFrom(o, plain); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
+	if err := f.fetchFrom(o, noWrap); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
 		t.Errorf("got %v", err)
 	}
 	if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
 		t.Errorf("%+v", got)
 	}
 	f.free++
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(10, a)
@@ -498,8 +498,8 @@ func writeChunk(c net.Conn, corr uint64, data []byte) error {
 func TestInvalidResponseAbortsFetch(t *testing.T) {
 	file := clustertest.Segment(1, 5000)
 	for _, c := range []struct {
-		name string
-		play func(c net.Conn, h rpc.Head) error
+		name   string
+		script func(c net.Conn, h rpc.Head) error
 	}{
 		{"wrong correlation id", func(c net.Conn, h rpc.Head) error {
 			return writeChunk(c, h.Correlation+1, clustertest.SegmentData(1, 5000))
@@ -537,7 +537,7 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return c.play(conn, h)
+			return c.script(conn, h)
 		})
 		if !errors.As(err, &remote) || len(f.installs) != 0 {
 			t.Errorf("%s: %v", c.name, err)
@@ -620,7 +620,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 	t.Run("later snapshot", func(t *testing.T) {
 		f := newFakeFollower(t)
 		first := startFetch(f, 3)
-		if err := f.fetchFrom(o, plain); err != nil { // same term: the leader retries
+		if err := f.fetchFrom(o, noWrap); err != nil { // same term: the leader retries
 			t.Fatal(err)
 		}
 		if err := <-first; err == nil {
@@ -631,7 +631,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 	t.Run("snapshot of an older leader", func(t *testing.T) {
 		f := newFakeFollower(t)
 		first := startFetch(f, 4)
-		if err := f.fetchFrom(o, plain); err == nil || !strings.Contains(err.Error(), errOlderInstall.Error()) {
+		if err := f.fetchFrom(o, noWrap); err == nil || !strings.Contains(err.Error(), errOlderInstall.Error()) {
 			t.Errorf("got %v", err)
 		}
 		f.tr.Close()
@@ -656,7 +656,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 		f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Respond: func([]byte, error) {}})
 		clustertest.Eventually(t, "Raft to hang", func() bool { return len(f.tr.inbox) == 0 })
 		sent := make(chan error, 1)
-		go func() { sent <- f.fetchFrom(o, plain) }()
+		go func() { sent <- f.fetchFrom(o, noWrap) }()
 		clustertest.Eventually(t, "the snapshot to wait for Raft", func() bool { return len(f.tr.inbox) == 1 })
 		f.tr.Close()
 		if err := <-sent; err == nil || len(f.installs) != 0 {
@@ -668,7 +668,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 		first := startFetch(f, 3)
 		f.tr.Close()
 		<-first
-		if err := f.fetchFrom(o, plain); err == nil {
+		if err := f.fetchFrom(o, noWrap); err == nil {
 			t.Error("a closed group accepted a snapshot")
 		}
 	})
@@ -691,7 +691,7 @@ func TestFetchResumesAfterFollowerCrash(t *testing.T) {
 	}
 	f.stop()
 	f = newFakeFollowerOn(t, f.fs.Crash(vfs.LoseAll))
-	if err := f.fetchFrom(o, plain); err != nil {
+	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(10, files...)

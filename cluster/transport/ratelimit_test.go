@@ -29,7 +29,7 @@ func TestLimiterRate(t *testing.T) {
 	})
 }
 
-func TestAllowanceExemptsTwiceReplicatedBytes(t *testing.T) {
+func TestRateExemptionIsTwiceReplicatedBytes(t *testing.T) {
 	var replicated atomic.Uint64
 	replicated.Store(5000) // before the transfer
 	l := &rateExemption{replicated: &replicated, start: replicated.Load()}
