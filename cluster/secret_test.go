@@ -63,9 +63,9 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 		clientLog                  string
 		serverLog                  string
 	}{
-		{"two secrets", clustertest.SecretB, clustertest.SecretA, "secret mismatch", "cluster secret"},
-		{"none against one", nil, clustertest.SecretA, "secret mismatch", "uses a cluster secret, but the peer does not"},
-		{"one against none", clustertest.SecretA, nil, "secret mismatch", "uses a cluster secret"},
+		{"different secrets", clustertest.SecretB, clustertest.SecretA, "secret mismatch", "cluster secret"},
+		{"only the server has a secret", nil, clustertest.SecretA, "secret mismatch", "uses a cluster secret, but the peer does not"},
+		{"only the client has a secret", clustertest.SecretA, nil, "secret mismatch", "uses a cluster secret"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := loopbackConfig(t)
@@ -77,7 +77,7 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
 			clientLog := new(clustertest.LogBuffer)
 			client := startLogged(t, cfg, clientLog)
-			clustertest.Eventually(t, "both log the reason", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
+			clustertest.Eventually(t, "both nodes log the mismatch", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
 			if _, err := client.Formed(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -64,7 +64,7 @@ func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*ra
 	}
 	leader = leaderOf(t, nodes, all, 0)
 	commit(t, groups[leader], 3)
-	clustertest.Eventually(t, "the followers have what the leader has", func() bool {
+	clustertest.Eventually(t, "the followers have all of the leader's entries", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return groups[n].LastIndex() < groups[leader].LastIndex() })
 	})
 	return leader, nodes, groups, journals
@@ -85,19 +85,20 @@ func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 		return slices.ContainsFunc(nodes, func(n *node) bool { return n != leader && groups[n].LastIndex() == next })
 	})
 	if got := g.CommitIndex(); got >= next || len(result) > 0 {
-		t.Errorf("entry %d of %d is committed before the leader has it on its disk", got, next)
+		t.Errorf("commit index = %d; entry %d must not commit before the leader has synced it", got, next)
 	}
 	release()
 	clustertest.Must(t, <-result)
 }
 
-// The entry has been sent to a follower before the write fails.
+// The replicas must converge even though the entry was sent ahead to a follower before the leader's write
+// failed.
 func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 	t.Parallel() // mostly waits
 	leader, nodes, groups, journals := gatedGroup(t)
 	leader.disk().full.Store(true)
 	if _, err := proposeTo(groups[leader], "refused"); err == nil {
-		t.Error("an entry is committed that the leader could not write")
+		t.Error("an entry was committed although the leader failed to write it")
 	}
 	leader.disk().full.Store(false)
 	clustertest.Eventually(t, "a proposal succeeds", func() bool {
@@ -133,7 +134,7 @@ func TestEntryResentAfterConnectionLoss(t *testing.T) {
 	clustertest.Must(t, <-result)
 }
 
-// One of the two followers is spare.
+// One of the two followers is spare, so blocking each in turn covers both the spare and the needed follower.
 func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
 	t.Parallel() // mostly waits
 	leader, nodes, groups, _ := gatedGroup(t)

@@ -56,11 +56,12 @@ func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
 	l := leaderOf(t, nodes, groups, 0)
 	if took := time.Since(begin); took >= promiseDuration {
-		t.Errorf("a leader after %s, and promises last %s", took, promiseDuration)
+		t.Errorf("election took %s, want less than the promise duration %s", took, promiseDuration)
 	}
-	// A leader may have checked its lease just before the confirmation.
+	// The election must still wait for a margin, because an old leader may have checked its lease just before
+	// it confirmed the invalidation.
 	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.Share(l.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) {
-		t.Errorf("a leader %s after the last confirmation", time.Since(last))
+		t.Errorf("a leader was elected only %s after the last confirmation", time.Since(last))
 	}
 }
 
@@ -85,15 +86,15 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 			nodes, groups := restartAll(t, nodes, c.restarts, c.tamper)
 			for i, n := range nodes {
 				other := nodes[(i+1)%len(nodes)].id
-				clustertest.Eventually(t, "the other nodes confirm", func() bool {
+				clustertest.Eventually(t, "the other nodes confirm the invalidation", func() bool {
 					return !slices.ContainsFunc(nodes, func(o *node) bool {
 						_, confirmed := n.priorLeases.confirmedBy([]string{o.id})
 						return o != n && !confirmed
 					})
 				})
 				left := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
-				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // as if all had confirmed
-					t.Errorf("%s may vote in %s", n.id, left)
+				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // only this margin would remain if the prior leases had been released
+					t.Errorf("%s may vote in %s, want the full promise", n.id, left)
 				}
 			}
 		})

@@ -8,7 +8,7 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// The catch-up takes several requests.
+// A replica that opens its group late catches up, even if that takes several requests.
 func TestLateReplicaCatchesUp(t *testing.T) {
 	nodes := startThree(t, nil)
 	waitConnected(t, nodes)

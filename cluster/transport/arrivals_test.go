@@ -57,11 +57,11 @@ func TestRecycleReleasesOnlyUnreferencedBuffers(t *testing.T) {
 		upTo, term uint64
 		want       bool
 	}{
-		{"all is applied", accept, 9, 3, true},
+		{"all entries are applied", accept, 9, 3, true},
 		{"the last entry is not applied", accept, 8, 3, false},
-		{"this node may have led since", accept, 9, 4, false},
+		{"the term has changed", accept, 9, 4, false},
 		{"Raft has not responded", func(*receivedAppend) {}, 9, 3, false},
-		{"Raft has refused it", func(a *receivedAppend) { a.respond(false, nil) }, 9, 3, false},
+		{"Raft has rejected the request", func(a *receivedAppend) { a.respond(false, nil) }, 9, 3, false},
 		{"the outcome is unknown", func(a *receivedAppend) { a.respond(true, errors.New("closed")) }, 9, 3, false},
 	} {
 		a := receiveAppend(newFollowerTransport(t))
@@ -98,7 +98,8 @@ func TestRecycleQueueIsBounded(t *testing.T) {
 	}
 }
 
-// The entries may be the next leader's, in a buffer that is reused before they are written.
+// A former leader must not send entries, because they may be the next leader's, in a buffer that is reused
+// before they are written to the connection.
 func TestFormerLeaderSendsNoEntries(t *testing.T) {
 	l := newLeaderTransport(t)
 	l.Votes.leader.Store(&leaderTerm{"next", 4})

@@ -398,7 +398,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	}
 	f = newFakeFollower(t)
 	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, 1000} }); err == nil || len(f.installs) != 0 {
-		t.Errorf("damaged each time: %v", err)
+		t.Errorf("with every chunk corrupted: got %v, want an error and no install", err)
 	}
 	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
@@ -406,7 +406,8 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	f.checkSnapshot(10, a)
 }
 
-// runScriptedSender sends an install request, runs play, and returns the follower's final error.
+// runScriptedSender sends an install request, runs script on the connection, and returns the follower's final
+// error.
 func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), script func(c net.Conn) error) error {
 	near, far := pipe()
 	defer near.Close()
@@ -449,8 +450,8 @@ func TestInvalidFileListRejected(t *testing.T) {
 		{"negative bytes", []snapshot.File{{Name: "x.seg", Bytes: -5, ID: "x"}}, nil},
 		{"bytes that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1<<63 - 1, ID: "x"}, {Name: "y.seg", Bytes: 1<<63 - 1, ID: "y"}}, nil},
 		{"duplicate file", []snapshot.File{good, good}, nil},
-		{"too many", many, nil},
-		{"a negative state", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Size = -1 }},
+		{"too many files", many, nil},
+		{"negative state size", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Size = -1 }},
 		{"undecodable configuration", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Configuration = []byte("\xff\xff") }},
 		{"files exceed the free space", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, nil},
 		{"state exceeds the free space", nil, func(q *raft.InstallSnapshotRequest) { q.Size = 1 << 62 }},
@@ -525,10 +526,10 @@ func TestInvalidResponseAbortsFetch(t *testing.T) {
 			_, err := c.Write(f.Head[:rpc.HeadBytes])
 			return err
 		}},
-		{"nothing, for too long", func(net.Conn, rpc.Head) error { return nil }},
+		{"no response before the timeout", func(net.Conn, rpc.Head) error { return nil }},
 	} {
 		f := newFakeFollower(t)
-		if strings.HasPrefix(c.name, "nothing") {
+		if strings.HasPrefix(c.name, "no response") {
 			f.tr.BulkTimeout = 100 * time.Millisecond
 		}
 		var remote *rpc.RemoteError

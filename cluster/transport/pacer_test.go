@@ -10,8 +10,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A heartbeat names no entries, so it may only commit what an earlier request has shown to match the leader's
-// log.
+// A heartbeat has no entries and no previous entry, so it may commit only the entries that an earlier request
+// has shown to match the leader's log.
 func TestPacerCommitsOnlyMatchedEntries(t *testing.T) {
 	limit := uint64(10) // the Machine's commit limit
 	p := &Pacer{CommitLimit: func(commit uint64) uint64 { return min(commit, limit) }}

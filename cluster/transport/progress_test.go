@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A later leader may have replaced uncommitted entries that the follower acknowledged to this one.
+// A follower in a later term may legitimately lack entries that it acknowledged, because a later leader may
+// have replaced uncommitted ones.
 func TestLostEntriesWarningOnlyInSameTerm(t *testing.T) {
 	for followerTerm, warns := range map[uint64]bool{2: true, 3: false} {
 		var log bytes.Buffer

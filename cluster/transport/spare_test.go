@@ -53,9 +53,9 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 		delayed string // 'r' for each of a, b, c and d that is delayed; they respond in that order
 	}{
 		{"three voters", []string{"self", "a", "b"}, "-r--"},
-		{"two", []string{"self", "b"}, "----"},
-		{"four", []string{"self", "a", "b", "c"}, "--r-"},
-		{"five", []string{"self", "a", "b", "c", "d"}, "--rr"},
+		{"two voters", []string{"self", "b"}, "----"},
+		{"four voters", []string{"self", "a", "b", "c"}, "--r-"},
+		{"five voters", []string{"self", "a", "b", "c", "d"}, "--rr"},
 		{"first response from a non-voter", []string{"self", "b", "c"}, "--r-"},
 		{"the leader has no vote", []string{"a", "b", "c"}, "--r-"},
 		{"no voter list", nil, "----"},
@@ -108,7 +108,8 @@ func TestLaggingVoterNotDelayed(t *testing.T) {
 	})
 }
 
-// Raft sends its remaining entries before it looks for more, and each request would be delayed.
+// After a full request, Raft may have more entries waiting, and delaying each of those requests would slow
+// the follower's catch-up.
 func TestNoDelayAfterFullRequest(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")

@@ -75,8 +75,8 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	})
 }
 
-// The wait ends when the peer reports that its group is open, or accepts a heartbeat. Until then requests are
-// rare.
+// An append waits until the peer reports that its group is open, or accepts a heartbeat. Until then it is
+// resent only once per absentRetry.
 func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -230,7 +230,8 @@ func TestLargeAppendIsSplit(t *testing.T) {
 	}
 }
 
-// A peer of an older build adopts a request's commit index up to the end of its own log.
+// The sender must limit the commit index, because a peer on an older build adopts it up to the end of its own
+// log.
 func TestSentCommitIndexLimitedToMatch(t *testing.T) {
 	commit := uint64(0)
 	tr := newTransportWithPeer(t, func(q rpc.Request) {

@@ -35,7 +35,8 @@ func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 	})
 }
 
-// Raft responds to an early request as soon as it runs, and a lease may depend on that response.
+// An early leader is a node that sends AppendEntries before this node's Raft has started. It normally gets a
+// vote promise, because Raft will respond and its lease may depend on that. If it has exited, it needs none.
 func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
@@ -51,7 +52,8 @@ func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	})
 }
 
-// Raft follows that node, and refuses the pre-vote requests of all others until its own timer ends.
+// Once started, Raft follows the early leader, and refuses other nodes' pre-vote requests until its own timer
+// expires. Enforce must bypass that check if the early leader has exited.
 func TestPreVoteBypassesExitedEarlyLeader(t *testing.T) {
 	p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 	p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
