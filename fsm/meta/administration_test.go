@@ -52,24 +52,24 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 	if p := l.state.View().TopicPermission("bob", "/", "other"); p == nil || p.Write != "^w" || p.Read != "^r" {
 		t.Errorf("got %+v", p)
 	}
-	left := func() (out []string) {
+	remaining := func() (out []string) {
 		for p := range l.state.View().TopicPermissions() {
 			out = append(out, p.User+p.VHost+p.Exchange)
 		}
 		return out
 	}
 	l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", Exchange: "other"})
-	if got, want := left(), []string{"bob/amq.topic", "bobvamq.topic", "guestvamq.topic"}; !slices.Equal(got, want) {
+	if got, want := remaining(), []string{"bob/amq.topic", "bobvamq.topic", "guestvamq.topic"}; !slices.Equal(got, want) {
 		t.Errorf("left %q, want %q", got, want)
 	}
 	l.mustApply(VHostDelete{Name: "v"})
-	if got, want := left(), []string{"bob/amq.topic"}; !slices.Equal(got, want) {
+	if got, want := remaining(), []string{"bob/amq.topic"}; !slices.Equal(got, want) {
 		t.Errorf("left %q, want %q", got, want)
 	}
 	set("bob", "/", "other")
 	_, changes := l.apply(UserDelete{Name: "bob"})
-	if len(left()) > 0 || !slices.Contains(changes, Change(UserDeleted{"bob"})) {
-		t.Errorf("left %q, changes %v", left(), changes)
+	if len(remaining()) > 0 || !slices.Contains(changes, Change(UserDeleted{"bob"})) {
+		t.Errorf("left %q, changes %v", remaining(), changes)
 	}
 	if r := l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", All: true}); r.Value != false {
 		t.Errorf("clearing no permissions = %v, want false", r.Value)

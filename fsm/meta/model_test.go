@@ -43,13 +43,13 @@ func (m *model) dropBindings(match func(Binding) bool) {
 		}
 	}
 	for _, x := range sources {
-		if m.exchanges[x] && !m.bound(x) {
+		if m.exchanges[x] && !m.hasBindings(x) {
 			m.dropExchange(x)
 		}
 	}
 }
 
-func (m *model) bound(source string) bool {
+func (m *model) hasBindings(source string) bool {
 	for _, b := range m.bindings {
 		if b.Source == source {
 			return true
@@ -83,7 +83,7 @@ func (m *model) apply(op Op, index uint64) {
 			m.exchanges[op.Name] = op.AutoDelete
 		}
 	case ExchangeDelete:
-		if !op.IfUnused || !m.bound(op.Name) {
+		if !op.IfUnused || !m.hasBindings(op.Name) {
 			m.dropExchange(op.Name)
 		}
 	case Bind:
@@ -116,7 +116,7 @@ func (m *model) apply(op Op, index uint64) {
 }
 
 func (m *model) applyLinkOp(op Op, epoch uint64) {
-	has := func(id LinkID, epoch uint64) bool { return epoch != 0 && m.links[id.Name].Epoch == epoch }
+	hasEpoch := func(id LinkID, epoch uint64) bool { return epoch != 0 && m.links[id.Name].Epoch == epoch }
 	switch op := op.(type) {
 	case ParameterSet:
 		m.shovels[op.Name] = op.Value
@@ -130,15 +130,15 @@ func (m *model) applyLinkOp(op Op, epoch uint64) {
 			m.links[op.ID.Name] = Link{op.ID, op.Owner, epoch, l.State}
 		}
 	case LinkSave:
-		if has(op.ID, op.Epoch) {
+		if hasEpoch(op.ID, op.Epoch) {
 			m.links[op.ID.Name] = Link{op.ID, m.links[op.ID.Name].Owner, op.Epoch, op.State}
 		}
 	case LinkFinish:
-		if has(op.ID, op.Epoch) && m.shovels[op.ID.Name] == op.Expected {
+		if hasEpoch(op.ID, op.Epoch) && m.shovels[op.ID.Name] == op.Expected {
 			m.applyLinkOp(ParameterClear{Name: op.ID.Name}, epoch)
 		}
 	case LinkDrop:
-		if has(op.ID, op.Epoch) {
+		if hasEpoch(op.ID, op.Epoch) {
 			delete(m.links, op.ID.Name)
 		}
 	}

@@ -11,11 +11,11 @@ func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
 	deletion := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
 	for range 2 { // the first deletion has the encoding of level 9
-		early := deletion()
+		staleDelete := deletion()
 		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
 			t.Fatalf("the redeclaration returned %v", r.Value)
 		}
-		if r := l.mustApply(early); r.Value != false {
+		if r := l.mustApply(staleDelete); r.Value != false {
 			t.Fatal("the queue was deleted by a decision from before its redeclaration")
 		}
 	}
