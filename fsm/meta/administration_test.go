@@ -147,8 +147,8 @@ func TestEffectiveArguments(t *testing.T) {
 		{"quorum", args("x-queue-type", "quorum"), []Op{applyTo(ApplyToQuorum, policy("p", "", 0, "max-length", int64(1))), applyTo(ApplyToClassic, policy("o", "", 1, "max-length", int64(2)))},
 			args("x-queue-type", "quorum", "x-max-length", int64(1))},
 		{"queues", nil, []Op{applyTo(ApplyToQueues, policy("p", "", 0, "max-length", int64(1)))}, args("x-max-length", int64(1))},
-		{"not exchanges", nil, []Op{applyTo(ApplyToExchanges, policy("p", "", 0, "max-length", int64(1)))}, nil},
-		{"not streams", nil, []Op{applyTo(ApplyToStreams, policy("p", "", 0, "max-length", int64(1)))}, nil},
+		{"exchange policy does not apply", nil, []Op{applyTo(ApplyToExchanges, policy("p", "", 0, "max-length", int64(1)))}, nil},
+		{"stream policy does not apply", nil, []Op{applyTo(ApplyToStreams, policy("p", "", 0, "max-length", int64(1)))}, nil},
 		{"cleared", nil, []Op{policy("p", "", 0, "max-length", int64(1)), PolicyClear{VHost: "/", Name: "p"}}, nil},
 		{"replaced", nil, []Op{policy("p", "", 0, "max-length", int64(1)), policy("p", "", 0, "max-length", int64(2))}, args("x-max-length", int64(2))},
 		{"broken pattern", nil, []Op{policy("p", "(", 0, "max-length", int64(1))}, nil},
@@ -253,7 +253,7 @@ func TestRestoreVersion1(t *testing.T) {
 
 // BenchmarkPolicyChange changes one of 1000 policies, with 20,000 queues.
 func BenchmarkPolicyChange(b *testing.B) {
-	for name, pattern := range map[string]string{"for none": `^other\..*$`, "for all": `^q`} {
+	for name, pattern := range map[string]string{"matches no queue": `^other\..*$`, "matches all queues": `^q`} {
 		b.Run(name, func(b *testing.B) {
 			s := New()
 			index, ops := uint64(0), []Op{ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"n"}}, DefaultVHost: "/"}}

@@ -55,11 +55,11 @@ func TestParameterListingAndVHostDelete(t *testing.T) {
 		return all
 	}
 	if up, all := names("up"), names(""); up != "ba" || all != "bac" {
-		t.Errorf("the component has %q, all have %q", up, all)
+		t.Errorf("parameters of the component = %q, of all components = %q", up, all)
 	}
 	l.mustApply(VHostDelete{Name: "v"})
 	if names("") != "bc" {
-		t.Errorf("%q are left", names(""))
+		t.Errorf("parameters after VHostDelete = %q, want bc", names(""))
 	}
 }
 
@@ -119,7 +119,7 @@ func TestLinkFinishChecksParameter(t *testing.T) {
 	l.mustApply(ParameterSet{shovel("2")})
 	l.mustApply(LinkFinish{shovelID, record.Epoch, "2"})
 	if l.shovel() == nil {
-		t.Error("a repeated operation deleted the parameter's successor")
+		t.Error("a repeated operation deleted the recreated parameter")
 	}
 }
 
@@ -150,7 +150,7 @@ func TestLinkStateSizeLimit(t *testing.T) {
 	wantErr(t, r, mq.PreconditionFailed, "the state of the link has 4097 bytes, the limit is 4096")
 }
 
-// A recovery continues an older copy of the log in a much later term.
+// A disaster recovery continues from an older copy of the log, so indexes repeat, but in a much later term.
 func TestEpochIncreasesAcrossRecovery(t *testing.T) {
 	epochAt := func(index, term uint64) uint64 {
 		l, record := newLogWithShovel(t)
@@ -191,7 +191,7 @@ func TestParameterAuditOmitsValue(t *testing.T) {
 		}
 	}
 	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimits("other")}}); a.withLimitsVHost().VHost != "/" {
-		t.Errorf("a parameter's name has moved its audit to the vhost %q", a.withLimitsVHost().VHost)
+		t.Errorf("audit vhost = %q, want the parameter's own vhost", a.withLimitsVHost().VHost)
 	}
 }
 

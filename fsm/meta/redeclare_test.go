@@ -10,17 +10,17 @@ func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelRedeclare)})
 	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
 	deletion := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
-	for range 2 { // the first deletion has the encoding of level 9
+	for range 2 { // the first deletion has Redeclared 0, and so uses the older opcode
 		staleDelete := deletion()
 		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
 			t.Fatalf("the redeclaration returned %v", r.Value)
 		}
 		if r := l.mustApply(staleDelete); r.Value != false {
-			t.Fatal("the queue was deleted by a decision from before its redeclaration")
+			t.Fatal("a deletion decided before the redeclaration took effect")
 		}
 	}
 	if r := l.mustApply(deletion()); r.Value != true {
-		t.Error("a later decision did not delete the queue")
+		t.Error("a deletion decided after the redeclaration had no effect")
 	}
 	if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != false {
 		t.Error("a deleted queue was redeclared")
