@@ -10,8 +10,8 @@ import (
 	"net"
 )
 
-// memberlist encrypts with one key for all peers, but while a secret changes, each peer needs the key of the secret that it
-// has. The transport therefore encrypts, in memberlist's formats, which older builds expect:
+// memberlist encrypts with one key for all peers, but while a secret changes, peers may have different
+// keys. The transport therefore does the encryption, in memberlist's formats, which older builds expect:
 //
 //	sealed:  version u8, nonce[12], ciphertext, tag[16] (AES-256-GCM)
 //	packet:  sealed

@@ -10,8 +10,8 @@ import (
 // down during a membership change would reject the new member forever: it needs a leader to learn of the
 // change, and the new member needs its vote to lead.
 //
-// The membership check is thus applied only to candidates whose log is not newer than the receiver's. A newer log
-// may hold a configuration that the receiver lacks. This is safe:
+// The transport therefore applies the membership check only to candidates whose log is not newer than the
+// receiver's. A newer log may hold a configuration that the receiver lacks. This is safe:
 //
 //   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for a log
 //     that is at least as new as its own; the candidate counts a majority of its own configuration.

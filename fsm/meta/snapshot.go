@@ -19,8 +19,8 @@ import (
 //	since version 5: parameters, links
 //
 // Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
-// restored as empty. Versions 3 to 5 are written only if their tables have records. Such records need a feature
-// level, so every member can read every snapshot during an upgrade.
+// restored as empty. Versions 3 to 5 are written only if their tables have records. Such records need a
+// feature level, so every member can read every snapshot during an upgrade.
 const (
 	snapshotMagic               = 0xB5
 	snapshotVersion             = 2
