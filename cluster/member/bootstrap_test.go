@@ -8,7 +8,7 @@ import (
 	"warren/cluster/identity"
 )
 
-func FuzzDecodeFounding(f *testing.F) {
+func FuzzDecodeAttempt(f *testing.F) {
 	f.Add(encodeAttempt(&identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: []string{clustertest.NodeA, clustertest.NodeB}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		a, err := decodeAttempt(b)
