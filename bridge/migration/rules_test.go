@@ -13,10 +13,10 @@ import (
 func TestRemoteQueueRules(t *testing.T) {
 	const unlimited = `"delivery-limit":-1`
 	for _, c := range []struct {
-		version, kind, args, policy string
-		deadLetters                 bool
-		noDrain, noFill             string
-		length                      int64
+		version, kind, args, policy              string
+		deadLetters                              bool
+		wantConsumeObstacle, wantPublishObstacle string
+		wantLength                               int64
 	}{
 		{"4.3.6", "quorum", ``, ``, false, "set_operator_policy", "<nil>", -1},
 		{"3.13.7", "quorum", ``, ``, false, "<nil>", "<nil>", -1},
@@ -43,14 +43,14 @@ func TestRemoteQueueRules(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
-		if !strings.Contains(fmt.Sprint(got.NoDrain), c.noDrain) || !strings.Contains(fmt.Sprint(got.NoFill), c.noFill) || got.Length != c.length ||
+		if !strings.Contains(fmt.Sprint(got.NoDrain), c.wantConsumeObstacle) || !strings.Contains(fmt.Sprint(got.NoFill), c.wantPublishObstacle) || got.Length != c.wantLength ||
 			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}
 }
 
-func TestLiftCommand(t *testing.T) {
+func TestDeliveryLimitErrorSuggestsPolicyCommand(t *testing.T) {
 	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 		"/api/queues/it's/plain":          `{"operator_policy":null}`,
 		"/api/queues/it's/a.'q":           `{"operator_policy":"cap"}`,
@@ -81,14 +81,14 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 		{`"rabbit_version":"3.9.0"`, "all", `"delivery-limit":5`, "all ^q"},
 		{`"product_name":"Warren"`, "all", `"delivery-limit":5`, "all ^q"},
 	} {
-		theirs, err := parseDefinitions([]byte(`{` + c.source + `,"vhosts":[],"queues":[{"vhost":"/","name":"q","type":"quorum"}],
+		remoteDefs, err := parseDefinitions([]byte(`{` + c.source + `,"vhosts":[],"queues":[{"vhost":"/","name":"q","type":"quorum"}],
 			"policies":[{"vhost":"/","name":"p","pattern":"^q","apply-to":"` + c.applyTo + `","definition":{` + c.keys + `}}]}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		all := theirs.all
-		got := all[0].text("apply-to") + " " + all[0].text("pattern")
-		if all[0].checkQueueType(all) != nil {
+		entries := remoteDefs.all
+		got := entries[0].text("apply-to") + " " + entries[0].text("pattern")
+		if entries[0].checkQueueType(entries) != nil {
 			got = "refused"
 		}
 		if got != c.want {
@@ -97,28 +97,28 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 	}
 }
 
-func TestClassicQueuePolicyDerived(t *testing.T) {
-	const limit, other = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
+func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
+	const limitPolicy, otherPolicy = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
 	for name, c := range map[string]struct {
-		policies, statistics string
-		length               int64
-		unknown              bool
+		policies, reportedPolicy string
+		wantLength               int64
+		wantUnknownPolicy        bool
 	}{
-		"a new queue":                      {limit, `[]`, 5, false},
+		"a new queue":                      {limitPolicy, `[]`, 5, false},
 		"a deleted policy":                 {``, `{"max-length":5}`, -1, false},
-		"equal priorities":                 {limit + "," + other, `{"max-length":5}`, 5, false},
-		"equal priorities for a new queue": {limit + "," + other, `[]`, -1, true},
+		"equal priorities":                 {limitPolicy + "," + otherPolicy, `{"max-length":5}`, 5, false},
+		"equal priorities for a new queue": {limitPolicy + "," + otherPolicy, `[]`, -1, true},
 	} {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/policies/v": "[" + c.policies + "]", "/api/operator-policies/v": `[]`,
-			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"classic","effective_policy_definition":` + c.statistics + `}`,
+			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"classic","effective_policy_definition":` + c.reportedPolicy + `}`,
 		}}}
 		q, err := remote.queue(t.Context(), objectKey{"v", "q"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := product{"RabbitMQ", "4.3.6"}
-		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || rules.Length != c.length || (rules.NoFill != nil) != c.unknown {
+		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || rules.Length != c.wantLength || (rules.NoFill != nil) != c.wantUnknownPolicy {
 			t.Errorf("%s: got %+v, %v", name, rules, err)
 		}
 	}

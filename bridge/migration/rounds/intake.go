@@ -18,58 +18,58 @@ const (
 	measureInterval = 2 * time.Second
 )
 
-// intake is the state of the consumer at the source.
-type intake struct {
+// sourceConsumer is the state of the consumer at the source.
+type sourceConsumer struct {
 	consuming     bool
 	prefetch      int // the prefetch count of the current or the next consumer
 	consumerCount int // consumers started so far, for unique tags
 
-	backlog  int64
-	rate     float64
-	measured time.Time
-	moved    uint64 // session.moved at the last measurement
+	backlog            int64
+	drainRate          float64
+	measuredAt         time.Time
+	movedAtMeasurement uint64 // session.moved at the last measurement
 }
 
-// fill waits briefly for messages. If draining is set, it ends the consumer instead.
-func (s *session) fill(ctx context.Context, draining bool) error {
-	in := &s.intake
+// receiveRound waits briefly for messages. If draining is set, it ends the consumer instead.
+func (s *session) receiveRound(ctx context.Context, draining bool) error {
+	c := &s.consumer
 	if draining {
-		return s.cancel(ctx)
+		return s.cancelConsumer(ctx)
 	}
 	if s.consumeErr != nil {
-		if err := s.cancel(ctx); err != nil || len(s.held) > 0 {
+		if err := s.cancelConsumer(ctx); err != nil || len(s.held) > 0 {
 			return err
 		}
 		return s.receive(ctx, tick)
 	}
 	if len(s.held) == 0 {
-		if err := s.consume(ctx); err != nil {
+		if err := s.startConsumer(ctx); err != nil {
 			return err
 		}
 		if err := s.receive(ctx, tick); err != nil || len(s.held) == 0 {
 			return err
 		}
 	}
-	if in.consuming && len(s.held) < in.prefetch {
+	if c.consuming && len(s.held) < c.prefetch {
 		if err := pause(ctx, linger); err != nil {
 			return err
 		}
 	}
-	if err := s.receive(ctx, 0); err != nil || !in.consuming {
+	if err := s.receive(ctx, 0); err != nil || !c.consuming {
 		return err
 	}
 	// RabbitMQ fixes the prefetch count of a consumer, so a new count needs a new consumer.
-	if n := s.prefetch(); n >= 2*in.prefetch || 2*n <= in.prefetch {
-		in.prefetch = n
-		return s.cancel(ctx)
+	if n := s.nextPrefetch(); n >= 2*c.prefetch || 2*n <= c.prefetch {
+		c.prefetch = n
+		return s.cancelConsumer(ctx)
 	}
 	return nil
 }
 
-// prefetch returns the prefetch count for the next consumer. It derives the count from the size of the held
+// nextPrefetch returns the prefetch count for the next consumer. It derives the count from the size of the held
 // messages, to bound memory. It returns 1 if a message is near the delivery limit, so that a lost connection
 // counts as a failed delivery for only one message.
-func (s *session) prefetch() int {
+func (s *session) nextPrefetch() int {
 	largest, largestInMemory := 1, 1
 	for _, m := range s.held {
 		if s.direction == Inward && s.remoteRules.Deliveries >= 0 && 2*m.failures >= s.remoteRules.Deliveries-1 {
@@ -77,27 +77,27 @@ func (s *session) prefetch() int {
 		}
 		largest, largestInMemory = max(largest, m.size()), max(largestInMemory, m.lease.Bytes())
 	}
-	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, prefetchGrowth*s.intake.prefetch))
-	if len(s.held) < s.intake.prefetch {
-		return min(n, s.intake.prefetch) // the current count is not exhausted
+	n := max(1, min(2*roundBytesMax/largest, s.source().Share()/largestInMemory, roundMax, prefetchGrowth*s.consumer.prefetch))
+	if len(s.held) < s.consumer.prefetch {
+		return min(n, s.consumer.prefetch) // the current count is not exhausted
 	}
 	return n
 }
 
-func (s *session) consume(ctx context.Context) error {
-	in := &s.intake
-	if in.consuming {
+func (s *session) startConsumer(ctx context.Context) error {
+	c := &s.consumer
+	if c.consuming {
 		return nil
 	}
-	in.consuming, in.prefetch, in.consumerCount = true, max(in.prefetch, 1), in.consumerCount+1
+	c.consuming, c.prefetch, c.consumerCount = true, max(c.prefetch, 1), c.consumerCount+1
 	// The low priority serves an application's consumers at the source first.
-	return s.source().Consume(ctx, Prefix+strconv.Itoa(in.consumerCount), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(in.prefetch), Priority: -1})
+	return s.source().Consume(ctx, Prefix+strconv.Itoa(c.consumerCount), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(c.prefetch), Priority: -1})
 }
 
-// cancel ends the consumer, and adds its last deliveries to s.held.
-func (s *session) cancel(ctx context.Context) error {
-	if s.intake.consuming {
-		s.intake.consuming = false
+// cancelConsumer ends the consumer, and adds its last deliveries to s.held.
+func (s *session) cancelConsumer(ctx context.Context) error {
+	if s.consumer.consuming {
+		s.consumer.consuming = false
 		if err := s.source().Cancel(ctx); err != nil {
 			return err
 		}
@@ -105,11 +105,11 @@ func (s *session) cancel(ctx context.Context) error {
 	return s.receive(ctx, 0)
 }
 
-// release requeues the held messages. RabbitMQ 4.3 counts a closed channel as a failed delivery, but not a
+// releaseHeld requeues the held messages. RabbitMQ 4.3 counts a closed channel as a failed delivery, but not a
 // requeue. If the queue has no delivery limit, release leaves the messages to be requeued when the channel
 // closes, which keeps their order.
-func (s *session) release(ctx context.Context) error {
-	if err := s.cancel(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {
+func (s *session) releaseHeld(ctx context.Context) error {
+	if err := s.cancelConsumer(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {
 		return err
 	}
 	for _, m := range s.held {
@@ -125,7 +125,7 @@ func (s *session) receive(ctx context.Context, wait time.Duration) error {
 	}
 	deliveries, _, err := s.local.Receive(ctx, wait)
 	for _, d := range deliveries {
-		s.hold(d)
+		s.holdDelivery(d)
 	}
 	if err != nil {
 		return err
@@ -133,25 +133,25 @@ func (s *session) receive(ctx context.Context, wait time.Duration) error {
 	return s.ledger.receive(ctx, 0) // notices a lost connection
 }
 
-// measure updates the backlog, and the rate at which it shrinks. It queries an idle queue only once per
+// measureBacklog updates the backlog, and the rate at which it shrinks. It queries an idle queue only once per
 // refreshInterval.
-func (s *session) measure(ctx context.Context) error {
-	in := &s.intake
-	elapsed := time.Since(in.measured)
-	if idle := in.backlog == 0 && in.moved == s.moved && s.refusal == nil; elapsed < measureInterval || idle && elapsed < refreshInterval {
+func (s *session) measureBacklog(ctx context.Context) error {
+	c := &s.consumer
+	elapsed := time.Since(c.measuredAt)
+	if idle := c.backlog == 0 && c.movedAtMeasurement == s.moved && s.lastRefusal == nil; elapsed < measureInterval || idle && elapsed < refreshInterval {
 		return nil
 	}
-	found, err := s.lookUp(ctx, s.source())
+	found, err := s.queueCounts(ctx, s.source())
 	if err != nil {
 		return err
 	}
-	rate := float64(in.backlog-int64(found.Messages)) / elapsed.Seconds()
-	if in.rate > 0 {
-		rate = (rate + in.rate) / 2
+	rate := float64(c.backlog-int64(found.Messages)) / elapsed.Seconds()
+	if c.drainRate > 0 {
+		rate = (rate + c.drainRate) / 2
 	}
 	if found.Messages == 0 {
 		rate = 0
 	}
-	in.backlog, in.rate, in.measured, in.moved = int64(found.Messages), max(rate, 0), time.Now(), s.moved
+	c.backlog, c.drainRate, c.measuredAt, c.movedAtMeasurement = int64(found.Messages), max(rate, 0), time.Now(), s.moved
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 var errRefused = errors.New("the queue in this cluster refuses messages; it may be full")
 
 func (s *session) prepareInward(ctx context.Context) error {
-	s.ledger.transactional, s.ledger.onMigrated = true, s.hold
+	s.ledger.transactional, s.ledger.onMigrated = true, s.holdDelivery
 	if err := s.ledger.SelectTx(ctx); err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (s *session) openDestination(ctx context.Context) error {
 		return err
 	}
 	s.local = local
-	if _, err := s.lookUp(ctx, local); err != nil {
+	if _, err := s.queueCounts(ctx, local); err != nil {
 		return err
 	}
 	if err := local.SelectConfirms(ctx); err != nil {
@@ -50,23 +50,23 @@ func (s *session) openDestination(ctx context.Context) error {
 func (s *session) moveInward(ctx context.Context, round []*message) error {
 	write := func(ctx context.Context) error { return s.writeManifest(ctx, nil) }
 	if assignKeys(round) {
-		if err := step(ctx, write); err != nil {
+		if err := withStepTimeout(ctx, write); err != nil {
 			return err
 		}
 	}
-	refusal := step(ctx, func(ctx context.Context) error { return s.enqueue(ctx, round) })
+	refusal := withStepTimeout(ctx, func(ctx context.Context) error { return s.publishLocally(ctx, round) })
 	// Keep the channel open after a mere refusal. Each closed channel leaves its keys in the queue's
 	// deduplication window, where they displace the keys of an interrupted round.
 	if refusal != nil && !errors.Is(refusal, errRefused) {
 		s.closeLocal()
 	}
 	s.acknowledge(round)
-	if s.recent > 0 {
-		if err := step(ctx, write); err != nil {
+	if s.lastRoundAcks > 0 {
+		if err := withStepTimeout(ctx, write); err != nil {
 			return err
 		}
 	}
-	s.finishRound(s.recent, refusal)
+	s.finishRound(s.lastRoundAcks, refusal)
 	return nil
 }
 
@@ -85,8 +85,8 @@ func assignKeys(round []*message) (assigned bool) {
 	return assigned
 }
 
-// enqueue publishes a round in this cluster, and marks the messages that the queue has taken.
-func (s *session) enqueue(ctx context.Context, round []*message) (err error) {
+// publishLocally publishes a round in this cluster, and marks the messages that the queue has taken.
+func (s *session) publishLocally(ctx context.Context, round []*message) (err error) {
 	for _, m := range round {
 		if m.seq = 0; m.number == 0 { // a retry keeps its number, so the queue keeps the keys of its round
 			s.lastNumber++
@@ -127,12 +127,12 @@ func (s *session) publishLastDeliveries(ctx context.Context) {
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
 	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
 	if len(last) > 0 {
-		last, _ = s.admit(ctx, last) // the caller reports the session's error instead
+		last, _ = s.admissiblePrefix(ctx, last) // the caller reports the session's error instead
 	}
 	assignKeys(last)
 	if len(last) > 0 {
-		_ = step(ctx, func(ctx context.Context) error { // the error is ignored, because no further attempt is possible
-			return errors.Join(s.enqueue(ctx, last), s.Record(ctx, len(last))) // in doubt, because RabbitMQ may also dead-letter them
+		_ = withStepTimeout(ctx, func(ctx context.Context) error { // the error is ignored, because no further attempt is possible
+			return errors.Join(s.publishLocally(ctx, last), s.Record(ctx, len(last))) // in doubt, because RabbitMQ may also dead-letter them
 		})
 	}
 }

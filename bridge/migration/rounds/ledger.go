@@ -59,7 +59,7 @@ func DeclareLedger(name string) mq.QueueDeclare {
 
 // open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of
 // receipts after it. begun is true if an earlier session has written a manifest.
-func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts int, err error) {
+func (l *ledger) open(ctx context.Context, startedBefore bool) (m *manifest, receipts int, err error) {
 	found, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
 	if err != nil {
 		return nil, 0, err
@@ -75,7 +75,7 @@ func (l *ledger) open(ctx context.Context, begun bool) (m *manifest, receipts in
 	}
 	// A Warren broker ends the previous consumer shortly before it requeues that consumer's messages.
 	until := time.Now().Add(manifestWait)
-	if err := l.await(ctx, func() bool { return !begun || l.latest != nil || time.Now().After(until) }); err != nil {
+	if err := l.await(ctx, func() bool { return !startedBefore || l.latest != nil || time.Now().After(until) }); err != nil {
 		return nil, 0, err
 	}
 	if len(l.tags) > int(found.Messages) { // the previous consumer's messages were still being requeued, and may be out of order
@@ -116,7 +116,7 @@ func (l *ledger) write(ctx context.Context, m manifest) error {
 		return errFenced
 	}
 	l.manifestsReceived = 0
-	l.remove(len(l.tags) - len(copies))
+	l.ackOldest(len(l.tags) - len(copies))
 	return nil
 }
 
@@ -139,12 +139,12 @@ func (l *ledger) messagesOf(m manifest) []mq.Content {
 
 // clear acknowledges all messages in the ledger, and commits the transaction.
 func (l *ledger) clear(ctx context.Context) error {
-	l.remove(len(l.tags))
+	l.ackOldest(len(l.tags))
 	return l.Commit(ctx)
 }
 
-// remove acknowledges the oldest n deliveries.
-func (l *ledger) remove(n int) {
+// ackOldest acknowledges the oldest n deliveries.
+func (l *ledger) ackOldest(n int) {
 	for _, tag := range l.tags[:n] {
 		l.Ack(tag, false)
 	}

@@ -28,7 +28,7 @@ func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int)
 		return nil
 	}
 	for until := time.Now().Add(growthWait); time.Now().Before(until); {
-		found, err := s.lookUp(ctx, s.ledger.Channel)
+		found, err := s.queueCounts(ctx, s.ledger.Channel)
 		if err != nil || found.Consumers > 0 || int64(found.Messages) >= *m.length+int64(receipts) {
 			return err
 		}
@@ -45,7 +45,7 @@ func (s *session) recordLength(ctx context.Context) error {
 	if s.length = nil; s.ledger.Extended() { // not needed: a Warren node retries a publish until the queue has it
 		return nil
 	}
-	found, err := s.lookUp(ctx, s.ledger.Channel)
+	found, err := s.queueCounts(ctx, s.ledger.Channel)
 	if found.Consumers == 0 {
 		s.length = new(int64(found.Messages))
 	}
@@ -98,17 +98,17 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 // messages. Those are acknowledged without being published again.
 func (s *session) moveOutward(ctx context.Context, round []*message) error {
 	sending := slices.DeleteFunc(slices.Clone(round), func(m *message) bool { return m.accepted })
-	if err := step(ctx, func(ctx context.Context) error { return s.send(ctx, sending) }); err != nil {
+	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.publishToRemote(ctx, sending) }); err != nil {
 		return err
 	}
 	if len(sending) > 0 {
-		s.refusing = !allAccepted(sending)
+		s.remoteQueueNacked = !allAccepted(sending)
 	}
 	var refusal error
 	if !allAccepted(sending) {
 		refusal = errors.New("the queue in RabbitMQ refuses messages; it may be full")
 	}
-	return step(ctx, func(ctx context.Context) error {
+	return withStepTimeout(ctx, func(ctx context.Context) error {
 		if refusal != nil || s.remoteRules.Bounded || s.health.Relayed {
 			if err := s.replaceReceipts(ctx, sending); err != nil {
 				return err
@@ -118,13 +118,13 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 		if err := s.local.Commit(ctx); err != nil {
 			return err
 		}
-		s.finishRound(s.recent, refusal)
+		s.finishRound(s.lastRoundAcks, refusal)
 		return s.writeManifest(ctx, nil)
 	})
 }
 
-// send publishes messages to RabbitMQ, and marks those that it confirms.
-func (s *session) send(ctx context.Context, sending []*message) (err error) {
+// publishToRemote publishes messages to RabbitMQ, and marks those that it confirms.
+func (s *session) publishToRemote(ctx context.Context, sending []*message) (err error) {
 	if len(sending) == 0 {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 			refused++
 		}
 	}
-	if err := s.writeManifest(ctx, nil); err != nil || refused == 0 || s.remoteRules.Bounded || s.refusal != nil {
+	if err := s.writeManifest(ctx, nil); err != nil || refused == 0 || s.remoteRules.Bounded || s.lastRefusal != nil {
 		return err
 	}
 	return s.Record(ctx, refused) // a queue that fails may have stored a message that it refused

@@ -65,7 +65,7 @@ func (s *session) rules() (source, destination Rules) {
 // to that queue.
 func (s *session) refreshRules(ctx context.Context, maxAge time.Duration) {
 	if time.Since(s.rulesReadAt) >= maxAge {
-		_ = step(ctx, s.readRules)
+		_ = withStepTimeout(ctx, s.readRules)
 	}
 }
 
@@ -79,9 +79,9 @@ func (s *session) readRules(ctx context.Context) error {
 	return err
 }
 
-// admit returns the longest prefix of a round that the destination can accept without discarding messages. If
+// admissiblePrefix returns the longest prefix of a round that the destination can accept without discarding messages. If
 // that prefix is empty, it returns the reason.
-func (s *session) admit(ctx context.Context, round []*message) (_ []*message, refusal error) {
+func (s *session) admissiblePrefix(ctx context.Context, round []*message) (_ []*message, refusal error) {
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
 	if refusal = destination.checkSource(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
@@ -117,11 +117,11 @@ func (s *session) admit(ctx context.Context, round []*message) (_ []*message, re
 // length, so its bytes are known only while it is empty.
 func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
 	var found mq.Reply
-	err = step(ctx, func(ctx context.Context) (err error) {
+	err = withStepTimeout(ctx, func(ctx context.Context) (err error) {
 		if s.direction == Outward {
-			found, err = s.lookUp(ctx, s.ledger.Channel)
+			found, err = s.queueCounts(ctx, s.ledger.Channel)
 		} else if err = s.openDestination(ctx); err == nil {
-			found, err = s.lookUp(ctx, s.local)
+			found, err = s.queueCounts(ctx, s.local)
 		}
 		return err
 	})
@@ -142,7 +142,7 @@ func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (len
 	return length, bytes, err
 }
 
-// lookUp returns the numbers of ready messages and of consumers of the queue at one end.
-func (s *session) lookUp(ctx context.Context, end Channel) (mq.Reply, error) {
+// queueCounts returns the numbers of ready messages and of consumers of the queue at one end.
+func (s *session) queueCounts(ctx context.Context, end Channel) (mq.Reply, error) {
 	return end.Change(ctx, mq.QueueDeclare{Name: s.Queue, Passive: true})
 }

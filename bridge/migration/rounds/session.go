@@ -26,10 +26,10 @@ const (
 	// refreshInterval is how often the manifest is rewritten, so that it never stays unacknowledged for as
 	// long as RabbitMQ's consumer timeout.
 	refreshInterval = 30 * time.Second
-	// redeliveryWait is how long a session waits for the next redelivery of an interrupted round. leavingWait
+	// redeliveryWait is how long a session waits for the next redelivery of an interrupted round. directionChangeWait
 	// replaces it if the session has to end because the wanted direction has changed.
-	redeliveryWait = time.Minute
-	leavingWait    = 5 * time.Second
+	redeliveryWait      = time.Minute
+	directionChangeWait = 5 * time.Second
 	// refusalWait is how long a message near its delivery limit is offered to this cluster.
 	refusalWait = 10 * time.Minute
 )
@@ -43,27 +43,27 @@ type session struct {
 	health    Health
 	ledger    ledger
 	local     Channel // the channel to this cluster; in the inward direction, nil after a failure
-	intake    intake
+	consumer  sourceConsumer
 
 	remoteRules Rules     // the rules of RabbitMQ's queue
 	rulesReadAt time.Time // when remoteRules were read
 	consumeErr  error     // why the link does not consume
 
 	recovered        []entry       // entries of earlier sessions whose messages have not been redelivered yet
-	waited           time.Duration // time spent waiting for the next of those redeliveries
+	redeliveryWaited time.Duration // time spent waiting for the next of those redeliveries
 	sawFirstDelivery bool          // the source has delivered a message that is not a redelivery
 	held             []*message
 	lastNumber       uint64 // the latest message.number that was assigned
 	moved            uint64
-	recent           int // see header.Recent
+	lastRoundAcks    int // see header.Recent
 	writtenAt        time.Time
 	length           *int64 // see manifest.length
-	// refusal is why the destination did not accept the latest round, and refusedSince is when the refusals
+	// lastRefusal is why the destination did not accept the latest round, and refusedSince is when the refusals
 	// began.
-	refusal      error
+	lastRefusal  error
 	refusedSince time.Time
-	// refusing is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
-	refusing bool
+	// remoteQueueNacked is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
+	remoteQueueNacked bool
 }
 
 // Run moves messages in one direction. If an earlier session left a round incomplete, Run first completes it,
@@ -81,21 +81,21 @@ func Run(ctx context.Context, cfg Config) error {
 	defer remote.Disconnect()
 	s := &session{Config: cfg, ledger: ledger{Channel: remote, name: cfg.Ledger}}
 	defer s.closeLocal()
-	if err := step(ctx, s.begin); err != nil {
+	if err := withStepTimeout(ctx, s.begin); err != nil {
 		return err
 	}
 	for ctx.Err() == nil {
-		if done, err := s.advance(work); err != nil {
+		if done, err := s.runRound(work); err != nil {
 			s.publishLastDeliveries(work)
 			return err
 		} else if done {
-			return step(work, s.release)
+			return withStepTimeout(work, s.releaseHeld)
 		}
 	}
-	return errors.Join(ctx.Err(), step(work, s.release))
+	return errors.Join(ctx.Err(), withStepTimeout(work, s.releaseHeld))
 }
 
-func step(ctx context.Context, do func(context.Context) error) error {
+func withStepTimeout(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, stepTimeout, errors.New("the broker did not respond in time"))
 	defer cancel()
 	return do(ctx)
@@ -121,7 +121,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err := s.verifyReceipts(ctx, last, receipts); err != nil {
 		return err
 	}
-	inDoubt := s.resume(last, receipts)
+	inDoubt := s.resumeFromManifest(last, receipts)
 	prepare := s.prepareInward
 	if s.direction == Outward {
 		prepare = s.prepareOutward
@@ -140,8 +140,8 @@ func (s *session) begin(ctx context.Context) error {
 	return s.Record(ctx, 0)
 }
 
-// resume takes over the state of the last manifest, and returns the number of messages in doubt.
-func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
+// resumeFromManifest takes over the state of the last manifest, and returns the number of messages in doubt.
+func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int) {
 	wanted := s.Wanted()
 	s.direction = max(wanted, Inward)
 	if last == nil {
@@ -150,7 +150,7 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 		}
 		return 0
 	}
-	s.refusing = last.Refusing
+	s.remoteQueueNacked = last.Refusing
 	last.Refusing = last.Refusing || s.remoteRules.Bounded // the queue may have got its length limit after the manifest was written
 	s.recovered, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
 	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
@@ -169,31 +169,31 @@ func (s *session) resume(last *manifest, receipts int) (inDoubt int) {
 	return inDoubt
 }
 
-// advance receives messages and moves one round. It reports whether the session is complete.
-func (s *session) advance(ctx context.Context) (done bool, err error) {
+// runRound receives messages and moves one round. It reports whether the session is complete.
+func (s *session) runRound(ctx context.Context) (done bool, err error) {
 	// Add at most one tick to the time waited, because the link receives no messages during a slow step.
-	defer func(began time.Time) { s.waited += min(time.Since(began), tick) }(time.Now())
-	leaving := s.Wanted() != s.direction
-	if err := step(ctx, func(ctx context.Context) error { return s.maintain(ctx, leaving) }); err != nil {
+	defer func(began time.Time) { s.redeliveryWaited += min(time.Since(began), tick) }(time.Now())
+	directionChanged := s.Wanted() != s.direction
+	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.doPeriodicWork(ctx, directionChanged) }); err != nil {
 		return false, err
 	}
-	s.checkSource(ctx, leaving)
-	draining := leaving && len(s.recovered) == 0
-	if err := step(ctx, func(ctx context.Context) error { return s.fill(ctx, draining) }); err != nil {
+	s.updateConsumeErr(ctx, directionChanged)
+	draining := directionChanged && len(s.recovered) == 0
+	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.receiveRound(ctx, draining) }); err != nil {
 		return false, err
 	}
 	if len(s.held) == 0 {
-		s.report(0)
+		s.reportProgress(0)
 		return draining, nil
 	}
-	if err := s.move(ctx); err != nil || s.refusal == nil {
+	if err := s.moveNextRound(ctx); err != nil || s.lastRefusal == nil {
 		return false, err
 	}
-	return false, s.backOff(ctx, leaving)
+	return false, s.backOff(ctx, directionChanged)
 }
 
-// checkSource determines whether the link may consume.
-func (s *session) checkSource(ctx context.Context, leaving bool) {
+// updateConsumeErr determines whether the link may consume.
+func (s *session) updateConsumeErr(ctx context.Context, directionChanged bool) {
 	if s.consumeErr != nil {
 		s.refreshRules(ctx, rulesMaxAge)
 	} else if s.direction == Inward {
@@ -203,18 +203,18 @@ func (s *session) checkSource(ctx context.Context, leaving bool) {
 	if s.direction == Outward && len(s.recovered) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
 		source.NoRoute = nil
 	}
-	if s.consumeErr = cmp.Or(source.NoDrain, source.NoRoute); s.consumeErr != nil && !leaving {
-		s.waited = 0
+	if s.consumeErr = cmp.Or(source.NoDrain, source.NoRoute); s.consumeErr != nil && !directionChanged {
+		s.redeliveryWaited = 0
 	}
 }
 
-// move moves as much of the next round as the destination can take.
-func (s *session) move(ctx context.Context) error {
+// moveNextRound moves as much of the next round as the destination can take.
+func (s *session) moveNextRound(ctx context.Context) error {
 	s.refreshRules(ctx, rulesMaxAge)
 	if s.held[0].inManifest { // the rest of an interrupted round may be delivered only after this message has moved
-		s.waited = 0
+		s.redeliveryWaited = 0
 	}
-	round, refusal := s.admit(ctx, s.nextRound())
+	round, refusal := s.admissiblePrefix(ctx, s.nextRound())
 	switch {
 	case refusal != nil:
 		s.finishRound(0, refusal)
@@ -225,9 +225,9 @@ func (s *session) move(ctx context.Context) error {
 	return s.moveInward(ctx, round)
 }
 
-// maintain does the periodic work between rounds.
-func (s *session) maintain(ctx context.Context, leaving bool) error {
-	if len(s.recovered) > 0 && s.waited.Milliseconds() > s.redeliveryTimeoutMs(leaving) {
+// doPeriodicWork does the periodic work between rounds.
+func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) error {
+	if len(s.recovered) > 0 && s.redeliveryWaited.Milliseconds() > s.redeliveryTimeoutMs(directionChanged) {
 		// Give up on the redeliveries. The messages have expired, have gone to another consumer, or will
 		// arrive too late.
 		if err := s.Record(ctx, len(s.recovered)); err != nil {
@@ -237,47 +237,47 @@ func (s *session) maintain(ctx context.Context, leaving bool) error {
 		return s.writeManifest(ctx, nil)
 	}
 	if time.Since(s.writtenAt) < refreshInterval {
-		return s.measure(ctx)
+		return s.measureBacklog(ctx)
 	}
 	if s.health.Alarm {
 		if now, err := s.Inspect(ctx); err == nil {
 			s.health = now
 		}
 	}
-	s.recent = 0
+	s.lastRoundAcks = 0
 	return s.writeManifest(ctx, nil)
 }
 
 // redeliveryTimeoutMs returns how long the session waits for the next redelivery of an interrupted round. The
 // time includes the source's retry delay, which a disconnect starts. If the session has to end (leaving), the
 // delay is capped, because waiting holds up the change of direction.
-func (s *session) redeliveryTimeoutMs(leaving bool) int64 {
+func (s *session) redeliveryTimeoutMs(directionChanged bool) int64 {
 	source, _ := s.rules()
-	if leaving {
-		return leavingWait.Milliseconds() + min(source.DelayMs, redeliveryWait.Milliseconds())
+	if directionChanged {
+		return directionChangeWait.Milliseconds() + min(source.DelayMs, redeliveryWait.Milliseconds())
 	}
 	return redeliveryWait.Milliseconds() + source.DelayMs
 }
 
-// hold adds a delivery from the source to s.held. If an earlier session left the message unacknowledged, it
+// holdDelivery adds a delivery from the source to s.held. If an earlier session left the message unacknowledged, it
 // gets that session's entry.
 //
 // A message without an identity is matched by its content, so it may take the entry of another message with
 // equal content. That loses nothing: the other message then finds no entry, and is published instead.
-func (s *session) hold(d client.Delivery) {
+func (s *session) holdDelivery(d client.Delivery) {
 	m := newMessage(d)
 	s.held = append(s.held, m)
 	// RabbitMQ's quorum queues redeliver an interrupted round after all messages that were requeued before
 	// it, so keep waiting for as long as only redeliveries arrive.
 	if s.sawFirstDelivery = s.sawFirstDelivery || !d.Redelivered; !s.sawFirstDelivery && s.direction == Inward {
-		s.waited = 0
+		s.redeliveryWaited = 0
 	}
 	if !d.Redelivered && !m.hasIdentity {
 		return
 	}
 	if i := slices.IndexFunc(s.recovered, func(e entry) bool { return e.ID == m.ID }); i >= 0 {
 		m.entry, m.inManifest, m.accepted = s.recovered[i], true, s.direction == Outward
-		s.recovered, s.waited = slices.Delete(s.recovered, i, i+1), 0
+		s.recovered, s.redeliveryWaited = slices.Delete(s.recovered, i, i+1), 0
 	}
 }
 
@@ -294,7 +294,7 @@ func (s *session) nextRound() []*message {
 			capacity--
 		}
 	}
-	for ; s.refusal == nil && n < min(len(s.held), capacity*roundMax/recoveredMax); n++ {
+	for ; s.lastRefusal == nil && n < min(len(s.held), capacity*roundMax/recoveredMax); n++ {
 		if bytes += s.held[n].size(); bytes > roundBytesMax || s.held[0].number > 0 && s.held[n].number == 0 {
 			break
 		}
@@ -304,17 +304,17 @@ func (s *session) nextRound() []*message {
 
 // acknowledge adds the messages that the destination has accepted to the source's transaction.
 func (s *session) acknowledge(round []*message) {
-	s.recent = 0
+	s.lastRoundAcks = 0
 	for _, m := range round {
 		if m.accepted {
 			s.source().Ack(m.tag, false)
 			m.content = nil
 			m.lease.Release()
-			s.recent++
+			s.lastRoundAcks++
 		}
 	}
 	s.held = slices.DeleteFunc(s.held, func(m *message) bool { return m.accepted && slices.Contains(round, m) })
-	s.moved += uint64(s.recent)
+	s.moved += uint64(s.lastRoundAcks)
 }
 
 // writeManifest records in the ledger the unacknowledged messages, and the messages that are about to be sent
@@ -327,8 +327,8 @@ func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 		return s.ledger.clear(ctx)
 	}
 	m := manifest{open: slices.Clone(s.recovered), header: header{
-		Direction: s.direction, Refusing: s.remoteRules.Bounded || s.refusing, Relayed: s.health.Relayed, Leader: s.health.Leader,
-		WrittenMs: s.writtenAt.UnixMilli(), Moved: s.moved, Recent: uint32(s.recent),
+		Direction: s.direction, Refusing: s.remoteRules.Bounded || s.remoteQueueNacked, Relayed: s.health.Relayed, Leader: s.health.Leader,
+		WrittenMs: s.writtenAt.UnixMilli(), Moved: s.moved, Recent: uint32(s.lastRoundAcks),
 	}}
 	for _, held := range s.held {
 		if held.inManifest {
@@ -347,29 +347,29 @@ func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 // finishRound records the outcome of a round. refusal is nil, or why the destination did not accept all of
 // it.
 func (s *session) finishRound(forwarded int, refusal error) {
-	if s.refusal == nil {
+	if s.lastRefusal == nil {
 		s.refusedSince = time.Now()
 	}
-	s.refusal = refusal
-	s.report(forwarded)
+	s.lastRefusal = refusal
+	s.reportProgress(forwarded)
 }
 
 // backOff waits before refused messages are offered again. The link keeps them meanwhile, because
 // returning them would count towards the queue's delivery limit.
-func (s *session) backOff(ctx context.Context, leaving bool) error {
-	s.waited = 0
+func (s *session) backOff(ctx context.Context, directionChanged bool) error {
+	s.redeliveryWaited = 0
 	switch waited := time.Since(s.refusedSince); {
-	case leaving && waited > leavingWait:
-		return step(ctx, s.giveUp)
+	case directionChanged && waited > directionChangeWait:
+		return withStepTimeout(ctx, s.abandonRound)
 	case waited > refusalWait && s.direction == Inward && s.remoteRules.Deliveries >= 0 && s.held[0].failures+1 >= s.remoteRules.Deliveries:
-		return errors.Join(ErrDeliveryLimit, s.refusal, step(ctx, s.release))
+		return errors.Join(ErrDeliveryLimit, s.lastRefusal, withStepTimeout(ctx, s.releaseHeld))
 	default:
 		return pause(ctx, min(waited+linger, tick))
 	}
 }
 
-// giveUp lets the direction change although the destination refuses messages.
-func (s *session) giveUp(ctx context.Context) error {
+// abandonRound lets the direction change although the destination refuses messages.
+func (s *session) abandonRound(ctx context.Context) error {
 	inDoubt := len(s.recovered)
 	for _, m := range s.held {
 		if m.inManifest {
@@ -384,7 +384,7 @@ func (s *session) giveUp(ctx context.Context) error {
 	if err := s.writeManifest(ctx, nil); err != nil {
 		return err
 	}
-	return errors.Join(s.refusal, s.release(ctx))
+	return errors.Join(s.lastRefusal, s.releaseHeld(ctx))
 }
 
 func (s *session) source() Channel {
@@ -401,15 +401,15 @@ func (s *session) closeLocal() {
 	}
 }
 
-func (s *session) report(forwarded int) {
+func (s *session) reportProgress(forwarded int) {
 	p := Progress{
 		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
-		Backlog: s.intake.backlog, Rate: s.intake.rate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
+		Backlog: s.consumer.backlog, Rate: s.consumer.drainRate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
 	}
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received
 	}
-	if reason := cmp.Or(s.refusal, s.consumeErr); reason != nil {
+	if reason := cmp.Or(s.lastRefusal, s.consumeErr); reason != nil {
 		p.Blocked = reason.Error()
 	}
 	s.Report(p)
