@@ -45,11 +45,12 @@ func TestRemoteQueueRules(t *testing.T) {
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
 		if !strings.Contains(fmt.Sprint(got.NoDrain), c.wantConsumeObstacle) || !strings.Contains(fmt.Sprint(got.NoFill), c.wantPublishObstacle) || got.Length != c.wantLength ||
 			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
-			t.Errorf("%+v: got %+v", c, got)
+			t.Errorf("case %+v: rules = %+v", c, got)
 		}
 	}
 }
 
+// The error for a queue with a delivery limit ends with the shell command that removes the limit.
 func TestDeliveryLimitErrorSuggestsPolicyCommand(t *testing.T) {
 	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 		"/api/queues/it's/plain":          `{"operator_policy":null}`,
@@ -63,7 +64,7 @@ func TestDeliveryLimitErrorSuggestsPolicyCommand(t *testing.T) {
 	} {
 		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, remoteQueue{VHost: "it's", Name: name, Type: "quorum"}, nil)
 		if want = `--vhost='it'\''s' ` + want; err != nil || !strings.HasSuffix(fmt.Sprint(rules.NoDrain), want) {
-			t.Errorf("got %v, %v; want the ending %s", rules.NoDrain, err, want)
+			t.Errorf("consume obstacle = %v, err = %v; want an obstacle with the suffix %s", rules.NoDrain, err, want)
 		}
 	}
 }
@@ -92,11 +93,13 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 			got = "refused"
 		}
 		if got != c.want {
-			t.Errorf("%+v: got %s", c, got)
+			t.Errorf("case %+v: apply-to and pattern = %s", c, got)
 		}
 	}
 }
 
+// The effective policy that RabbitMQ reports for a queue (reportedPolicy) may be missing or stale. It is used
+// only to choose between matching policies of equal priority.
 func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 	const limitPolicy, otherPolicy = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
 	for name, c := range map[string]struct {
@@ -119,7 +122,7 @@ func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 		}
 		p := product{"RabbitMQ", "4.3.6"}
 		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || rules.Length != c.wantLength || (rules.NoFill != nil) != c.wantUnknownPolicy {
-			t.Errorf("%s: got %+v, %v", name, rules, err)
+			t.Errorf("%s: rules = %+v, err = %v", name, rules, err)
 		}
 	}
 }
@@ -135,7 +138,7 @@ func TestRulesUseLongestRetryDelay(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := q.rules(product{"RabbitMQ", "4.3.6"}, false).DelayMs; got != want {
-			t.Errorf("%s: got %d, want %d", args, got, want)
+			t.Errorf("%s: DelayMs = %d, want %d", args, got, want)
 		}
 	}
 }

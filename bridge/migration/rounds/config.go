@@ -41,7 +41,7 @@ type Config struct {
 	Wanted func() Direction
 	// Inspect queries RabbitMQ's management API.
 	Inspect func(context.Context) (Health, error)
-	// Begun is true if Record has been called for this link, on any node.
+	// StartedBefore is true if an earlier session of this link has called Record, on any node.
 	Begun bool
 	// Record durably adds to the number of messages that may have arrived twice.
 	Record func(ctx context.Context, inDoubt int) error
@@ -64,12 +64,15 @@ type Health struct {
 // Progress is the state of a running link.
 type Progress struct {
 	Direction Direction
-	Moved     uint64 // since the direction last changed
-	Forwarded int    // since the previous report
-	Pending   int
-	Oldest    time.Time
-	Backlog   int64   // ready messages at the source
-	Rate      float64 // messages per second by which the backlog shrinks
-	Blocked   string
-	Once      bool
+	Moved     uint64 // messages moved since the direction last changed
+	Forwarded int    // messages moved since the previous report
+	// Pending is the number of messages that the link has received and not acknowledged. Oldest is when it
+	// received the first of them.
+	Pending int
+	Oldest  time.Time
+	Backlog int64   // ready messages at the source
+	Rate    float64 // messages per second by which the backlog shrinks
+	// Blocked is why no messages move, or "". ExactlyOnce is set if a lost connection causes no duplicates.
+	Blocked string
+	Once    bool
 }

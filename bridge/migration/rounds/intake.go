@@ -18,7 +18,7 @@ const (
 	measureInterval = 2 * time.Second
 )
 
-// sourceConsumer is the state of the consumer at the source.
+// sourceConsumer is the state of the link's consumer on the source queue, and that queue's measured backlog.
 type sourceConsumer struct {
 	consuming     bool
 	prefetch      int // the prefetch count of the current or the next consumer
@@ -30,7 +30,8 @@ type sourceConsumer struct {
 	movedAtMeasurement uint64 // session.moved at the last measurement
 }
 
-// receiveRound waits briefly for messages. If draining is set, it ends the consumer instead.
+// receiveRound waits briefly for deliveries, which are added to s.held. If draining is set, it cancels the
+// consumer instead.
 func (s *session) receiveRound(ctx context.Context, draining bool) error {
 	c := &s.consumer
 	if draining {
@@ -90,7 +91,7 @@ func (s *session) startConsumer(ctx context.Context) error {
 		return nil
 	}
 	c.consuming, c.prefetch, c.consumerCount = true, max(c.prefetch, 1), c.consumerCount+1
-	// The low priority serves an application's consumers at the source first.
+	// The priority is low, so that the source delivers to an application's consumers first.
 	return s.source().Consume(ctx, Prefix+strconv.Itoa(c.consumerCount), mq.ConsumeSpec{Queue: s.Queue, Prefetch: uint32(c.prefetch), Priority: -1})
 }
 

@@ -58,7 +58,7 @@ func DeclareLedger(name string) mq.QueueDeclare {
 }
 
 // open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of
-// receipts after it. begun is true if an earlier session has written a manifest.
+// receipts after it. startedBefore is true if an earlier session has written a manifest.
 func (l *ledger) open(ctx context.Context, startedBefore bool) (m *manifest, receipts int, err error) {
 	found, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
 	if err != nil {

@@ -28,11 +28,11 @@ type Rules struct {
 	Deliveries int64
 	// DelayMs is the longest that a message waits before it is delivered again.
 	DelayMs int64
-	// NoDrain is the reason why a link must not consume from the queue, and NoFill why it must not publish to
-	// it.
+	// ConsumeObstacle is the reason why a link must not consume from the queue, and PublishObstacle why it
+	// must not publish to it.
 	NoDrain, NoFill error
-	// NoRoute is the reason why the queue's messages must stay in it. Unlike NoDrain, it makes consuming
-	// useless but not harmful.
+	// RouteObstacle is the reason why the queue's messages must stay in it. Unlike ConsumeObstacle, it makes
+	// consuming useless but not harmful.
 	NoRoute error
 }
 

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// roundMax and roundBytesMax bound a round. A larger message travels alone.
+	// roundMax and roundBytesMax limit the number of messages in a round (a batch) and their total size. A
+	// message that is larger than roundBytesMax is moved in a round of its own.
 	roundMax      = 512
 	roundBytesMax = 4 << 20
-	// recoveredMax limits the number of entries that a session takes over from earlier sessions.
+	// recoveredMax limits the number of manifest entries that a session takes over from earlier sessions.
 	recoveredMax = 8 * roundMax
 
 	// tick is the longest wait between two checks of the wanted direction.
@@ -26,17 +27,20 @@ const (
 	// refreshInterval is how often the manifest is rewritten, so that it never stays unacknowledged for as
 	// long as RabbitMQ's consumer timeout.
 	refreshInterval = 30 * time.Second
-	// redeliveryWait is how long a session waits for the next redelivery of an interrupted round. directionChangeWait
-	// replaces it if the session has to end because the wanted direction has changed.
-	redeliveryWait      = time.Minute
+	// redeliveryWait is how long a session waits for the next redelivery of an interrupted round.
+	redeliveryWait = time.Minute
+	// directionChangeWait replaces redeliveryWait once the wanted direction has changed. It also limits how
+	// long refused messages delay that change.
 	directionChangeWait = 5 * time.Second
-	// refusalWait is how long a message near its delivery limit is offered to this cluster.
+	// refusalWait is how long the session keeps publishing a message that this cluster refuses and that is
+	// near RabbitMQ's delivery limit. Run then returns ErrDeliveryLimit.
 	refusalWait = 10 * time.Minute
 )
 
 var errAlarm = errors.New("RabbitMQ blocks publishers because of a memory or disk alarm")
 
-// session is a link's work in one direction, on one connection to RabbitMQ.
+// session is a link's work in one direction, on one connection to RabbitMQ. The package comment defines
+// round, ledger, manifest and receipt.
 type session struct {
 	Config
 	direction Direction
@@ -47,22 +51,24 @@ type session struct {
 
 	remoteRules Rules     // the rules of RabbitMQ's queue
 	rulesReadAt time.Time // when remoteRules were read
-	consumeErr  error     // why the link does not consume
+	consumeErr  error     // why the link must not consume from the source, or nil
 
 	recovered        []entry       // entries of earlier sessions whose messages have not been redelivered yet
 	redeliveryWaited time.Duration // time spent waiting for the next of those redeliveries
 	sawFirstDelivery bool          // the source has delivered a message that is not a redelivery
-	held             []*message
-	lastNumber       uint64 // the latest message.number that was assigned
-	moved            uint64
-	lastRoundAcks    int // see header.Recent
-	writtenAt        time.Time
-	length           *int64 // see manifest.length
-	// lastRefusal is why the destination did not accept the latest round, and refusedSince is when the refusals
-	// began.
+	// held lists the deliveries that have not been acknowledged at the source, oldest first.
+	held          []*message
+	lastNumber    uint64 // the latest message.number that was assigned
+	moved         uint64
+	lastRoundAcks int // messages acknowledged in the latest round; stored as header.Recent
+	writtenAt     time.Time
+	length        *int64 // the length of RabbitMQ's queue before the current round; see manifest.length
+	// lastRefusal is why the destination did not accept the whole latest round, or nil. refusedSince is when
+	// the consecutive refusals began.
 	lastRefusal  error
 	refusedSince time.Time
-	// remoteQueueNacked is set if RabbitMQ's queue refused the latest publishes, possibly those of an earlier session.
+	// remoteQueueNacked is set if RabbitMQ's queue rejected any message of the latest outward round. Unlike
+	// lastRefusal, it is stored in the manifest, so the next session inherits it.
 	remoteQueueNacked bool
 }
 
@@ -140,7 +146,8 @@ func (s *session) begin(ctx context.Context) error {
 	return s.Record(ctx, 0)
 }
 
-// resumeFromManifest takes over the state of the last manifest, and returns the number of messages in doubt.
+// resumeFromManifest takes over the state in the last manifest, which may be nil. It returns the number of
+// messages in doubt, that is, of messages that may arrive twice.
 func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int) {
 	wanted := s.Wanted()
 	s.direction = max(wanted, Inward)
@@ -151,11 +158,13 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 		return 0
 	}
 	s.remoteQueueNacked = last.Refusing
-	last.Refusing = last.Refusing || s.remoteRules.Bounded // the queue may have got its length limit after the manifest was written
+	last.Refusing = last.Refusing || s.remoteRules.Bounded // a length limit may have been set on the queue after the manifest was written
 	s.recovered, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
-	// The oldest entries are the most likely to belong to rounds that the source has acknowledged.
+	// If there are too many entries, drop the oldest. They are the most likely to belong to rounds that the
+	// source has acknowledged.
 	dropped := max(0, len(s.recovered)-recoveredMax)
-	// Only the inward direction works during an alarm, and it may be the way to end the alarm.
+	// During an alarm only the inward direction works, and draining RabbitMQ may end the alarm. An
+	// interrupted outward round is therefore dropped if another direction is wanted.
 	if s.health.Alarm && last.Direction == Outward && wanted != Outward {
 		dropped = len(s.recovered)
 	}
@@ -171,7 +180,8 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 
 // runRound receives messages and moves one round. It reports whether the session is complete.
 func (s *session) runRound(ctx context.Context) (done bool, err error) {
-	// Add at most one tick to the time waited, because the link receives no messages during a slow step.
+	// Add at most one tick to redeliveryWaited, because the link receives no messages during a slow exchange
+	// with a broker.
 	defer func(began time.Time) { s.redeliveryWaited += min(time.Since(began), tick) }(time.Now())
 	directionChanged := s.Wanted() != s.direction
 	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.doPeriodicWork(ctx, directionChanged) }); err != nil {
@@ -192,7 +202,7 @@ func (s *session) runRound(ctx context.Context) (done bool, err error) {
 	return false, s.backOff(ctx, directionChanged)
 }
 
-// updateConsumeErr determines whether the link may consume.
+// updateConsumeErr sets s.consumeErr from the rules of the source queue, which it rereads if they are old.
 func (s *session) updateConsumeErr(ctx context.Context, directionChanged bool) {
 	if s.consumeErr != nil {
 		s.refreshRules(ctx, rulesMaxAge)
@@ -208,7 +218,7 @@ func (s *session) updateConsumeErr(ctx context.Context, directionChanged bool) {
 	}
 }
 
-// moveNextRound moves as much of the next round as the destination can take.
+// moveNextRound moves as much of the next round as the destination can accept.
 func (s *session) moveNextRound(ctx context.Context) error {
 	s.refreshRules(ctx, rulesMaxAge)
 	if s.held[0].inManifest { // the rest of an interrupted round may be delivered only after this message has moved
@@ -225,7 +235,8 @@ func (s *session) moveNextRound(ctx context.Context) error {
 	return s.moveInward(ctx, round)
 }
 
-// doPeriodicWork does the periodic work between rounds.
+// doPeriodicWork runs between rounds. It stops waiting for overdue redeliveries, rewrites the manifest every
+// refreshInterval, and otherwise measures the backlog.
 func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) error {
 	if len(s.recovered) > 0 && s.redeliveryWaited.Milliseconds() > s.redeliveryTimeoutMs(directionChanged) {
 		// Give up on the redeliveries. The messages have expired, have gone to another consumer, or will
@@ -249,8 +260,8 @@ func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) err
 }
 
 // redeliveryTimeoutMs returns how long the session waits for the next redelivery of an interrupted round. The
-// time includes the source's retry delay, which a disconnect starts. If the session has to end (leaving), the
-// delay is capped, because waiting holds up the change of direction.
+// time includes the source queue's retry delay, because a disconnect starts that delay. If the wanted
+// direction has changed, the delay is capped, because waiting holds up the change.
 func (s *session) redeliveryTimeoutMs(directionChanged bool) int64 {
 	source, _ := s.rules()
 	if directionChanged {
@@ -259,8 +270,8 @@ func (s *session) redeliveryTimeoutMs(directionChanged bool) int64 {
 	return redeliveryWait.Milliseconds() + source.DelayMs
 }
 
-// holdDelivery adds a delivery from the source to s.held. If an earlier session left the message unacknowledged, it
-// gets that session's entry.
+// holdDelivery adds a delivery from the source to s.held. If an earlier session left the message
+// unacknowledged, the message takes over its entry from s.recovered.
 //
 // A message without an identity is matched by its content, so it may take the entry of another message with
 // equal content. That loses nothing: the other message then finds no entry, and is published instead.
@@ -354,8 +365,8 @@ func (s *session) finishRound(forwarded int, refusal error) {
 	s.reportProgress(forwarded)
 }
 
-// backOff waits before refused messages are offered again. The link keeps them meanwhile, because
-// returning them would count towards the queue's delivery limit.
+// backOff waits before refused messages are published again. The link keeps them meanwhile, because requeuing
+// them would count towards the source queue's delivery limit.
 func (s *session) backOff(ctx context.Context, directionChanged bool) error {
 	s.redeliveryWaited = 0
 	switch waited := time.Since(s.refusedSince); {
@@ -368,7 +379,8 @@ func (s *session) backOff(ctx context.Context, directionChanged bool) error {
 	}
 }
 
-// abandonRound lets the direction change although the destination refuses messages.
+// abandonRound lets the direction change although the destination refuses messages. It counts the messages in
+// the manifest as in doubt, and releases the held messages.
 func (s *session) abandonRound(ctx context.Context) error {
 	inDoubt := len(s.recovered)
 	for _, m := range s.held {
