@@ -12,9 +12,9 @@ import (
 	"warren/mq"
 )
 
-// deletesQueue reports whether a request to the metadata leader is a queue leader's request to delete a
+// isQueueDeleteRequest reports whether a request to the metadata leader is a queue leader's request to delete a
 // queue.
-func deletesQueue(p *fields.Reader) bool {
+func isQueueDeleteRequest(p *fields.Reader) bool {
 	p.Uint() // the group
 	ops, err := meta.ParseOps(p.Rest())
 	if err != nil || len(ops) != 1 {
@@ -24,8 +24,8 @@ func deletesQueue(p *fields.Reader) bool {
 	return ok
 }
 
-// wantKept fails unless the queue "q" still has its one message a minute later.
-func (h *testCluster) wantKept(t *testing.T, s *client) {
+// checkQueueSurvives fails unless the queue "q" still has its one message a minute later.
+func (h *testCluster) checkQueueSurvives(t *testing.T, s *client) {
 	t.Helper()
 	advanceTime(time.Minute)
 	if s.node.View().Queue("/", "q") == nil {
@@ -39,18 +39,18 @@ func (h *testCluster) wantKept(t *testing.T, s *client) {
 // The leader that served the declare fails before it learns of the consumer's end.
 func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, former, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+		s, oldConsumer, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
-		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		held := h.delayCall(peer.CallDetach, anyCall)
-		go func() { _ = former.Close() }()
-		<-held // the request is lost, and resent to the next leader
+		oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		delayed := h.delayCall(peer.CallDetach, anyCall)
+		go func() { _ = oldConsumer.Close() }()
+		<-delayed // the request is lost, and resent to the next leader
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
 		h.setLeader(1, h.nodes[1])
 		h.disconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[0], h.nodes[2])
-		h.wantKept(t, s)
+		h.checkQueueSurvives(t, s)
 
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		if err := s.Cancel(t.Context(), id); err != nil || s.node.View().Queue("/", "q") != nil {
@@ -65,14 +65,14 @@ func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
 		s.mustDeclare(t, d)
 		h.setLeader(1, h.nodes[2])
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		held := h.delayCall(peer.CallPropose, deletesQueue)
+		delayed := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
 		go func() { _ = s.Cancel(t.Context(), id) }()
-		deletion := <-held
+		deliverDeleteRequest := <-delayed
 		h.setLeader(1, h.nodes[1])
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
-		deletion()
-		h.wantKept(t, s)
+		deliverDeleteRequest()
+		h.checkQueueSurvives(t, s)
 	})
 }
 
@@ -84,25 +84,25 @@ func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(120_000))}
 				h.setLeader(1, h.nodes[2])
-				held := h.delayCall(peer.CallPropose, deletesQueue)
+				delayed := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
 				s.mustDeclare(t, d)
-				arrive := <-held
+				deliverDeleteRequest := <-delayed
 				if lost {
 					h.disconnect(h.nodes[0], h.nodes[2])
-					arrive = func() { h.reconnect(h.nodes[0], h.nodes[2]) }
+					deliverDeleteRequest = func() { h.reconnect(h.nodes[0], h.nodes[2]) }
 				}
 				h.setLeader(1, h.nodes[1])
 				s.mustDeclare(t, d)
 				s.publishTo(t, "", "q", "confirmed", -1)
-				arrive()
-				h.wantKept(t, s)
+				deliverDeleteRequest()
+				h.checkQueueSurvives(t, s)
 			})
 		})
 	}
 }
 
 // The consumer's node learns of the deletion before the leader does, and refuses a delivery.
-func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
+func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(60_000))
 		s, leader := h.nodes[2].open(t), h.nodes[1]
@@ -112,19 +112,19 @@ func TestHeldMessagesOfADeletedQueueAreNotDeadLettered(t *testing.T) {
 		s.publishTo(t, "", "q", "held", -1)
 		advanceTime(2 * time.Minute)
 
-		late := make(chan []byte, 1)
+		intercepted := make(chan []byte, 1)
 		h.mu.Lock()
 		h.dropFrame = func(_, to mq.NodeID, f []byte) bool {
 			if to != s.node.id || f[0] != peer.FrameDeliver {
 				return false
 			}
 			h.dropFrame = nil
-			late <- append([]byte(nil), f...)
+			intercepted <- append([]byte(nil), f...)
 			return true
 		}
 		h.mu.Unlock()
 		s.publishTo(t, "", "q", "on its way", -1)
-		delivery := <-late
+		delivery := <-intercepted
 		catchUp := h.lag(mq.MetadataGroup, leader)
 		h.administer(meta.QueueDelete{VHost: "/", Name: "q"})
 		advanceTime(time.Second)
@@ -145,9 +145,9 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, crashed, d := h.nodes[1].open(t), h.nodes[2], mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 				s.mustDeclare(t, d)
-				former := crashed.open(t)
-				former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-				former.mustDeclare(t, d)
+				oldConsumer := crashed.open(t)
+				oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+				oldConsumer.mustDeclare(t, d)
 				incarnation, _ := s.node.View().Incarnation(crashed.id)
 				h.crash(crashed)
 				d.Passive = !declaredAgain
@@ -155,7 +155,7 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 				s.publishTo(t, "", "q", "confirmed", -1)
 				h.mustPropose(t, meta.IncarnationEnd{Incarnation: incarnation})
 				if declaredAgain {
-					h.wantKept(t, s)
+					h.checkQueueSurvives(t, s)
 				} else {
 					testwait.For(t, "the queue to be deleted", func() bool { return s.node.View().Queue("/", "q") == nil })
 				}
@@ -168,27 +168,27 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 // must therefore not replace the detach request, which does.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+		s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
-		former.mustDeclare(t, d)
-		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		late := make(chan []byte, 1)
+		oldConsumer.mustDeclare(t, d)
+		oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		intercepted := make(chan []byte, 1)
 		h.mu.Lock()
 		h.dropFrame = func(_, _ mq.NodeID, f []byte) bool {
 			if f[0] == peer.FrameDeliver {
-				late <- slices.Clone(f)
+				intercepted <- slices.Clone(f)
 			}
 			return f[0] == peer.FrameDeliver
 		}
 		h.mu.Unlock()
 		s.publishTo(t, "", "q", "late", -1)
-		delivery := <-late
+		delivery := <-intercepted
 		restore := h.dropFrames(peer.FrameCall, s.node)
-		time.AfterFunc(time.Second, func() { former.node.put(testFrame{from: s.node.id, frame: delivery}) })
-		_ = former.Close() // times out, and continues in the background
+		time.AfterFunc(time.Second, func() { oldConsumer.node.put(testFrame{from: s.node.id, frame: delivery}) })
+		_ = oldConsumer.Close() // times out, and continues in the background
 		restore()
-		h.disconnect(s.node, former.node)
-		h.reconnect(s.node, former.node)
+		h.disconnect(s.node, oldConsumer.node)
+		h.reconnect(s.node, oldConsumer.node)
 		advanceTime(time.Minute)
 		if s.node.View().Queue("/", "q") != nil {
 			t.Error("the queue has outlived its last consumer")

@@ -237,7 +237,7 @@ const (
 func (q *Queue) WantReserve() mq.Seq {
 	from := q.cursor
 	if q.ranks.isSorted() {
-		from = q.ranks.last + 1
+		from = q.ranks.lastSeq + 1
 	}
 	return from + mq.Seq(min(max(reserveMin, 4*q.totalMaxHeld), q.reserveMax))
 }

@@ -26,20 +26,20 @@ type Ranks struct {
 // NewRanked is like New, for a priority queue. The caller must report messages with Enqueued.
 func NewRanked(singleActive bool, r Ranks) *Queue {
 	q := New(singleActive)
-	q.ranks = &ranks{defaultRank: r.Default, defaultReturns: &q.returns, n: r.N, of: r.Of}
+	q.ranks = &ranks{defaultRank: r.Default, defaultReturns: &q.returns, count: r.N, rankOf: r.Of}
 	return q
 }
 
 // ranks sorts the ready messages of a priority queue by rank.
 type ranks struct {
 	defaultRank uint8
-	n           int
-	of          func(mq.Seq) uint8
-	last        mq.Seq // last seq passed to Enqueued
+	count       int
+	rankOf      func(mq.Seq) uint8
+	lastSeq     mq.Seq // last seq passed to Enqueued
 	sorted      bool
-	latest      uint8                 // rank of the seq most recently added to a span
-	busy        [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
-	by          []rank                // n entries, allocated when the queue is first sorted
+	lastRank    uint8                 // rank of the seq most recently added to a span
+	nonEmpty    [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
+	byRank      []rank                // n entries, allocated when the queue is first sorted
 
 	defaultReturns *returns // Queue.returns
 }
@@ -57,52 +57,52 @@ func (r *ranks) isSorted() bool { return r != nil && r.sorted }
 // rank may be omitted until the first seq of another rank; after that every live seq must be reported.
 func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
 	r := q.ranks
-	if r == nil || seq <= r.last {
+	if r == nil || seq <= r.lastSeq {
 		return
 	}
-	before := r.last
-	r.last = seq
+	prevSeq := r.lastSeq
+	r.lastSeq = seq
 	if !r.sorted && rank == r.defaultRank {
 		return
 	}
-	r.sort(q.cursor, before)
-	r.put(rank, seq, seq)
+	r.startSorting(q.cursor, prevSeq)
+	r.addFresh(rank, seq, seq)
 }
 
-// sort makes the queue sorted: the fresh messages from cursor to last become a span of the default rank.
-func (r *ranks) sort(cursor, last mq.Seq) {
+// startSorting makes the queue sorted: the fresh messages from cursor to last become a span of the default rank.
+func (r *ranks) startSorting(cursor, last mq.Seq) {
 	if r.sorted {
 		return
 	}
-	if r.by == nil {
-		r.by = make([]rank, r.n)
+	if r.byRank == nil {
+		r.byRank = make([]rank, r.count)
 	}
-	r.sorted, r.latest = true, r.defaultRank
-	r.markBusy(r.defaultRank)
+	r.sorted, r.lastRank = true, r.defaultRank
+	r.markNonEmpty(r.defaultRank)
 	if cursor <= last {
-		r.put(r.defaultRank, cursor, last)
+		r.addFresh(r.defaultRank, cursor, last)
 	}
 }
 
-// put adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs in
+// addFresh adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs in
 // between are removed or also of that rank.
-func (r *ranks) put(rank uint8, first, last mq.Seq) {
-	fresh := &r.by[rank].fresh
-	if x := fresh.last(); x != nil && r.latest == rank {
+func (r *ranks) addFresh(rank uint8, first, last mq.Seq) {
+	fresh := &r.byRank[rank].fresh
+	if x := fresh.last(); x != nil && r.lastRank == rank {
 		x.last = last
 	} else {
 		fresh.push(span{first, last})
 	}
-	r.latest = rank
-	r.markBusy(rank)
+	r.lastRank = rank
+	r.markNonEmpty(rank)
 }
 
-func (r *ranks) markBusy(rank uint8) { r.busy[rank/64] |= 1 << (rank % 64) }
+func (r *ranks) markNonEmpty(rank uint8) { r.nonEmpty[rank/64] |= 1 << (rank % 64) }
 
-// next returns the first rank at or after from that may be non-empty.
-func (r *ranks) next(from int) (rank int, ok bool) {
-	for w := from / 64; w < len(r.busy); w++ {
-		word := r.busy[w]
+// nextNonEmpty returns the first rank at or after from that may be non-empty.
+func (r *ranks) nextNonEmpty(from int) (rank int, ok bool) {
+	for w := from / 64; w < len(r.nonEmpty); w++ {
+		word := r.nonEmpty[w]
 		if w == from/64 {
 			word &^= 1<<(from%64) - 1
 		}
@@ -115,24 +115,24 @@ func (r *ranks) next(from int) (rank int, ok bool) {
 
 // hasNonDefault reports whether a rank other than the default may be non-empty.
 func (r *ranks) hasNonDefault() bool {
-	busy := r.busy
-	busy[r.defaultRank/64] &^= 1 << (r.defaultRank % 64)
-	return busy != [len(busy)]uint64{}
+	others := r.nonEmpty
+	others[r.defaultRank/64] &^= 1 << (r.defaultRank % 64)
+	return others != [len(others)]uint64{}
 }
 
-// unsort leaves the sorted state if only the default rank remains. The cursor moves to that rank's first
+// maybeStopSorting leaves the sorted state if only the default rank remains. The cursor moves to that rank's first
 // span: all its fresh seqs are at or after it, and no seq of another rank is ready there.
-func (r *ranks) unsort(cursor *mq.Seq) {
+func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 	if r.hasNonDefault() {
 		return
 	}
-	*cursor = r.last + 1
-	def := &r.by[r.defaultRank]
+	*cursor = r.lastSeq + 1
+	def := &r.byRank[r.defaultRank]
 	if x := def.fresh.first(); x != nil {
 		*cursor = x.first
 	}
 	def.fresh.clear()
-	r.sorted, r.busy = false, [len(r.busy)]uint64{}
+	r.sorted, r.nonEmpty = false, [len(r.nonEmpty)]uint64{}
 }
 
 // heap returns the returned messages of a rank.
@@ -140,7 +140,7 @@ func (r *ranks) heap(rank int) *returns {
 	if rank == int(r.defaultRank) {
 		return r.defaultReturns
 	}
-	return &r.by[rank].returns
+	return &r.byRank[rank].returns
 }
 
 // heapFor returns the heap for a requeued seq. A seq outside the default rank makes the queue sorted.
@@ -149,12 +149,12 @@ func (q *Queue) heapFor(seq mq.Seq) *returns {
 	if r == nil {
 		return &q.returns
 	}
-	rank := r.of(seq)
+	rank := r.rankOf(seq)
 	if rank != r.defaultRank {
-		r.sort(q.cursor, r.last)
-		r.markBusy(rank)
+		r.startSorting(q.cursor, r.lastSeq)
+		r.markNonEmpty(rank)
 	} else if r.sorted {
-		r.markBusy(rank)
+		r.markNonEmpty(rank)
 	}
 	return q.ranks.heap(int(rank))
 }
@@ -164,27 +164,27 @@ func (r *ranks) clearReturns() {
 	if r == nil {
 		return
 	}
-	for i := range r.by {
-		r.by[i].returns = r.by[i].returns[:0]
+	for i := range r.byRank {
+		r.byRank[i].returns = r.byRank[i].returns[:0]
 	}
 }
 
-// head returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the rank's
+// firstOfRank returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the rank's
 // first span starts at its first fresh seq, if any.
-func (q *Queue) head(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
+func (q *Queue) firstOfRank(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	h := q.ranks.heap(rank)
 	q.trimReturns(h, live)
-	fresh, any := q.ranks.firstFresh(rank, live, &q.out)
-	if len(*h) > 0 && (!any || (*h)[0] < fresh) {
+	fresh, hasFresh := q.ranks.firstFresh(rank, live, &q.out)
+	if len(*h) > 0 && (!hasFresh || (*h)[0] < fresh) {
 		return (*h)[0], true, true
 	}
-	return fresh, false, any
+	return fresh, false, hasFresh
 }
 
 // firstFresh advances a rank's first span to a fresh seq and returns it. The skipped seqs are removed or
 // outstanding, and never become fresh again.
 func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool) {
-	fresh := &r.by[rank].fresh
+	fresh := &r.byRank[rank].fresh
 	var seq mq.Seq // last result of live.Next; one lookup covers all spans that it skips
 	for x := fresh.first(); x != nil; x = fresh.first() {
 		if seq < x.first {
@@ -210,11 +210,11 @@ func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool)
 // firstReady returns the head of the first non-empty rank at or after from.
 func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued, ok bool) {
 	r := q.ranks
-	for rank, ok = r.next(from); ok; rank, ok = r.next(rank + 1) {
-		if seq, requeued, ok = q.head(rank, live); ok {
+	for rank, ok = r.nextNonEmpty(from); ok; rank, ok = r.nextNonEmpty(rank + 1) {
+		if seq, requeued, ok = q.firstOfRank(rank, live); ok {
 			return seq, rank, requeued, true
 		}
-		r.busy[rank/64] &^= 1 << (rank % 64)
+		r.nonEmpty[rank/64] &^= 1 << (rank % 64)
 	}
 	return 0, 0, false, false
 }
@@ -230,10 +230,10 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 	case seq > limit:
 		return 0, false, false
 	default:
-		q.ranks.by[rank].fresh.advance()
+		q.ranks.byRank[rank].fresh.advance()
 		redelivered = seq <= q.inheritedHighWater
 	}
-	q.ranks.unsort(&q.cursor)
+	q.ranks.maybeStopSorting(&q.cursor)
 	return seq, redelivered, ok
 }
 
@@ -241,7 +241,7 @@ func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok
 func (q *Queue) FirstFrom(live Live, from int) (seq mq.Seq, rank int, ok bool) {
 	if q.ranks.isSorted() {
 		seq, rank, _, ok = q.firstReady(from, live)
-		q.ranks.unsort(&q.cursor)
+		q.ranks.maybeStopSorting(&q.cursor)
 		return seq, rank, ok
 	}
 	if q.ranks != nil {

@@ -173,8 +173,8 @@ func TestTrimDropsPurgedSpans(t *testing.T) {
 	if r.ranks.isSorted() {
 		t.Error("an empty queue is sorted")
 	}
-	for i := range r.ranks.by {
-		if fresh := &r.ranks.by[i].fresh; fresh.first() != nil {
+	for i := range r.ranks.byRank {
+		if fresh := &r.ranks.byRank[i].fresh; fresh.first() != nil {
 			t.Errorf("rank %d still has span %v", i, *fresh.first())
 		}
 	}
@@ -190,8 +190,8 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 		r.publish(uint8(i % 3))
 	}
 	capacity := 0
-	for i := range r.ranks.by {
-		for _, b := range r.ranks.by[i].fresh.blocks {
+	for i := range r.ranks.byRank {
+		for _, b := range r.ranks.byRank[i].fresh.blocks {
 			capacity += cap(b)
 		}
 	}
@@ -203,7 +203,7 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 func TestDefaultRankAllocatesNoRanks(t *testing.T) {
 	r := newRanked()
 	r.publish(slices.Repeat([]uint8{5}, 1000)...)
-	if r.ranks.by != nil {
+	if r.ranks.byRank != nil {
 		t.Error("ranks allocated for default-rank messages")
 	}
 }

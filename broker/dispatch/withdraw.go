@@ -31,7 +31,7 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 // NextIsBefore reports whether a ready message certainly precedes seq, which is not ready. It returns false
 // once the queue has had several priorities, because seqs then do not give the order.
 func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
-	if q.ranks != nil && q.ranks.by != nil {
+	if q.ranks != nil && q.ranks.byRank != nil {
 		return false
 	}
 	first, ok := q.First(live)

@@ -43,10 +43,10 @@ var ErrNoView = errors.New("no contact with the metadata leader")
 
 // ViewLease is a node's lease on its View. Checking it takes no lock: see Holds.
 type ViewLease struct {
-	meta  *Replica
-	epoch time.Time    // origin of the monotonic durations below
-	until atomic.Int64 // nanoseconds, or leaseNotRequired
-	used  atomic.Bool  // since renewLoop last checked
+	meta         *Replica
+	epoch        time.Time    // origin of the monotonic durations below
+	validUntil   atomic.Int64 // nanoseconds, or leaseNotRequired
+	usedRecently atomic.Bool  // since renewLoop last checked
 
 	wake chan struct{} // cap 1; wakes renewLoop for a waiter
 
@@ -63,21 +63,21 @@ type ViewLease struct {
 
 func newViewLease(m *Replica) *ViewLease {
 	l := &ViewLease{meta: m, epoch: time.Now(), wake: make(chan struct{}, 1), responded: make(chan struct{})}
-	l.until.Store(leaseNotRequired)
+	l.validUntil.Store(leaseNotRequired)
 	return l
 }
 
 func (l *ViewLease) now() time.Duration { return time.Since(l.epoch) }
 
 // enable makes a lease required for routing.
-func (l *ViewLease) enable() { l.until.CompareAndSwap(leaseNotRequired, 0) }
+func (l *ViewLease) enable() { l.validUntil.CompareAndSwap(leaseNotRequired, 0) }
 
 // Holds reports whether this node may route with its View, which the caller must load after the call. If
 // upToDate is true, an object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
 func (l *ViewLease) Holds() (ok, upToDate bool) {
-	until := l.until.Load()
+	until := l.validUntil.Load()
 	if until == leaseNotRequired {
 		return true, false
 	}
@@ -87,8 +87,8 @@ func (l *ViewLease) Holds() (ok, upToDate bool) {
 
 // Use is Holds for a message that is about to be routed. It also keeps the lease renewed.
 func (l *ViewLease) Use() (ok, upToDate bool) {
-	if !l.used.Load() { // usually set already; skipping the store keeps the cache line shared
-		l.used.Store(true)
+	if !l.usedRecently.Load() { // usually set already; skipping the store keeps the cache line shared
+		l.usedRecently.Store(true)
 	}
 	return l.Holds()
 }
@@ -101,7 +101,7 @@ func (l *ViewLease) Await(ctx context.Context) error { return l.await(ctx, true)
 // AwaitWithoutDeadline is Await that fails only when ctx is done.
 func (l *ViewLease) AwaitWithoutDeadline(ctx context.Context) error { return l.await(ctx, false) }
 
-func (l *ViewLease) await(ctx context.Context, deadline bool) error {
+func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.startRenewingLocked()
@@ -113,17 +113,17 @@ func (l *ViewLease) await(ctx context.Context, deadline bool) error {
 		if ok, _ := l.Holds(); ok || l.completedSeq > arrivalSeq {
 			return nil
 		}
-		left := peer.ResponseTimeout
-		if deadline {
-			left += l.lastResponse - l.now()
+		remaining := peer.ResponseTimeout
+		if withDeadline {
+			remaining += l.lastResponse - l.now()
 		}
-		if left <= 0 {
+		if remaining <= 0 {
 			return ErrNoView
 		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		l.waitForResponse(ctx, left)
+		l.waitForResponse(ctx, remaining)
 	}
 }
 
@@ -183,9 +183,9 @@ func (l *ViewLease) renewLoop() {
 	for {
 		start := l.now()
 		err := l.renew()
-		held, _ := l.Holds()
+		valid, _ := l.Holds()
 		l.mu.Lock()
-		if l.used.Swap(false) || l.waiters > 0 {
+		if l.usedRecently.Swap(false) || l.waiters > 0 {
 			lastUsed = l.now()
 		}
 		idle := ViewLeaseIdle
@@ -200,7 +200,7 @@ func (l *ViewLease) renewLoop() {
 		requestNeeded := l.waiters > 0 && l.lastWaiterSeq >= l.completedSeq // a waiter arrived after the last request was sent
 		l.mu.Unlock()
 		switch {
-		case held:
+		case valid:
 			l.sleep(start+ViewLeaseRenew-l.now(), l.wake)
 		case err != nil:
 			l.sleep(peer.CallRetryMin, nil)
@@ -211,15 +211,15 @@ func (l *ViewLease) renewLoop() {
 }
 
 // sleep waits for the timeout, or for a wakeup while the lease does not hold.
-func (l *ViewLease) sleep(timeout time.Duration, woken <-chan struct{}) {
+func (l *ViewLease) sleep(timeout time.Duration, wake <-chan struct{}) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
 			return
-		case <-woken:
-			if held, _ := l.Holds(); !held {
+		case <-wake:
+			if valid, _ := l.Holds(); !valid {
 				return
 			}
 		}
@@ -258,8 +258,8 @@ func (l *ViewLease) renew() error {
 	defer l.mu.Unlock()
 	l.completedSeq, l.lastResponse = seq, l.now()
 	// Reserve a tenth for clock drift.
-	if until := int64(sent + term/10*9); until > l.until.Load() {
-		l.until.Store(until)
+	if until := int64(sent + term/10*9); until > l.validUntil.Load() {
+		l.validUntil.Store(until)
 	}
 	close(l.responded)
 	l.responded = make(chan struct{})

@@ -107,7 +107,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
-	l.statistics = addFeature(l, &statistics{counted: map[mq.QueueID]queueCount{}, vhosts: map[string]Depth{}})
+	l.statistics = addFeature(l, &statistics{lastSamples: map[mq.QueueID]queueSample{}, vhostDepths: map[string]Depth{}})
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.intake.requestResend,
@@ -279,7 +279,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 	}
 	l.former.restore(q)
 	if rec.Role != meta.ClientQueue {
-		l.statistics.count(rec.ID, queueCount{}) // statistics.start may have counted it as a client's queue
+		l.statistics.replaceSample(rec.ID, queueSample{}) // statistics.start may have counted it as a client's queue
 	}
 	l.statistics.markChanged(q)
 	if st != nil && st.HasNotes() {
@@ -373,7 +373,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
 func (l *leader) forgetQueue(id mq.QueueID) {
-	l.statistics.count(id, queueCount{})
+	l.statistics.replaceSample(id, queueSample{})
 	q := l.queues[id]
 	if q == nil {
 		return

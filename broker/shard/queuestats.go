@@ -65,15 +65,15 @@ type QueueBytes struct {
 // queues. Idle queues cost nothing here, however many there are.
 type statistics struct {
 	featureBase
-	changed      []*ledQueue
-	counted      map[mq.QueueID]queueCount // the last sample of each queue that has messages or has been used
-	sum          Depth                     // total depth of the queues in counted
-	vhosts       map[string]Depth          // the same, for each vhost that has messages
-	unackedBytes uint64                    // total for the queues in counted
-	view         *meta.View                // the View from which clientQueues and internal were computed
-	clientQueues uint64                    // number of clients' queues
-	internal     []mq.QueueID              // the internal queues of exchanges
-	heads        heads
+	changed        []*ledQueue
+	lastSamples    map[mq.QueueID]queueSample // the last sample of each queue that has messages or has been used
+	totalDepth     Depth                      // total depth of the queues in counted
+	vhostDepths    map[string]Depth           // the same, for each vhost that has messages
+	unackedBytes   uint64                     // total for the queues in counted
+	view           *meta.View                 // the View from which clientQueues and internal were computed
+	clientQueues   uint64                     // number of clients' queues
+	internalQueues []mq.QueueID               // the internal queues of exchanges
+	heads          headCache
 }
 
 type queueSampling struct {
@@ -91,7 +91,7 @@ func (d *Depth) Add(o Depth) { d.Ready, d.Unacked = d.Ready+o.Ready, d.Unacked+o
 
 func (d Depth) sub(o Depth) Depth { return Depth{d.Ready - o.Ready, d.Unacked - o.Unacked} }
 
-type queueCount struct {
+type queueSample struct {
 	vhost string
 	Depth
 	unackedBytes uint64
@@ -99,8 +99,8 @@ type queueCount struct {
 	changedMs    int64 // when it was sampled; 0 if it was only counted at the start of the term
 }
 
-// sample returns the last sample of ChangedQueues, possibly from an earlier term.
-func (c queueCount) sample(q *ledQueue) Sample {
+// lastReported returns the last sample of ChangedQueues, possibly from an earlier term.
+func (c queueSample) lastReported(q *ledQueue) Sample {
 	if c.changedMs == 0 && q.sampling.reported {
 		return Sample{c.Depth, q.stats}
 	}
@@ -116,39 +116,39 @@ func (sc *statistics) start() {
 			continue
 		}
 		if rec := view.QueueByID(id); rec == nil {
-			sc.count(id, queueCount{Depth: Depth{Ready: n}})
+			sc.replaceSample(id, queueSample{Depth: Depth{Ready: n}})
 		} else if rec.Role == meta.ClientQueue && rec.Group == sc.group {
-			sc.count(id, queueCount{vhost: rec.VHost, Depth: Depth{Ready: n}})
+			sc.replaceSample(id, queueSample{vhost: rec.VHost, Depth: Depth{Ready: n}})
 		}
 	}
 }
 
-// count replaces a queue's share of the sums.
-func (sc *statistics) count(id mq.QueueID, now queueCount) {
-	old := sc.counted[id]
-	sc.add(old.vhost, Depth{}.sub(old.Depth))
-	sc.add(now.vhost, now.Depth)
+// replaceSample replaces a queue's share of the sums.
+func (sc *statistics) replaceSample(id mq.QueueID, now queueSample) {
+	old := sc.lastSamples[id]
+	sc.addDepth(old.vhost, Depth{}.sub(old.Depth))
+	sc.addDepth(now.vhost, now.Depth)
 	sc.unackedBytes += now.unackedBytes - old.unackedBytes
 	if now.Depth == (Depth{}) {
-		delete(sc.heads.of, id)
+		delete(sc.heads.byQueue, id)
 	}
-	if now == (queueCount{}) {
-		delete(sc.counted, id)
+	if now == (queueSample{}) {
+		delete(sc.lastSamples, id)
 		return
 	}
-	sc.counted[id] = now
+	sc.lastSamples[id] = now
 }
 
-// add adds to the sums.
-func (sc *statistics) add(vhost string, more Depth) {
-	sc.sum.Add(more)
-	of := sc.vhosts[vhost]
-	of.Add(more)
-	if of == (Depth{}) {
-		delete(sc.vhosts, vhost)
+// addDepth adds to the sums.
+func (sc *statistics) addDepth(vhost string, delta Depth) {
+	sc.totalDepth.Add(delta)
+	depth := sc.vhostDepths[vhost]
+	depth.Add(delta)
+	if depth == (Depth{}) {
+		delete(sc.vhostDepths, vhost)
 		return
 	}
-	sc.vhosts[vhost] = of
+	sc.vhostDepths[vhost] = depth
 }
 
 // markChanged adds a queue to the next sample.
@@ -168,8 +168,8 @@ func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Samp
 			continue // deleted; forgetQueue has removed it from the totals
 		}
 		st := sc.l.stat(q.id)
-		before, now := sc.counted[q.id].sample(q), Depth{st.Ready, st.Unacked}
-		sc.count(q.id, queueCount{q.rec.VHost, now, sc.unackedBytesOf(q.id, st), q.stats, nowMs})
+		before, now := sc.lastSamples[q.id].lastReported(q), Depth{st.Ready, st.Unacked}
+		sc.replaceSample(q.id, queueSample{q.rec.VHost, now, sc.unackedBytesOf(q.id, st), q.stats, nowMs})
 		visit(q, before, now)
 	}
 	clear(sc.changed[:n])
@@ -186,13 +186,13 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 	defer s.mu.Unlock()
 	for ; len(s.former.unreported) > 0 && len(all) < max; s.former.unreported = s.former.unreported[1:] {
 		id := s.former.unreported[0]
-		if was, ok := s.former.of[id]; ok {
-			x := QueueStats{ID: id, Messages: was.stats}
-			if was.reported {
-				x.Before.Messages = was.stats
+		if saved, ok := s.former.byID[id]; ok {
+			x := QueueStats{ID: id, Messages: saved.stats}
+			if saved.reported {
+				x.Before.Messages = saved.stats
 			}
 			all = append(all, x)
-			s.former.of[id] = formerQueue{was.stats, true}
+			s.former.byID[id] = formerQueue{saved.stats, true}
 		}
 	}
 	if s.lead == nil || len(all) == max {
@@ -209,7 +209,7 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 func (s *Replica) Busy() (all []mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id := range s.former.of {
+	for id := range s.former.byID {
 		all = append(all, id)
 	}
 	if s.lead == nil {
@@ -218,8 +218,8 @@ func (s *Replica) Busy() (all []mq.QueueID) {
 	for id := range s.lead.queues {
 		all = append(all, id)
 	}
-	for id := range s.lead.statistics.counted {
-		if _, was := s.former.of[id]; !was && s.lead.queues[id] == nil {
+	for id := range s.lead.statistics.lastSamples {
+		if _, ledBefore := s.former.byID[id]; !ledBefore && s.lead.queues[id] == nil {
 			all = append(all, id)
 		}
 	}
@@ -230,16 +230,16 @@ func (s *Replica) Busy() (all []mq.QueueID) {
 func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	counting, nowMs := s.host.View().Level() >= meta.LevelHandovers, s.nowMs()
+	clusterCountsRemovals, nowMs := s.host.View().Level() >= meta.LevelHandovers, s.nowMs()
 	for _, id := range ids {
 		if s.lead == nil {
-			if was, ok := s.former.of[id]; ok {
-				all = append(all, QueueStats{ID: id, Messages: was.stats})
+			if saved, ok := s.former.byID[id]; ok {
+				all = append(all, QueueStats{ID: id, Messages: saved.stats})
 			}
 			continue
 		}
 		x := s.lead.statistics.describe(id, nowMs)
-		s.lead.statistics.addRemovals(&x, counting)
+		s.lead.statistics.addRemovals(&x, clusterCountsRemovals)
 		all = append(all, x)
 	}
 	if s.lead != nil {
@@ -250,10 +250,10 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 
 // describe returns the statistics of a queue.
 func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
-	st, was := sc.l.stat(id), sc.counted[id]
+	st, last := sc.l.stat(id), sc.lastSamples[id]
 	x := QueueStats{
 		ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
-		Since: sc.l.began, ChangedMs: was.changedMs, Head: Head{Known: true},
+		Since: sc.l.began, ChangedMs: last.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}
 	if st.Ready+st.Unacked > 0 {
@@ -263,20 +263,20 @@ func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 	}
 	q := sc.l.queues[id]
 	if q == nil {
-		x.Messages = sc.former.of[id].stats
-		x.Before = Sample{was.Depth, x.Messages}
+		x.Messages = sc.former.byID[id].stats
+		x.Before = Sample{last.Depth, x.Messages}
 		return x
 	}
-	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, was.sample(q), q.sampling.changed, q.d.Utilisation(nowMs)
+	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, last.lastReported(q), q.sampling.changed, q.d.Utilisation(nowMs)
 	x.Memory += uint64(unsafe.Sizeof(*q) + unsafe.Sizeof(*q.d))
 	return x
 }
 
 // addRemovals fills in a queue's removals. They are unknown before the cluster counts them, and while the
 // queue moves between groups: the counters travel with it.
-func (sc *statistics) addRemovals(x *QueueStats, counting bool) {
+func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
 	q := sc.state.Queue(x.ID)
-	x.Counted = counting && (q == nil || !q.Away() && !q.Arriving())
+	x.Counted = clusterCountsRemovals && (q == nil || !q.Away() && !q.Arriving())
 	if x.Counted && q != nil {
 		x.Removed, x.Present = sc.state.Removals(x.ID), q.Count()
 	}
@@ -294,23 +294,23 @@ func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) 
 	if st.Ready+st.Unacked == 0 {
 		return b
 	}
-	all, inMemory, messages := sc.bodies.Weight(uint64(id))
-	b.InMemory, b.MessagesInMemory = uint64(inMemory), uint64(messages)
+	totalBytes, bytesInMemory, messagesInMemory := sc.bodies.Weight(uint64(id))
+	b.InMemory, b.MessagesInMemory = uint64(bytesInMemory), uint64(messagesInMemory)
 	if q := sc.l.queues[id]; q != nil && st.Unacked > 0 && st.Ready > 0 {
 		sample := q.d.FirstHeld(sampleSize)
 		for _, seq := range sample {
 			b.Unacked += uint64(sc.bodies.WeightOf(uint64(id), uint64(seq)))
-			if _, away := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !away {
+			if _, pagedOut := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !pagedOut {
 				b.UnackedInMemory++
 			}
 		}
 		n := uint64(max(1, len(sample)))
-		b.Unacked = min(b.Unacked*st.Unacked/n, uint64(all))
+		b.Unacked = min(b.Unacked*st.Unacked/n, uint64(totalBytes))
 		b.UnackedInMemory = min(b.UnackedInMemory*st.Unacked/n, b.MessagesInMemory)
 	} else if st.Unacked > 0 {
-		b.Unacked, b.UnackedInMemory = uint64(all), min(st.Unacked, b.MessagesInMemory)
+		b.Unacked, b.UnackedInMemory = uint64(totalBytes), min(st.Unacked, b.MessagesInMemory)
 	}
-	b.Ready = uint64(all) - b.Unacked
+	b.Ready = uint64(totalBytes) - b.Unacked
 	return b
 }
 
@@ -332,7 +332,7 @@ func (sc *statistics) sumUnackedBytes() uint64 {
 	sum := sc.unackedBytes
 	for _, q := range sc.changed {
 		if sc.l.queues[q.id] == q {
-			sum += sc.unackedBytesOf(q.id, sc.l.stat(q.id)) - sc.counted[q.id].unackedBytes
+			sum += sc.unackedBytesOf(q.id, sc.l.stat(q.id)) - sc.lastSamples[q.id].unackedBytes
 		}
 	}
 	return sum
@@ -347,49 +347,49 @@ func (s *Replica) Load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
 
 func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
 	if sc.view != v {
-		sc.view, sc.clientQueues, sc.internal = v, 0, sc.internal[:0]
+		sc.view, sc.clientQueues, sc.internalQueues = v, 0, sc.internalQueues[:0]
 		for q := range v.QueuesOf(sc.group) {
 			if q.Role == meta.ClientQueue {
 				sc.clientQueues++
 			} else {
-				sc.internal = append(sc.internal, q.ID)
+				sc.internalQueues = append(sc.internalQueues, q.ID)
 			}
 		}
 	}
-	held = sc.sum
-	sc.eachUnsampled(func(_ string, more Depth) { held.Add(more) })
-	bodies := sc.bodies.TotalWeight()
-	for _, id := range sc.internal {
-		all, _, _ := sc.bodies.Weight(uint64(id))
-		bodies -= all
+	held = sc.totalDepth
+	sc.eachUnsampledDelta(func(_ string, delta Depth) { held.Add(delta) })
+	bodyBytes := sc.bodies.TotalWeight()
+	for _, id := range sc.internalQueues {
+		queueBytes, _, _ := sc.bodies.Weight(uint64(id))
+		bodyBytes -= queueBytes
 	}
-	return sc.clientQueues, held, uint64(max(0, bodies))
+	return sc.clientQueues, held, uint64(max(0, bodyBytes))
 }
 
-// eachUnsampled reports the changes of depth that the sums do not have yet.
-func (sc *statistics) eachUnsampled(visit func(vhost string, more Depth)) {
+// eachUnsampledDelta reports the changes of depth that the sums do not have yet.
+func (sc *statistics) eachUnsampledDelta(visit func(vhost string, delta Depth)) {
 	for _, q := range sc.changed {
 		if sc.l.queues[q.id] == q {
 			st := sc.l.stat(q.id)
-			visit(q.rec.VHost, Depth{st.Ready, st.Unacked}.sub(sc.counted[q.id].Depth))
+			visit(q.rec.VHost, Depth{st.Ready, st.Unacked}.sub(sc.lastSamples[q.id].Depth))
 		}
 	}
 }
 
 // VHostDepths adds the depths of the queues that this node leads, by vhost.
-func (s *Replica) VHostDepths(add func(vhost string, more Depth)) {
+func (s *Replica) VHostDepths(add func(vhost string, delta Depth)) {
 	s.withLeader(func(l *leader) {
-		for vhost, held := range l.statistics.vhosts {
+		for vhost, held := range l.statistics.vhostDepths {
 			add(vhost, held)
 		}
-		l.statistics.eachUnsampled(add)
+		l.statistics.eachUnsampledDelta(add)
 	})
 }
 
 // formerQueues keeps the counters of queues that this node has led. A queue's total is the sum over all
 // nodes.
 type formerQueues struct {
-	of         map[mq.QueueID]formerQueue
+	byID       map[mq.QueueID]formerQueue
 	unreported []mq.QueueID // queues that ChangedQueues has not returned since the term ended
 }
 
@@ -404,39 +404,39 @@ func (f *formerQueues) save(queues map[mq.QueueID]*ledQueue) {
 		if !q.sampling.reported && q.stats == (mq.MessageStats{}) {
 			continue
 		}
-		if f.of == nil {
-			f.of = map[mq.QueueID]formerQueue{}
+		if f.byID == nil {
+			f.byID = map[mq.QueueID]formerQueue{}
 		}
-		f.of[id] = formerQueue{q.stats, q.sampling.reported}
+		f.byID[id] = formerQueue{q.stats, q.sampling.reported}
 		f.unreported = append(f.unreported, id)
 	}
 }
 
 // forgetDeleted drops the queues whose deletion came in a snapshot.
 func (f *formerQueues) forgetDeleted(v *meta.View) {
-	maps.DeleteFunc(f.of, func(id mq.QueueID, _ formerQueue) bool { return v.QueueByID(id) == nil })
+	maps.DeleteFunc(f.byID, func(id mq.QueueID, _ formerQueue) bool { return v.QueueByID(id) == nil })
 }
 
 // restore continues a queue's counters from an earlier term.
 func (f *formerQueues) restore(q *ledQueue) {
-	if was, ok := f.of[q.id]; ok {
-		q.stats, q.sampling.reported = was.stats, was.reported
-		delete(f.of, q.id)
+	if saved, ok := f.byID[q.id]; ok {
+		q.stats, q.sampling.reported = saved.stats, saved.reported
+		delete(f.byID, q.id)
 	}
 }
 
-// heads caches the timestamps of oldest messages that are on disk. Each is read once, and one at a time, so
+// headCache caches the timestamps of oldest messages that are on disk. Each is read once, and one at a time, so
 // that listing queues does not delay consumers' reads.
-type heads struct {
-	of      map[mq.QueueID]storedHead
-	wanted  []mq.QueueID // each at most once
+type headCache struct {
+	byQueue map[mq.QueueID]storedHead
+	toRead  []mq.QueueID // each at most once
 	reading bool
 }
 
 type storedHead struct {
 	Head
-	seq    mq.Seq
-	wanted bool
+	seq        mq.Seq
+	readQueued bool
 }
 
 func readTimestamp(c mq.Content) Head {
@@ -450,34 +450,34 @@ func (sc *statistics) headOf(id mq.QueueID, seq mq.Seq) Head {
 		return readTimestamp(rec.Body)
 	}
 	h := &sc.heads
-	was := h.of[id]
-	if was.seq == seq {
-		return was.Head
+	cached := h.byQueue[id]
+	if cached.seq == seq {
+		return cached.Head
 	}
-	if h.of == nil {
-		h.of = map[mq.QueueID]storedHead{}
+	if h.byQueue == nil {
+		h.byQueue = map[mq.QueueID]storedHead{}
 	}
-	if !was.wanted {
-		h.wanted = append(h.wanted, id)
+	if !cached.readQueued {
+		h.toRead = append(h.toRead, id)
 	}
-	h.of[id] = storedHead{seq: seq, wanted: true}
+	h.byQueue[id] = storedHead{seq: seq, readQueued: true}
 	return Head{}
 }
 
 // readHeads reads the next wanted head from disk.
 func (sc *statistics) readHeads() {
-	for h := &sc.heads; !h.reading && len(h.wanted) > 0; h.wanted = h.wanted[1:] {
-		id := h.wanted[0]
-		seq := h.of[id].seq
-		if _, away := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !away {
-			delete(h.of, id)
+	for h := &sc.heads; !h.reading && len(h.toRead) > 0; h.toRead = h.toRead[1:] {
+		id := h.toRead[0]
+		seq := h.byQueue[id].seq
+		if _, pagedOut := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !pagedOut {
+			delete(h.byQueue, id)
 			continue
 		}
-		h.of[id], h.reading = storedHead{seq: seq}, true
+		h.byQueue[id], h.reading = storedHead{seq: seq}, true
 		sc.bodies.Fetch(uint64(id), uint64(seq), func(rec segment.Record) {
 			h.reading = false
-			if h.of[id].seq == seq {
-				h.of[id] = storedHead{Head: readTimestamp(rec.Body), seq: seq}
+			if h.byQueue[id].seq == seq {
+				h.byQueue[id] = storedHead{Head: readTimestamp(rec.Body), seq: seq}
 			}
 			if !sc.l.ended {
 				sc.readHeads()

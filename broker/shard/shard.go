@@ -281,7 +281,7 @@ func (s *Replica) storeBodiesLocked() {
 	for _, q := range s.fx.Deleted {
 		s.bodies.DropQueue(uint64(q))
 		delete(s.prioritized, q)
-		delete(s.former.of, q)
+		delete(s.former.byID, q)
 		s.lastPrioritized = 0
 	}
 }

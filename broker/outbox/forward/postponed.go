@@ -68,18 +68,18 @@ func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 
 // enqueueInOrder sends transfers to their queues' present groups, up to the first that has to wait.
 func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
-	var touched []*outbox.Sender
+	var toFlush []*outbox.Sender
 	for len(rest) == 0 && len(pending) > 0 {
 		t := pending[0]
 		pending = pending[1:]
 		parts, w := Split(f.view(), &t.target, t.waiter)
 		for _, target := range parts {
-			if part := (transfer{target, t.message, w}); !f.enqueue(&part, &touched) {
+			if part := (transfer{target, t.message, w}); !f.enqueue(&part, &toFlush) {
 				rest = append(rest, part)
 			}
 		}
 	}
-	for _, o := range touched {
+	for _, o := range toFlush {
 		o.Flush()
 	}
 	return append(rest, pending...)
@@ -87,7 +87,7 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 
 // Split divides a target by the groups that its queues have in v. It also returns a waiter for each
 // part, so that w gets one confirm. If all the queues are deleted, w is confirmed at once.
-func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target, each outbox.Waiter) {
+func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target, shared outbox.Waiter) {
 	for _, id := range t.Queues {
 		q := v.QueueByID(id)
 		if q == nil {

@@ -50,8 +50,8 @@ type Request struct {
 
 // Hub holds the taps of a node. It is safe for concurrent use. A nil Hub observes nothing.
 type Hub struct {
-	nowMs func() int64
-	open  atomic.Pointer[[]*tap] // immutable; nil without taps
+	nowMs    func() int64
+	snapshot atomic.Pointer[[]*tap] // immutable; nil without taps
 
 	mu   sync.Mutex // never taken on the message path
 	taps map[Owner]*tap
@@ -62,10 +62,10 @@ func New(nowMs func() int64) *Hub { return &Hub{nowMs: nowMs, taps: map[Owner]*t
 
 // Active reports whether any tap is open. While none is, this check is the only cost that tails add to a
 // message.
-func (h *Hub) Active() bool { return h != nil && h.open.Load() != nil }
+func (h *Hub) Active() bool { return h != nil && h.snapshot.Load() != nil }
 
 func (h *Hub) openTaps() []*tap {
-	if open := h.open.Load(); open != nil {
+	if open := h.snapshot.Load(); open != nil {
 		return *open
 	}
 	return nil
@@ -116,16 +116,16 @@ func (h *Hub) Read(r Request) (Batch, error) {
 	defer h.mu.Unlock()
 	t := h.taps[r.Owner]
 	if t != nil && (t.subject != r.Subject || t.filter != r.Filter) {
-		h.remove(r.Owner)
+		h.closeTap(r.Owner)
 		t = nil
 	}
 	switch {
 	case t == nil && r.Close:
 		return Batch{}, nil
 	case t == nil:
-		return h.add(r)
+		return h.openTap(r)
 	case r.Close:
-		h.remove(r.Owner)
+		h.closeTap(r.Owner)
 	default:
 		t.expires = time.Now().Add(Lease)
 		t.lease.Reset(Lease)
@@ -133,7 +133,7 @@ func (h *Hub) Read(r Request) (Batch, error) {
 	return t.read(r.Token), nil
 }
 
-func (h *Hub) add(r Request) (Batch, error) {
+func (h *Hub) openTap(r Request) (Batch, error) {
 	matcher, err := r.Compile()
 	if err != nil {
 		return Batch{}, err
@@ -145,19 +145,19 @@ func (h *Hub) add(r Request) (Batch, error) {
 	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, lastToken: r.Token, last: Batch{Token: rand.Uint64()>>1 + 1}}
 	t.expires, t.lease = time.Now().Add(Lease), time.AfterFunc(Lease, func() { h.expire(r.Owner) })
 	h.taps[r.Owner] = t
-	h.publish()
+	h.publishSnapshot()
 	return t.last, nil
 }
 
 func (h *Hub) checkLimits(user string) error {
-	own := 0
+	userTaps := 0
 	for o := range h.taps {
 		if o.User == user {
-			own++
+			userTaps++
 		}
 	}
 	switch {
-	case own >= tapsPerUserMax:
+	case userTaps >= tapsPerUserMax:
 		return mq.Errorf(mq.PreconditionFailed, "user '%s' has reached the limit of %d live tails: close one, and try again", user, tapsPerUserMax)
 	case len(h.taps) >= tapsMax:
 		return mq.Errorf(mq.PreconditionFailed, "the node has reached the limit of %d live tails: close one, and try again", tapsMax)
@@ -169,25 +169,25 @@ func (h *Hub) expire(o Owner) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if t := h.taps[o]; t != nil && !time.Now().Before(t.expires) { // a read may have renewed the lease after the timer fired
-		h.remove(o)
+		h.closeTap(o)
 	}
 }
 
-func (h *Hub) remove(o Owner) {
+func (h *Hub) closeTap(o Owner) {
 	h.taps[o].lease.Stop()
 	delete(h.taps, o)
-	h.publish()
+	h.publishSnapshot()
 }
 
-// publish makes the current taps visible to the message path.
-func (h *Hub) publish() {
+// publishSnapshot makes the current taps visible to the message path.
+func (h *Hub) publishSnapshot() {
 	if len(h.taps) == 0 {
-		h.open.Store(nil)
+		h.snapshot.Store(nil)
 		return
 	}
 	open := make([]*tap, 0, len(h.taps))
 	for _, t := range h.taps {
 		open = append(open, t)
 	}
-	h.open.Store(&open)
+	h.snapshot.Store(&open)
 }

@@ -15,25 +15,25 @@ const maxSchedLatency = 500 * time.Microsecond
 // waits, whether for its own goroutines, for other processes or for a container's quota.
 func Contention(applied func() uint64) func() bool {
 	sample := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
-	var last waits
+	var last schedLatency
 	var lastApplied uint64
 	return func() bool {
 		metrics.Read(sample)
-		now, nowApplied := sumWaits(sample[0].Value.Float64Histogram()), applied()
+		now, nowApplied := sumLatencies(sample[0].Value.Float64Histogram()), applied()
 		contended := nowApplied != lastApplied && now.seconds-last.seconds > float64(now.count-last.count)*maxSchedLatency.Seconds()
 		last, lastApplied = now, nowApplied
 		return contended
 	}
 }
 
-// waits is a number of waits for a CPU, and their total time.
-type waits struct {
+// schedLatency is a number of waits for a CPU, and their total time.
+type schedLatency struct {
 	count   uint64
 	seconds float64
 }
 
-// sumWaits counts each wait with the lower bound of its bucket.
-func sumWaits(h *metrics.Float64Histogram) (sum waits) {
+// sumLatencies counts each wait with the lower bound of its bucket.
+func sumLatencies(h *metrics.Float64Histogram) (sum schedLatency) {
 	for i, count := range h.Counts {
 		sum.count += count
 		sum.seconds += float64(count) * max(0, h.Buckets[i])
