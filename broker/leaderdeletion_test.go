@@ -24,7 +24,7 @@ func isQueueDeleteRequest(p *fields.Reader) bool {
 	return ok
 }
 
-// checkQueueSurvives fails unless the queue "q" still has its one message a minute later.
+// checkQueueSurvives advances the time by a minute, and fails unless the queue "q" still has its one message.
 func (h *testCluster) checkQueueSurvives(t *testing.T, s *client) {
 	t.Helper()
 	advanceTime(time.Minute)
@@ -36,7 +36,7 @@ func (h *testCluster) checkQueueSurvives(t *testing.T, s *client) {
 	}
 }
 
-// The leader that served the declare fails before it learns of the consumer's end.
+// The leader that handled the second declare is replaced before it learns that the last consumer has closed.
 func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, oldConsumer, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
@@ -54,7 +54,7 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		if err := s.Cancel(t.Context(), id); err != nil || s.node.View().Queue("/", "q") != nil {
-			t.Errorf("the queue has outlived its next consumer: %v", err)
+			t.Errorf("the queue was not deleted when its new consumer was cancelled (Cancel error: %v)", err)
 		}
 	})
 }
@@ -101,7 +101,7 @@ func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 	}
 }
 
-// The consumer's node learns of the deletion before the leader does, and refuses a delivery.
+// The consumer's node learns of the queue's deletion before the queue's leader does, and refuses a delivery.
 func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		withDeadLetters(t, h, "x-message-ttl", int32(60_000))
@@ -164,8 +164,9 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	}
 }
 
-// The request that refuses a late delivery does not carry the metadata index at which the consumer ended. It
-// must therefore not replace the detach request, which does.
+// A node refuses a delivery that arrives after its consumer has ended. That refusal does not carry the
+// metadata index at which the consumer ended, so it must not replace the detach request, which does carry the
+// index.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
@@ -191,7 +192,7 @@ func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 		h.reconnect(s.node, oldConsumer.node)
 		advanceTime(time.Minute)
 		if s.node.View().Queue("/", "q") != nil {
-			t.Error("the queue has outlived its last consumer")
+			t.Error("the queue was not deleted after its last consumer closed")
 		}
 	})
 }

@@ -6,8 +6,9 @@ import (
 	"warren/mq"
 )
 
-// Messages of a priority queue are ordered by rank (0 first), then by seq. Each rank keeps its fresh messages
-// in spans and its requeued messages in a heap.
+// Messages of a priority queue are ordered by rank (0 first), then by seq. Each rank keeps its fresh
+// messages, which are ready and have not been requeued, in spans (ranges of seqs), and its requeued messages
+// in a heap.
 //
 // These structures are used only while the queue is sorted, that is, while a message outside the default rank
 // is ready. Otherwise the cursor and one heap suffice, as in a queue without priorities.
@@ -39,7 +40,7 @@ type ranks struct {
 	sorted      bool
 	lastRank    uint8                 // rank of the seq most recently added to a span
 	nonEmpty    [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
-	byRank      []rank                // n entries, allocated when the queue is first sorted
+	byRank      []rank                // count entries, allocated when the queue is first sorted
 
 	defaultReturns *returns // Queue.returns
 }
@@ -47,7 +48,7 @@ type ranks struct {
 // rank holds the ready messages of one rank while the queue is sorted. Requeued messages of the default rank
 // are in Queue.returns instead.
 type rank struct {
-	fresh   spans // a live seq in it is ready if it is not outstanding
+	fresh   spans // a seq in these spans is ready if it is live and not outstanding
 	returns returns
 }
 
@@ -135,7 +136,7 @@ func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 	r.sorted, r.nonEmpty = false, [len(r.nonEmpty)]uint64{}
 }
 
-// heap returns the returned messages of a rank.
+// heap returns the heap of a rank's requeued messages.
 func (r *ranks) heap(rank int) *returns {
 	if rank == int(r.defaultRank) {
 		return r.defaultReturns
@@ -219,8 +220,8 @@ func (q *Queue) firstReady(from int, live Live) (seq mq.Seq, rank int, requeued,
 	return 0, 0, false, false
 }
 
-// pickRanked is pick for a sorted queue. If the first message is above limit it returns nothing, because the
-// high-water mark is about to be raised.
+// pickRanked does the work of pick while the queue is sorted. If the first message is above limit it returns
+// nothing, because the high-water mark is about to be raised.
 func (q *Queue) pickRanked(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq, rank, requeued, ok := q.firstReady(0, live)
 	switch {

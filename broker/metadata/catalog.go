@@ -79,8 +79,9 @@ func (m *Replica) ReadIndex(ctx context.Context) error {
 	return m.peers.ClientError(ctx, mq.MetadataGroup, m.Await(ctx, p.Uint()))
 }
 
-// Current returns a View that has every change that was acknowledged before the call.
-// Without a lease it asks the metadata leader, so it fails while there is no majority.
+// Current returns a View that has every change that was acknowledged before the call. Without a valid lease
+// it asks the metadata leader, so it fails while there is no majority. Unlike Leased and Held, it neither
+// requests nor renews the lease.
 func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 	if err := m.ReadIndex(ctx); err != nil {
 		return meta.Current{}, err

@@ -27,26 +27,27 @@ import (
 const (
 	// ViewLeaseTerm is the duration of one lease.
 	ViewLeaseTerm = 500 * time.Millisecond
-	// ViewLeaseRenew is the minimum interval between renewals. The remainder of the term is long enough to
-	// replace a killed leader.
+	// ViewLeaseRenewInterval is the interval between renewals while the lease is valid. The remainder of the
+	// term is long enough to replace a killed leader. Without a valid lease, the next request may be sent at
+	// once.
 	ViewLeaseRenew = 150 * time.Millisecond
-	// ViewLeaseIdle is how long an unused lease is still renewed.
+	// ViewLeaseIdleTimeout is how long an unused lease is still renewed.
 	ViewLeaseIdle = 5 * time.Second
 )
 
-// leaseNotRequired is the value of ViewLease.until below LevelViewLeases. Nodes then route without a lease,
-// and confirm failed lookups with the leader.
+// leaseNotRequired is the value of ViewLease.validUntil below LevelViewLeases. Nodes then route without a
+// lease, and confirm failed lookups with the leader.
 const leaseNotRequired = math.MaxInt64
 
 // ErrNoView is returned when a lease cannot be obtained in time.
 var ErrNoView = errors.New("no contact with the metadata leader")
 
-// ViewLease is a node's lease on its View. Checking it takes no lock: see Holds.
+// ViewLease is a node's lease on its View. Checking it takes no lock: see Check.
 type ViewLease struct {
 	meta         *Replica
 	epoch        time.Time    // origin of the monotonic durations below
-	validUntil   atomic.Int64 // nanoseconds, or leaseNotRequired
-	usedRecently atomic.Bool  // since renewLoop last checked
+	validUntil   atomic.Int64 // nanoseconds since epoch, or leaseNotRequired
+	usedRecently atomic.Bool  // the lease has been used since renewLoop last checked
 
 	wake chan struct{} // cap 1; wakes renewLoop for a waiter
 
@@ -57,7 +58,7 @@ type ViewLease struct {
 	completedSeq  uint64             // latest request whose response the View has caught up with
 	lastWaiterSeq uint64             // requestSeq when the latest waiter arrived
 	waiters       int
-	lastResponse  time.Duration // time of that response, or of the start of renewLoop
+	lastResponse  time.Duration // time of the latest response, or of the start of renewLoop
 	responded     chan struct{} // closed and replaced with each response
 }
 
@@ -72,7 +73,7 @@ func (l *ViewLease) now() time.Duration { return time.Since(l.epoch) }
 // enable makes a lease required for routing.
 func (l *ViewLease) enable() { l.validUntil.CompareAndSwap(leaseNotRequired, 0) }
 
-// Holds reports whether this node may route with its View, which the caller must load after the call. If
+// Check reports whether this node may route with its View, which the caller must load after the call. If
 // upToDate is true, an object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
@@ -85,7 +86,8 @@ func (l *ViewLease) Holds() (ok, upToDate bool) {
 	return ok, ok
 }
 
-// Use is Holds for a message that is about to be routed. It also keeps the lease renewed.
+// CheckAndKeepAlive returns the same results as Check, and marks the lease as used, so that a running
+// renewLoop keeps renewing it. It is called before a message is routed.
 func (l *ViewLease) Use() (ok, upToDate bool) {
 	if !l.usedRecently.Load() { // usually set already; skipping the store keeps the cache line shared
 		l.usedRecently.Store(true)
@@ -98,7 +100,7 @@ func (l *ViewLease) Use() (ok, upToDate bool) {
 // responded for peer.ResponseTimeout, immediately if that time has already passed.
 func (l *ViewLease) Await(ctx context.Context) error { return l.await(ctx, true) }
 
-// AwaitWithoutDeadline is Await that fails only when ctx is done.
+// AwaitWithoutDeadline is like Await, but fails only when ctx is done.
 func (l *ViewLease) AwaitWithoutDeadline(ctx context.Context) error { return l.await(ctx, false) }
 
 func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
@@ -135,8 +137,9 @@ func (l *ViewLease) startRenewingLocked() {
 	}
 }
 
-// Held returns current metadata if the lease holds, without blocking. It requests or renews the lease, so
-// that the next call is likely to succeed.
+// Held returns current metadata if this node has a valid lease, and false otherwise. Unlike Current and
+// Leased, it never blocks. It requests or renews the lease in the background, so that the next call is likely
+// to succeed.
 func (m *Replica) Held() (meta.Current, bool) {
 	ok, upToDate := m.Lease.Use()
 	if upToDate {
@@ -150,8 +153,9 @@ func (m *Replica) Held() (meta.Current, bool) {
 	return meta.Current{}, false
 }
 
-// Leased is Current for frequent callers such as basic.get. It keeps the lease renewed, so that the next call
-// needs no request to the leader.
+// Leased returns current metadata, and asks the leader if this node has no valid lease. Unlike Current, it
+// also requests or renews the lease, so that the next call needs no request to the leader. It is meant for
+// frequent callers such as basic.get.
 func (m *Replica) Leased(ctx context.Context) (meta.Current, error) {
 	if c, ok := m.Held(); ok {
 		return c, nil
@@ -210,7 +214,7 @@ func (l *ViewLease) renewLoop() {
 	}
 }
 
-// sleep waits for the timeout, or for a wakeup while the lease does not hold.
+// sleep waits until the timeout has passed, or until wake receives a value while the lease is not valid.
 func (l *ViewLease) sleep(timeout time.Duration, wake <-chan struct{}) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()

@@ -109,7 +109,7 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 	return s.home.meta.Lease.Await(ctx)
 }
 
-// publish is Publish once the node may route. upToDate is the second result of ViewLease.Use; see route. If
+// publish is Publish once the node may route. upToDate is the second result of ViewLease.CheckAndKeepAlive; see route. If
 // blockable is false, alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
 	routed, more, err := s.route(ctx, p, upToDate)

@@ -15,16 +15,16 @@ import (
 // QueueStats holds a node's statistics of one queue.
 type QueueStats struct {
 	ID             mq.QueueID
-	Led            bool // the node leads; the next three fields are valid only then
+	Led            bool // this node leads the queue; the next three fields are valid only then
 	Ready, Unacked uint64
 	Consumers      uint32
-	Messages       mq.MessageStats // while this node led
+	Messages       mq.MessageStats // counts only what happened while this node led the queue
 	Before         Sample          // the last sample of ChangedQueues, or the state when the term began
-	Counted        bool            // Removed and Present are valid; see statistics.addRemovals
-	Removed        mq.Removals     // replicated, so not only while this node led
+	Counted        bool            // Removed and StoredCount are valid; see statistics.addRemovals
+	Removed        mq.Removals     // replicated, so it includes removals under other leaders
 	Present        uint64          // Ready, Unacked, and the messages whose removal is not committed yet
 
-	// The remaining fields are valid only if Led is set. ChangedQueues omits them.
+	// The remaining fields are valid only if IsLeader is set. ChangedQueues omits them.
 	Bytes       QueueBytes
 	Since       time.Time // when the node began to lead
 	Memory      uint64    // bytes on this node: messages in memory, their index, and the leader's records
@@ -43,7 +43,7 @@ type Sample struct {
 
 // Head is the timestamp property of the oldest message of a queue.
 type Head struct {
-	Known, Stamped bool // Known is false until a message on disk has been read; Stamped is set if it has a timestamp
+	Known, Stamped bool // Known is false until a message that is on disk has been read
 	Timestamp      int64
 }
 
@@ -67,18 +67,18 @@ type statistics struct {
 	featureBase
 	changed        []*ledQueue
 	lastSamples    map[mq.QueueID]queueSample // the last sample of each queue that has messages or has been used
-	totalDepth     Depth                      // total depth of the queues in counted
+	totalDepth     Depth                      // total depth of the queues in lastSamples
 	vhostDepths    map[string]Depth           // the same, for each vhost that has messages
-	unackedBytes   uint64                     // total for the queues in counted
-	view           *meta.View                 // the View from which clientQueues and internal were computed
+	unackedBytes   uint64                     // total for the queues in lastSamples
+	view           *meta.View                 // the View from which clientQueues and internalQueues were computed
 	clientQueues   uint64                     // number of clients' queues
 	internalQueues []mq.QueueID               // the internal queues of exchanges
 	heads          headCache
 }
 
 type queueSampling struct {
-	changed  bool // it is in statistics.changed
-	reported bool // ChangedQueues has returned it
+	changed  bool // the queue is in statistics.changed
+	reported bool // ChangedQueues has returned the queue
 }
 
 func (sc *statistics) stop() { sc.former.save(sc.l.queues) }
@@ -91,6 +91,7 @@ func (d *Depth) Add(o Depth) { d.Ready, d.Unacked = d.Ready+o.Ready, d.Unacked+o
 
 func (d Depth) sub(o Depth) Depth { return Depth{d.Ready - o.Ready, d.Unacked - o.Unacked} }
 
+// queueSample is the state of a queue as it is included in the totals.
 type queueSample struct {
 	vhost string
 	Depth
@@ -99,7 +100,7 @@ type queueSample struct {
 	changedMs    int64 // when it was sampled; 0 if it was only counted at the start of the term
 }
 
-// lastReported returns the last sample of ChangedQueues, possibly from an earlier term.
+// lastReported returns the last sample that ChangedQueues returned for q, possibly in an earlier term.
 func (c queueSample) lastReported(q *ledQueue) Sample {
 	if c.changedMs == 0 && q.sampling.reported {
 		return Sample{c.Depth, q.stats}
@@ -123,7 +124,7 @@ func (sc *statistics) start() {
 	}
 }
 
-// replaceSample replaces a queue's share of the sums.
+// replaceSample stores a queue's new sample, and updates the totals by its difference from the previous one.
 func (sc *statistics) replaceSample(id mq.QueueID, now queueSample) {
 	old := sc.lastSamples[id]
 	sc.addDepth(old.vhost, Depth{}.sub(old.Depth))
@@ -139,7 +140,7 @@ func (sc *statistics) replaceSample(id mq.QueueID, now queueSample) {
 	sc.lastSamples[id] = now
 }
 
-// addDepth adds to the sums.
+// addDepth adds delta to the total depth and to the depth of a vhost.
 func (sc *statistics) addDepth(vhost string, delta Depth) {
 	sc.totalDepth.Add(delta)
 	depth := sc.vhostDepths[vhost]
@@ -159,7 +160,7 @@ func (sc *statistics) markChanged(q *ledQueue) {
 	}
 }
 
-// sampleChanged updates the sums for at most max changed queues, and calls visit for each.
+// sampleChanged updates the totals for at most max changed queues, and calls visit for each.
 func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Sample, now Depth)) {
 	n, nowMs := min(max, len(sc.changed)), sc.nowMs()
 	for _, q := range sc.changed[:n] {
@@ -205,7 +206,8 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 	return all
 }
 
-// Busy returns the queues that hold messages, if this node leads, and those that clients used while it led.
+// ActiveQueueIDs returns the IDs of the queues that clients used while this node led the group. If this node
+// is the leader, the result also includes the queues that hold messages.
 func (s *Replica) Busy() (all []mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -272,8 +274,8 @@ func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 	return x
 }
 
-// addRemovals fills in a queue's removals. They are unknown before the cluster counts them, and while the
-// queue moves between groups: the counters travel with it.
+// addRemovals fills in a queue's removal counters. They are unknown until the cluster's feature level enables
+// counting. They are also unknown while the queue moves between groups, because the counters move with it.
 func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
 	q := sc.state.Queue(x.ID)
 	x.Counted = clusterCountsRemovals && (q == nil || !q.Away() && !q.Arriving())
@@ -282,14 +284,15 @@ func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
 	}
 }
 
-// The size of unacknowledged messages is estimated from a sample of this many: for one queue's statistics,
-// and for the sum over all queues.
+// The size of the unacknowledged messages is estimated from a sample. sizeSampleMax limits the sample for one
+// queue's statistics, and sizeSampleForSumMax limits each queue's sample for the total over all queues.
 const (
 	sizeSampleMax       = 1000
 	sizeSampleForSumMax = 16
 )
 
-// bytesOf returns the size of a queue's messages, whose counts are in st.
+// bytesOf returns the size of a queue's bodies. st has the queue's message counts. In sc.bodies, the weight
+// of a message is the size of its body in bytes.
 func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) (b QueueBytes) {
 	if st.Ready+st.Unacked == 0 {
 		return b
@@ -358,6 +361,7 @@ func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint6
 	}
 	held = sc.totalDepth
 	sc.eachUnsampledDelta(func(_ string, delta Depth) { held.Add(delta) })
+	// In sc.bodies, the weight of a message is the size of its body in bytes.
 	bodyBytes := sc.bodies.TotalWeight()
 	for _, id := range sc.internalQueues {
 		queueBytes, _, _ := sc.bodies.Weight(uint64(id))
@@ -366,7 +370,8 @@ func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint6
 	return sc.clientQueues, held, uint64(max(0, bodyBytes))
 }
 
-// eachUnsampledDelta reports the changes of depth that the sums do not have yet.
+// eachUnsampledDelta calls visit with each queue's change in depth since its last sample. The totals do not
+// include these changes yet.
 func (sc *statistics) eachUnsampledDelta(visit func(vhost string, delta Depth)) {
 	for _, q := range sc.changed {
 		if sc.l.queues[q.id] == q {
@@ -376,7 +381,8 @@ func (sc *statistics) eachUnsampledDelta(visit func(vhost string, delta Depth)) 
 	}
 }
 
-// VHostDepths adds the depths of the queues that this node leads, by vhost.
+// VHostDepths calls add with the depths of the queues that this node leads. It may call add several times for
+// one vhost; the caller must sum the values.
 func (s *Replica) VHostDepths(add func(vhost string, delta Depth)) {
 	s.withLeader(func(l *leader) {
 		for vhost, held := range l.statistics.vhostDepths {
@@ -412,7 +418,8 @@ func (f *formerQueues) save(queues map[mq.QueueID]*ledQueue) {
 	}
 }
 
-// forgetDeleted drops the queues whose deletion came in a snapshot.
+// forgetDeleted drops the queues that are not in v. It covers deletions that this node received in a
+// snapshot.
 func (f *formerQueues) forgetDeleted(v *meta.View) {
 	maps.DeleteFunc(f.byID, func(id mq.QueueID, _ formerQueue) bool { return v.QueueByID(id) == nil })
 }
@@ -429,7 +436,7 @@ func (f *formerQueues) restore(q *ledQueue) {
 // that listing queues does not delay consumers' reads.
 type headCache struct {
 	byQueue map[mq.QueueID]storedHead
-	toRead  []mq.QueueID // each at most once
+	toRead  []mq.QueueID // queues whose oldest message must be read from disk, each at most once
 	reading bool
 }
 
@@ -444,7 +451,8 @@ func readTimestamp(c mq.Content) Head {
 	return Head{Known: true, Stamped: ok, Timestamp: seconds}
 }
 
-// headOf returns the head of a queue whose first message is seq. readHeads reads an unknown one from disk.
+// headOf returns the Head of a queue whose oldest message is seq. If that message is on disk and is not
+// cached, headOf returns an unknown Head, and queues the message for readHeads.
 func (sc *statistics) headOf(id mq.QueueID, seq mq.Seq) Head {
 	if rec, ok := sc.bodies.PeekNoTouch(uint64(id), uint64(seq)); ok {
 		return readTimestamp(rec.Body)
@@ -464,7 +472,7 @@ func (sc *statistics) headOf(id mq.QueueID, seq mq.Seq) Head {
 	return Head{}
 }
 
-// readHeads reads the next wanted head from disk.
+// readHeads reads the oldest message of each queue in toRead from disk, one at a time and asynchronously.
 func (sc *statistics) readHeads() {
 	for h := &sc.heads; !h.reading && len(h.toRead) > 0; h.toRead = h.toRead[1:] {
 		id := h.toRead[0]

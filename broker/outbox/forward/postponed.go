@@ -37,7 +37,8 @@ func (f *Forwarder) postpone(source mq.QueueID, t transfer) {
 	}
 }
 
-// takePostponed returns the transfers added since the last call. If there are none, the source stops waiting.
+// takePostponed returns the source's transfers that were postponed since the last call. If there are none, it
+// removes the source from f.postponed, so that its later transfers are not postponed behind others.
 func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,7 +67,8 @@ func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 	})
 }
 
-// enqueueInOrder sends transfers to their queues' present groups, up to the first that has to wait.
+// enqueueInOrder sends transfers to the groups that their queues are in, and stops at the first transfer that
+// has to wait. It returns the transfers that were not sent.
 func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	var toFlush []*outbox.Sender
 	for len(rest) == 0 && len(pending) > 0 {
@@ -85,8 +87,9 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	return append(rest, pending...)
 }
 
-// Split divides a target by the groups that its queues have in v. It also returns a waiter for each
-// part, so that w gets one confirm. If all the queues are deleted, w is confirmed at once.
+// Split divides a target into one part for each group that its queues have in v. It also returns one waiter
+// that all parts share, which confirms w once, when every part has an outcome. If all the queues are deleted,
+// w is confirmed at once.
 func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target, shared outbox.Waiter) {
 	for _, id := range t.Queues {
 		q := v.QueueByID(id)

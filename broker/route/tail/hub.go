@@ -33,7 +33,7 @@ type Subject struct {
 	Type string `json:"type,omitempty"`
 }
 
-// Owner identifies a tail. A user cannot reach the tap of another.
+// Owner identifies a tail. It includes the user, so that a user cannot read another user's tap.
 type Owner struct {
 	User string `json:"user"`
 	ID   uint64 `json:"id"`
@@ -44,14 +44,14 @@ type Request struct {
 	Owner
 	Subject
 	Filter
-	Token uint64 `json:"token,omitempty"` // of the previous Batch; 0 if there is none
+	Token uint64 `json:"token,omitempty"` // the Token of the previous Batch; 0 if there is none
 	Close bool   `json:"close,omitempty"` // this is the last read
 }
 
 // Hub holds the taps of a node. It is safe for concurrent use. A nil Hub observes nothing.
 type Hub struct {
 	nowMs    func() int64
-	snapshot atomic.Pointer[[]*tap] // immutable; nil without taps
+	snapshot atomic.Pointer[[]*tap] // the open taps, for the message path; immutable; nil without taps
 
 	mu   sync.Mutex // never taken on the message path
 	taps map[Owner]*tap
@@ -71,7 +71,7 @@ func (h *Hub) openTaps() []*tap {
 	return nil
 }
 
-// Routed offers a message to the taps of the exchanges that it has passed.
+// OfferRouted offers a routed message to the taps of the exchanges that it has passed.
 func (h *Hub) Routed(r *route.Result, c mq.Content) {
 	for _, t := range h.openTaps() {
 		if t.subject.Queue != 0 {
@@ -95,7 +95,8 @@ func stateOf(why route.Why, targets []route.Target) State {
 	return Routed
 }
 
-// Enqueued offers committed messages to the taps of their queues.
+// OfferEnqueued offers committed messages to the taps of their queues. It skips messages that a queue has
+// refused and stores only in order to dead-letter them.
 func (h *Hub) Enqueued(all []queue.Enqueued) {
 	for _, t := range h.openTaps() {
 		if t.subject.Queue == 0 {
@@ -141,7 +142,8 @@ func (h *Hub) openTap(r Request) (Batch, error) {
 	if err := h.checkLimits(r.User); err != nil {
 		return Batch{}, err
 	}
-	// Tokens start at random, so that the token of an expired tap does not continue this one.
+	// Tokens start at a random value, so that a token from an expired tap is not mistaken for one of this
+	// tap.
 	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, lastToken: r.Token, last: Batch{Token: rand.Uint64()>>1 + 1}}
 	t.expires, t.lease = time.Now().Add(Lease), time.AfterFunc(Lease, func() { h.expire(r.Owner) })
 	h.taps[r.Owner] = t

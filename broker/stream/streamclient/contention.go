@@ -26,13 +26,15 @@ func Contention(applied func() uint64) func() bool {
 	}
 }
 
-// schedLatency is a number of waits for a CPU, and their total time.
+// schedLatency summarizes the scheduler's latency histogram: how many times a runnable goroutine waited for a
+// CPU, and the total duration of those waits.
 type schedLatency struct {
 	count   uint64
 	seconds float64
 }
 
-// sumLatencies counts each wait with the lower bound of its bucket.
+// sumLatencies totals a latency histogram. It takes the lower bound of a bucket as the duration of each wait
+// in it.
 func sumLatencies(h *metrics.Float64Histogram) (sum schedLatency) {
 	for i, count := range h.Counts {
 		sum.count += count
