@@ -11,14 +11,14 @@ import (
 // prefixedConn replays bytes that were already read from a connection.
 type prefixedConn struct {
 	net.Conn
-	first []byte
+	prefix []byte
 }
 
 // Read implements net.Conn.
 func (b *prefixedConn) Read(p []byte) (int, error) {
-	if len(b.first) > 0 {
-		n := copy(p, b.first)
-		b.first = b.first[n:]
+	if len(b.prefix) > 0 {
+		n := copy(p, b.prefix)
+		b.prefix = b.prefix[n:]
 		return n, nil
 	}
 	return b.Conn.Read(p)

@@ -203,7 +203,7 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
 		return nil, nil, h, ErrNoSecret
 	case !plain && len(p.keys.all) > 0:
-		t := tls.Server(&prefixedConn{Conn: socket.Wrap(c), first: first}, &tls.Config{
+		t := tls.Server(&prefixedConn{Conn: socket.Wrap(c), prefix: first}, &tls.Config{
 			GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 				key = p.keys.byServerName(hello.ServerName)
 				return key.creds.config(), nil

@@ -152,7 +152,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	}
 	wg.Wait()
 	t.addSizes(ctx, r.Rows)
-	t.addStreams(ctx, r.Rows)
+	t.replaceStreamCounts(ctx, r.Rows)
 	r.Rows = t.selectQueues(r.Rows)
 	return r, ctx.Err()
 }

@@ -119,7 +119,7 @@ func streamClientCommands() []Command {
 	}
 }
 
-func (t streamTask) find(name string) (*meta.Queue, error) {
+func (t streamTask) findStream(name string) (*meta.Queue, error) {
 	q := t.view.Queue(t.VHost, name)
 	switch {
 	case q == nil:
@@ -131,7 +131,7 @@ func (t streamTask) find(name string) (*meta.Queue, error) {
 }
 
 func (t streamTask) status(ctx context.Context) (r api.Reply, err error) {
-	q, err := t.find(t.arg(0))
+	q, err := t.findStream(t.arg(0))
 	if err != nil {
 		return r, err
 	}
@@ -156,14 +156,14 @@ func (t streamTask) status(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t streamTask) listTracking(ctx context.Context) (r api.Reply, err error) {
-	q, err := t.find(t.arg(0))
+	q, err := t.findStream(t.arg(0))
 	if err != nil {
 		return r, err
 	}
 	all, err := t.streams.Tracking(ctx, q)
-	both := t.Options["all"] != "" || t.Options[api.TrackedOffset] == "" && t.Options[api.TrackedWriter] == ""
+	listBothKinds := t.Options["all"] != "" || t.Options[api.TrackedOffset] == "" && t.Options[api.TrackedWriter] == ""
 	for _, x := range all {
-		if both || t.Options[x.Kind] != "" {
+		if listBothKinds || t.Options[x.Kind] != "" {
 			r.Rows = append(r.Rows, api.Row{"type": x.Kind, "name": x.Name, "tracking_value": x.Value})
 		}
 	}
@@ -175,12 +175,12 @@ func (t streamTask) resetOffset(ctx context.Context) (r api.Reply, err error) {
 	if stream == "" || name == "" {
 		return r, api.Refused(api.ExitUsage, "--stream and --reference are required")
 	}
-	q, err := t.find(stream)
+	q, err := t.findStream(stream)
 	if err != nil {
 		return r, err
 	}
-	known, err := t.streams.ResetOffset(ctx, q, name)
-	if err == nil && !known {
+	found, err := t.streams.ResetOffset(ctx, q, name)
+	if err == nil && !found {
 		err = api.Refused(api.ExitData, "no offset is stored under '%s'. Use list_stream_tracking to see the names", name)
 	}
 	return r, err
@@ -224,8 +224,8 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 	return r
 }
 
-// addStreams replaces the counts in each stream's row with the counts that the stream's leader reports.
-func (t queueTask) addStreams(ctx context.Context, rows []api.Row) {
+// replaceStreamCounts replaces the counts in each stream's row with the counts that the stream's leader reports.
+func (t queueTask) replaceStreamCounts(ctx context.Context, rows []api.Row) {
 	all := slices.Collect(t.view.EachQueue(t.VHost))
 	shares := api.SharesOfStreams(ctx, t.streams, all)
 	for i, q := range all {

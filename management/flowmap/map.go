@@ -131,7 +131,7 @@ func (s Source) Build(ctx context.Context, vhost string, around *Ref) *Map {
 	}
 	g.connect()
 	g.ClientsIncomplete = !complete
-	g.measure(ctx, s.History)
+	g.addStatistics(ctx, s.History)
 	g.addClients(clients, around)
 	return &g.Map
 }

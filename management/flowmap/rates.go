@@ -12,8 +12,8 @@ import (
 // The broker counts messages per queue, exchange and channel, but not per binding. An edge therefore has a
 // rate only if one of those counters counts exactly the messages on that edge.
 
-// measure adds the statistics of queues and exchanges, and of the edges between them.
-func (g *graph) measure(ctx context.Context, h History) {
+// addStatistics adds the statistics of queues and exchanges, and of the edges between them.
+func (g *graph) addStatistics(ctx context.Context, h History) {
 	// Skip the default exchange if it is hidden from the operator. It is drawn anyway, but its statistics
 	// include the messages of hidden queues.
 	nodes := slices.DeleteFunc(slices.Clone(g.Nodes), func(n *Node) bool {
@@ -30,7 +30,7 @@ func (g *graph) measure(ctx context.Context, h History) {
 	trends := make(map[Ref]api.Trends, len(nodes))
 	for i, t := range h.Trends(ctx, refs, api.Ranges{At: now, Until: now.Add(-time.Second).Unix()}) {
 		trends[nodes[i].ID] = t
-		g.measureNode(nodes[i], t)
+		g.addNodeStatistics(nodes[i], t)
 	}
 	for _, e := range g.Edges {
 		switch r := trends[e.From].Removals(); {
@@ -40,37 +40,37 @@ func (g *graph) measure(ctx context.Context, h History) {
 			e.Rate = g.bindingRate(e, trends[e.From])
 		}
 	}
-	g.measureFanouts()
+	g.inferFanoutRates()
 	for _, n := range nodes {
 		g.addDefaultEdge(n, trends[n.ID])
 	}
 }
 
-// hasSources reports whether a node is known to have exactly n incoming edges. It returns false if the
+// hasExactSources reports whether a node is known to have exactly n incoming edges. It returns false if the
 // operator does not see all objects, or if some bindings were not read.
-func (g *graph) hasSources(r Ref, n int) bool {
+func (g *graph) hasExactSources(r Ref, n int) bool {
 	return g.sources[r] == n && g.bindingsRead <= bindingsMax && !g.view.Visibility.Restricted(g.vhost)
 }
 
-func (g *graph) measureNode(n *Node, t api.Trends) {
+func (g *graph) addNodeStatistics(n *Node, t api.Trends) {
 	if n.ID.Kind == Exchange {
 		// Only publishes by clients are counted. A count of 0 is therefore a valid rate only if the exchange
 		// has no other sources.
-		if in := rateOf(t, "publish_in"); in != nil && (*in > 0 || g.hasSources(n.ID, 0)) {
+		if in := sumRates(t, "publish_in"); in != nil && (*in > 0 || g.hasExactSources(n.ID, 0)) {
 			n.Rate = in
 		}
 		return
 	}
-	consumers, led := t["consumers"]
-	if !led {
+	consumers, leaderResponded := t["consumers"]
+	if !leaderResponded {
 		return // the queue's leader has not responded
 	}
 	n.Consumers, n.Messages = new(consumers.Now), new(t["messages_ready"].Now+t["messages_unacknowledged"].Now)
-	n.Rate, n.RateOut = rateOf(t, "publish"), rateOf(t, "deliver", "deliver_no_ack", "get", "get_no_ack")
+	n.Rate, n.RateOut = sumRates(t, "publish"), sumRates(t, "deliver", "deliver_no_ack", "get", "get_no_ack")
 }
 
-// rateOf returns the summed rate of some counters, or nil if a node's share of one is unknown.
-func rateOf(t api.Trends, names ...string) *float64 {
+// sumRates returns the summed rate of some counters, or nil if a node's share of one is unknown.
+func sumRates(t api.Trends, names ...string) *float64 {
 	if t == nil {
 		return nil
 	}
@@ -87,33 +87,33 @@ func rateOf(t api.Trends, names ...string) *float64 {
 // bindingRate returns the rate of a binding's edge, or nil. source has the statistics of its exchange.
 func (g *graph) bindingRate(e *Edge, source api.Trends) *float64 {
 	from, to := g.nodes[e.From], g.nodes[e.To]
-	clientsOnly := g.hasSources(e.From, 0) && from.Rate != nil
+	fedOnlyByClients := g.hasExactSources(e.From, 0) && from.Rate != nil
 	switch {
-	case clientsOnly && (from.Type == "fanout" || *from.Rate == 0) && from.Type != "x-delayed-message":
+	case fedOnlyByClients && (from.Type == "fanout" || *from.Rate == 0) && from.Type != "x-delayed-message":
 		return from.Rate
 	case e.To.Kind != Queue || to.Rate == nil:
 		return nil
 	case *to.Rate == 0:
 		return to.Rate
-	case !g.hasSources(e.To, 1):
+	case !g.hasExactSources(e.To, 1):
 		return nil
-	case clientsOnly && *to.Rate > 1.5*source["publish_out"].Rate+1: // the rest came through the default exchange
+	case fedOnlyByClients && *to.Rate > 1.5*source["publish_out"].Rate+1: // the rest came through the default exchange
 		return nil
 	}
 	return to.Rate
 }
 
-// measureFanouts finds the rates of fanout exchanges that clients do not publish to. Such an exchange
+// inferFanoutRates finds the rates of fanout exchanges that clients do not publish to. Such an exchange
 // sends every message to each of its queues, so a queue without another source counts its messages.
-func (g *graph) measureFanouts() {
-	found := map[Ref]bool{}
+func (g *graph) inferFanoutRates() {
+	inferred := map[Ref]bool{}
 	for _, e := range g.Edges {
-		if x := g.nodes[e.From]; e.Kind == binding && x.Type == "fanout" && x.Rate == nil && e.Rate != nil && g.hasSources(e.To, 1) {
-			x.Rate, found[e.From] = e.Rate, true
+		if x := g.nodes[e.From]; e.Kind == binding && x.Type == "fanout" && x.Rate == nil && e.Rate != nil && g.hasExactSources(e.To, 1) {
+			x.Rate, inferred[e.From] = e.Rate, true
 		}
 	}
 	for _, e := range g.Edges {
-		if e.Kind != deadLetter && found[e.To] && g.hasSources(e.To, 1) {
+		if e.Kind != deadLetter && inferred[e.To] && g.hasExactSources(e.To, 1) {
 			e.Rate = g.nodes[e.To].Rate
 		}
 	}
@@ -123,7 +123,7 @@ func (g *graph) measureFanouts() {
 // source. Every queue is bound to that exchange, but drawing all those bindings would hide the others.
 func (g *graph) addDefaultEdge(n *Node, t api.Trends) {
 	from := Ref{Exchange, ""}
-	if n.ID.Kind != Queue || !g.hasSources(n.ID, 0) || t["publish"].Now == 0 {
+	if n.ID.Kind != Queue || !g.hasExactSources(n.ID, 0) || t["publish"].Now == 0 {
 		return
 	}
 	if g.upstream != nil && !g.upstream[n.ID] && !g.downstream[from] || !g.add(from) {

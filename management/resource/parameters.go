@@ -11,9 +11,9 @@ import (
 
 func parameterRoutes() []route {
 	return []route{
-		{"GET /api/parameters", policymakers | vhostAdmins, func(q *request) (any, error) { return q.parametersOf(q.vhostsForAccess(policymakers), "") }},
+		{"GET /api/parameters", policymakers | vhostAdmins, func(q *request) (any, error) { return q.parametersOf(q.vhostsForLevel(policymakers), "") }},
 		{"GET /api/parameters/{component}", policymakers | vhostAdmins, func(q *request) (any, error) {
-			return q.parametersOf(q.vhostsForAccess(policymakers), q.PathValue("component"))
+			return q.parametersOf(q.vhostsForLevel(policymakers), q.PathValue("component"))
 		}},
 		{"GET /api/parameters/{component}/{vhost}", policymakers | vhostAdmins, func(q *request) (any, error) {
 			return q.parametersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, q.PathValue("component"))

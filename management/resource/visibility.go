@@ -22,8 +22,8 @@ func (q *request) applyVisibility(node Node) {
 	q.node, q.allClients = node, node.Clients
 	q.node.Clients, q.node.Moves, q.node.History = visibleClients{node.Clients, q.view}, visibleMoves{node.Moves, q.view}, visibleHistory{node.History, q.view}
 	q.node.Refusals = func(ctx context.Context) []api.Refusal {
-		s, inTime := q.visibility(), q.visibility().EventFilter()
-		return slices.DeleteFunc(node.Refusals(ctx), func(r api.Refusal) bool { return !s.Administers(r.VHost) || !inTime(r.VHost, r.TimeMs) })
+		visibility, maySeeEvent := q.visibility(), q.visibility().EventFilter()
+		return slices.DeleteFunc(node.Refusals(ctx), func(r api.Refusal) bool { return !visibility.Administers(r.VHost) || !maySeeEvent(r.VHost, r.TimeMs) })
 	}
 }
 
@@ -74,9 +74,9 @@ func (q *request) visibleVHosts() []*meta.VHost { return slices.Collect(q.view.V
 // accessibleVHosts returns the vhosts whose contents the operator may view.
 func (q *request) accessibleVHosts() []*meta.VHost { return q.vhostsWhere(q.canAccess) }
 
-// vhostsForAccess returns the vhosts that a route of access level a covers: all accessible ones if the
+// vhostsForLevel returns the vhosts that a route of access level a covers: all accessible ones if the
 // operator has the tag, otherwise those that the operator administers.
-func (q *request) vhostsForAccess(a access) []*meta.VHost {
+func (q *request) vhostsForLevel(a access) []*meta.VHost {
 	if q.operator.hasAccess(a) {
 		return q.accessibleVHosts()
 	}
@@ -139,36 +139,36 @@ func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.
 	if n.view.Visibility.Monitors() {
 		return n.History.Trends(ctx, refs, r)
 	}
-	queried, parts := slices.Clone(refs), make([]int, len(refs))
+	queried, partCounts := slices.Clone(refs), make([]int, len(refs))
 	for i, t := range refs {
-		if some, partial := n.partsOf(t); partial {
-			queried, parts[i] = append(queried, some...), len(some)
+		if parts, partial := n.visibleParts(t); partial {
+			queried, partCounts[i] = append(queried, parts...), len(parts)
 		} else {
-			parts[i] = -1
+			partCounts[i] = -1
 		}
 	}
 	trends := n.History.Trends(ctx, queried, r)
-	all, rest := trends[:len(refs)], trends[len(refs):]
+	totals, partTrends := trends[:len(refs)], trends[len(refs):]
 	restricted := slices.ContainsFunc(slices.Collect(n.view.VHosts()), func(h *meta.VHost) bool { return n.view.Visibility.Restricted(h.Name) })
-	for i, count := range parts {
+	for i, count := range partCounts {
 		if count >= 0 {
-			all[i], rest = recount(all[i], rest[:count], restricted), rest[count:]
+			totals[i], partTrends = totalFromParts(totals[i], partTrends[:count], restricted), partTrends[count:]
 		}
 	}
-	return all
+	return totals
 }
 
-// partsOf reports whether the operator may see only parts of the total t. If so, it returns those parts,
+// visibleParts reports whether the operator may see only parts of the total t. If so, it returns those parts,
 // which are whole vhosts or single queues.
-func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial bool) {
+func (n visibleHistory) visibleParts(t api.ObjectRef) (parts []api.ObjectRef, partial bool) {
 	switch {
 	case t.Kind == api.ObjectCluster:
 		for h := range n.view.VHosts() {
-			some, partial := n.partsOf(vhostRef(h))
+			vhostParts, partial := n.visibleParts(vhostRef(h))
 			if !partial {
-				some = []api.ObjectRef{vhostRef(h)}
+				vhostParts = []api.ObjectRef{vhostRef(h)}
 			}
-			parts = append(parts, some...)
+			parts = append(parts, vhostParts...)
 		}
 	case t.Kind == api.ObjectVHost && n.view.Visibility.Restricted(t.VHost):
 		for x := range n.view.EachQueue(t.VHost) {
@@ -180,13 +180,13 @@ func (n visibleHistory) partsOf(t api.ObjectRef) (parts []api.ObjectRef, partial
 	return parts, true
 }
 
-// recount replaces the message counts in total with the sums of parts. For a restricted operator it also
+// totalFromParts replaces the message counts in total with the sums of parts. For a restricted operator it also
 // omits traffic bytes and queue churn, because these cannot be attributed to the visible queues.
-func recount(total api.Trends, parts []api.Trends, restricted bool) api.Trends {
+func totalFromParts(total api.Trends, parts []api.Trends, restricted bool) api.Trends {
 	sum := api.Trends{"messages_ready": {}, "messages_unacknowledged": {}}
 	for name, v := range total {
-		ofQueues := strings.HasPrefix(name, "queue_") || strings.HasSuffix(name, "_oct")
-		if !api.IsOfMessages(name) && (!restricted || !ofQueues) {
+		isChurnOrTraffic := strings.HasPrefix(name, "queue_") || strings.HasSuffix(name, "_oct")
+		if !api.IsOfMessages(name) && (!restricted || !isChurnOrTraffic) {
 			sum[name] = v
 		}
 	}

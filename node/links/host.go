@@ -96,7 +96,7 @@ func (h *host) Save(ctx context.Context, state []byte) error {
 
 // Report implements bridge.Host.
 func (h *host) Report(update func(*bridge.Progress)) {
-	if h.lifetime.Err() == nil && h.status.report(update) && h.status.logs.Due("running", logInterval) {
+	if h.lifetime.Err() == nil && h.status.applyProgress(update) && h.status.logs.Due("running", logInterval) {
 		h.log.Info("link is running")
 	}
 }

@@ -34,8 +34,8 @@ type status struct {
 	progress bridge.Progress
 }
 
-// statusOf returns the status of a link that is about to start.
-func (m *Manager) statusOf(id meta.LinkID, epoch uint64, link *bridge.Link) *status {
+// prepareStatus returns the status of a link that is about to start.
+func (m *Manager) prepareStatus(id meta.LinkID, epoch uint64, link *bridge.Link) *status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.hosted[id]
@@ -80,8 +80,8 @@ func (s *status) resetLocked(state string) {
 	s.progress = bridge.Progress{Forwarded: s.progress.Forwarded, InDoubt: s.progress.InDoubt, Backlog: -1, Remaining: -1}
 }
 
-// report applies a progress update from the link. It reports whether the link has just started running.
-func (s *status) report(update func(*bridge.Progress)) (started bool) {
+// applyProgress applies a progress update from the link. It reports whether the link has just started running.
+func (s *status) applyProgress(update func(*bridge.Progress)) (started bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	update(&s.progress)

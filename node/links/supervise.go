@@ -130,7 +130,7 @@ func (s *supervisor) startTasks(c meta.Current) {
 			r.link, r.status = set.deletedLink(id), &status{}
 		} else {
 			r.link, work = set.links[id], r.run
-			r.status = s.statusOf(id, t.epoch, r.link)
+			r.status = s.prepareStatus(id, t.epoch, r.link)
 		}
 		s.running[id] = t
 		s.tasks.Add(1)
