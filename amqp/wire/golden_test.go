@@ -4,8 +4,12 @@ import "warren/mq"
 
 var someTable = mq.Table{{Key: "key", Value: "value"}}
 
-// golden holds every method as a struct and as the payload that the specification's XML prescribes. Each
-// string is its field's name, each number encodes its field's position, and alternate bits are set.
+// golden holds every method as a struct and as its expected payload.
+//
+// For the standard methods, the payload is the one that the specification's XML prescribes. Each string is
+// its field's name, each number encodes its field's position, and alternate bits are set. The Link methods
+// are Warren's own extension (see link.go), which the specification does not cover; their values are
+// arbitrary.
 var golden = []struct {
 	method  Method
 	name    string

@@ -93,7 +93,8 @@ func (h *CloseNotifier) Close() error {
 	return h.Conn.Close()
 }
 
-// RawTCP returns the socket of a connection that uses neither TLS nor records.
+// RawTCP returns the TCP socket under c if c passes bytes through unchanged. It returns false if the
+// connection uses TLS or checksummed records (see flagChecksums), or is not a TCP connection.
 func RawTCP(c net.Conn) (*net.TCPConn, bool) {
 	t, ok := wire.Unwrap(c).(*net.TCPConn)
 	return t, ok

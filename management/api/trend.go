@@ -194,7 +194,8 @@ var messageStats = []string{
 // IsMessageStat reports whether a statistic belongs in RabbitMQ's message_stats.
 func IsMessageStat(name string) bool { return slices.Contains(messageStats, name) }
 
-// IsOfMessages reports whether a statistic concerns messages.
+// IsOfMessages reports whether the named statistic is about messages: either IsMessageStat reports true for
+// it, or its name begins with "messages", like the queue depths.
 func IsOfMessages(name string) bool {
 	return IsMessageStat(name) || strings.HasPrefix(name, "messages")
 }
@@ -204,7 +205,8 @@ var gauges = []string{
 	"messages", "messages_ready", "messages_unacknowledged", "consumers", "mem_used", "disk_free", "fd_used", "sockets_used", "proc_used", "connections", "channels",
 }
 
-// HasPast reports whether samples of a statistic are kept.
+// HasPast reports whether past samples of the named statistic are kept. Otherwise only its current value is
+// available.
 func HasPast(name string) bool {
 	return name != "consumers" && name != "messages_ram" && !strings.HasPrefix(name, "message_bytes")
 }

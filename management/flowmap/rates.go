@@ -61,15 +61,17 @@ func (g *graph) addNodeStatistics(n *Node, t api.Trends) {
 		}
 		return
 	}
+	// Only a queue's leader reports the number of consumers.
 	consumers, leaderResponded := t["consumers"]
 	if !leaderResponded {
-		return // the queue's leader has not responded
+		return
 	}
 	n.Consumers, n.Messages = new(consumers.Now), new(t["messages_ready"].Now+t["messages_unacknowledged"].Now)
 	n.Rate, n.RateOut = sumRates(t, "publish"), sumRates(t, "deliver", "deliver_no_ack", "get", "get_no_ack")
 }
 
-// sumRates returns the summed rate of some counters, or nil if a node's share of one is unknown.
+// sumRates returns the sum of the rates of the named counters. It returns nil if t is nil, or if any of the
+// rates is incomplete because a broker node's report is missing.
 func sumRates(t api.Trends, names ...string) *float64 {
 	if t == nil {
 		return nil
@@ -97,14 +99,14 @@ func (g *graph) bindingRate(e *Edge, source api.Trends) *float64 {
 		return to.Rate
 	case !g.hasExactSources(e.To, 1):
 		return nil
-	case fedOnlyByClients && *to.Rate > 1.5*source["publish_out"].Rate+1: // the rest came through the default exchange
+	case fedOnlyByClients && *to.Rate > 1.5*source["publish_out"].Rate+1: // the queue receives more than the exchange sends, so it also has messages from the default exchange
 		return nil
 	}
 	return to.Rate
 }
 
-// inferFanoutRates finds the rates of fanout exchanges that clients do not publish to. Such an exchange
-// sends every message to each of its queues, so a queue without another source counts its messages.
+// inferFanoutRates finds the rates of fanout exchanges that clients do not publish to. Such an exchange sends
+// every message to each of its queues, so its rate equals the rate of any queue that has no other source.
 func (g *graph) inferFanoutRates() {
 	inferred := map[Ref]bool{}
 	for _, e := range g.Edges {

@@ -35,7 +35,7 @@ func (q *request) canAccess(vhost string) bool { return q.visibility().CanAccess
 
 func (q *request) administers(vhost string) bool { return q.visibility().Administers(vhost) }
 
-// mayChange reports whether the operator, as a vhost's administrator, may change an internal user there.
+// mayChange reports whether the operator, as an administrator of vhosts, may change the given internal user.
 func (q *request) mayChange(user string) bool {
 	return role.MayChange(q.view.Unfiltered(), &q.operator.User, user)
 }
@@ -74,8 +74,8 @@ func (q *request) visibleVHosts() []*meta.VHost { return slices.Collect(q.view.V
 // accessibleVHosts returns the vhosts whose contents the operator may view.
 func (q *request) accessibleVHosts() []*meta.VHost { return q.vhostsWhere(q.canAccess) }
 
-// vhostsForLevel returns the vhosts that a route of access level a covers: all accessible ones if the
-// operator has the tag, otherwise those that the operator administers.
+// vhostsForLevel returns the vhosts that a route of access level a covers. If the operator has the tag for
+// that level, these are all accessible vhosts. Otherwise they are the vhosts that the operator administers.
 func (q *request) vhostsForLevel(a access) []*meta.VHost {
 	if q.operator.hasAccess(a) {
 		return q.accessibleVHosts()
@@ -139,6 +139,8 @@ func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.
 	if n.view.Visibility.Monitors() {
 		return n.History.Trends(ctx, refs, r)
 	}
+	// The visible parts of each total are appended to the same query. partCounts has their number for each
+	// ref, or -1 if the operator may see the whole total.
 	queried, partCounts := slices.Clone(refs), make([]int, len(refs))
 	for i, t := range refs {
 		if parts, partial := n.visibleParts(t); partial {
@@ -180,8 +182,9 @@ func (n visibleHistory) visibleParts(t api.ObjectRef) (parts []api.ObjectRef, pa
 	return parts, true
 }
 
-// totalFromParts replaces the message counts in total with the sums of parts. For a restricted operator it also
-// omits traffic bytes and queue churn, because these cannot be attributed to the visible queues.
+// totalFromParts returns total with its message statistics replaced by the sums of parts. Message statistics
+// of which no samples are kept (see api.HasPast) are omitted. For a restricted operator it also omits traffic
+// bytes and queue churn, because these cannot be attributed to the visible queues.
 func totalFromParts(total api.Trends, parts []api.Trends, restricted bool) api.Trends {
 	sum := api.Trends{"messages_ready": {}, "messages_unacknowledged": {}}
 	for name, v := range total {

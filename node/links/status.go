@@ -34,7 +34,8 @@ type status struct {
 	progress bridge.Progress
 }
 
-// prepareStatus returns the status of a link that is about to start.
+// prepareStatus returns the status of a link that is about to start, after resetting it to the starting
+// state. It creates and registers the status if this node has none for the link.
 func (m *Manager) prepareStatus(id meta.LinkID, epoch uint64, link *bridge.Link) *status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,14 +58,15 @@ func (s *status) beginAttempt() {
 	s.resetLocked(api.LinkStarting)
 }
 
-// endAttempt records the end of an attempt.
+// endAttempt records the end of a connection attempt. If failed is set, reason also becomes the link's last
+// error.
 func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resetLocked(api.LinkTerminated)
 	s.base.Reason = reason
 	if reason == "" {
-		s.base.State = api.LinkStarting // it restarts with another definition or on another node
+		s.base.State = api.LinkStarting // the link restarts with another definition or on another node
 	}
 	if failed {
 		s.base.LastError, s.base.LastErrorAt = reason, time.Now()

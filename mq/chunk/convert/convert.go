@@ -52,8 +52,9 @@ func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMe
 	}
 }
 
-// UnpackBytes estimates the memory that Contents needs in addition to the chunk. It trusts the sizes that
-// publishers declare.
+// UnpackBytes returns an estimate, not an upper bound, of the memory in bytes that Contents needs in addition
+// to the chunk. It unpacks nothing: it assumes that the messages of a sub-batch have equal sizes, and trusts
+// the uncompressed size that the publisher declares.
 func UnpackBytes(c chunk.Chunk) (bytes int) {
 	if c.Header().Kind == chunk.Content {
 		return 0
@@ -116,7 +117,8 @@ func (r *reader) yieldBatch(offset uint64, e chunk.Entry) bool {
 	return true
 }
 
-// entryContent returns the message in an entry of a Content chunk. Only a forged backup has a malformed one.
+// entryContent returns the message in an entry of a Content chunk, or a placeholder if the entry is
+// malformed. Only a forged backup can contain a malformed entry.
 func entryContent(e chunk.Entry, stream string) mq.Content {
 	if c, ok := mq.ParseContent(e.Data()); ok {
 		return escapeErrorHeader(c)
