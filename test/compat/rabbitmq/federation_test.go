@@ -24,7 +24,7 @@ func federate(down, up *broker, pattern string, settings object) {
 	down.awaitStatus("federation-links", func(s object) bool { return s["status"] == "running" })
 }
 
-func eachDirection(t *testing.T, test func(t *testing.T, up, down *broker)) {
+func runInBothDirections(t *testing.T, test func(t *testing.T, up, down *broker)) {
 	t.Run("from RabbitMQ", func(t *testing.T) {
 		rabbit, warren := newBrokers(t)
 		test(t, rabbit, warren)
@@ -44,8 +44,8 @@ func (b *broker) subscribe(key string) {
 	b.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", key, "amq.topic", false, nil) })
 }
 
-// awaitRelayed waits until the bindings from amq.topic to other exchanges have the given keys, and returns them.
-func (b *broker) awaitRelayed(want ...string) (relayed []object) {
+// awaitRelayedBindings waits until the bindings from amq.topic to other exchanges have the given keys, and returns them.
+func (b *broker) awaitRelayedBindings(want ...string) (relayed []object) {
 	b.t.Helper()
 	harness.Await(b.t, fmt.Sprintf("the bindings %q", want), func() bool {
 		relayed = nil
@@ -67,22 +67,22 @@ func formatAnonymized(v any, up, down *broker) string {
 	return strings.NewReplacer(up.clusterName(), "UP", down.clusterName(), "DOWN", address.Host, "HOST", up.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
 }
 
-// expectSameTraces checks that both brokers' links produced the same headers and topology.
-func expectSameTraces(t *testing.T, traces []string) {
+// checkSameLinkResults checks that both brokers' links produced the same headers and topology.
+func checkSameLinkResults(t *testing.T, results []string) {
 	t.Helper()
-	if len(traces) == 2 && traces[0] != traces[1] {
-		t.Errorf("Warren's link left\n%s\nRabbitMQ's link left\n%s", traces[0], traces[1])
+	if len(results) == 2 && results[0] != results[1] {
+		t.Errorf("Warren's link left\n%s\nRabbitMQ's link left\n%s", results[0], results[1])
 	}
 }
 
 func TestFederatedExchange(t *testing.T) {
-	var traces []string
-	eachDirection(t, func(t *testing.T, up, down *broker) {
+	var results []string
+	runInBothDirections(t, func(t *testing.T, up, down *broker) {
 		down.subscribe("old")
 		federate(down, up, `^amq\.topic$`, object{"max-hops": 2, "expires": 600_000, "message-ttl": 300_000, "queue-type": "quorum"})
 		down.subscribe("new.*")
 		down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
-		binding := up.awaitRelayed("new.*")[0]
+		binding := up.awaitRelayedBindings("new.*")[0]
 
 		up.publish("amq.topic", "old", numbered(1)...)
 		up.publish("amq.topic", "new.1", numbered(3000)...)
@@ -97,15 +97,15 @@ func TestFederatedExchange(t *testing.T) {
 		var queue, relay object
 		up.do(http.MethodGet, "/api/queues/"+up.vhost+"/"+url.PathEscape(name), nil, &queue)
 		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
-		traces = append(traces, formatAnonymized([]any{
+		results = append(results, formatAnonymized([]any{
 			d.Exchange, d.RoutingKey, d.UserId, d.Headers["x-received-from"], binding["destination"], binding["arguments"], queue["durable"], queue["arguments"],
 			relay["type"], relay["durable"], relay["auto_delete"], relay["internal"], relay["arguments"],
 		}, up, down))
 
 		down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
-		up.awaitRelayed()
+		up.awaitRelayedBindings()
 	})
-	expectSameTraces(t, traces)
+	checkSameLinkResults(t, results)
 }
 
 // RabbitMQ needs the plugin rabbitmq_recent_history_exchange.
@@ -180,8 +180,8 @@ func TestFederatedQueueKeepsAutoDeleteUpstream(t *testing.T) {
 }
 
 func TestFederatedQueue(t *testing.T) {
-	var traces []string
-	eachDirection(t, func(t *testing.T, up, down *broker) {
+	var results []string
+	runInBothDirections(t, func(t *testing.T, up, down *broker) {
 		const count = 3000
 		down.declareQueue("out", nil)
 		federate(down, up, "^out$", object{"trust-user-id": true})
@@ -211,9 +211,9 @@ func TestFederatedQueue(t *testing.T) {
 		for key := range everyField().Headers {
 			delete(d.Headers, key)
 		}
-		traces = append(traces, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
+		results = append(results, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
 	})
-	expectSameTraces(t, traces)
+	checkSameLinkResults(t, results)
 }
 
 // max-hops is high enough for messages and bindings to return to their origin, so only the check of the
@@ -226,7 +226,7 @@ func TestFederatedPairHasNoLoop(t *testing.T) {
 		federate(b, pair[1-i], `^amq\.topic$`, object{"max-hops": 5})
 	}
 	for i, b := range pair {
-		b.awaitRelayed("#")
+		b.awaitRelayedBindings("#")
 		// If the request looped back, it would travel over the same link as the reply and arrive first.
 		// Receiving the reply therefore proves that there is no loop.
 		b.publish("amq.topic", "request", numbered(1)...)

@@ -68,7 +68,7 @@ func (b *Testbed) Replicas(queue string) (nodes []int) {
 }
 
 // Leaders returns the metadata leader, a different node that leads queues, and a third node.
-func (b *Testbed) Leaders() (metadata, queues, third int) {
+func (b *Testbed) Leaders() (metadataLeader, queueLeader, other int) {
 	b.t.Helper()
 	harness.Await(b.t, "one node leads the metadata and another one queues", func() bool {
 		st, err := b.Cluster.Status(1)
@@ -76,21 +76,21 @@ func (b *Testbed) Leaders() (metadata, queues, third int) {
 			return false
 		}
 		node := nodeNumbers(st)
-		metadata, queues = 0, 0
+		metadataLeader, queueLeader = 0, 0
 		for _, g := range st.Groups {
 			switch leader := node[g.Leader]; {
 			case g.ID == 0:
-				metadata = leader
-			case leader != metadata:
-				queues = leader
+				metadataLeader = leader
+			case leader != metadataLeader:
+				queueLeader = leader
 			}
 		}
-		return metadata != 0 && queues != 0
+		return metadataLeader != 0 && queueLeader != 0
 	}, nil)
-	for third = 1; third == metadata || third == queues; third++ {
+	for other = 1; other == metadataLeader || other == queueLeader; other++ {
 	}
-	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.FormatTime(time.Now()), metadata, queues, third)
-	return metadata, queues, third
+	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.FormatTime(time.Now()), metadataLeader, queueLeader, other)
+	return metadataLeader, queueLeader, other
 }
 
 // HealAndWait restores the network and waits until the cluster is healthy.

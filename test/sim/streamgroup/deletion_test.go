@@ -13,17 +13,17 @@ import (
 func TestDeleteKeepsQueueWithSameName(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
-		c := w.connect(3)
+		isolatedClient := w.connect(3)
 		<-time.After(5 * time.Second)
 		const isolation = 30 * time.Second
-		ending := time.After(isolation - time.Second)
+		isolationAlmostOver := time.After(isolation - time.Second)
 		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: 2, Lasts: isolation})
 		<-time.After(15 * time.Second)
 		must(w.connect(1).Call(&wire.Delete{Stream: "s"}))
 		status, _ := w.request(1, "PUT", "/api/queues/%2F/s", `{"durable":true}`)
 		w.equal("the queue's declaration", status, http.StatusCreated)
-		<-ending
-		w.equal("the deletion", code(c, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
+		<-isolationAlmostOver
+		w.equal("the deletion", code(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
 		w.equal("queues", w.queues(), "s")
 	})
 }

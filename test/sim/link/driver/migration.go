@@ -10,14 +10,14 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// migrate runs the `warren migrate` command that corresponds to a step.
-func (p *program) migrate(s ops.Step) error {
+// runMigrateCommand runs the `warren migrate` command that corresponds to a step.
+func (p *program) runMigrateCommand(s ops.Step) error {
 	post := func(command string, body any) error {
 		return p.request(p.To, s.Node, http.MethodPost, api.MigrationPath+"/"+command, body, nil)
 	}
 	switch s.Op {
 	case ops.SetLink:
-		if running, err := p.migrationStatuses(s.Node); err != nil || running != nil {
+		if existing, err := p.migrationStatuses(s.Node); err != nil || existing != nil {
 			return err
 		}
 		from, source := p.Clusters[p.From], api.MigrationSource{User: user, Password: password}
@@ -63,14 +63,14 @@ func (p *program) repairMigration() error {
 		err = p.perform(ops.Step{Op: ops.SetLink}, false)
 	case len(all) == 1 && all[0].Side != api.SideWarren:
 		err = p.perform(ops.Step{Op: ops.Switch}, false)
-	case p.finishFailed():
+	case p.lastFinishInterrupted():
 		err = p.perform(ops.Step{Op: ops.DeleteLink}, false)
 	}
 	return fmt.Errorf("the migration does not run: its links are %+v (error: %v)", all, err)
 }
 
-// finishFailed reports whether the last warren migrate finish may have been interrupted. The operator then repeats it.
-func (p *program) finishFailed() (failed bool) {
+// lastFinishInterrupted reports whether the last warren migrate finish may have been interrupted. The operator then repeats it.
+func (p *program) lastFinishInterrupted() (failed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.history.Requests {

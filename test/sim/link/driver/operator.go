@@ -155,7 +155,7 @@ func (p *program) restartLink(host, node int) error {
 // changeLink changes the link on each of its sides.
 func (p *program) changeLink(s ops.Step) (err error) {
 	if p.Kind == ops.Migration {
-		return p.migrate(s)
+		return p.runMigrateCommand(s)
 	}
 	for _, host := range p.Hosts() {
 		switch s.Op {

@@ -38,12 +38,12 @@ func (g *generator) actions() []action {
 		{topologyChanges, action{2, g.changeTopology}},
 		{historyExchanges, action{2, g.changeTopology}},
 		{vhostDeletion, action{1, g.deleteVHost}},
-		{access, action{3, g.changeAccess}},
-		{access, action{3, g.login}},
+		{accessControl, action{3, g.changeAccess}},
+		{accessControl, action{3, g.login}},
 		{queueMoves, action{2, g.moveQueue}},
 		{messageMoves, action{2, g.moveMessages}},
 		{backups, action{2, g.backup}},
-		{operators, action{2, g.operatorCommand}},
+		{operatorCommands, action{2, g.operatorCommand}},
 	} {
 		if g.enabled[a.needs] {
 			all = append(all, action{a.weight * pick(g, 1, 1, 2), a.steps})
@@ -65,7 +65,7 @@ func (g *generator) publish() []Step {
 	if len(g.exchanges) > 0 && g.chance(g.routed) {
 		s.Exchange, s.Key = pick(g, g.exchanges...), g.key()
 	}
-	if g.uses(bursts, 0.25) && s.Message.Bytes < 100_000 {
+	if g.uses(publishBursts, 0.25) && s.Message.Bytes < 100_000 {
 		s.Count = 10 + g.rnd.IntN(30)
 	}
 	if g.uses(transactions, 0.6) {
@@ -83,7 +83,7 @@ func (g *generator) roundTrip() []Step {
 // retryRefused fills a queue behind a deduplicating exchange, frees capacity, and publishes the refused key
 // again. Independent steps rarely do all of that in this order.
 func (g *generator) retryRefused() []Step {
-	if !g.enabled[refusals] {
+	if !g.enabled[overflowModes] {
 		return g.publish()
 	}
 	const exchange, queue = "xfull", "qfull"
@@ -144,10 +144,10 @@ func (g *generator) message() Message {
 		m.DedupKey = pick(g, UniqueKey, UniqueKey, "k1", "k1", "k2")
 	}
 	m.NoHistory = g.uses(historyExchanges, 0.1)
-	if g.uses(extraKeys, 0.3) {
+	if g.uses(ccAndBCCKeys, 0.3) {
 		m.CC = g.key()
 	}
-	if g.uses(extraKeys, 0.3) {
+	if g.uses(ccAndBCCKeys, 0.3) {
 		m.BCC = g.key()
 	}
 	return m

@@ -22,7 +22,7 @@ func clearPolicyStep(policy Step) Step {
 
 func (g *generator) deleteVHost() []Step {
 	steps := []Step{{Op: DeleteVHost}, {Op: AddVHost}}
-	if g.enabled[access] {
+	if g.enabled[accessControl] {
 		steps = append(steps, Step{Op: SetPermissions, Pattern: ".*"})
 	}
 	return append(steps, g.topology()...)

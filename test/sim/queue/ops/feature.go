@@ -6,29 +6,29 @@ type feature int
 
 const (
 	exchanges feature = iota
-	choosingExchanges
+	hashAndRandomExchanges
 	delayedExchanges
 	historyExchanges
 	alternateExchanges
 	exchangeBindings
-	extraKeys
+	ccAndBCCKeys
 	deduplication
 	deadLetters
 	expiry
 	lengthLimits
-	refusals
+	overflowModes
 	deliveryLimits
 	delayedRetry
 	consumerTimeouts
 	priorities
 	singleActive
 	quorumType
-	hints
+	miscQueueArguments
 	inMemoryQueues
 	selfDeletingQueues
 	policies
 	largeMessages
-	bursts
+	publishBursts
 	transactions
 	consumers
 	autoAck
@@ -42,11 +42,11 @@ const (
 	queueDeletion
 	topologyChanges
 	vhostDeletion
-	access
+	accessControl
 	queueMoves
 	messageMoves
 	backups
-	operators
+	operatorCommands
 	featureCount
 )
 
@@ -58,13 +58,13 @@ func (f feature) probability() float64 {
 		return 0.8
 	case deadLetters, exchanges, prefetch, rejects, requeues:
 		return 0.55
-	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, bursts, backups, selfDeletingQueues:
+	case policies, deliveryLimits, largeMessages, autoAck, gets, clientFailures, queueMoves, publishBursts, backups, selfDeletingQueues:
 		return 0.4
-	case delayedExchanges, refusals:
+	case delayedExchanges, overflowModes:
 		return 0.35
 	case historyExchanges, consumerTimeouts:
 		return 0.08
-	case hints, vhostDeletion, directReplies, inMemoryQueues, purges, access, operators, delayedRetry, quorumType, transactions, topologyChanges:
+	case miscQueueArguments, vhostDeletion, directReplies, inMemoryQueues, purges, accessControl, operatorCommands, delayedRetry, quorumType, transactions, topologyChanges:
 		return 0.15
 	}
 	return 0.25

@@ -106,7 +106,7 @@ func (g *generator) initProgram(w *Workload, vhost int) {
 		w.Clients = append(w.Clients, Client{
 			Node: g.rnd.IntN(5), VHost: vhost,
 			Transactional: i > 0 && g.uses(transactions, 0.6),
-			Restricted:    i > 0 && g.uses(access, 0.3),
+			Restricted:    i > 0 && g.uses(accessControl, 0.3),
 		})
 	}
 }

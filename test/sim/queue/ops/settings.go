@@ -54,7 +54,7 @@ func (g *generator) settings(queue string) Table {
 	if g.uses(lengthLimits, 0.5) {
 		g.addLength(t, "drop-head")
 	}
-	if g.uses(refusals, 0.4) {
+	if g.uses(overflowModes, 0.4) {
 		g.addLength(t, g.sample("x-overflow"))
 	}
 	if g.uses(deliveryLimits, 0.7) {
@@ -67,7 +67,7 @@ func (g *generator) settings(queue string) Table {
 	if g.uses(consumerTimeouts, 0.6) && !g.portable {
 		t["consumer-timeout"] = g.sample("x-consumer-timeout")
 	}
-	if g.uses(hints, 0.6) {
+	if g.uses(miscQueueArguments, 0.6) {
 		t["queue-leader-locator"] = g.sample("x-queue-leader-locator")
 		if !g.portable {
 			g.addOtherRows(t, true)
@@ -119,7 +119,7 @@ func (g *generator) addArguments(args Table) {
 	if g.uses(quorumType, 0.7) {
 		args["x-queue-type"] = g.sample("x-queue-type")
 	}
-	if g.uses(hints, 0.5) && !g.portable {
+	if g.uses(miscQueueArguments, 0.5) && !g.portable {
 		g.addOtherRows(args, false)
 	}
 }

@@ -29,7 +29,7 @@ func (g *generator) setUp() (steps []Step) {
 			g.bindings = append(g.bindings, g.binding(x))
 		}
 	}
-	if g.enabled[access] {
+	if g.enabled[accessControl] {
 		steps = []Step{{Op: AddUser, Password: "first"}, {Op: SetUserTags, Tag: "administrator"}, {Op: SetPermissions, Pattern: ".*"}}
 	}
 	steps = append(steps, g.topology()...)
@@ -65,7 +65,7 @@ func (g *generator) exchangeTypes() (types []string) {
 	if g.enabled[exchanges] {
 		types = append(types, "direct", "fanout", "fanout", "topic", "headers")
 	}
-	if g.enabled[choosingExchanges] {
+	if g.enabled[hashAndRandomExchanges] {
 		types = append(types, "x-random", "x-consistent-hash", "x-modulus-hash", "x-local-random")
 	}
 	if g.enabled[delayedExchanges] {

@@ -37,7 +37,7 @@ func (g *generator) groupRetry() []Step {
 }
 
 func (g *generator) userMove() (steps []Step) {
-	if !g.enabled[access] {
+	if !g.enabled[accessControl] {
 		steps = []Step{{Op: AddUser, Password: "first"}}
 	}
 	grant := []Step{{Op: SetUserTags, Tag: pick(g, "management", "administrator")}, {Op: SetPermissions, Pattern: ".*"}}
