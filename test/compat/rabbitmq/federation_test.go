@@ -44,7 +44,8 @@ func (b *broker) subscribe(key string) {
 	b.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", key, "amq.topic", false, nil) })
 }
 
-// awaitRelayedBindings waits until the bindings from amq.topic to other exchanges have the given keys, and returns them.
+// awaitRelayedBindings waits until the bindings from amq.topic to other exchanges have the given keys, and
+// returns them. A federation link creates these bindings at the upstream.
 func (b *broker) awaitRelayedBindings(want ...string) (relayed []object) {
 	b.t.Helper()
 	harness.Await(b.t, fmt.Sprintf("the bindings %q", want), func() bool {
@@ -61,17 +62,19 @@ func (b *broker) awaitRelayedBindings(want ...string) (relayed []object) {
 	return relayed
 }
 
-// formatAnonymized returns a value as text, with the types of its parts and without the names of two brokers.
+// formatAnonymized formats v in Go syntax. It replaces the cluster names, the upstream's host and the vhost
+// with placeholders, so that the results of both directions can be compared.
 func formatAnonymized(v any, up, down *broker) string {
 	address, _ := url.Parse(up.uri)
 	return strings.NewReplacer(up.clusterName(), "UP", down.clusterName(), "DOWN", address.Host, "HOST", up.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
 }
 
-// checkSameLinkResults checks that both brokers' links produced the same headers and topology.
+// checkSameLinkResults checks that both brokers' links produced the same headers and topology. results has
+// the description for Warren's link, followed by the one for RabbitMQ's link.
 func checkSameLinkResults(t *testing.T, results []string) {
 	t.Helper()
 	if len(results) == 2 && results[0] != results[1] {
-		t.Errorf("Warren's link left\n%s\nRabbitMQ's link left\n%s", results[0], results[1])
+		t.Errorf("the links produced different headers or topology\nWarren:\n%s\nRabbitMQ:\n%s", results[0], results[1])
 	}
 }
 

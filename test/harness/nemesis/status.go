@@ -67,10 +67,11 @@ func (b *Testbed) Replicas(queue string) (nodes []int) {
 	return nodes
 }
 
-// Leaders returns the metadata leader, a different node that leads queues, and a third node.
+// Leaders waits until some queue group is led by a node other than the metadata leader. It returns the
+// numbers of the metadata leader, of that queue group's leader, and of a third node.
 func (b *Testbed) Leaders() (metadataLeader, queueLeader, other int) {
 	b.t.Helper()
-	harness.Await(b.t, "one node leads the metadata and another one queues", func() bool {
+	harness.Await(b.t, "the metadata group and a queue group have different leaders", func() bool {
 		st, err := b.Cluster.Status(1)
 		if err != nil {
 			return false
@@ -89,7 +90,7 @@ func (b *Testbed) Leaders() (metadataLeader, queueLeader, other int) {
 	}, nil)
 	for other = 1; other == metadataLeader || other == queueLeader; other++ {
 	}
-	b.t.Logf("%s: node%d leads the metadata, node%d some queues, node%d is the third", load.FormatTime(time.Now()), metadataLeader, queueLeader, other)
+	b.t.Logf("%s: node%d leads the metadata group, node%d leads a queue group, node%d is the third node", load.FormatTime(time.Now()), metadataLeader, queueLeader, other)
 	return metadataLeader, queueLeader, other
 }
 

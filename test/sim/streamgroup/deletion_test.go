@@ -9,7 +9,9 @@ import (
 	"warren/test/harness/fault"
 )
 
-// An isolated node still lists a stream whose name now belongs to a queue.
+// While a node is isolated, a stream is deleted and a queue is declared with the same name. The isolated
+// node's metadata still lists the stream. A request to delete the stream through that node must not delete
+// the queue.
 func TestDeleteKeepsQueueWithSameName(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
@@ -21,9 +23,9 @@ func TestDeleteKeepsQueueWithSameName(t *testing.T) {
 		<-time.After(15 * time.Second)
 		must(w.connect(1).Call(&wire.Delete{Stream: "s"}))
 		status, _ := w.request(1, "PUT", "/api/queues/%2F/s", `{"durable":true}`)
-		w.equal("the queue's declaration", status, http.StatusCreated)
+		w.equal("status of the queue declaration", status, http.StatusCreated)
 		<-isolationAlmostOver
-		w.equal("the deletion", code(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
+		w.equal("response code of the stream deletion", code(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
 		w.equal("queues", w.queues(), "s")
 	})
 }

@@ -10,7 +10,8 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// runMigrateCommand runs the `warren migrate` command that corresponds to a step.
+// runMigrateCommand sends the API request of the `warren migrate` subcommand that corresponds to a step. A
+// SetLink step does nothing if a migration is already running.
 func (p *program) runMigrateCommand(s ops.Step) error {
 	post := func(command string, body any) error {
 		return p.request(p.To, s.Node, http.MethodPost, api.MigrationPath+"/"+command, body, nil)
@@ -24,7 +25,7 @@ func (p *program) runMigrateCommand(s ops.Step) error {
 		for _, node := range p.nodes[p.From] {
 			source.AMQP = append(source.AMQP, "amqp://"+cluster.AMQPAddress(node))
 		}
-		for i := range from.Size() { // the command requires that each URL responds
+		for i := range from.Size() { // `warren migrate start` requires every URL to respond
 			source.URLs = append(source.URLs, "http://"+cluster.HTTPAddress(from.Node(i)))
 		}
 		return post("start", source)
@@ -36,7 +37,9 @@ func (p *program) runMigrateCommand(s ops.Step) error {
 	return fmt.Errorf("a migration has no step %q", s.Op)
 }
 
-// migrationStatuses returns nil if there is no migration. The state of a link includes its side.
+// migrationStatuses asks a node of the destination cluster for the status of each queue's migration link.
+// Each status includes the side to which the link moves messages. The result is nil if no migration is
+// running.
 func (p *program) migrationStatuses(node int) ([]status, error) {
 	var migration api.MigrationStatus
 	if err := p.request(p.To, node, http.MethodGet, api.MigrationPath, nil, &migration); err != nil {
@@ -52,8 +55,10 @@ func (p *program) migrationStatuses(node int) ([]status, error) {
 	return all, nil
 }
 
-// repairMigration returns nil once the migration link moves messages towards side To. Otherwise the link
-// would compete with the consumers of the final drain.
+// repairMigration returns nil if the migration's link is running and moves messages to the destination
+// cluster, p.To. Otherwise it starts, switches or finishes the migration as needed, and returns an error, so
+// that the caller tries again. A link that moved messages the other way would compete with the consumers that
+// drain the destination at the end of the test.
 func (p *program) repairMigration() error {
 	all, err := p.migrationStatuses(0)
 	switch {
@@ -66,10 +71,12 @@ func (p *program) repairMigration() error {
 	case p.lastFinishInterrupted():
 		err = p.perform(ops.Step{Op: ops.DeleteLink}, false)
 	}
-	return fmt.Errorf("the migration does not run: its links are %+v (error: %v)", all, err)
+	return fmt.Errorf("the migration is not running: its links are %+v (error: %v)", all, err)
 }
 
-// lastFinishInterrupted reports whether the last warren migrate finish may have been interrupted. The operator then repeats it.
+// lastFinishInterrupted reports whether the latest `warren migrate finish` may have been interrupted, in
+// which case an operator would run it again. An error that contains "the migration goes on" is a refusal, not
+// an interruption.
 func (p *program) lastFinishInterrupted() (failed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,7 +1,7 @@
 package ops
 
-// feature is a part of the broker that a program may use. Each program enables a random subset (swarm
-// testing), so that any two features are often combined without a third one hiding the result.
+// feature is a part of the broker that a generated test program may use. Each program enables a random subset
+// (swarm testing), so that any two features are often combined without a third one hiding the result.
 type feature int
 
 const (
@@ -23,6 +23,7 @@ const (
 	priorities
 	singleActive
 	quorumType
+	// miscQueueArguments covers queue-leader-locator, and the arguments that have no feature of their own.
 	miscQueueArguments
 	inMemoryQueues
 	selfDeletingQueues
