@@ -43,7 +43,8 @@ func TestRemoteQueueRules(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
-		if !strings.Contains(fmt.Sprint(got.NoDrain), c.wantConsumeObstacle) || !strings.Contains(fmt.Sprint(got.NoFill), c.wantPublishObstacle) || got.Length != c.wantLength ||
+		if !strings.Contains(fmt.Sprint(got.NoDrain), c.wantConsumeObstacle) ||
+			!strings.Contains(fmt.Sprint(got.NoFill), c.wantPublishObstacle) || got.Length != c.wantLength ||
 			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
 			t.Errorf("case %+v: rules = %+v", c, got)
 		}
@@ -101,7 +102,8 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 // The effective policy that RabbitMQ reports for a queue (reportedPolicy) may be missing or stale. It is used
 // only to choose between matching policies of equal priority.
 func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
-	const limitPolicy, otherPolicy = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`, `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
+	const limitPolicy = `{"vhost":"v","name":"b","pattern":"^q","definition":{"max-length":5}}`
+	const otherPolicy = `{"vhost":"v","name":"a","pattern":"","definition":{"ha-mode":"all"}}`
 	for name, c := range map[string]struct {
 		policies, reportedPolicy string
 		wantLength               int64
@@ -121,7 +123,8 @@ func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := product{"RabbitMQ", "4.3.6"}
-		if rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v")); err != nil || rules.Length != c.wantLength || (rules.NoFill != nil) != c.wantUnknownPolicy {
+		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
+		if err != nil || rules.Length != c.wantLength || (rules.NoFill != nil) != c.wantUnknownPolicy {
 			t.Errorf("%s: rules = %+v, err = %v", name, rules, err)
 		}
 	}

@@ -99,7 +99,8 @@ func (g *graph) bindingRate(e *Edge, source api.Trends) *float64 {
 		return to.Rate
 	case !g.hasExactSources(e.To, 1):
 		return nil
-	case fedOnlyByClients && *to.Rate > 1.5*source["publish_out"].Rate+1: // the queue receives more than the exchange sends, so it also has messages from the default exchange
+	case fedOnlyByClients && *to.Rate > 1.5*source["publish_out"].Rate+1:
+		// The queue receives more than this exchange sends, so the rest came through the default exchange.
 		return nil
 	}
 	return to.Rate

@@ -107,7 +107,7 @@ func (s *session) cancelConsumer(ctx context.Context) error {
 }
 
 // releaseHeld requeues the held messages. RabbitMQ 4.3 counts a closed channel as a failed delivery, but not a
-// requeue. If the queue has no delivery limit, release leaves the messages to be requeued when the channel
+// requeue. If the queue has no delivery limit, it leaves the messages to be requeued when the channel
 // closes, which keeps their order.
 func (s *session) releaseHeld(ctx context.Context) error {
 	if err := s.cancelConsumer(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {

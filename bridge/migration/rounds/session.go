@@ -416,7 +416,8 @@ func (s *session) closeLocal() {
 func (s *session) reportProgress(forwarded int) {
 	p := Progress{
 		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
-		Backlog: s.consumer.backlog, Rate: s.consumer.drainRate, Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
+		Backlog: s.consumer.backlog, Rate: s.consumer.drainRate,
+		Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
 	}
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received

@@ -90,7 +90,8 @@ func (b *Testbed) Leaders() (metadataLeader, queueLeader, other int) {
 	}, nil)
 	for other = 1; other == metadataLeader || other == queueLeader; other++ {
 	}
-	b.t.Logf("%s: node%d leads the metadata group, node%d leads a queue group, node%d is the third node", load.FormatTime(time.Now()), metadataLeader, queueLeader, other)
+	b.t.Logf("%s: node%d leads the metadata group, node%d leads a queue group, node%d is the third node",
+		load.FormatTime(time.Now()), metadataLeader, queueLeader, other)
 	return metadataLeader, queueLeader, other
 }
 

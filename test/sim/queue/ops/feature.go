@@ -65,7 +65,8 @@ func (f feature) probability() float64 {
 		return 0.35
 	case historyExchanges, consumerTimeouts:
 		return 0.08
-	case miscQueueArguments, vhostDeletion, directReplies, inMemoryQueues, purges, accessControl, operatorCommands, delayedRetry, quorumType, transactions, topologyChanges:
+	case miscQueueArguments, vhostDeletion, directReplies, inMemoryQueues, purges, accessControl, operatorCommands,
+		delayedRetry, quorumType, transactions, topologyChanges:
 		return 0.15
 	}
 	return 0.25
