@@ -22,6 +22,8 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	return nil
 }
 
+// confirms sends the publisher confirms of a channel.
+//
 // Consecutive outcomes are sent as one ack or nack with "multiple". An outcome that arrives while an earlier
 // tag is pending is held as long as the writer is busy, and is sent individually when the writer is idle.
 type confirms struct {

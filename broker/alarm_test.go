@@ -186,7 +186,7 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		n := h.nodes[2]
 		s := n.open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		<-time.After(2 * metadata.ViewLeaseIdle) // the lease expires
+		<-time.After(2 * metadata.ViewLeaseIdleTimeout) // the lease expires
 		n.SetAlarm("low on memory")
 		waits, outcome := make(chan string, 1), make(chan mq.Outcome, 1)
 		go func() {

@@ -35,7 +35,7 @@ func TestHeadTimestampIncludesUnacked(t *testing.T) {
 	s.publishStamped(t, "q", 1000)
 	s.publishStamped(t, "q", 2000)
 	first := s.mustGet(t, "q")
-	if got := statsOf(b, "q").Head; got != (shard.Head{Known: true, Stamped: true, Timestamp: 1000}) {
+	if got := statsOf(b, "q").Head; got != (shard.Head{Known: true, HasTimestamp: true, Timestamp: 1000}) {
 		t.Errorf("while a client holds the first message: %+v", got)
 	}
 	s.settle(t, mq.Ack, first)

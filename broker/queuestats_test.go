@@ -114,7 +114,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	s.publishBacklog(t, "q", 3)
 	id := h.nodes[0].View().Queue("/", "q").ID
 	h.setLeader(1, next)
-	if busy := old.Shard(1).Busy(); len(busy) != 1 {
+	if busy := old.Shard(1).ActiveQueueIDs(); len(busy) != 1 {
 		t.Fatalf("Busy = %v, want one queue", busy)
 	}
 	catchUp := h.lag(1, old)
@@ -123,7 +123,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	testwait.For(t, "the group to delete the queue", func() bool { return next.state(t, 1).Queue(id) == nil })
 	h.restore(1, old, next)
 	old.Sweep()
-	if busy := old.Shard(1).Busy(); len(busy) != 0 {
+	if busy := old.Shard(1).ActiveQueueIDs(); len(busy) != 0 {
 		t.Errorf("Busy = %v after the deletion, want none", busy)
 	}
 }

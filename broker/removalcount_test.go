@@ -21,11 +21,11 @@ func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 			s.publishTo(t, "", "q", "b", -1)
 			id := n.View().Queue("/", "q").ID
 			stats := func() shard.QueueStats { return n.QueueStats([]mq.QueueID{id})[id] }
-			if st := stats(); !st.Led || st.Counted {
+			if st := stats(); !st.IsLeader || st.RemovalsKnown {
 				t.Fatalf("before the level is raised: %+v, want unknown removals", st)
 			}
 			h.withNewestLevel(t)
-			if st := stats(); !st.Counted || st.Present != 2 || st.Removed.Total() != 0 {
+			if st := stats(); !st.RemovalsKnown || st.StoredCount != 2 || st.Removed.Total() != 0 {
 				t.Fatalf("after the level is raised: %+v, want 2 present", st)
 			}
 			s.mustChange(t, op)

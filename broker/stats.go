@@ -123,7 +123,7 @@ func (b *Broker) EachChangedQueue(batchSize int, visit func(*shard.QueueStats)) 
 // queues at a time.
 func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	for _, s := range b.allShards() {
-		for ids := range slices.Chunk(s.Busy(), batchSize) {
+		for ids := range slices.Chunk(s.ActiveQueueIDs(), batchSize) {
 			batch := s.QueueStats(ids)
 			for i := range batch {
 				visit(&batch[i])

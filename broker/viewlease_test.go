@@ -112,12 +112,12 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 		at.publishTo(t, "", "old", "m", -1)
 		defer h.lag(mq.MetadataGroup, h.nodes[2])()
 		h.disconnect(h.nodes[0], h.nodes[2])
-		if held, _ := h.nodes[2].meta.Lease.Holds(); !held {
+		if held, _ := h.nodes[2].meta.Lease.Check(); !held {
 			t.Fatal("the lease ended with the connection")
 		}
 		began := time.Now()
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-		if held, _ := h.nodes[2].meta.Lease.Holds(); held {
+		if held, _ := h.nodes[2].meta.Lease.Check(); held {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 		if took := time.Since(began); took > metadata.ViewLeaseTerm {
@@ -142,7 +142,7 @@ func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 		h.disconnect(h.nodes[1], h.nodes[2])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-		if held, _ := h.nodes[2].meta.Lease.Holds(); held {
+		if held, _ := h.nodes[2].meta.Lease.Check(); held {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
 	})
@@ -190,7 +190,7 @@ func TestMinorityPublishesNacked(t *testing.T) {
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
-		testwait.For(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Holds(); return held })
+		testwait.For(t, "lease", func() bool { held, _ := h.nodes[2].meta.Lease.Check(); return held })
 		s.publishTo(t, "", "q", "m", -1)
 	})
 }
@@ -261,10 +261,10 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 				}
 			}
 		}
-		if n, want := calls(), int(10*time.Second/metadata.ViewLeaseRenew); n > want+1 {
+		if n, want := calls(), int(10*time.Second/metadata.ViewLeaseRenewInterval); n > want+1 {
 			t.Errorf("%d requests for 200 messages in 10 s, want %d", n, want)
 		}
-		time.Sleep(metadata.ViewLeaseIdle + time.Second)
+		time.Sleep(metadata.ViewLeaseIdleTimeout + time.Second)
 		rest := calls()
 		time.Sleep(time.Hour)
 		if n := calls(); n != rest {

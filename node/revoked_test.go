@@ -102,7 +102,7 @@ func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
 	two.stop()
 	await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })
-	await(t, "the lease to end", func() bool { _, valid := one.broker.Metadata().Lease.Holds(); return !valid })
+	await(t, "the lease to end", func() bool { _, valid := one.broker.Metadata().Lease.Check(); return !valid })
 	dialedAt := time.Now()
 	c, err := amqp091.Dial("amqp://guest:guest@" + one.amqp)
 	if err == nil {

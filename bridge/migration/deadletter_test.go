@@ -103,8 +103,8 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 		}
 		p := product{"RabbitMQ", "4.3.6"}
 		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
-		if err != nil || (rules.NoDrain == nil) != c.drains {
-			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.NoDrain, err)
+		if err != nil || (rules.ConsumeObstacle == nil) != c.drains {
+			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.ConsumeObstacle, err)
 		}
 	}
 }

@@ -159,7 +159,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	allowsUserID, err := remote.userIDFilter(ctx)
 	return rounds.Config{
 		Queue: l.key.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
-		AllowsUserID: allowsUserID, Begun: len(h.State()) > 0,
+		AllowsUserID: allowsUserID, StartedBefore: len(h.State()) > 0,
 		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err
@@ -200,7 +200,7 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 func (l queueLink) withRouteObstacles(h bridge.Host, rules rounds.Rules, toEnd, fromEnd rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.key)
-	rules.NoFill, rules.NoRoute = cmp.Or(rules.NoFill, r.obstacle(toEnd)), r.obstacle(fromEnd)
+	rules.PublishObstacle, rules.RouteObstacle = cmp.Or(rules.PublishObstacle, r.obstacle(toEnd)), r.obstacle(fromEnd)
 	return rules
 }
 
@@ -234,7 +234,7 @@ func report(p *bridge.Progress, from rounds.Progress) {
 	if from.Direction == rounds.Inward {
 		side = api.SideWarren
 	}
-	p.Running, p.Once, p.Blocked = true, from.Once, from.Blocked
+	p.Running, p.Once, p.Blocked = true, from.ExactlyOnce, from.Blocked
 	p.Pending, p.Oldest, p.Backlog = from.Pending, from.Oldest, from.Backlog
 	p.Forwarded += uint64(from.Forwarded)
 	p.Fields = map[string]string{

@@ -284,7 +284,7 @@ func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteC
 
 func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
 	at := q.objectKey()
-	if obstacle := cmp.Or(rules.NoDrain, rules.NoFill); obstacle != nil {
+	if obstacle := cmp.Or(rules.ConsumeObstacle, rules.PublishObstacle); obstacle != nil {
 		p.block("%s: %v", at, obstacle)
 		return
 	}

@@ -55,7 +55,7 @@ func (s *Service) touchQueue(ctx context.Context, st *state, p product, q remote
 		return err
 	}
 	if q.deliveryLimit(p) >= 0 { // a delivery could use up the message's last permitted attempt
-		return q.rules(p, true).NoFill
+		return q.rules(p, true).PublishObstacle
 	}
 	ch, err := conn.Channel(ctx)
 	if err != nil {

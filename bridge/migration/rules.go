@@ -43,7 +43,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 	})
 	rules.DelayMs = max(r.Retry.DelayMs(math.MaxUint32, true), r.Retry.DelayMs(math.MaxUint32, false))
 	if r.DropsHead() && r.Retry.Any() {
-		rules.NoFill = errDelayed
+		rules.PublishObstacle = errDelayed
 	}
 	if !r.Refuse || r.DeadLetterRefused { // the limits also apply if refused messages are dead-lettered, because each retry of the link would be
 		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
@@ -52,7 +52,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 		rules.TTLMs = ttl
 	}
 	if q.AutoDelete {
-		rules.NoDrain, rules.NoFill = errAutoDelete, errAutoDelete
+		rules.ConsumeObstacle, rules.PublishObstacle = errAutoDelete, errAutoDelete
 	}
 	return rules
 }
@@ -123,20 +123,20 @@ func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 	// A link learns a message's delivery count only when it receives the message, and that delivery may be
 	// the last one permitted.
 	if rules.Deliveries == 0 || rules.Deliveries > 0 && !keepsDeadLetters {
-		rules.NoDrain = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
+		rules.ConsumeObstacle = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
 	}
 	switch expires := q.limit("expires"); {
 	case q.AutoDelete:
-		rules.NoDrain, rules.NoFill = errAutoDelete, errAutoDelete
+		rules.ConsumeObstacle, rules.PublishObstacle = errAutoDelete, errAutoDelete
 	case expires >= 0 && expires < expiryMin.Milliseconds():
-		rules.NoFill = fmt.Errorf("RabbitMQ deletes the queue after %d ms without use, which a failover can exceed: "+
+		rules.PublishObstacle = fmt.Errorf("RabbitMQ deletes the queue after %d ms without use, which a failover can exceed: "+
 			"raise expires to %d or remove it; an argument changes only if the queue is declared anew", expires, expiryMin.Milliseconds())
 	case expires >= 0 && rules.Deliveries >= 0:
-		rules.NoFill = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
+		rules.PublishObstacle = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
 	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries():
-		rules.NoFill = errDelayed
+		rules.PublishObstacle = errDelayed
 	case (rules.Length >= 0 || rules.Bytes >= 0) && expires >= 0 && q.isRenewedByDelivery(p):
-		rules.NoFill = errors.New("the queue expires in RabbitMQ, and the deliveries that prevent that hide its length from a link: " +
+		rules.PublishObstacle = errors.New("the queue expires in RabbitMQ, and the deliveries that prevent that hide its length from a link: " +
 			"set overflow to reject-publish, or remove expires or the length limit")
 	}
 	return rules
@@ -198,7 +198,7 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies 
 	}
 	rules := q.rules(p, deadLetters)
 	if !known {
-		rules.NoDrain, rules.NoFill, rules.Bounded = errUnknownPolicy, errUnknownPolicy, true
+		rules.ConsumeObstacle, rules.PublishObstacle, rules.Bounded = errUnknownPolicy, errUnknownPolicy, true
 	}
 	return rules, err
 }

@@ -43,8 +43,8 @@ func TestRemoteQueueRules(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
-		if !strings.Contains(fmt.Sprint(got.NoDrain), c.wantConsumeObstacle) ||
-			!strings.Contains(fmt.Sprint(got.NoFill), c.wantPublishObstacle) || got.Length != c.wantLength ||
+		if !strings.Contains(fmt.Sprint(got.ConsumeObstacle), c.wantConsumeObstacle) ||
+			!strings.Contains(fmt.Sprint(got.PublishObstacle), c.wantPublishObstacle) || got.Length != c.wantLength ||
 			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
 			t.Errorf("case %+v: rules = %+v", c, got)
 		}
@@ -64,8 +64,8 @@ func TestDeliveryLimitErrorSuggestsPolicyCommand(t *testing.T) {
 			` '^a\.'\''q$' '{"delivery-limit":-1,"max-length":10000000}'`,
 	} {
 		rules, err := remote.rules(t.Context(), product{"RabbitMQ", "4.3.6"}, remoteQueue{VHost: "it's", Name: name, Type: "quorum"}, nil)
-		if want = `--vhost='it'\''s' ` + want; err != nil || !strings.HasSuffix(fmt.Sprint(rules.NoDrain), want) {
-			t.Errorf("consume obstacle = %v, err = %v; want an obstacle with the suffix %s", rules.NoDrain, err, want)
+		if want = `--vhost='it'\''s' ` + want; err != nil || !strings.HasSuffix(fmt.Sprint(rules.ConsumeObstacle), want) {
+			t.Errorf("consume obstacle = %v, err = %v; want an obstacle with the suffix %s", rules.ConsumeObstacle, err, want)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 		}
 		p := product{"RabbitMQ", "4.3.6"}
 		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
-		if err != nil || rules.Length != c.wantLength || (rules.NoFill != nil) != c.wantUnknownPolicy {
+		if err != nil || rules.Length != c.wantLength || (rules.PublishObstacle != nil) != c.wantUnknownPolicy {
 			t.Errorf("%s: rules = %+v, err = %v", name, rules, err)
 		}
 	}

@@ -66,7 +66,7 @@ func (m *Replica) advanceVisibleIndex(index uint64) {
 // ReadIndex blocks until this node's View contains every change acknowledged to any client before the call.
 // Under a lease it returns immediately.
 func (m *Replica) ReadIndex(ctx context.Context) error {
-	if _, upToDate := m.Lease.Holds(); upToDate {
+	if _, upToDate := m.Lease.Check(); upToDate {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
@@ -176,7 +176,7 @@ func (m *Replica) Leads() bool {
 // MayRoute blocks until this node may route the messages received so far. The caller must load the View
 // afterwards. If upToDate is true, an object missing from that View does not exist.
 func (m *Replica) MayRoute(ctx context.Context) (upToDate bool, err error) {
-	if ok, upToDate := m.Lease.Use(); ok {
+	if ok, upToDate := m.Lease.CheckAndKeepAlive(); ok {
 		return upToDate, nil
 	}
 	if err := m.Lease.Await(ctx); err != nil {

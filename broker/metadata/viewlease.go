@@ -30,9 +30,9 @@ const (
 	// ViewLeaseRenewInterval is the interval between renewals while the lease is valid. The remainder of the
 	// term is long enough to replace a killed leader. Without a valid lease, the next request may be sent at
 	// once.
-	ViewLeaseRenew = 150 * time.Millisecond
+	ViewLeaseRenewInterval = 150 * time.Millisecond
 	// ViewLeaseIdleTimeout is how long an unused lease is still renewed.
-	ViewLeaseIdle = 5 * time.Second
+	ViewLeaseIdleTimeout = 5 * time.Second
 )
 
 // leaseNotRequired is the value of ViewLease.validUntil below LevelViewLeases. Nodes then route without a
@@ -77,7 +77,7 @@ func (l *ViewLease) enable() { l.validUntil.CompareAndSwap(leaseNotRequired, 0) 
 // upToDate is true, an object missing from that View does not exist.
 //
 // A stall after the call is harmless: the message being routed arrived earlier, while the View was valid.
-func (l *ViewLease) Holds() (ok, upToDate bool) {
+func (l *ViewLease) Check() (ok, upToDate bool) {
 	until := l.validUntil.Load()
 	if until == leaseNotRequired {
 		return true, false
@@ -88,11 +88,11 @@ func (l *ViewLease) Holds() (ok, upToDate bool) {
 
 // CheckAndKeepAlive returns the same results as Check, and marks the lease as used, so that a running
 // renewLoop keeps renewing it. It is called before a message is routed.
-func (l *ViewLease) Use() (ok, upToDate bool) {
+func (l *ViewLease) CheckAndKeepAlive() (ok, upToDate bool) {
 	if !l.usedRecently.Load() { // usually set already; skipping the store keeps the cache line shared
 		l.usedRecently.Store(true)
 	}
-	return l.Holds()
+	return l.Check()
 }
 
 // Await blocks until this node may route messages received before the call. That requires a lease, or a
@@ -112,7 +112,7 @@ func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
 	l.waiters++
 	defer func() { l.waiters-- }()
 	for {
-		if ok, _ := l.Holds(); ok || l.completedSeq > arrivalSeq {
+		if ok, _ := l.Check(); ok || l.completedSeq > arrivalSeq {
 			return nil
 		}
 		remaining := peer.ResponseTimeout
@@ -141,7 +141,7 @@ func (l *ViewLease) startRenewingLocked() {
 // Leased, it never blocks. It requests or renews the lease in the background, so that the next call is likely
 // to succeed.
 func (m *Replica) Held() (meta.Current, bool) {
-	ok, upToDate := m.Lease.Use()
+	ok, upToDate := m.Lease.CheckAndKeepAlive()
 	if upToDate {
 		return meta.Certify(m.View()), true
 	}
@@ -187,12 +187,12 @@ func (l *ViewLease) renewLoop() {
 	for {
 		start := l.now()
 		err := l.renew()
-		valid, _ := l.Holds()
+		valid, _ := l.Check()
 		l.mu.Lock()
 		if l.usedRecently.Swap(false) || l.waiters > 0 {
 			lastUsed = l.now()
 		}
-		idle := ViewLeaseIdle
+		idle := ViewLeaseIdleTimeout
 		if err != nil { // keep trying, so that the next publish fails at once instead of waiting for another peer.ResponseTimeout
 			idle = peer.ResponseTimeout + 2*peer.DeadlineCheckInterval
 		}
@@ -205,7 +205,7 @@ func (l *ViewLease) renewLoop() {
 		l.mu.Unlock()
 		switch {
 		case valid:
-			l.sleep(start+ViewLeaseRenew-l.now(), l.wake)
+			l.sleep(start+ViewLeaseRenewInterval-l.now(), l.wake)
 		case err != nil:
 			l.sleep(peer.CallRetryMin, nil)
 		case !requestNeeded:
@@ -223,7 +223,7 @@ func (l *ViewLease) sleep(timeout time.Duration, wake <-chan struct{}) {
 		case <-timer.C:
 			return
 		case <-wake:
-			if valid, _ := l.Holds(); !valid {
+			if valid, _ := l.Check(); !valid {
 				return
 			}
 		}

@@ -26,7 +26,7 @@ const (
 	NoMatch        Why = "no-match"                 // no binding matches, and there is no alternate exchange
 	NoAlternate    Why = "no-such-alternate"        // its alternate exchange does not exist
 	AlreadyVisited Why = "been-there"               // the message has already passed this exchange
-	StaysDelayed   Why = "delayed"                  // the exchange holds the message, and routes it when its delay is over
+	HeldForDelay   Why = "delayed"                  // the exchange holds the message, and routes it when its delay is over
 	NoDestination  Why = "destination-is-not-there" // the bound or named destination does not exist
 )
 

@@ -144,7 +144,7 @@ func (w *walk) visit(x *meta.Exchange) error {
 	}
 	before := w.windows
 	if w.applyInternalQueue(x) {
-		w.leave(x, StaysDelayed, "")
+		w.leave(x, HeldForDelay, "")
 		return nil
 	}
 	if len(w.windows) == len(before) {

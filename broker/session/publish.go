@@ -73,7 +73,7 @@ func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
 // Publish routes a message and puts it into the outbox of every group that it
 // reaches.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	ok, upToDate := s.home.meta.Lease.Use()
+	ok, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
 	switch {
 	case ok && !s.unrouted.active.Load():
 		return s.publish(ctx, p, upToDate, true)
@@ -127,7 +127,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	whole := p.Content
 	p.Content = more.Strip(whole)
 	if s.home.Tails.Active() {
-		s.home.Tails.Routed(&routed, p.Content)
+		s.home.Tails.OfferRouted(&routed, p.Content)
 	}
 	traced, replies := s.traced.Load(), isReply(p, more.Keys)
 	if traced {

@@ -119,7 +119,7 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 			return s.publish(ctx, p, true, true)
 		}
 	}
-	if ok, _ := lease.Holds(); !ok {
+	if ok, _ := lease.Check(); !ok {
 		if held, err := s.hold(ctx, p); held || err != nil {
 			return mq.Pending, err
 		}

@@ -15,14 +15,14 @@ import (
 // QueueStats holds a node's statistics of one queue.
 type QueueStats struct {
 	ID             mq.QueueID
-	Led            bool // this node leads the queue; the next three fields are valid only then
+	IsLeader       bool // this node leads the queue; the next three fields are valid only then
 	Ready, Unacked uint64
 	Consumers      uint32
 	Messages       mq.MessageStats // counts only what happened while this node led the queue
 	Before         Sample          // the last sample of ChangedQueues, or the state when the term began
-	Counted        bool            // Removed and StoredCount are valid; see statistics.addRemovals
+	RemovalsKnown  bool            // Removed and StoredCount are valid; see statistics.addRemovals
 	Removed        mq.Removals     // replicated, so it includes removals under other leaders
-	Present        uint64          // Ready, Unacked, and the messages whose removal is not committed yet
+	StoredCount    uint64          // Ready, Unacked, and the messages whose removal is not committed yet
 
 	// The remaining fields are valid only if IsLeader is set. ChangedQueues omits them.
 	Bytes       QueueBytes
@@ -43,8 +43,8 @@ type Sample struct {
 
 // Head is the timestamp property of the oldest message of a queue.
 type Head struct {
-	Known, Stamped bool // Known is false until a message that is on disk has been read
-	Timestamp      int64
+	Known, HasTimestamp bool // Known is false until a message that is on disk has been read
+	Timestamp           int64
 }
 
 // Oldest is the age of a queue's oldest message, whether ready or unacknowledged and whatever its priority.
@@ -200,7 +200,7 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 		return all
 	}
 	s.lead.statistics.sampleChanged(max-len(all), func(q *ledQueue, before Sample, now Depth) {
-		all = append(all, QueueStats{ID: q.id, Led: true, Ready: now.Ready, Unacked: now.Unacked, Messages: q.stats, Before: before})
+		all = append(all, QueueStats{ID: q.id, IsLeader: true, Ready: now.Ready, Unacked: now.Unacked, Messages: q.stats, Before: before})
 		q.sampling.reported = true
 	})
 	return all
@@ -208,7 +208,7 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 
 // ActiveQueueIDs returns the IDs of the queues that clients used while this node led the group. If this node
 // is the leader, the result also includes the queues that hold messages.
-func (s *Replica) Busy() (all []mq.QueueID) {
+func (s *Replica) ActiveQueueIDs() (all []mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.former.byID {
@@ -254,7 +254,7 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 	st, last := sc.l.stat(id), sc.lastSamples[id]
 	x := QueueStats{
-		ID: id, Led: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
+		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
 		Since: sc.l.began, ChangedMs: last.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}
@@ -278,9 +278,9 @@ func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
 // counting. They are also unknown while the queue moves between groups, because the counters move with it.
 func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
 	q := sc.state.Queue(x.ID)
-	x.Counted = clusterCountsRemovals && (q == nil || !q.Away() && !q.Arriving())
-	if x.Counted && q != nil {
-		x.Removed, x.Present = sc.state.Removals(x.ID), q.Count()
+	x.RemovalsKnown = clusterCountsRemovals && (q == nil || !q.Away() && !q.Arriving())
+	if x.RemovalsKnown && q != nil {
+		x.Removed, x.StoredCount = sc.state.Removals(x.ID), q.Count()
 	}
 }
 
@@ -448,7 +448,7 @@ type storedHead struct {
 
 func readTimestamp(c mq.Content) Head {
 	seconds, ok := format.Timestamp(c)
-	return Head{Known: true, Stamped: ok, Timestamp: seconds}
+	return Head{Known: true, HasTimestamp: ok, Timestamp: seconds}
 }
 
 // headOf returns the Head of a queue whose oldest message is seq. If that message is on disk and is not

@@ -190,7 +190,7 @@ func (s *Replica) applyEffectsLocked() {
 	// The node that proposed an entry feeds it to the tails, even if it has stepped down since. A tail
 	// therefore gets each message once across a leader change, and none from a replay of the log.
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
-		s.tails.Enqueued(s.fx.Enqueued)
+		s.tails.OfferEnqueued(s.fx.Enqueued)
 	}
 	s.storeBodiesLocked()
 	s.enqueued.Apply(queue.EntryTime(s.entry.Data), &s.fx, s.state)

@@ -145,8 +145,8 @@ func (l Local) OwnQueues(visit func(*api.LedQueue)) {
 			Persistent: q.Owner == 0, QueueState: statistics.StateOf(st),
 		}
 		x.Backlog = l.Sampler.Backlog(st)
-		if st.Counted {
-			x.Removals = api.Removals{Present: st.Present, Removed: st.Removed}
+		if st.RemovalsKnown {
+			x.Removals = api.Removals{Present: st.StoredCount, Removed: st.Removed}
 		}
 		if kind, _ := q.Args.String("x-queue-type"); kind != "" {
 			x.Type = kind

@@ -129,7 +129,7 @@ func queueRowBefore(q *shard.QueueStats) []int64 {
 // StateOf returns the state of a queue that this node leads, without its idle time.
 func StateOf(q *shard.QueueStats) api.QueueState {
 	x := api.QueueState{Memory: q.Memory, Utilisation: q.Utilisation, UnackedInMemory: q.Bytes.UnackedInMemory, HeadUnread: !q.Head.Known}
-	if q.Head.Stamped {
+	if q.Head.HasTimestamp {
 		x.HeadTimestamp = new(q.Head.Timestamp)
 	}
 	return x
@@ -209,7 +209,7 @@ func (s *Sampler) recordQueues(now *clusterState) {
 		return 0
 	}
 	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
-		if q.Led {
+		if q.IsLeader {
 			s.objects.add(queueKey(q.ID), s.tick, queueRowBefore(q), queueRow(q))
 		} else if term(q.ID, now) == 0 { // a former leader does not know the length before this row
 			s.objects.add(queueKey(q.ID), s.tick, nil, queueRow(q))

@@ -76,8 +76,8 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Trends {
 	// The samples from before this node led are those of the former leader.
 	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
-	all := s.trends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.Led), queueNames, queueRow(q), r)
-	if q.Led { // the gauges also show that the leader has responded
+	all := s.trends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.IsLeader), queueNames, queueRow(q), r)
+	if q.IsLeader { // the gauges also show that the leader has responded
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
 		}
@@ -86,8 +86,8 @@ func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Tre
 		state.IdleSinceMs = s.src.Broker.IdleSinceMs(q, tickSeconds*time.Second)
 		all["consumers"] = api.Trend{Now: int64(q.Consumers), State: &state}
 	}
-	if q.Counted {
-		all[api.RemovalsName] = api.Trend{Removals: &api.Removals{Present: q.Present, Removed: q.Removed}}
+	if q.RemovalsKnown {
+		all[api.RemovalsName] = api.Trend{Removals: &api.Removals{Present: q.StoredCount, Removed: q.Removed}}
 	}
 	return all
 }

@@ -42,7 +42,7 @@ type Config struct {
 	// Inspect queries RabbitMQ's management API.
 	Inspect func(context.Context) (Health, error)
 	// StartedBefore is true if an earlier session of this link has called Record, on any node.
-	Begun bool
+	StartedBefore bool
 	// Record durably adds to the number of messages that may have arrived twice.
 	Record func(ctx context.Context, inDoubt int) error
 	// Report receives the link's progress.
@@ -73,6 +73,6 @@ type Progress struct {
 	Backlog int64   // ready messages at the source
 	Rate    float64 // messages per second by which the backlog shrinks
 	// Blocked is why no messages move, or "". ExactlyOnce is set if a lost connection causes no duplicates.
-	Blocked string
-	Once    bool
+	Blocked     string
+	ExactlyOnce bool
 }

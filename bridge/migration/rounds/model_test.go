@@ -61,7 +61,7 @@ type modelQueue struct {
 func (q *modelQueue) rules() Rules {
 	return Rules{
 		Length: int64(cmp.Or(q.length, -1)), Bytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
-		Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), NoDrain: q.noDrain,
+		Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), ConsumeObstacle: q.noDrain,
 	}
 }
 
@@ -134,7 +134,7 @@ func (w *model) config(wanted func() Direction) Config {
 		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, Remote: open(false), Local: open(true),
 		RemoteRules:  func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
 		LocalRules:   func() Rules { return w.warren.rules() },
-		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, Begun: w.begun, Report: func(Progress) {},
+		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, StartedBefore: w.begun, Report: func(Progress) {},
 		Inspect: func(context.Context) (Health, error) {
 			return Health{Uptime: time.Since(w.started), Alarm: w.alarm, Relayed: w.relayed}, nil
 		},

@@ -30,15 +30,15 @@ type Rules struct {
 	DelayMs int64
 	// ConsumeObstacle is the reason why a link must not consume from the queue, and PublishObstacle why it
 	// must not publish to it.
-	NoDrain, NoFill error
+	ConsumeObstacle, PublishObstacle error
 	// RouteObstacle is the reason why the queue's messages must stay in it. Unlike ConsumeObstacle, it makes
 	// consuming useless but not harmful.
-	NoRoute error
+	RouteObstacle error
 }
 
 // Obstacle returns an error that explains why no message may move from source to destination, or nil.
 func Obstacle(source, destination Rules) error {
-	return cmp.Or(source.NoDrain, destination.checkSource(source))
+	return cmp.Or(source.ConsumeObstacle, destination.checkSource(source))
 }
 
 func (r Rules) checkSource(source Rules) error {
@@ -49,7 +49,7 @@ func (r Rules) checkSource(source Rules) error {
 		return fmt.Errorf("the source's dead letters go to %s, and the destination could discard them: "+
 			"set the same dead-letter-exchange and dead-letter-routing-key on both brokers", source.DeadLetters)
 	}
-	return r.NoFill
+	return r.PublishObstacle
 }
 
 // rules returns the rules of the source queue and of the destination queue.
@@ -74,7 +74,7 @@ func (s *session) readRules(ctx context.Context) error {
 	if s.rulesReadAt = time.Now(); err == nil {
 		s.remoteRules = rules
 	} else {
-		s.remoteRules.NoFill = fmt.Errorf("the queue's limits are unknown while RabbitMQ's management API does not respond: %w", err)
+		s.remoteRules.PublishObstacle = fmt.Errorf("the queue's limits are unknown while RabbitMQ's management API does not respond: %w", err)
 	}
 	return err
 }

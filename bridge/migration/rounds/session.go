@@ -114,7 +114,7 @@ func (s *session) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	last, receipts, err := s.ledger.open(ctx, s.Begun)
+	last, receipts, err := s.ledger.open(ctx, s.StartedBefore)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (s *session) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.writeManifest(ctx, nil); err != nil || s.Begun {
+	if err := s.writeManifest(ctx, nil); err != nil || s.StartedBefore {
 		return err
 	}
 	return s.Record(ctx, 0)
@@ -152,7 +152,7 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 	wanted := s.Wanted()
 	s.direction = max(wanted, Inward)
 	if last == nil {
-		if s.Begun {
+		if s.StartedBefore {
 			return roundMax
 		}
 		return 0
@@ -211,9 +211,9 @@ func (s *session) updateConsumeErr(ctx context.Context, directionChanged bool) {
 	}
 	source, _ := s.rules()
 	if s.direction == Outward && len(s.recovered) > 0 { // RabbitMQ has those messages, so they only need an acknowledgement
-		source.NoRoute = nil
+		source.RouteObstacle = nil
 	}
-	if s.consumeErr = cmp.Or(source.NoDrain, source.NoRoute); s.consumeErr != nil && !directionChanged {
+	if s.consumeErr = cmp.Or(source.ConsumeObstacle, source.RouteObstacle); s.consumeErr != nil && !directionChanged {
 		s.redeliveryWaited = 0
 	}
 }
@@ -417,7 +417,7 @@ func (s *session) reportProgress(forwarded int) {
 	p := Progress{
 		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
 		Backlog: s.consumer.backlog, Rate: s.consumer.drainRate,
-		Once: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
+		ExactlyOnce: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
 	}
 	if len(s.held) > 0 {
 		p.Oldest = s.held[0].received

@@ -39,7 +39,7 @@ func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, view func() *me
 func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error) {
 	p, err := f.router.Pack(c, x)
 	if f.tails.Active() && err == nil && shouldTail(x, &p) {
-		f.tails.Routed(&route.Result{Targets: p.Targets, Trail: p.Trail}, p.Content)
+		f.tails.OfferRouted(&route.Result{Targets: p.Targets, Trail: p.Trail}, p.Content)
 	}
 	return p, err
 }
@@ -115,7 +115,7 @@ func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *met
 		return err
 	}
 	if f.tails.Active() {
-		f.tails.Routed(&to, c)
+		f.tails.OfferRouted(&to, c)
 	}
 	m := route.Message{Flags: flags, TTLMs: -1, Content: c}
 	for i := range to.Targets {

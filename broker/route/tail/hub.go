@@ -72,7 +72,7 @@ func (h *Hub) openTaps() []*tap {
 }
 
 // OfferRouted offers a routed message to the taps of the exchanges that it has passed.
-func (h *Hub) Routed(r *route.Result, c mq.Content) {
+func (h *Hub) OfferRouted(r *route.Result, c mq.Content) {
 	for _, t := range h.openTaps() {
 		if t.subject.Queue != 0 {
 			continue
@@ -85,7 +85,7 @@ func (h *Hub) Routed(r *route.Result, c mq.Content) {
 
 func stateOf(why route.Why, targets []route.Target) State {
 	switch {
-	case why == route.StaysDelayed:
+	case why == route.HeldForDelay:
 		return Delayed
 	case why == route.NoMatch || why == route.NoAlternate || route.HistoryOnly(targets):
 		return Unroutable
@@ -97,7 +97,7 @@ func stateOf(why route.Why, targets []route.Target) State {
 
 // OfferEnqueued offers committed messages to the taps of their queues. It skips messages that a queue has
 // refused and stores only in order to dead-letter them.
-func (h *Hub) Enqueued(all []queue.Enqueued) {
+func (h *Hub) OfferEnqueued(all []queue.Enqueued) {
 	for _, t := range h.openTaps() {
 		if t.subject.Queue == 0 {
 			continue

@@ -51,7 +51,7 @@ func TestFilterSelectsByPatternAndText(t *testing.T) {
 		{Text: "blue"}: 1, {Text: "paid"}: 1, {Text: "late"}: 0, {Text: "secret"}: 0,
 	} {
 		r := open(t, f)
-		r.hub.Enqueued(m)
+		r.hub.OfferEnqueued(m)
 		if b := r.read(); len(b.Messages) != want || b.Skipped != 0 {
 			t.Errorf("%+v: %d messages, %d skipped, want %d", f, len(b.Messages), b.Skipped, want)
 		}
@@ -72,7 +72,7 @@ func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
 	r := open(t, Filter{})
 	for _, headers := range []mq.Table{nil, {{Key: "BCC", Value: []any{"secret"}}}, {{Key: "secret", Value: strings.Repeat("h", propertiesBytesMax)}}} {
 		m := entry("k", strings.Repeat("b", 1<<20), headers)
-		r.hub.Enqueued(m)
+		r.hub.OfferEnqueued(m)
 		clear(m[0].Content) // simulates the reuse of a pooled buffer
 	}
 	b := r.read()
@@ -101,7 +101,7 @@ func TestMessagesOverLimitCountedAsSkipped(t *testing.T) {
 		for range publishers {
 			all.Go(func() {
 				for range each {
-					r.hub.Enqueued(m)
+					r.hub.OfferEnqueued(m)
 				}
 			})
 		}
@@ -110,7 +110,7 @@ func TestMessagesOverLimitCountedAsSkipped(t *testing.T) {
 		if examined := publishers*each - int(b.Skipped); len(b.Messages) != c.kept || c.text == "" && examined != c.kept || examined > searchedMax/BodyBytesMax+publishers {
 			t.Errorf("%s: kept %d, skipped %d", name, len(b.Messages), b.Skipped)
 		}
-		r.hub.Enqueued(entry("k", "absent", nil))
+		r.hub.OfferEnqueued(entry("k", "absent", nil))
 		if b := r.read(); len(b.Messages) != 1 || b.Skipped != 0 {
 			t.Errorf("%s: after a read, kept %d and skipped %d", name, len(b.Messages), b.Skipped)
 		}
@@ -121,7 +121,7 @@ func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
 	r, other, refused := open(t, Filter{}), entry("k", "", nil), entry("k", "", nil)
 	other[0].Queue++
 	refused[0].Buried = true
-	r.hub.Enqueued(append(other, refused...))
+	r.hub.OfferEnqueued(append(other, refused...))
 	if b := r.read(); len(b.Messages) != 0 {
 		t.Errorf("read %+v, want no messages", b.Messages)
 	}
@@ -129,10 +129,10 @@ func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
 
 func TestRepeatedReadReturnsSameBatch(t *testing.T) {
 	r := open(t, Filter{})
-	r.hub.Enqueued(entry("first", "", nil))
+	r.hub.OfferEnqueued(entry("first", "", nil))
 	token := r.Token
 	r.read()
-	r.hub.Enqueued(entry("second", "", nil))
+	r.hub.OfferEnqueued(entry("second", "", nil))
 	r.Token = token // the response was lost
 	for _, want := range []string{"first", "second"} {
 		if b := r.read(); len(b.Messages) != 1 || string(b.Messages[0].Content.RoutingKey()) != want || !b.Continues {
@@ -144,7 +144,7 @@ func TestRepeatedReadReturnsSameBatch(t *testing.T) {
 func TestTokenBoundToUserAndSubject(t *testing.T) {
 	for name, change := range map[string]func(*Request){"user": func(r *Request) { r.User = "bob" }, "queue": func(r *Request) { r.Queue++ }} {
 		r := open(t, Filter{})
-		r.hub.Enqueued(entry("k", "", nil))
+		r.hub.OfferEnqueued(entry("k", "", nil))
 		change(&r.Request)
 		if b := r.read(); len(b.Messages) != 0 || b.Continues {
 			t.Errorf("another %s read %+v", name, b)
@@ -206,7 +206,7 @@ func BenchmarkMessage(b *testing.B) {
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				if r.hub.Active() {
-					r.hub.Enqueued(m)
+					r.hub.OfferEnqueued(m)
 					if i%batchMax == 0 && !c.unread {
 						r.read()
 					}

@@ -90,7 +90,7 @@ func (s *Stream) admitAppend(ctx context.Context) error {
 			return err
 		}
 	}
-	if ok, _ := c.Meta.Lease.Use(); !ok {
+	if ok, _ := c.Meta.Lease.CheckAndKeepAlive(); !ok {
 		s.flush()
 		if err := c.Meta.Lease.Await(ctx); err != nil {
 			return err
