@@ -36,10 +36,10 @@ func (w *Workload) declareLoop(node int) {
 // checkVisible verifies that a newly declared queue exists at node.
 func (w *Workload) checkVisible(name string, declarer, node int, declared time.Time) {
 	g, err := w.OpenSession(node, "look")
-	defer g.Close()
 	if err != nil {
 		return
 	}
+	defer g.Close()
 	_, err = g.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
 	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()

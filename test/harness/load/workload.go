@@ -100,7 +100,11 @@ func (w *Workload) StopConsuming() {
 func (w *Workload) OpenSession(node int, name string) (*Session, error) {
 	g := &Session{w: w, name: name, node: node}
 	g.closing.Store(true)
-	return g, g.connect()
+	err := g.connect()
+	if err != nil {
+		g.Close()
+	}
+	return g, err
 }
 
 // newRand returns a random source for one client, so that its choices are independent of other clients.
