@@ -21,56 +21,56 @@ type acceptLimiter struct {
 	mu            sync.Mutex
 	openByAddress map[netip.Addr]int // the number of open connections
 	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
-	tokens     float64
-	lastRefill time.Time
-	lastLogged time.Time // when a refusal was last logged
-	suppressed int       // refusals not logged since lastLogged
+	tokens             float64
+	lastRefill         time.Time
+	lastLogTime        time.Time // when a refusal was last logged
+	suppressedRefusals int       // refusals not logged since lastLogTime
 }
 
 // refusalLogInterval is the shortest time between two refusals in the log.
 const refusalLogInterval = 10 * time.Second
 
 // Acquire counts a new connection, or returns the reason to refuse it.
-func (d *acceptLimiter) Acquire(a netip.Addr, l AcceptLimits, now time.Time) (refusal string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if limit := l.PerAddress; limit > 0 && d.openByAddress[a] >= limit {
+func (limiter *acceptLimiter) Acquire(address netip.Addr, limits AcceptLimits, now time.Time) (refusal string) {
+	limiter.mu.Lock()
+	defer limiter.mu.Unlock()
+	if limit := limits.PerAddress; limit > 0 && limiter.openByAddress[address] >= limit {
 		return fmt.Sprintf("the client's address already has %d connections (connection_max_per_address)", limit)
 	}
-	if limit := float64(l.PerSecond); limit > 0 {
-		d.tokens = min(limit, d.tokens+limit*now.Sub(d.lastRefill).Seconds())
-		d.lastRefill = now
-		if d.tokens < 1 {
-			return fmt.Sprintf("more than %d connections arrived within one second (connection_rate_max)", l.PerSecond)
+	if limit := float64(limits.PerSecond); limit > 0 {
+		limiter.tokens = min(limit, limiter.tokens+limit*now.Sub(limiter.lastRefill).Seconds())
+		limiter.lastRefill = now
+		if limiter.tokens < 1 {
+			return fmt.Sprintf("more than %d connections arrived within one second (connection_rate_max)", limits.PerSecond)
 		}
-		d.tokens--
+		limiter.tokens--
 	}
-	if d.openByAddress == nil {
-		d.openByAddress = map[netip.Addr]int{}
+	if limiter.openByAddress == nil {
+		limiter.openByAddress = map[netip.Addr]int{}
 	}
-	d.openByAddress[a]++
+	limiter.openByAddress[address]++
 	return ""
 }
 
 // Release reverses a successful Acquire.
-func (d *acceptLimiter) Release(a netip.Addr) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.openByAddress[a]--; d.openByAddress[a] == 0 {
-		delete(d.openByAddress, a)
+func (limiter *acceptLimiter) Release(address netip.Addr) {
+	limiter.mu.Lock()
+	defer limiter.mu.Unlock()
+	if limiter.openByAddress[address]--; limiter.openByAddress[address] == 0 {
+		delete(limiter.openByAddress, address)
 	}
 }
 
 // LogRefusal logs a refusal at a limited rate, because refused clients retry.
-func (d *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if now.Sub(d.lastLogged) < refusalLogInterval {
-		d.suppressed++
+func (limiter *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
+	limiter.mu.Lock()
+	defer limiter.mu.Unlock()
+	if now.Sub(limiter.lastLogTime) < refusalLogInterval {
+		limiter.suppressedRefusals++
 		return
 	}
-	log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", d.suppressed)
-	d.lastLogged, d.suppressed = now, 0
+	log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", limiter.suppressedRefusals)
+	limiter.lastLogTime, limiter.suppressedRefusals = now, 0
 }
 
 // addressOf returns a peer's address without its port; the zero Addr for a pipe.

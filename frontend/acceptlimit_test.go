@@ -11,40 +11,40 @@ import (
 )
 
 func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
-	var d acceptLimiter
-	l := AcceptLimits{PerAddress: 2}
-	ann, bob := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("203.0.113.2")
+	var limiter acceptLimiter
+	limits := AcceptLimits{PerAddress: 2}
+	addrA, addrB := netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("203.0.113.2")
 	now := time.Now()
-	for range l.PerAddress {
-		if got := d.Acquire(ann, l, now); got != "" {
+	for range limits.PerAddress {
+		if got := limiter.Acquire(addrA, limits, now); got != "" {
 			t.Fatalf("refusal below the limit = %q, want none", got)
 		}
 	}
-	if got := d.Acquire(ann, l, now); !strings.Contains(got, "connection_max_per_address") {
+	if got := limiter.Acquire(addrA, limits, now); !strings.Contains(got, "connection_max_per_address") {
 		t.Errorf("refusal above the limit = %q", got)
 	}
-	if got := d.Acquire(bob, l, now); got != "" {
+	if got := limiter.Acquire(addrB, limits, now); got != "" {
 		t.Errorf("refusal for another address = %q, want none", got)
 	}
-	d.Release(ann)
-	if got := d.Acquire(ann, l, now); got != "" {
+	limiter.Release(addrA)
+	if got := limiter.Acquire(addrA, limits, now); got != "" {
 		t.Errorf("refusal after a release = %q, want none", got)
 	}
-	d.Release(ann)
-	d.Release(ann)
-	d.Release(bob)
-	if len(d.openByAddress) != 0 {
-		t.Errorf("open = %v after all releases, want none", d.openByAddress)
+	limiter.Release(addrA)
+	limiter.Release(addrA)
+	limiter.Release(addrB)
+	if len(limiter.openByAddress) != 0 {
+		t.Errorf("open = %v after all releases, want none", limiter.openByAddress)
 	}
 }
 
 func TestRateLimit(t *testing.T) {
-	var d acceptLimiter
-	l := AcceptLimits{PerSecond: 10}
+	var limiter acceptLimiter
+	limits := AcceptLimits{PerSecond: 10}
 	begin := time.Now()
 	countAccepted := func(at time.Duration) (n int) {
 		for range 50 {
-			if d.Acquire(netip.Addr{}, l, begin.Add(at)) == "" {
+			if limiter.Acquire(netip.Addr{}, limits, begin.Add(at)) == "" {
 				n++
 			}
 		}
@@ -63,10 +63,10 @@ func TestRateLimit(t *testing.T) {
 func TestRefusalLogIsRateLimited(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, nil))
-	var d acceptLimiter
+	var limiter acceptLimiter
 	now := time.Now()
 	for i := range 1000 {
-		d.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))
+		limiter.LogRefusal(log, &net.TCPAddr{}, "too many", now.Add(time.Duration(i)*20*time.Millisecond))
 	}
 	if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=499") {
 		t.Errorf("log after 1000 refusals in 20 s:\n%s", got)

@@ -19,9 +19,9 @@ func (s *Server) ActiveConnections(vhost string) (all []ActiveConnection) {
 		if c.VHost() != vhost || c.Closing() {
 			continue
 		}
-		open, closed := c.listChannels()
-		a := ActiveConnection{ConnectionInfo: c.info, Exchanges: c.session.Exchanges(), PublishedOnClosed: closed.Publish > 0}
-		for _, ch := range open {
+		openChannels, closedStats := c.listChannels()
+		a := ActiveConnection{ConnectionInfo: c.info, Exchanges: c.session.Exchanges(), PublishedOnClosed: closedStats.Publish > 0}
+		for _, ch := range openChannels {
 			if ch.published.Load() > 0 || ch.consumerCount() > 0 {
 				a.ActiveChannels = append(a.ActiveChannels, ch.number)
 			}

@@ -21,10 +21,10 @@ func TestLastBlockNotificationMatchesState(t *testing.T) {
 	c := &Conn{server: s, client: client}
 	s.register(c)
 	for range 20_000 {
-		var both sync.WaitGroup
-		both.Go(func() { c.Blocked("low on disk") })
-		both.Go(s.Unblock)
-		both.Wait()
+		var wg sync.WaitGroup
+		wg.Go(func() { c.Blocked("low on disk") })
+		wg.Go(s.Unblock)
+		wg.Wait()
 		if client.blocked != c.blocked.Load() {
 			t.Fatalf("last notification: blocked = %v", client.blocked)
 		}

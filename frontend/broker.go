@@ -15,7 +15,7 @@ type Broker interface {
 	// exist, the user has no access to it, or a connection limit is reached.
 	// The broker calls forced to close the connection, for example when the user is deleted or its
 	// token expires. It does so at most once, from any goroutine, and forced must not block.
-	Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (BrokerSession, error)
+	Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (BrokerSession, error)
 }
 
 // Session is the part of a client connection's broker state that a protocol uses directly.
@@ -79,10 +79,10 @@ type BrokerSession interface {
 	// Check returns the error that Publish would return, without publishing.
 	Check(ctx context.Context, p *mq.Publish) error
 	// Consume starts a consumer whose deliveries go to the sink.
-	Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error)
+	Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error)
 	// Replies starts a consumer of direct replies: messages that are published to the default
 	// exchange with name as their routing key. It does not block.
-	Replies(to mq.Sink) (c mq.ConsumerID, name string, err error)
+	Replies(sink mq.Sink) (c mq.ConsumerID, name string, err error)
 	// Renew replaces the session's permissions after the client has presented a new token.
 	// It returns mq.NotAllowed if the user has no access to the vhost.
 	Renew(user mq.User) error

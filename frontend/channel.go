@@ -10,12 +10,12 @@ import (
 // Channel publishes and consumes messages, and keeps the message counters that operators see. A protocol
 // without channels opens one with the number 1.
 type Channel struct {
-	conn     *Conn
-	total    *counters // the Server's counters
-	number   uint16
-	describe func(*ChannelState)
+	conn           *Conn
+	serverCounters *counters // the Server's counters
+	number         uint16
+	fillState      func(*ChannelState)
 
-	consumers map[mq.ConsumerID]listedConsumer // conn.mu guards consumers and closed
+	consumers map[mq.ConsumerID]consumerEntry // conn.mu guards consumers and closed
 	closed    bool
 
 	transactions map[*Transaction]struct{} // the transactions that hold messages or metadata
@@ -26,16 +26,16 @@ type Channel struct {
 	getManualAck, getNoAck, getEmpty, acked atomic.Uint64
 }
 
-type listedConsumer struct{ tag, queue string }
+type consumerEntry struct{ tag, queue string }
 
 // OpenChannel opens and lists a channel, unless the user or the node is at its limit. The number must
 // not be in use. Any goroutine may call describe, to get the state that only the protocol has.
-func (c *Conn) OpenChannel(number uint16, describe func(*ChannelState)) (*Channel, error) {
+func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Channel, error) {
 	if err := c.session.OpenChannel(c.ctx); err != nil {
 		return nil, err
 	}
-	ch := &Channel{conn: c, total: &c.server.count, number: number, describe: describe}
-	ch.total.channelsOpened.Add(1)
+	ch := &Channel{conn: c, serverCounters: &c.server.counters, number: number, fillState: fillState}
+	ch.serverCounters.channelsOpened.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.channels == nil {
@@ -56,7 +56,7 @@ func (c *Conn) ChannelCount() int {
 // Close removes the channel and its consumers from the lists. The protocol still has to cancel
 // the consumers and settle their deliveries.
 func (ch *Channel) Close() {
-	if !ch.countClosed() {
+	if !ch.markClosed() {
 		return
 	}
 	c := ch.conn
@@ -67,39 +67,39 @@ func (ch *Channel) Close() {
 	c.closedChannelStats.Add(new(ch.stats()))
 }
 
-// countClosed counts the end of the channel and of its consumers. It returns false the second time.
-func (ch *Channel) countClosed() bool {
+// markClosed counts the end of the channel and of its consumers. It returns false the second time.
+func (ch *Channel) markClosed() bool {
 	ch.conn.mu.Lock()
 	defer ch.conn.mu.Unlock()
 	if ch.closed {
 		return false
 	}
-	ch.total.consumers.Add(-int64(len(ch.consumers)))
-	for _, listed := range ch.consumers {
-		ch.observeConsumerLocked(ConsumerEnded, listed.tag, mq.ConsumeSpec{Queue: listed.queue})
+	ch.serverCounters.consumers.Add(-int64(len(ch.consumers)))
+	for _, entry := range ch.consumers {
+		ch.observeConsumerLocked(ConsumerEnded, entry.tag, mq.ConsumeSpec{Queue: entry.queue})
 	}
 	ch.conn.observeLocked(Activity{Kind: ChannelClosed, Channel: ch.number})
 	ch.closed, ch.consumers = true, nil
 	for t := range ch.transactions {
 		t.Discard()
 	}
-	ch.total.channelsClosed.Add(1)
+	ch.serverCounters.channelsClosed.Add(1)
 	if ch.published.Load() > 0 {
-		ch.total.publishers.Add(-1)
+		ch.serverCounters.publishers.Add(-1)
 	}
 	return true
 }
 
 // Consume starts a consumer and lists it under the client's tag; see BrokerSession.Consume.
-func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	spec.Tag, spec.MaxMessageBytes = tag, int(ch.conn.Config.MaxMessageBytes)
-	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, to) })
+	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, sink) })
 }
 
 // ConsumeReplies is Consume for direct replies; see BrokerSession.Replies.
-func (ch *Channel) ConsumeReplies(tag string, to mq.Sink) (id mq.ConsumerID, name string, err error) {
+func (ch *Channel) ConsumeReplies(tag string, sink mq.Sink) (id mq.ConsumerID, name string, err error) {
 	id, err = ch.addConsumer(tag, mq.ConsumeSpec{}, func() (id mq.ConsumerID, err error) {
-		id, name, err = ch.conn.session.Replies(to)
+		id, name, err = ch.conn.session.Replies(sink)
 		return id, err
 	})
 	return id, name, err
@@ -119,11 +119,11 @@ func (ch *Channel) addConsumer(tag string, spec mq.ConsumeSpec, start func() (mq
 		return id, nil
 	}
 	if ch.consumers == nil {
-		ch.consumers = map[mq.ConsumerID]listedConsumer{}
+		ch.consumers = map[mq.ConsumerID]consumerEntry{}
 	}
-	ch.consumers[id] = listedConsumer{tag, spec.Queue}
+	ch.consumers[id] = consumerEntry{tag, spec.Queue}
 	ch.observeConsumerLocked(ConsumerStarted, tag, spec)
-	ch.total.consumers.Add(1)
+	ch.serverCounters.consumers.Add(1)
 	return id, nil
 }
 
@@ -132,10 +132,10 @@ func (ch *Channel) addConsumer(tag string, spec mq.ConsumeSpec, start func() (mq
 func (ch *Channel) RemoveConsumer(id mq.ConsumerID) {
 	ch.conn.mu.Lock()
 	defer ch.conn.mu.Unlock()
-	if listed, ok := ch.consumers[id]; ok {
-		ch.observeConsumerLocked(ConsumerEnded, listed.tag, mq.ConsumeSpec{Queue: listed.queue})
+	if entry, ok := ch.consumers[id]; ok {
+		ch.observeConsumerLocked(ConsumerEnded, entry.tag, mq.ConsumeSpec{Queue: entry.queue})
 		delete(ch.consumers, id)
-		ch.total.consumers.Add(-1)
+		ch.serverCounters.consumers.Add(-1)
 	}
 }
 
@@ -148,42 +148,44 @@ func (ch *Channel) consumerCount() int {
 // CountDelivery counts a message that is sent to a consumer.
 func (ch *Channel) CountDelivery(noAck, redelivered bool) {
 	if noAck {
-		addToBoth(1, &ch.deliveredNoAck, &ch.total.deliveredAutoAck)
+		addToCounters(1, &ch.deliveredNoAck, &ch.serverCounters.deliveredAutoAck)
 	} else {
-		addToBoth(1, &ch.delivered, &ch.total.deliveredManualAck)
+		addToCounters(1, &ch.delivered, &ch.serverCounters.deliveredManualAck)
 	}
 	if redelivered {
-		addToBoth(1, &ch.redelivered, &ch.total.redelivered)
+		addToCounters(1, &ch.redelivered, &ch.serverCounters.redelivered)
 	}
 }
 
 // CountStreamed counts messages that are sent to a reader of a stream, and need no acknowledgement.
-func (ch *Channel) CountStreamed(n int) { addToBoth(n, &ch.deliveredNoAck, &ch.total.deliveredAutoAck) }
+func (ch *Channel) CountStreamed(n int) {
+	addToCounters(n, &ch.deliveredNoAck, &ch.serverCounters.deliveredAutoAck)
+}
 
 // CountGet counts a message that Session.Get returned.
 func (ch *Channel) CountGet(noAck, redelivered bool) {
 	if noAck {
-		addToBoth(1, &ch.getNoAck, &ch.total.gotAutoAck)
+		addToCounters(1, &ch.getNoAck, &ch.serverCounters.getAutoAck)
 	} else {
-		addToBoth(1, &ch.getManualAck, &ch.total.gotManualAck)
+		addToCounters(1, &ch.getManualAck, &ch.serverCounters.getManualAck)
 	}
 	if redelivered {
-		addToBoth(1, &ch.redelivered, &ch.total.redelivered)
+		addToCounters(1, &ch.redelivered, &ch.serverCounters.redelivered)
 	}
 }
 
 // CountEmptyGet counts a Session.Get on an empty queue.
-func (ch *Channel) CountEmptyGet() { addToBoth(1, &ch.getEmpty, &ch.total.getEmpty) }
+func (ch *Channel) CountEmptyGet() { addToCounters(1, &ch.getEmpty, &ch.serverCounters.getEmpty) }
 
 // CountReturn counts an unroutable message that is returned to its publisher.
-func (ch *Channel) CountReturn() { addToBoth(1, &ch.returned, &ch.total.returned) }
+func (ch *Channel) CountReturn() { addToCounters(1, &ch.returned, &ch.serverCounters.returned) }
 
 // CountConfirms counts publishes that are confirmed to the client, or rejected.
 func (ch *Channel) CountConfirms(confirmed bool, n int) {
 	if confirmed {
-		addToBoth(n, &ch.confirmed, &ch.total.confirmed)
+		addToCounters(n, &ch.confirmed, &ch.serverCounters.confirmed)
 	} else {
-		ch.total.rejected.Add(uint64(n))
+		ch.serverCounters.rejected.Add(uint64(n))
 	}
 }
 
@@ -191,20 +193,20 @@ func (ch *Channel) CountConfirms(confirmed bool, n int) {
 func (ch *Channel) CountSettled(v mq.Verdict, n int) {
 	switch v {
 	case mq.Ack:
-		addToBoth(n, &ch.acked, &ch.total.acked)
+		addToCounters(n, &ch.acked, &ch.serverCounters.acked)
 	case mq.Requeue, mq.Fail:
-		ch.total.requeued.Add(uint64(n))
+		ch.serverCounters.requeued.Add(uint64(n))
 	case mq.Discard:
-		ch.total.discarded.Add(uint64(n))
+		ch.serverCounters.discarded.Add(uint64(n))
 	}
 }
 
 // CountError counts an error that closes only the channel.
-func (ch *Channel) CountError() { ch.total.channelErrors.Add(1) }
+func (ch *Channel) CountError() { ch.serverCounters.channelErrors.Add(1) }
 
-func addToBoth(n int, own, total *atomic.Uint64) {
-	own.Add(uint64(n))
-	total.Add(uint64(n))
+func addToCounters(n int, channelCounter, serverCounter *atomic.Uint64) {
+	channelCounter.Add(uint64(n))
+	serverCounter.Add(uint64(n))
 }
 
 func (ch *Channel) stats() mq.MessageStats {

@@ -33,11 +33,11 @@ type Conn struct {
 	Config *Config // the Server's configuration when the connection was accepted
 	Log    *slog.Logger
 
-	server   *Server
-	protocol string // Protocol.Name
-	shutdown context.Context
-	ctx      context.Context
-	cancel   context.CancelFunc
+	server      *Server
+	protocol    string // Protocol.Name
+	shutdownCtx context.Context
+	ctx         context.Context
+	cancel      context.CancelFunc
 
 	nc        net.Conn // the connection that the listener returned
 	in        input
@@ -52,19 +52,19 @@ type Conn struct {
 	info        ConnectionInfo
 	credentials mq.Credentials // without the password
 	user        *mq.User       // nil before a successful login
-	refusal     *mq.Error      // the last error that Refuse reported
+	lastRefusal *mq.Error      // the last error that Refuse reported
 	session     BrokerSession
 
-	sessionClosed   sync.Once
-	isExternalAdmin atomic.Bool // see ConnectionInfo.OutsideAdministrator
-	sampled         atomic.Bool // EachTraffic has sampled the connection
+	closeSessionOnce sync.Once
+	isExternalAdmin  atomic.Bool // see ConnectionInfo.OutsideAdministrator
+	sampled          atomic.Bool // EachTraffic has sampled the connection
 
-	blockMu   sync.Mutex  // orders the changes of blocked with their notifications
-	blocked   atomic.Bool // alarmed, or holds > 0
-	alarmed   atomic.Bool
-	holds     int                      // see BeginHold; guarded by blockMu
-	dropped   atomic.Pointer[mq.Error] // see Dropped
-	onBlocked func(reason string)      // Blocked, allocated once
+	blockMu         sync.Mutex  // orders the changes of blocked with their notifications
+	blocked         atomic.Bool // alarmed, or holds > 0
+	blockedByAlarm  atomic.Bool
+	holdCount       int                      // see BeginHold; guarded by blockMu
+	firstDropReason atomic.Pointer[mq.Error] // see Dropped
+	onBlocked       func(reason string)      // Blocked, allocated once
 
 	mu                 sync.Mutex // guards the fields below, and the consumers of each Channel
 	client             Client     // set once, by Start
@@ -74,17 +74,17 @@ type Conn struct {
 }
 
 func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, protocol string, deadline time.Time) *Conn {
-	c := &Conn{Config: config, server: s, protocol: protocol, shutdown: shutdown, nc: nc}
+	c := &Conn{Config: config, server: s, protocol: protocol, shutdownCtx: shutdown, nc: nc}
 	c.info.ID = s.nextID.Add(1)
-	c.describeAddresses()
+	c.recordAddresses()
 	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(shutdown))
 	var found bool
-	if c.out.spooled, found = findLayer[*spool.Conn](nc); !found {
-		c.out.spooled = config.Spool.Wrap(nc)
-		nc = c.out.spooled
+	if c.out.spoolConn, found = findLayer[*spool.Conn](nc); !found {
+		c.out.spoolConn = config.Spool.Wrap(nc)
+		nc = c.out.spoolConn
 	}
-	c.in = input{nc: nc, begin: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
+	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
 	c.onBlocked, c.publishAccount = c.Blocked, config.Budget.Account(budget.Publishes)
 	c.SetWriteDeadline(deadline)
 	return c
@@ -95,7 +95,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 func (c *Conn) Start(client Client, d Details) {
 	c.in.deadline = time.Time{}
 	c.SetWriteDeadline(time.Time{})
-	c.describe(d)
+	c.recordDetails(d)
 	c.mu.Lock()
 	c.client = client
 	c.observeLocked(Activity{Kind: ConnectionOpened})
@@ -109,7 +109,7 @@ func (c *Conn) Start(client Client, d Details) {
 	c.mu.Unlock()
 	c.server.register(c)
 	if reason == nil {
-		reason = c.server.drain.Load()
+		reason = c.server.drainReason.Load()
 	}
 	if reason != nil {
 		c.forceClose(reason)
@@ -125,7 +125,7 @@ func (c *Conn) Context() context.Context { return c.ctx }
 func (c *Conn) Cancel() { c.cancel() }
 
 // Shutdown returns a context that is cancelled when the connection's listener stops.
-func (c *Conn) Shutdown() context.Context { return c.shutdown }
+func (c *Conn) Shutdown() context.Context { return c.shutdownCtx }
 
 // TLS returns the state of TLS, or nil for a connection without it.
 func (c *Conn) TLS() *tls.ConnectionState { return c.info.TLS }
@@ -160,10 +160,10 @@ func (c *Conn) CloseSession() {
 	if c.session == nil {
 		return
 	}
-	c.sessionClosed.Do(func() {
+	c.closeSessionOnce.Do(func() {
 		channels, _ := c.listChannels()
 		for _, ch := range channels {
-			ch.countClosed()
+			ch.markClosed()
 		}
 		c.mu.Lock()
 		c.observeLocked(Activity{Kind: ConnectionClosed})
@@ -180,7 +180,7 @@ func (c *Conn) release() {
 		defer c.Log.Info("connection closed", "user", c.User(), "vhost", c.VHost())
 		defer c.server.unregister(c)
 	}
-	defer c.out.spooled.Memory.ReleaseAll()
+	defer c.out.spoolConn.Memory.ReleaseAll()
 	defer c.Recover("close")
 	c.cancel()
 	c.stopHeartbeats()
@@ -198,7 +198,7 @@ func (c *Conn) Recover(goroutine string) {
 	if v == nil {
 		return
 	}
-	c.server.count.crashes.Add(1)
+	c.server.counters.crashes.Add(1)
 	c.Log.Error("panic in connection", "goroutine", goroutine, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 	c.forceClose(errInternal)
 	c.cancel()
@@ -223,7 +223,7 @@ func (c *Conn) ClientError(err error, action string) *mq.Error {
 
 // ReportError logs, counts and audits the error that ends a connection after Start.
 func (c *Conn) ReportError(e *mq.Error, action string, attrs ...any) {
-	c.server.count.connectionErrors.Add(1)
+	c.server.counters.connectionErrors.Add(1)
 	level := slog.LevelWarn
 	if e.Code == mq.ConnectionForced {
 		level = slog.LevelInfo
@@ -235,7 +235,7 @@ func (c *Conn) ReportError(e *mq.Error, action string, attrs ...any) {
 // Audit records an error in the audit trail if it is a refusal. It returns the cause for the log,
 // which the client must not see, or an empty attribute.
 func (c *Conn) Audit(e *mq.Error, action string) slog.Attr {
-	if event, ok := e.Refusal(action, c.author(), c.VHost()); ok {
+	if event, ok := e.Refusal(action, c.auditAuthor(), c.VHost()); ok {
 		c.Config.Audit(event)
 	}
 	if e.Why == "" {
@@ -248,7 +248,7 @@ func (c *Conn) Audit(e *mq.Error, action string) slog.Attr {
 // error code that the broker sent, or 0 if it sent none. Only the client's own failure counts as a failed
 // delivery; a shutdown, a drain, an operator's command or an error of the broker does not.
 func (c *Conn) VerdictAtClose(code mq.Code) mq.Verdict {
-	if code == mq.ConnectionForced || code == mq.InternalError || c.shutdown.Err() != nil || c.server.Draining() {
+	if code == mq.ConnectionForced || code == mq.InternalError || c.shutdownCtx.Err() != nil || c.server.Draining() {
 		return mq.Requeue
 	}
 	return mq.Fail

@@ -21,9 +21,9 @@ var (
 type dropReporter struct{ *Conn }
 
 // Confirm implements mq.Confirmer.
-func (u dropReporter) Confirm(_ uint64, o mq.Outcome) {
-	if reason := u.ReportUnconfirmed(o); reason != nil {
-		u.forceClose(reason)
+func (r dropReporter) Confirm(_ uint64, o mq.Outcome) {
+	if reason := r.ReportUnconfirmed(o); reason != nil {
+		r.forceClose(reason)
 	}
 }
 
@@ -50,32 +50,32 @@ func (c *Conn) ReportUnconfirmed(o mq.Outcome) (reason *mq.Error) {
 func (c *Conn) ReportAbandoned() { c.reportDrop(errDropAbandoned) }
 
 // Dropped returns the reason for the first publish that was reported as dropped, or nil.
-func (c *Conn) Dropped() *mq.Error { return c.dropped.Load() }
+func (c *Conn) Dropped() *mq.Error { return c.firstDropReason.Load() }
 
 func (c *Conn) reportDrop(reason *mq.Error) {
-	c.dropped.CompareAndSwap(nil, reason)
+	c.firstDropReason.CompareAndSwap(nil, reason)
 	c.countDrop(reason.Text)
 }
 
 func (c *Conn) countDrop(reason string) {
-	total := c.server.count.unconfirmedDropped.Add(1)
-	if c.server.dropLog.due(time.Now()) {
+	total := c.server.counters.unconfirmedDropped.Add(1)
+	if c.server.dropLog.allow(time.Now()) {
 		c.Log.Warn("dropped a publish without a confirm", "reason", reason, "user", c.User(), "vhost", c.VHost(), "total", total)
 	}
 }
 
-// dropLog limits the rate of log lines about dropped publishes.
-type dropLog struct {
-	mu   sync.Mutex
-	last time.Time
+// dropLogLimiter limits the rate of log lines about dropped publishes.
+type dropLogLimiter struct {
+	mu          sync.Mutex
+	lastLogTime time.Time
 }
 
-func (l *dropLog) due(now time.Time) bool {
+func (l *dropLogLimiter) allow(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.last) < dropLogInterval {
+	if now.Sub(l.lastLogTime) < dropLogInterval {
 		return false
 	}
-	l.last = now
+	l.lastLogTime = now
 	return true
 }

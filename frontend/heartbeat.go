@@ -18,27 +18,27 @@ type Heartbeats struct {
 // StartHeartbeats starts to enforce h.Timeout, and returns a channel that receives a value every
 // h.Interval. The reader calls it at most once.
 func (c *Conn) StartHeartbeats(h Heartbeats) <-chan struct{} {
-	c.reservations.stalled = h.Stalled // must be set before the first call of ReserveInput
+	c.reservations.isReaderStalled = h.Stalled // must be set before the first call of ReserveInput
 	if h.Interval == 0 && h.Timeout == 0 {
 		return nil
 	}
-	m := &heartbeatMonitor{Heartbeats: h, conn: c, period: cmp.Or(h.Interval, h.Timeout)}
+	m := &heartbeatMonitor{Heartbeats: h, conn: c, checkInterval: cmp.Or(h.Interval, h.Timeout)}
 	if h.Interval > 0 {
-		m.due = make(chan struct{}, 1)
+		m.heartbeatDue = make(chan struct{}, 1)
 	}
 	if h.Timeout > 0 { // checks must not be further apart than the timeout
-		m.period = min(m.period, h.Timeout)
+		m.checkInterval = min(m.checkInterval, h.Timeout)
 	}
 	now := time.Now()
-	m.nextDue, m.progressAt = now.Add(h.Interval), now
-	c.in.timeout = h.Timeout
-	c.in.heartbeats = c.server.wheel.Add(now.Add(m.period), m.check)
-	return m.due
+	m.nextHeartbeatAt, m.lastProgressAt = now.Add(h.Interval), now
+	c.in.heartbeatTimeout = h.Timeout
+	c.in.heartbeatTimer = c.server.wheel.Add(now.Add(m.checkInterval), m.checkHeartbeats)
+	return m.heartbeatDue
 }
 
 func (c *Conn) stopHeartbeats() {
-	if c.in.heartbeats != nil {
-		c.server.wheel.Remove(c.in.heartbeats)
+	if c.in.heartbeatTimer != nil {
+		c.server.wheel.Remove(c.in.heartbeatTimer)
 	}
 }
 
@@ -46,56 +46,56 @@ func (c *Conn) stopHeartbeats() {
 // Server's timer wheel, because two timers for each of many idle connections would keep a node busy.
 type heartbeatMonitor struct {
 	Heartbeats
-	conn       *Conn
-	period     time.Duration // the longest time between checks
-	due        chan struct{}
-	nextDue    time.Time
-	sent       uint64    // the connection's output at progressAt
-	progressAt time.Time // when the client last read, or the reader was last not stalled
+	conn            *Conn
+	checkInterval   time.Duration // the longest time between checks
+	heartbeatDue    chan struct{}
+	nextHeartbeatAt time.Time
+	lastOutputBytes uint64    // the connection's output at lastProgressAt
+	lastProgressAt  time.Time // when the client last read, or the reader was last not stalled
 }
 
-// check returns the time of the next check.
-func (m *heartbeatMonitor) check(now time.Time) time.Time {
-	next := now.Add(m.period)
-	if m.due != nil {
+// checkHeartbeats returns the time of the next check.
+func (m *heartbeatMonitor) checkHeartbeats(now time.Time) time.Time {
+	next := now.Add(m.checkInterval)
+	if m.heartbeatDue != nil {
 		m.signalIfDue(now)
-		next = earlier(next, m.nextDue)
+		next = minTime(next, m.nextHeartbeatAt)
 	}
 	in := &m.conn.in
-	since := in.readingSince.Load()
-	if since == 0 {
+	readStart := in.readStartOffset.Load()
+	if readStart == 0 {
 		m.closeIfStalled(now)
 		return next
 	}
-	if end := in.begin.Add(time.Duration(since) + m.Timeout); now.Before(end) {
-		return earlier(next, end)
+	if deadline := in.createdAt.Add(time.Duration(readStart) + m.Timeout); now.Before(deadline) {
+		return minTime(next, deadline)
 	}
 	in.abortRead() // even if data has just arrived, the client was silent for too long
 	return next
 }
 
 func (m *heartbeatMonitor) signalIfDue(now time.Time) {
-	if now.Before(m.nextDue) {
+	if now.Before(m.nextHeartbeatAt) {
 		return
 	}
 	select {
-	case m.due <- struct{}{}:
+	case m.heartbeatDue <- struct{}{}:
 	default: // the writer is busy, and its frames serve as heartbeats
 	}
-	if m.nextDue = m.nextDue.Add(m.Interval); m.nextDue.Before(now) { // the machine was suspended
-		m.nextDue = now.Add(m.Interval)
+	if m.nextHeartbeatAt = m.nextHeartbeatAt.Add(m.Interval); m.nextHeartbeatAt.Before(now) { // the machine was suspended
+		m.nextHeartbeatAt = now.Add(m.Interval)
 	}
 }
 
 func (m *heartbeatMonitor) closeIfStalled(now time.Time) {
-	if sent := m.conn.outputProgress(); sent != m.sent || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
-		m.sent, m.progressAt = sent, now
-	} else if now.Sub(m.progressAt) >= m.Timeout {
+	if sent := m.conn.outputProgress(); sent != m.lastOutputBytes || m.Timeout == 0 || m.Stalled == nil || !m.Stalled() {
+		m.lastOutputBytes, m.lastProgressAt = sent, now
+	} else if now.Sub(m.lastProgressAt) >= m.Timeout {
 		m.conn.CloseSocket()
 	}
 }
 
-func earlier(a, b time.Time) time.Time {
+func minTime(a, b time.Time) time.Time {
 	if a.Before(b) {
 		return a
 	}

@@ -14,7 +14,7 @@ var ErrInterrupted = errors.New("connection is closing")
 // input is the state of a connection's reads. Other goroutines use only nc and the atomic fields.
 type input struct {
 	nc              net.Conn
-	received        atomic.Uint64 // bytes
+	bytesReceived   atomic.Uint64 // bytes
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
 	ignoreInterrupt bool        // set by ReadFor
@@ -22,10 +22,10 @@ type input struct {
 	deadline       time.Time // set by the handshake or ReadFor; zero while the heartbeat timeout applies
 	socketDeadline time.Time // the read deadline last set on the socket
 
-	heartbeats   *wheelEntry
-	timeout      time.Duration // Heartbeats.Timeout
-	begin        time.Time
-	readingSince atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none
+	heartbeatTimer   *wheelEntry
+	heartbeatTimeout time.Duration // Heartbeats.Timeout
+	createdAt        time.Time
+	readStartOffset  atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none
 
 	quickAck      func() // nil if the socket does not support TCP_QUICKACK
 	lastReadSmall bool   // the last read was shorter than smallReadBytes
@@ -48,8 +48,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if !in.ignoreInterrupt && in.interrupted.Load() { // checked after setting the deadline, which may have overwritten the one from abortRead
 		return 0, ErrInterrupted
 	}
-	if in.deadline.IsZero() && in.timeout > 0 {
-		in.readingSince.Store(1 + int64(time.Since(in.begin)))
+	if in.deadline.IsZero() && in.heartbeatTimeout > 0 {
+		in.readStartOffset.Store(1 + int64(time.Since(in.createdAt)))
 	}
 	if len(b) > contendedReadBytes && c.InputContended() {
 		b = b[:contendedReadBytes]
@@ -57,10 +57,10 @@ func (c *Conn) Read(b []byte) (int, error) {
 	in.reading.Store(true)
 	n, err := in.nc.Read(b)
 	in.reading.Store(false)
-	in.readingSince.Store(0)
+	in.readStartOffset.Store(0)
 	in.lastReadSmall = n < smallReadBytes
-	c.server.count.bytesReceived.Add(uint64(n))
-	in.received.Add(uint64(n))
+	c.server.counters.bytesReceived.Add(uint64(n))
+	in.bytesReceived.Add(uint64(n))
 	if n == 0 && err != nil && !in.ignoreInterrupt && in.interrupted.Load() {
 		err = ErrInterrupted
 	}

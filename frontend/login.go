@@ -34,7 +34,7 @@ func (c *Conn) Login(mechanism, user, password string) error {
 	if mechanism == External { // the broker checks no password for EXTERNAL, so the certificate must be checked
 		return c.LoginWithCertificate()
 	}
-	if all := c.Config.Mechanisms; len(all) > 0 && !slices.ContainsFunc(all, func(m string) bool { return m != External }) {
+	if mechanisms := c.Config.Mechanisms; len(mechanisms) > 0 && !slices.ContainsFunc(mechanisms, func(m string) bool { return m != External }) {
 		c.info.User = user
 		return c.RejectLogin(mechanism, mq.Errorf(mq.AccessRefused, "auth_mechanisms allows only EXTERNAL: log in with a client certificate"))
 	}
@@ -62,8 +62,8 @@ func (c *Conn) certificateUser() (string, error) {
 }
 
 func (c *Conn) login(creds mq.Credentials) error {
-	peer, networked := c.nc.RemoteAddr().(*net.TCPAddr)
-	creds.Loopback = !networked || peer.IP.IsLoopback() // a pipe is local
+	peer, isTCP := c.nc.RemoteAddr().(*net.TCPAddr)
+	creds.Loopback = !isTCP || peer.IP.IsLoopback() // a pipe is local
 	if internal, ok := c.nc.(Internal); ok {
 		creds.Loopback = internal.IsLoopback()
 	}
@@ -83,18 +83,18 @@ func (c *Conn) login(creds mq.Credentials) error {
 
 // recordLogin records a successful login.
 func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
-	c.server.count.logins.Add(1)
+	c.server.counters.logins.Add(1)
 	creds.Password = ""
 	c.credentials, c.user, c.info.User = creds, &user, user.Name
-	c.recordTags(&user)
-	c.ctx = mq.By(c.ctx, c.author())
+	c.recordExternalAdmin(&user)
+	c.ctx = mq.By(c.ctx, c.auditAuthor())
 	c.observeLogin(LoginAccepted, creds.Mechanism, "")
 }
 
 // RejectLogin reports a failed login, such as one with malformed credentials. It returns the error
 // for the client, which does not reveal why access was refused.
 func (c *Conn) RejectLogin(mechanism string, err error) error {
-	c.server.count.loginsFailed.Add(1)
+	c.server.counters.loginsFailed.Add(1)
 	e := c.ClientError(err, mq.ActionLogin)
 	c.observeLogin(LoginRefused, mechanism, cmp.Or(e.Why, e.Text))
 	if e.Code == mq.AccessRefused {
@@ -118,7 +118,7 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 	}
 	c.session, c.info.SessionID = session, session.ID()
 	c.Log.Info("connection opened", "user", c.User(), "vhost", vhost)
-	c.Config.Audit(mq.Event{Action: mq.ActionLogin, By: c.author(), VHost: vhost, Result: mq.EventDone})
+	c.Config.Audit(mq.Event{Action: mq.ActionLogin, By: c.auditAuthor(), VHost: vhost, Result: mq.EventDone})
 	return session, nil
 }
 
@@ -126,15 +126,15 @@ func (c *Conn) Open(vhost, action string) (Session, error) {
 // see it. It does not report an error of Login or Open a second time.
 func (c *Conn) Refuse(err error, action string) *mq.Error {
 	e := c.ClientError(err, action)
-	if e == c.refusal {
+	if e == c.lastRefusal {
 		return e
 	}
-	c.refusal = e
+	c.lastRefusal = e
 	c.Log.Warn("connection refused", "err", e.Error(), "user", c.User(), c.Audit(e, action))
 	if e.Code == mq.AccessRefused {
-		c.server.count.authFailures.Add(1)
+		c.server.counters.authFailures.Add(1)
 	} else {
-		c.server.count.connectionErrors.Add(1)
+		c.server.counters.connectionErrors.Add(1)
 	}
 	return e
 }
@@ -179,15 +179,15 @@ func (c *Conn) renewSession(user *mq.User) *mq.Error {
 	if err := c.session.Renew(*user); err != nil {
 		return c.ClientError(err, mq.ActionLogin)
 	}
-	c.recordTags(user)
+	c.recordExternalAdmin(user)
 	return nil
 }
 
-func (c *Conn) recordTags(user *mq.User) {
+func (c *Conn) recordExternalAdmin(user *mq.User) {
 	c.isExternalAdmin.Store(user.Rights != nil && user.Has("administrator"))
 }
 
-// author identifies the client in the audit trail.
-func (c *Conn) author() mq.Author {
+// auditAuthor identifies the client in the audit trail.
+func (c *Conn) auditAuthor() mq.Author {
 	return mq.Author{User: c.User(), Address: c.nc.RemoteAddr().String(), Via: c.protocol}
 }

@@ -14,20 +14,20 @@ import (
 // counts against CloseTimeout. Stopping a consumer may take the broker longer than CloseTimeout, and a fixed
 // deadline would then lose the consumer's last no-ack deliveries even though the client is reading.
 type output struct {
-	spooled *spool.Conn // a layer of the connection
+	spoolConn *spool.Conn // a layer of the connection
 
-	mu          sync.Mutex    // orders the changes of the socket's deadline with those of timeoutSet
-	timeoutSet  atomic.Bool   // InterruptWithTimeout has set the current deadline
-	blockedTime time.Duration // time spent in Write since InterruptWithTimeout; owned by the writer
+	mu                 sync.Mutex    // orders the changes of the socket's deadline with those of closeTimeoutActive
+	closeTimeoutActive atomic.Bool   // InterruptWithTimeout has set the current deadline
+	blockedTime        time.Duration // time spent in Write since InterruptWithTimeout; owned by the writer
 }
 
 // Write implements io.Writer, for one goroutine at a time.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.out.timeoutSet.Load() {
-		defer c.countBlocked(c.renewWriteDeadline())
+	if c.out.closeTimeoutActive.Load() {
+		defer c.addBlockedTime(c.renewWriteDeadline())
 	}
 	n, err := c.in.nc.Write(b)
-	c.server.count.bytesSent.Add(uint64(n))
+	c.server.counters.bytesSent.Add(uint64(n))
 	c.bytesSent.Add(uint64(n))
 	return n, err
 }
@@ -35,20 +35,20 @@ func (c *Conn) Write(b []byte) (int, error) {
 // OutputMemory returns the meter that charges pending output to the node's memory budget. A protocol adds the
 // messages that it holds outside its WriteQueue. Any remaining charge is released when Protocol.Serve
 // returns, and nothing may be added afterwards.
-func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spooled.Memory }
+func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spoolConn.Memory }
 
 // isSpooled reports whether written bytes are on disk, because the client does not read and memory is short.
 // The writer then continues to write what is queued, but returns no credit for it. When its queue is empty,
 // it releases its buffers and calls flushSpool.
-func (c *Conn) isSpooled() bool { return c.out.spooled.Spooled() }
+func (c *Conn) isSpooled() bool { return c.out.spoolConn.Spooled() }
 
 // flushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
 // Only the goroutine that writes calls it.
 func (c *Conn) flushSpool() error {
-	if c.out.timeoutSet.Load() {
-		defer c.countBlocked(c.renewWriteDeadline())
+	if c.out.closeTimeoutActive.Load() {
+		defer c.addBlockedTime(c.renewWriteDeadline())
 	}
-	return c.out.spooled.Flush()
+	return c.out.spoolConn.Flush()
 }
 
 // outputProgress returns a byte count that grows while the client reads. It prefers the bytes that TCP has
@@ -58,16 +58,16 @@ func (c *Conn) outputProgress() uint64 {
 	if bytes := socket.Acknowledged(rawSocket(c.nc)); bytes > 0 {
 		return bytes
 	}
-	return c.bytesSent.Load() + c.out.spooled.Flushed()
+	return c.bytesSent.Load() + c.out.spoolConn.Flushed()
 }
 
-func (c *Conn) countBlocked(since time.Time) { c.out.blockedTime += time.Since(since) }
+func (c *Conn) addBlockedTime(start time.Time) { c.out.blockedTime += time.Since(start) }
 
 // renewWriteDeadline gives an interrupted connection the rest of its CloseTimeout, from now.
 func (c *Conn) renewWriteDeadline() (now time.Time) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	if now = time.Now(); c.out.timeoutSet.Load() {
+	if now = time.Now(); c.out.closeTimeoutActive.Load() {
 		_ = c.in.nc.SetWriteDeadline(now.Add(c.Config.CloseTimeout - c.out.blockedTime)) // the write reports a failure
 	}
 	return now
@@ -77,9 +77,9 @@ func (c *Conn) renewWriteDeadline() (now time.Time) {
 // reported by the next Write.
 func (c *Conn) SetWriteDeadline(t time.Time) { c.setWriteDeadline(t, false) }
 
-func (c *Conn) setWriteDeadline(t time.Time, timeoutSet bool) {
+func (c *Conn) setWriteDeadline(t time.Time, closeTimeoutActive bool) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	c.out.timeoutSet.Store(timeoutSet)
+	c.out.closeTimeoutActive.Store(closeTimeoutActive)
 	_ = c.in.nc.SetWriteDeadline(t) // the next write reports a failure
 }

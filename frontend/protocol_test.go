@@ -25,26 +25,26 @@ func (lineProtocol) Serve(c *frontend.Conn) {
 	l, in := &lineConn{Conn: c}, bufio.NewScanner(c)
 	for in.Scan() {
 		command, argument, _ := strings.Cut(in.Text(), " ")
-		if err := l.run(command, argument); err != nil {
+		if err := l.handleCommand(command, argument); err != nil {
 			l.send(c.ClientError(err, command).Error())
 			return
 		}
 		l.send("ok")
 	}
-	if reason := l.reason.Load(); reason != nil {
+	if reason := l.closeReason.Load(); reason != nil {
 		l.send(reason.Error())
 	}
 }
 
 type lineConn struct {
 	*frontend.Conn
-	session frontend.Session
-	channel *frontend.Channel
-	reason  atomic.Pointer[mq.Error]
-	writing sync.Mutex
+	session     frontend.Session
+	channel     *frontend.Channel
+	closeReason atomic.Pointer[mq.Error]
+	writeMu     sync.Mutex
 }
 
-func (l *lineConn) run(command, argument string) (err error) {
+func (l *lineConn) handleCommand(command, argument string) (err error) {
 	switch command {
 	case "login":
 		user, password, _ := strings.Cut(argument, ":")
@@ -75,12 +75,12 @@ func (l *lineConn) run(command, argument string) (err error) {
 }
 
 func (l *lineConn) send(line string) {
-	l.writing.Lock()
-	defer l.writing.Unlock()
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	fmt.Fprintln(l, line)
 }
 
-func (l *lineConn) Close(reason *mq.Error) { l.reason.Store(reason) }
+func (l *lineConn) Close(reason *mq.Error) { l.closeReason.Store(reason) }
 func (l *lineConn) Buffers() (int, int)    { return 0, 0 }
 func (l *lineConn) Deliver(mq.Delivery)    {}
 func (l *lineConn) Cancelled(error)        {}
@@ -107,8 +107,8 @@ func dial(t *testing.T, s *frontendtest.Server) *client {
 	return newClient(t, nc)
 }
 
-// do sends commands that must succeed.
-func (c *client) do(commands ...string) *client {
+// mustRun sends commands that must succeed.
+func (c *client) mustRun(commands ...string) *client {
 	c.t.Helper()
 	for _, command := range commands {
 		fmt.Fprintln(c, command)
@@ -117,9 +117,9 @@ func (c *client) do(commands ...string) *client {
 	return c
 }
 
-func (c *client) open() *client {
+func (c *client) loginAndOpen() *client {
 	c.t.Helper()
-	return c.do("login guest:guest", "open /")
+	return c.mustRun("login guest:guest", "open /")
 }
 
 // expectFailure sends a command that must end the connection with an error.

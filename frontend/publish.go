@@ -32,7 +32,7 @@ func (c *Conn) checkSize(bodyBytes uint64) error {
 // Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets p.Waits,
 // that function must call Conn.Blocked.
 func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	if err := ch.checkAndCount(p); err != nil {
+	if err := ch.checkAndCountPublish(p); err != nil {
 		return 0, err
 	}
 	return ch.PublishStaged(ctx, p)
@@ -40,7 +40,7 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 
 // Stage counts a message of a transaction, and returns the error that Publish would return.
 func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
-	if err := ch.checkAndCount(p); err != nil {
+	if err := ch.checkAndCountPublish(p); err != nil {
 		return err
 	}
 	return ch.conn.session.Check(ctx, p)
@@ -63,14 +63,14 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 		c.unblockUnlessAlarm()
 	}
 	if outcome == mq.Unroutable && err == nil && !p.Mandatory {
-		ch.total.unroutableDropped.Add(1)
+		ch.serverCounters.unroutableDropped.Add(1)
 		ch.dropped.Add(1)
 	}
 	return outcome, err
 }
 
-// checkAndCount checks and counts a message.
-func (ch *Channel) checkAndCount(p *mq.Publish) error {
+// checkAndCountPublish checks and counts a message.
+func (ch *Channel) checkAndCountPublish(p *mq.Publish) error {
 	c, bodyBytes := ch.conn, len(p.Content.Body())
 	if err := c.checkSize(uint64(bodyBytes)); err != nil {
 		return err
@@ -82,21 +82,21 @@ func (ch *Channel) checkAndCount(p *mq.Publish) error {
 // CountPublishes counts n > 0 messages with the given total size, and marks the connection as blocked during
 // an alarm. A protocol calls it only for messages that it does not pass to Publish or Stage.
 func (ch *Channel) CountPublishes(n, bytes int, confirm bool) {
-	if reason := ch.conn.server.alarm.Load(); reason != nil {
+	if reason := ch.conn.server.alarmReason.Load(); reason != nil {
 		ch.conn.Blocked(*reason)
 		ch.conn.unblockUnlessAlarm() // the alarm may have cleared meanwhile
 	}
 	if ch.published.Add(uint64(n)) == uint64(n) {
-		ch.total.publishers.Add(1)
+		ch.serverCounters.publishers.Add(1)
 	}
 	bucket := 0
 	for bucket < len(SizeBounds) && int64(bytes) > int64(n)*int64(SizeBounds[bucket]) {
 		bucket++
 	}
-	ch.total.published[bucket].Add(uint64(n))
-	ch.total.publishedBytes.Add(uint64(bytes))
+	ch.serverCounters.publishedBySize[bucket].Add(uint64(n))
+	ch.serverCounters.publishedBytes.Add(uint64(bytes))
 	if confirm {
-		ch.total.publishedConfirm.Add(uint64(n))
+		ch.serverCounters.publishedConfirm.Add(uint64(n))
 	}
 }
 
@@ -119,18 +119,18 @@ func ParseExpiration(b []byte) (int64, *mq.Error) {
 			ms = 10*ms + int64(digits[n]-'0')
 		}
 	}
-	why := ""
+	reason := ""
 	switch {
 	case n == 0:
-		why = "no_integer"
+		reason = "no_integer"
 	case n < len(digits):
-		why = fmt.Sprintf("{leftover_string,%q}", digits[n:])
+		reason = fmt.Sprintf("{leftover_string,%q}", digits[n:])
 	case ms > 0 && b[0] == '-':
-		why = fmt.Sprintf("{value_negative,-%s}", bytes.TrimLeft(digits, "0"))
+		reason = fmt.Sprintf("{value_negative,-%s}", bytes.TrimLeft(digits, "0"))
 	case ms > expirationMsMax:
-		why = fmt.Sprintf("{value_too_large,%s}", bytes.TrimLeft(digits, "0"))
+		reason = fmt.Sprintf("{value_too_large,%s}", bytes.TrimLeft(digits, "0"))
 	default:
 		return ms, nil
 	}
-	return 0, mq.Errorf(mq.PreconditionFailed, "invalid expiration '%s': %s", b, why)
+	return 0, mq.Errorf(mq.PreconditionFailed, "invalid expiration '%s': %s", b, reason)
 }

@@ -92,8 +92,8 @@ func (s *Server) connections() []*Conn {
 
 func (s *Server) connectionsLocked() []*Conn {
 	all := make([]*Conn, 0, len(s.conns))
-	for _, named := range s.conns {
-		all = append(all, named...)
+	for _, conns := range s.conns {
+		all = append(all, conns...)
 	}
 	return all
 }
@@ -136,7 +136,7 @@ func (s *Server) Channels() (all []ChannelInfo) {
 		open, _ := c.listChannels()
 		for _, ch := range open {
 			info := ChannelInfo{Connection: connection, Number: ch.number, Consumers: ch.consumerCount()}
-			ch.describe(&info.ChannelState)
+			ch.fillState(&info.ChannelState)
 			all = append(all, info)
 		}
 	}
@@ -151,8 +151,8 @@ func (s *Server) Consumers() (all []ConsumerInfo) {
 	for _, c := range s.connections() {
 		c.mu.Lock()
 		for _, ch := range c.channels {
-			for id, listed := range ch.consumers {
-				all = append(all, ConsumerInfo{ID: id, Connection: c.info.Name, Client: c.info.ClientName(), User: c.User(), Channel: ch.number, Tag: listed.tag})
+			for id, entry := range ch.consumers {
+				all = append(all, ConsumerInfo{ID: id, Connection: c.info.Name, Client: c.info.ClientName(), User: c.User(), Channel: ch.number, Tag: entry.tag})
 			}
 		}
 		c.mu.Unlock()
@@ -161,15 +161,15 @@ func (s *Server) Consumers() (all []ConsumerInfo) {
 	return all
 }
 
-// describe completes the constant part of the connection's info.
-func (c *Conn) describe(d Details) {
+// recordDetails completes the constant part of the connection's info.
+func (c *Conn) recordDetails(d Details) {
 	if t, ok := findLayer[Transport](c.nc); ok {
 		d.Protocol = t.TransportName() + " " + d.Protocol
 	}
 	c.info.Details, c.info.Mechanism, c.info.OpenedAt = d, c.credentials.Mechanism, time.Now()
 }
 
-func (c *Conn) describeAddresses() {
+func (c *Conn) recordAddresses() {
 	info, peer, local := &c.info, c.nc.RemoteAddr(), c.nc.LocalAddr()
 	info.Name = peer.String() + " -> " + local.String()
 	info.PeerHost, info.PeerPort = hostPort(peer)
@@ -195,7 +195,7 @@ func (c *Conn) snapshot() ConnectionInfo {
 	}
 	info.OutsideAdministrator = c.isExternalAdmin.Load()
 	info.Channels = c.ChannelCount()
-	info.BytesReceived, info.BytesSent = c.in.received.Load(), c.bytesSent.Load()
+	info.BytesReceived, info.BytesSent = c.in.bytesReceived.Load(), c.bytesSent.Load()
 	return info
 }
 

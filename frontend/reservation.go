@@ -44,42 +44,42 @@ type Reservation struct{ bytes, overdraft int64 }
 
 // reservations tracks the memory that a connection has reserved for incoming messages.
 type reservations struct {
-	mu         sync.Mutex
-	held       Reservation // the sum of the connection's reservations
-	incomplete int         // reserved messages that are not read completely
-	timer      *time.Timer // runs checkProgress
-	checking   bool        // the timer is set
-	received   uint64      // input.received at the last check
-	written    uint64      // Conn.outputProgress at the last check
-	stalled    func() bool // Heartbeats.Stalled; may be nil
-	slowChecks int         // consecutive checks without progress
+	mu                 sync.Mutex
+	total              Reservation // the sum of the connection's reservations
+	incompleteMessages int         // reserved messages that are not read completely
+	timer              *time.Timer // runs checkProgress
+	timerActive        bool        // the timer is set
+	lastBytesReceived  uint64      // input.received at the last check
+	lastBytesWritten   uint64      // Conn.outputProgress at the last check
+	isReaderStalled    func() bool // Heartbeats.Stalled; may be nil
+	slowChecks         int         // consecutive checks without progress
 }
 
 // ReserveInput reserves memory for a message that is about to be read. If it has to wait, it first calls
 // beforeWait. Only the reader calls it, and must call InputArrived after reading the message. Reservations
 // not passed to ReleaseInput are released when the connection ends.
 func (c *Conn) ReserveInput(bytes int64, beforeWait func()) (Reservation, error) {
-	r, err := c.reserve(bytes, beforeWait)
+	r, err := c.reserveFromAccounts(bytes, beforeWait)
 	if err != nil {
 		return Reservation{}, err
 	}
-	in := &c.reservations
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.held.bytes, in.held.overdraft = in.held.bytes+r.bytes, in.held.overdraft+r.overdraft
-	if in.incomplete++; !in.checking {
-		in.checking, in.received, in.written = true, c.in.received.Load(), c.outputProgress()
-		in.timer = time.AfterFunc(progressInterval, c.checkProgress)
+	state := &c.reservations
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.total.bytes, state.total.overdraft = state.total.bytes+r.bytes, state.total.overdraft+r.overdraft
+	if state.incompleteMessages++; !state.timerActive {
+		state.timerActive, state.lastBytesReceived, state.lastBytesWritten = true, c.in.bytesReceived.Load(), c.outputProgress()
+		state.timer = time.AfterFunc(progressInterval, c.checkProgress)
 	}
 	return r, nil
 }
 
-func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
+func (c *Conn) reserveFromAccounts(bytes int64, beforeWait func()) (Reservation, error) {
 	account, overdraft := c.publishAccount, c.server.overdraft
 	switch {
 	case account.TryReserve(bytes):
 		return Reservation{bytes: bytes}, nil
-	case c.reservations.incomplete > 0: // waiting would stop the reads that free the connection's other reservations
+	case c.reservations.incompleteMessages > 0: // waiting would stop the reads that free the connection's other reservations
 		if account.Used()-account.Limit() >= max(account.Limit(), interleavedBytesMin) {
 			return Reservation{}, errInterleaved
 		}
@@ -100,10 +100,10 @@ func (c *Conn) reserve(bytes int64, beforeWait func()) (Reservation, error) {
 
 // InputArrived records that the reader has read all of a reserved message, or expects no more of it.
 func (c *Conn) InputArrived() {
-	in := &c.reservations
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.incomplete, in.slowChecks = in.incomplete-1, 0
+	state := &c.reservations
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.incompleteMessages, state.slowChecks = state.incompleteMessages-1, 0
 }
 
 // ReleaseInput releases a reservation, and sets it to zero.
@@ -111,10 +111,10 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 	if r.bytes == 0 {
 		return
 	}
-	in := &c.reservations
-	in.mu.Lock()
-	in.held.bytes, in.held.overdraft = in.held.bytes-r.bytes, in.held.overdraft-r.overdraft
-	in.mu.Unlock()
+	state := &c.reservations
+	state.mu.Lock()
+	state.total.bytes, state.total.overdraft = state.total.bytes-r.bytes, state.total.overdraft-r.overdraft
+	state.mu.Unlock()
 	c.publishAccount.Release(r.bytes)
 	if r.overdraft > 0 {
 		c.server.overdraft.Release(r.overdraft)
@@ -124,14 +124,14 @@ func (c *Conn) ReleaseInput(r *Reservation) {
 
 // releaseAllInput runs when the protocol's goroutines have ended.
 func (c *Conn) releaseAllInput() {
-	in := &c.reservations
-	in.mu.Lock()
-	all := in.held
-	if in.incomplete = 0; in.timer != nil {
-		in.timer.Stop()
+	state := &c.reservations
+	state.mu.Lock()
+	total := state.total
+	if state.incompleteMessages = 0; state.timer != nil {
+		state.timer.Stop()
 	}
-	in.mu.Unlock()
-	c.ReleaseInput(&all)
+	state.mu.Unlock()
+	c.ReleaseInput(&total)
 }
 
 // InputContended reports whether connections wait in ReserveInput. A protocol then keeps its read buffer small.
@@ -142,20 +142,20 @@ func (c *Conn) InputContended() bool {
 // checkProgress closes a connection that holds memory which other connections wait for, if its client is too
 // slow to send the reserved message or to read the output that blocks the reader.
 func (c *Conn) checkProgress() {
-	in := &c.reservations
-	in.mu.Lock()
-	received, written := c.in.received.Load(), c.outputProgress()
-	sendsSlowly := in.incomplete > 0 && c.in.reading.Load() && received-in.received < progressBytes
-	readsSlowly := in.held.bytes > 0 && in.stalled != nil && in.stalled() && written-in.written < progressBytes
-	if in.slowChecks++; !sendsSlowly && !readsSlowly || !c.InputContended() {
-		in.slowChecks = 0
+	state := &c.reservations
+	state.mu.Lock()
+	received, written := c.in.bytesReceived.Load(), c.outputProgress()
+	sendsSlowly := state.incompleteMessages > 0 && c.in.reading.Load() && received-state.lastBytesReceived < progressBytes
+	readsSlowly := state.total.bytes > 0 && state.isReaderStalled != nil && state.isReaderStalled() && written-state.lastBytesWritten < progressBytes
+	if state.slowChecks++; !sendsSlowly && !readsSlowly || !c.InputContended() {
+		state.slowChecks = 0
 	}
-	stalled := in.slowChecks >= slowChecksMax
-	in.received, in.written = received, written
-	if in.checking = in.held.bytes > 0 && !stalled; in.checking {
-		in.timer.Reset(progressInterval)
+	stalled := state.slowChecks >= slowChecksMax
+	state.lastBytesReceived, state.lastBytesWritten = received, written
+	if state.timerActive = state.total.bytes > 0 && !stalled; state.timerActive {
+		state.timer.Reset(progressInterval)
 	}
-	in.mu.Unlock()
+	state.mu.Unlock()
 	if stalled {
 		c.forceClose(errSlowMessage)
 	}

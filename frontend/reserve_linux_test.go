@@ -20,13 +20,13 @@ func TestClientsCannotTakeReservedDescriptors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer setLimit(limit.Cur)
-	open, err := os.ReadDir("/proc/self/fd")
+	openFDs, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		t.Fatal(err)
 	}
-	setLimit(uint64(len(open)) + 8)
+	setLimit(uint64(len(openFDs)) + 8)
 	dial(t, s).expectEOF()
 
 	setLimit(limit.Cur)
-	dial(t, s).open()
+	dial(t, s).loginAndOpen()
 }

@@ -26,20 +26,20 @@ type Protocol interface {
 
 // Server accepts and tracks the client connections of a node, on any number of listeners.
 type Server struct {
-	broker     Broker
-	config     atomic.Pointer[Config]
-	log        *slog.Logger
-	count      counters
-	nextID     atomic.Uint64
-	alarm      atomic.Pointer[string]   // why publishers are blocked, or nil
-	drain      atomic.Pointer[mq.Error] // why clients are refused, or nil
-	accepts    acceptLimiter
-	dropLog    dropLog
-	wheel      timerWheel      // runs heartbeats
-	overdraft  *budget.Account // see overdraftBytes
-	txLoads    *budget.Account // see txLoadBytes
-	txBlocked  *budget.Account // see txBlockedBytes
-	txMetadata atomic.Int64    // bytes; see Transaction.ReserveMetadata
+	broker           Broker
+	config           atomic.Pointer[Config]
+	log              *slog.Logger
+	counters         counters
+	nextID           atomic.Uint64
+	alarmReason      atomic.Pointer[string]   // why publishers are blocked, or nil
+	drainReason      atomic.Pointer[mq.Error] // why clients are refused, or nil
+	acceptLimiter    acceptLimiter
+	dropLog          dropLogLimiter
+	wheel            timerWheel      // runs heartbeats
+	overdraft        *budget.Account // see overdraftBytes
+	txLoadAccount    *budget.Account // see txLoadBytes
+	txBlockedAccount *budget.Account // see txBlockedBytes
+	txMetadataBytes  atomic.Int64    // bytes; see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 
@@ -52,7 +52,7 @@ type Server struct {
 func New(b Broker, c Config, log *slog.Logger) *Server {
 	s := &Server{broker: b, log: log, conns: map[string][]*Conn{}, closedTraffic: map[string]Traffic{}}
 	s.overdraft = budget.NewAccount(overdraftBytes)
-	s.txLoads, s.txBlocked = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
+	s.txLoadAccount, s.txBlockedAccount = budget.NewAccount(txLoadBytes), budget.NewAccount(txBlockedBytes)
 	s.Configure(c)
 	return s
 }
@@ -75,7 +75,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener, p Protocol) error {
 		nc, err := ln.Accept()
 		switch {
 		case err == nil && descriptors.InReserve(nc): // checked before starting a goroutine, so that a burst cannot use up the reserved descriptors
-			s.refuse(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
+			s.recordRefusal(rawSocket(nc).RemoteAddr(), descriptors.ErrReserved.Error())
 			nc.Close()
 		case err == nil:
 			delay = 0
@@ -108,18 +108,18 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	config := s.config.Load()
 	config.Socket.apply(rawSocket(nc))
 	deadline := time.Now().Add(config.HandshakeTimeout)
-	peer := awaitPeer(ctx, nc, deadline)
+	peer := awaitPeerAddress(ctx, nc, deadline)
 	address, limits := addressOf(peer), config.Entrance
 	if _, internal := nc.(Internal); internal {
 		limits = AcceptLimits{}
 	}
-	if reason := s.accepts.Acquire(address, limits, time.Now()); reason != "" {
-		s.refuse(peer, reason)
+	if reason := s.acceptLimiter.Acquire(address, limits, time.Now()); reason != "" {
+		s.recordRefusal(peer, reason)
 		return
 	}
-	defer s.accepts.Release(address)
-	s.count.connectionsOpened.Add(1)
-	defer s.count.connectionsClosed.Add(1)
+	defer s.acceptLimiter.Release(address)
+	s.counters.connectionsOpened.Add(1)
+	defer s.counters.connectionsClosed.Add(1)
 	c := newConn(ctx, s, config, nc, p.Name(), deadline)
 	defer c.CloseSocket()
 	defer context.AfterFunc(ctx, func() { c.forceClose(errShutdown) })()
@@ -132,17 +132,17 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, p Protocol) {
 	p.Serve(c)
 }
 
-// refuse counts and logs a connection that is closed before its handshake.
-func (s *Server) refuse(peer net.Addr, reason string) {
-	s.count.connectionErrors.Add(1)
-	s.accepts.LogRefusal(s.log, peer, reason, time.Now())
+// recordRefusal counts and logs a connection that is closed before its handshake.
+func (s *Server) recordRefusal(peer net.Addr, reason string) {
+	s.counters.connectionErrors.Add(1)
+	s.acceptLimiter.LogRefusal(s.log, peer, reason, time.Now())
 }
 
 // Drain closes all connections with the given reason, and closes new connections immediately, so that clients
 // move to other nodes.
 func (s *Server) Drain(reason string) {
 	e := &mq.Error{Code: mq.ConnectionForced, Text: reason}
-	if s.drain.CompareAndSwap(nil, e) {
+	if s.drainReason.CompareAndSwap(nil, e) {
 		for _, c := range s.connections() { // Start closes those that are still in their handshake
 			c.forceClose(e)
 		}
@@ -150,7 +150,7 @@ func (s *Server) Drain(reason string) {
 }
 
 // Draining reports whether Drain is in effect.
-func (s *Server) Draining() bool { return s.drain.Load() != nil }
+func (s *Server) Draining() bool { return s.drainReason.Load() != nil }
 
 // Revive reverses Drain.
-func (s *Server) Revive() { s.drain.Store(nil) }
+func (s *Server) Revive() { s.drainReason.Store(nil) }

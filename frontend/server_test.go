@@ -17,8 +17,8 @@ import (
 
 func TestListsAndCountersCoverAnyProtocol(t *testing.T) {
 	s, b := serve(t, frontend.Config{})
-	dial(t, s).do("login guest:guest") // stays in its handshake
-	c := dial(t, s).open().do("consume tag", "publish hello")
+	dial(t, s).mustRun("login guest:guest") // stays in its handshake
+	c := dial(t, s).loginAndOpen().mustRun("consume tag", "publish hello")
 	name := c.LocalAddr().String() + " -> " + s.Addr
 	if got := s.Connections(); len(got) != 1 || got[0].Name != name || got[0].Protocol != "LINES 1" || got[0].User != "guest" ||
 		got[0].Channels != 1 || got[0].BytesReceived == 0 || got[0].BytesSent == 0 {
@@ -43,9 +43,9 @@ func TestListsAndCountersCoverAnyProtocol(t *testing.T) {
 func TestLimitsApplyToAnyProtocol(t *testing.T) {
 	t.Run("address", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{Entrance: frontend.AcceptLimits{PerAddress: 1}})
-		first := dial(t, s).open()
+		first := dial(t, s).loginAndOpen()
 		dial(t, s).expectEOF()
-		first.do("publish x")
+		first.mustRun("publish x")
 	})
 	t.Run("handshake timeout", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{HandshakeTimeout: 20 * time.Millisecond})
@@ -53,11 +53,11 @@ func TestLimitsApplyToAnyProtocol(t *testing.T) {
 	})
 	t.Run("message size", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{MaxMessageBytes: 3})
-		dial(t, s).open().do("publish abc").expectFailure("publish abcd", "PRECONDITION_FAILED - message size 4")
+		dial(t, s).loginAndOpen().mustRun("publish abc").expectFailure("publish abcd", "PRECONDITION_FAILED - message size 4")
 	})
 	t.Run("consumers", func(t *testing.T) {
 		s, _ := serve(t, frontend.Config{ConsumerMax: 1})
-		dial(t, s).open().do("consume a").expectFailure("consume b", "NOT_ALLOWED - reached maximum (1)")
+		dial(t, s).loginAndOpen().mustRun("consume a").expectFailure("consume b", "NOT_ALLOWED - reached maximum (1)")
 	})
 }
 
@@ -74,7 +74,7 @@ func TestLoginAuditIncludesProtocol(t *testing.T) {
 	events := make(chan mq.Event, 10)
 	s, _ := serve(t, frontend.Config{Audit: func(e mq.Event) { events <- e }})
 	dial(t, s).expectFailure("login guest:wrong", "ACCESS_REFUSED")
-	dial(t, s).open()
+	dial(t, s).loginAndOpen()
 	if len(events) != 2 {
 		t.Fatalf("%d events, want 2", len(events))
 	}
@@ -92,7 +92,7 @@ func TestAlarmBlocksPublishersOfAnyProtocol(t *testing.T) {
 	b, cleared := frontendtest.New(), make(chan struct{})
 	b.Alarm = func(waits func(string)) { waits("low on disk"); <-cleared }
 	s := frontendtest.Serve(t, b, frontend.Config{}, lineProtocol{})
-	c := dial(t, s).open()
+	c := dial(t, s).loginAndOpen()
 	fmt.Fprintln(c, "publish x")
 	testwait.For(t, "the connection to be blocked", func() bool { return s.Connections()[0].State == "blocked" })
 	close(cleared)
@@ -115,7 +115,7 @@ func TestForcedClose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, b := serve(t, frontend.Config{})
-			c := dial(t, s).open()
+			c := dial(t, s).loginAndOpen()
 			force(s, b)
 			c.expect("CONNECTION_FORCED")
 			c.expectEOF()
@@ -128,20 +128,20 @@ func TestForcedClose(t *testing.T) {
 
 func TestDrainClosesHandshakesAndRefusesUntilRevive(t *testing.T) {
 	s, _ := serve(t, frontend.Config{})
-	c := dial(t, s).do("login guest:guest")
+	c := dial(t, s).mustRun("login guest:guest")
 	s.Drain("maintenance")
-	c.do("open /").expect("CONNECTION_FORCED - maintenance")
+	c.mustRun("open /").expect("CONNECTION_FORCED - maintenance")
 	dial(t, s).expectEOF()
 	s.Revive()
-	dial(t, s).open()
+	dial(t, s).loginAndOpen()
 }
 
 func TestPanicEndsOnlyItsConnection(t *testing.T) {
 	s, b := serve(t, frontend.Config{})
-	c, other := dial(t, s).open(), dial(t, s).open()
+	c, other := dial(t, s).loginAndOpen(), dial(t, s).loginAndOpen()
 	fmt.Fprintln(c, "unknown")
 	c.expectEOF()
-	other.do("publish x")
+	other.mustRun("publish x")
 	if got := s.Stats().Crashes; got != 1 || b.Sessions() != 1 {
 		t.Errorf("%d crashes and %d sessions, want 1 of each", got, b.Sessions())
 	}
@@ -149,9 +149,9 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 
 func TestHeartbeatTimeoutWithoutInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lineProtocol{})).open().do("heartbeats")
+		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lineProtocol{})).loginAndOpen().mustRun("heartbeats")
 		time.Sleep(900 * time.Millisecond)
-		c.do("publish x")
+		c.mustRun("publish x")
 		begin := time.Now()
 		c.expectEOF()
 		if took := time.Since(begin); took < time.Second || took > 1250*time.Millisecond {
@@ -184,7 +184,7 @@ func (l tunnelListener) Accept() (net.Conn, error) {
 
 func TestTransportSuppliesHandshakeNameAndLogin(t *testing.T) {
 	s := frontendtest.Serve(t, frontendtest.New(), frontend.Config{}, lineProtocol{}, func(ln net.Listener) net.Listener { return tunnelListener{ln} })
-	dial(t, s).do("!transport-login", "open /")
+	dial(t, s).mustRun("!transport-login", "open /")
 	if got := s.Connections()[0]; got.Protocol != "Tunnel LINES 1" || got.User != "ann" {
 		t.Errorf("got %+v", got)
 	}

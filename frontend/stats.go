@@ -37,12 +37,12 @@ type counters struct {
 	channelsOpened, channelsClosed          atomic.Uint64
 	publishers                              atomic.Int64
 	publishedConfirm, publishedBytes        atomic.Uint64
-	published                               [len(SizeBounds) + 1]atomic.Uint64 // by size
+	publishedBySize                         [len(SizeBounds) + 1]atomic.Uint64 // by size
 	confirmed, rejected                     atomic.Uint64
 	returned, unroutableDropped             atomic.Uint64
 	unconfirmedDropped                      atomic.Uint64
 	deliveredAutoAck, deliveredManualAck    atomic.Uint64
-	gotAutoAck, gotManualAck, getEmpty      atomic.Uint64
+	getAutoAck, getManualAck, getEmpty      atomic.Uint64
 	redelivered                             atomic.Uint64
 	acked, requeued, discarded              atomic.Uint64
 	bytesReceived, bytesSent                atomic.Uint64
@@ -53,7 +53,7 @@ type counters struct {
 
 // Stats copies the counters. It reads them one by one, not atomically.
 func (s *Server) Stats() Stats {
-	n := &s.count
+	n := &s.counters
 	// Load the closed counts before the opened counts, so that the difference is never negative.
 	connClosed, chClosed := n.connectionsClosed.Load(), n.channelsClosed.Load()
 	st := Stats{
@@ -63,7 +63,7 @@ func (s *Server) Stats() Stats {
 		PublishedConfirm: n.publishedConfirm.Load(), Confirmed: n.confirmed.Load(), Rejected: n.rejected.Load(),
 		Returned: n.returned.Load(), UnroutableDropped: n.unroutableDropped.Load(), UnconfirmedDropped: n.unconfirmedDropped.Load(),
 		DeliveredAutoAck: n.deliveredAutoAck.Load(), DeliveredManualAck: n.deliveredManualAck.Load(),
-		GotAutoAck: n.gotAutoAck.Load(), GotManualAck: n.gotManualAck.Load(), GetEmpty: n.getEmpty.Load(),
+		GotAutoAck: n.getAutoAck.Load(), GotManualAck: n.getManualAck.Load(), GetEmpty: n.getEmpty.Load(),
 		Redelivered: n.redelivered.Load(),
 		Acked:       n.acked.Load(), Requeued: n.requeued.Load(), Discarded: n.discarded.Load(),
 		BytesReceived: n.bytesReceived.Load(), BytesSent: n.bytesSent.Load(),
@@ -72,8 +72,8 @@ func (s *Server) Stats() Stats {
 		Logins: n.logins.Load(), LoginsFailed: n.loginsFailed.Load(),
 	}
 	st.Publishers, st.PublishedBytes = n.publishers.Load(), n.publishedBytes.Load()
-	for i := range n.published {
-		st.PublishedSizes[i] = n.published[i].Load()
+	for i := range n.publishedBySize {
+		st.PublishedSizes[i] = n.publishedBySize[i].Load()
 		st.Published += st.PublishedSizes[i]
 	}
 	st.Connections = int64(st.ConnectionsOpened - connClosed)

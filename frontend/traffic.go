@@ -22,10 +22,10 @@ type Traffic struct {
 // them as sampled.
 func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 	s.mu.Lock()
-	ended := maps.Clone(s.closedTraffic)
+	closedTraffic := maps.Clone(s.closedTraffic)
 	conns := s.connectionsLocked()
 	s.mu.Unlock()
-	for vhost, t := range ended {
+	for vhost, t := range closedTraffic {
 		t.VHost = vhost
 		visit(&t)
 	}
@@ -42,12 +42,12 @@ func (s *Server) TrafficOf(name string, visit func(*Traffic)) {
 }
 
 func (c *Conn) eachTraffic(sample bool, visit func(*Traffic)) {
-	open, closed := c.listChannels()
+	openChannels, closedStats := c.listChannels()
 	visit(&Traffic{
 		VHost: c.VHost(), Connection: c.info.Name, First: sample && !c.sampled.Swap(true),
-		BytesReceived: c.in.received.Load(), BytesSent: c.bytesSent.Load(), Messages: closed,
+		BytesReceived: c.in.bytesReceived.Load(), BytesSent: c.bytesSent.Load(), Messages: closedStats,
 	})
-	for _, ch := range open {
+	for _, ch := range openChannels {
 		visit(&Traffic{VHost: c.VHost(), Connection: c.info.Name, Channel: ch.number, First: sample && !ch.sampled.Swap(true), Messages: ch.stats()})
 	}
 }
@@ -60,8 +60,8 @@ func (t *Traffic) Add(o *Traffic) {
 
 // unregister removes a connection that has ended, and adds its traffic to that of its vhost.
 func (s *Server) unregister(c *Conn) {
-	var all Traffic
-	c.eachTraffic(false, all.Add)
+	var total Traffic
+	c.eachTraffic(false, total.Add)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	name := c.info.Name
@@ -69,7 +69,7 @@ func (s *Server) unregister(c *Conn) {
 		delete(s.conns, name)
 	}
 	sum := s.closedTraffic[c.VHost()]
-	sum.Add(&all)
+	sum.Add(&total)
 	s.closedTraffic[c.VHost()] = sum
 }
 

@@ -17,8 +17,8 @@ const (
 	// txGuaranteedBytes is the memory that a connection's transactions may always use, even if the account is
 	// full. It applies separately to messages and to metadata.
 	txGuaranteedBytes = 16 << 10
-	// txAlarmPoll is how often a transaction checks whether an alarm has ended.
-	txAlarmPoll = 100 * time.Millisecond
+	// txAlarmPollInterval is how often a transaction checks whether an alarm has ended.
+	txAlarmPollInterval = 100 * time.Millisecond
 
 	publishBytes = int64(unsafe.Sizeof(mq.Publish{}))
 )
@@ -32,12 +32,12 @@ type txMemory struct{ messages, metadata atomic.Int64 }
 // space, and the rest in the spool. Waiting for memory instead could deadlock, because only a commit frees
 // it. Only the goroutine that runs its channel may use a Transaction. Closing the channel discards it.
 type Transaction struct {
-	channel  *Channel
-	inMemory []mq.Publish
-	reserved int64 // bytes reserved for inMemory
-	metadata int64 // see ReserveMetadata
+	channel        *Channel
+	memoryMessages []mq.Publish
+	reservedBytes  int64 // bytes reserved for memoryMessages
+	metadataBytes  int64 // see ReserveMetadata
 
-	spooled      *spool.Buffer // the messages that follow inMemory; nil if there are none
+	spoolBuffer  *spool.Buffer // the messages that follow memoryMessages; nil if there are none
 	spooledCount int
 	marks        map[int]*mq.Mark // of spooled messages, by their position
 }
@@ -46,7 +46,7 @@ type Transaction struct {
 func (ch *Channel) NewTransaction() *Transaction { return &Transaction{channel: ch} }
 
 // Len returns the number of messages.
-func (t *Transaction) Len() int { return len(t.inMemory) + t.spooledCount }
+func (t *Transaction) Len() int { return len(t.memoryMessages) + t.spooledCount }
 
 func (t *Transaction) account() *budget.Account {
 	return t.channel.conn.Config.Budget.Account(budget.Transactions)
@@ -58,15 +58,15 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 	if t.Len() == 0 {
 		t.channel.trackTransaction(t)
 	}
-	if bytes := publishBytes + int64(cap(p.Content)); t.spooled == nil && t.reserve(bytes) {
-		t.inMemory, t.reserved = append(t.inMemory, *p), t.reserved+bytes
+	if bytes := publishBytes + int64(cap(p.Content)); t.spoolBuffer == nil && t.tryReserveMemory(bytes) {
+		t.memoryMessages, t.reservedBytes = append(t.memoryMessages, *p), t.reservedBytes+bytes
 		return nil
 	}
 	c := t.channel.conn
 	for c.Alarmed() { // wait, so that spooling does not fill the disk beyond its limit
 		beforeWait()
 		select {
-		case <-time.After(txAlarmPoll):
+		case <-time.After(txAlarmPollInterval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -77,7 +77,7 @@ func (t *Transaction) Add(ctx context.Context, p *mq.Publish, beforeWait func())
 	return nil
 }
 
-func (t *Transaction) reserve(bytes int64) bool {
+func (t *Transaction) tryReserveMemory(bytes int64) bool {
 	c := t.channel.conn
 	if c.txMemory.messages.Load()+bytes <= txGuaranteedBytes || c.Config.Spool == nil {
 		t.account().Add(bytes)
@@ -94,7 +94,7 @@ func (t *Transaction) reserve(bytes int64) bool {
 // One connection therefore leaves half of the limit to others.
 func (t *Transaction) ReserveMetadata(bytes int) error {
 	c, n := t.channel.conn, int64(bytes)
-	unused := t.account().Limit() - c.server.txMetadata.Load()
+	unused := t.account().Limit() - c.server.txMetadataBytes.Load()
 	if c.txMemory.metadata.Load()+n > max(txGuaranteedBytes, unused) {
 		return errTxMetadata
 	}
@@ -105,9 +105,9 @@ func (t *Transaction) ReserveMetadata(bytes int) error {
 }
 
 func (t *Transaction) countMetadata(bytes int64) {
-	t.metadata += bytes
+	t.metadataBytes += bytes
 	t.channel.conn.txMemory.metadata.Add(bytes)
-	t.channel.conn.server.txMetadata.Add(bytes)
+	t.channel.conn.server.txMetadataBytes.Add(bytes)
 }
 
 // PublishFunc passes a message and the context to Channel.PublishStaged, and must not replace p.Waits. If it
@@ -117,12 +117,12 @@ type PublishFunc func(ctx context.Context, p *mq.Publish) error
 // Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
 func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 	defer t.Discard()
-	for i := range t.inMemory {
-		if err := publish(ctx, &t.inMemory[i]); err != nil {
+	for i := range t.memoryMessages {
+		if err := publish(ctx, &t.memoryMessages[i]); err != nil {
 			return err
 		}
 	}
-	t.releaseInMemory()
+	t.releaseMemoryMessages()
 	for i := range t.spooledCount {
 		if err := t.publishSpooled(ctx, t.marks[i], publish); err != nil {
 			return err
@@ -133,22 +133,22 @@ func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 
 // Discard drops all messages, and releases the metadata.
 func (t *Transaction) Discard() {
-	t.releaseInMemory()
-	if t.metadata > 0 {
-		t.account().Release(t.metadata)
-		t.countMetadata(-t.metadata)
+	t.releaseMemoryMessages()
+	if t.metadataBytes > 0 {
+		t.account().Release(t.metadataBytes)
+		t.countMetadata(-t.metadataBytes)
 	}
-	if t.spooled != nil {
-		t.spooled.Clear()
+	if t.spoolBuffer != nil {
+		t.spoolBuffer.Clear()
 	}
 	delete(t.channel.transactions, t)
 	*t = Transaction{channel: t.channel}
 }
 
-func (t *Transaction) releaseInMemory() {
-	t.account().Release(t.reserved)
-	t.channel.conn.txMemory.messages.Add(-t.reserved)
-	t.inMemory, t.reserved = nil, 0
+func (t *Transaction) releaseMemoryMessages() {
+	t.account().Release(t.reservedBytes)
+	t.channel.conn.txMemory.messages.Add(-t.reservedBytes)
+	t.memoryMessages, t.reservedBytes = nil, 0
 }
 
 func (ch *Channel) trackTransaction(t *Transaction) {

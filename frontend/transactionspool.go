@@ -32,8 +32,8 @@ const (
 	txRetryInterval = 5 * time.Second
 )
 
-// spooledHead precedes the content of a message in the spool.
-type spooledHead struct {
+// spoolRecordHeader precedes the content of a message in the spool.
+type spoolRecordHeader struct {
 	ContentBytes          uint32
 	ExpirationMs          int64
 	Priority              uint8
@@ -41,15 +41,15 @@ type spooledHead struct {
 }
 
 func (t *Transaction) appendToSpool(p *mq.Publish) error {
-	if t.spooled == nil {
-		t.spooled, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
+	if t.spoolBuffer == nil {
+		t.spoolBuffer, t.marks = t.channel.conn.Config.Spool.NewBuffer(), map[int]*mq.Mark{}
 	}
-	head, err := binary.Append(nil, binary.BigEndian, &spooledHead{uint32(len(p.Content)), p.ExpirationMs, p.Priority, p.Mandatory, p.Persistent})
+	head, err := binary.Append(nil, binary.BigEndian, &spoolRecordHeader{uint32(len(p.Content)), p.ExpirationMs, p.Priority, p.Mandatory, p.Persistent})
 	if err == nil {
-		err = t.spooled.Append(head)
+		err = t.spoolBuffer.Append(head)
 	}
 	if err == nil {
-		err = t.spooled.Append(p.Content)
+		err = t.spoolBuffer.Append(p.Content)
 	}
 	if p.Mark != nil {
 		t.marks[t.spooledCount] = p.Mark
@@ -60,22 +60,22 @@ func (t *Transaction) appendToSpool(p *mq.Publish) error {
 
 // publishSpooled publishes the next spooled message, and removes it.
 func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish PublishFunc) error {
-	var head spooledHead
+	var head spoolRecordHeader
 	encoded := make([]byte, binary.Size(&head))
-	if err := t.spooled.Peek(encoded); err != nil {
+	if err := t.spoolBuffer.Peek(encoded); err != nil {
 		return err
 	}
-	t.spooled.Discard(len(encoded))
+	t.spoolBuffer.Discard(len(encoded))
 	if _, err := binary.Decode(encoded, binary.BigEndian, &head); err != nil {
 		return err
 	}
-	defer t.spooled.Discard(int(head.ContentBytes))
-	load := func(ctx context.Context, waits func(reason string)) error {
+	defer t.spoolBuffer.Discard(int(head.ContentBytes))
+	load := func(ctx context.Context, onWait func(reason string)) error {
 		p := mq.Publish{
-			Content: make(mq.Content, head.ContentBytes), Mark: mark, Waits: waits,
+			Content: make(mq.Content, head.ContentBytes), Mark: mark, Waits: onWait,
 			ExpirationMs: head.ExpirationMs, Priority: head.Priority, Mandatory: head.Mandatory, Persistent: head.Persistent,
 		}
-		if err := t.spooled.Peek(p.Content); err != nil {
+		if err := t.spoolBuffer.Peek(p.Content); err != nil {
 			return err
 		}
 		return publish(ctx, &p)
@@ -87,19 +87,19 @@ func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish
 }
 
 // loadFunc reads a spooled message and publishes it, with waits as mq.Publish.Waits.
-type loadFunc func(ctx context.Context, waits func(reason string)) error
+type loadFunc func(ctx context.Context, onWait func(reason string)) error
 
 // publishLarge repeats tryPublishLarge until the message is published or fails.
 func (t *Transaction) publishLarge(ctx context.Context, bytes int64, load loadFunc) error {
-	c, held := t.channel.conn, false
+	c, holdStarted := t.channel.conn, false
 	onAlarm := func(reason string) {
-		if !held { // the connection stays blocked between attempts
-			held = true
+		if !holdStarted { // the connection stays blocked between attempts
+			holdStarted = true
 			c.BeginHold(reason)
 		}
 	}
 	defer func() {
-		if held {
+		if holdStarted {
 			c.EndHold()
 		}
 	}()
@@ -118,22 +118,22 @@ func (t *Transaction) publishLarge(ctx context.Context, bytes int64, load loadFu
 // tryPublishLarge calls load under a reservation. It reports whether it dropped the message because of an alarm.
 func (t *Transaction) tryPublishLarge(ctx context.Context, bytes int64, load loadFunc, onAlarm func(reason string)) (dropped bool, err error) {
 	c := t.channel.conn
-	if !c.server.txLoads.TryReserve(bytes) {
+	if !c.server.txLoadAccount.TryReserve(bytes) {
 		c.session.Flush() // send the earlier messages before blocking
-		if err := c.server.txLoads.Reserve(ctx, bytes); err != nil {
+		if err := c.server.txLoadAccount.Reserve(ctx, bytes); err != nil {
 			return false, err
 		}
 	}
-	r := &loadReservation{account: c.server.txLoads, bytes: bytes}
+	r := &loadReservation{account: c.server.txLoadAccount, bytes: bytes}
 	defer r.release()
 	t.account().Add(bytes)
 	defer t.account().Release(bytes)
-	defer time.AfterFunc(txBlockedAfter, func() { r.moveTo(c.server.txBlocked) }).Stop()
+	defer time.AfterFunc(txBlockedAfter, func() { r.moveTo(c.server.txBlockedAccount) }).Stop()
 
-	attempt, cancel := context.WithCancel(ctx)
+	attemptCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	err = load(attempt, func(reason string) {
-		if onAlarm(reason); !r.moveTo(c.server.txBlocked) {
+	err = load(attemptCtx, func(reason string) {
+		if onAlarm(reason); !r.moveTo(c.server.txBlockedAccount) {
 			dropped = true
 			cancel()
 		}
@@ -150,14 +150,14 @@ type loadReservation struct {
 
 // moveTo moves the reservation to the given account if that has space. It reports whether the reservation is
 // now in that account.
-func (r *loadReservation) moveTo(to *budget.Account) bool {
+func (r *loadReservation) moveTo(target *budget.Account) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.account != nil && r.account != to && to.TryReserve(r.bytes) {
+	if r.account != nil && r.account != target && target.TryReserve(r.bytes) {
 		r.account.Release(r.bytes)
-		r.account = to
+		r.account = target
 	}
-	return r.account == to
+	return r.account == target
 }
 
 func (r *loadReservation) release() {

@@ -56,14 +56,14 @@ func (c *Conn) IsPreauthenticated() bool {
 	return ok && internal.User() != nil
 }
 
-// layered is a connection on top of another one.
-type layered interface{ NetConn() net.Conn }
+// layeredConn is a connection on top of another one.
+type layeredConn interface{ NetConn() net.Conn }
 
 // findLayer returns the outermost layer of a connection that is a T.
 func findLayer[T any](nc net.Conn) (T, bool) {
 	for {
 		layer, found := nc.(T)
-		upper, ok := nc.(layered)
+		upper, ok := nc.(layeredConn)
 		if found || !ok {
 			return layer, found
 		}
@@ -73,14 +73,14 @@ func findLayer[T any](nc net.Conn) (T, bool) {
 
 // rawSocket returns the lowest layer of a connection.
 func rawSocket(nc net.Conn) net.Conn {
-	for upper, ok := nc.(layered); ok; upper, ok = nc.(layered) {
+	for upper, ok := nc.(layeredConn); ok; upper, ok = nc.(layeredConn) {
 		nc = upper.NetConn()
 	}
 	return nc
 }
 
-// awaitPeer returns the client's address. Behind a proxy, it reads the PROXY header until the deadline.
-func awaitPeer(ctx context.Context, nc net.Conn, deadline time.Time) net.Addr {
+// awaitPeerAddress returns the client's address. Behind a proxy, it reads the PROXY header until the deadline.
+func awaitPeerAddress(ctx context.Context, nc net.Conn, deadline time.Time) net.Addr {
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
 	_ = nc.SetReadDeadline(deadline) // a read reports the failure
 	return nc.RemoteAddr()
@@ -95,7 +95,7 @@ func (c *Conn) handshakeTransport() error {
 		err = t.Handshake(ctx)
 	}
 	if err != nil {
-		c.server.count.connectionErrors.Add(1)
+		c.server.counters.connectionErrors.Add(1)
 	}
 	return err
 }
@@ -108,14 +108,14 @@ func (c *Conn) handshakeTLS(ctx context.Context) error {
 		return nil
 	}
 	err := t.HandshakeContext(ctx)
-	record, plain := errors.AsType[tls.RecordHeaderError](err)
+	recordErr, isPlaintext := errors.AsType[tls.RecordHeaderError](err)
 	switch name := strings.ToUpper(c.protocol); {
 	case err == nil:
 		c.info.TLS = new(t.ConnectionState())
 		return nil
-	case plain && strings.HasPrefix(string(record.RecordHeader[:]), name):
+	case isPlaintext && strings.HasPrefix(string(recordErr.RecordHeader[:]), name):
 		err = fmt.Errorf("the client uses %s without TLS, but this port requires TLS", name)
-	case plain:
+	case isPlaintext:
 		err = errors.New("the client does not use TLS, but this port requires TLS")
 	}
 	return fmt.Errorf("TLS: %w", err)

@@ -14,29 +14,29 @@ const emptyUnackedCapMax = 1024
 // increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the front.
 // The zero value is empty. The lock of the connection's WriteQueue guards it.
 type UnackedSet[V any] struct {
-	entries []unackedEntry[V] // [head:] in use
-	head    int
-	removed int // entries in [head:] that were settled out of order
-	// counted is the number of remaining entries that were delivered to consumers. A shared prefetch
+	entries      []unackedEntry[V] // [head:] in use
+	head         int
+	removedCount int // entries in [head:] that were settled out of order
+	// prefetchCount is the number of remaining entries that were delivered to consumers. A shared prefetch
 	// limit applies to these.
-	counted int
-	// byConsumer breaks down counted by consumer. It is nil until CountFor is called.
-	byConsumer map[mq.ConsumerID]int
-	marked     []uint64 // tags marked by Mark, until RemoveMarked or Unmark
-	// markedBelow is a tag below which no entry is live. A transaction leaves its settlements marked, and the
+	prefetchCount int
+	// prefetchByConsumer breaks down counted by consumer. It is nil until CountFor is called.
+	prefetchByConsumer map[mq.ConsumerID]int
+	markedTags         []uint64 // tags marked by Mark, until RemoveMarked or Unmark
+	// minLiveTag is a tag below which no entry is live. A transaction leaves its settlements marked, and the
 	// next settlement with multiple must not scan them again.
-	markedBelow uint64
+	minLiveTag uint64
 	// maxRecalledTag is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
 	// been recalled, so settling it is not an error.
 	maxRecalledTag uint64
 }
 
 type unackedEntry[V any] struct {
-	value   V // first, because Go pads a zero-size last field
-	tag     uint64
-	held    mq.Held
-	counted bool
-	state   unackedState
+	value             V // first, because Go pads a zero-size last field
+	tag               uint64
+	held              mq.Held
+	countsForPrefetch bool
+	state             unackedState
 }
 
 type unackedState uint8
@@ -49,24 +49,24 @@ const (
 
 // Add appends a delivery. Its tag must be higher than all earlier ones. If counted is set, the delivery
 // counts toward a shared prefetch limit; see Counted.
-func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, counted bool, value V) {
+func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, countsForPrefetch bool, value V) {
 	if u.head > 64 && u.head > len(u.entries)/2 {
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)
 		u.head = 0
 	}
-	u.entries = append(u.entries, unackedEntry[V]{value: value, tag: tag, held: h, counted: counted})
-	if counted {
-		u.count(h.Consumer, 1)
+	u.entries = append(u.entries, unackedEntry[V]{value: value, tag: tag, held: h, countsForPrefetch: countsForPrefetch})
+	if countsForPrefetch {
+		u.addPrefetchCount(h.Consumer, 1)
 	}
 }
 
-func (u *UnackedSet[V]) count(c mq.ConsumerID, n int) {
-	u.counted += n
-	if u.byConsumer == nil {
+func (u *UnackedSet[V]) addPrefetchCount(c mq.ConsumerID, n int) {
+	u.prefetchCount += n
+	if u.prefetchByConsumer == nil {
 		return
 	}
-	if u.byConsumer[c] += n; u.byConsumer[c] == 0 {
-		delete(u.byConsumer, c)
+	if u.prefetchByConsumer[c] += n; u.prefetchByConsumer[c] == 0 {
+		delete(u.prefetchByConsumer, c)
 	}
 }
 
@@ -123,15 +123,15 @@ func (u *UnackedSet[V]) Mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Hel
 		}
 	}
 	if multiple && first <= last {
-		if u.markedBelow > u.entries[first].tag {
-			first, _ = u.find(u.markedBelow)
+		if u.minLiveTag > u.entries[first].tag {
+			first, _ = u.find(u.minLiveTag)
 		}
-		u.markedBelow = max(u.markedBelow, u.entries[last].tag+1)
+		u.minLiveTag = max(u.minLiveTag, u.entries[last].tag+1)
 	}
 	for i := first; i <= last; i++ {
 		if e := &u.entries[i]; e.state == stateLive {
 			e.state = stateMarked
-			u.marked = append(u.marked, e.tag)
+			u.markedTags = append(u.markedTags, e.tag)
 			dst = append(dst, e.held)
 		}
 	}
@@ -140,15 +140,15 @@ func (u *UnackedSet[V]) Mark(tag uint64, multiple bool, dst []mq.Held) ([]mq.Hel
 
 // RemoveMarked removes the n most recently marked entries, after the broker has accepted them.
 func (u *UnackedSet[V]) RemoveMarked(n int) {
-	from := max(len(u.marked)-n, 0)
-	for _, tag := range u.marked[from:] {
+	from := max(len(u.markedTags)-n, 0)
+	for _, tag := range u.markedTags[from:] {
 		at, ok := u.find(tag)
 		if !ok {
 			continue
 		}
 		u.removeAt(at)
 	}
-	u.marked = u.marked[:from]
+	u.markedTags = u.markedTags[:from]
 	u.compact()
 }
 
@@ -156,13 +156,13 @@ func (u *UnackedSet[V]) removeAt(at int) {
 	e := &u.entries[at]
 	var zero V
 	e.state, e.value = stateRemoved, zero
-	u.removed++
-	if e.counted {
-		u.count(e.held.Consumer, -1)
+	u.removedCount++
+	if e.countsForPrefetch {
+		u.addPrefetchCount(e.held.Consumer, -1)
 	}
 	for u.head < len(u.entries) && u.entries[u.head].state == stateRemoved {
 		u.head++
-		u.removed--
+		u.removedCount--
 	}
 }
 
@@ -171,28 +171,28 @@ func (u *UnackedSet[V]) compact() {
 	if u.head == len(u.entries) {
 		u.entries, u.head = u.entries[:0], 0
 		if cap(u.entries) > emptyUnackedCapMax {
-			u.entries, u.marked = nil, nil
+			u.entries, u.markedTags = nil, nil
 		}
 		return
 	}
-	if u.removed > 64 && u.removed > (len(u.entries)-u.head)/2 {
+	if u.removedCount > 64 && u.removedCount > (len(u.entries)-u.head)/2 {
 		live := slices.DeleteFunc(u.entries[u.head:], func(e unackedEntry[V]) bool { return e.state == stateRemoved })
-		u.entries, u.removed = u.entries[:u.head+len(live)], 0
+		u.entries, u.removedCount = u.entries[:u.head+len(live)], 0
 	}
 }
 
 // Recall removes the live entries of consumer c whose seq is in the sorted seqs, and calls removed for each.
-func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, removed func(tag uint64, value V)) {
-	for at, left := u.head, len(seqs); at < len(u.entries) && left > 0; at++ {
+func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, onRemove func(tag uint64, value V)) {
+	for at, remaining := u.head, len(seqs); at < len(u.entries) && remaining > 0; at++ {
 		e := &u.entries[at]
 		if e.state != stateLive || e.held.Consumer != c {
 			continue
 		}
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
 			u.maxRecalledTag = max(u.maxRecalledTag, e.tag)
-			removed(e.tag, e.value)
+			onRemove(e.tag, e.value)
 			u.removeAt(at)
-			left--
+			remaining--
 		}
 	}
 	u.compact()
@@ -200,39 +200,39 @@ func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, removed func(tag 
 
 // Unmark makes the marked entries outstanding again, when a transaction is rolled back.
 func (u *UnackedSet[V]) Unmark() {
-	for _, tag := range u.marked {
+	for _, tag := range u.markedTags {
 		if at, ok := u.find(tag); ok {
 			u.entries[at].state = stateLive
 		}
 	}
-	u.marked, u.markedBelow = u.marked[:0], 0
+	u.markedTags, u.minLiveTag = u.markedTags[:0], 0
 }
 
 // CountFor returns the number of counted entries of consumer c.
 func (u *UnackedSet[V]) CountFor(c mq.ConsumerID) int {
-	if u.byConsumer == nil {
-		u.byConsumer = map[mq.ConsumerID]int{}
+	if u.prefetchByConsumer == nil {
+		u.prefetchByConsumer = map[mq.ConsumerID]int{}
 		for _, e := range u.entries[u.head:] {
-			if e.counted && e.state != stateRemoved {
-				u.byConsumer[e.held.Consumer]++
+			if e.countsForPrefetch && e.state != stateRemoved {
+				u.prefetchByConsumer[e.held.Consumer]++
 			}
 		}
 	}
-	return u.byConsumer[c]
+	return u.prefetchByConsumer[c]
 }
 
 // Drain empties u and calls removed for all its entries, marked or not, oldest first.
-func (u *UnackedSet[V]) Drain(removed func(mq.Held, V)) {
+func (u *UnackedSet[V]) Drain(onRemove func(mq.Held, V)) {
 	for _, e := range u.entries[u.head:] {
 		if e.state != stateRemoved {
-			removed(e.held, e.value)
+			onRemove(e.held, e.value)
 		}
 	}
 	*u = UnackedSet[V]{}
 }
 
 // Len returns the number of entries, marked or not.
-func (u *UnackedSet[V]) Len() int { return len(u.entries) - u.head - u.removed }
+func (u *UnackedSet[V]) Len() int { return len(u.entries) - u.head - u.removedCount }
 
 // Counted returns the number of entries, marked or not, that were added with counted set.
-func (u *UnackedSet[V]) Counted() int { return u.counted }
+func (u *UnackedSet[V]) Counted() int { return u.prefetchCount }

@@ -16,7 +16,7 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var u UnackedSet[uint64]
 		live, marked := map[uint64]mq.Held{}, map[uint64]mq.Held{}
-		tag, recalled := uint64(0), uint64(0)
+		tag, maxRecalledTag := uint64(0), uint64(0)
 		for range 2000 {
 			switch rnd.IntN(7) {
 			case 0, 1:
@@ -25,27 +25,27 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				live[tag] = h
 				u.Add(tag, h, tag%2 == 0, tag)
 			case 2:
-				at, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
-				got, ok := u.Mark(at, multiple, nil)
-				_, want := live[at]
-				if _, found := marked[at]; at == 0 && multiple || at > 0 && at <= recalled && !found {
+				target, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
+				got, ok := u.Mark(target, multiple, nil)
+				_, want := live[target]
+				if _, found := marked[target]; target == 0 && multiple || target > 0 && target <= maxRecalledTag && !found {
 					want = true
 				}
 				if ok != want {
-					t.Fatalf("seed %d: Mark(%d, %v) = %v", seed, at, multiple, ok)
+					t.Fatalf("seed %d: Mark(%d, %v) = %v", seed, target, multiple, ok)
 				}
 				for _, h := range got {
 					k := uint64(h.Seq)
-					if _, found := live[k]; !found || k > at && at != 0 || k != at && !multiple {
-						t.Fatalf("seed %d: Mark(%d, %v) wrongly marked %d", seed, at, multiple, k)
+					if _, found := live[k]; !found || k > target && target != 0 || k != target && !multiple {
+						t.Fatalf("seed %d: Mark(%d, %v) wrongly marked %d", seed, target, multiple, k)
 					}
 					marked[k] = live[k]
 					delete(live, k)
 				}
 				if ok && multiple {
 					for k := range live {
-						if k <= at || at == 0 {
-							t.Fatalf("seed %d: Mark(%d, true) did not mark %d", seed, at, k)
+						if k <= target || target == 0 {
+							t.Fatalf("seed %d: Mark(%d, true) did not mark %d", seed, target, k)
 						}
 					}
 				}
@@ -53,15 +53,15 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				u.RemoveMarked(len(marked))
 				clear(marked)
 			case 5:
-				recalled = max(recalled, recallSome(rnd, &u, live, tag))
+				maxRecalledTag = max(maxRecalledTag, recallRandomEntries(rnd, &u, live, tag))
 			case 6:
-				at := rnd.Uint64N(tag + 2)
-				h, want := live[at]
-				value, ok := u.Get(at)
-				if taken := u.Take(at, nil); ok != want || ok != (len(taken) == 1) || ok && (value != at || taken[0] != h) {
-					t.Fatalf("seed %d: Get(%d) = %d, %v and Take = %v, want found = %v", seed, at, value, ok, taken, want)
+				target := rnd.Uint64N(tag + 2)
+				h, want := live[target]
+				value, ok := u.Get(target)
+				if taken := u.Take(target, nil); ok != want || ok != (len(taken) == 1) || ok && (value != target || taken[0] != h) {
+					t.Fatalf("seed %d: Get(%d) = %d, %v and Take = %v, want found = %v", seed, target, value, ok, taken, want)
 				}
-				delete(live, at)
+				delete(live, target)
 			case 4:
 				if rnd.IntN(4) == 0 {
 					u.Unmark()
@@ -78,8 +78,8 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 			for k := range marked {
 				counted += int(1 - k%2)
 			}
-			if u.counted != counted || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != counted || u.Len() != len(live)+len(marked) {
-				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.counted, counted, u.Len(), len(live)+len(marked))
+			if u.prefetchCount != counted || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != counted || u.Len() != len(live)+len(marked) {
+				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.prefetchCount, counted, u.Len(), len(live)+len(marked))
 			}
 		}
 		var rest []mq.Held
@@ -90,13 +90,13 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 	}
 }
 
-// recallSome occasionally recalls some live entries, and returns the highest recalled tag.
-func recallSome(rnd *rand.Rand, u *UnackedSet[uint64], live map[uint64]mq.Held, last uint64) (highest uint64) {
+// recallRandomEntries occasionally recalls some live entries, and returns the highest recalled tag.
+func recallRandomEntries(rnd *rand.Rand, u *UnackedSet[uint64], live map[uint64]mq.Held, lastTag uint64) (highest uint64) {
 	if rnd.IntN(10) > 0 {
 		return 0
 	}
 	consumerID := mq.ConsumerID(rnd.IntN(3))
-	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(last + 2)), mq.Seq(last), mq.Seq(last + 1)}
+	seqs := []mq.Seq{mq.Seq(rnd.Uint64N(lastTag + 2)), mq.Seq(lastTag), mq.Seq(lastTag + 1)}
 	slices.Sort(seqs)
 	u.Recall(consumerID, seqs, func(uint64, uint64) {})
 	for k, h := range live {
@@ -121,8 +121,8 @@ func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
 		}
 		u.RemoveMarked(1)
 	}
-	if cap(u.entries) > 4096 || u.counted != 1 {
-		t.Errorf("capacity = %d, counted = %d, want at most 4096 and 1", cap(u.entries), u.counted)
+	if cap(u.entries) > 4096 || u.prefetchCount != 1 {
+		t.Errorf("capacity = %d, counted = %d, want at most 4096 and 1", cap(u.entries), u.prefetchCount)
 	}
 }
 

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// slotTime is the resolution of the wheel: a callback runs at most this long after it is due.
-const slotTime = 250 * time.Millisecond
+// slotDuration is the resolution of the wheel: a callback runs at most this long after it is due.
+const slotDuration = 250 * time.Millisecond
 
 // timerWheel runs the callbacks of many long, recurring timeouts. It runs those that are due at about the same
 // time together, so that the CPU wakes once for all of them. The zero value is ready to use, and an empty wheel
 // has no running timer.
 type timerWheel struct {
 	mu        sync.Mutex // guards all below
-	begin     time.Time  // slots are counted from here
+	startTime time.Time  // slots are counted from here
 	slots     map[int64]map[*wheelEntry]struct{}
 	timer     *time.Timer
 	timerSlot int64 // the slot that the timer is set to
@@ -36,8 +36,8 @@ func (w *timerWheel) Add(at time.Time, callback func(now time.Time) (next time.T
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer == nil {
-		w.begin, w.slots, w.timerSlot = time.Now(), map[int64]map[*wheelEntry]struct{}{}, math.MaxInt64
-		w.timer = time.AfterFunc(math.MaxInt64, w.runDue)
+		w.startTime, w.slots, w.timerSlot = time.Now(), map[int64]map[*wheelEntry]struct{}{}, math.MaxInt64
+		w.timer = time.AfterFunc(math.MaxInt64, w.runDueCallbacks)
 	}
 	w.scheduleLocked(e, at)
 	return e
@@ -56,7 +56,7 @@ func (w *timerWheel) Remove(e *wheelEntry) {
 
 // scheduleLocked puts an entry into the first slot that ends at or after a time.
 func (w *timerWheel) scheduleLocked(e *wheelEntry, at time.Time) {
-	e.slot = int64((at.Sub(w.begin) + slotTime - 1) / slotTime)
+	e.slot = int64((at.Sub(w.startTime) + slotDuration - 1) / slotDuration)
 	if w.slots[e.slot] == nil {
 		w.slots[e.slot] = map[*wheelEntry]struct{}{}
 	}
@@ -68,21 +68,21 @@ func (w *timerWheel) scheduleLocked(e *wheelEntry, at time.Time) {
 }
 
 func (w *timerWheel) slotEnd(slot int64) time.Time {
-	return w.begin.Add(time.Duration(slot) * slotTime)
+	return w.startTime.Add(time.Duration(slot) * slotDuration)
 }
 
-// runDue runs the callbacks that are due.
-func (w *timerWheel) runDue() {
+// runDueCallbacks runs the callbacks that are due.
+func (w *timerWheel) runDueCallbacks() {
 	now := time.Now()
 	var due []*wheelEntry
 	w.mu.Lock()
 	w.timerSlot = math.MaxInt64
-	for slot, all := range w.slots {
+	for slot, entries := range w.slots {
 		if now.Before(w.slotEnd(slot)) {
 			w.timerSlot = min(w.timerSlot, slot)
 			continue
 		}
-		due = slices.AppendSeq(due, maps.Keys(all))
+		due = slices.AppendSeq(due, maps.Keys(entries))
 		delete(w.slots, slot)
 	}
 	if w.timerSlot != math.MaxInt64 {

@@ -29,17 +29,17 @@ const (
 // makes Run return once everything is written.
 type WriteQueue[T any] struct {
 	queueState
-	writer    *Writer
-	slicePool *sync.Pool
-	items     []T
-	recycled  []T // the writer's last batch, emptied
+	writer        *Writer
+	slicePool     *sync.Pool
+	items         []T
+	recycledItems []T // the writer's last batch, emptied
 }
 
 // queueState is the part of a WriteQueue that does not depend on its item type, and so is compiled once.
 type queueState struct {
-	memory     *budget.Meter
-	wake       chan struct{} // cap 1: wakes the writer
-	uncredited atomic.Int64  // see AddUncredited
+	memory          *budget.Meter
+	wake            chan struct{} // cap 1: wakes the writer
+	uncreditedBytes atomic.Int64  // see AddUncredited
 
 	sync.Mutex // guards all below, and the items
 	// Changed is broadcast when output has left the queue, and when the queue starts to close. A protocol may
@@ -49,8 +49,8 @@ type queueState struct {
 	queuedBytes, batchBytes int   // message bytes in the items, and in the writer's batch
 	queuedMemory            int64 // the memory charged for the queued items
 	blockedWaiters          int   // goroutines in WaitNotFull
-	idle                    bool  // the writer sleeps until wake
-	spooled                 bool  // earlier output was on disk when the writer last took a batch
+	writerIdle              bool  // the writer sleeps until wake
+	outputSpooled           bool  // earlier output was on disk when the writer last took a batch
 	closing                 bool
 	sealed                  bool
 	finished                bool
@@ -77,7 +77,7 @@ func (q *WriteQueue[T]) AddLocked(it *T, messageBytes int, memory int64) bool {
 	}
 	q.items = append(q.items, *it)
 	q.CountLocked(messageBytes, memory)
-	if q.idle {
+	if q.writerIdle {
 		q.wakeWriterLocked()
 	}
 	return true
@@ -101,7 +101,7 @@ func (q *queueState) CountLocked(messageBytes int, memory int64) {
 }
 
 func (q *queueState) wakeWriterLocked() {
-	q.idle = false
+	q.writerIdle = false
 	select {
 	case q.wake <- struct{}{}:
 	default: // the previous signal is still pending
@@ -115,15 +115,15 @@ func (q *queueState) QueuedBytesLocked() int { return q.queuedBytes }
 func (q *queueState) PendingBytes() (bytes int, busy bool) {
 	q.Lock()
 	defer q.Unlock()
-	return q.queuedBytes + q.batchBytes, !q.idle
+	return q.queuedBytes + q.batchBytes, !q.writerIdle
 }
 
 // AddUncredited counts output against UncreditedBytesMax, until the encoder passes it to
 // Writer.CountUncredited. The output need not be queued yet.
-func (q *queueState) AddUncredited(bytes int) { q.uncredited.Add(int64(bytes)) }
+func (q *queueState) AddUncredited(bytes int) { q.uncreditedBytes.Add(int64(bytes)) }
 
 func (q *queueState) releaseUncredited(bytes int64) {
-	if left := q.uncredited.Add(-bytes); left <= UncreditedBytesMax && left+bytes > UncreditedBytesMax {
+	if remaining := q.uncreditedBytes.Add(-bytes); remaining <= UncreditedBytesMax && remaining+bytes > UncreditedBytesMax {
 		q.broadcast()
 	}
 }
@@ -135,7 +135,7 @@ func (q *queueState) broadcast() {
 }
 
 // IsFull reports whether the uncredited output exceeds UncreditedBytesMax.
-func (q *queueState) IsFull() bool { return q.uncredited.Load() > UncreditedBytesMax }
+func (q *queueState) IsFull() bool { return q.uncreditedBytes.Load() > UncreditedBytesMax }
 
 // WaitNotFull blocks while IsFull, until the queue is closing or sealed, or ctx ends.
 func (q *queueState) WaitNotFull(ctx context.Context) {
@@ -154,7 +154,7 @@ func (q *queueState) WaitNotFull(ctx context.Context) {
 func (q *queueState) WaitQueuedBelow(ctx context.Context, limit int) error {
 	q.Lock()
 	defer q.Unlock()
-	return q.waitLocked(ctx, func() bool { return !q.spooled && q.queuedBytes < limit })
+	return q.waitLocked(ctx, func() bool { return !q.outputSpooled && q.queuedBytes < limit })
 }
 
 func (q *queueState) waitLocked(ctx context.Context, done func() bool) error {
@@ -175,7 +175,7 @@ func (q *queueState) waitLocked(ctx context.Context, done func() bool) error {
 func (q *queueState) IsStalled() bool {
 	q.Lock()
 	defer q.Unlock()
-	return q.blockedWaiters > 0 && !q.idle
+	return q.blockedWaiters > 0 && !q.writerIdle
 }
 
 // BeginClosing ends all calls of WaitNotFull. The protocol decides which items it still adds.
@@ -203,28 +203,28 @@ func (q *queueState) Finish() {
 	q.wakeWriterLocked()
 }
 
-// take returns the queued items, and keeps last, the previous batch, for reuse. If no items are queued, idle
+// takeBatch returns the queued items, and keeps last, the previous batch, for reuse. If no items are queued, idle
 // reports whether the writer must wait on wake, and finished reports whether the writer must exit after its
 // remaining work.
-func (q *WriteQueue[T]) take(last []T, maySleep bool) (batch []T, idle, finished bool) {
-	clear(last) // let the items' references be collected
+func (q *WriteQueue[T]) takeBatch(lastBatch []T, maySleep bool) (batch []T, idle, finished bool) {
+	clear(lastBatch) // let the items' references be collected
 	q.Lock()
 	defer q.Unlock()
-	if cap(last) > 0 && cap(last) <= busyItemsMax {
-		q.recycled = last[:0]
+	if cap(lastBatch) > 0 && cap(lastBatch) <= busyItemsMax {
+		q.recycledItems = lastBatch[:0]
 	}
 	q.batchBytes, q.queuedBytes = q.queuedBytes, 0
 	q.writer.batchMemory, q.queuedMemory = q.queuedMemory, 0
-	q.spooled = q.writer.conn.isSpooled()
+	q.outputSpooled = q.writer.conn.isSpooled()
 	q.Changed.Broadcast()
-	q.idle = len(q.items) == 0 && maySleep && !q.spooled && !q.finished
+	q.writerIdle = len(q.items) == 0 && maySleep && !q.outputSpooled && !q.finished
 	if len(q.items) == 0 {
-		if q.idle {
+		if q.writerIdle {
 			q.releaseSlicesLocked()
 		}
-		return nil, q.idle, q.finished
+		return nil, q.writerIdle, q.finished
 	}
-	batch, q.items, q.recycled = q.items, q.recycled, nil
+	batch, q.items, q.recycledItems = q.items, q.recycledItems, nil
 	return batch, false, false
 }
 
@@ -238,11 +238,11 @@ func (q *WriteQueue[T]) releaseSlices() {
 }
 
 func (q *WriteQueue[T]) releaseSlicesLocked() {
-	q.items, q.recycled = q.recycle(q.items), q.recycle(q.recycled)
+	q.items, q.recycledItems = q.recycleSlice(q.items), q.recycleSlice(q.recycledItems)
 }
 
-// recycle returns an empty slice to the pool, unless it is small enough to keep.
-func (q *WriteQueue[T]) recycle(items []T) (kept []T) {
+// recycleSlice returns an empty slice to the pool, unless it is small enough to keep.
+func (q *WriteQueue[T]) recycleSlice(items []T) (kept []T) {
 	if cap(items) <= idleItemsMax {
 		return items
 	}
@@ -255,6 +255,6 @@ func (q *WriteQueue[T]) discard() {
 	q.Lock()
 	defer q.Unlock()
 	q.memory.Release(q.queuedMemory + q.writer.batchMemory)
-	q.items, q.queuedMemory, q.queuedBytes, q.batchBytes, q.spooled = nil, 0, 0, 0, false
+	q.items, q.queuedMemory, q.queuedBytes, q.batchBytes, q.outputSpooled = nil, 0, 0, 0, false
 	q.SealLocked()
 }

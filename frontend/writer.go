@@ -19,13 +19,13 @@ type Writer struct {
 	// Deferred, if the encoder sets it, is called once when the queue is next empty. It may append to Buf.
 	Deferred func()
 
-	conn           *Conn
-	queue          *queueState
-	pooled         *[]byte // the pool entry that backs Buf
-	wroteSinceTick bool
-	batchMemory    int64     // the memory of the current batch that ReleaseMemory has not yet released
-	uncredited     int64     // see CountUncredited
-	credits        []*Credit // the consumers' credit that has not been returned
+	conn            *Conn
+	queue           *queueState
+	poolEntry       *[]byte // the pool entry that backs Buf
+	wroteSinceTick  bool
+	batchMemory     int64     // the memory of the current batch that ReleaseMemory has not yet released
+	uncreditedBytes int64     // see CountUncredited
+	pendingCredits  []*Credit // the consumers' credit that has not been returned
 }
 
 // Credit is the link credit of one consumer's deliveries that are encoded but not yet reported to the broker.
@@ -54,13 +54,13 @@ func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err erro
 	var batch []T
 	for err == nil {
 		var idle, finished bool
-		switch batch, idle, finished = q.take(batch, !w.hasWork()); {
+		switch batch, idle, finished = q.takeBatch(batch, !w.hasPendingOutput()); {
 		case len(batch) > 0:
 			err = encode(batch)
 		case idle:
-			err = w.sleep(k)
+			err = w.waitWhileIdle(k)
 		default:
-			err = w.completeWork()
+			err = w.finishPendingOutput()
 			if err == nil && w.conn.isSpooled() {
 				w.releaseBuffer()
 				q.releaseSlices()
@@ -78,8 +78,8 @@ func (q *WriteQueue[T]) Run(encode func(batch []T) error, k Keepalive) (err erro
 func (q *WriteQueue[T]) WriteQueued(encode func(batch []T) error) error {
 	var batch []T
 	for {
-		if batch, _, _ = q.take(batch, false); len(batch) == 0 {
-			return q.writer.completeWork()
+		if batch, _, _ = q.takeBatch(batch, false); len(batch) == 0 {
+			return q.writer.finishPendingOutput()
 		}
 		if err := encode(batch); err != nil {
 			return err
@@ -87,13 +87,13 @@ func (q *WriteQueue[T]) WriteQueued(encode func(batch []T) error) error {
 	}
 }
 
-// hasWork reports whether completeWork has anything to do.
-func (w *Writer) hasWork() bool {
-	return len(w.Buf) > 0 || w.Deferred != nil || len(w.credits) > 0 || w.uncredited > 0
+// hasPendingOutput reports whether finishPendingOutput has anything to do.
+func (w *Writer) hasPendingOutput() bool {
+	return len(w.Buf) > 0 || w.Deferred != nil || len(w.pendingCredits) > 0 || w.uncreditedBytes > 0
 }
 
-// completeWork does the work that waits for an empty queue.
-func (w *Writer) completeWork() error {
+// finishPendingOutput does the work that waits for an empty queue.
+func (w *Writer) finishPendingOutput() error {
 	if deferred := w.Deferred; deferred != nil {
 		w.Deferred = nil
 		deferred()
@@ -105,8 +105,8 @@ func (w *Writer) completeWork() error {
 	return nil
 }
 
-// sleep blocks until the queue changes or a heartbeat is due.
-func (w *Writer) sleep(k Keepalive) (err error) {
+// waitWhileIdle blocks until the queue changes or a heartbeat is due.
+func (w *Writer) waitWhileIdle(k Keepalive) (err error) {
 	w.releaseBuffer()
 	select {
 	case <-w.queue.wake:
@@ -138,7 +138,7 @@ func (w *Writer) Flush() error {
 	err := w.Send(w.Buf)
 	w.Buf = w.Buf[:0]
 	if err == nil {
-		w.returnCredit(creditMessages)
+		w.returnCreditAbove(creditMessages)
 	}
 	return err
 }
@@ -153,7 +153,7 @@ func (w *Writer) ReleaseMemory(bytes int64) {
 // CountDelivery adds a delivery that is encoded or skipped to the credit of its consumer.
 func (w *Writer) CountDelivery(c *Credit, consumer mq.ConsumerID, contentBytes int) {
 	if c.messages == 0 {
-		w.credits = append(w.credits, c)
+		w.pendingCredits = append(w.pendingCredits, c)
 	}
 	c.consumer = consumer
 	c.messages++
@@ -161,14 +161,14 @@ func (w *Writer) CountDelivery(c *Credit, consumer mq.ConsumerID, contentBytes i
 }
 
 // CountUncredited records that output which was passed to WriteQueue.AddUncredited is encoded.
-func (w *Writer) CountUncredited(bytes int) { w.uncredited += int64(bytes) }
+func (w *Writer) CountUncredited(bytes int) { w.uncreditedBytes += int64(bytes) }
 
 // ReleaseUncredited subtracts the bytes recorded by CountUncredited from the queue's uncredited output, which
 // may unblock the reader. It does nothing while output is spooled.
 func (w *Writer) ReleaseUncredited() {
-	if w.uncredited > 0 && !w.conn.isSpooled() {
-		w.queue.releaseUncredited(w.uncredited)
-		w.uncredited = 0
+	if w.uncreditedBytes > 0 && !w.conn.isSpooled() {
+		w.queue.releaseUncredited(w.uncreditedBytes)
+		w.uncreditedBytes = 0
 	}
 }
 
@@ -176,16 +176,16 @@ func (w *Writer) ReleaseUncredited() {
 // deliveries must have been written.
 func (w *Writer) ReturnCredit() {
 	w.ReleaseUncredited()
-	w.returnCredit(0)
+	w.returnCreditAbove(0)
 }
 
-// returnCredit returns the credit that has reached messagesMin or creditBytes, unless output is spooled.
-func (w *Writer) returnCredit(messagesMin int) {
+// returnCreditAbove returns the credit that has reached messagesMin or creditBytes, unless output is spooled.
+func (w *Writer) returnCreditAbove(messagesMin int) {
 	if w.conn.isSpooled() {
 		return
 	}
-	kept := w.credits[:0]
-	for _, c := range w.credits {
+	kept := w.pendingCredits[:0]
+	for _, c := range w.pendingCredits {
 		if c.messages < messagesMin && c.bytes < creditBytes {
 			kept = append(kept, c)
 			continue
@@ -193,28 +193,28 @@ func (w *Writer) returnCredit(messagesMin int) {
 		w.conn.session.Drained(c.consumer, c.messages, c.bytes)
 		*c = Credit{}
 	}
-	clear(w.credits[len(kept):])
-	w.credits = kept
+	clear(w.pendingCredits[len(kept):])
+	w.pendingCredits = kept
 }
 
 // AcquireBuffer takes Buf from a pool, unless the Writer has one. Run returns it before it waits.
 func (w *Writer) AcquireBuffer() {
-	if w.pooled == nil {
-		w.pooled, _ = w.conn.server.writeBuffers.Get().(*[]byte)
-		if w.pooled == nil {
-			w.pooled = new(make([]byte, 0, WriteBytes+4096))
+	if w.poolEntry == nil {
+		w.poolEntry, _ = w.conn.server.writeBuffers.Get().(*[]byte)
+		if w.poolEntry == nil {
+			w.poolEntry = new(make([]byte, 0, WriteBytes+4096))
 		}
-		w.Buf = (*w.pooled)[:0]
+		w.Buf = (*w.poolEntry)[:0]
 	}
 }
 
 func (w *Writer) releaseBuffer() {
-	if w.pooled == nil {
+	if w.poolEntry == nil {
 		return
 	}
 	if cap(w.Buf) <= 4*WriteBytes {
-		*w.pooled = w.Buf[:0]
-		w.conn.server.writeBuffers.Put(w.pooled)
+		*w.poolEntry = w.Buf[:0]
+		w.conn.server.writeBuffers.Put(w.poolEntry)
 	}
-	w.pooled, w.Buf = nil, nil
+	w.poolEntry, w.Buf = nil, nil
 }

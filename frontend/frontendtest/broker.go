@@ -25,29 +25,29 @@ type Broker struct {
 	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights
 
-	mu           sync.Mutex
-	queues       map[string]*queue
-	exchanges    map[string]*exchange
-	sessions     map[*session]struct{}
-	nextID       uint64
-	holdConfirms bool // confirms are withheld until Decide is called
-	held         []heldConfirm
-	undrained    int
-	settled      []mq.Verdict
-	flushes      int
-	renewed      int
+	mu             sync.Mutex
+	queues         map[string]*queue
+	exchanges      map[string]*exchange
+	sessions       map[*session]struct{}
+	nextID         uint64
+	holdConfirms   bool // confirms are withheld until Decide is called
+	heldConfirms   []heldConfirm
+	undrainedCount int
+	verdicts       []mq.Verdict
+	flushCount     int
+	renewalCount   int
 }
 
 // Renewed returns the number of renewed logins.
 func (b *Broker) Renewed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.renewed
+	return b.renewalCount
 }
 
 type heldConfirm struct {
-	to  mq.Confirmer
-	tag uint64
+	confirmer mq.Confirmer
+	tag       uint64
 }
 
 type exchange struct {
@@ -81,13 +81,13 @@ func (b *Broker) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 }
 
 // Open implements frontend.Broker.
-func (b *Broker) Open(_ context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *Broker) Open(_ context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
 	if vhost != "/" {
 		return nil, mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s := &session{broker: b, user: user.Name, forced: forced, consumers: map[mq.ConsumerID]*consumer{}}
+	s := &session{broker: b, user: user.Name, forceClose: forceClose, consumers: map[mq.ConsumerID]*consumer{}}
 	b.sessions[s] = struct{}{}
 	return s, nil
 }
@@ -103,25 +103,25 @@ func (b *Broker) HoldConfirms() {
 func (b *Broker) Waiting() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.held)
+	return len(b.heldConfirms)
 }
 
 // Decide reports the outcome of the publish with the given tag.
 func (b *Broker) Decide(tag uint64, o mq.Outcome) {
 	b.mu.Lock()
-	var to mq.Confirmer
-	for i, h := range b.held {
+	var confirmer mq.Confirmer
+	for i, h := range b.heldConfirms {
 		if h.tag == tag {
-			to = h.to
-			b.held = append(b.held[:i], b.held[i+1:]...)
+			confirmer = h.confirmer
+			b.heldConfirms = append(b.heldConfirms[:i], b.heldConfirms[i+1:]...)
 			break
 		}
 	}
 	b.mu.Unlock()
-	if to == nil {
+	if confirmer == nil {
 		panic(fmt.Sprintf("no publish %d waits", tag))
 	}
-	to.Confirm(tag, o)
+	confirmer.Confirm(tag, o)
 }
 
 // Sessions returns the number of open sessions.
@@ -135,14 +135,14 @@ func (b *Broker) Sessions() int {
 func (b *Broker) Undrained() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.undrained
+	return b.undrainedCount
 }
 
 // Settled returns the verdicts of all settlements so far, one for each message.
 func (b *Broker) Settled() []mq.Verdict {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return append([]mq.Verdict(nil), b.settled...)
+	return append([]mq.Verdict(nil), b.verdicts...)
 }
 
 // Ready returns the number of ready messages in a queue.
@@ -161,17 +161,17 @@ func (b *Broker) Recall(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queues[name]
-	taken := map[*consumer][]mq.Seq{}
+	seqsByConsumer := map[*consumer][]mq.Seq{}
 	for seq, u := range q.unacked {
 		if u.consumer != nil {
-			taken[u.consumer] = append(taken[u.consumer], seq)
+			seqsByConsumer[u.consumer] = append(seqsByConsumer[u.consumer], seq)
 		}
 	}
-	for c, seqs := range taken {
+	for c, seqs := range seqsByConsumer {
 		for _, seq := range seqs {
 			q.settle(seq, mq.Requeue)
 		}
-		c.to.(mq.Recaller).Recalled(seqs)
+		c.sink.(mq.Recaller).Recalled(seqs)
 	}
 	q.dispatch()
 }
@@ -179,18 +179,18 @@ func (b *Broker) Recall(name string) {
 // Force closes every connection with e.
 func (b *Broker) Force(e *mq.Error) {
 	b.mu.Lock()
-	var all []func(*mq.Error)
+	var closeFuncs []func(*mq.Error)
 	for s := range b.sessions {
-		all = append(all, s.forced)
+		closeFuncs = append(closeFuncs, s.forceClose)
 	}
 	b.mu.Unlock()
-	for _, f := range all {
+	for _, f := range closeFuncs {
 		f(e)
 	}
 }
 
-// change applies op. The caller holds mu.
-func (b *Broker) change(s *session, op mq.Op) (mq.Reply, error) {
+// applyOp applies op. The caller holds mu.
+func (b *Broker) applyOp(s *session, op mq.Op) (mq.Reply, error) {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		return b.declareQueue(s, op)
@@ -204,7 +204,7 @@ func (b *Broker) change(s *session, op mq.Op) (mq.Reply, error) {
 		}
 		return mq.Reply{Messages: uint32(len(q.ready))}, b.deleteQueue(q)
 	case mq.QueuePurge:
-		q, err := b.queue(op.Name)
+		q, err := b.findQueue(op.Name)
 		if err != nil {
 			return mq.Reply{}, err
 		}
@@ -212,16 +212,16 @@ func (b *Broker) change(s *session, op mq.Op) (mq.Reply, error) {
 		q.ready = nil
 		return mq.Reply{Messages: uint32(n)}, nil
 	case mq.QueueBind:
-		if _, err := b.queue(op.Queue); err != nil {
+		if _, err := b.findQueue(op.Queue); err != nil {
 			return mq.Reply{}, err
 		}
-		x, err := b.exchange(op.Exchange)
+		x, err := b.findExchange(op.Exchange)
 		if err == nil {
 			x.bindings = append(x.bindings, binding{op.Queue, op.RoutingKey})
 		}
 		return mq.Reply{}, err
 	case mq.ExchangeDeclare:
-		if _, err := b.exchange(op.Name); err != nil && op.Passive {
+		if _, err := b.findExchange(op.Name); err != nil && op.Passive {
 			return mq.Reply{}, err
 		} else if err != nil {
 			b.exchanges[op.Name] = &exchange{kind: op.Type, internal: op.Internal}
@@ -236,7 +236,7 @@ func (b *Broker) declareQueue(s *session, op mq.QueueDeclare) (mq.Reply, error) 
 	q := b.queues[op.Name]
 	switch {
 	case q == nil && op.Passive:
-		return mq.Reply{}, noQueue(op.Name)
+		return mq.Reply{}, queueNotFoundError(op.Name)
 	case q != nil && q.owner != nil && q.owner != s:
 		return mq.Reply{}, mq.Errorf(mq.ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '/'", op.Name)
 	case q == nil:
@@ -245,7 +245,7 @@ func (b *Broker) declareQueue(s *session, op mq.QueueDeclare) (mq.Reply, error) 
 			op.Name = fmt.Sprintf("amq.gen-%d", b.nextID)
 		}
 		b.nextID++
-		q = &queue{broker: b, name: op.Name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unsettled{}}
+		q = &queue{broker: b, name: op.Name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unackedMessage{}}
 		if op.Exclusive {
 			q.owner = s
 		}
@@ -258,23 +258,23 @@ func (b *Broker) deleteQueue(q *queue) error {
 	delete(b.queues, q.name)
 	for _, c := range q.consumers {
 		delete(c.session.consumers, c.id)
-		go c.to.Cancelled(mq.Errorf(mq.NotFound, "queue '%s' is gone", q.name)) // without holding mu
+		go c.sink.Cancelled(mq.Errorf(mq.NotFound, "queue '%s' is gone", q.name)) // without holding mu
 	}
 	return nil
 }
 
-func (b *Broker) queue(name string) (*queue, error) {
+func (b *Broker) findQueue(name string) (*queue, error) {
 	if q := b.queues[name]; q != nil {
 		return q, nil
 	}
-	return nil, noQueue(name)
+	return nil, queueNotFoundError(name)
 }
 
-func noQueue(name string) error {
+func queueNotFoundError(name string) error {
 	return mq.Errorf(mq.NotFound, "no queue '%s' in vhost '/'", name)
 }
 
-func (b *Broker) exchange(name string) (*exchange, error) {
+func (b *Broker) findExchange(name string) (*exchange, error) {
 	if x := b.exchanges[name]; x != nil {
 		return x, nil
 	}
@@ -289,20 +289,20 @@ func (b *Broker) route(name, key string) ([]*queue, error) {
 		}
 		return nil, nil
 	}
-	x, err := b.exchange(name)
+	x, err := b.findExchange(name)
 	if err != nil {
 		return nil, err
 	}
-	var to []*queue
+	var queues []*queue
 	for _, bind := range x.bindings {
-		if q := b.queues[bind.queue]; q != nil && matches(x.kind, bind.key, key) {
-			to = append(to, q)
+		if q := b.queues[bind.queue]; q != nil && bindingMatches(x.kind, bind.key, key) {
+			queues = append(queues, q)
 		}
 	}
-	return to, nil
+	return queues, nil
 }
 
-func matches(kind, pattern, key string) bool {
+func bindingMatches(kind, pattern, key string) bool {
 	switch kind {
 	case "fanout":
 		return true

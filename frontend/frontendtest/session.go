@@ -9,11 +9,11 @@ import (
 )
 
 type session struct {
-	broker    *Broker
-	user      string
-	forced    func(*mq.Error)
-	consumers map[mq.ConsumerID]*consumer // guarded by Broker.mu
-	closed    bool                        // guarded by Broker.mu
+	broker     *Broker
+	user       string
+	forceClose func(*mq.Error)
+	consumers  map[mq.ConsumerID]*consumer // guarded by Broker.mu
+	closed     bool                        // guarded by Broker.mu
 }
 
 // queue is guarded by Broker.mu.
@@ -24,7 +24,7 @@ type queue struct {
 	owner     *session // nil unless the queue is exclusive
 	lastSeq   mq.Seq
 	ready     []message // sorted by seq
-	unacked   map[mq.Seq]unsettled
+	unacked   map[mq.Seq]unackedMessage
 	consumers []*consumer
 }
 
@@ -34,7 +34,7 @@ type message struct {
 	content     mq.Content
 }
 
-type unsettled struct {
+type unackedMessage struct {
 	message
 	consumer *consumer // nil for basic.get
 	session  *session
@@ -45,7 +45,7 @@ type consumer struct {
 	session      *session
 	queue        *queue
 	spec         mq.ConsumeSpec
-	to           mq.Sink
+	sink         mq.Sink
 	unackedCount int
 }
 
@@ -62,7 +62,7 @@ func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 	}
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	return s.broker.change(s, op)
+	return s.broker.applyOp(s, op)
 }
 
 func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
@@ -82,21 +82,21 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 		}
 	}
 	b.mu.Lock()
-	to, err := b.route(string(p.Content.Exchange()), string(p.Content.RoutingKey()))
-	for _, q := range to {
+	queues, err := b.route(string(p.Content.Exchange()), string(p.Content.RoutingKey()))
+	for _, q := range queues {
 		q.lastSeq++
 		q.ready = append(q.ready, message{seq: q.lastSeq, content: p.Content})
 		q.dispatch()
 	}
-	hold := b.holdConfirms && p.Confirm != nil && len(to) > 0
+	hold := b.holdConfirms && p.Confirm != nil && len(queues) > 0
 	if hold {
-		b.held = append(b.held, heldConfirm{p.Confirm, p.Tag})
+		b.heldConfirms = append(b.heldConfirms, heldConfirm{p.Confirm, p.Tag})
 	}
 	b.mu.Unlock()
 	switch {
 	case err != nil:
 		return 0, err
-	case len(to) == 0:
+	case len(queues) == 0:
 		return mq.Unroutable, nil
 	case !hold && p.Confirm != nil:
 		p.Confirm.Confirm(p.Tag, mq.Confirmed)
@@ -118,7 +118,7 @@ func (s *session) Check(_ context.Context, p *mq.Publish) error {
 func (s *session) Flush() {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	s.broker.flushes++
+	s.broker.flushCount++
 }
 
 func (s *session) Get(ctx context.Context, name string, noAck bool) (mq.Delivery, bool, error) {
@@ -127,28 +127,28 @@ func (s *session) Get(ctx context.Context, name string, noAck bool) (mq.Delivery
 	}
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	q, err := s.broker.queue(name)
+	q, err := s.broker.findQueue(name)
 	if err != nil || len(q.ready) == 0 {
 		return mq.Delivery{}, false, err
 	}
-	d := q.take(s, nil, noAck)
+	d := q.dequeue(s, nil, noAck)
 	d.Remaining = uint32(len(q.ready))
 	return d, true, nil
 }
 
-func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	if err := s.runBeforeHook(ctx, "consume"); err != nil {
 		return 0, err
 	}
 	b := s.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	q, err := b.queue(spec.Queue)
+	q, err := b.findQueue(spec.Queue)
 	if err != nil {
 		return 0, err
 	}
 	b.nextID++
-	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: spec, to: to}
+	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: spec, sink: sink}
 	s.consumers[c.id] = c
 	q.consumers = append(q.consumers, c)
 	q.dispatch() // before consume-ok, which the interface allows
@@ -156,14 +156,14 @@ func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 }
 
 // Replies returns a name that is valid only in this Broker.
-func (s *session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
+func (s *session) Replies(sink mq.Sink) (mq.ConsumerID, string, error) {
 	b := s.broker
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.nextID++
 	name := fmt.Sprintf("amq.rabbitmq.reply-to.%d", b.nextID)
-	q := &queue{broker: b, name: name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unsettled{}}
-	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: mq.ConsumeSpec{NoAck: true}, to: to}
+	q := &queue{broker: b, name: name, id: mq.QueueID(b.nextID), unacked: map[mq.Seq]unackedMessage{}}
+	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: mq.ConsumeSpec{NoAck: true}, sink: sink}
 	s.consumers[c.id], q.consumers, b.queues[name] = c, []*consumer{c}, q
 	return c.id, name, nil
 }
@@ -203,7 +203,7 @@ func (s *session) Settle(_ context.Context, t mq.Settlement) error {
 	b := s.broker
 	b.mu.Lock()
 	for _, h := range t.Held {
-		b.settled = append(b.settled, t.Verdict)
+		b.verdicts = append(b.verdicts, t.Verdict)
 		for _, q := range b.queues {
 			if q.id == h.Queue {
 				q.settle(h.Seq, t.Verdict)
@@ -221,7 +221,7 @@ func (s *session) Settle(_ context.Context, t mq.Settlement) error {
 func (s *session) Drained(_ mq.ConsumerID, messages, _ int) {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	s.broker.undrained -= messages
+	s.broker.undrainedCount -= messages
 }
 
 // OpenChannel applies no limit.
@@ -257,16 +257,16 @@ func (s *session) Close() error {
 // dispatch delivers round robin while a consumer has credit.
 func (q *queue) dispatch() {
 	for len(q.ready) > 0 {
-		at := slices.IndexFunc(q.consumers, func(c *consumer) bool {
+		i := slices.IndexFunc(q.consumers, func(c *consumer) bool {
 			return c.spec.NoAck || c.hasCredit(c.spec.Prefetch) && c.hasCredit(c.spec.Credit)
 		})
-		if at < 0 {
+		if i < 0 {
 			return
 		}
-		c := q.consumers[at]
-		q.consumers = append(slices.Delete(q.consumers, at, at+1), c)
-		q.broker.undrained++
-		c.to.Deliver(q.take(c.session, c, c.spec.NoAck))
+		c := q.consumers[i]
+		q.consumers = append(slices.Delete(q.consumers, i, i+1), c)
+		q.broker.undrainedCount++
+		c.sink.Deliver(q.dequeue(c.session, c, c.spec.NoAck))
 	}
 }
 
@@ -275,8 +275,8 @@ func (c *consumer) hasCredit(n uint32) bool {
 	return n == 0 || n != mq.NoCredit && c.unackedCount < int(n)
 }
 
-// take takes the first ready message out of the queue.
-func (q *queue) take(s *session, c *consumer, noAck bool) mq.Delivery {
+// dequeue takes the first ready message out of the queue.
+func (q *queue) dequeue(s *session, c *consumer, noAck bool) mq.Delivery {
 	m := q.ready[0]
 	q.ready = q.ready[1:]
 	d := mq.Delivery{Queue: q.id, Seq: m.seq, Redelivered: m.redelivered, Content: m.content}
@@ -284,7 +284,7 @@ func (q *queue) take(s *session, c *consumer, noAck bool) mq.Delivery {
 		d.Consumer = c.id
 	}
 	if !noAck {
-		q.unacked[m.seq] = unsettled{m, c, s}
+		q.unacked[m.seq] = unackedMessage{m, c, s}
 		if c != nil {
 			c.unackedCount++
 		}
@@ -305,15 +305,15 @@ func (q *queue) settle(seq mq.Seq, v mq.Verdict) {
 		return
 	}
 	u.redelivered = u.redelivered || v != mq.Unsent
-	at, _ := slices.BinarySearchFunc(q.ready, seq, func(m message, s mq.Seq) int { return int(m.seq) - int(s) })
-	q.ready = slices.Insert(q.ready, at, u.message)
+	i, _ := slices.BinarySearchFunc(q.ready, seq, func(m message, s mq.Seq) int { return int(m.seq) - int(s) })
+	q.ready = slices.Insert(q.ready, i, u.message)
 }
 
 // Renew implements frontend.BrokerSession.
 func (s *session) Renew(mq.User) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
-	s.broker.renewed++
+	s.broker.renewalCount++
 	return nil
 }
 

@@ -19,7 +19,7 @@ func (s *Spool) NewBuffer() *Buffer { return &Buffer{spool: s} }
 // Append stores p. After an error, a part of p may be stored.
 func (b *Buffer) Append(p []byte) error {
 	stored := b.backlog.append(&b.spool.file, p)
-	if b.count(int64(stored)); stored < len(p) {
+	if b.addSize(int64(stored)); stored < len(p) {
 		return errNotStored
 	}
 	return nil
@@ -39,9 +39,9 @@ func (b *Buffer) Peek(p []byte) error {
 
 // Discard removes the oldest n bytes. The Buffer must have that many.
 func (b *Buffer) Discard(n int) {
-	b.count(-int64(n))
+	b.addSize(-int64(n))
 	for n > 0 {
-		piece := min(n, b.backlog.firstBytes())
+		piece := min(n, b.backlog.firstBlockBytes())
 		b.backlog.discard(&b.spool.file, piece)
 		n -= piece
 	}
@@ -50,10 +50,10 @@ func (b *Buffer) Discard(n int) {
 // Clear removes all bytes.
 func (b *Buffer) Clear() {
 	b.backlog.clear(&b.spool.file)
-	b.count(-b.bytes)
+	b.addSize(-b.bytes)
 }
 
-func (b *Buffer) count(bytes int64) {
-	b.bytes += bytes
-	b.spool.buffered.Add(bytes)
+func (b *Buffer) addSize(delta int64) {
+	b.bytes += delta
+	b.spool.bufferBytes.Add(delta)
 }

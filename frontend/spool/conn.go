@@ -23,10 +23,10 @@ type Conn struct {
 	// Memory counts the connection's output that is in memory. The protocol maintains it.
 	Memory budget.Meter
 
-	inner      net.Conn
-	spool      *Spool
-	hasBacklog atomic.Bool   // backlog is not empty
-	flushed    atomic.Uint64 // bytes that went from the backlog to the socket
+	inner        net.Conn
+	spool        *Spool
+	hasBacklog   atomic.Bool   // backlog is not empty
+	flushedBytes atomic.Uint64 // bytes that went from the backlog to the socket
 
 	writeMu   sync.Mutex // held during Write and Flush; guards backlog, diverted and timeSlice
 	backlog   backlog
@@ -46,7 +46,7 @@ func (c *Conn) NetConn() net.Conn { return c.inner }
 func (c *Conn) Spooled() bool { return c.hasBacklog.Load() }
 
 // Flushed returns the total of the spooled bytes that the socket has taken.
-func (c *Conn) Flushed() uint64 { return c.flushed.Load() }
+func (c *Conn) Flushed() uint64 { return c.flushedBytes.Load() }
 
 // Write sends b after any spooled bytes, or appends it to the spool if output is diverted. If the disk write
 // fails, Write waits for the socket instead.
@@ -108,7 +108,7 @@ func (c *Conn) flushPiece(buf []byte) error {
 	n, err := c.writeSocket(piece)
 	c.backlog.discard(&c.spool.file, n)
 	c.hasBacklog.Store(!c.backlog.isEmpty())
-	c.flushed.Add(uint64(n))
+	c.flushedBytes.Add(uint64(n))
 	return err
 }
 
@@ -173,7 +173,7 @@ func (c *Conn) Close() error {
 	if c.spool == nil {
 		return err
 	}
-	c.spool.forget(c)
+	c.spool.removeConn(c)
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
 	c.backlog.clear(&c.spool.file)

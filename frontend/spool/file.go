@@ -19,14 +19,14 @@ const (
 // blockFile is the spool file, from which connections allocate blocks.
 type blockFile struct {
 	*blockfile.File
-	log    *slog.Logger
-	stored atomic.Int64 // bytes
+	log         *slog.Logger
+	storedBytes atomic.Int64 // bytes
 
 	mu          sync.Mutex
 	lastWarning time.Time
 }
 
-func (f *blockFile) warn(err error) {
+func (f *blockFile) warnWriteFailure(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if time.Since(f.lastWarning) >= warnInterval {
@@ -49,12 +49,12 @@ func (l *backlog) append(f *blockFile, b []byte) (stored int) {
 	for stored < len(b) {
 		n, err := l.appendPiece(f, b[stored:])
 		if err != nil {
-			f.warn(err)
+			f.warnWriteFailure(err)
 			break
 		}
 		stored += n
 	}
-	f.stored.Add(int64(stored))
+	f.storedBytes.Add(int64(stored))
 	return stored
 }
 
@@ -83,15 +83,15 @@ func (l *backlog) appendPiece(f *blockFile, b []byte) (int, error) {
 
 // peek reads the first bytes into buf. The backlog must not be empty.
 func (l *backlog) peek(f *blockFile, buf []byte) ([]byte, error) {
-	buf = buf[:min(len(buf), l.firstBytes())]
+	buf = buf[:min(len(buf), l.firstBlockBytes())]
 	if err := f.Read(buf, l.blocks[0], l.start); err != nil {
 		return nil, fmt.Errorf("read spooled output: %w", err)
 	}
 	return buf, nil
 }
 
-// firstBytes returns the number of bytes in the first block.
-func (l *backlog) firstBytes() int {
+// firstBlockBytes returns the number of bytes in the first block.
+func (l *backlog) firstBlockBytes() int {
 	if len(l.blocks) == 1 {
 		return l.end - l.start
 	}
@@ -100,8 +100,8 @@ func (l *backlog) firstBytes() int {
 
 // discard drops n bytes of the first block.
 func (l *backlog) discard(f *blockFile, n int) {
-	f.stored.Add(-int64(n))
-	if l.start += n; l.firstBytes() == 0 {
+	f.storedBytes.Add(-int64(n))
+	if l.start += n; l.firstBlockBytes() == 0 {
 		f.Release(l.blocks[0])
 		l.blocks, l.start = l.blocks[1:], 0
 	}
@@ -109,6 +109,6 @@ func (l *backlog) discard(f *blockFile, n int) {
 
 func (l *backlog) clear(f *blockFile) {
 	for !l.isEmpty() {
-		l.discard(f, l.firstBytes())
+		l.discard(f, l.firstBlockBytes())
 	}
 }

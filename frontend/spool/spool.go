@@ -31,10 +31,10 @@ const checkInterval = 5 * time.Millisecond
 // Spool is the file and the connections of one node. It is safe for concurrent use. With a nil *Spool,
 // output stays in memory and is not counted.
 type Spool struct {
-	account  *budget.Account
-	file     blockFile
-	buffers  buffer.Pool
-	buffered atomic.Int64 // bytes of the file that are in Buffers
+	account     *budget.Account
+	file        blockFile
+	buffers     buffer.Pool
+	bufferBytes atomic.Int64 // bytes of the file that are in Buffers
 
 	mu    sync.Mutex
 	conns map[*Conn]struct{}
@@ -46,7 +46,7 @@ func New(path string, account *budget.Account, log *slog.Logger) *Spool {
 }
 
 // Bytes returns how much output is on disk.
-func (s *Spool) Bytes() int64 { return s.file.stored.Load() - s.buffered.Load() }
+func (s *Spool) Bytes() int64 { return s.file.storedBytes.Load() - s.bufferBytes.Load() }
 
 // Run interrupts blocked writes while memory is under pressure, until ctx ends. It first deletes the file
 // of an earlier process.
@@ -90,7 +90,7 @@ func (s *Spool) Wrap(nc net.Conn) *Conn {
 	return c
 }
 
-func (s *Spool) forget(c *Conn) {
+func (s *Spool) removeConn(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)

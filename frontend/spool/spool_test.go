@@ -29,10 +29,10 @@ func startSpool(t *testing.T, path string) *Spool {
 
 // connect returns both ends of a connection without a buffer.
 func connect(t *testing.T, s *Spool) (server *Conn, client net.Conn) {
-	near, far := net.Pipe()
-	server = s.Wrap(near)
-	t.Cleanup(func() { server.Close(); far.Close() })
-	return server, far
+	serverEnd, clientEnd := net.Pipe()
+	server = s.Wrap(serverEnd)
+	t.Cleanup(func() { server.Close(); clientEnd.Close() })
+	return server, clientEnd
 }
 
 func randomBytes(seed uint64, n int) []byte {
@@ -41,8 +41,8 @@ func randomBytes(seed uint64, n int) []byte {
 	return b
 }
 
-// send writes as a protocol does: all of b counts as memory until it is written or spooled.
-func send(c *Conn, b []byte, pieceBytes int) error {
+// writeInPieces writes as a protocol does: all of b counts as memory until it is written or spooled.
+func writeInPieces(c *Conn, b []byte, pieceBytes int) error {
 	c.Memory.Add(int64(len(b)))
 	defer c.Memory.ReleaseAll()
 	for len(b) > 0 {
@@ -55,7 +55,7 @@ func send(c *Conn, b []byte, pieceBytes int) error {
 	return nil
 }
 
-func flush(c *Conn) (err error) {
+func flushAll(c *Conn) (err error) {
 	for c.Spooled() && err == nil {
 		err = c.Flush()
 	}
@@ -71,7 +71,7 @@ func TestSpooledOutputPreservesOrder(t *testing.T) {
 			b := randomBytes(uint64(i), accountBytes+i*12345)
 			outputs[client] = b
 			go func() {
-				if err := errors.Join(send(server, b, 1000+i*30_000), flush(server), server.Close()); err != nil {
+				if err := errors.Join(writeInPieces(server, b, 1000+i*30_000), flushAll(server), server.Close()); err != nil {
 					t.Error(err)
 				}
 			}()
@@ -95,7 +95,7 @@ func TestNothingIsSpooledWithoutPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSpool(t, filepath.Join(t.TempDir(), "spool"))
 		server, _ := connect(t, s)
-		go func() { _ = send(server, make([]byte, accountBytes/2), 1000) }()
+		go func() { _ = writeInPieces(server, make([]byte, accountBytes/2), 1000) }()
 		time.Sleep(time.Minute)
 		if s.Bytes() != 0 {
 			t.Errorf("%d bytes are spooled, want 0", s.Bytes())
@@ -107,7 +107,7 @@ func TestWriteFallsBackToSocketOnDiskFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, client := connect(t, startSpool(t, filepath.Join(t.TempDir(), "missing", "spool")))
 		want := randomBytes(1, accountBytes)
-		go func() { _ = errors.Join(send(server, want, 100_000), server.Close()) }()
+		go func() { _ = errors.Join(writeInPieces(server, want, 100_000), server.Close()) }()
 		time.Sleep(100 * time.Millisecond)
 		if got, err := io.ReadAll(client); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read %d bytes (error %v) that differ from the %d written", len(got), err, len(want))
@@ -119,10 +119,10 @@ func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, _ := connect(t, startSpool(t, filepath.Join(t.TempDir(), "spool")))
 		deadline := time.Now().Add(time.Second)
-		if err := errors.Join(server.SetWriteDeadline(deadline), send(server, make([]byte, accountBytes), 1000)); err != nil {
+		if err := errors.Join(server.SetWriteDeadline(deadline), writeInPieces(server, make([]byte, accountBytes), 1000)); err != nil {
 			t.Fatal(err)
 		}
-		if err := flush(server); !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Equal(deadline) {
+		if err := flushAll(server); !errors.Is(err, os.ErrDeadlineExceeded) || !time.Now().Equal(deadline) {
 			t.Errorf("Flush = %v, %v after the deadline, want a timeout at the deadline", err, time.Since(deadline))
 		}
 	})
@@ -132,9 +132,9 @@ func TestClosedConnectionFreesItsBlocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "spool")
 		s := startSpool(t, path)
-		kept, _ := connect(t, s)
-		closed, _ := connect(t, s)
-		if err := errors.Join(send(kept, make([]byte, accountBytes), blockBytes), send(closed, make([]byte, 24<<20), blockBytes), closed.Close()); err != nil {
+		openConn, _ := connect(t, s)
+		closedConn, _ := connect(t, s)
+		if err := errors.Join(writeInPieces(openConn, make([]byte, accountBytes), blockBytes), writeInPieces(closedConn, make([]byte, 24<<20), blockBytes), closedConn.Close()); err != nil {
 			t.Fatal(err)
 		}
 		info, err := os.Stat(path)

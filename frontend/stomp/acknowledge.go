@@ -24,18 +24,18 @@ func formatMessageID(consumerTag, sessionID string, tag uint64) string {
 // parseMessageID parses the id of a message. It rejects an id from another session, because after a reconnect
 // its delivery tag would refer to a different message.
 func parseMessageID(text, sessionID string) (messageID, bool) {
-	at := strings.LastIndex(text, idSeparator)
-	if at < 0 {
+	i := strings.LastIndex(text, idSeparator)
+	if i < 0 {
 		return messageID{}, false
 	}
-	tag, err := strconv.ParseUint(text[at+len(idSeparator):], 10, 64)
-	rest, sameSession := strings.CutSuffix(text[:at], sessionID)
-	consumerTag, separated := strings.CutSuffix(rest, idSeparator)
-	return messageID{text, consumerTag, tag}, err == nil && sameSession && separated
+	tag, err := strconv.ParseUint(text[i+len(idSeparator):], 10, 64)
+	rest, sameSession := strings.CutSuffix(text[:i], sessionID)
+	consumerTag, hasSeparator := strings.CutSuffix(rest, idSeparator)
+	return messageID{text, consumerTag, tag}, err == nil && sameSession && hasSeparator
 }
 
-// acknowledge handles ACK and NACK.
-func (c *connection) acknowledge(f *wire.Frame, r receipt) error {
+// handleAck handles ACK and NACK.
+func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 	header := "message-id"
 	if c.out.version == wire.V12 {
 		header = "id"
@@ -76,15 +76,15 @@ func (c *connection) acknowledge(f *wire.Frame, r receipt) error {
 }
 
 // settle passes an acknowledgement to the broker. With confirm, the next response waits for its commit.
-func (c *connection) settle(verdict mq.Verdict, tag uint64, confirm bool) error {
-	s := mq.Settlement{Verdict: verdict, Held: c.out.takeUnacked(c.held[:0], tag)}
+func (c *connection) settle(verdict mq.Verdict, tag uint64, awaitCommit bool) error {
+	s := mq.Settlement{Verdict: verdict, Held: c.out.takeUnacked(c.heldScratch[:0], tag)}
 	if len(s.Held) == 0 {
 		return nil
 	}
 	if cap(s.Held) <= scratchCapMax {
-		c.held = s.Held
+		c.heldScratch = s.Held
 	}
-	if confirm {
+	if awaitCommit {
 		s.Confirm, s.Tag = c.out, c.out.expectConfirm(settlement)
 	}
 	c.channel.CountSettled(verdict, len(s.Held))

@@ -19,12 +19,12 @@ func TestClientAckIsCumulativeWithinItsSubscription(t *testing.T) {
 		c := b.connect()
 		c.sendConfirmed("other", "0")
 		c.sendConfirmed("q", "1", "2", "3")
-		c.do("SUBSCRIBE", "", "id:o", "destination:other", "ack:client")
-		c.receive("0")
-		c.do("SUBSCRIBE", "", "id:a@@b", "destination:q", "ack:client")
-		first, second := c.receive("1"), c.receive("2")
-		c.receive("3")
-		c.do("ACK", "", second)
+		c.sendWithReceipt("SUBSCRIBE", "", "id:o", "destination:other", "ack:client")
+		c.expectMessage("0")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:a@@b", "destination:q", "ack:client")
+		first, second := c.expectMessage("1"), c.expectMessage("2")
+		c.expectMessage("3")
+		c.sendWithReceipt("ACK", "", second)
 		b.awaitQueueCounts("other 0 1; q 0 1")
 		c.send("ACK", "", first)
 		c.expectFatal("precondition_failed", "unknown delivery tag 2")
@@ -36,21 +36,21 @@ func TestIndividualAckAndPrefetch(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.sendConfirmed("q", "1", "2", "3", "4")
-		c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client-individual", "prefetch-count:2")
-		c.receive("1")
-		second := c.receive("2")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:q", "ack:client-individual", "prefetch-count:2")
+		c.expectMessage("1")
+		second := c.expectMessage("2")
 		c.expectNoFrame()
 		c.send("ACK", "", second)
-		third := c.receive("3")
-		c.do("UNSUBSCRIBE", "", "id:s")
-		c.do("ACK", "", third)
+		third := c.expectMessage("3")
+		c.sendWithReceipt("UNSUBSCRIBE", "", "id:s")
+		c.sendWithReceipt("ACK", "", third)
 		c.send("ACK", "", third)
 		c.expectError("Subscription not found", "has no subscription")
 		c.disconnect()
 		c = b.connect()
-		c.do("SUBSCRIBE", "", "destination:q")
-		c.receive("1", "redelivered:true")
-		c.receive("4", "redelivered:false")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
+		c.expectMessage("1", "redelivered:true")
+		c.expectMessage("4", "redelivered:false")
 	})
 }
 
@@ -58,10 +58,10 @@ func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		for version, value := range map[string]string{"1.0": `a\b`, "1.1": `a\\b`} {
 			c := b.connect("accept-version:" + version)
-			c.do("SEND", "", "destination:q", "path:"+value)
-			c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client")
+			c.sendWithReceipt("SEND", "", "destination:q", "path:"+value)
+			c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:q", "ack:client")
 			c.frames.Version = wire.V10 // decode as 1.0, which leaves escape sequences unchanged
-			c.do("ACK", "", "message-id:"+c.expect("MESSAGE", "ack:(none)", "path:"+value).Get("message-id", ""))
+			c.sendWithReceipt("ACK", "", "message-id:"+c.expect("MESSAGE", "ack:(none)", "path:"+value).Get("message-id", ""))
 			c.disconnect()
 			b.awaitQueueCounts("q 0 0")
 		}
@@ -76,12 +76,12 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 				requeue, discard = "requeue:true", "ignored:"
 			}
 			c := b.connect()
-			c.do("SUBSCRIBE", "", "destination:dead")
-			c.do("SUBSCRIBE", "", "destination:q", "ack:client", "x-dead-letter-exchange:", "x-dead-letter-routing-key:dead")
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:dead")
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client", "x-dead-letter-exchange:", "x-dead-letter-routing-key:dead")
 			c.send("SEND", "m", "destination:q")
-			c.send("NACK", "", c.receive("m"), requeue)
-			c.send("NACK", "", c.receive("m", "redelivered:true", "destination:/queue/q"), discard)
-			c.receive("m", "destination:/queue/dead", "x-first-death-reason:rejected")
+			c.send("NACK", "", c.expectMessage("m"), requeue)
+			c.send("NACK", "", c.expectMessage("m", "redelivered:true", "destination:/queue/q"), discard)
+			c.expectMessage("m", "destination:/queue/dead", "x-first-death-reason:rejected")
 		})
 	}
 }
@@ -90,11 +90,11 @@ func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.sendConfirmed("q", "m")
-		c.do("SUBSCRIBE", "", "destination:q", "ack:client-individual")
-		late, again := c.receive("m"), c.receive("m", "redelivered:true")
-		c.do("ACK", "", late)
-		checkEqual(t, "unacknowledged", b.list("channels", "messages_unacknowledged"), "1")
-		c.do("ACK", "", again)
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client-individual")
+		expiredID, redeliveredID := c.expectMessage("m"), c.expectMessage("m", "redelivered:true")
+		c.sendWithReceipt("ACK", "", expiredID)
+		checkEqual(t, "unacknowledged", b.formatList("channels", "messages_unacknowledged"), "1")
+		c.sendWithReceipt("ACK", "", redeliveredID)
 		b.awaitQueueCounts("q 0 0")
 	})
 }
@@ -102,11 +102,11 @@ func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
 func TestConsumerPriority(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SUBSCRIBE", "", "id:low", "destination:q")
-		c.do("SUBSCRIBE", "", "id:high", "destination:q", "x-priority:5")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:low", "destination:q")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:high", "destination:q", "x-priority:5")
 		for range 3 {
 			c.send("SEND", "m", "destination:q")
-			c.receive("m", "subscription:high")
+			c.expectMessage("m", "subscription:high")
 		}
 	})
 }
@@ -115,19 +115,19 @@ func TestTransactionsTakeEffectAtCommit(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		c.sendConfirmed("in", "1", "2")
-		c.do("SUBSCRIBE", "", "destination:in", "ack:client")
-		first, second := c.receive("1"), c.receive("2")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:in", "ack:client")
+		first, second := c.expectMessage("1"), c.expectMessage("2")
 		for _, tx := range []string{"aborted", "committed", "open"} {
-			c.do("BEGIN", "", "transaction:"+tx)
+			c.sendWithReceipt("BEGIN", "", "transaction:"+tx)
 			c.send("SEND", tx, "destination:out", "transaction:"+tx, "receipt:"+tx)
-			c.do("ACK", "", second, "transaction:"+tx)
-			c.do("ACK", "", first, "transaction:"+tx) // already covered by the cumulative ACK above
+			c.sendWithReceipt("ACK", "", second, "transaction:"+tx)
+			c.sendWithReceipt("ACK", "", first, "transaction:"+tx) // already covered by the cumulative ACK above
 		}
 		c.send("BEGIN", "", "transaction:open")
 		c.expectError("Bad transaction", "has already begun")
-		c.do("ABORT", "", "transaction:aborted")
+		c.sendWithReceipt("ABORT", "", "transaction:aborted")
 		b.awaitQueueCounts("in 0 2; out 0 0")
-		checkEqual(t, "uncommitted", b.list("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
+		checkEqual(t, "uncommitted", b.formatList("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
 		c.send("COMMIT", "", "transaction:committed", "receipt:commit")
 		c.expect("RECEIPT", "receipt-id:committed")
 		c.expect("RECEIPT", "receipt-id:commit")
@@ -143,7 +143,7 @@ func TestTransactionsAreBounded(t *testing.T) {
 			detail          string
 		}{{21, 0, "maximum of 20 uncommitted"}, {17, 4_000_000, "larger than 67108864 bytes"}} {
 			c := b.connect()
-			c.do("BEGIN", "", "transaction:t")
+			c.sendWithReceipt("BEGIN", "", "transaction:t")
 			for range limit.messages {
 				c.send("SEND", strings.Repeat("x", limit.bytes), "destination:q", "transaction:t")
 			}
@@ -157,19 +157,19 @@ func TestReceiptsFollowFrameOrder(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c, frames := b.connect(), ""
 		for i := range 300 { // alternate a routed SEND, an unroutable SEND (confirmed at once) and a BEGIN
-			frames += frame([]string{"SEND\ndestination:q", "SEND\ndestination:/topic/unbound", fmt.Sprint("BEGIN\ntransaction:", i)}[i%3], "", fmt.Sprint("receipt:", i))
+			frames += encodeFrame([]string{"SEND\ndestination:q", "SEND\ndestination:/topic/unbound", fmt.Sprint("BEGIN\ntransaction:", i)}[i%3], "", fmt.Sprint("receipt:", i))
 		}
-		must(io.WriteString(c, frames+frame("SEND", "", "destination:q")+frame("DISCONNECT", "", "receipt:300")))
+		must(io.WriteString(c, frames+encodeFrame("SEND", "", "destination:q")+encodeFrame("DISCONNECT", "", "receipt:300")))
 		for i := range 301 {
 			c.expect("RECEIPT", fmt.Sprint("receipt-id:", i))
 		}
-		checkEqual(t, "messages", must(b.amqp().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
+		checkEqual(t, "messages", must(b.openAMQPChannel().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
 	})
 }
 
 func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
-		must(b.amqp().QueueDeclare("full", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
+		must(b.openAMQPChannel().QueueDeclare("full", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
 		b.connect().sendConfirmed("/amq/queue/full", "fits")
 		const send, begin = "SEND\ndestination:/amq/queue/full", "BEGIN\ntransaction:t"
 		for _, commands := range [][]string{
@@ -202,9 +202,9 @@ func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 			for i := range messages {
 				c.send("SEND", strconv.Itoa(i)+padding, "destination:q")
 			}
-			c.do("SUBSCRIBE", "", "destination:q", "ack:"+mode)
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:"+mode)
 			<-time.After(10 * time.Second)
-			if ready, _ := strconv.Atoi(b.list("queues", "messages_ready")); ready < messages/2 {
+			if ready, _ := strconv.Atoi(b.formatList("queues", "messages_ready")); ready < messages/2 {
 				t.Errorf("%s: only %d of %d messages are still in the queue", mode, ready, messages)
 			}
 			c.send("DISCONNECT", "", "receipt:r")
@@ -225,10 +225,10 @@ func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("heart-beat:5000,0")
-		must(io.WriteString(c, strings.Repeat(frame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))
+		must(io.WriteString(c, strings.Repeat(encodeFrame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))
 		<-time.After(10 * time.Second)
-		if taken := must(strconv.Atoi(b.list("connections", "recv_oct"))); taken == 0 || taken > 2<<20 {
-			t.Errorf("node read %d bytes from a client that reads no responses, want 1 byte to 2 MiB", taken)
+		if bytesRead := must(strconv.Atoi(b.formatList("connections", "recv_oct"))); bytesRead == 0 || bytesRead > 2<<20 {
+			t.Errorf("node read %d bytes from a client that reads no responses, want 1 byte to 2 MiB", bytesRead)
 		}
 		b.awaitList("", "connections", "name")
 	})
@@ -238,10 +238,10 @@ func TestLargeMessagePreservesOrder(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c, large := b.connect(), strings.Repeat("0123456789", 300_000)
 		c.sendConfirmed("q", "before", large, "after")
-		c.do("SUBSCRIBE", "", "destination:q", "ack:client")
-		c.receive("before")
-		c.receive(large)
-		c.do("ACK", "", c.receive("after"))
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client")
+		c.expectMessage("before")
+		c.expectMessage(large)
+		c.sendWithReceipt("ACK", "", c.expectMessage("after"))
 		b.awaitQueueCounts("q 0 0")
 	})
 }

@@ -97,9 +97,9 @@ func (b testCluster) request(method, path, body string) (status int, response []
 	return r.StatusCode, r.Body
 }
 
-// list fetches a list from the HTTP API and formats the given fields of each object. It separates fields with
+// formatList fetches a list from the HTTP API and formats the given fields of each object. It separates fields with
 // spaces, and the sorted objects with "; ".
-func (b testCluster) list(path string, fields ...string) string {
+func (b testCluster) formatList(path string, fields ...string) string {
 	_, response := b.request("GET", "/api/"+path, "")
 	var objects []map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(response))
@@ -126,7 +126,7 @@ func (b testCluster) awaitList(want, path string, fields ...string) {
 			b.t.Logf("the last result was %q", got)
 		}
 	}()
-	b.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = b.list(path, fields...); return got == want })
+	b.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = b.formatList(path, fields...); return got == want })
 }
 
 // awaitQueueCounts waits until the queues match want, which has the form "NAME READY UNACKED; ...".
@@ -142,7 +142,7 @@ func (b testCluster) ctl(verb string, args ...string) {
 	}
 }
 
-func (b testCluster) amqp() *amqp091.Channel {
+func (b testCluster) openAMQPChannel() *amqp091.Channel {
 	conn := must(amqp091.DialConfig("amqp://guest:guest@simulated/", amqp091.Config{
 		Dial: func(string, string) (net.Conn, error) { return b.DialAMQP(b.t.Context(), 1) },
 	}))
@@ -156,10 +156,12 @@ type client struct {
 	frames *wire.Reader
 }
 
-func (b testCluster) wrap(nc net.Conn) *client { return &client{nc, b.t, wire.NewReader(nc, 1<<30)} }
+func (b testCluster) newClient(nc net.Conn) *client {
+	return &client{nc, b.t, wire.NewReader(nc, 1<<30)}
+}
 
 func (b testCluster) dial(node int) *client {
-	return b.wrap(must(b.Dial(b.t.Context(), node, stompPort)))
+	return b.newClient(must(b.Dial(b.t.Context(), node, stompPort)))
 }
 
 // connect logs in to node 1, with STOMP 1.2 unless the headers name another version.
@@ -175,17 +177,17 @@ func (c *client) login(headers ...string) *client {
 	return c
 }
 
-func frame(command, body string, headers ...string) string {
+func encodeFrame(command, body string, headers ...string) string {
 	return strings.Join(append([]string{command}, headers...), "\n") + "\n\n" + body + "\x00"
 }
 
 // send writes a frame. It ignores a write error, because the test then fails on the missing response.
 func (c *client) send(command, body string, headers ...string) {
-	_, _ = io.WriteString(c, frame(command, body, headers...))
+	_, _ = io.WriteString(c, encodeFrame(command, body, headers...))
 }
 
-// do sends a frame and waits for its receipt.
-func (c *client) do(command, body string, headers ...string) {
+// sendWithReceipt sends a frame and waits for its receipt.
+func (c *client) sendWithReceipt(command, body string, headers ...string) {
 	c.t.Helper()
 	c.send(command, body, append(headers, "receipt:done")...)
 	c.expect("RECEIPT", "receipt-id:done")
@@ -217,8 +219,8 @@ func (c *client) expect(command string, headers ...string) *wire.Frame {
 	return f
 }
 
-// receive requires a MESSAGE, and returns the header that acknowledges it in STOMP 1.2.
-func (c *client) receive(body string, headers ...string) string {
+// expectMessage requires a MESSAGE, and returns the header that acknowledges it in STOMP 1.2.
+func (c *client) expectMessage(body string, headers ...string) string {
 	c.t.Helper()
 	f := c.expect("MESSAGE", headers...)
 	if string(f.Body) != body {
@@ -258,7 +260,7 @@ func (c *client) expectNoFrame() {
 
 func (c *client) disconnect() {
 	c.t.Helper()
-	c.do("DISCONNECT", "")
+	c.sendWithReceipt("DISCONNECT", "")
 	c.expectEOF()
 }
 
@@ -266,6 +268,6 @@ func (c *client) disconnect() {
 func (c *client) sendConfirmed(destination string, bodies ...string) {
 	c.t.Helper()
 	for _, body := range bodies {
-		c.do("SEND", body, "destination:"+destination, "persistent:true")
+		c.sendWithReceipt("SEND", body, "destination:"+destination, "persistent:true")
 	}
 }

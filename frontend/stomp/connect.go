@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	versions = "1.0,1.1,1.2"
+	supportedVersions = "1.0,1.1,1.2"
 	// loginFrameBytesMax bounds a frame before the login. It leaves space for a large token.
 	loginFrameBytesMax = 64 << 10
 )
 
 // handshake reads frames until the client has logged in, and reports whether it has. first is the frame
 // that caused an implicit login, if any. The writer does not run yet.
-func (c *connection) handshake() (first *wire.Frame, ok bool) {
+func (c *connection) handshake() (firstFrame *wire.Frame, ok bool) {
 	for {
 		f, err := c.frames.Next()
 		switch {
@@ -28,22 +28,22 @@ func (c *connection) handshake() (first *wire.Frame, ok bool) {
 		case f.Command == "CONNECT" || f.Command == "STOMP":
 			err = c.connect(f, true)
 		case c.config.ImplicitConnect:
-			first, err = f, c.connect(&wire.Frame{}, false)
-			first.TrimValues()
+			firstFrame, err = f, c.connect(&wire.Frame{}, false)
+			firstFrame.TrimValues()
 		default:
 			if _, err = c.conn.Write(rejection("Illegal command", "You must log in using CONNECT first").encode(wire.V10)); err == nil {
 				continue
 			}
 		}
 		if err != nil {
-			c.refuse(err)
+			c.failHandshake(err)
 		}
-		return first, err == nil
+		return firstFrame, err == nil
 	}
 }
 
-// refuse ends a handshake that failed.
-func (c *connection) refuse(err error) {
+// failHandshake ends a handshake that failed.
+func (c *connection) failHandshake(err error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		err = frameFault(e)
 	}
@@ -59,7 +59,7 @@ func (c *connection) refuse(err error) {
 }
 
 // connect logs the client in, opens its session and starts the heartbeats.
-func (c *connection) connect(f *wire.Frame, respond bool) error {
+func (c *connection) connect(f *wire.Frame, sendConnected bool) error {
 	version, err := negotiateVersion(f.Get("accept-version", "1.0"))
 	if err != nil {
 		return err
@@ -67,22 +67,22 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 	if version == wire.V10 {
 		f.TrimValues()
 	}
-	beats, err := negotiateHeartbeats(f.Get("heart-beat", "0,0"))
+	intervals, err := negotiateHeartbeats(f.Get("heart-beat", "0,0"))
 	if err != nil {
 		return err
 	}
 	if err := c.login(f); err != nil {
 		return err
 	}
-	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.items), version: version, conn: c.conn, fail: c.close}
-	if err := c.open(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
+	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[item](c.conn, c.itemPool), version: version, conn: c.conn, closeWithFault: c.close}
+	if err := c.openSession(strings.Clone(f.Get("host", c.config.DefaultVHost))); err != nil {
 		return err
 	}
 	c.sessionID = randomName("session-")
-	if respond {
+	if sendConnected {
 		connected := wire.Frame{Command: "CONNECTED", Headers: []wire.Header{
 			{Name: "session", Value: c.sessionID},
-			{Name: "heart-beat", Value: fmt.Sprintf("%d,%d", beats.send.Milliseconds(), beats.receive.Milliseconds())},
+			{Name: "heart-beat", Value: fmt.Sprintf("%d,%d", intervals.send.Milliseconds(), intervals.receive.Milliseconds())},
 			{Name: "version", Value: version.String()},
 		}}
 		if !c.config.HideServerInfo {
@@ -94,10 +94,10 @@ func (c *connection) connect(f *wire.Frame, respond bool) error {
 	}
 	c.frames.Version, c.frames.FrameBytesMax = version, c.config.FrameBytesMax
 	c.conn.Start(c, frontend.Details{
-		Protocol: "STOMP " + version.String(), ChannelMax: 1, Heartbeat: beats.receive,
+		Protocol: "STOMP " + version.String(), ChannelMax: 1, Heartbeat: intervals.receive,
 		ClientProperties: mq.Table{{Key: "product", Value: "STOMP client"}},
 	})
-	c.tick = c.conn.StartHeartbeats(frontend.Heartbeats{Interval: beats.send / 2, Timeout: beats.timeout, Stalled: c.out.IsStalled})
+	c.heartbeatTick = c.conn.StartHeartbeats(frontend.Heartbeats{Interval: intervals.send / 2, Timeout: intervals.timeout, Stalled: c.out.IsStalled})
 	return nil
 }
 
@@ -111,8 +111,8 @@ func (c *connection) login(f *wire.Frame) (err error) {
 		}
 		password = f.Get("passcode", password)
 	}
-	_, named := f.Lookup("login")
-	if tls := c.conn.TLS(); c.config.CertificateLogin && !fromTransport && !named && tls != nil && len(tls.PeerCertificates) > 0 {
+	_, hasLogin := f.Lookup("login")
+	if tls := c.conn.TLS(); c.config.CertificateLogin && !fromTransport && !hasLogin && tls != nil && len(tls.PeerCertificates) > 0 {
 		err = c.conn.LoginWithCertificate()
 		user = c.conn.User()
 	} else {
@@ -121,30 +121,30 @@ func (c *connection) login(f *wire.Frame) (err error) {
 	if err == nil {
 		return nil
 	}
-	refusal := c.badConnect(err)
+	refusal := c.badConnectFault(err)
 	if refusal.cause.Code == mq.AccessRefused {
 		refusal.detail = fmt.Sprintf("Access refused for user '%s'", user)
 	}
 	return refusal
 }
 
-// open opens the session and its only channel.
-func (c *connection) open(vhost string) (err error) {
+// openSession opens the session and its only channel.
+func (c *connection) openSession(vhost string) (err error) {
 	if c.session, err = c.conn.Open(vhost, "CONNECT"); err == nil {
-		c.channel, err = c.conn.OpenChannel(1, c.describe)
+		c.channel, err = c.conn.OpenChannel(1, c.fillChannelState)
 	}
 	if err == nil {
 		c.out.channel = c.channel
 		return nil
 	}
-	refusal := c.badConnect(err)
+	refusal := c.badConnectFault(err)
 	if refusal.cause.Code == mq.NotAllowed && !strings.HasSuffix(refusal.cause.Text, ") is reached") { // the error for a connection limit keeps its own text
 		refusal.detail = fmt.Sprintf("Virtual host '%s' access denied", vhost)
 	}
 	return refusal
 }
 
-func (c *connection) badConnect(err error) *fault {
+func (c *connection) badConnectFault(err error) *fault {
 	f := brokerFault(c.conn.ClientError(err, "CONNECT"))
 	f.message = "Bad CONNECT"
 	return f
@@ -159,7 +159,7 @@ func negotiateVersion(accepted string) (wire.Version, error) {
 			}
 		}
 	}
-	return 0, fatal(mq.NotImplemented, "Version mismatch", "Supported versions are %s\n", versions)
+	return 0, fatal(mq.NotImplemented, "Version mismatch", "Supported versions are %s\n", supportedVersions)
 }
 
 // heartbeats holds the negotiated intervals, and how long the client may be silent before the connection is
@@ -168,16 +168,16 @@ type heartbeats struct{ send, receive, timeout time.Duration }
 
 // negotiateHeartbeats adopts the client's intervals in whole seconds, as RabbitMQ does.
 func negotiateHeartbeats(header string) (heartbeats, error) {
-	var requested, agreed [2]time.Duration // from the client, to the client
+	var requested, negotiated [2]time.Duration // from the client, to the client
 	first, second, _ := strings.Cut(header, ",")
 	for i, text := range [...]string{first, second} {
 		ms, err := strconv.ParseUint(strings.Trim(text, " "), 10, 32)
 		if err != nil {
-			return heartbeats{}, badValue("heart-beat", header, "two numbers of milliseconds, such as 10000,10000")
+			return heartbeats{}, badValueFault("heart-beat", header, "two numbers of milliseconds, such as 10000,10000")
 		}
 		if requested[i] = time.Duration(ms) * time.Millisecond; ms > 0 {
-			agreed[i] = max(requested[i].Truncate(time.Second), time.Second)
+			negotiated[i] = max(requested[i].Truncate(time.Second), time.Second)
 		}
 	}
-	return heartbeats{send: agreed[1], receive: agreed[0], timeout: max(3*agreed[0], 2*requested[0])}, nil
+	return heartbeats{send: negotiated[1], receive: negotiated[0], timeout: max(3*negotiated[0], 2*requested[0])}, nil
 }

@@ -53,16 +53,16 @@ func TestRefusedConnectClosesConnection(t *testing.T) {
 
 func TestFramesBeforeLoginRejected(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
-		late, silent := b.dial(1), b.dial(1)
-		for _, c := range []*client{late, silent} {
+		lateClient, silentClient := b.dial(1), b.dial(1)
+		for _, c := range []*client{lateClient, silentClient} {
 			c.send("SEND", "", "destination:/queue/q")
 			c.expectError("Illegal command", "You must log in using CONNECT first")
 		}
-		late.login()
-		silent.expectEOF()
+		lateClient.login()
+		silentClient.expectEOF()
 		b.awaitQueueCounts("")
-		late.send("CONNECT", "")
-		late.expectFatal("Illegal command", "already logged in")
+		lateClient.send("CONNECT", "")
+		lateClient.expectFatal("Illegal command", "already logged in")
 	})
 }
 
@@ -86,7 +86,7 @@ func TestImplicitConnectUsesDefaults(t *testing.T) {
 		b.ctl("add_user", "ann", "secret")
 		b.ctl("add_vhost", "v")
 		b.request("PUT", "/api/permissions/v/ann", `{"configure":".*","write":".*","read":".*"}`)
-		b.dial(1).do("SEND", "first", "destination: /queue/q")
+		b.dial(1).sendWithReceipt("SEND", "first", "destination: /queue/q")
 		b.awaitList("v q 1", "queues", "vhost", "name", "messages")
 		c = b.dial(1)
 		c.send("CONNECT", "")
@@ -108,11 +108,11 @@ func TestCertificateLogin(t *testing.T) {
 	}, func(t *testing.T, b testCluster) {
 		dial := func() *client {
 			ann := must(tls.LoadX509KeyPair(pair("ann").CertFile, pair("ann").KeyFile))
-			return b.wrap(tls.Client(b.dial(1).Conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ann}}))
+			return b.newClient(tls.Client(b.dial(1).Conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ann}}))
 		}
-		unknown := dial()
-		unknown.send("CONNECT", "")
-		unknown.expectError("Bad CONNECT", "Access refused for user 'ann'")
+		unknownUser := dial()
+		unknownUser.send("CONNECT", "")
+		unknownUser.expectError("Bad CONNECT", "Access refused for user 'ann'")
 		b.ctl("add_user", "ann", "unused")
 		b.ctl("set_permissions", "ann", ".*", ".*", ".*")
 		dial().login()
@@ -125,9 +125,9 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("heart-beat:2000,1000")
 		for range 20 { // respond to each of the server's heartbeats
-			began, beat := time.Now(), make([]byte, 1)
-			if _, err := c.Read(beat); err != nil || beat[0] != '\n' || time.Since(began) > time.Second {
-				t.Fatalf("got %q, %v after %v", beat, err, time.Since(began))
+			start, beat := time.Now(), make([]byte, 1)
+			if _, err := c.Read(beat); err != nil || beat[0] != '\n' || time.Since(start) > time.Second {
+				t.Fatalf("got %q, %v after %v", beat, err, time.Since(start))
 			}
 			must(io.WriteString(c, "\n"))
 		}
@@ -145,11 +145,11 @@ func TestBadFrameErrors(t *testing.T) {
 			{"SEND\nno colon\n\n\x00", "Malformed frame", "name:value"},
 			{"SEND\ncontent-length:1\n\nab\x00", "Malformed frame", "content-length"},
 			{"SEND\ncontent-length:999999999\n\n", "Frame too large", "200000 bytes"},
-			{frame("SEND", strings.Repeat("x", 200_000)), "Frame too large", "200000 bytes"},
-			{frame("SEND", strings.Repeat("x", 100_001), "destination:q"), "precondition_failed", "message size 100001 is larger than configured max size 100000"},
+			{encodeFrame("SEND", strings.Repeat("x", 200_000)), "Frame too large", "200000 bytes"},
+			{encodeFrame("SEND", strings.Repeat("x", 100_001), "destination:q"), "precondition_failed", "message size 100001 is larger than configured max size 100000"},
 		} {
 			c := b.connect()
-			must(io.WriteString(c, frame("SEND", "", "destination:q", "receipt:before")+bad[0]))
+			must(io.WriteString(c, encodeFrame("SEND", "", "destination:q", "receipt:before")+bad[0]))
 			c.expect("RECEIPT", "receipt-id:before")
 			c.expectFatal(bad[1], bad[2])
 		}

@@ -28,9 +28,9 @@ var heartbeatFrame = []byte(wire.Heartbeat)
 
 // Protocol serves STOMP connections. It implements frontend.Protocol.
 type Protocol struct {
-	config  Config
-	buffers buffer.Pool // for output, and for messages that the broker copies
-	items   sync.Pool   // *[]item for write queues
+	config   Config
+	buffers  buffer.Pool // for output, and for messages that the broker copies
+	itemPool sync.Pool   // *[]item for write queues
 }
 
 // New returns the protocol with its settings.
@@ -41,22 +41,22 @@ func (*Protocol) Name() string { return "stomp" }
 
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
-	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers, items: &p.items}
+	c := &connection{conn: conn, config: &p.config, buffers: &p.buffers, itemPool: &p.itemPool}
 	c.frames = wire.NewReader(c, min(loginFrameBytesMax, p.config.FrameBytesMax))
 	c.onAlarm = c.prepareToBlock
-	first, ok := c.handshake()
+	firstFrame, ok := c.handshake()
 	if !ok {
 		return
 	}
-	c.frames.Reserve, c.frames.ReserveAbove = c.reserve, frontend.ReserveAbove
-	var writing sync.WaitGroup
-	written := false
-	writing.Go(func() { written = c.write() })
-	c.read(first)
+	c.frames.Reserve, c.frames.ReserveAbove = c.reserveFrame, frontend.ReserveAbove
+	var writer sync.WaitGroup
+	allWritten := false
+	writer.Go(func() { allWritten = c.runWriter() })
+	c.readLoop(firstFrame)
 	c.finish()
 	defer context.AfterFunc(conn.Shutdown(), conn.InterruptWithTimeout)()
-	writing.Wait()
-	if written {
+	writer.Wait()
+	if allWritten {
 		c.linger()
 	}
 }
@@ -65,24 +65,24 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 // to the goroutine that reads the socket, unless their comment or their type states otherwise.
 type connection struct {
 	// These do not change after the handshake.
-	conn      *frontend.Conn
-	config    *Config
-	buffers   *buffer.Pool
-	items     *sync.Pool
-	session   frontend.Session
-	channel   *frontend.Channel
-	sessionID string
-	out       *writeQueue
-	tick      <-chan struct{}     // a heartbeat may be due
-	onAlarm   func(reason string) // prepareToBlock, allocated once
+	conn          *frontend.Conn
+	config        *Config
+	buffers       *buffer.Pool
+	itemPool      *sync.Pool
+	session       frontend.Session
+	channel       *frontend.Channel
+	sessionID     string
+	out           *writeQueue
+	heartbeatTick <-chan struct{}     // a heartbeat may be due
+	onAlarm       func(reason string) // prepareToBlock, allocated once
 
 	frames            *wire.Reader
-	reserved          frontend.Reservation // for the current frame
+	reservation       frontend.Reservation // for the current frame
 	declaredQueues    map[string]bool      // the /queue destinations that this connection has declared
 	transactions      transactions
-	properties        []byte     // scratch for encoding
-	held              []mq.Held  // scratch for settling
-	publish           mq.Publish // scratch for publishing
+	propertyScratch   []byte     // scratch for encoding
+	heldScratch       []mq.Held  // scratch for settling
+	publishScratch    mq.Publish // scratch for publishing
 	directReply       *subscription
 	command           string  // the command of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
@@ -106,8 +106,8 @@ func (c *connection) Read(b []byte) (int, error) {
 	return c.conn.Read(b)
 }
 
-// read handles frames until the connection closes. f is the first frame, or nil.
-func (c *connection) read(f *wire.Frame) {
+// readLoop handles frames until the connection closes. f is the first frame, or nil.
+func (c *connection) readLoop(f *wire.Frame) {
 	defer c.conn.Recover("reader")
 	for ; !c.conn.Closing(); f = nil {
 		if f == nil {
@@ -117,18 +117,18 @@ func (c *connection) read(f *wire.Frame) {
 				c.handleReadError(err)
 				return
 			}
-			if c.reserved != (frontend.Reservation{}) {
+			if c.reservation != (frontend.Reservation{}) {
 				c.conn.InputArrived()
 			}
 		}
 		r := receiptOf(f)
 		c.command, c.needsQuickAck = f.Command, !r.requested
-		if err := c.handle(f, r); err != nil {
+		if err := c.handleFrame(f, r); err != nil {
 			c.sendError(err, r)
 		}
-		if c.reserved != (frontend.Reservation{}) {
+		if c.reservation != (frontend.Reservation{}) {
 			c.frames.Discard(c.conn.InputContended())
-			c.conn.ReleaseInput(&c.reserved)
+			c.conn.ReleaseInput(&c.reservation)
 		}
 		if c.out.IsFull() {
 			c.session.Flush()
@@ -137,9 +137,9 @@ func (c *connection) read(f *wire.Frame) {
 	}
 }
 
-// reserve waits for the memory of a large frame, and of the message that is copied from it.
-func (c *connection) reserve(frameBytes int) (err error) {
-	c.reserved, err = c.conn.ReserveInput(2*int64(frameBytes), func() {
+// reserveFrame waits for the memory of a large frame, and of the message that is copied from it.
+func (c *connection) reserveFrame(frameBytes int) (err error) {
+	c.reservation, err = c.conn.ReserveInput(2*int64(frameBytes), func() {
 		c.session.Flush()
 		c.frames.Shrink()
 	})
@@ -147,10 +147,10 @@ func (c *connection) reserve(frameBytes int) (err error) {
 }
 
 func (c *connection) handleReadError(err error) {
-	bad, isBad := errors.AsType[*wire.Error](err)
+	wireErr, isWireErr := errors.AsType[*wire.Error](err)
 	switch {
-	case isBad:
-		c.close(frameFault(bad))
+	case isWireErr:
+		c.close(frameFault(wireErr))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
@@ -161,19 +161,19 @@ func (c *connection) handleReadError(err error) {
 	}
 }
 
-// handle executes a frame. If it returns nil, the frame's receipt is queued or will be sent later.
-func (c *connection) handle(f *wire.Frame, r receipt) error {
+// handleFrame executes a frame. If it returns nil, the frame's receipt is queued or will be sent later.
+func (c *connection) handleFrame(f *wire.Frame, r receipt) error {
 	switch f.Command {
 	case "SEND":
-		return c.send(f, r)
+		return c.handleSend(f, r)
 	case "ACK", "NACK":
-		return c.acknowledge(f, r)
+		return c.handleAck(f, r)
 	case "SUBSCRIBE":
 		return c.subscribe(f, r)
 	case "UNSUBSCRIBE":
 		return c.unsubscribe(f, r)
 	case "BEGIN", "COMMIT", "ABORT":
-		return c.controlTransaction(f, r)
+		return c.handleTransactionFrame(f, r)
 	case "DISCONNECT":
 		c.disconnected, c.disconnectReceipt = true, r
 		c.conn.Interrupt()
@@ -202,7 +202,7 @@ func (c *connection) sendError(err error, r receipt) {
 		c.rejectionLogged = true
 		c.conn.Log.Warn("rejected a STOMP frame; further rejections on this connection are not logged", "command", c.command, "err", f.Error(), "user", c.conn.User())
 	}
-	c.out.respond(response{frame: f.encode(c.out.version)})
+	c.out.queueResponse(response{frame: f.encode(c.out.version)})
 }
 
 // callBroker runs a call that may wait for the cluster, with a timeout.
@@ -240,16 +240,16 @@ func (c *connection) Buffers() (allocated, pending int) {
 	return int(c.readBufferBytes.Load()+c.transactions.bytes.Load()) + pending, pending
 }
 
-func (c *connection) describe(s *frontend.ChannelState) {
-	c.out.describe(s)
+func (c *connection) fillChannelState(s *frontend.ChannelState) {
+	c.out.fillChannelState(s)
 	s.Uncommitted, s.AcksUncommitted = int(c.transactions.publishes.Load()), int(c.transactions.settlements.Load())
 }
 
 // finish ends the session and queues the last frame. When the client receives that frame, its
 // unacknowledged messages are back in their queues and its exclusive queues are deleted.
 func (c *connection) finish() {
-	var last []byte
-	defer func() { c.out.finish(last) }()
+	var lastFrame []byte
+	defer func() { c.out.finish(lastFrame) }()
 	defer c.conn.Recover("finish")
 	defer context.AfterFunc(c.conn.Shutdown(), c.conn.InterruptWithTimeout)()
 	c.conn.Interrupt()
@@ -261,7 +261,7 @@ func (c *connection) finish() {
 	reason := c.closeReason.Load()
 	if c.disconnected && confirmed {
 		c.setWriteTimeout(lingerTimeout)
-		last = c.disconnectReceipt.encode(c.out.version)
+		lastFrame = c.disconnectReceipt.encode(c.out.version)
 		return
 	}
 	if reason == nil && c.disconnectReceipt.requested {
@@ -270,7 +270,7 @@ func (c *connection) finish() {
 	c.setWriteTimeout(c.conn.Config.CloseTimeout)
 	if reason != nil {
 		c.conn.ReportError(reason.cause, c.command)
-		last = reason.encode(c.out.version)
+		lastFrame = reason.encode(c.out.version)
 	}
 }
 
@@ -283,7 +283,7 @@ func (c *connection) awaitResponses() bool {
 		timeout = c.conn.Config.SlowTimeout
 	}
 	if c.disconnectReceipt.requested {
-		c.out.respond(response{receipt: c.disconnectReceipt, silent: true, cumulative: true})
+		c.out.queueResponse(response{receipt: c.disconnectReceipt, omitReceipt: true, cumulative: true})
 	}
 	ctx, cancel := context.WithTimeout(c.conn.Context(), timeout)
 	defer cancel()
@@ -292,8 +292,8 @@ func (c *connection) awaitResponses() bool {
 
 func (c *connection) setWriteTimeout(d time.Duration) { c.conn.SetWriteDeadline(time.Now().Add(d)) }
 
-// write runs the writer, and reports whether all output reached the socket.
-func (c *connection) write() (ok bool) {
+// runWriter runs the writer, and reports whether all output reached the socket.
+func (c *connection) runWriter() (ok bool) {
 	defer func() {
 		if !ok {
 			c.out.BeginClosing()
@@ -306,7 +306,7 @@ func (c *connection) write() (ok bool) {
 		Writer: c.out.Writer(), config: c.config, out: c.out, sessionID: c.sessionID,
 		buffers: c.buffers, framePerWrite: c.conn.HasTransport(),
 	}
-	return c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: c.tick}) == nil
+	return c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: c.heartbeatTick}) == nil
 }
 
 // linger waits for the client to close its socket. Closing a socket with unread input resets the

@@ -13,11 +13,11 @@ import (
 // The writeQueue's lock guards it.
 type deliveryState struct {
 	subscriptions map[string]*subscription // by consumer tag
-	// withEarlyItems holds the subscriptions whose messages wait for the receipt of SUBSCRIBE, including
+	// awaitingStart holds the subscriptions whose messages wait for the receipt of SUBSCRIBE, including
 	// subscriptions that have since ended.
-	withEarlyItems map[*subscription]struct{}
-	lastTag        uint64
-	unacked        frontend.UnackedSet[*unackedDelivery]
+	awaitingStart map[*subscription]struct{}
+	lastTag       uint64
+	unacked       frontend.UnackedSet[*unackedDelivery]
 }
 
 // unackedDelivery is a delivery that awaits an acknowledgement.
@@ -25,28 +25,28 @@ type unackedDelivery struct {
 	subscription *subscription
 	tag          uint64
 	next         *unackedDelivery // see subscription.oldest
-	// taken is set by the writer before it sends the message, or by the code that returns the message to its
+	// claimed is set by the writer before it sends the message, or by the code that returns the message to its
 	// queue. Only the first to set it proceeds.
-	taken atomic.Bool
+	claimed atomic.Bool
 }
 
 func (s *subscription) pushUnacked(u *unackedDelivery) {
-	if s.oldest == nil {
-		s.oldest = u
+	if s.oldestUnacked == nil {
+		s.oldestUnacked = u
 	} else {
-		s.newest.next = u
+		s.newestUnacked.next = u
 	}
-	s.newest = u
+	s.newestUnacked = u
 }
 
 func (s *subscription) popUnacked() (tag uint64) {
-	u := s.oldest
-	s.oldest, u.next = u.next, nil
+	u := s.oldestUnacked
+	s.oldestUnacked, u.next = u.next, nil
 	return u.tag
 }
 
-func (l *deliveryState) unstarted() []*subscription {
-	return slices.Collect(maps.Keys(l.withEarlyItems))
+func (d *deliveryState) subscriptionsAwaitingStart() []*subscription {
+	return slices.Collect(maps.Keys(d.awaitingStart))
 }
 
 // Deliver implements mq.Sink.
@@ -57,7 +57,7 @@ func (s *subscription) Deliver(d mq.Delivery) {
 	o.deliveries.lastTag++
 	it := item{subscription: s, delivery: d, tag: o.deliveries.lastTag}
 	if s.mode != ackAuto {
-		it.unacked, s.deliveredTo = &unackedDelivery{subscription: s, tag: it.tag}, d.Consumer
+		it.unacked, s.deliveryConsumerID = &unackedDelivery{subscription: s, tag: it.tag}, d.Consumer
 		o.deliveries.unacked.Add(it.tag, d.Held(), false, it.unacked)
 		if s.mode == ackClient {
 			s.pushUnacked(it.unacked)
@@ -72,12 +72,12 @@ func (s *subscription) Deliver(d mq.Delivery) {
 // Recalled implements mq.Recaller.
 func (s *subscription) Recalled(seqs []mq.Seq) {
 	seqs = slices.Sorted(slices.Values(seqs))
-	l := &s.out.deliveries
+	state := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
-	l.unacked.Recall(s.deliveredTo, seqs, func(_ uint64, u *unackedDelivery) { u.taken.Store(true) })
-	for s.oldest != nil { // the list must not grow for a client that never acknowledges
-		if _, ok := l.unacked.Get(s.oldest.tag); ok {
+	state.unacked.Recall(s.deliveryConsumerID, seqs, func(_ uint64, u *unackedDelivery) { u.claimed.Store(true) })
+	for s.oldestUnacked != nil { // the list must not grow for a client that never acknowledges
+		if _, ok := state.unacked.Get(s.oldestUnacked.tag); ok {
 			break
 		}
 		s.popUnacked()
@@ -88,35 +88,35 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 func (s *subscription) Cancelled(error) {
 	o := s.out
 	o.Lock()
-	listed := o.deliveries.subscriptions[s.consumerTag] == s
-	if listed {
+	registered := o.deliveries.subscriptions[s.consumerTag] == s
+	if registered {
 		delete(o.deliveries.subscriptions, s.consumerTag)
 	}
 	if !s.ended && !o.IsClosingLocked() {
-		o.addEndLocked(s, s.cancelledFault().encode(o.version))
+		o.addEndMarkerLocked(s, s.cancelledFault().encode(o.version))
 	}
 	s.ended = true
 	o.Unlock()
-	if listed {
+	if registered {
 		o.channel.RemoveConsumer(s.id)
 	}
 }
 
-// addEnd queues the end marker of a subscription that the client has ended.
-func (o *writeQueue) addEnd(s *subscription) {
+// addEndMarker queues the end marker of a subscription that the client has ended.
+func (o *writeQueue) addEndMarker(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
-	o.addEndLocked(s, nil)
+	o.addEndMarkerLocked(s, nil)
 }
 
-// addEndLocked queues a subscription's end marker, with an optional frame. If unsent messages may precede it,
+// addEndMarkerLocked queues a subscription's end marker, with an optional frame. If unsent messages may precede it,
 // the marker counts as backlogBytes of additional uncredited output until it is written.
-func (o *writeQueue) addEndLocked(s *subscription, frame []byte) {
-	it := item{frame: frame, uncredited: frontend.ItemBytes + len(frame)}
-	if len(s.early) > 0 || o.QueuedBytesLocked() > 0 {
-		it.uncredited += backlogBytes
+func (o *writeQueue) addEndMarkerLocked(s *subscription, frame []byte) {
+	it := item{frame: frame, uncreditedBytes: frontend.ItemBytes + len(frame)}
+	if len(s.earlyItems) > 0 || o.QueuedBytesLocked() > 0 {
+		it.uncreditedBytes += backlogBytes
 	}
-	o.AddUncredited(it.uncredited)
+	o.AddUncredited(it.uncreditedBytes)
 	o.addAfterStartLocked(s, it)
 }
 
@@ -125,30 +125,30 @@ func (o *writeQueue) addAfterStartLocked(s *subscription, it item) {
 		o.addLocked(it)
 		return
 	}
-	if o.deliveries.withEarlyItems == nil {
-		o.deliveries.withEarlyItems = map[*subscription]struct{}{}
+	if o.deliveries.awaitingStart == nil {
+		o.deliveries.awaitingStart = map[*subscription]struct{}{}
 	}
-	o.deliveries.withEarlyItems[s] = struct{}{}
-	s.early = append(s.early, it)
+	o.deliveries.awaitingStart[s] = struct{}{}
+	s.earlyItems = append(s.earlyItems, it)
 }
 
-// start lets the messages of a subscription go to the client.
-func (o *writeQueue) start(s *subscription) {
+// startSubscription lets the messages of a subscription go to the client.
+func (o *writeQueue) startSubscription(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
-	o.startLocked(s)
+	o.startSubscriptionLocked(s)
 }
 
-func (o *writeQueue) startLocked(s *subscription) {
-	for _, it := range s.early {
+func (o *writeQueue) startSubscriptionLocked(s *subscription) {
+	for _, it := range s.earlyItems {
 		o.addLocked(it)
 	}
-	s.started, s.early = true, nil
-	delete(o.deliveries.withEarlyItems, s)
+	s.started, s.earlyItems = true, nil
+	delete(o.deliveries.awaitingStart, s)
 }
 
 // register lists a subscription whose consumer exists, unless the broker has already cancelled it.
-func (o *writeQueue) register(s *subscription, id mq.ConsumerID) (listed bool) {
+func (o *writeQueue) register(s *subscription, id mq.ConsumerID) (registered bool) {
 	o.Lock()
 	defer o.Unlock()
 	if s.id = id; s.ended {
@@ -169,8 +169,8 @@ func (o *writeQueue) unregister(s *subscription) {
 	delete(o.deliveries.subscriptions, s.consumerTag)
 }
 
-// subscription returns the subscription with a consumer tag, or nil.
-func (o *writeQueue) subscription(consumerTag string) *subscription {
+// findSubscription returns the subscription with a consumer tag, or nil.
+func (o *writeQueue) findSubscription(consumerTag string) *subscription {
 	o.Lock()
 	defer o.Unlock()
 	return o.deliveries.subscriptions[consumerTag]
@@ -186,12 +186,12 @@ func (o *writeQueue) allSubscriptions() []*subscription {
 func (o *writeQueue) checkUnacked(id messageID) error {
 	o.Lock()
 	defer o.Unlock()
-	l := &o.deliveries
-	u, ok := l.unacked.Get(id.tag)
+	state := &o.deliveries
+	u, ok := state.unacked.Get(id.tag)
 	switch {
-	case ok && u.subscription.consumerTag == id.consumerTag, !ok && l.unacked.MayBeRecalled(id.tag):
+	case ok && u.subscription.consumerTag == id.consumerTag, !ok && state.unacked.MayBeRecalled(id.tag):
 		return nil
-	case l.subscriptions[id.consumerTag] == nil:
+	case state.subscriptions[id.consumerTag] == nil:
 		return rejection("Subscription not found", "Message with id %q has no subscription", id.text)
 	}
 	return mq.Errorf(mq.PreconditionFailed, "unknown delivery tag %d", id.tag)
@@ -206,7 +206,7 @@ func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
 	if !ok || u.subscription.mode != ackClient {
 		return o.deliveries.unacked.Take(tag, dst)
 	}
-	for s := u.subscription; s.oldest != nil && s.oldest.tag <= tag; {
+	for s := u.subscription; s.oldestUnacked != nil && s.oldestUnacked.tag <= tag; {
 		dst = o.deliveries.unacked.Take(s.popUnacked(), dst)
 	}
 	return dst
@@ -217,7 +217,7 @@ func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
 	o.deliveries.unacked.Drain(func(h mq.Held, u *unackedDelivery) {
-		if u.taken.Swap(true) {
+		if u.claimed.Swap(true) {
 			sent = append(sent, h)
 		} else {
 			unsent = append(unsent, h)

@@ -18,11 +18,11 @@ const (
 type destinationKind string
 
 const (
-	kindQueue    destinationKind = "queue"    // a queue that STOMP declares
-	kindExisting destinationKind = "amqqueue" // a queue that must exist
-	kindTopic    destinationKind = "topic"
-	kindExchange destinationKind = "exchange"
-	kindTemp     destinationKind = "temp_queue" // only valid in reply-to
+	kindQueue         destinationKind = "queue"    // a queue that STOMP declares
+	kindExistingQueue destinationKind = "amqqueue" // a queue that must exist
+	kindTopic         destinationKind = "topic"
+	kindExchange      destinationKind = "exchange"
+	kindTempQueue     destinationKind = "temp_queue" // only valid in reply-to
 )
 
 // destination is a parsed destination header. For a queue, exchange is empty and key is its name.
@@ -41,7 +41,7 @@ func (c *Config) destinationOf(f *wire.Frame) (destination, error) {
 	switch {
 	case err != nil:
 		return d, err
-	case d.kind == kindTemp:
+	case d.kind == kindTempQueue:
 		return d, rejection("Invalid destination", "'%s' is not a valid destination for '%s'\n", text, f.Command)
 	case len(d.exchange) > nameBytesMax || len(d.key) > nameBytesMax:
 		return d, rejection("Invalid destination", "A name or routing key must not be longer than %d bytes\n", nameBytesMax)
@@ -60,12 +60,12 @@ func (c *Config) parseDestination(text string) (destination, error) {
 		return destination{kind: kindQueue, key: unescapeSlashes(text)}, nil
 	}
 	if name, ok := strings.CutPrefix(text, replyQueuePrefix); ok && name != "" { // may contain slashes
-		return destination{kind: kindExisting, key: unescapeSlashes(name)}, nil
+		return destination{kind: kindExistingQueue, key: unescapeSlashes(name)}, nil
 	}
 	for _, p := range [...]struct {
 		prefix string
 		kind   destinationKind
-	}{{"/queue", kindQueue}, {"/topic", kindTopic}, {"/exchange", kindExchange}, {"/amq/queue", kindExisting}, {"/temp-queue", kindTemp}} {
+	}{{"/queue", kindQueue}, {"/topic", kindTopic}, {"/exchange", kindExchange}, {"/amq/queue", kindExistingQueue}, {"/temp-queue", kindTempQueue}} {
 		if path, ok := strings.CutPrefix(text, p.prefix); ok && (path == "" || path[0] == '/') {
 			return c.parsePath(p.kind, path)
 		}
@@ -77,15 +77,15 @@ func (c *Config) parseDestination(text string) (destination, error) {
 // parsePath parses the part of a destination that follows the prefix of its kind.
 func (c *Config) parsePath(kind destinationKind, path string) (destination, error) {
 	d := destination{kind: kind, key: strings.TrimPrefix(path, "/")}
-	named := d.key != ""
+	hasName := d.key != ""
 	switch kind {
 	case kindExchange:
 		d.exchange, d.key, _ = strings.Cut(d.key, "/")
-		named = d.exchange != ""
+		hasName = d.exchange != ""
 	case kindTopic:
 		d.exchange = standardTopicExchange
 	}
-	if !named || strings.Contains(d.key, "/") && (kind != kindTopic || !c.TopicSlashes) {
+	if !hasName || strings.Contains(d.key, "/") && (kind != kindTopic || !c.TopicSlashes) {
 		return d, rejection("Invalid destination", "'%s' is not a valid %s destination\n", path, kind)
 	}
 	d.exchange, d.key = unescapeSlashes(d.exchange), unescapeSlashes(d.key)

@@ -24,12 +24,12 @@ func TestDestinationRouting(t *testing.T) {
 			{"/exchange/amq.direct/k", "/exchange/amq.direct/k", "/exchange/amq.direct/k"},
 			{"/exchange/amq.fanout", "/exchange/amq.fanout/", "/exchange/amq.fanout"},
 		} {
-			c.do("SUBSCRIBE", "", "id:s", "destination:"+d[0])
+			c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:"+d[0])
 			c.send("SEND", "hello", "destination:"+d[1])
-			c.receive("hello", "subscription:s", "destination:"+d[2], "redelivered:false", "ack:(none)", "content-length:5")
-			c.do("UNSUBSCRIBE", "", "id:s")
+			c.expectMessage("hello", "subscription:s", "destination:"+d[2], "redelivered:false", "ack:(none)", "content-length:5")
+			c.sendWithReceipt("UNSUBSCRIBE", "", "id:s")
 		}
-		c.do("SEND", "dropped", "destination:/amq/queue/missing")
+		c.sendWithReceipt("SEND", "dropped", "destination:/amq/queue/missing")
 		b.awaitQueueCounts("a/b 0 0; bare 0 0")
 	})
 }
@@ -37,16 +37,16 @@ func TestDestinationRouting(t *testing.T) {
 func TestTopicSettings(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SUBSCRIBE", "", "destination:/topic/a/b")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/a/b")
 		c.send("SEND", "m", "destination:/topic/a%2Fb")
-		c.receive("m", "destination:/topic/a/b", "subscription:(none)")
-		c.do("UNSUBSCRIBE", "", "destination:/topic/a/b")
+		c.expectMessage("m", "destination:/topic/a/b", "subscription:(none)")
+		c.sendWithReceipt("UNSUBSCRIBE", "", "destination:/topic/a/b")
 	})
 	withNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SUBSCRIBE", "", "destination:/topic/k")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/k")
 		c.send("SEND", "m", "destination:/exchange/amq.direct/k")
-		c.receive("m")
+		c.expectMessage("m")
 	})
 }
 
@@ -62,15 +62,15 @@ func TestHeadersSetQueueProperties(t *testing.T) {
 			"destination:/topic/k\nx-queue-name:f\nx-queue-type:quorum\nauto-delete:False",
 			"destination:/exchange/amq.direct/k\nx-queue-name:g\ndurable:true\nauto-delete:false\nexclusive:false",
 		} {
-			c.do("SUBSCRIBE", "", fmt.Sprint("id:", i), headers)
+			c.sendWithReceipt("SUBSCRIBE", "", fmt.Sprint("id:", i), headers)
 		}
-		c.do("SEND", "", "destination:/queue/h", "persistent:false")
+		c.sendWithReceipt("SEND", "", "destination:/queue/h", "persistent:false")
 		b.awaitList("a true false false; b false true true; c true false true; d false true true; e true false true; f true false false; g true false false; h true false false",
 			"queues", "name", "durable", "exclusive", "auto_delete")
-		if got := b.list("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
+		if got := b.formatList("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
 			t.Errorf("arguments: %s", got)
 		}
-		c.do("SEND", "", "destination:/queue/h", "x-max-length:1") // the argument is ignored, because this connection has already declared the queue
+		c.sendWithReceipt("SEND", "", "destination:/queue/h", "x-max-length:1") // the argument is ignored, because this connection has already declared the queue
 		c.disconnect()
 		b.awaitList("a; f; g; h", "queues", "name")
 	})
@@ -80,15 +80,15 @@ func TestDurableSubscriptionQueueNameMatchesRabbitMQ(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		const queue, durable = "stomp-subscription-8EPtr9ONKCdlx9ItFCr-9Q", "destination:/topic/d\nid:1234\ndurable:true\nauto-delete:false"
 		c := b.connect()
-		c.do("SUBSCRIBE", "", durable)
-		c.do("UNSUBSCRIBE", "", "id:1234")
+		c.sendWithReceipt("SUBSCRIBE", "", durable)
+		c.sendWithReceipt("UNSUBSCRIBE", "", "id:1234")
 		c.sendConfirmed("/topic/d", "while away")
 		c.disconnect()
 		b.awaitQueueCounts(queue + " 1 0")
 		c = b.connect()
-		c.do("SUBSCRIBE", "", durable)
-		c.receive("while away")
-		c.do("UNSUBSCRIBE", "", durable)
+		c.sendWithReceipt("SUBSCRIBE", "", durable)
+		c.expectMessage("while away")
+		c.sendWithReceipt("UNSUBSCRIBE", "", durable)
 		b.awaitQueueCounts("")
 		c.disconnect()
 	})
@@ -98,17 +98,17 @@ func TestDeletedQueueCancelsSubscriptionAndIsRedeclared(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
 		for range 2 {
-			c.do("SUBSCRIBE", "", "id:s", "destination:/queue/q")
+			c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:/queue/q")
 			b.ctl("delete_queue", "q")
 			c.expectError("Server cancelled subscription", `No more messages will be delivered for "id='s'".`, "subscription:s")
 		}
 		b.awaitList("", "consumers", "consumer_tag")
 		c.sendConfirmed("/queue/q", "kept")
 		b.awaitQueueCounts("q 1 0")
-		c.do("BEGIN", "", "transaction:t")
+		c.sendWithReceipt("BEGIN", "", "transaction:t")
 		c.send("SEND", "kept", "destination:/queue/q", "transaction:t")
 		b.ctl("delete_queue", "q")
-		c.do("COMMIT", "", "transaction:t")
+		c.sendWithReceipt("COMMIT", "", "transaction:t")
 		b.awaitQueueCounts("q 1 0")
 	})
 }
@@ -116,22 +116,22 @@ func TestDeletedQueueCancelsSubscriptionAndIsRedeclared(t *testing.T) {
 func TestReplyToRouting(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		requester, server := b.connect(), b.connect()
-		server.do("SUBSCRIBE", "", "destination:/queue/requests")
-		ask := func(replyTo, subscription string) string {
+		server.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/requests")
+		roundTrip := func(replyTo, subscription string) string {
 			requester.send("SEND", "question", "destination:/queue/requests", "reply-to:"+replyTo)
-			to := server.expect("MESSAGE").Get("reply-to", "")
-			server.do("SEND", "answer", "destination:"+to)
-			requester.receive("answer", "subscription:"+subscription)
-			return to
+			replyDestination := server.expect("MESSAGE").Get("reply-to", "")
+			server.sendWithReceipt("SEND", "answer", "destination:"+replyDestination)
+			requester.expectMessage("answer", "subscription:"+subscription)
+			return replyDestination
 		}
-		first := ask("/temp-queue/t", "/temp-queue/t")
-		if again := ask("/temp-queue/t", "/temp-queue/t"); again != first || !strings.HasPrefix(first, "/reply-queue/amq.gen-") {
-			t.Errorf("reply-to was %q, then %q", first, again)
+		first := roundTrip("/temp-queue/t", "/temp-queue/t")
+		if second := roundTrip("/temp-queue/t", "/temp-queue/t"); second != first || !strings.HasPrefix(first, "/reply-queue/amq.gen-") {
+			t.Errorf("reply-to was %q, then %q", first, second)
 		}
-		requester.do("SUBSCRIBE", "", "id:named", "destination:/topic/answers")
-		checkEqual(t, "reply-to", ask("/topic/answers", "named"), "/topic/answers")
-		requester.do("SUBSCRIBE", "", "id:direct", "destination:/amq/queue/amq.rabbitmq.reply-to")
-		ask("amq.rabbitmq.reply-to", "direct")
+		requester.sendWithReceipt("SUBSCRIBE", "", "id:named", "destination:/topic/answers")
+		checkEqual(t, "reply-to", roundTrip("/topic/answers", "named"), "/topic/answers")
+		requester.sendWithReceipt("SUBSCRIBE", "", "id:direct", "destination:/amq/queue/amq.rabbitmq.reply-to")
+		roundTrip("amq.rabbitmq.reply-to", "direct")
 		requester.disconnect()
 		b.awaitQueueCounts("requests 0 0")
 	})
@@ -139,10 +139,10 @@ func TestReplyToRouting(t *testing.T) {
 
 func TestHeadersMapToAMQPProperties(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, b testCluster) {
-		b.connect().do("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
+		b.connect().sendWithReceipt("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
 			"persistent:true", "priority:7", "correlation-id:c", "reply-to:r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000",
 			"type:t", "user-id:guest", "app-id:app", `a\cb:c\nd`)
-		d, _, _ := b.amqp().Get("q", true)
+		d, _, _ := b.openAMQPChannel().Get("q", true)
 		checkEqual(t, "message", fmt.Sprintf("%q %v", d.Body, []any{d.ContentType, d.ContentEncoding, d.DeliveryMode, d.Priority, d.CorrelationId, d.ReplyTo,
 			d.Expiration, d.MessageId, d.Timestamp.Unix(), d.Type, d.UserId, d.AppId, d.Headers}),
 			`"a\x00b" [text/plain gzip 2 7 c r 60000 m 1700000000 t guest app map[a:b:c`+"\n"+`d content-length:3 receipt:done x-routed-by:node1]]`)
@@ -152,8 +152,8 @@ func TestHeadersMapToAMQPProperties(t *testing.T) {
 func TestAMQPPropertiesMapToHeaders(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SUBSCRIBE", "", "destination:/queue/q")
-		must(0, b.amqp().Publish("", "elsewhere", false, false, amqp091.Publishing{
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/q")
+		must(0, b.openAMQPChannel().Publish("", "elsewhere", false, false, amqp091.Publishing{
 			ContentType: "text/plain", ContentEncoding: "gzip", DeliveryMode: 2, Priority: 7, CorrelationId: "c", ReplyTo: "r", Expiration: "60000",
 			MessageId: "m", Timestamp: time.Unix(1700000000, 0), Type: "t", AppId: "app", Body: []byte("ab"),
 			Headers: amqp091.Table{
@@ -173,12 +173,12 @@ func TestAMQPPropertiesMapToHeaders(t *testing.T) {
 func TestExpirationAndPriorityTakeEffect(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SEND", "expires", "destination:/queue/q", "x-max-priority:5", "expiration:100", "priority:5")
-		c.do("SEND", "low", "destination:/queue/q", "priority:1")
-		c.do("SEND", "high", "destination:/queue/q", "priority:4")
+		c.sendWithReceipt("SEND", "expires", "destination:/queue/q", "x-max-priority:5", "expiration:100", "priority:5")
+		c.sendWithReceipt("SEND", "low", "destination:/queue/q", "priority:1")
+		c.sendWithReceipt("SEND", "high", "destination:/queue/q", "priority:4")
 		b.awaitQueueCounts("q 2 0")
-		c.do("SUBSCRIBE", "", "destination:/queue/q")
-		c.receive("high")
-		c.receive("low")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/q")
+		c.expectMessage("high")
+		c.expectMessage("low")
 	})
 }

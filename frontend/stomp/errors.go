@@ -52,8 +52,8 @@ func frameFault(e *wire.Error) *fault {
 	return fatal(mq.FrameError, "Malformed frame", "%s\n", e.Cause)
 }
 
-// badValue rejects the value of a header.
-func badValue(name, value, want string) *fault {
+// badValueFault rejects the value of a header.
+func badValueFault(name, value, want string) *fault {
 	return rejection("Processing error", "Header '%s' must be %s, not %.64q\n", name, want, value)
 }
 
@@ -66,7 +66,7 @@ func (f *fault) withReceiptID(r receipt) *fault {
 }
 
 func (f *fault) encode(v wire.Version) []byte {
-	headers := []wire.Header{{Name: "message", Value: f.message}, {Name: "content-type", Value: "text/plain"}, {Name: "version", Value: versions}}
+	headers := []wire.Header{{Name: "message", Value: f.message}, {Name: "content-type", Value: "text/plain"}, {Name: "version", Value: supportedVersions}}
 	// A text message of WebSocket must be valid UTF-8.
 	body := strings.ToValidUTF8(f.detail, "\uFFFD")
 	return wire.Append(nil, v, &wire.Frame{Command: "ERROR", Headers: append(headers, f.headers...), Body: []byte(body)})

@@ -20,7 +20,7 @@ type headerValues struct {
 
 func (h *headerValues) reject(name, value, want string) {
 	if h.err == nil {
-		h.err = badValue(name, value, want)
+		h.err = badValueFault(name, value, want)
 	}
 }
 
@@ -38,11 +38,11 @@ func (h *headerValues) boolean(name string, fallback bool) bool {
 }
 
 // integer parses an integer header within a range. A missing header is parsed as 0.
-func (h *headerValues) integer(name string, least, most int64) int64 {
+func (h *headerValues) integer(name string, minValue, maxValue int64) int64 {
 	value := h.frame.Get(name, "0")
 	n, err := strconv.ParseInt(strings.Trim(value, " "), 10, 64)
-	if err != nil || n < least || n > most {
-		h.reject(name, value, "an integer from "+strconv.FormatInt(least, 10)+" to "+strconv.FormatInt(most, 10))
+	if err != nil || n < minValue || n > maxValue {
+		h.reject(name, value, "an integer from "+strconv.FormatInt(minValue, 10)+" to "+strconv.FormatInt(maxValue, 10))
 	}
 	return n
 }
@@ -102,7 +102,7 @@ func setProperty(p *format.Properties, h wire.Header) error {
 			continue
 		}
 		if len(h.Value) > nameBytesMax {
-			return badValue(h.Name, h.Value, "at most 255 bytes long")
+			return badValueFault(h.Name, h.Value, "at most 255 bytes long")
 		}
 		p.Present, *t.value = p.Present|t.flag, h.Value
 		return nil
@@ -136,10 +136,10 @@ func appendProperties(dst []wire.Header, p *format.Properties) []wire.Header {
 	}
 	// Skip a publisher's header if a client could mistake it for one that the broker sets or validates. Some
 	// clients use the last of repeated headers, and some trim names as JavaScript does.
-	own := wire.Frame{Headers: dst}
+	brokerHeaders := wire.Frame{Headers: dst}
 	for _, field := range p.Headers {
 		name := strings.TrimFunc(field.Key, func(r rune) bool { return r <= ' ' || unicode.IsSpace(r) || r == '\ufeff' })
-		if _, taken := own.Lookup(name); taken || name == "user-id" || name == "ack" || name == "subscription" || name == "content-length" {
+		if _, isDuplicate := brokerHeaders.Lookup(name); isDuplicate || name == "user-id" || name == "ack" || name == "subscription" || name == "content-length" {
 			continue
 		}
 		if text, ok := field.Value.(string); ok {

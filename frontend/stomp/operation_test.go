@@ -18,8 +18,8 @@ func TestConnectionsAppearInListsAndMetrics(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect("accept-version:1.1")
 		c.sendConfirmed("q", "m")
-		c.do("SUBSCRIBE", "", "id:s", "destination:q", "ack:client", "prefetch-count:3")
-		c.receive("m")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:q", "ack:client", "prefetch-count:3")
+		c.expectMessage("m")
 		b.awaitList("STOMP 1.1 guest / 1 running", "connections", "protocol", "user", "vhost", "channels", "state")
 		b.awaitList("1 1 1", "channels", "number", "consumer_count", "messages_unacknowledged")
 		b.awaitList("T_s true 3", "consumers", "consumer_tag", "ack_required", "prefetch_count")
@@ -31,7 +31,7 @@ func TestConnectionsAppearInListsAndMetrics(t *testing.T) {
 			}
 			checkEqual(t, name+" is 1", found, true)
 		}
-		b.request("DELETE", "/api/connections/"+url.PathEscape(b.list("connections", "name")), "")
+		b.request("DELETE", "/api/connections/"+url.PathEscape(b.formatList("connections", "name")), "")
 		c.expectFatal("connection_forced", "CONNECTION_FORCED - ")
 		b.awaitQueueCounts("q 1 0")
 		b.awaitList("", "consumers", "consumer_tag")
@@ -47,7 +47,7 @@ func TestLimitsApply(t *testing.T) {
 		second.expectError("Bad CONNECT", "connection limit")
 		b.dial(1).expectEOF() // the third connection exceeds the limit per address
 
-		first.do("SUBSCRIBE", "", "id:1", "destination:q")
+		first.sendWithReceipt("SUBSCRIBE", "", "id:1", "destination:q")
 		first.send("SUBSCRIBE", "", "id:2", "destination:q")
 		first.expectFatal("not_allowed", "reached maximum (1) of consumers")
 	})
@@ -56,7 +56,7 @@ func TestLimitsApply(t *testing.T) {
 func TestDuplicateSubscriptionClosesConnection(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SUBSCRIBE", "", "id:s", "destination:/topic/a")
+		c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:/topic/a")
 		c.send("SUBSCRIBE", "", "id:s", "destination:/queue/b")
 		c.expectFatal("Duplicated subscription identifier", "A subscription identified by 'T_s' already exists.")
 		b.awaitQueueCounts("")
@@ -97,28 +97,28 @@ func TestPermissionsApplyAndRefusalsAreAudited(t *testing.T) {
 		b.ctl("set_permissions", "ann", "^stomp-", "^(stomp-.*|amq.topic)$", "^(stomp-.*|amq.topic)$")
 		b.ctl("set_topic_permissions", "ann", "amq.topic", "^public", "^public")
 		b.connect().sendConfirmed("private", "m")
-		refused := []string{
+		refusedFrames := []string{
 			"SEND\ndestination:/queue/new", "SEND\ndestination:/amq/queue/private", "SEND\ndestination:/topic/private",
 			"SEND\ndestination:/topic/public\nreply-to:/temp-queue/t", "BEGIN\ntransaction:t\n\n\x00SEND\ntransaction:t\ndestination:/topic/private",
 			"SUBSCRIBE\ndestination:/amq/queue/private", "SUBSCRIBE\ndestination:/topic/#", "SUBSCRIBE\ndestination:/exchange/amq.direct/k",
 		}
-		for _, command := range refused {
+		for _, command := range refusedFrames {
 			c := b.connect("login:ann", "passcode:secret")
 			c.send(command, "", "receipt:r")
 			c.expectFatal("access_refused", "ACCESS_REFUSED - ")
 		}
 		b.awaitQueueCounts("private 1 0")
-		wrong := b.dial(1)
-		wrong.send("CONNECT", "", "login:ann", "passcode:guess")
-		wrong.expectFatal("Bad CONNECT", "Access refused")
-		checkEqual(t, "audited refusals", audit.count(`"ann"`, `"stomp"`, `"refused"`), len(refused)+1)
-		checkEqual(t, "audited logins", audit.count(`"ann"`, `"stomp"`, `"login"`), len(refused)+1)
+		wrongPassword := b.dial(1)
+		wrongPassword.send("CONNECT", "", "login:ann", "passcode:guess")
+		wrongPassword.expectFatal("Bad CONNECT", "Access refused")
+		checkEqual(t, "audited refusals", audit.count(`"ann"`, `"stomp"`, `"refused"`), len(refusedFrames)+1)
+		checkEqual(t, "audited logins", audit.count(`"ann"`, `"stomp"`, `"login"`), len(refusedFrames)+1)
 		checkEqual(t, "audited passwords", audit.count("guess"), 0)
 
 		c := b.connect("login:ann", "passcode:secret")
-		c.do("SUBSCRIBE", "", "destination:/topic/public.#")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/public.#")
 		c.send("SEND", "m", "destination:/topic/public.news")
-		c.receive("m")
+		c.expectMessage("m")
 		b.ctl("delete_user", "ann")
 		c.expectFatal("connection_forced", "ann")
 	})
@@ -132,12 +132,12 @@ func TestAlarmBlocksPublishersButNotConsumers(t *testing.T) {
 		b.awaitList("true", "nodes", "disk_free_alarm")
 		publisher.send("SEND", "during", "destination:q", "receipt:r")
 		b.awaitList("blocked; running", "connections", "state")
-		consumer.do("SUBSCRIBE", "", "destination:q", "ack:client")
-		consumer.do("ACK", "", consumer.receive("before"))
+		consumer.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client")
+		consumer.sendWithReceipt("ACK", "", consumer.expectMessage("before"))
 		publisher.expectNoFrame()
 		b.ctl("set_disk_free_limit", "1")
 		publisher.expect("RECEIPT")
-		consumer.receive("during")
+		consumer.expectMessage("during")
 	})
 }
 
@@ -146,16 +146,16 @@ func TestDrainAndShutdownCloseConnections(t *testing.T) {
 		b.connect().sendConfirmed("q", "m")
 		for _, kind := range []fault.Kind{fault.Drain, fault.Restart} {
 			c := b.dial(b.Node(1)).login()
-			c.do("SUBSCRIBE", "", "destination:q", "ack:client")
-			c.receive("m")
-			var injecting sync.WaitGroup
-			injecting.Go(func() { b.Inject(fault.Fault{Kind: kind, Node: 1, Lasts: 20 * time.Second}) })
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client")
+			c.expectMessage("m")
+			var faults sync.WaitGroup
+			faults.Go(func() { b.Inject(fault.Fault{Kind: kind, Node: 1, Lasts: 20 * time.Second}) })
 			c.expectFatal("connection_forced", "CONNECTION_FORCED - ")
 			b.awaitQueueCounts("q 1 0")
 			if kind == fault.Drain {
 				b.dial(b.Node(1)).expectEOF()
 			}
-			injecting.Wait()
+			faults.Wait()
 			must(0, b.Heal())
 		}
 	})
@@ -164,25 +164,25 @@ func TestDrainAndShutdownCloseConnections(t *testing.T) {
 func TestFailoverKeepsSubscriptionsAndReceiptedMessages(t *testing.T) {
 	withCluster(t, 3, nil, func(t *testing.T, b testCluster) {
 		b.connect().sendConfirmed("q", "0")
-		leader := must(strconv.Atoi(strings.TrimPrefix(b.list("queues", "leader"), "node")))
+		leader := must(strconv.Atoi(strings.TrimPrefix(b.formatList("queues", "leader"), "node")))
 		publisher, consumer := b.dial(leader%3+1).login(), b.dial(leader%3+1).login()
-		consumer.do("SUBSCRIBE", "", "destination:q", "ack:client-individual")
-		held := consumer.receive("0")
-		var injecting sync.WaitGroup
-		defer injecting.Wait()
+		consumer.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client-individual")
+		unackedID := consumer.expectMessage("0")
+		var faults sync.WaitGroup
+		defer faults.Wait()
 		const messages = 200
 		for i := 1; i <= messages; i++ {
 			if publisher.send("SEND", strconv.Itoa(i), "destination:q", "persistent:true", fmt.Sprint("receipt:", i)); i == messages/2 {
-				injecting.Go(func() { b.Inject(fault.Fault{Kind: fault.Kill, Node: leader - 1, Lasts: 30 * time.Second}) })
+				faults.Go(func() { b.Inject(fault.Fault{Kind: fault.Kill, Node: leader - 1, Lasts: 30 * time.Second}) })
 			}
 			<-time.After(time.Millisecond)
 		}
 		for i := 1; i <= messages; i++ {
 			publisher.expect("RECEIPT", fmt.Sprint("receipt-id:", i))
-			consumer.send("ACK", "", consumer.receive(strconv.Itoa(i)))
+			consumer.send("ACK", "", consumer.expectMessage(strconv.Itoa(i)))
 		}
-		consumer.do("ACK", "", held)
-		injecting.Wait()
+		consumer.sendWithReceipt("ACK", "", unackedID)
+		faults.Wait()
 		must(0, b.Heal())
 		b.awaitQueueCounts("q 0 0")
 	})
@@ -194,9 +194,9 @@ func TestNoReceiptWithoutMajority(t *testing.T) {
 		for _, c := range []*client{withReceipt, disconnecting, withoutReceipt, mixed} {
 			c.sendConfirmed("q", "before")
 		}
-		var injecting sync.WaitGroup
-		defer injecting.Wait()
-		injecting.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * waitTimeout}) })
+		var faults sync.WaitGroup
+		defer faults.Wait()
+		faults.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * waitTimeout}) })
 		<-time.After(time.Millisecond)
 		withReceipt.send("SEND", "m", "destination:q", "receipt:r")
 		withoutReceipt.send("SEND", "m", "destination:q")
@@ -207,7 +207,7 @@ func TestNoReceiptWithoutMajority(t *testing.T) {
 		disconnecting.expect("ERROR", "receipt-id:r")
 		withReceipt.expectFatal("Message rejected", "unavailable", "receipt-id:r")
 		mixed.expectFatal("Message rejected", "unavailable", "receipt-id:r")
-		injecting.Wait()
+		faults.Wait()
 		must(0, b.Heal())
 		withoutReceipt.send("SEND", "after", "destination:q", "receipt:r") // still connected, because the broker held its earlier message
 		withoutReceipt.expect("RECEIPT", "receipt-id:r")

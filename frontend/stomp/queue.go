@@ -15,14 +15,14 @@ import (
 
 const (
 	subscriptionQueuePrefix = "stomp-subscription-"
-	// declaredMax is how many names of declared queues a connection remembers.
-	declaredMax = 4096
+	// declaredQueuesMax is how many names of declared queues a connection remembers.
+	declaredQueuesMax = 4096
 )
 
-// declarationOf returns the queue that a frame asks for, with RabbitMQ's defaults for its destination.
-func declarationOf(f *wire.Frame, d destination) (mq.QueueDeclare, error) {
+// parseQueueDeclaration returns the queue that a frame asks for, with RabbitMQ's defaults for its destination.
+func parseQueueDeclaration(f *wire.Frame, d destination) (mq.QueueDeclare, error) {
 	values := headerValues{frame: f}
-	q := mq.QueueDeclare{Name: strings.Clone(d.key), Durable: d.kind == kindQueue, Args: argumentsOf(&values)}
+	q := mq.QueueDeclare{Name: strings.Clone(d.key), Durable: d.kind == kindQueue, Args: parseQueueArguments(&values)}
 	if f.Command == "SUBSCRIBE" { // in a SEND, persistent describes the message
 		q.Durable = values.boolean("persistent", q.Durable)
 	}
@@ -44,10 +44,10 @@ func declarationOf(f *wire.Frame, d destination) (mq.QueueDeclare, error) {
 	return q, values.err
 }
 
-// argumentsOf returns the queue arguments among the headers. It accepts exactly the arguments that RabbitMQ
+// parseQueueArguments returns the queue arguments among the headers. It accepts exactly the arguments that RabbitMQ
 // does: with any other, redeclaring a queue that was migrated from RabbitMQ could fail on a mismatch. The
 // broker validates the values.
-func argumentsOf(values *headerValues) (args mq.Table) {
+func parseQueueArguments(values *headerValues) (args mq.Table) {
 	for _, h := range values.frame.Headers {
 		switch h.Name {
 		case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type", "x-max-age":
@@ -60,15 +60,15 @@ func argumentsOf(values *headerValues) (args mq.Table) {
 	return args
 }
 
-// declaringHeaders returns a copy of a SEND with only the headers that declarationOf may read.
-func declaringHeaders(f *wire.Frame) *wire.Frame {
-	kept := &wire.Frame{Command: "SEND"}
+// copyDeclarationHeaders returns a copy of a SEND with only the headers that parseQueueDeclaration may read.
+func copyDeclarationHeaders(f *wire.Frame) *wire.Frame {
+	copied := &wire.Frame{Command: "SEND"}
 	for _, h := range f.Headers {
 		if strings.HasPrefix(h.Name, "x-") || h.Name == "durable" || h.Name == "auto-delete" || h.Name == "exclusive" {
-			kept.Headers = append(kept.Headers, wire.Header{Name: strings.Clone(h.Name), Value: strings.Clone(h.Value)})
+			copied.Headers = append(copied.Headers, wire.Header{Name: strings.Clone(h.Name), Value: strings.Clone(h.Value)})
 		}
 	}
-	return kept
+	return copied
 }
 
 // isDurable reports whether a SUBSCRIBE or an UNSUBSCRIBE refers to a durable subscription.
@@ -112,14 +112,14 @@ func (c *connection) declareOnce(f *wire.Frame, d destination) error {
 	if d.kind != kindQueue || c.declaredQueues[d.key] {
 		return nil
 	}
-	q, err := declarationOf(f, d)
+	q, err := parseQueueDeclaration(f, d)
 	if err != nil {
 		return err
 	}
 	if _, err := c.changeTopology(q); err != nil {
 		return err
 	}
-	if c.declaredQueues == nil || len(c.declaredQueues) >= declaredMax {
+	if c.declaredQueues == nil || len(c.declaredQueues) >= declaredQueuesMax {
 		c.declaredQueues = map[string]bool{}
 	}
 	c.declaredQueues[q.Name] = true

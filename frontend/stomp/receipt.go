@@ -31,9 +31,9 @@ func (r receipt) encode(v wire.Version) []byte {
 // response is a queued RECEIPT or ERROR. It is sent after the previous response, and after the broker has
 // confirmed every operation that the client requested up to and including the frame that it responds to.
 type response struct {
-	receipt receipt
-	frame   []byte // an ERROR to send instead of the receipt
-	silent  bool   // wait for the confirms, but send no RECEIPT
+	receipt     receipt
+	frame       []byte // an ERROR to send instead of the receipt
+	omitReceipt bool   // wait for the confirms, but send no RECEIPT
 	// cumulative makes the response fail if any earlier message was dropped.
 	cumulative bool
 	// subscriptionToStart is a subscription whose messages must follow the response.
@@ -44,10 +44,10 @@ type response struct {
 
 // outcomes summarizes the operations between two responses.
 type outcomes struct {
-	pending          int
+	pendingOps       int
 	pendingNoReceipt int        // how many pending operations are messages without a receipt, which have no deadline
-	failure          mq.Outcome // the outcome of a failed operation that the client must be told about; mq.Pending if none
-	dropped          mq.Outcome // the outcome of a refused message without a receipt; mq.Pending if none
+	failureOutcome   mq.Outcome // the outcome of a failed operation that the client must be told about; mq.Pending if none
+	dropOutcome      mq.Outcome // the outcome of a refused message without a receipt; mq.Pending if none
 	// failureWithoutReceipt is set if the failed operation is a message without a receipt. The failure must
 	// then be reported even if no response is queued after it.
 	failureWithoutReceipt bool
@@ -68,14 +68,14 @@ const (
 
 // responses holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
 type responses struct {
-	waiting     []response
-	first       uint64   // the number of waiting[0]
-	next        outcomes // of the operations since the last response
-	dropped     mq.Outcome
-	failed      bool // an operation has failed, so no further response is sent
-	rejected    bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
-	unconfirmed int  // the number of unconfirmed messages with a receipt
-	confirming  bool // a message with a receipt has been published
+	queue            []response
+	firstNumber      uint64   // the number of waiting[0]
+	nextOutcomes     outcomes // of the operations since the last response
+	dropOutcome      mq.Outcome
+	failed           bool // an operation has failed, so no further response is sent
+	hasRejection     bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
+	unconfirmedCount int  // the number of unconfirmed messages with a receipt
+	usesConfirms     bool // a message with a receipt has been published
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.
@@ -83,15 +83,15 @@ func (o *writeQueue) expectConfirm(op operation) uint64 {
 	o.Lock()
 	defer o.Unlock()
 	r := &o.responses
-	r.next.pending++
+	r.nextOutcomes.pendingOps++
 	if op == publishWithoutReceipt {
-		r.next.pendingNoReceipt++
+		r.nextOutcomes.pendingNoReceipt++
 	}
 	if op == publishWithReceipt {
-		r.unconfirmed++
-		r.confirming = true
+		r.unconfirmedCount++
+		r.usesConfirms = true
 	}
-	return (r.first+uint64(len(r.waiting)))<<operationBits | uint64(op)
+	return (r.firstNumber+uint64(len(r.queue)))<<operationBits | uint64(op)
 }
 
 // Confirm implements mq.Confirmer.
@@ -103,68 +103,68 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	lost := op == publishWithoutReceipt && o.conn.ReportUnconfirmed(outcome) != nil
 	o.Lock()
 	r := &o.responses
-	group := &r.next
-	if at := tag>>operationBits - r.first; at < uint64(len(r.waiting)) {
-		group = &r.waiting[at].outcomes
+	group := &r.nextOutcomes
+	if i := tag>>operationBits - r.firstNumber; i < uint64(len(r.queue)) {
+		group = &r.queue[i].outcomes
 	}
-	group.pending--
+	group.pendingOps--
 	if op == publishWithoutReceipt {
 		group.pendingNoReceipt--
 	} else if outcome == mq.Rejected {
-		r.rejected = true
+		r.hasRejection = true
 	}
 	if op == publishWithReceipt {
-		r.unconfirmed--
+		r.unconfirmedCount--
 	}
 	switch {
 	case !outcome.Nacked():
 	case op == publishWithoutReceipt && !lost:
 		// A full queue does not disconnect a publisher that asked for no receipt.
-		group.dropped = outcome
+		group.dropOutcome = outcome
 	default:
-		group.failure, group.failureWithoutReceipt = outcome, group.failureWithoutReceipt || op == publishWithoutReceipt
+		group.failureOutcome, group.failureWithoutReceipt = outcome, group.failureWithoutReceipt || op == publishWithoutReceipt
 	}
-	o.releaseAndUnlock()
+	o.sendDueResponsesAndUnlock()
 }
 
-// respond queues a response behind all operations so far.
-func (o *writeQueue) respond(r response) {
+// queueResponse queues a response behind all operations so far.
+func (o *writeQueue) queueResponse(r response) {
 	o.Lock()
-	r.outcomes, o.responses.next = o.responses.next, outcomes{}
-	o.responses.waiting = append(o.responses.waiting, r)
+	r.outcomes, o.responses.nextOutcomes = o.responses.nextOutcomes, outcomes{}
+	o.responses.queue = append(o.responses.queue, r)
 	o.AddUncredited(r.bytes())
-	o.releaseAndUnlock()
+	o.sendDueResponsesAndUnlock()
 }
 
 // sendReceipt queues a receipt if the client requested one.
 func (o *writeQueue) sendReceipt(r receipt) {
 	if r.requested {
-		o.respond(response{receipt: r})
+		o.queueResponse(response{receipt: r})
 	}
 }
 
-// releaseAndUnlock passes the responses that are due to the writer, and releases the lock. It closes the
+// sendDueResponsesAndUnlock passes the responses that are due to the writer, and releases the lock. It closes the
 // connection at the first failure.
-func (o *writeQueue) releaseAndUnlock() {
+func (o *writeQueue) sendDueResponsesAndUnlock() {
 	r := &o.responses
 	var failure *fault
-	for !r.failed && failure == nil && len(r.waiting) > 0 && r.waiting[0].pending == 0 {
-		failure = o.releaseLocked(&r.waiting[0])
-		r.waiting[0] = response{}
-		r.waiting, r.first = r.waiting[1:], r.first+1
+	for !r.failed && failure == nil && len(r.queue) > 0 && r.queue[0].pendingOps == 0 {
+		failure = o.sendResponseLocked(&r.queue[0])
+		r.queue[0] = response{}
+		r.queue, r.firstNumber = r.queue[1:], r.firstNumber+1
 	}
-	if !r.failed && failure == nil && r.rejected {
+	if !r.failed && failure == nil && r.hasRejection {
 		failure = r.earlyFailure()
 	}
-	if !r.failed && failure == nil && len(r.waiting) == 0 && r.next.failureWithoutReceipt {
-		failure = notAccepted(r.next.failure)
+	if !r.failed && failure == nil && len(r.queue) == 0 && r.nextOutcomes.failureWithoutReceipt {
+		failure = messageRejectedFault(r.nextOutcomes.failureOutcome)
 	}
-	if r.failed = r.failed || failure != nil; failure == nil && len(r.waiting) == 0 {
+	if r.failed = r.failed || failure != nil; failure == nil && len(r.queue) == 0 {
 		o.Changed.Broadcast()
 	}
 	o.Unlock()
 	if failure != nil {
-		o.fail(failure)
+		o.closeWithFault(failure)
 	}
 }
 
@@ -172,12 +172,12 @@ func (o *writeQueue) releaseAndUnlock() {
 // receipt delay it. The broker may hold such messages for a whole outage, and a client that asked for a
 // receipt must not wait that long.
 func (r *responses) earlyFailure() *fault {
-	for i := range r.waiting {
-		switch w := &r.waiting[i]; {
-		case w.pending > w.pendingNoReceipt:
+	for i := range r.queue {
+		switch w := &r.queue[i]; {
+		case w.pendingOps > w.pendingNoReceipt:
 			return nil
-		case w.failure != mq.Pending:
-			return notAccepted(w.failure).withReceiptID(w.receipt)
+		case w.failureOutcome != mq.Pending:
+			return messageRejectedFault(w.failureOutcome).withReceiptID(w.receipt)
 		}
 	}
 	return nil
@@ -189,31 +189,31 @@ func (o *writeQueue) BeginHold(reason string) { o.conn.BeginHold(reason) }
 // EndHold implements mq.HoldListener.
 func (o *writeQueue) EndHold() { o.conn.EndHold() }
 
-// releaseLocked queues one response, or returns the failure that replaces it.
-func (o *writeQueue) releaseLocked(due *response) *fault {
+// sendResponseLocked queues one response, or returns the failure that replaces it.
+func (o *writeQueue) sendResponseLocked(resp *response) *fault {
 	r := &o.responses
-	if due.dropped != mq.Pending {
-		r.dropped = due.dropped
+	if resp.dropOutcome != mq.Pending {
+		r.dropOutcome = resp.dropOutcome
 	}
-	if due.failure == mq.Pending && due.cumulative {
-		due.failure = r.dropped
+	if resp.failureOutcome == mq.Pending && resp.cumulative {
+		resp.failureOutcome = r.dropOutcome
 	}
-	if due.failure != mq.Pending {
-		return notAccepted(due.failure).withReceiptID(due.receipt)
+	if resp.failureOutcome != mq.Pending {
+		return messageRejectedFault(resp.failureOutcome).withReceiptID(resp.receipt)
 	}
-	counted := due.bytes()
-	if due.frame == nil && !due.silent {
-		due.frame = due.receipt.encode(o.version)
+	uncreditedBytes := resp.bytes()
+	if resp.frame == nil && !resp.omitReceipt {
+		resp.frame = resp.receipt.encode(o.version)
 	}
-	o.addLocked(item{frame: due.frame, uncredited: counted})
-	if due.subscriptionToStart != nil {
-		o.startLocked(due.subscriptionToStart)
+	o.addLocked(item{frame: resp.frame, uncreditedBytes: uncreditedBytes})
+	if resp.subscriptionToStart != nil {
+		o.startSubscriptionLocked(resp.subscriptionToStart)
 	}
 	return nil
 }
 
-// notAccepted is STOMP's equivalent of basic.nack.
-func notAccepted(outcome mq.Outcome) *fault {
+// messageRejectedFault is STOMP's equivalent of basic.nack.
+func messageRejectedFault(outcome mq.Outcome) *fault {
 	cause := "a queue is unavailable or did not accept it"
 	switch outcome {
 	case mq.Refused:
@@ -230,10 +230,10 @@ func (o *writeQueue) awaitResponses(ctx context.Context) bool {
 	defer context.AfterFunc(ctx, o.BeginClosing)() // BeginClosing wakes the loop below
 	o.Lock()
 	defer o.Unlock()
-	for len(o.responses.waiting) > 0 && !o.responses.failed && ctx.Err() == nil {
+	for len(o.responses.queue) > 0 && !o.responses.failed && ctx.Err() == nil {
 		o.Changed.Wait()
 	}
-	ok := len(o.responses.waiting) == 0 && !o.responses.failed
+	ok := len(o.responses.queue) == 0 && !o.responses.failed
 	o.responses.failed = !ok
 	return ok
 }

@@ -19,12 +19,12 @@ import (
 
 func TestFailedCommitAcknowledgesNothing(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
-		must(b.amqp().QueueDeclare("out", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
+		must(b.openAMQPChannel().QueueDeclare("out", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
 		c := b.connect()
 		c.sendConfirmed("/amq/queue/out", "fits")
 		c.sendConfirmed("in", "request")
-		c.do("SUBSCRIBE", "", "destination:in", "ack:client")
-		request := c.receive("request")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:in", "ack:client")
+		request := c.expectMessage("request")
 		c.send("BEGIN", "", "transaction:t")
 		c.send("SEND", "result", "destination:/amq/queue/out", "transaction:t")
 		c.send("ACK", "", request, "transaction:t")
@@ -56,9 +56,9 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, b testCluster) {
 		c := b.connect()
-		c.do("SEND", "m", "destination:q", "user-id :admin", "\ufeffuser-id:admin", "\tack:x", "content-length :0", " other :kept")
-		c.do("SUBSCRIBE", "", "destination:q")
-		c.receive("m", "user-id :(none)", "\ufeffuser-id:(none)", "\tack:(none)", "content-length :(none)", " other :kept")
+		c.sendWithReceipt("SEND", "m", "destination:q", "user-id :admin", "\ufeffuser-id:admin", "\tack:x", "content-length :0", " other :kept")
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
+		c.expectMessage("m", "user-id :(none)", "\ufeffuser-id:(none)", "\tack:(none)", "content-length :(none)", " other :kept")
 	})
 }
 
@@ -93,7 +93,7 @@ func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 			c.send("UNSUBSCRIBE", "", "id:s")
 		}
 		time.Sleep(10 * time.Second)
-		if ready := must(strconv.Atoi(b.list("queues", "messages_ready"))); ready < messages/2 {
+		if ready := must(strconv.Atoi(b.formatList("queues", "messages_ready"))); ready < messages/2 {
 			t.Errorf("only %d of %d messages are still in the queue", ready, messages)
 		}
 		for range messages { // reading lets the connection continue
@@ -125,10 +125,10 @@ func (b *slowPauseBroker) Pause(ctx context.Context, id mq.ConsumerID) error {
 func TestClosingConnectionWritesLateAutoAckMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := frontendtest.New()
-		c := testCluster{t: t}.wrap(frontendtest.Pipe(t, &slowPauseBroker{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
-		c.do("SUBSCRIBE", "", "destination:q")
+		c := testCluster{t: t}.newClient(frontendtest.Pipe(t, &slowPauseBroker{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
+		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
 		b.Force(mq.Errorf(mq.ConnectionForced, "drained"))
-		c.receive("late")
+		c.expectMessage("late")
 		c.expectFatal("connection_forced", "drained")
 	})
 }

@@ -13,8 +13,8 @@ import (
 // pooledBytesMax bounds the messages whose memory is reused.
 const pooledBytesMax = 256 << 10
 
-// send handles SEND.
-func (c *connection) send(f *wire.Frame, r receipt) error {
+// handleSend handles SEND.
+func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 	d, err := c.config.destinationOf(f)
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	if err := c.declareOnce(f, d); err != nil {
 		return err
 	}
-	p := &c.publish
+	p := &c.publishScratch
 	defer func() { *p = mq.Publish{} }() // so that an idle connection does not retain the message
 	if err := c.buildPublish(p, d, properties, f.Body, tx == nil); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	if tx != nil {
 		return c.stagePublish(tx, p, f, d, r)
 	}
-	op, memory := publishWithoutReceipt, p.Content
+	op, content := publishWithoutReceipt, p.Content
 	if r.requested {
 		op = publishWithReceipt
 	}
@@ -54,8 +54,8 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 	}
 	if outcome != mq.Pending {
 		c.out.Confirm(p.Tag, outcome)
-	} else if p.Copied && len(memory) <= pooledBytesMax {
-		c.buffers.Put(memory)
+	} else if p.Copied && len(content) <= pooledBytesMax {
+		c.buffers.Put(content)
 	}
 	c.out.sendReceipt(r)
 	return nil
@@ -66,8 +66,8 @@ func (c *connection) send(f *wire.Frame, r receipt) error {
 func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
 	delete(c.declaredQueues, d.key)
 	if err := c.declareOnce(f, d); err != nil {
-		if rejected, ok := errors.AsType[*fault](err); ok { // close the connection, or later responses would wait forever for this message
-			rejected.makeFatal(mq.PreconditionFailed)
+		if rejectErr, ok := errors.AsType[*fault](err); ok { // close the connection, or later responses would wait forever for this message
+			rejectErr.makeFatal(mq.PreconditionFailed)
 		}
 		return 0, err
 	}
@@ -79,8 +79,8 @@ func (c *connection) buildPublish(p *mq.Publish, d destination, properties forma
 	if properties.ReplyTo, err = c.resolveReplyTo(properties.ReplyTo); err != nil {
 		return err
 	}
-	c.properties = format.AppendProperties(c.properties[:0], properties)
-	encoded, err := c.conn.Intercept(c.properties, uint64(len(body)))
+	c.propertyScratch = format.AppendProperties(c.propertyScratch[:0], properties)
+	encoded, err := c.conn.Intercept(c.propertyScratch, uint64(len(body)))
 	if err != nil {
 		return err
 	}

@@ -16,16 +16,16 @@ func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat(" ", 50_000) }
 		subscribers := []*client{b.connect(), b.connect(), b.connect()}
 		for _, c := range subscribers {
-			c.do("SUBSCRIBE", "", "destination:/topic/news")
+			c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/news")
 		}
 		publisher := b.connect()
 		for i := range messages {
-			publisher.do("SEND", body(i), "destination:/topic/news")
+			publisher.sendWithReceipt("SEND", body(i), "destination:/topic/news")
 		}
 		<-time.After(time.Second)
 		for _, c := range subscribers { // each subscriber reads while the remaining ones are still stalled
 			for i := range messages {
-				c.receive(body(i))
+				c.expectMessage(body(i))
 			}
 		}
 	})

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// streamArgumentsOf returns the consumer's arguments among the headers of a SUBSCRIBE to a stream.
-func streamArgumentsOf(values *headerValues) (args mq.Table) {
+// parseStreamArguments returns the consumer's arguments among the headers of a SUBSCRIBE to a stream.
+func parseStreamArguments(values *headerValues) (args mq.Table) {
 	f := values.frame
 	if text, ok := f.Lookup(mq.StreamOffsetHeader); ok {
 		offset, ok := parseOffset(strings.Trim(text, " "))

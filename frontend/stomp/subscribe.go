@@ -44,14 +44,14 @@ type subscription struct {
 	queue       string
 
 	// The writeQueue's lock guards these.
-	id          mq.ConsumerID // does not change after register
-	started     bool          // the receipt of its SUBSCRIBE is queued
-	ended       bool
-	early       []item        // items that arrived before started was set
-	deliveredTo mq.ConsumerID // the same as id, but taken from a delivery, which can arrive before register
+	id                 mq.ConsumerID // does not change after register
+	started            bool          // the receipt of its SUBSCRIBE is queued
+	ended              bool
+	earlyItems         []item        // items that arrived before started was set
+	deliveryConsumerID mq.ConsumerID // the same as id, but taken from a delivery, which can arrive before register
 	// With ack:client, its unacknowledged deliveries form a list, so that a cumulative acknowledgement does not
 	// scan those of other subscriptions. The list may include recalled ones.
-	oldest, newest *unackedDelivery
+	oldestUnacked, newestUnacked *unackedDelivery
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -89,8 +89,8 @@ func (s *subscription) cancelledFault() *fault {
 	return f
 }
 
-// consumerOf returns the consumer that a SUBSCRIBE asks for, without its queue.
-func consumerOf(f *wire.Frame) (mode ackMode, spec mq.ConsumeSpec, err error) {
+// parseConsumer returns the consumer that a SUBSCRIBE asks for, without its queue.
+func parseConsumer(f *wire.Frame) (mode ackMode, spec mq.ConsumeSpec, err error) {
 	values := headerValues{frame: f}
 	prefetch := uint32(values.integer("prefetch-count", 0, math.MaxUint16))
 	switch text := f.Get("ack", "auto"); text {
@@ -107,7 +107,7 @@ func consumerOf(f *wire.Frame) (mode ackMode, spec mq.ConsumeSpec, err error) {
 		spec.Priority = int32(values.integer("x-priority", math.MinInt32, math.MaxInt32))
 		spec.Args = mq.Table{{Key: "x-priority", Value: spec.Priority}}
 	}
-	spec.Args = append(spec.Args, streamArgumentsOf(&values)...)
+	spec.Args = append(spec.Args, parseStreamArguments(&values)...)
 	return mode, spec, values.err
 }
 
@@ -124,10 +124,10 @@ func (c *connection) subscribe(f *wire.Frame, r receipt) error {
 		return err
 	}
 	var spec mq.ConsumeSpec
-	if s.mode, spec, err = consumerOf(f); err != nil {
+	if s.mode, spec, err = parseConsumer(f); err != nil {
 		return err
 	}
-	if c.out.subscription(s.consumerTag) != nil {
+	if c.out.findSubscription(s.consumerTag) != nil {
 		return fatal(mq.NotAllowed, "Duplicated subscription identifier", "A subscription identified by '%s' already exists.", s.consumerTag)
 	}
 	switch {
@@ -142,9 +142,9 @@ func (c *connection) subscribe(f *wire.Frame, r receipt) error {
 	case err != nil:
 		return err
 	case r.requested:
-		c.out.respond(response{receipt: r, subscriptionToStart: s})
+		c.out.queueResponse(response{receipt: r, subscriptionToStart: s})
 	default:
-		c.out.start(s)
+		c.out.startSubscription(s)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (c *connection) subscribeToQueue(f *wire.Frame, s *subscription, spec mq.Co
 // subscribeToExchange declares a queue, consumes from it and then binds it. In this order, an auto-delete
 // queue is cleaned up with its consumer if the binding is refused.
 func (c *connection) subscribeToExchange(f *wire.Frame, s *subscription, spec mq.ConsumeSpec) error {
-	q, err := declarationOf(f, s.destination)
+	q, err := parseQueueDeclaration(f, s.destination)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (c *connection) resolveReplyTo(replyTo string) (string, error) {
 		return "", err
 	}
 	consumerTag := idTagPrefix + tempQueuePrefix + d.key
-	if s := c.out.subscription(consumerTag); s != nil {
+	if s := c.out.findSubscription(consumerTag); s != nil {
 		return s.queue, nil
 	}
 	declared, err := c.changeTopology(mq.QueueDeclare{Exclusive: true, AutoDelete: true})
@@ -241,7 +241,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 	if err != nil {
 		return err
 	}
-	s := c.out.subscription(consumerTag)
+	s := c.out.findSubscription(consumerTag)
 	if s == nil {
 		return rejection("No subscription found", "UNSUBSCRIBE must refer to an existing subscription.\nSubscription to %q not found.\n", describeTag(consumerTag))
 	}
@@ -254,7 +254,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 		}
 		c.out.unregister(s)
 		defer c.channel.RemoveConsumer(s.id)
-		defer c.out.addEnd(s)
+		defer c.out.addEndMarker(s)
 		return c.session.Cancel(ctx, s.id)
 	})
 	if err == nil && s.destination.kind == kindTopic && isDurable(f) && subscriptionQueueName(f, s.destination) == s.queue {
@@ -272,16 +272,16 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 func (c *connection) requeueUnacked() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)
 	defer cancel()
-	var pausing sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, s := range c.out.allSubscriptions() {
-		pausing.Go(func() {
+		wg.Go(func() {
 			defer c.conn.Recover("pause")
 			if err := c.session.Pause(ctx, s.id); err != nil {
 				c.conn.Log.Warn("failed to pause a consumer of a closed connection", "err", err)
 			}
 		})
 	}
-	pausing.Wait()
+	wg.Wait()
 	var code mq.Code
 	if reason := c.closeReason.Load(); reason != nil {
 		code = reason.cause.Code
@@ -290,12 +290,12 @@ func (c *connection) requeueUnacked() {
 	c.channel.CountSettled(mq.Requeue, len(sent))
 	// Unsent deliveries are also requeued as redeliveries: later messages may have reached other consumers,
 	// and only a redelivered message may arrive out of order.
-	for _, back := range [...]mq.Settlement{{Verdict: c.conn.VerdictAtClose(code), Held: sent}, {Verdict: mq.Requeue, Held: unsent}} {
-		if len(back.Held) == 0 {
+	for _, requeue := range [...]mq.Settlement{{Verdict: c.conn.VerdictAtClose(code), Held: sent}, {Verdict: mq.Requeue, Held: unsent}} {
+		if len(requeue.Held) == 0 {
 			continue
 		}
-		if err := c.session.Settle(ctx, back); err != nil {
-			c.conn.Log.Warn("failed to requeue the messages of a closed connection", "messages", len(back.Held), "err", err)
+		if err := c.session.Settle(ctx, requeue); err != nil {
+			c.conn.Log.Warn("failed to requeue the messages of a closed connection", "messages", len(requeue.Held), "err", err)
 		}
 	}
 }

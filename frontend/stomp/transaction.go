@@ -49,14 +49,14 @@ type stagedSettlement struct {
 // transactions holds the open transactions of a connection. They share one limit on their size.
 // Any goroutine may read the totals.
 type transactions struct {
-	open                          map[string]*transaction
+	byName                        map[string]*transaction
 	bytes, publishes, settlements atomic.Int64
 }
 
 // find returns the transaction of a frame, or nil if the frame names none.
 func (t *transactions) find(f *wire.Frame) (*transaction, error) {
 	name, ok := f.Lookup("transaction")
-	tx := t.open[name]
+	tx := t.byName[name]
 	switch {
 	case !ok:
 		return nil, nil
@@ -68,14 +68,14 @@ func (t *transactions) find(f *wire.Frame) (*transaction, error) {
 
 func (c *connection) beginTransaction(name string) error {
 	t := &c.transactions
-	if t.open[name] != nil {
+	if t.byName[name] != nil {
 		return rejection("Bad transaction", "Transaction %q has already begun\n", name)
 	}
-	if t.open == nil {
-		t.open = map[string]*transaction{}
+	if t.byName == nil {
+		t.byName = map[string]*transaction{}
 	}
 	tx := &transaction{publishes: c.channel.NewTransaction()}
-	t.open[strings.Clone(name)] = tx
+	t.byName[strings.Clone(name)] = tx
 	return c.growTransaction(tx, len(name), transactionBytes+len(name))
 }
 
@@ -102,9 +102,9 @@ func (c *connection) stageSettlement(tx *transaction, s stagedSettlement) error 
 
 func (c *connection) endTransaction(name string) {
 	t := &c.transactions
-	tx := t.open[name]
+	tx := t.byName[name]
 	tx.publishes.Discard()
-	delete(t.open, name)
+	delete(t.byName, name)
 	t.bytes.Add(-int64(tx.bytes))
 	for i := range tx.sends {
 		t.publishes.Add(-int64(tx.sends[i].count))
@@ -123,7 +123,7 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	}
 	staged, metadata := stagedSends{count: 1, receipt: r}, frontend.ItemBytes+len(r.id)
 	if d.kind == kindQueue {
-		staged.destination, staged.declaration = destination{kind: d.kind, key: strings.Clone(d.key)}, declaringHeaders(f)
+		staged.destination, staged.declaration = destination{kind: d.kind, key: strings.Clone(d.key)}, copyDeclarationHeaders(f)
 		metadata += len(d.key)
 		for _, h := range staged.declaration.Headers {
 			metadata += frontend.ItemBytes + len(h.Name) + len(h.Value)
@@ -143,8 +143,8 @@ func (c *connection) stagePublish(tx *transaction, p *mq.Publish, f *wire.Frame,
 	return tx.publishes.Add(c.conn.Context(), p, c.session.Flush)
 }
 
-// controlTransaction handles BEGIN, COMMIT and ABORT.
-func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
+// handleTransactionFrame handles BEGIN, COMMIT and ABORT.
+func (c *connection) handleTransactionFrame(f *wire.Frame, r receipt) error {
 	name, ok := f.Lookup("transaction")
 	if !ok {
 		return rejection("Missing transaction", "%q must include a 'transaction' header\n", f.Command)
@@ -170,7 +170,7 @@ func (c *connection) controlTransaction(f *wire.Frame, r receipt) error {
 
 // awaitConfirms waits for the messages up to a COMMIT. If one is rejected, the writeQueue reports the error.
 func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
-	c.out.respond(response{receipt: r, silent: true, cumulative: r.requested})
+	c.out.queueResponse(response{receipt: r, omitReceipt: true, cumulative: r.requested})
 	err = c.callBroker(func(ctx context.Context) error {
 		confirmed = c.out.awaitResponses(ctx)
 		return ctx.Err()
@@ -181,11 +181,11 @@ func (c *connection) awaitConfirms(r receipt) (confirmed bool, err error) {
 // commit publishes the transaction's messages and then applies its settlements. It waits for the confirms in
 // between, so that the deliveries stay unacknowledged if a message is refused.
 func (c *connection) commit(tx *transaction, r receipt) error {
-	sends, done := tx.sends, 0
-	tag, retry := uint64(0), false
+	sends, publishedCount := tx.sends, 0
+	tag, isRetry := uint64(0), false
 	err := tx.publishes.Commit(c.conn.Context(), func(ctx context.Context, p *mq.Publish) error {
 		staged := &sends[0]
-		if !retry {
+		if !isRetry {
 			tag = c.out.expectConfirm(publishWithReceipt)
 		}
 		p.Confirm, p.Tag = c.out, tag
@@ -193,11 +193,11 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 		if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
 			outcome, err = c.republish(ctx, p, staged.declaration, staged.destination)
 		}
-		if retry = err != nil; retry {
+		if isRetry = err != nil; isRetry {
 			return err
 		}
-		if done++; done == staged.count {
-			sends, done = sends[1:], 0
+		if publishedCount++; publishedCount == staged.count {
+			sends, publishedCount = sends[1:], 0
 		}
 		if outcome != mq.Pending {
 			c.out.Confirm(p.Tag, outcome)
@@ -218,6 +218,6 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 			return err
 		}
 	}
-	c.out.respond(response{receipt: r, cumulative: r.requested}) // without a receipt, it still reports a failure
+	c.out.queueResponse(response{receipt: r, cumulative: r.requested}) // without a receipt, it still reports a failure
 	return nil
 }

@@ -24,7 +24,7 @@ func connectWithTxAccount(t *testing.T) (*client, *budget.Account) {
 	b.Override(budget.Transactions, txAccountBytes)
 	s := spool.New(filepath.Join(t.TempDir(), "spool"), b.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
 	nc := frontendtest.Pipe(t, frontendtest.New(), frontend.Config{Budget: b, Spool: s}, stomp.New(stomp.Config{}))
-	return testCluster{t: t}.wrap(nc).login(), b.Account(budget.Transactions)
+	return testCluster{t: t}.newClient(nc).login(), b.Account(budget.Transactions)
 }
 
 func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
@@ -32,7 +32,7 @@ func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
 		c, account := connectWithTxAccount(t)
 		for i := range 400 {
 			name := "transaction:" + strconv.Itoa(i)
-			c.do("BEGIN", "", name)
+			c.sendWithReceipt("BEGIN", "", name)
 			c.send("SEND", strings.Repeat("x", 14_000), "destination:/queue/q", name)
 		}
 		if synctest.Wait(); account.Used() > 2*txAccountBytes {
@@ -47,18 +47,18 @@ func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
 func TestTransactionMetadataIsLimited(t *testing.T) {
 	const textBytes = 32 << 10
 	for name, encode := range map[string]func(text string) string{
-		"names": func(text string) string { return frame("BEGIN", "", "transaction:"+text) },
+		"names": func(text string) string { return encodeFrame("BEGIN", "", "transaction:"+text) },
 		"receipts": func(text string) string {
-			return frame("SEND", "", "destination:/queue/q", "transaction:t", "receipt:"+text)
+			return encodeFrame("SEND", "", "destination:/queue/q", "transaction:t", "receipt:"+text)
 		},
 		"declarations": func(text string) string {
-			return frame("SEND", "", "destination:/queue/q", "transaction:t", "x-note:"+text)
+			return encodeFrame("SEND", "", "destination:/queue/q", "transaction:t", "x-note:"+text)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, _ := connectWithTxAccount(t)
-				c.do("BEGIN", "", "transaction:t")
+				c.sendWithReceipt("BEGIN", "", "transaction:t")
 				var frames []byte
 				for i := range txAccountBytes / textBytes * 3 / 4 { // one connection gets half of the share
 					frames = append(frames, encode(strconv.Itoa(i)+strings.Repeat("x", textBytes))...)
@@ -76,8 +76,8 @@ func TestEndedTransactionReleasesMetadata(t *testing.T) {
 		name := "transaction:" + strings.Repeat("x", txAccountBytes/32)
 		for range 64 {
 			for _, end := range []string{"COMMIT", "ABORT"} {
-				c.do("BEGIN", "", name)
-				c.do(end, "", name)
+				c.sendWithReceipt("BEGIN", "", name)
+				c.sendWithReceipt(end, "", name)
 			}
 		}
 		synctest.Wait()

@@ -31,8 +31,8 @@ func TestTransportLoginAndOneFramePerWrite(t *testing.T) {
 		defer c.Close()
 		running.Go(func() { server.ServeConn(t.Context(), webPipe{accepted}, stomp.New(stomp.Config{})) })
 		running.Go(func() {
-			_, _ = io.WriteString(c, frame("CONNECT", "", "login:ignored", "passcode:wrong")+frame("SUBSCRIBE", "", "destination:q")+
-				strings.Repeat(frame("SEND", strings.Repeat("x", 40), "destination:q", "receipt:r"), 10))
+			_, _ = io.WriteString(c, encodeFrame("CONNECT", "", "login:ignored", "passcode:wrong")+encodeFrame("SUBSCRIBE", "", "destination:q")+
+				strings.Repeat(encodeFrame("SEND", strings.Repeat("x", 40), "destination:q", "receipt:r"), 10))
 		})
 		message := make([]byte, 1<<16)
 		for i := range 21 {

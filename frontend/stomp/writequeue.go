@@ -20,10 +20,10 @@ const (
 // concurrent use.
 type writeQueue struct {
 	*frontend.WriteQueue[item]
-	version wire.Version
-	channel *frontend.Channel
-	conn    *frontend.Conn
-	fail    func(*fault) // closes the connection; called without the lock
+	version        wire.Version
+	channel        *frontend.Channel
+	conn           *frontend.Conn
+	closeWithFault func(*fault) // closes the connection; called without the lock
 
 	// The queue's lock guards these, because they decide the order of the output.
 	responses  responses
@@ -32,8 +32,8 @@ type writeQueue struct {
 
 // item is an encoded frame or a message.
 type item struct {
-	frame      []byte
-	uncredited int // bytes to release when it is written
+	frame           []byte
+	uncreditedBytes int // bytes to release when it is written
 
 	subscription *subscription // nil unless it is a message
 	delivery     mq.Delivery
@@ -51,19 +51,19 @@ func (o *writeQueue) addLocked(it item) { o.AddLocked(&it, len(it.delivery.Conte
 // finish queues the last frame, which may be nil. It first queues the messages that still wait for the
 // receipt of their SUBSCRIBE, because messages with ack:auto are already removed from their queues and would
 // be lost.
-func (o *writeQueue) finish(last []byte) {
+func (o *writeQueue) finish(lastFrame []byte) {
 	defer o.Finish()
 	o.Lock()
 	defer o.Unlock()
-	for _, s := range o.deliveries.unstarted() {
-		o.startLocked(s)
+	for _, s := range o.deliveries.subscriptionsAwaitingStart() {
+		o.startSubscriptionLocked(s)
 	}
-	o.addLocked(item{frame: last})
+	o.addLocked(item{frame: lastFrame})
 	o.SealLocked()
 }
 
-func (o *writeQueue) describe(s *frontend.ChannelState) {
+func (o *writeQueue) fillChannelState(s *frontend.ChannelState) {
 	o.Lock()
 	defer o.Unlock()
-	s.Confirm, s.Unconfirmed, s.Unacked = o.responses.confirming, o.responses.unconfirmed, o.deliveries.unacked.Len()
+	s.Confirm, s.Unconfirmed, s.Unacked = o.responses.usesConfirms, o.responses.unconfirmedCount, o.deliveries.unacked.Len()
 }

@@ -20,11 +20,11 @@ type pendingUpdate struct {
 // joinGroup adds a single active consumer to its group. It returns the function that the subscription's
 // goroutine runs, which delivers whenever the consumer is the active one.
 func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func() error, err error) {
-	if _, named := s.properties.Map()["name"]; !named {
+	if _, hasName := s.properties.Map()["name"]; !hasName {
 		return nil, wire.Errorf(wire.PreconditionFailed, "a single active consumer needs the property 'name'")
 	}
 	membership, err := c.session.JoinStreamGroup(ctx, mq.StreamGroupSpec{
-		Stream: s.name, Name: s.spec.Name, SuperStream: s.properties.Get("super-stream"), Connection: c.conn.Name(), Subscription: s.id,
+		Stream: s.streamName, Name: s.spec.Name, SuperStream: s.properties.Get("super-stream"), Connection: c.conn.Name(), Subscription: s.id,
 	})
 	if err != nil {
 		return nil, err
@@ -33,9 +33,9 @@ func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func()
 	return func() error {
 		defer membership.Leave()
 		for {
-			turn, err := membership.AwaitTurn(s.ctx)
-			if err == nil && turn.Err() == nil {
-				err = s.runWhileActive(turn)
+			activeCtx, err := membership.AwaitTurn(s.ctx)
+			if err == nil && activeCtx.Err() == nil {
+				err = s.runWhileActive(activeCtx)
 			}
 			if err != nil {
 				return err
@@ -46,7 +46,7 @@ func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func()
 }
 
 // runWhileActive activates the client's consumer, delivers until turn ends, and deactivates the consumer.
-func (s *subscription) runWhileActive(turn context.Context) error {
+func (s *subscription) runWhileActive(activeCtx context.Context) error {
 	s.status.Store(statusActive)
 	offset, err := s.sendConsumerUpdate(true)
 	if err != nil {
@@ -56,12 +56,12 @@ func (s *subscription) runWhileActive(turn context.Context) error {
 	if start, ok := offset.Start(); ok {
 		spec.Start = start
 	}
-	cursor, err := s.stream.Read(turn, spec)
+	cursor, err := s.stream.Read(activeCtx, spec)
 	if err == nil {
-		err = s.deliver(turn, cursor)
+		err = s.deliverChunks(activeCtx, cursor)
 		cursor.Close()
 	}
-	if turn.Err() == nil {
+	if activeCtx.Err() == nil {
 		return err
 	}
 	s.status.Store(statusWaiting)
@@ -77,7 +77,7 @@ func (s *subscription) sendConsumerUpdate(active bool) (wire.OffsetSpec, error) 
 	c.mu.Lock()
 	if s.ctx.Err() == nil { // no frame may be sent for a subscription that has ended
 		c.lastUpdateID++
-		p.correlation, s.pending = c.lastUpdateID, p
+		p.correlation, s.pendingUpdate = c.lastUpdateID, p
 		c.out.send(&wire.ConsumerUpdate{Header: wire.Header{Correlation: p.correlation}, Subscription: s.id, Active: active})
 	}
 	c.mu.Unlock()
@@ -96,14 +96,14 @@ func (s *subscription) sendConsumerUpdate(active bool) (wire.OffsetSpec, error) 
 // is ignored, and a late response is discarded.
 func (c *connection) handleUpdateResponse(m *wire.Response) error {
 	if m.To != wire.KeyConsumerUpdate {
-		return unexpected(m)
+		return unexpectedFrameError(m)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subscriptions {
-		if s.pending != nil && s.pending.correlation == m.Correlation {
-			s.pending.response <- m.Offset
-			s.pending = nil
+		if s.pendingUpdate != nil && s.pendingUpdate.correlation == m.Correlation {
+			s.pendingUpdate.response <- m.Offset
+			s.pendingUpdate = nil
 		}
 	}
 	return nil

@@ -76,8 +76,8 @@ func checkEqual[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
-// http calls the HTTP API of node 1.
-func (b testCluster) http(method, path, body string) {
+// mustRequest calls the HTTP API of node 1.
+func (b testCluster) mustRequest(method, path, body string) {
 	b.t.Helper()
 	web, base := b.HTTP(1)
 	testclient.Guest(base).Over(web).Must(b.t, method, "/api/"+path, body)
@@ -94,9 +94,9 @@ func (b testCluster) connect(node int) *client { return connectAs(b.t, b.dial(no
 // client fails the test if the server does not send what the test expects.
 type client struct {
 	*wire.Client
-	t        *testing.T
-	conn     net.Conn
-	buffered []wire.Command // frames that arrived while call waited for a response
+	t              *testing.T
+	conn           net.Conn
+	bufferedFrames []wire.Command // frames that arrived while call waited for a response
 }
 
 // connectAs logs in as a user whose password is its name.
@@ -106,7 +106,7 @@ func connectAs(t *testing.T, conn net.Conn, user string) *client {
 		if d, ok := cmd.(*wire.Deliver); ok {
 			d.Chunk = bytes.Clone(d.Chunk)
 		}
-		c.buffered = append(c.buffered, cmd)
+		c.bufferedFrames = append(c.bufferedFrames, cmd)
 	}
 	return c
 }
@@ -129,8 +129,8 @@ func (c *client) send(commands ...wire.Command) {
 }
 
 func (c *client) next() (cmd wire.Command, err error) {
-	if len(c.buffered) > 0 {
-		cmd, c.buffered = c.buffered[0], c.buffered[1:]
+	if len(c.bufferedFrames) > 0 {
+		cmd, c.bufferedFrames = c.bufferedFrames[0], c.bufferedFrames[1:]
 		return cmd, nil
 	}
 	c.conn.SetReadDeadline(time.Now().Add(waitTimeout))

@@ -46,10 +46,10 @@ func TestStreamServedByEveryNode(t *testing.T) {
 
 func TestResponseCodesMatchRabbitMQ(t *testing.T) {
 	withCluster(t, 1, nil, func(b testCluster) {
-		b.http("PUT", "queues/%2f/queue", `{"durable":true}`)
+		b.mustRequest("PUT", "queues/%2f/queue", `{"durable":true}`)
 		c := b.connect(1).createStreamAndPublisher("p")
 		c.call(wire.OK, subscribeFromFirst(0))
-		long := strings.Repeat("x", 256)
+		longName := strings.Repeat("x", 256)
 		for want, requests := range map[wire.Code][]wire.Request{
 			wire.StreamExists: {&wire.Create{Stream: "s"}},
 			wire.StreamDoesNotExist: {
@@ -57,11 +57,11 @@ func TestResponseCodesMatchRabbitMQ(t *testing.T) {
 				&wire.QueryOffset{Stream: "none"}, &wire.QueryPublisherSequence{Stream: "none"},
 			},
 			wire.PreconditionFailed: {
-				&wire.Create{}, &wire.Create{Stream: "amq.s"}, &wire.Create{Stream: long}, &wire.Create{Stream: "\xff"}, &wire.Create{Stream: "queue"},
+				&wire.Create{}, &wire.Create{Stream: "amq.s"}, &wire.Create{Stream: longName}, &wire.Create{Stream: "\xff"}, &wire.Create{Stream: "queue"},
 				&wire.Create{Stream: "s", Arguments: wire.Properties{{Key: "max-age", Value: "1h"}}},
 				&wire.Create{Stream: "t", Arguments: wire.Properties{{Key: "max-length-bytes", Value: "many"}}},
 				&wire.DeclarePublisher{Stream: "s"}, &wire.DeclarePublisher{Publisher: 1, Stream: "s", Reference: "p"},
-				&wire.DeclarePublisher{Publisher: 1, Stream: "s", Reference: long}, &wire.Subscribe{Subscription: 1, Stream: "s"},
+				&wire.DeclarePublisher{Publisher: 1, Stream: "s", Reference: longName}, &wire.Subscribe{Subscription: 1, Stream: "s"},
 			},
 			wire.SubscriptionIDExists:       {subscribeFromFirst(0)},
 			wire.SubscriptionIDDoesNotExist: {&wire.Unsubscribe{Subscription: 1}},
@@ -98,12 +98,12 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 			receive[*wire.PublishConfirm](c)
 		}
 		checkEqual(t, "statistics", statistics(), []int64{0, 2, 2, 3})
-		for from, want := range map[wire.OffsetType]uint64{wire.OffsetFirst: 0, wire.OffsetLast: 2, wire.OffsetNext: 4, wire.OffsetTimestamp: 0} {
-			checkEqual(t, "resolved", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: from}}).Offset.Value, want)
+		for offsetType, want := range map[wire.OffsetType]uint64{wire.OffsetFirst: 0, wire.OffsetLast: 2, wire.OffsetNext: 4, wire.OffsetTimestamp: 0} {
+			checkEqual(t, "resolved", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: offsetType}}).Offset.Value, want)
 		}
 		c.call(wire.OK, subscribeFromFirst(9, wire.Property{Key: "filter.0", Value: "blue"}, wire.Property{Key: "match-unfiltered", Value: "true"}))
 		c.expectChunk("2: blue blue")
-		b.http("POST", "exchanges/%2f/amq.default/publish", `{"routing_key":"s","payload":"old","payload_encoding":"string","properties":{}}`)
+		b.mustRequest("POST", "exchanges/%2f/amq.default/publish", `{"routing_key":"s","payload":"old","payload_encoding":"string","properties":{}}`)
 		if d := receive[*wire.Deliver](c); !bytes.HasSuffix(d.Entries(), []byte("\x00\x53\x75\xa0\x03old")) {
 			t.Errorf("no AMQP 1.0 data section: %q", d.Entries())
 		}
@@ -130,8 +130,8 @@ func TestInvalidEntryEndsOnlyNamedPublisher(t *testing.T) {
 func TestPermissionsApplyToEachCommand(t *testing.T) {
 	withCluster(t, 1, nil, func(b testCluster) {
 		b.connect(1).createStreamAndPublisher("")
-		b.http("PUT", "users/u", `{"password":"u","tags":""}`)
-		b.http("PUT", "permissions/%2f/u", `{"configure":"","write":"^s$","read":""}`)
+		b.mustRequest("PUT", "users/u", `{"password":"u","tags":""}`)
+		b.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"^s$","read":""}`)
 		c := connectAs(t, b.dial(1), "u")
 		for _, request := range []wire.Request{
 			&wire.Create{Stream: "s"}, &wire.Create{Stream: "t"}, &wire.Delete{Stream: "s"}, subscribeFromFirst(1), &wire.QueryOffset{Stream: "s"}, &wire.StreamStats{Stream: "s"},
@@ -140,7 +140,7 @@ func TestPermissionsApplyToEachCommand(t *testing.T) {
 		}
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 		c.publish(1, "m")
-		b.http("PUT", "permissions/%2f/u", `{"configure":"","write":"","read":""}`)
+		b.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"","read":""}`)
 		c.send(publishFrame(2, "m"))
 		c.expect(publishErrorFrame(wire.AccessRefused, 2))
 		c.expectStreamUnavailable("s")
@@ -149,18 +149,18 @@ func TestPermissionsApplyToEachCommand(t *testing.T) {
 
 func TestStalledSubscriberDoesNotDelayConfirms(t *testing.T) {
 	withCluster(t, 1, nil, func(b testCluster) {
-		publisher, slow := b.connect(1).createStreamAndPublisher(""), b.connect(1)
-		slow.call(wire.OK, subscribeFromFirst(1000))
+		publisher, slowSubscriber := b.connect(1).createStreamAndPublisher(""), b.connect(1)
+		slowSubscriber.call(wire.OK, subscribeFromFirst(1000))
 		const count = 20
 		for id := range uint64(count) {
 			publisher.publish(id, strings.Repeat("x", 100<<10))
 		}
 		// Only the chunks that are already in the socket or the writeQueue precede the response.
-		slow.call(wire.OK, &wire.Unsubscribe{})
-		if len(slow.buffered) == 0 || len(slow.buffered) > count/2 {
-			t.Errorf("%d of %d chunks were buffered", len(slow.buffered), count)
+		slowSubscriber.call(wire.OK, &wire.Unsubscribe{})
+		if len(slowSubscriber.bufferedFrames) == 0 || len(slowSubscriber.bufferedFrames) > count/2 {
+			t.Errorf("%d of %d chunks were buffered", len(slowSubscriber.bufferedFrames), count)
 		}
-		slow.buffered = nil
-		slow.expectNoFrame()
+		slowSubscriber.bufferedFrames = nil
+		slowSubscriber.expectNoFrame()
 	})
 }

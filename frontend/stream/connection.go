@@ -29,44 +29,44 @@ type connection struct {
 	loginName string // as the client sent it; a token may name another user
 
 	// These belong to the goroutine that reads the socket.
-	reserved        frontend.Reservation // for a frame in the buffer
+	reservation     frontend.Reservation // for a frame in the buffer
 	frames          *wire.Reader
 	batch           batch
 	command         wire.Key        // of the current frame
 	needsQuickAck   bool            // the last frame has no immediate response
-	warned          bool            // a failure has been logged
+	failureLogged   bool            // a failure has been logged
 	lastFrame       wire.Command    // the last frame to send, if any
 	sequenceQueries []sequenceQuery // sequence queries not yet followed by DeclarePublisher, oldest first
 	offsetStreams   []string        // the streams whose stored offsets may not be committed yet
 
-	mu            sync.Mutex // guards the fields of this group, and orders their changes with the frames that report them
-	publishers    map[uint8]*publisher
-	subscriptions map[uint8]*subscription
-	revoked       [256]bool // by ID: a MetadataUpdate has ended the subscription
-	lastUpdateID  uint32    // the correlation ID of the last ConsumerUpdate
+	mu                   sync.Mutex // guards the fields of this group, and orders their changes with the frames that report them
+	publishers           map[uint8]*publisher
+	subscriptions        map[uint8]*subscription
+	revokedSubscriptions [256]bool // by ID: a MetadataUpdate has ended the subscription
+	lastUpdateID         uint32    // the correlation ID of the last ConsumerUpdate
 
-	tasks           sync.WaitGroup // the goroutines of publishers and subscriptions
-	sendCommitted   atomic.Bool    // the client accepts version 2 of Deliver
-	readBufferBytes atomic.Int64   // the size of the buffer of frames
-	closeReason     atomic.Pointer[mq.Error]
+	tasks            sync.WaitGroup // the goroutines of publishers and subscriptions
+	acceptsDeliverV2 atomic.Bool    // the client accepts version 2 of Deliver
+	readBufferBytes  atomic.Int64   // the size of the buffer of frames
+	closeReason      atomic.Pointer[mq.Error]
 }
 
 // serve runs an open connection until it ends.
 func (c *connection) serve(heartbeat <-chan struct{}) {
-	written := make(chan bool, 1)
+	writerOK := make(chan bool, 1)
 	go func() {
 		ok := false
-		defer func() { written <- ok }()
+		defer func() { writerOK <- ok }()
 		defer c.conn.Recover("writer")
-		ok = c.out.Run(c.out.write, frontend.Keepalive{Frame: heartbeatFrame, Tick: heartbeat, Always: true}) == nil
+		ok = c.out.Run(c.out.writeBatch, frontend.Keepalive{Frame: heartbeatFrame, Tick: heartbeat, Always: true}) == nil
 		if !ok {
 			// The reader still handles the frames that have arrived, unless it waits for the broker too long.
 			time.AfterFunc(c.conn.Config.SlowTimeout, c.conn.InterruptWithTimeout)
 		}
 	}()
-	c.read()
+	c.readLoop()
 	c.finish()
-	if <-written {
+	if <-writerOK {
 		c.conn.Linger()
 	}
 }
@@ -83,24 +83,24 @@ func (c *connection) Read(b []byte) (int, error) {
 	return c.conn.Read(b)
 }
 
-// read handles frames until the connection closes.
-func (c *connection) read() {
+// readLoop handles frames until the connection closes.
+func (c *connection) readLoop() {
 	defer c.conn.Recover("reader")
 	defer c.appendBatch()
-	c.frames.Reserve, c.frames.ReserveAbove = c.reserve, frontend.ReserveAbove
+	c.frames.Reserve, c.frames.ReserveAbove = c.reserveFrame, frontend.ReserveAbove
 	for !c.conn.Closing() {
 		if !c.frames.Buffered() { // the next read invalidates the entries of the batch
 			c.appendBatch()
 			c.releaseFrame()
 			c.waitNotFull()
 		}
-		before := c.reserved
+		oldReservation := c.reservation
 		f, err := c.frames.Next()
-		if c.reserved != before {
+		if c.reservation != oldReservation {
 			c.conn.InputArrived()
 		}
 		if err == nil {
-			err = c.handle(f)
+			err = c.handleFrame(f)
 		}
 		if err != nil {
 			c.handleReadError(err)
@@ -117,9 +117,9 @@ func (c *connection) waitNotFull() {
 	}
 }
 
-// reserve waits for the memory of a large frame.
-func (c *connection) reserve(frameBytes int) (err error) {
-	c.reserved, err = c.conn.ReserveInput(int64(frameBytes), func() {
+// reserveFrame waits for the memory of a large frame.
+func (c *connection) reserveFrame(frameBytes int) (err error) {
+	c.reservation, err = c.conn.ReserveInput(int64(frameBytes), func() {
 		c.session.Flush()
 		c.frames.Shrink()
 	})
@@ -128,19 +128,19 @@ func (c *connection) reserve(frameBytes int) (err error) {
 
 // releaseFrame reverses reserve, once no frame is in use.
 func (c *connection) releaseFrame() {
-	if c.reserved == (frontend.Reservation{}) {
+	if c.reservation == (frontend.Reservation{}) {
 		return
 	}
 	if c.conn.InputContended() {
 		c.frames.Shrink()
 	}
-	c.conn.ReleaseInput(&c.reserved)
+	c.conn.ReleaseInput(&c.reservation)
 }
 
-// handle executes a frame. An error closes the connection.
-func (c *connection) handle(f wire.Frame) error {
+// handleFrame executes a frame. An error closes the connection.
+func (c *connection) handleFrame(f wire.Frame) error {
 	if c.needsQuickAck = true; f.Key == wire.KeyPublish {
-		return c.publish(f)
+		return c.addPublishFrame(f)
 	}
 	c.appendBatch()
 	c.command = f.Key
@@ -151,7 +151,7 @@ func (c *connection) handle(f wire.Frame) error {
 	switch m := cmd.(type) {
 	case *wire.Heartbeat:
 	case *wire.Credit:
-		c.credit(m)
+		c.handleCredit(m)
 	case *wire.StoreOffset:
 		c.storeOffset(m)
 	case *wire.SaslAuthenticate:
@@ -165,23 +165,23 @@ func (c *connection) handle(f wire.Frame) error {
 	case wire.Request:
 		c.needsQuickAck = false
 		defer c.waitNotFull() // a response can be far larger than its request
-		return c.request(m)
+		return c.handleRequest(m)
 	default:
-		return unexpected(cmd)
+		return unexpectedFrameError(cmd)
 	}
 	return nil
 }
 
-func unexpected(cmd wire.Command) error {
+func unexpectedFrameError(cmd wire.Command) error {
 	return wire.Errorf(wire.UnknownFrame, "unexpected %s frame", cmd.Key())
 }
 
 func (c *connection) handleReadError(err error) {
-	bad, isBad := errors.AsType[*wire.Error](err)
+	wireErr, isWireErr := errors.AsType[*wire.Error](err)
 	switch {
-	case isBad:
-		c.lastFrame = &wire.Close{Code: bad.Code, Reason: bad.Reason}
-		c.Close(mq.Errorf(mq.FrameError, "%s", bad.Reason))
+	case isWireErr:
+		c.lastFrame = &wire.Close{Code: wireErr.Code, Reason: wireErr.Reason}
+		c.Close(mq.Errorf(mq.FrameError, "%s", wireErr.Reason))
 	case errors.Is(err, frontend.ErrInterrupted), errors.Is(err, context.Canceled):
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.conn.Log.Warn("missed heartbeats from client", "user", c.conn.User())
@@ -207,10 +207,10 @@ func (c *connection) Buffers() (allocated, pending int) {
 	return int(c.readBufferBytes.Load()) + pending, pending
 }
 
-func (c *connection) describe(s *frontend.ChannelState) {
+func (c *connection) fillChannelState(s *frontend.ChannelState) {
 	s.Confirm = true
 	for _, p := range c.listPublishers() {
-		s.Unconfirmed += p.unconfirmed()
+		s.Unconfirmed += p.unconfirmedCount()
 	}
 }
 
@@ -233,15 +233,15 @@ func (c *connection) finish() {
 
 // exchangeVersions selects the version of Deliver.
 func (c *connection) exchangeVersions(m *wire.ExchangeCommandVersions, r *wire.Response) {
-	c.sendCommitted.Store(slices.ContainsFunc(m.Versions, func(v wire.VersionRange) bool {
+	c.acceptsDeliverV2.Store(slices.ContainsFunc(m.Versions, func(v wire.VersionRange) bool {
 		return v.Key == wire.KeyDeliver && v.Min <= 2 && v.Max >= 2
 	}))
 	r.Versions = wire.Versions()
 }
 
-// slowContext returns a context with SlowTimeout for a call that may wait for the cluster. It first flushes
+// requestContext returns a context with SlowTimeout for a call that may wait for the cluster. It first flushes
 // the batched publishes.
-func (c *connection) slowContext() (context.Context, context.CancelFunc) {
+func (c *connection) requestContext() (context.Context, context.CancelFunc) {
 	c.session.Flush()
 	return context.WithTimeout(c.conn.Context(), c.conn.Config.SlowTimeout)
 }

@@ -25,11 +25,11 @@ import (
 // Append.
 type fakeServer struct {
 	*frontendtest.Broker
-	server   *frontend.Server
-	protocol *stream.Protocol
-	t        *testing.T
-	onAppend func(entries []mq.StreamEntry, settle func(mq.Outcome)) error
-	served   sync.WaitGroup
+	server      *frontend.Server
+	protocol    *stream.Protocol
+	t           *testing.T
+	onAppend    func(entries []mq.StreamEntry, settle func(mq.Outcome)) error
+	connections sync.WaitGroup
 }
 
 type fakeSession struct {
@@ -68,7 +68,7 @@ func withFakeServer(t *testing.T, config stream.Config, test func(*fakeServer)) 
 		f.onAppend = func(_ []mq.StreamEntry, settle func(mq.Outcome)) error { settle(mq.Confirmed); return nil }
 		f.server = frontend.New(f, frontend.Config{}, slog.New(slog.DiscardHandler))
 		t.Cleanup(func() {
-			f.served.Wait()
+			f.connections.Wait()
 			checkEqual(t, "panics", f.server.Stats().Crashes, 0)
 		})
 		test(f)
@@ -77,7 +77,7 @@ func withFakeServer(t *testing.T, config stream.Config, test func(*fakeServer)) 
 
 func (f *fakeServer) dial() net.Conn {
 	server, conn := net.Pipe()
-	f.served.Go(func() { f.server.ServeConn(f.t.Context(), server, f.protocol) })
+	f.connections.Go(func() { f.server.ServeConn(f.t.Context(), server, f.protocol) })
 	f.t.Cleanup(func() { conn.Close() })
 	return conn
 }
@@ -120,13 +120,13 @@ func TestNoAppendAfterFailure(t *testing.T) {
 
 func TestLateConfirmNotSentToNewPublisher(t *testing.T) {
 	withFakeServer(t, stream.Config{}, func(f *fakeServer) {
-		var late func(mq.Outcome)
-		f.onAppend = func(_ []mq.StreamEntry, settle func(mq.Outcome)) error { late = settle; return nil }
+		var confirmLate func(mq.Outcome)
+		f.onAppend = func(_ []mq.StreamEntry, settle func(mq.Outcome)) error { confirmLate = settle; return nil }
 		c := f.connectPublisher()
 		c.send(publishFrame(1, "a"))
 		c.call(wire.OK, &wire.DeletePublisher{})
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "other"})
-		late(mq.Confirmed)
+		confirmLate(mq.Confirmed)
 		c.expectNoFrame()
 	})
 }

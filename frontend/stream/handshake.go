@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	plain = "PLAIN"
+	mechanismPlain = "PLAIN"
 	// frameOverheadMax is added to the maximum message size to get the frame limit if none is negotiated.
 	frameOverheadMax = 64 << 10
 	// frameBytesDefault is the default limit of a frame, here and in client libraries.
@@ -47,13 +47,13 @@ func (h *handshake) run() (*wire.Open, error) {
 		if open, ok := cmd.(*wire.Open); ok && h.mechanism != "" {
 			return open, nil
 		}
-		if err := h.step(cmd); err != nil {
+		if err := h.handleCommand(cmd); err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (h *handshake) step(cmd wire.Command) error {
+func (h *handshake) handleCommand(cmd wire.Command) error {
 	switch m := cmd.(type) {
 	case *wire.Heartbeat:
 		return nil
@@ -73,7 +73,7 @@ func (h *handshake) step(cmd wire.Command) error {
 		h.tune = wire.Tune{FrameBytesMax: lowerLimit(m.FrameBytesMax, h.proposedTune().FrameBytesMax), HeartbeatSeconds: m.HeartbeatSeconds}
 		return nil
 	case *wire.Close:
-		return h.reject(m, wire.OK)
+		return h.sendFinalResponse(m, wire.OK)
 	}
 	return wire.Errorf(wire.UnknownFrame, "unexpected %s frame during the handshake", cmd.Key())
 }
@@ -100,7 +100,7 @@ func (h *handshake) serverProperties() wire.Properties {
 func (h *handshake) mechanisms() (offered []string) {
 	configured := h.conn.Config.Mechanisms
 	if len(configured) == 0 || slices.ContainsFunc(configured, func(m string) bool { return m != frontend.External }) {
-		offered = append(offered, plain)
+		offered = append(offered, mechanismPlain)
 	}
 	if h.conn.TLS() != nil && slices.Contains(configured, frontend.External) {
 		offered = append(offered, frontend.External)
@@ -115,8 +115,8 @@ func (h *handshake) authenticate(m *wire.SaslAuthenticate) error {
 	switch {
 	case !slices.Contains(h.mechanisms(), m.Mechanism):
 		code, err = wire.MechanismNotSupported, h.conn.RejectLogin("unknown", mq.Errorf(mq.CommandInvalid, "the authentication mechanism is not offered"))
-	case m.Mechanism == plain && !wellFormed:
-		code, err = wire.SaslError, h.conn.RejectLogin(plain, mq.Errorf(mq.SyntaxError, "malformed credentials"))
+	case m.Mechanism == mechanismPlain && !wellFormed:
+		code, err = wire.SaslError, h.conn.RejectLogin(mechanismPlain, mq.Errorf(mq.SyntaxError, "malformed credentials"))
 	default:
 		err = h.conn.Login(m.Mechanism, user, password)
 	}
@@ -130,7 +130,7 @@ func (h *handshake) authenticate(m *wire.SaslAuthenticate) error {
 	case strings.HasSuffix(e.Why, "(loopback_users)"):
 		code = wire.AuthenticationFailureLoopback
 	}
-	return h.reject(m, code)
+	return h.sendFinalResponse(m, code)
 }
 
 // parsePlain splits the credentials of the mechanism PLAIN (RFC 4616).
@@ -142,16 +142,16 @@ func parsePlain(data []byte) (user, password string, ok bool) {
 	return strings.Clone(parts[1]), parts[2], true
 }
 
-// open opens the session and its only channel. count is the number of stream connections, including this one.
-func (h *handshake) open(m *wire.Open, count int) (err error) {
-	if most := h.config.ConnectionMax; most > 0 && count > most {
-		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", most)
+// openSession opens the session and its only channel. count is the number of stream connections, including this one.
+func (h *handshake) openSession(m *wire.Open, connectionCount int) (err error) {
+	if limit := h.config.ConnectionMax; limit > 0 && connectionCount > limit {
+		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", limit)
 	} else if h.session, err = h.conn.Open(m.VHost, m.Key().String()); err == nil {
-		h.channel, err = h.conn.OpenChannel(1, h.describe)
+		h.channel, err = h.conn.OpenChannel(1, h.fillChannelState)
 	}
 	if err != nil {
 		h.conn.Refuse(err, m.Key().String())
-		return h.reject(m, wire.VHostAccessFailure)
+		return h.sendFinalResponse(m, wire.VHostAccessFailure)
 	}
 	h.frames.FrameBytesMax = h.frameLimit()
 	self, r := h.advertisedAddress(), wire.ResponseTo(m, wire.OK)
@@ -164,11 +164,11 @@ func (h *handshake) open(m *wire.Open, count int) (err error) {
 // capped at what the largest message needs. The cap is never below frameBytesDefault, because clients fill
 // frames of that size with small messages.
 func (h *handshake) frameLimit() int {
-	negotiated, largest := int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax
+	negotiated, largestFrame := int64(h.tune.FrameBytesMax), h.conn.Config.MaxMessageBytes+frameOverheadMax
 	if negotiated == 0 {
-		return int(largest)
+		return int(largestFrame)
 	}
-	return int(min(negotiated, cmp.Or(int64(h.config.FrameBytesMax), max(largest, frameBytesDefault))))
+	return int(min(negotiated, cmp.Or(int64(h.config.FrameBytesMax), max(largestFrame, frameBytesDefault))))
 }
 
 // advertisedAddress returns the address at which the client can reach this node. Unless one is configured, it
@@ -195,13 +195,13 @@ func (h *handshake) write(commands ...wire.Command) error {
 	return err
 }
 
-// reject sends the last response of a handshake.
-func (h *handshake) reject(request wire.Request, code wire.Code) error {
+// sendFinalResponse sends the last response of a handshake.
+func (h *handshake) sendFinalResponse(request wire.Request, code wire.Code) error {
 	return cmp.Or(h.write(wire.ResponseTo(request, code)), errRefused)
 }
 
-// refuse ends a handshake that failed.
-func (h *handshake) refuse(err error) {
+// reportFailure ends a handshake that failed.
+func (h *handshake) reportFailure(err error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		h.conn.Refuse(mq.Errorf(mq.FrameError, "%s", e.Reason), "handshake")
 		err = cmp.Or(h.write(&wire.Close{Code: e.Code, Reason: e.Reason}), errRefused)
@@ -221,9 +221,9 @@ func (c *connection) updateSecret(m *wire.SaslAuthenticate) {
 	switch {
 	case m.Mechanism != c.mechanism:
 		code, reason = wire.CannotChangeMechanism, mq.Errorf(mq.NotAllowed, "a secret update cannot change the mechanism")
-	case m.Mechanism == plain && !wellFormed:
+	case m.Mechanism == mechanismPlain && !wellFormed:
 		code, reason = wire.SaslError, mq.Errorf(mq.SyntaxError, "malformed credentials")
-	case m.Mechanism == plain && user != "" && user != c.loginName && user != c.conn.User():
+	case m.Mechanism == mechanismPlain && user != "" && user != c.loginName && user != c.conn.User():
 		code, reason = wire.CannotChangeUser, mq.Errorf(mq.NotAllowed, "a secret update cannot change the user")
 	default:
 		code, reason = wire.AuthenticationFailure, c.conn.Reauthenticate(password)

@@ -12,13 +12,13 @@ import (
 
 // member is the part that publishers and subscriptions have in common.
 type member struct {
-	id     uint8
-	name   string // of the stream
-	access mq.StreamAccess
-	stream mq.Stream
-	ctx    context.Context // ends when the member is removed from its connection
-	cancel context.CancelFunc
-	failed chan struct{} // signalled when the member cannot continue
+	id         uint8
+	streamName string // of the stream
+	access     mq.StreamAccess
+	stream     mq.Stream
+	ctx        context.Context // ends when the member is removed from its connection
+	cancel     context.CancelFunc
+	failed     chan struct{} // signalled when the member cannot continue
 }
 
 // openMember opens a stream for a new member. The caller passes it to watch, or calls discard.
@@ -27,18 +27,18 @@ func (c *connection) openMember(ctx context.Context, id uint8, name string, acce
 	if err != nil {
 		return member{}, err
 	}
-	m := member{id: id, name: name, access: access, stream: stream, failed: newSignal()}
+	m := member{id: id, streamName: name, access: access, stream: stream, failed: newSignal()}
 	m.ctx, m.cancel = context.WithCancel(c.conn.Context())
 	return m, nil
 }
 
-func (m *member) discard() {
+func (m *member) close() {
 	m.cancel()
 	m.stream.Close()
 }
 
-// watch blocks until a member has ended. It ends the member if the member fails or its stream is deleted.
-func (c *connection) watch(m *member) {
+// watchMember blocks until a member has ended. It ends the member if the member fails or its stream is deleted.
+func (c *connection) watchMember(m *member) {
 	defer c.conn.Recover("member")
 	select {
 	case <-m.ctx.Done():
@@ -54,7 +54,7 @@ func (c *connection) leaveStreamOf(m *member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if m.ctx.Err() == nil {
-		c.leaveStreamLocked(m.name)
+		c.leaveStreamLocked(m.streamName)
 	}
 }
 
@@ -68,30 +68,30 @@ func (c *connection) leaveStream(name string) {
 
 func (c *connection) leaveStreamLocked(name string) {
 	for id, s := range c.subscriptions {
-		c.revoked[id] = s.name == name
+		c.revokedSubscriptions[id] = s.streamName == name
 	}
-	if c.endMembersLocked(func(m *member) bool { return m.name == name }) {
+	if c.endMembersLocked(func(m *member) bool { return m.streamName == name }) {
 		c.out.send(&wire.MetadataUpdate{Code: wire.StreamNotAvailable, Stream: name})
 	}
 }
 
 // endMembers removes the selected members, and reports whether there were any. They send no further frames.
-func (c *connection) endMembers(selected func(*member) bool) bool {
+func (c *connection) endMembers(match func(*member) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.endMembersLocked(selected)
+	return c.endMembersLocked(match)
 }
 
-func (c *connection) endMembersLocked(selected func(*member) bool) (found bool) {
+func (c *connection) endMembersLocked(match func(*member) bool) (found bool) {
 	for id, p := range c.publishers {
-		if selected(&p.member) {
+		if match(&p.member) {
 			p.end()
 			delete(c.publishers, id)
 			found = true
 		}
 	}
 	for id, s := range c.subscriptions {
-		if selected(&s.member) {
+		if match(&s.member) {
 			s.cancel()
 			delete(c.subscriptions, id)
 			found = true
@@ -102,10 +102,10 @@ func (c *connection) endMembersLocked(selected func(*member) bool) (found bool) 
 
 // recheckPermissions ends the members whose access a new secret does not grant.
 func (c *connection) recheckPermissions() {
-	ctx, cancel := c.slowContext()
+	ctx, cancel := c.requestContext()
 	defer cancel()
 	recheck := func(m *member) {
-		if c.withStream(ctx, m.name, m.access, func(mq.Stream) error { return nil }) != nil {
+		if c.withStream(ctx, m.streamName, m.access, func(mq.Stream) error { return nil }) != nil {
 			c.leaveStreamOf(m)
 		}
 	}
@@ -132,10 +132,10 @@ func (c *connection) listSubscriptions() []*subscription {
 // StreamClients implements frontend.StreamLister.
 func (c *connection) StreamClients() (all []frontend.StreamClient) {
 	for _, p := range c.listPublishers() {
-		all = append(all, p.describe())
+		all = append(all, p.snapshot())
 	}
 	for _, s := range c.listSubscriptions() {
-		all = append(all, s.describe())
+		all = append(all, s.snapshot())
 	}
 	return all
 }

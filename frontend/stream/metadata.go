@@ -7,11 +7,11 @@ import (
 	"warren/frontend/stream/wire"
 )
 
-// metadata builds the response that tells a client where to publish and consume. Every node serves every
+// buildMetadataResponse builds the response that tells a client where to publish and consume. Every node serves every
 // stream, so this node's address replaces that of any node without an advertised host. By default the
 // response therefore names this node as the leader and lists no replicas, and the client needs only the
 // address that it is already connected to.
-func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
+func (c *connection) buildMetadataResponse(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {
 	r := &wire.MetadataResponse{Correlation: m.Correlation}
 	self, peers := c.advertisedAddress(), c.peerAddresses(ctx)
 	for _, name := range m.Streams {
@@ -31,14 +31,14 @@ func (c *connection) metadata(ctx context.Context, m *wire.Metadata) *wire.Metad
 
 // peerAddresses returns the addresses of the other nodes, if the operator has given this node a host to advertise.
 func (c *connection) peerAddresses(ctx context.Context) map[string]Address {
-	own, tls := c.config.Advertised, c.conn.TLS() != nil
-	if tls {
-		own = c.config.AdvertisedTLS
+	advertised, usesTLS := c.config.Advertised, c.conn.TLS() != nil
+	if usesTLS {
+		advertised = c.config.AdvertisedTLS
 	}
-	if own.Host == "" || c.peers == nil {
+	if advertised.Host == "" || c.peers == nil {
 		return nil
 	}
-	return c.peers(ctx, tls)
+	return c.peers(ctx, usesTLS)
 }
 
 // addressesOf returns at least one address for the nodes of a stream, in their order. Nodes that

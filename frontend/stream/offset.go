@@ -19,7 +19,7 @@ const (
 // storeOffset passes an offset to the broker before the next frame is read. A failure is only logged,
 // because the command has no response.
 func (c *connection) storeOffset(m *wire.StoreOffset) {
-	ctx, cancel := c.slowContext()
+	ctx, cancel := c.requestContext()
 	defer cancel()
 	err := checkReference(m.Reference)
 	if err == nil {
@@ -64,7 +64,7 @@ func (c *connection) queryOffset(ctx context.Context, m *wire.QueryOffset, r *wi
 
 func (c *connection) resolveOffset(ctx context.Context, m *wire.ResolveOffsetSpec, r *wire.Response) error {
 	r.Offset.Type = wire.OffsetAbsolute
-	start, err := startOf(m.Offset)
+	start, err := parseStreamStart(m.Offset)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (c *connection) resolveOffset(ctx context.Context, m *wire.ResolveOffsetSpe
 	})
 }
 
-func startOf(spec wire.OffsetSpec) (mq.StreamStart, error) {
+func parseStreamStart(spec wire.OffsetSpec) (mq.StreamStart, error) {
 	start, ok := spec.Start()
 	if !ok {
 		return start, wire.Errorf(wire.PreconditionFailed, "unknown offset type %d", spec.Type)

@@ -64,8 +64,8 @@ type Protocol struct {
 	config      Config
 	clusterName func() string
 	buffers     buffer.Pool
-	outputs     sync.Pool    // *[]output for write queues
-	open        atomic.Int64 // connections that are open or opening
+	outputPool  sync.Pool    // *[]output for write queues
+	openConns   atomic.Int64 // connections that are open or opening
 }
 
 // New returns the protocol with its settings. clusterName is reported to clients.
@@ -79,22 +79,22 @@ func (*Protocol) Name() string { return "stream" }
 // Serve implements frontend.Protocol.
 func (p *Protocol) Serve(conn *frontend.Conn) {
 	c := &connection{conn: conn, config: &p.config, peers: p.Peers}
-	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[output](conn, &p.outputs), buffers: &p.buffers, turn: newSignal()}
+	c.out = &writeQueue{WriteQueue: frontend.NewWriteQueue[output](conn, &p.outputPool), buffers: &p.buffers, deliveryLock: newSignal()}
 	c.publishers, c.subscriptions = map[uint8]*publisher{}, map[uint8]*subscription{}
 	c.frames = wire.NewReader(c, p.config.InitialFrameBytesMax)
 	c.frames.Buffers = &p.buffers
 	h := handshake{connection: c, clusterName: p.clusterName(), tune: c.proposedTune()}
 	open, err := h.run()
 	if err == nil {
-		if err = h.open(open, int(p.open.Add(1))); err != nil {
-			p.open.Add(-1)
+		if err = h.openSession(open, int(p.openConns.Add(1))); err != nil {
+			p.openConns.Add(-1)
 		}
 	}
 	if err != nil {
-		h.refuse(err)
+		h.reportFailure(err)
 		return
 	}
-	defer p.open.Add(-1)
+	defer p.openConns.Add(-1)
 	heartbeat := time.Duration(h.tune.HeartbeatSeconds) * time.Second
 	conn.Start(c, frontend.Details{
 		Protocol: p.Name(), ClientProperties: h.properties.Table(), FrameMax: h.tune.FrameBytesMax, ChannelMax: 1, Heartbeat: heartbeat,

@@ -23,24 +23,24 @@ type batch struct {
 	ids       []uint64         // scratch
 }
 
-// publish adds a frame to the batch.
-func (c *connection) publish(f wire.Frame) error {
+// addPublishFrame adds a frame to the batch.
+func (c *connection) addPublishFrame(f wire.Frame) error {
 	b := &c.batch
 	if err := wire.DecodeInto(f, &b.frame); err != nil {
 		return err
 	}
-	most := min(batchEntriesMax, c.frames.FrameBytesMax/(2*failureBytes))
-	if b.frame.Publisher != b.publisher || len(b.entries)+len(b.frame.Entries) > most {
+	entryLimit := min(batchEntriesMax, c.frames.FrameBytesMax/(2*failureBytes))
+	if b.frame.Publisher != b.publisher || len(b.entries)+len(b.frame.Entries) > entryLimit {
 		c.appendBatch()
 	}
 	b.publisher, b.entries = b.frame.Publisher, append(b.entries, b.frame.Entries...)
-	b.frame.Entries = recycle(b.frame.Entries)
+	b.frame.Entries = resetScratch(b.frame.Entries)
 	return nil
 }
 
-// recycle empties a scratch slice for reuse and clears its references. It returns nil if the slice is too
+// resetScratch empties a scratch slice for reuse and clears its references. It returns nil if the slice is too
 // large to keep.
-func recycle[T any](s []T) []T {
+func resetScratch[T any](s []T) []T {
 	if cap(s) > 2*batchEntriesMax {
 		return nil
 	}
@@ -55,33 +55,33 @@ func (c *connection) appendBatch() {
 		return
 	}
 	c.command, c.batch.entries = wire.KeyPublish, nil
-	defer func(all []mq.StreamEntry) { c.batch.entries = recycle(all) }(entries)
-	p := c.publisher(c.batch.publisher)
+	defer func(all []mq.StreamEntry) { c.batch.entries = resetScratch(all) }(entries)
+	p := c.findPublisher(c.batch.publisher)
 	if p == nil {
 		c.sendPublishError(entries, wire.PublisherDoesNotExist)
 		return
 	}
 	for len(entries) > 0 {
-		valid, invalid := c.countValid(entries)
-		if valid > 0 && !c.append(p, entries[:valid]) || invalid == nil {
+		validCount, invalidErr := c.countValidEntries(entries)
+		if validCount > 0 && !c.appendEntries(p, entries[:validCount]) || invalidErr == nil {
 			return
 		}
 		// For a named publisher, the following entries are refused too. If one of them were stored, a
 		// corrected entry that reuses the refused ID would be confirmed but dropped as a duplicate.
-		refused := entries[valid : valid+1]
+		refusedEntries := entries[validCount : validCount+1]
 		if p.reference != "" {
-			refused = entries[valid:]
+			refusedEntries = entries[validCount:]
 		}
-		p.countRefused(len(refused))
-		c.sendPublishError(refused, c.reportError(invalid))
-		if entries = entries[valid+len(refused):]; p.reference != "" {
+		p.countRefused(len(refusedEntries))
+		c.sendPublishError(refusedEntries, c.reportError(invalidErr))
+		if entries = entries[validCount+len(refusedEntries):]; p.reference != "" {
 			c.endPublisher(p)
 		}
 	}
 }
 
-// countValid returns the number of entries before the first invalid one, and the error of that one.
-func (c *connection) countValid(entries []mq.StreamEntry) (int, error) {
+// countValidEntries returns the number of entries before the first invalid one, and the error of that one.
+func (c *connection) countValidEntries(entries []mq.StreamEntry) (int, error) {
 	for i := range entries {
 		if err := c.checkEntry(entries[i].Entry); err != nil {
 			return i, wire.Errorf(wire.PreconditionFailed, "%v", err)
@@ -99,14 +99,14 @@ func (c *connection) checkEntry(e chunk.Entry) error {
 	return convert.CheckEntry(e, int(c.conn.Config.MaxMessageBytes))
 }
 
-// append appends valid entries, and reports whether the publisher can continue. It blocks during an alarm.
-func (c *connection) append(p *publisher, entries []mq.StreamEntry) bool {
+// appendEntries appends valid entries, and reports whether the publisher can continue. It blocks during an alarm.
+func (c *connection) appendEntries(p *publisher, entries []mq.StreamEntry) bool {
 	ids, bytes := c.batch.ids, 0
 	for i := range entries {
 		ids, bytes = append(ids, entries[i].ID), bytes+len(entries[i].Entry.Data())
 	}
 	tag, ok := p.expectConfirm(ids)
-	if c.batch.ids = recycle(ids); !ok {
+	if c.batch.ids = resetScratch(ids); !ok {
 		return false // MetadataUpdate notifies the client
 	}
 	c.channel.CountPublishes(len(entries), bytes, true)

@@ -19,21 +19,21 @@ import (
 // make the resent entries look like duplicates.
 type publisher struct {
 	member
-	connection *connection
-	reference  string
-	settled    chan struct{} // a signal that pending has become empty
+	connection   *connection
+	reference    string
+	pendingEmpty chan struct{} // a signal that pending has become empty
 
-	mu                            sync.Mutex
-	pending                       map[uint64]pendingConfirm // by tag
-	lastTag, confirmedTag         uint64
-	stopped                       bool // it has failed or ended
-	published, confirmed, errored uint64
+	mu                                         sync.Mutex
+	pendingConfirms                            map[uint64]pendingConfirm // by tag
+	lastTag, confirmedTag                      uint64
+	stopped                                    bool // it has failed or ended
+	publishedCount, confirmedCount, errorCount uint64
 }
 
 // pendingConfirm is the encoded confirm of one Append.
 type pendingConfirm struct {
-	frame   []byte
-	entries int
+	frame      []byte
+	entryCount int
 }
 
 // fencer is implemented by a replicated mq.Stream. Entries of an earlier publisher with the same reference
@@ -56,24 +56,24 @@ func (c *connection) declarePublisher(ctx context.Context, m *wire.DeclarePublis
 		}
 	}
 	if err != nil {
-		member.discard()
+		member.close()
 		return err
 	}
-	p := &publisher{member: member, connection: c, reference: m.Reference, settled: newSignal(), pending: map[uint64]pendingConfirm{}}
+	p := &publisher{member: member, connection: c, reference: m.Reference, pendingEmpty: newSignal(), pendingConfirms: map[uint64]pendingConfirm{}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.publishers[p.id] = p
 	c.out.send(wire.ResponseTo(m, wire.OK))
 	c.tasks.Go(func() {
-		defer p.discard()
-		c.watch(&p.member)
+		defer p.close()
+		c.watchMember(&p.member)
 	})
 	return errResponded
 }
 
 func (c *connection) checkPublisher(m *wire.DeclarePublisher) error {
 	conflicts := func(p *publisher) bool {
-		return p.id == m.Publisher || p.reference != "" && p.reference == m.Reference && p.name == m.Stream
+		return p.id == m.Publisher || p.reference != "" && p.reference == m.Reference && p.streamName == m.Stream
 	}
 	switch {
 	case c.conn.Alarmed():
@@ -85,7 +85,7 @@ func (c *connection) checkPublisher(m *wire.DeclarePublisher) error {
 }
 
 func (c *connection) deletePublisher(m *wire.DeletePublisher) error {
-	p := c.publisher(m.Publisher)
+	p := c.findPublisher(m.Publisher)
 	if p == nil {
 		return wire.Errorf(wire.PublisherDoesNotExist, "no publisher %d", m.Publisher)
 	}
@@ -94,8 +94,8 @@ func (c *connection) deletePublisher(m *wire.DeletePublisher) error {
 	return nil
 }
 
-// publisher returns nil for an unknown ID.
-func (c *connection) publisher(id uint8) *publisher {
+// findPublisher returns nil for an unknown ID.
+func (c *connection) findPublisher(id uint8) *publisher {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.publishers[id]
@@ -107,9 +107,9 @@ func (c *connection) awaitConfirms(publishers ...*publisher) {
 	timeout := time.NewTimer(c.conn.Config.CloseTimeout)
 	defer timeout.Stop()
 	for _, p := range publishers {
-		for p.unconfirmed() > 0 {
+		for p.unconfirmedCount() > 0 {
 			select {
-			case <-p.settled:
+			case <-p.pendingEmpty:
 			case <-timeout.C:
 				return
 			}
@@ -127,8 +127,8 @@ func (p *publisher) expectConfirm(ids []uint64) (tag uint64, ok bool) {
 		return 0, false
 	}
 	p.lastTag++
-	p.pending[p.lastTag] = pendingConfirm{frame, len(ids)}
-	p.published += uint64(len(ids))
+	p.pendingConfirms[p.lastTag] = pendingConfirm{frame, len(ids)}
+	p.publishedCount += uint64(len(ids))
 	return p.lastTag, true
 }
 
@@ -143,21 +143,21 @@ func (p *publisher) Confirm(tag uint64, o mq.Outcome) {
 func (p *publisher) finishAppend(tag uint64, confirmed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	confirm, ok := p.pending[tag]
+	confirm, ok := p.pendingConfirms[tag]
 	if !ok {
 		return
 	}
 	c := p.connection
-	if c.channel.CountConfirms(confirmed, confirm.entries); confirmed {
+	if c.channel.CountConfirms(confirmed, confirm.entryCount); confirmed {
 		c.out.sendEncoded(confirm.frame)
-		p.confirmed, p.confirmedTag = p.confirmed+uint64(confirm.entries), max(p.confirmedTag, tag)
+		p.confirmedCount, p.confirmedTag = p.confirmedCount+uint64(confirm.entryCount), max(p.confirmedTag, tag)
 	} else {
 		p.stopped = true
-		p.errored += uint64(confirm.entries)
+		p.errorCount += uint64(confirm.entryCount)
 	}
 	c.out.buffers.Put(confirm.frame)
-	if delete(p.pending, tag); len(p.pending) == 0 {
-		signal(p.settled)
+	if delete(p.pendingConfirms, tag); len(p.pendingConfirms) == 0 {
+		signal(p.pendingEmpty)
 	}
 }
 
@@ -165,7 +165,7 @@ func (p *publisher) finishAppend(tag uint64, confirmed bool) {
 func (p *publisher) countRefused(n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.published, p.errored = p.published+uint64(n), p.errored+uint64(n)
+	p.publishedCount, p.errorCount = p.publishedCount+uint64(n), p.errorCount+uint64(n)
 	p.connection.channel.CountConfirms(false, n)
 }
 
@@ -175,30 +175,30 @@ func (p *publisher) end() {
 	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stopped, p.pending = true, nil
-	signal(p.settled)
+	p.stopped, p.pendingConfirms = true, nil
+	signal(p.pendingEmpty)
 }
 
-func (p *publisher) unconfirmed() (entries int) {
+func (p *publisher) unconfirmedCount() (entries int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, confirm := range p.pending {
-		entries += confirm.entries
+	for _, confirm := range p.pendingConfirms {
+		entries += confirm.entryCount
 	}
 	return entries
 }
 
-// tags returns the tags of the last Append, and of the last one that is confirmed.
-func (p *publisher) tags() (last, confirmed uint64) {
+// lastTags returns the tags of the last Append, and of the last one that is confirmed.
+func (p *publisher) lastTags() (last, confirmed uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lastTag, p.confirmedTag
 }
 
-func (p *publisher) describe() frontend.StreamClient {
+func (p *publisher) snapshot() frontend.StreamClient {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return frontend.StreamClient{
-		Publisher: true, ID: p.id, Stream: p.name, Reference: p.reference, Published: p.published, Confirmed: p.confirmed, Errored: p.errored,
+		Publisher: true, ID: p.id, Stream: p.streamName, Reference: p.reference, Published: p.publishedCount, Confirmed: p.confirmedCount, Errored: p.errorCount,
 	}
 }

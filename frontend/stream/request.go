@@ -16,12 +16,12 @@ const streamNameBytesMax = 255
 // errResponded is the result of a handler that has queued its response itself.
 var errResponded = errors.New("already answered")
 
-// request executes a request and responds to it. An error closes the connection.
-func (c *connection) request(m wire.Request) error {
-	ctx, cancel := c.slowContext()
+// handleRequest executes a request and responds to it. An error closes the connection.
+func (c *connection) handleRequest(m wire.Request) error {
+	ctx, cancel := c.requestContext()
 	defer cancel()
 	r := wire.ResponseTo(m, wire.OK)
-	switch err := c.execute(ctx, m, r); {
+	switch err := c.executeRequest(ctx, m, r); {
 	case err == errResponded:
 		return nil
 	case wire.CodeOf(err) == wire.UnknownFrame:
@@ -33,8 +33,8 @@ func (c *connection) request(m wire.Request) error {
 	return nil
 }
 
-// execute performs a request, and fills in the response.
-func (c *connection) execute(ctx context.Context, request wire.Request, r *wire.Response) error {
+// executeRequest performs a request, and fills in the response.
+func (c *connection) executeRequest(ctx context.Context, request wire.Request, r *wire.Response) error {
 	switch m := request.(type) {
 	case *wire.DeclarePublisher:
 		return c.declarePublisher(ctx, m)
@@ -52,32 +52,32 @@ func (c *connection) execute(ctx context.Context, request wire.Request, r *wire.
 	case *wire.ResolveOffsetSpec:
 		return c.resolveOffset(ctx, m, r)
 	case *wire.StreamStats:
-		return c.statistics(ctx, m, r)
+		return c.queryStats(ctx, m, r)
 	case *wire.Create:
-		return c.create(ctx, m)
+		return c.createStream(ctx, m)
 	case *wire.Delete:
-		return c.delete(ctx, m)
+		return c.deleteStream(ctx, m)
 	case *wire.CreateSuperStream:
 		return c.createSuperStream(ctx, m)
 	case *wire.DeleteSuperStream:
 		return c.deleteSuperStream(ctx, m)
 	case *wire.Partitions:
-		return c.partitions(ctx, m, r)
+		return c.queryPartitions(ctx, m, r)
 	case *wire.Route:
-		return c.route(ctx, m, r)
+		return c.queryRoute(ctx, m, r)
 	case *wire.Metadata:
-		c.out.send(c.metadata(ctx, m))
+		c.out.send(c.buildMetadataResponse(ctx, m))
 		return errResponded
 	case *wire.ExchangeCommandVersions:
 		c.exchangeVersions(m, r)
 		return nil
 	}
-	return unexpected(request)
+	return unexpectedFrameError(request)
 }
 
 // reportError reports an error of the current command, and returns its code.
 func (c *connection) reportError(err error) wire.Code {
-	code := codeOf(err)
+	code := responseCode(err)
 	switch code {
 	case wire.StreamDoesNotExist, wire.StreamExists, wire.NoOffset: // normal results of queries
 		return code
@@ -86,15 +86,15 @@ func (c *connection) reportError(err error) wire.Code {
 	if e, ok := errors.AsType[*mq.Error](err); ok {
 		attrs = append(attrs, c.conn.Audit(e, c.command.String()))
 	}
-	if !c.warned && c.conn.Context().Err() == nil { // a client must not be able to flood the log
-		c.warned = true
+	if !c.failureLogged && c.conn.Context().Err() == nil { // a client must not be able to flood the log
+		c.failureLogged = true
 		c.conn.Log.Warn("refused a stream command; further refusals on this connection are not logged", attrs...)
 	}
 	return code
 }
 
-// codeOf converts an error of the broker or of this package.
-func codeOf(err error) wire.Code {
+// responseCode converts an error of the broker or of this package.
+func responseCode(err error) wire.Code {
 	e, ok := errors.AsType[*mq.Error](err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -131,9 +131,9 @@ func checkReference(reference string) error {
 	return nil
 }
 
-// create declares a stream. As in RabbitMQ, it returns PreconditionFailed if the stream exists with different
+// createStream declares a stream. As in RabbitMQ, it returns PreconditionFailed if the stream exists with different
 // arguments.
-func (c *connection) create(ctx context.Context, m *wire.Create) error {
+func (c *connection) createStream(ctx context.Context, m *wire.Create) error {
 	name := strings.NewReplacer("\r", "", "\n", "").Replace(m.Stream) // as the broker does
 	if name == "" || len(name) > streamNameBytesMax || !utf8.ValidString(name) || strings.HasPrefix(name, "amq.") {
 		return wire.Errorf(wire.PreconditionFailed, "the name of a stream must have 1 to %d bytes of UTF-8, and not the prefix amq", streamNameBytesMax)
@@ -143,7 +143,7 @@ func (c *connection) create(ctx context.Context, m *wire.Create) error {
 		return err
 	}
 	_, findErr := c.session.FindStream(ctx, name)
-	if findErr != nil && codeOf(findErr) != wire.StreamDoesNotExist {
+	if findErr != nil && responseCode(findErr) != wire.StreamDoesNotExist {
 		return findErr
 	}
 	if _, err := c.session.Change(ctx, mq.QueueDeclare{Name: name, Durable: true, Args: args}); err != nil || findErr != nil {
@@ -152,7 +152,7 @@ func (c *connection) create(ctx context.Context, m *wire.Create) error {
 	return wire.Errorf(wire.StreamExists, "the stream exists")
 }
 
-func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
+func (c *connection) deleteStream(ctx context.Context, m *wire.Delete) error {
 	if _, err := c.session.FindStream(ctx, m.Stream); err != nil { // checked first, because QueueDelete succeeds for a missing queue
 		return err
 	}
@@ -164,9 +164,9 @@ func (c *connection) delete(ctx context.Context, m *wire.Delete) error {
 	return errResponded
 }
 
-// statistics handles StreamStats. It reports -1 for the offsets of an empty stream. The last chunk is also
+// queryStats handles StreamStats. It reports -1 for the offsets of an empty stream. The last chunk is also
 // the committed chunk, because readers see only committed chunks.
-func (c *connection) statistics(ctx context.Context, m *wire.StreamStats, r *wire.Response) error {
+func (c *connection) queryStats(ctx context.Context, m *wire.StreamStats, r *wire.Response) error {
 	return c.withStream(ctx, m.Stream, mq.StreamRead, func(stream mq.Stream) error {
 		s, err := stream.Stats(ctx)
 		if err != nil {

@@ -29,14 +29,14 @@ type sequenceQuery struct {
 	lastTag   uint64     // the tag of that publisher's last Append at that time
 }
 
-// publishedSince reports whether the client has published since the query, and so has raised the sequence
+// hasPublishedSince reports whether the client has published since the query, and so has raised the sequence
 // itself. Only a confirmed entry counts, because another publisher of the reference may have fenced this one.
-func (q sequenceQuery) publishedSince() bool {
+func (q sequenceQuery) hasPublishedSince() bool {
 	if q.publisher == nil {
 		return false
 	}
-	_, confirmed := q.publisher.tags()
-	return confirmed > q.lastTag
+	_, confirmedTag := q.publisher.lastTags()
+	return confirmedTag > q.lastTag
 }
 
 // querySequence handles QueryPublisherSequence. It reports 0 for an unknown reference.
@@ -57,9 +57,9 @@ func (c *connection) recordSequenceQuery(key sequenceKey, sequence uint64) {
 	}
 	q := sequenceQuery{key: key, sequence: sequence}
 	for _, p := range c.listPublishers() {
-		if key == (sequenceKey{p.name, p.reference}) {
+		if key == (sequenceKey{p.streamName, p.reference}) {
 			q.publisher = p
-			q.lastTag, _ = p.tags()
+			q.lastTag, _ = p.lastTags()
 		}
 	}
 	c.sequenceQueries = append(slices.DeleteFunc(c.sequenceQueries, key.matches), q)
@@ -70,15 +70,15 @@ func (c *connection) recordSequenceQuery(key sequenceKey, sequence uint64) {
 // It then forgets the query, so the error is returned only once. The reference must already be fenced.
 func (c *connection) checkSequenceUnchanged(ctx context.Context, s mq.Stream, key sequenceKey) error {
 	i := slices.IndexFunc(c.sequenceQueries, key.matches)
-	if i < 0 || c.sequenceQueries[i].publishedSince() {
+	if i < 0 || c.sequenceQueries[i].hasPublishedSince() {
 		return nil
 	}
-	reported := c.sequenceQueries[i].sequence
+	reportedSequence := c.sequenceQueries[i].sequence
 	sequence, _, err := s.Sequence(ctx, key.reference)
 	if err != nil {
 		return err
 	}
-	if c.sequenceQueries = slices.Delete(c.sequenceQueries, i, i+1); sequence > reported {
+	if c.sequenceQueries = slices.Delete(c.sequenceQueries, i, i+1); sequence > reportedSequence {
 		return wire.Errorf(wire.StreamNotAvailable, "the publisher's sequence has risen since it was queried: query it again")
 	}
 	return nil

@@ -14,14 +14,14 @@ func (c *client) querySequence(reference string) uint64 {
 
 func TestSequenceQueryNotEvictedByOtherReferences(t *testing.T) {
 	withCluster(t, 1, nil, func(b testCluster) {
-		earlier, c := b.connect(1).createStreamAndPublisher("p"), b.connect(1)
-		earlier.publish(1, "a")
+		oldPublisher, c := b.connect(1).createStreamAndPublisher("p"), b.connect(1)
+		oldPublisher.publish(1, "a")
 		for i := range 255 {
 			c.querySequence(strconv.Itoa(i))
 		}
 		checkEqual(t, "sequence", c.querySequence("p"), 1)
 		c.querySequence("other")
-		earlier.publish(2, "b")
+		oldPublisher.publish(2, "b")
 		c.call(wire.StreamNotAvailable, &wire.DeclarePublisher{Stream: "s", Reference: "p"})
 	})
 }

@@ -43,22 +43,22 @@ type subscription struct {
 	properties wire.Properties
 	spec       mq.StreamReadSpec
 
-	pending *pendingUpdate // guarded by connection.mu
+	pendingUpdate *pendingUpdate // guarded by connection.mu
 
 	credit      atomic.Int64  // chunks
 	creditAdded chan struct{} // a signal that credit has risen
 
 	// These are for operators.
-	status           atomic.Value // string
-	consumed, offset atomic.Uint64
+	status                    atomic.Value // string
+	consumedCount, nextOffset atomic.Uint64
 
 	// These belong to the subscription's goroutine.
-	committed   uint64 // see wire.Deliver
-	committedAt time.Time
+	committedOffset    uint64 // see wire.Deliver
+	committedQueriedAt time.Time
 }
 
 func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
-	spec, err := readSpec(m)
+	spec, err := parseReadSpec(m)
 	if err != nil {
 		return err
 	}
@@ -70,26 +70,26 @@ func (c *connection) subscribe(ctx context.Context, m *wire.Subscribe) error {
 	s.credit.Store(int64(m.Credit))
 	s.status.Store(statusUp)
 	var run func() error
-	if c.subscription(s.id) != nil {
+	if c.findSubscription(s.id) != nil {
 		err = wire.Errorf(wire.SubscriptionIDExists, "subscription %d exists", s.id)
 	} else {
 		run, err = c.prepareSubscription(ctx, s)
 	}
 	if err != nil {
-		s.discard()
+		s.close()
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.subscriptions[s.id], c.revoked[s.id] = s, false
+	c.subscriptions[s.id], c.revokedSubscriptions[s.id] = s, false
 	c.out.send(wire.ResponseTo(m, wire.OK))
-	c.tasks.Go(func() { c.watch(&s.member) })
+	c.tasks.Go(func() { c.watchMember(&s.member) })
 	c.tasks.Go(func() { s.run(run) })
 	return errResponded
 }
 
-// readSpec interprets the start and the properties of a subscription.
-func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
+// parseReadSpec interprets the start and the properties of a subscription.
+func parseReadSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
 	const propertyOverhead = 32
 	bytes := 0
 	for _, p := range m.Properties {
@@ -104,7 +104,7 @@ func readSpec(m *wire.Subscribe) (spec mq.StreamReadSpec, err error) {
 	if err := checkReference(spec.Name); err != nil {
 		return spec, err
 	}
-	spec.Start, err = startOf(m.Offset)
+	spec.Start, err = parseStreamStart(m.Offset)
 	return spec, err
 }
 
@@ -121,7 +121,7 @@ func (c *connection) prepareSubscription(ctx context.Context, s *subscription) (
 	}
 	return func() error {
 		defer cursor.Close()
-		return s.deliver(s.ctx, cursor)
+		return s.deliverChunks(s.ctx, cursor)
 	}, nil
 }
 
@@ -129,9 +129,9 @@ func (c *connection) prepareSubscription(ctx context.Context, s *subscription) (
 func (s *subscription) run(work func() error) {
 	c := s.connection
 	defer c.conn.Recover("subscription")
-	defer s.discard()
-	if err := work(); err != nil && !errors.Is(err, context.Canceled) && codeOf(err) != wire.StreamDoesNotExist {
-		c.conn.Log.Warn("ending a subscription", "stream", s.name, "err", err.Error(), "user", c.conn.User())
+	defer s.close()
+	if err := work(); err != nil && !errors.Is(err, context.Canceled) && responseCode(err) != wire.StreamDoesNotExist {
+		c.conn.Log.Warn("ending a subscription", "stream", s.streamName, "err", err.Error(), "user", c.conn.User())
 	}
 	c.leaveStreamOf(&s.member)
 }
@@ -142,8 +142,8 @@ func (s *subscription) run(work func() error) {
 func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s, revoked := c.subscriptions[m.Subscription], c.revoked[m.Subscription]
-	c.revoked[m.Subscription] = false
+	s, revoked := c.subscriptions[m.Subscription], c.revokedSubscriptions[m.Subscription]
+	c.revokedSubscriptions[m.Subscription] = false
 	if s != nil {
 		c.endMembersLocked(func(m *member) bool { return m == &s.member })
 	} else if !revoked {
@@ -152,8 +152,8 @@ func (c *connection) unsubscribe(m *wire.Unsubscribe) error {
 	return nil
 }
 
-func (c *connection) credit(m *wire.Credit) {
-	if s := c.subscription(m.Subscription); s != nil {
+func (c *connection) handleCredit(m *wire.Credit) {
+	if s := c.findSubscription(m.Subscription); s != nil {
 		s.credit.Add(int64(m.Credit))
 		signal(s.creditAdded)
 		if s.status.Load() == statusWaiting { // as in RabbitMQ, the credit still counts
@@ -164,28 +164,28 @@ func (c *connection) credit(m *wire.Credit) {
 	}
 }
 
-// subscription returns nil for an unknown ID.
-func (c *connection) subscription(id uint8) *subscription {
+// findSubscription returns nil for an unknown ID.
+func (c *connection) findSubscription(id uint8) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.subscriptions[id]
 }
 
-// deliver sends a cursor's chunks as credit allows, until ctx ends or the cursor fails.
-func (s *subscription) deliver(ctx context.Context, cursor mq.StreamCursor) error {
-	s.offset.Store(cursor.Start())
+// deliverChunks sends a cursor's chunks as credit allows, until ctx ends or the cursor fails.
+func (s *subscription) deliverChunks(ctx context.Context, cursor mq.StreamCursor) error {
+	s.nextOffset.Store(cursor.Start())
 	for {
 		if err := s.awaitCredit(ctx, cursor); err != nil {
 			return err
 		}
-		next, err := cursor.Next(ctx)
+		ch, err := cursor.Next(ctx)
 		if err == nil {
-			err = s.send(ctx, cursor, next)
+			err = s.sendChunk(ctx, cursor, ch)
 		}
 		if err == errStalled {
 			s.releaseReadAhead(cursor)
-			if err = s.connection.out.awaitTurn(ctx); err == nil {
-				s.connection.out.endTurn()
+			if err = s.connection.out.acquireDelivery(ctx); err == nil {
+				s.connection.out.releaseDelivery()
 			}
 		}
 		if err != nil {
@@ -198,12 +198,12 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	if s.credit.Load() > 0 {
 		return nil
 	}
-	stalled := newSignal()
-	defer whileIdle(cursor, func() { signal(stalled) })()
+	evictSignal := newSignal()
+	defer evictWhileIdle(cursor, func() { signal(evictSignal) })()
 	for s.credit.Load() <= 0 {
 		select {
 		case <-s.creditAdded:
-		case <-stalled:
+		case <-evictSignal:
 			s.releaseReadAhead(cursor)
 		case <-ctx.Done():
 			return ctx.Err()
@@ -212,8 +212,8 @@ func (s *subscription) awaitCredit(ctx context.Context, cursor mq.StreamCursor) 
 	return nil
 }
 
-// whileIdle calls cursor.WhileIdle if the cursor supports it, and otherwise does nothing.
-func whileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
+// evictWhileIdle calls cursor.WhileIdle if the cursor supports it, and otherwise does nothing.
+func evictWhileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
 	if r, ok := cursor.(rewinder); ok {
 		return r.WhileIdle(evict)
 	}
@@ -223,28 +223,28 @@ func whileIdle(cursor mq.StreamCursor, evict func()) (stop func()) {
 // releaseReadAhead frees the bytes that a cursor has read ahead. It will read them again.
 func (s *subscription) releaseReadAhead(cursor mq.StreamCursor) {
 	if r, ok := cursor.(rewinder); ok {
-		r.Rewind(s.offset.Load())
+		r.Rewind(s.nextOffset.Load())
 	}
 }
 
-// send queues one chunk. A connection converts one chunk at a time, which bounds its memory.
-func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next chunk.Chunk) error {
-	c, h := s.connection, next.Header()
-	d := wire.Deliver{Subscription: s.id, Chunk: next.Deliver(), HasCommitted: c.sendCommitted.Load()}
+// sendChunk queues one chunk. A connection converts one chunk at a time, which bounds its memory.
+func (s *subscription) sendChunk(ctx context.Context, cursor mq.StreamCursor, ch chunk.Chunk) error {
+	c, h := s.connection, ch.Header()
+	d := wire.Deliver{Subscription: s.id, Chunk: ch.Deliver(), HasCommitted: c.acceptsDeliverV2.Load()}
 	if d.HasCommitted {
 		d.Committed = s.lastChunkOffset(ctx, h)
 	}
 	turnCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := whileIdle(cursor, cancel)
-	err := c.out.awaitTurn(turnCtx)
+	stop := evictWhileIdle(cursor, cancel)
+	err := c.out.acquireDelivery(turnCtx)
 	if stop(); err != nil {
 		return cmp.Or(ctx.Err(), errStalled)
 	}
-	defer c.out.endTurn()
-	if c.conn.OutputMemory().Account.WithSpace(ctx, int64(len(next)), func() {
+	defer c.out.releaseDelivery()
+	if c.conn.OutputMemory().Account.WithSpace(ctx, int64(len(ch)), func() {
 		if h.Kind == chunk.Content {
-			d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(next)), next)
+			d.Chunk = convert.AppendDeliver(c.out.buffers.Get(2*len(ch)), ch)
 			defer c.out.buffers.Put(d.Chunk)
 		}
 		err = c.out.deliver(ctx, &d)
@@ -255,8 +255,8 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 		return err
 	}
 	s.credit.Add(-1)
-	s.consumed.Add(uint64(h.Records))
-	s.offset.Store(h.Next())
+	s.consumedCount.Add(uint64(h.Records))
+	s.nextOffset.Store(h.Next())
 	c.channel.CountStreamed(int(h.Records))
 	return nil
 }
@@ -267,21 +267,21 @@ func (s *subscription) send(ctx context.Context, cursor mq.StreamCursor, next ch
 func (s *subscription) lastChunkOffset(ctx context.Context, current chunk.Header) uint64 {
 	const interval, timeout = time.Second, 100 * time.Millisecond
 	isBehind := time.Since(time.UnixMilli(current.TimeMs)) > interval
-	if s.committedAt.IsZero() || isBehind && time.Since(s.committedAt) > interval {
+	if s.committedQueriedAt.IsZero() || isBehind && time.Since(s.committedQueriedAt) > interval {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if stats, err := s.stream.Stats(ctx); err == nil {
-			s.committed = stats.LastChunk
+			s.committedOffset = stats.LastChunk
 		}
-		s.committedAt = time.Now()
+		s.committedQueriedAt = time.Now()
 	}
-	return max(s.committed, current.First)
+	return max(s.committedOffset, current.First)
 }
 
-func (s *subscription) describe() frontend.StreamClient {
+func (s *subscription) snapshot() frontend.StreamClient {
 	status := s.status.Load().(string)
 	return frontend.StreamClient{
-		ID: s.id, Stream: s.name, Reference: s.spec.Name, Properties: s.properties.Map(), Credits: int(s.credit.Load()),
-		Consumed: s.consumed.Load(), Offset: s.offset.Load(), Active: status != statusWaiting, Status: status,
+		ID: s.id, Stream: s.streamName, Reference: s.spec.Name, Properties: s.properties.Map(), Credits: int(s.credit.Load()),
+		Consumed: s.consumedCount.Load(), Offset: s.nextOffset.Load(), Active: status != statusWaiting, Status: status,
 	}
 }

@@ -30,12 +30,12 @@ func (c *connection) deleteSuperStream(ctx context.Context, m *wire.DeleteSuperS
 	return err
 }
 
-func (c *connection) partitions(ctx context.Context, m *wire.Partitions, r *wire.Response) (err error) {
+func (c *connection) queryPartitions(ctx context.Context, m *wire.Partitions, r *wire.Response) (err error) {
 	r.Names, err = c.session.Partitions(ctx, m.SuperStream)
 	return err
 }
 
-func (c *connection) route(ctx context.Context, m *wire.Route, r *wire.Response) (err error) {
+func (c *connection) queryRoute(ctx context.Context, m *wire.Route, r *wire.Response) (err error) {
 	r.Names, err = c.session.RouteToStreams(ctx, m.SuperStream, m.RoutingKey)
 	return err
 }

@@ -24,14 +24,14 @@ var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
 // concurrent use.
 type writeQueue struct {
 	*frontend.WriteQueue[output]
-	buffers *buffer.Pool
-	turn    chan struct{} // a lock held by the subscription that delivers next
+	buffers      *buffer.Pool
+	deliveryLock chan struct{} // a lock held by the subscription that delivers next
 }
 
 // output is a sequence of encoded frames.
 type output struct {
-	frames     []byte
-	uncredited int // bytes of the frames other than Deliver
+	frames          []byte
+	uncreditedBytes int // bytes of the frames other than Deliver
 }
 
 func newSignal() chan struct{} { return make(chan struct{}, 1) }
@@ -55,7 +55,7 @@ func (o *writeQueue) sendEncoded(frame []byte) {
 	defer o.Unlock()
 	if out := o.outputLocked(); out != nil {
 		o.extendLocked(out, append(o.buffers.Grow(out.frames, len(frame)), frame...))
-		out.uncredited += len(frame)
+		out.uncreditedBytes += len(frame)
 		o.AddUncredited(len(frame))
 	}
 }
@@ -91,26 +91,26 @@ func (o *writeQueue) extendLocked(out *output, frames []byte) {
 	out.frames = frames
 }
 
-// awaitTurn waits until a chunk may be delivered. Unless it fails, the caller must call endTurn.
-func (o *writeQueue) awaitTurn(ctx context.Context) error {
+// acquireDelivery waits until a chunk may be delivered. Unless it fails, the caller must call releaseDelivery.
+func (o *writeQueue) acquireDelivery(ctx context.Context) error {
 	select {
-	case o.turn <- struct{}{}:
+	case o.deliveryLock <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	err := o.WaitQueuedBelow(ctx, deliveryBytesMax)
 	if err != nil {
-		o.endTurn()
+		o.releaseDelivery()
 	}
 	return err
 }
 
-func (o *writeQueue) endTurn() { <-o.turn }
+func (o *writeQueue) releaseDelivery() { <-o.deliveryLock }
 
 // finish queues the last frame, if there is one, and ends the writer after it.
-func (o *writeQueue) finish(last wire.Command) {
-	if last != nil {
-		o.send(last)
+func (o *writeQueue) finish(lastFrame wire.Command) {
+	if lastFrame != nil {
+		o.send(lastFrame)
 	}
 	o.Lock()
 	o.SealLocked()
@@ -118,12 +118,12 @@ func (o *writeQueue) finish(last wire.Command) {
 	o.Finish()
 }
 
-// write writes a batch, which is always one item.
-func (o *writeQueue) write(batch []output) error {
+// writeBatch writes a batch, which is always one item.
+func (o *writeQueue) writeBatch(batch []output) error {
 	w, out := o.Writer(), batch[0]
 	batch[0] = output{}
 	w.ReleaseMemory(int64(cap(out.frames))) // Send charges the buffer again while it writes
-	w.CountUncredited(out.uncredited)
+	w.CountUncredited(out.uncreditedBytes)
 	w.ReleaseUncredited()
 	defer o.buffers.Put(out.frames)
 	return w.Send(out.frames)

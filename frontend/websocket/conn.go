@@ -25,7 +25,7 @@ type Conn struct {
 	listener         *listener
 	authorization    string // the request's header, if Options.HTTPAuth is set
 	upgraded, closed atomic.Bool
-	violated         atomic.Bool // the client broke RFC 6455
+	protocolViolated atomic.Bool // the client broke RFC 6455
 
 	// Owned by the goroutine that reads.
 	in         *bufio.Reader
@@ -34,8 +34,8 @@ type Conn struct {
 	fragmented bool      // the current message continues in another frame
 	readErr    error     // ends all reads
 
-	// pong is the payload of the latest ping, until it is answered.
-	pong atomic.Pointer[[]byte]
+	// pendingPong is the payload of the latest ping, until it is answered.
+	pendingPong atomic.Pointer[[]byte]
 
 	writeMu  sync.Mutex // held while a frame is written
 	writeErr error      // ends all writes, because a frame may be incomplete
@@ -69,11 +69,11 @@ func (c *Conn) Read(b []byte) (int, error) {
 // nextFrame consumes the header of a data frame, or a whole control frame. If it returns an error,
 // it has consumed nothing.
 func (c *Conn) nextFrame() error {
-	start, err := c.in.Peek(2)
+	prefix, err := c.in.Peek(2)
 	if err != nil {
 		return err
 	}
-	head, err := c.in.Peek(headerBytes(start[1]))
+	head, err := c.in.Peek(headerBytes(prefix[1]))
 	if err != nil {
 		return err
 	}
@@ -86,18 +86,18 @@ func (c *Conn) nextFrame() error {
 		err = ws.CheckHeader(h, state)
 	}
 	if err != nil {
-		c.violated.Store(true)
+		c.protocolViolated.Store(true)
 		c.readErr = fmt.Errorf("WebSocket: %w", err)
 		return nil
 	}
 	size := len(head)
 	if h.OpCode.IsControl() {
-		whole, err := c.in.Peek(size + int(h.Length)) // CheckHeader allows 125 bytes
+		controlFrame, err := c.in.Peek(size + int(h.Length)) // CheckHeader allows 125 bytes
 		if err != nil {
 			return err
 		}
-		c.handleControl(h, whole[size:])
-		size = len(whole)
+		c.handleControlFrame(h, controlFrame[size:])
+		size = len(controlFrame)
 	} else {
 		c.frame, c.offset, c.fragmented = h, 0, !h.Fin
 	}
@@ -106,9 +106,9 @@ func (c *Conn) nextFrame() error {
 }
 
 // headerBytes returns the size of a frame header from its second byte (RFC 6455, section 5.2).
-func headerBytes(second byte) int {
-	size := 2 + 4*int(second>>7)
-	switch second & 0x7f {
+func headerBytes(secondByte byte) int {
+	size := 2 + 4*int(secondByte>>7)
+	switch secondByte & 0x7f {
 	case 126:
 		return size + 2
 	case 127:
@@ -117,16 +117,16 @@ func headerBytes(second byte) int {
 	return size
 }
 
-func (c *Conn) handleControl(h ws.Header, masked []byte) {
+func (c *Conn) handleControlFrame(h ws.Header, maskedPayload []byte) {
 	switch h.OpCode {
 	case ws.OpClose:
 		c.readErr = io.EOF // Close sends the response, after the protocol's last frames
 	case ws.OpPing:
-		payload := bytes.Clone(masked)
+		payload := bytes.Clone(maskedPayload)
 		ws.Cipher(payload, h.Mask, 0)
 		// The reader must not wait for a client that does not read, or its timeouts would not fire.
 		// At most one goroutine writes a pong and one waits. Both end when the connection closes.
-		if c.pong.Swap(&payload) == nil {
+		if c.pendingPong.Swap(&payload) == nil {
 			go c.writePong()
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Conn) handleControl(h ws.Header, masked []byte) {
 func (c *Conn) writePong() {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
-	_ = c.writeFrameLocked(ws.OpPong, *c.pong.Swap(nil)) // the next Write reports a failure
+	_ = c.writeFrameLocked(ws.OpPong, *c.pendingPong.Swap(nil)) // the next Write reports a failure
 }
 
 // Write sends b as one message. After an error, including a timeout, all writes fail.
@@ -180,7 +180,7 @@ func (c *Conn) CloseWrite() error {
 // Close sends the close frame unless a write is in progress, and closes the connection.
 func (c *Conn) Close() error {
 	if !c.closed.Swap(true) {
-		c.listener.open.Add(-1)
+		c.listener.openConns.Add(-1)
 	}
 	if c.writeMu.TryLock() {
 		_ = errors.Join(c.Conn.SetWriteDeadline(time.Now().Add(closeTimeout)), c.writeCloseLocked()) // the client may be gone
@@ -191,7 +191,7 @@ func (c *Conn) Close() error {
 
 func (c *Conn) writeCloseLocked() error {
 	status := ws.StatusNormalClosure
-	if c.violated.Load() {
+	if c.protocolViolated.Load() {
 		status = ws.StatusProtocolError
 	}
 	err := c.writeFrameLocked(ws.OpClose, ws.NewCloseFrameBody(status, ""))

@@ -31,7 +31,7 @@ func (c *Conn) Handshake(context.Context) error {
 	_, err := upgrader.Upgrade(struct {
 		io.Reader
 		io.Writer
-	}{&lineReader{in: in, left: requestBytesMax}, c.Conn})
+	}{&lineReader{in: in, remainingBytes: requestBytesMax}, c.Conn})
 	if err != nil {
 		return fmt.Errorf("WebSocket: %w", err)
 	}
@@ -46,8 +46,8 @@ func (c *Conn) Credentials() (user, password string, ok bool) {
 }
 
 func (l *listener) checkLimit() (ws.HandshakeHeader, error) {
-	if limit := l.options.ConnectionMax; limit > 0 && l.open.Load() > int64(limit) {
-		return nil, reject(http.StatusServiceUnavailable, fmt.Sprintf("this port has reached its limit of %d connections (max_connections)", limit))
+	if limit := l.options.ConnectionMax; limit > 0 && l.openConns.Load() > int64(limit) {
+		return nil, rejectionError(http.StatusServiceUnavailable, fmt.Sprintf("this port has reached its limit of %d connections (max_connections)", limit))
 	}
 	return nil, nil
 }
@@ -62,7 +62,7 @@ func (r *upgradeRequest) checkPath(uri []byte) error {
 	path, _, _ := strings.Cut(string(uri), "?")
 	want := cmp.Or(r.options.Path, DefaultPath)
 	if strings.TrimSuffix(path, "/") != strings.TrimSuffix(want, "/") {
-		return reject(http.StatusNotFound, "unknown path: this port serves WebSocket connections at "+want)
+		return rejectionError(http.StatusNotFound, "unknown path: this port serves WebSocket connections at "+want)
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (r *upgradeRequest) checkHeader(key, value []byte) error {
 	switch allowed := r.options.AllowOrigins; {
 	case bytes.EqualFold(key, []byte("Origin")) && len(allowed) > 0:
 		if !slices.ContainsFunc(allowed, func(origin string) bool { return strings.EqualFold(origin, string(value)) }) {
-			return reject(http.StatusForbidden, fmt.Sprintf("the origin %.100q is not in allow_origins", value))
+			return rejectionError(http.StatusForbidden, fmt.Sprintf("the origin %.100q is not in allow_origins", value))
 		}
 	case bytes.EqualFold(key, []byte("Authorization")) && r.options.HTTPAuth:
 		r.authorization = string(value)
@@ -91,29 +91,29 @@ func (r *upgradeRequest) selectSubprotocol(header []byte) (name string, wellForm
 	return "", true
 }
 
-func reject(status int, reason string) error {
+func rejectionError(status int, reason string) error {
 	return ws.RejectConnectionError(ws.RejectionStatus(status), ws.RejectionReason(reason))
 }
 
 // lineReader returns at most one line per Read. The upgrader discards its own buffer, so it must
 // not receive frames that arrived together with the request.
 type lineReader struct {
-	in   *bufio.Reader
-	left int
+	in             *bufio.Reader
+	remainingBytes int
 }
 
 // Read implements io.Reader.
 func (r *lineReader) Read(b []byte) (int, error) {
-	if r.left == 0 {
+	if r.remainingBytes == 0 {
 		return 0, errRequestTooLong
 	}
 	if _, err := r.in.Peek(1); err != nil {
 		return 0, err
 	}
-	line, _ := r.in.Peek(min(r.in.Buffered(), r.left, len(b))) // cannot fail: the bytes are buffered
+	line, _ := r.in.Peek(min(r.in.Buffered(), r.remainingBytes, len(b))) // cannot fail: the bytes are buffered
 	if end := bytes.IndexByte(line, '\n'); end >= 0 {
 		line = line[:end+1]
 	}
-	r.left -= len(line)
+	r.remainingBytes -= len(line)
 	return r.in.Read(b[:len(line)])
 }

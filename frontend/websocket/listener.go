@@ -39,9 +39,9 @@ type Options struct {
 
 type listener struct {
 	net.Listener
-	options Options
-	open    atomic.Int64 // connections that were accepted and are not closed
-	writers sync.Pool    // of *bufio.Writer, so that idle connections have no write buffer
+	options   Options
+	openConns atomic.Int64 // connections that were accepted and are not closed
+	writers   sync.Pool    // of *bufio.Writer, so that idle connections have no write buffer
 }
 
 // NewListener returns a listener whose connections are of type *Conn. For wss://, pass a TLS listener.
@@ -57,6 +57,6 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.open.Add(1)
+	l.openConns.Add(1)
 	return &Conn{Conn: nc, listener: l}, nil
 }

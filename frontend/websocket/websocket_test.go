@@ -24,18 +24,18 @@ type singleConnListener struct {
 
 func (a singleConnListener) Accept() (net.Conn, error) { return a.conn, nil }
 
-func wrap(nc net.Conn, o Options) *Conn {
+func newServerConn(nc net.Conn, o Options) *Conn {
 	c, _ := NewListener(singleConnListener{conn: nc}, o).Accept()
 	return c.(*Conn)
 }
 
-func request(path string, headers ...string) string {
+func httpRequest(path string, headers ...string) string {
 	lines := append([]string{"GET " + path + " HTTP/1.1", "Host: broker", "Upgrade: websocket", "Connection: Upgrade",
 		"Sec-WebSocket-Version: 13", "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=="}, headers...)
 	return strings.Join(lines, "\r\n") + "\r\n\r\n"
 }
 
-func frame(op ws.OpCode, fin bool, payload string) string {
+func maskedFrame(op ws.OpCode, fin bool, payload string) string {
 	return string(ws.MustCompileFrame(ws.MaskFrame(ws.NewFrame(op, fin, []byte(payload)))))
 }
 
@@ -48,10 +48,10 @@ type client struct {
 
 // connect sends input and runs the handshake. The pipe has no buffer.
 func connect(t *testing.T, o Options, input string) (*Conn, *client, error) {
-	near, far := net.Pipe()
-	t.Cleanup(func() { near.Close(); far.Close() })
-	server, c := wrap(near, o), &client{Conn: far, in: bufio.NewReader(far)}
-	go io.WriteString(far, input)
+	serverEnd, clientEnd := net.Pipe()
+	t.Cleanup(func() { serverEnd.Close(); clientEnd.Close() })
+	server, c := newServerConn(serverEnd, o), &client{Conn: clientEnd, in: bufio.NewReader(clientEnd)}
+	go io.WriteString(clientEnd, input)
 	result := make(chan error, 1)
 	go func() {
 		err := server.Handshake(t.Context())
@@ -65,7 +65,7 @@ func connect(t *testing.T, o Options, input string) (*Conn, *client, error) {
 }
 
 func mustConnect(t *testing.T, o Options, frames string) (*Conn, *client) {
-	server, c, err := connect(t, o, request("/ws")+frames)
+	server, c, err := connect(t, o, httpRequest("/ws")+frames)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,15 +91,15 @@ func TestHandshakeChecksPathAndOrigin(t *testing.T) {
 		request string
 		status  int
 	}{
-		"default path":    {Options{}, request("/ws?x=1"), 101},
-		"other path":      {Options{}, request("/wss"), 404},
-		"configured path": {Options{Path: "/stomp"}, request("/stomp"), 101},
-		"replaced path":   {Options{Path: "/stomp"}, request("/ws"), 404},
-		"any origin":      {Options{}, request("/ws", "Origin: https://other.example"), 101},
-		"listed origin":   {origins, request("/ws", "Origin: https://shop.example"), 101},
-		"no origin":       {origins, request("/ws"), 101},
-		"other origin":    {origins, request("/ws", "origin: https://shop.example.org"), 403},
-		"second origin":   {origins, request("/ws", "Origin: https://shop.example", "Origin: null"), 403},
+		"default path":    {Options{}, httpRequest("/ws?x=1"), 101},
+		"other path":      {Options{}, httpRequest("/wss"), 404},
+		"configured path": {Options{Path: "/stomp"}, httpRequest("/stomp"), 101},
+		"replaced path":   {Options{Path: "/stomp"}, httpRequest("/ws"), 404},
+		"any origin":      {Options{}, httpRequest("/ws", "Origin: https://other.example"), 101},
+		"listed origin":   {origins, httpRequest("/ws", "Origin: https://shop.example"), 101},
+		"no origin":       {origins, httpRequest("/ws"), 101},
+		"other origin":    {origins, httpRequest("/ws", "origin: https://shop.example.org"), 403},
+		"second origin":   {origins, httpRequest("/ws", "Origin: https://shop.example", "Origin: null"), 403},
 		"no upgrade":      {Options{}, "GET /ws HTTP/1.1\r\nHost: broker\r\n\r\n", 400},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestHandshakeChecksPathAndOrigin(t *testing.T) {
 
 func TestHandshakeSelectsPreferredSubprotocol(t *testing.T) {
 	for offered, want := range map[string]string{"v10.stomp, v12.stomp": "v12.stomp", "chat,v10.stomp": "v10.stomp", "chat": ""} {
-		_, c, err := connect(t, Options{Subprotocols: []string{"v12.stomp", "v10.stomp"}}, request("/ws", "Sec-WebSocket-Protocol: "+offered))
+		_, c, err := connect(t, Options{Subprotocols: []string{"v12.stomp", "v10.stomp"}}, httpRequest("/ws", "Sec-WebSocket-Protocol: "+offered))
 		if got := c.response.Header.Get("Sec-WebSocket-Protocol"); got != want || err != nil {
 			t.Errorf("%s: got %q (%v), want %q", offered, got, err, want)
 		}
@@ -121,7 +121,7 @@ func TestHandshakeSelectsPreferredSubprotocol(t *testing.T) {
 }
 
 func TestHandshakeLimitsRequestSize(t *testing.T) {
-	if _, _, err := connect(t, Options{}, request("/ws", "Cookie: "+strings.Repeat("x", requestBytesMax))); !errors.Is(err, errRequestTooLong) {
+	if _, _, err := connect(t, Options{}, httpRequest("/ws", "Cookie: "+strings.Repeat("x", requestBytesMax))); !errors.Is(err, errRequestTooLong) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -129,7 +129,7 @@ func TestHandshakeLimitsRequestSize(t *testing.T) {
 func TestHandshakeLimitsConnections(t *testing.T) {
 	ln := NewListener(singleConnListener{}, Options{ConnectionMax: 1}).(*listener)
 	open := func() (*Conn, error) {
-		ln.Listener = singleConnListener{conn: replayConn{in: strings.NewReader(request("/ws"))}}
+		ln.Listener = singleConnListener{conn: replayConn{in: strings.NewReader(httpRequest("/ws"))}}
 		c, _ := ln.Accept()
 		return c.(*Conn), c.(*Conn).Handshake(t.Context())
 	}
@@ -145,7 +145,7 @@ func TestHandshakeLimitsConnections(t *testing.T) {
 
 func TestCredentialsRequireHTTPAuth(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
-		server, _, _ := connect(t, Options{HTTPAuth: enabled}, request("/ws", "Authorization: Basic YW5uOnM6Mw=="))
+		server, _, _ := connect(t, Options{HTTPAuth: enabled}, httpRequest("/ws", "Authorization: Basic YW5uOnM6Mw=="))
 		if user, password, ok := server.Credentials(); ok != enabled || ok && (user != "ann" || password != "s:3") {
 			t.Errorf("HTTPAuth %v: got %q, %q, %v", enabled, user, password, ok)
 		}
@@ -154,8 +154,8 @@ func TestCredentialsRequireHTTPAuth(t *testing.T) {
 
 func TestReadJoinsFramesSentWithRequest(t *testing.T) {
 	medium, long := strings.Repeat("abc", 100), strings.Repeat("defgh", 20000)
-	server, _ := mustConnect(t, Options{}, frame(ws.OpText, false, "one")+frame(ws.OpPong, true, "x")+frame(ws.OpContinuation, true, medium)+
-		frame(ws.OpBinary, true, "")+frame(ws.OpBinary, true, long)+frame(ws.OpClose, true, "")+frame(ws.OpText, true, "late"))
+	server, _ := mustConnect(t, Options{}, maskedFrame(ws.OpText, false, "one")+maskedFrame(ws.OpPong, true, "x")+maskedFrame(ws.OpContinuation, true, medium)+
+		maskedFrame(ws.OpBinary, true, "")+maskedFrame(ws.OpBinary, true, long)+maskedFrame(ws.OpClose, true, "")+maskedFrame(ws.OpText, true, "late"))
 	if got, err := io.ReadAll(server); string(got) != "one"+medium+long || err != nil {
 		t.Fatalf("got %d bytes, %v", len(got), err)
 	}
@@ -165,7 +165,7 @@ func TestReadResumesAfterTimeoutAtAnyByte(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, c := mustConnect(t, Options{}, "")
 		payload, got := strings.Repeat("abcdefg", 20), []byte{}
-		for _, b := range []byte(frame(ws.OpPong, true, "x") + frame(ws.OpText, true, payload)) {
+		for _, b := range []byte(maskedFrame(ws.OpPong, true, "x") + maskedFrame(ws.OpText, true, payload)) {
 			go c.Write([]byte{b})
 			server.SetReadDeadline(time.Now().Add(time.Second))
 			part, err := io.ReadAll(server)
@@ -192,13 +192,13 @@ func TestWriteSelectsMessageType(t *testing.T) {
 }
 
 func TestPingIsAnswered(t *testing.T) {
-	server, c := mustConnect(t, Options{}, frame(ws.OpPing, true, "hello"))
+	server, c := mustConnect(t, Options{}, maskedFrame(ws.OpPing, true, "hello"))
 	go io.ReadAll(server)
 	c.expect(t, ws.OpPong, "hello")
 }
 
 func TestUnreadPongsDoNotBlockReader(t *testing.T) {
-	server, _ := mustConnect(t, Options{}, strings.Repeat(frame(ws.OpPing, true, "x"), 1000)+frame(ws.OpText, true, "a"))
+	server, _ := mustConnect(t, Options{}, strings.Repeat(maskedFrame(ws.OpPing, true, "x"), 1000)+maskedFrame(ws.OpText, true, "a"))
 	if n, err := server.Read(make([]byte, 1)); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
@@ -207,9 +207,9 @@ func TestUnreadPongsDoNotBlockReader(t *testing.T) {
 func TestInvalidFrameClosesWithProtocolError(t *testing.T) {
 	for name, input := range map[string]string{
 		"unmasked":           string(ws.MustCompileFrame(ws.NewTextFrame([]byte("a")))),
-		"reserved opcode":    frame(3, true, "a"),
-		"long ping":          frame(ws.OpPing, true, strings.Repeat("a", 126)),
-		"stray continuation": frame(ws.OpContinuation, true, "a"),
+		"reserved opcode":    maskedFrame(3, true, "a"),
+		"long ping":          maskedFrame(ws.OpPing, true, strings.Repeat("a", 126)),
+		"stray continuation": maskedFrame(ws.OpContinuation, true, "a"),
 		"negative length":    "\x82\xff\x80\x00\x00\x00\x00\x00\x00\x00mask",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -245,9 +245,9 @@ func (replayConn) SetWriteDeadline(time.Time) error { return nil }
 func (replayConn) Close() error                     { return nil }
 
 func FuzzRead(f *testing.F) {
-	f.Add([]byte(request("/ws") + frame(ws.OpText, false, "a") + frame(ws.OpPing, true, "b") + frame(ws.OpContinuation, true, "c")))
+	f.Add([]byte(httpRequest("/ws") + maskedFrame(ws.OpText, false, "a") + maskedFrame(ws.OpPing, true, "b") + maskedFrame(ws.OpContinuation, true, "c")))
 	f.Fuzz(func(t *testing.T, input []byte) {
-		server := wrap(replayConn{in: bytes.NewReader(input)}, Options{Subprotocols: []string{"a"}, HTTPAuth: true})
+		server := newServerConn(replayConn{in: bytes.NewReader(input)}, Options{Subprotocols: []string{"a"}, HTTPAuth: true})
 		err := server.Handshake(t.Context())
 		if got, _ := io.ReadAll(server); len(got) >= max(len(input), 1) || err != nil && len(got) > 0 {
 			t.Fatalf("read %d of %d bytes after the handshake returned %v", len(got), len(input), err)

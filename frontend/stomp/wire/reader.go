@@ -52,11 +52,11 @@ type Reader struct {
 	Reserve      func(frameBytes int) error
 	ReserveAbove int
 
-	r          io.Reader
-	buf        []byte
-	start, end int // buf[start:end] has been read but not yet returned
-	lastRead   int // the size of the last read
-	frame      Frame
+	r             io.Reader
+	buf           []byte
+	start, end    int // buf[start:end] has been read but not yet returned
+	lastReadBytes int // the size of the last read
+	frame         Frame
 }
 
 // NewReader returns a Reader for STOMP 1.2 that accepts frames of up to frameBytesMax.
@@ -89,7 +89,7 @@ func (r *Reader) Next() (*Frame, error) {
 	if err := r.parseHead(string(r.buffered()[:headBytes])); err != nil {
 		return nil, err
 	}
-	nul, err := r.findEnd(headBytes)
+	nul, err := r.findFrameEnd(headBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (r *Reader) skipSeparators() error {
 				return nil
 			}
 		}
-		if err := r.fill(); err != nil {
+		if err := r.fillBuffer(); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (r *Reader) skipSeparators() error {
 // checkCommand rejects another protocol at its first bytes, instead of waiting for a line end.
 func (r *Reader) checkCommand() error {
 	for at := 0; ; at++ {
-		if err := r.await(at + 1); err != nil {
+		if err := r.ensureBuffered(at + 1); err != nil {
 			return err
 		}
 		b := r.buffered()
@@ -153,7 +153,7 @@ func (r *Reader) findBody() (int, error) {
 			return 0, tooLarge("the headers are larger than the maximum of %d bytes", HeadBytesMax)
 		}
 		if at >= min(r.end-r.start, r.FrameBytesMax) {
-			if err := r.await(at + 1); err != nil {
+			if err := r.ensureBuffered(at + 1); err != nil {
 				return 0, err
 			}
 		}
@@ -207,19 +207,19 @@ func (r *Reader) parseHeader(line string) (Header, error) {
 	if r.Version == V10 {
 		return Header{name, value}, nil
 	}
-	name, inName := unescape(name)
-	value, inValue := unescape(value)
+	name, undefinedInName := unescape(name)
+	value, undefinedInValue := unescape(value)
 	// The specification exempts CONNECT from escaping, but RabbitMQ does not. Clients of both kinds
 	// exist, so the login frames resolve the defined sequences and keep the others.
-	if login := r.frame.Command == "CONNECT" || r.frame.Command == "STOMP"; !login && inName+inValue != "" {
+	if login := r.frame.Command == "CONNECT" || r.frame.Command == "STOMP"; !login && undefinedInName+undefinedInValue != "" {
 		return Header{}, malformed(`header %.64q has an undefined escape sequence; write a backslash as \\`, name)
 	}
 	return Header{name, value}, nil
 }
 
-// findEnd returns the offset of the NUL byte that ends the frame. Like RabbitMQ it reads
+// findFrameEnd returns the offset of the NUL byte that ends the frame. Like RabbitMQ it reads
 // content-length only in SEND: some clients copy the headers of a MESSAGE into their ACK.
-func (r *Reader) findEnd(headBytes int) (int, error) {
+func (r *Reader) findFrameEnd(headBytes int) (int, error) {
 	if declared, ok := r.frame.Lookup("content-length"); ok && r.frame.Command == "SEND" {
 		n, err := strconv.ParseUint(strings.Trim(declared, " "), 10, 63)
 		if err != nil {
@@ -231,7 +231,7 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 				return 0, err
 			}
 		}
-		if err := r.await(nul + 1); err != nil {
+		if err := r.ensureBuffered(nul + 1); err != nil {
 			return 0, err
 		}
 		if r.buffered()[nul] != 0 {
@@ -247,7 +247,7 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 				}
 			}
 		}
-		if err := r.await(searched + 1); err != nil {
+		if err := r.ensureBuffered(searched + 1); err != nil {
 			return 0, err
 		}
 		b := r.buffered()[:min(r.end-r.start, r.FrameBytesMax)]
@@ -258,13 +258,13 @@ func (r *Reader) findEnd(headBytes int) (int, error) {
 	}
 }
 
-// await reads until n bytes of the current frame are in the buffer.
-func (r *Reader) await(n int) error {
+// ensureBuffered reads until n bytes of the current frame are in the buffer.
+func (r *Reader) ensureBuffered(n int) error {
 	if n > r.FrameBytesMax {
 		return tooLarge("the frame is larger than the maximum of %d bytes", r.FrameBytesMax)
 	}
 	for r.end-r.start < n {
-		if err := r.fill(); err == io.EOF {
+		if err := r.fillBuffer(); err == io.EOF {
 			return io.ErrUnexpectedEOF
 		} else if err != nil {
 			return err
@@ -273,13 +273,13 @@ func (r *Reader) await(n int) error {
 	return nil
 }
 
-// fill reads at least one byte.
-func (r *Reader) fill() error {
+// fillBuffer reads at least one byte.
+func (r *Reader) fillBuffer() error {
 	used, size := r.end-r.start, len(r.buf)
 	switch {
 	case used == size:
 		size = min(2*size, max(r.FrameBytesMax, size+1))
-	case used == 0 && r.lastRead < size/8:
+	case used == 0 && r.lastReadBytes < size/8:
 		size = max(size/2, bufferBytesMin)
 	case r.end == size && size < min(bufferBytesSoftMax, r.FrameBytesMax):
 		size *= 2
@@ -291,6 +291,6 @@ func (r *Reader) fill() error {
 		r.start, r.end = 0, copy(r.buf, rest)
 	}
 	n, err := io.ReadAtLeast(r.r, r.buf[r.end:min(size, r.end+bufferBytesSoftMax)], 1) // read a bounded amount, so that Shrink can free a large buffer
-	r.end, r.lastRead = r.end+n, n
+	r.end, r.lastReadBytes = r.end+n, n
 	return err
 }

@@ -32,7 +32,7 @@ func Connect(conn io.ReadWriter, user, password, vhost string) (*Client, error) 
 	for _, request := range []Request{&PeerProperties{}, &SaslHandshake{}, login, &Open{VHost: vhost}} {
 		response, err := c.Call(request)
 		if err == nil && request == login {
-			err = c.tune()
+			err = c.acceptTune()
 		}
 		if err != nil {
 			return nil, err
@@ -42,7 +42,7 @@ func Connect(conn io.ReadWriter, user, password, vhost string) (*Client, error) 
 	return c, nil
 }
 
-func (c *Client) tune() error {
+func (c *Client) acceptTune() error {
 	cmd, err := c.Next()
 	if err != nil {
 		return err

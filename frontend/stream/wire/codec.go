@@ -68,30 +68,30 @@ func (c *codec) flag(v *bool) {
 	}
 }
 
-// null is the length of an absent string or of absent bytes.
-const null = -1
+// nullLength is the length of an absent string or of absent bytes.
+const nullLength = -1
 
 // shortBytes encodes or decodes a string as a byte slice, without copying the input. nil represents null.
 func (c *codec) shortBytes(v *[]byte) {
 	n := int16(min(len(*v), math.MaxInt16))
 	if *v == nil {
-		n = null
+		n = nullLength
 	}
 	u16(c, &n)
-	c.data(v, int(n))
+	c.rawBytes(v, int(n))
 }
 
 func (c *codec) bytes(v *[]byte) {
 	n := int32(len(*v))
 	u32(c, &n)
-	c.data(v, int(n))
+	c.rawBytes(v, int(n))
 }
 
-func (c *codec) data(v *[]byte, n int) {
+func (c *codec) rawBytes(v *[]byte, n int) {
 	switch {
 	case !c.decoding:
 		c.b = append(c.b, (*v)[:max(n, 0)]...)
-	case n == null:
+	case n == nullLength:
 		*v = nil
 	default:
 		*v = c.take(n)
@@ -103,7 +103,7 @@ func text(c *codec, v *string) {
 	n := int16(min(len(*v), math.MaxInt16))
 	if u16(c, &n); !c.decoding {
 		c.b = append(c.b, (*v)[:n]...)
-	} else if n != null {
+	} else if n != nullLength {
 		*v = string(c.take(int(n)))
 	}
 }
@@ -124,5 +124,5 @@ func array[S ~[]T, T any](c *codec, v *S, element func(*codec, *T)) {
 	}
 }
 
-// omitted reports whether the input ends before an optional field.
-func (c *codec) omitted() bool { return c.decoding && len(c.b) == 0 }
+// atEndOfInput reports whether the input ends before an optional field.
+func (c *codec) atEndOfInput() bool { return c.decoding && len(c.b) == 0 }

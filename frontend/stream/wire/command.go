@@ -76,7 +76,7 @@ func (m *Subscribe) fields(c *codec) {
 	text(c, &m.Stream)
 	m.Offset.fields(c)
 	u16(c, &m.Credit)
-	if !c.omitted() {
+	if !c.atEndOfInput() {
 		array(c, &m.Properties, property)
 	}
 }
@@ -393,7 +393,7 @@ func (m *ResolveOffsetSpec) fields(c *codec) {
 	u32(c, &m.Correlation)
 	text(c, &m.Stream)
 	m.Offset.fields(c)
-	if !c.omitted() {
+	if !c.atEndOfInput() {
 		array(c, &m.Properties, property)
 	}
 }

@@ -17,7 +17,7 @@ type Publish struct {
 func (*Publish) Key() Key { return KeyPublish }
 
 func (m *Publish) fields(c *codec) {
-	c.secondVersion(&m.Filtered)
+	c.version2Flag(&m.Filtered)
 	c.u8(&m.Publisher)
 	array(c, &m.Entries, streamEntry)
 }
@@ -36,8 +36,8 @@ func streamEntry(c *codec, e *mq.StreamEntry) {
 	}
 }
 
-// secondVersion maps a flag to the frame's version.
-func (c *codec) secondVersion(v *bool) {
+// version2Flag maps a flag to the frame's version.
+func (c *codec) version2Flag(v *bool) {
 	if c.decoding {
 		*v = c.version == 2
 	} else if *v {
@@ -91,7 +91,7 @@ type Deliver struct {
 func (*Deliver) Key() Key { return KeyDeliver }
 
 func (m *Deliver) fields(c *codec) {
-	c.secondVersion(&m.HasCommitted)
+	c.version2Flag(&m.HasCommitted)
 	if c.u8(&m.Subscription); m.HasCommitted {
 		u64(c, &m.Committed)
 	}

@@ -25,10 +25,10 @@ type Reader struct {
 	Reserve      func(frameBytes int) error
 	ReserveAbove int
 
-	source   io.Reader
-	buf      []byte
-	start    int // the offset of the unread bytes in buf
-	lastRead int // the size of the last read
+	source        io.Reader
+	buf           []byte
+	start         int // the offset of the unread bytes in buf
+	lastReadBytes int // the size of the last read
 }
 
 // NewReader returns a Reader.
@@ -60,7 +60,7 @@ func (r *Reader) Next() (Frame, error) {
 			}
 			reserved = true
 		}
-		if err := r.fill(sizeBytes + int(size)); err != nil {
+		if err := r.fillBuffer(sizeBytes + int(size)); err != nil {
 			return Frame{}, err
 		}
 	}
@@ -70,7 +70,7 @@ func (r *Reader) Next() (Frame, error) {
 func (r *Reader) Shrink() {
 	if unread := r.buf[r.start:]; cap(r.buf) > 2*max(len(unread), readBytesMin) {
 		old := r.buf
-		r.buf, r.start, r.lastRead = append(r.Buffers.Get(max(len(unread), readBytesMin)), unread...), 0, 0
+		r.buf, r.start, r.lastReadBytes = append(r.Buffers.Get(max(len(unread), readBytesMin)), unread...), 0, 0
 		r.Buffers.Put(old)
 	}
 }
@@ -88,11 +88,11 @@ func (r *Reader) nextSize() (size int64, known bool) {
 	return int64(binary.BigEndian.Uint32(r.buf[r.start:])), true
 }
 
-// fill performs one read from the source. frameBytes is the size of the incomplete frame, and guides the
+// fillBuffer performs one read from the source. frameBytes is the size of the incomplete frame, and guides the
 // growth of the buffer.
-func (r *Reader) fill(frameBytes int) error {
+func (r *Reader) fillBuffer(frameBytes int) error {
 	unread := r.buf[r.start:]
-	want := max(min(frameBytes, 8*len(unread)), len(unread)+min(max(4*r.lastRead, readBytesMin), readBytesMax))
+	want := max(min(frameBytes, 8*len(unread)), len(unread)+min(max(4*r.lastReadBytes, readBytesMin), readBytesMax))
 	if len(unread) == cap(r.buf) || want > 2*cap(r.buf) || len(unread) == 0 && cap(r.buf) > 8*want {
 		old := r.buf
 		r.buf = append(r.Buffers.Get(want), unread...)
@@ -101,7 +101,7 @@ func (r *Reader) fill(frameBytes int) error {
 		r.buf = append(r.buf[:0], unread...)
 	}
 	n, err := r.source.Read(r.buf[len(r.buf):cap(r.buf)])
-	r.buf, r.start, r.lastRead = r.buf[:len(r.buf)+n], 0, n
+	r.buf, r.start, r.lastReadBytes = r.buf[:len(r.buf)+n], 0, n
 	if n > 0 {
 		return nil
 	}

@@ -24,7 +24,7 @@ func (m *Response) Key() Key { return m.To | ResponseBit }
 
 func (m *Response) fields(c *codec) {
 	u32(c, &m.Correlation)
-	if u16(c, &m.Code); c.omitted() && m.Code != OK {
+	if u16(c, &m.Code); c.atEndOfInput() && m.Code != OK {
 		return
 	}
 	switch m.To {

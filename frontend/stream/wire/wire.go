@@ -56,51 +56,51 @@ var commands = [...]struct {
 	name string
 	make func() Command
 }{
-	KeyDeclarePublisher:        {"declare_publisher", create[DeclarePublisher]},
-	KeyPublish:                 {"publish", create[Publish]},
-	KeyPublishConfirm:          {"publish_confirm", create[PublishConfirm]},
-	KeyPublishError:            {"publish_error", create[PublishError]},
-	KeyQueryPublisherSequence:  {"query_publisher_sequence", create[QueryPublisherSequence]},
-	KeyDeletePublisher:         {"delete_publisher", create[DeletePublisher]},
-	KeySubscribe:               {"subscribe", create[Subscribe]},
-	KeyDeliver:                 {"deliver", create[Deliver]},
-	KeyCredit:                  {"credit", create[Credit]},
-	KeyStoreOffset:             {"store_offset", create[StoreOffset]},
-	KeyQueryOffset:             {"query_offset", create[QueryOffset]},
-	KeyUnsubscribe:             {"unsubscribe", create[Unsubscribe]},
-	KeyCreate:                  {"create_stream", create[Create]},
-	KeyDelete:                  {"delete_stream", create[Delete]},
-	KeyMetadata:                {"metadata", create[Metadata]},
-	KeyMetadataUpdate:          {"metadata_update", create[MetadataUpdate]},
-	KeyPeerProperties:          {"peer_properties", create[PeerProperties]},
-	KeySaslHandshake:           {"sasl_handshake", create[SaslHandshake]},
-	KeySaslAuthenticate:        {"sasl_authenticate", create[SaslAuthenticate]},
-	KeyTune:                    {"tune", create[Tune]},
-	KeyOpen:                    {"open", create[Open]},
-	KeyClose:                   {"close", create[Close]},
-	KeyHeartbeat:               {"heartbeat", create[Heartbeat]},
-	KeyRoute:                   {"route", create[Route]},
-	KeyPartitions:              {"partitions", create[Partitions]},
-	KeyConsumerUpdate:          {"consumer_update", create[ConsumerUpdate]},
-	KeyExchangeCommandVersions: {"exchange_command_versions", create[ExchangeCommandVersions]},
-	KeyStreamStats:             {"stream_stats", create[StreamStats]},
-	KeyCreateSuperStream:       {"create_super_stream", create[CreateSuperStream]},
-	KeyDeleteSuperStream:       {"delete_super_stream", create[DeleteSuperStream]},
-	KeyResolveOffsetSpec:       {"resolve_offset_spec", create[ResolveOffsetSpec]},
+	KeyDeclarePublisher:        {"declare_publisher", newCommand[DeclarePublisher]},
+	KeyPublish:                 {"publish", newCommand[Publish]},
+	KeyPublishConfirm:          {"publish_confirm", newCommand[PublishConfirm]},
+	KeyPublishError:            {"publish_error", newCommand[PublishError]},
+	KeyQueryPublisherSequence:  {"query_publisher_sequence", newCommand[QueryPublisherSequence]},
+	KeyDeletePublisher:         {"delete_publisher", newCommand[DeletePublisher]},
+	KeySubscribe:               {"subscribe", newCommand[Subscribe]},
+	KeyDeliver:                 {"deliver", newCommand[Deliver]},
+	KeyCredit:                  {"credit", newCommand[Credit]},
+	KeyStoreOffset:             {"store_offset", newCommand[StoreOffset]},
+	KeyQueryOffset:             {"query_offset", newCommand[QueryOffset]},
+	KeyUnsubscribe:             {"unsubscribe", newCommand[Unsubscribe]},
+	KeyCreate:                  {"create_stream", newCommand[Create]},
+	KeyDelete:                  {"delete_stream", newCommand[Delete]},
+	KeyMetadata:                {"metadata", newCommand[Metadata]},
+	KeyMetadataUpdate:          {"metadata_update", newCommand[MetadataUpdate]},
+	KeyPeerProperties:          {"peer_properties", newCommand[PeerProperties]},
+	KeySaslHandshake:           {"sasl_handshake", newCommand[SaslHandshake]},
+	KeySaslAuthenticate:        {"sasl_authenticate", newCommand[SaslAuthenticate]},
+	KeyTune:                    {"tune", newCommand[Tune]},
+	KeyOpen:                    {"open", newCommand[Open]},
+	KeyClose:                   {"close", newCommand[Close]},
+	KeyHeartbeat:               {"heartbeat", newCommand[Heartbeat]},
+	KeyRoute:                   {"route", newCommand[Route]},
+	KeyPartitions:              {"partitions", newCommand[Partitions]},
+	KeyConsumerUpdate:          {"consumer_update", newCommand[ConsumerUpdate]},
+	KeyExchangeCommandVersions: {"exchange_command_versions", newCommand[ExchangeCommandVersions]},
+	KeyStreamStats:             {"stream_stats", newCommand[StreamStats]},
+	KeyCreateSuperStream:       {"create_super_stream", newCommand[CreateSuperStream]},
+	KeyDeleteSuperStream:       {"delete_super_stream", newCommand[DeleteSuperStream]},
+	KeyResolveOffsetSpec:       {"resolve_offset_spec", newCommand[ResolveOffsetSpec]},
 }
 
-func create[T any, P interface {
+func newCommand[T any, P interface {
 	*T
 	Command
 }]() Command {
 	return P(new(T))
 }
 
-func (k Key) known() bool { return k > 0 && int(k) < len(commands) }
+func (k Key) isKnown() bool { return k > 0 && int(k) < len(commands) }
 
 // String returns the name of the command, also for the key of its response.
 func (k Key) String() string {
-	if k &^= ResponseBit; k.known() {
+	if k &^= ResponseBit; k.isKnown() {
 		return commands[k].name
 	}
 	return fmt.Sprintf("command %d", uint16(k))
@@ -115,7 +115,7 @@ func (k Key) maxVersion() uint16 {
 
 // Versions returns the versions of each command that this package implements.
 func Versions() (all []VersionRange) {
-	for k := Key(1); k.known(); k++ {
+	for k := Key(1); k.isKnown(); k++ {
 		all = append(all, VersionRange{Key: k, Min: 1, Max: k.maxVersion()})
 	}
 	return all
@@ -201,7 +201,7 @@ func Append(dst []byte, cmd Command) []byte {
 func Decode(f Frame) (Command, error) {
 	var cmd Command
 	switch k := f.Key &^ ResponseBit; {
-	case !k.known():
+	case !k.isKnown():
 		return nil, Errorf(UnknownFrame, "unknown frame with key %d", uint16(f.Key))
 	case k == f.Key, k == KeyTune: // clients answer Tune with either key
 		cmd = commands[k].make()
