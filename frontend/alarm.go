@@ -21,11 +21,11 @@ func (s *Server) Unblock() {
 // Alarmed reports whether Server.Block is in effect.
 func (c *Conn) Alarmed() bool { return c.server.alarmReason.Load() != nil }
 
-// Blocked marks the connection as blocked until its publish proceeds. It is the default for
+// MarkBlocked marks the connection as blocked until its publish proceeds. It is the default for
 // mq.Publish.Waits.
 func (c *Conn) Blocked(reason string) { c.setBlocked(true, reason) }
 
-// unblockUnlessAlarm reverses Blocked, unless this node has an alarm.
+// unblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
 func (c *Conn) unblockUnlessAlarm() {
 	if c.blockedByAlarm.Load() && c.server.alarmReason.Load() == nil {
 		c.setBlocked(false, "")
@@ -43,7 +43,8 @@ func (c *Conn) setBlocked(blocked bool, reason string) {
 	c.notifyBlockedLocked(reason)
 }
 
-// BeginHold implements mq.HoldListener. The connection is blocked until all holds have ended.
+// BeginHold implements mq.HoldListener. It is called when the broker starts to hold back publishes. The
+// connection is blocked until each BeginHold has had its EndHold.
 func (c *Conn) BeginHold(reason string) { c.addHolds(1, reason) }
 
 // EndHold implements mq.HoldListener.

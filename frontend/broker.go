@@ -11,10 +11,10 @@ import (
 type Broker interface {
 	// Login authenticates a client. It returns mq.AccessRefused for invalid credentials.
 	Login(ctx context.Context, c mq.Credentials) (mq.User, error)
-	// Open opens a session in a virtual host. It returns mq.NotAllowed if the virtual host does not
-	// exist, the user has no access to it, or a connection limit is reached.
-	// The broker calls forced to close the connection, for example when the user is deleted or its
-	// token expires. It does so at most once, from any goroutine, and forced must not block.
+	// Open opens a session in a virtual host. It returns mq.NotAllowed if the virtual host does not exist,
+	// the user has no access to it, or a connection limit is reached. The broker calls forceClose to close
+	// the connection, for example when the user is deleted or its token expires. It does so at most once,
+	// from any goroutine, and forceClose must not block.
 	Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (BrokerSession, error)
 }
 

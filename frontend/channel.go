@@ -11,7 +11,7 @@ import (
 // without channels opens one with the number 1.
 type Channel struct {
 	conn           *Conn
-	serverCounters *counters // the Server's counters
+	serverCounters *counters
 	number         uint16
 	fillState      func(*ChannelState)
 
@@ -28,8 +28,8 @@ type Channel struct {
 
 type consumerEntry struct{ tag, queue string }
 
-// OpenChannel opens and lists a channel, unless the user or the node is at its limit. The number must
-// not be in use. Any goroutine may call describe, to get the state that only the protocol has.
+// OpenChannel opens and lists a channel, unless the user or the node is at its limit. The number must not be
+// in use. Any goroutine may call fillState, to get the state that only the protocol has.
 func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Channel, error) {
 	if err := c.session.OpenChannel(c.ctx); err != nil {
 		return nil, err
@@ -67,7 +67,8 @@ func (ch *Channel) Close() {
 	c.closedChannelStats.Add(new(ch.stats()))
 }
 
-// markClosed counts the end of the channel and of its consumers. It returns false the second time.
+// markClosed records the end of the channel and its consumers, and discards its transactions. It returns
+// false if the channel was already closed.
 func (ch *Channel) markClosed() bool {
 	ch.conn.mu.Lock()
 	defer ch.conn.mu.Unlock()
@@ -96,7 +97,7 @@ func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec,
 	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, sink) })
 }
 
-// ConsumeReplies is Consume for direct replies; see BrokerSession.Replies.
+// ConsumeReplies starts and lists a consumer of direct replies; see BrokerSession.Replies.
 func (ch *Channel) ConsumeReplies(tag string, sink mq.Sink) (id mq.ConsumerID, name string, err error) {
 	id, err = ch.addConsumer(tag, mq.ConsumeSpec{}, func() (id mq.ConsumerID, err error) {
 		id, name, err = ch.conn.session.Replies(sink)

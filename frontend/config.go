@@ -25,7 +25,7 @@ type Config struct {
 	MaxMessageBytes int64 // maximum body size; default 16 MiB
 	ConsumerMax     int   // maximum consumers per channel; default unlimited
 	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
-	// Entrance limits new connections, by address and by rate.
+	// Entrance holds the limits on new connections, by address and by rate.
 	Entrance AcceptLimits
 	Socket   Socket
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers

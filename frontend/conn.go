@@ -60,11 +60,11 @@ type Conn struct {
 	sampled          atomic.Bool // EachTraffic has sampled the connection
 
 	blockMu         sync.Mutex  // orders the changes of blocked with their notifications
-	blocked         atomic.Bool // alarmed, or holds > 0
+	blocked         atomic.Bool // blockedByAlarm, or holdCount > 0
 	blockedByAlarm  atomic.Bool
 	holdCount       int                      // see BeginHold; guarded by blockMu
 	firstDropReason atomic.Pointer[mq.Error] // see Dropped
-	onBlocked       func(reason string)      // Blocked, allocated once
+	onBlocked       func(reason string)      // MarkBlocked, allocated once
 
 	mu                 sync.Mutex // guards the fields below, and the consumers of each Channel
 	client             Client     // set once, by Start

@@ -50,11 +50,12 @@ type heartbeatMonitor struct {
 	checkInterval   time.Duration // the longest time between checks
 	heartbeatDue    chan struct{}
 	nextHeartbeatAt time.Time
-	lastOutputBytes uint64    // the connection's output at lastProgressAt
+	lastOutputBytes uint64    // the connection's output progress at lastProgressAt
 	lastProgressAt  time.Time // when the client last read, or the reader was last not stalled
 }
 
-// checkHeartbeats returns the time of the next check.
+// checkHeartbeats signals a heartbeat that is due, enforces the timeout, and returns the time of the next
+// check.
 func (m *heartbeatMonitor) checkHeartbeats(now time.Time) time.Time {
 	next := now.Add(m.checkInterval)
 	if m.heartbeatDue != nil {

@@ -14,7 +14,7 @@ var ErrInterrupted = errors.New("connection is closing")
 // input is the state of a connection's reads. Other goroutines use only nc and the atomic fields.
 type input struct {
 	nc              net.Conn
-	bytesReceived   atomic.Uint64 // bytes
+	bytesReceived   atomic.Uint64
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
 	ignoreInterrupt bool        // set by ReadFor
@@ -23,9 +23,9 @@ type input struct {
 	socketDeadline time.Time // the read deadline last set on the socket
 
 	heartbeatTimer   *wheelEntry
-	heartbeatTimeout time.Duration // Heartbeats.Timeout
+	heartbeatTimeout time.Duration
 	createdAt        time.Time
-	readStartOffset  atomic.Int64 // start of a read that timeout limits, relative to begin; 0 if there is none
+	readStartOffset  atomic.Int64 // start of a read that heartbeatTimeout limits, relative to createdAt; 0 if there is none
 
 	quickAck      func() // nil if the socket does not support TCP_QUICKACK
 	lastReadSmall bool   // the last read was shorter than smallReadBytes

@@ -41,7 +41,8 @@ func (c *Conn) Login(mechanism, user, password string) error {
 	return c.login(mq.Credentials{Mechanism: mechanism, User: user, Password: password})
 }
 
-// LoginWithCertificate is Login for the user that the client's verified certificate names.
+// LoginWithCertificate logs in as the user that the client's verified certificate names. Errors are as for
+// Login.
 func (c *Conn) LoginWithCertificate() error {
 	user, err := c.certificateUser()
 	if err != nil {

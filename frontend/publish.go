@@ -29,8 +29,8 @@ func (c *Conn) checkSize(bodyBytes uint64) error {
 	return nil
 }
 
-// Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets p.Waits,
-// that function must call Conn.Blocked.
+// Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets p.Waits, that
+// function must call Conn.MarkBlocked.
 func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return 0, err
@@ -69,7 +69,6 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 	return outcome, err
 }
 
-// checkAndCountPublish checks and counts a message.
 func (ch *Channel) checkAndCountPublish(p *mq.Publish) error {
 	c, bodyBytes := ch.conn, len(p.Content.Body())
 	if err := c.checkSize(uint64(bodyBytes)); err != nil {

@@ -48,8 +48,8 @@ type reservations struct {
 	total              Reservation // the sum of the connection's reservations
 	incompleteMessages int         // reserved messages that are not read completely
 	timer              *time.Timer // runs checkProgress
-	timerActive        bool        // the timer is set
-	lastBytesReceived  uint64      // input.received at the last check
+	timerActive        bool
+	lastBytesReceived  uint64      // input.bytesReceived at the last check
 	lastBytesWritten   uint64      // Conn.outputProgress at the last check
 	isReaderStalled    func() bool // Heartbeats.Stalled; may be nil
 	slowChecks         int         // consecutive checks without progress

@@ -39,7 +39,7 @@ type Server struct {
 	overdraft        *budget.Account // see overdraftBytes
 	txLoadAccount    *budget.Account // see txLoadBytes
 	txBlockedAccount *budget.Account // see txBlockedBytes
-	txMetadataBytes  atomic.Int64    // bytes; see Transaction.ReserveMetadata
+	txMetadataBytes  atomic.Int64    // see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 

@@ -37,7 +37,7 @@ type counters struct {
 	channelsOpened, channelsClosed          atomic.Uint64
 	publishers                              atomic.Int64
 	publishedConfirm, publishedBytes        atomic.Uint64
-	publishedBySize                         [len(SizeBounds) + 1]atomic.Uint64 // by size
+	publishedBySize                         [len(SizeBounds) + 1]atomic.Uint64
 	confirmed, rejected                     atomic.Uint64
 	returned, unroutableDropped             atomic.Uint64
 	unconfirmedDropped                      atomic.Uint64

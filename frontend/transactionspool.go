@@ -86,7 +86,7 @@ func (t *Transaction) publishSpooled(ctx context.Context, mark *mq.Mark, publish
 	return t.publishLarge(ctx, int64(head.ContentBytes), load)
 }
 
-// loadFunc reads a spooled message and publishes it, with waits as mq.Publish.Waits.
+// loadFunc reads a spooled message and publishes it, with onWait as mq.Publish.Waits.
 type loadFunc func(ctx context.Context, onWait func(reason string)) error
 
 // publishLarge repeats tryPublishLarge until the message is published or fails.

@@ -20,11 +20,11 @@ type UnackedSet[V any] struct {
 	// prefetchCount is the number of remaining entries that were delivered to consumers. A shared prefetch
 	// limit applies to these.
 	prefetchCount int
-	// prefetchByConsumer breaks down counted by consumer. It is nil until CountFor is called.
+	// prefetchByConsumer breaks down prefetchCount by consumer. It is nil until CountFor is called.
 	prefetchByConsumer map[mq.ConsumerID]int
 	markedTags         []uint64 // tags marked by Mark, until RemoveMarked or Unmark
-	// minLiveTag is a tag below which no entry is live. A transaction leaves its settlements marked, and the
-	// next settlement with multiple must not scan them again.
+	// minLiveTag is a lower bound on the tags of live entries. A transaction leaves its settlements marked,
+	// and the next settlement with multiple must not scan them again.
 	minLiveTag uint64
 	// maxRecalledTag is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
 	// been recalled, so settling it is not an error.
@@ -47,8 +47,8 @@ const (
 	stateRemoved
 )
 
-// Add appends a delivery. Its tag must be higher than all earlier ones. If counted is set, the delivery
-// counts toward a shared prefetch limit; see Counted.
+// Add appends a delivery. Its tag must be higher than all earlier ones. If countsForPrefetch is set, the
+// delivery counts toward a shared prefetch limit; see PrefetchCount.
 func (u *UnackedSet[V]) Add(tag uint64, h mq.Held, countsForPrefetch bool, value V) {
 	if u.head > 64 && u.head > len(u.entries)/2 {
 		u.entries = append(u.entries[:0], u.entries[u.head:]...)
@@ -181,7 +181,7 @@ func (u *UnackedSet[V]) compact() {
 	}
 }
 
-// Recall removes the live entries of consumer c whose seq is in the sorted seqs, and calls removed for each.
+// Recall removes the live entries of consumer c whose seq is in the sorted seqs, and calls onRemove for each.
 func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, onRemove func(tag uint64, value V)) {
 	for at, remaining := u.head, len(seqs); at < len(u.entries) && remaining > 0; at++ {
 		e := &u.entries[at]
@@ -208,7 +208,7 @@ func (u *UnackedSet[V]) Unmark() {
 	u.markedTags, u.minLiveTag = u.markedTags[:0], 0
 }
 
-// CountFor returns the number of counted entries of consumer c.
+// CountFor returns the number of entries of consumer c that count toward a shared prefetch limit.
 func (u *UnackedSet[V]) CountFor(c mq.ConsumerID) int {
 	if u.prefetchByConsumer == nil {
 		u.prefetchByConsumer = map[mq.ConsumerID]int{}
@@ -221,7 +221,7 @@ func (u *UnackedSet[V]) CountFor(c mq.ConsumerID) int {
 	return u.prefetchByConsumer[c]
 }
 
-// Drain empties u and calls removed for all its entries, marked or not, oldest first.
+// Drain empties u and calls onRemove for all its entries, marked or not, oldest first.
 func (u *UnackedSet[V]) Drain(onRemove func(mq.Held, V)) {
 	for _, e := range u.entries[u.head:] {
 		if e.state != stateRemoved {
@@ -234,5 +234,5 @@ func (u *UnackedSet[V]) Drain(onRemove func(mq.Held, V)) {
 // Len returns the number of entries, marked or not.
 func (u *UnackedSet[V]) Len() int { return len(u.entries) - u.head - u.removedCount }
 
-// Counted returns the number of entries, marked or not, that were added with counted set.
+// PrefetchCount returns the number of entries, marked or not, that count toward a shared prefetch limit.
 func (u *UnackedSet[V]) Counted() int { return u.prefetchCount }

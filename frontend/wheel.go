@@ -71,7 +71,6 @@ func (w *timerWheel) slotEnd(slot int64) time.Time {
 	return w.startTime.Add(time.Duration(slot) * slotDuration)
 }
 
-// runDueCallbacks runs the callbacks that are due.
 func (w *timerWheel) runDueCallbacks() {
 	now := time.Now()
 	var due []*wheelEntry

@@ -203,9 +203,9 @@ func (q *queueState) Finish() {
 	q.wakeWriterLocked()
 }
 
-// takeBatch returns the queued items, and keeps last, the previous batch, for reuse. If no items are queued, idle
-// reports whether the writer must wait on wake, and finished reports whether the writer must exit after its
-// remaining work.
+// takeBatch returns the queued items, and keeps lastBatch for reuse. If no items are queued, idle reports
+// whether the writer must wait on wake, and finished reports whether the writer must exit after its remaining
+// work.
 func (q *WriteQueue[T]) takeBatch(lastBatch []T, maySleep bool) (batch []T, idle, finished bool) {
 	clear(lastBatch) // let the items' references be collected
 	q.Lock()

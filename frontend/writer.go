@@ -92,7 +92,8 @@ func (w *Writer) hasPendingOutput() bool {
 	return len(w.Buf) > 0 || w.Deferred != nil || len(w.pendingCredits) > 0 || w.uncreditedBytes > 0
 }
 
-// finishPendingOutput does the work that waits for an empty queue.
+// finishPendingOutput runs Deferred, flushes Buf and returns all credit. It is called when the queue is
+// empty.
 func (w *Writer) finishPendingOutput() error {
 	if deferred := w.Deferred; deferred != nil {
 		w.Deferred = nil

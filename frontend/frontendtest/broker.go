@@ -15,12 +15,12 @@ import (
 // Broker is an in-memory broker with direct, fanout and topic exchanges, queues, and consumers with prefetch. It
 // is safe for concurrent use.
 type Broker struct {
-	// Before, if set, is called with the method name before each Session.Change, Consume, Get and Publish. It may
-	// block, and the method returns its error.
+	// BeforeCall, if set, is called with the method name before each Session.Change, Consume, Get and
+	// Publish. It may block, and the method returns its error.
 	Before func(ctx context.Context, call string) error
 	// Alarm, if set, is called by each publish. It may report a reason to wait, and block.
 	Alarm func(waits func(reason string))
-	// Postpones makes every publish that allows it return mq.Postponed.
+	// PostponePublishes makes every publish that allows it return mq.Postponed.
 	Postpones bool
 	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights
@@ -38,7 +38,7 @@ type Broker struct {
 	renewalCount   int
 }
 
-// Renewed returns the number of renewed logins.
+// RenewalCount returns the number of renewed logins.
 func (b *Broker) Renewed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,7 +99,7 @@ func (b *Broker) HoldConfirms() {
 	b.holdConfirms = true
 }
 
-// Waiting returns the number of publishes that wait for Decide.
+// HeldConfirmCount returns the number of publishes that wait for Decide.
 func (b *Broker) Waiting() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -176,7 +176,7 @@ func (b *Broker) Recall(name string) {
 	q.dispatch()
 }
 
-// Force closes every connection with e.
+// ForceCloseAll closes every connection with e.
 func (b *Broker) Force(e *mq.Error) {
 	b.mu.Lock()
 	var closeFuncs []func(*mq.Error)
@@ -189,7 +189,7 @@ func (b *Broker) Force(e *mq.Error) {
 	}
 }
 
-// applyOp applies op. The caller holds mu.
+// applyOp applies a topology operation. The caller holds mu.
 func (b *Broker) applyOp(s *session, op mq.Op) (mq.Reply, error) {
 	switch op := op.(type) {
 	case mq.QueueDeclare:

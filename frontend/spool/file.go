@@ -20,7 +20,7 @@ const (
 type blockFile struct {
 	*blockfile.File
 	log         *slog.Logger
-	storedBytes atomic.Int64 // bytes
+	storedBytes atomic.Int64
 
 	mu          sync.Mutex
 	lastWarning time.Time
@@ -90,7 +90,6 @@ func (l *backlog) peek(f *blockFile, buf []byte) ([]byte, error) {
 	return buf, nil
 }
 
-// firstBlockBytes returns the number of bytes in the first block.
 func (l *backlog) firstBlockBytes() int {
 	if len(l.blocks) == 1 {
 		return l.end - l.start

@@ -75,7 +75,8 @@ func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 	return err
 }
 
-// settle passes an acknowledgement to the broker. With confirm, the next response waits for its commit.
+// settle passes an acknowledgement to the broker. With awaitCommit, the next response waits until it is
+// committed.
 func (c *connection) settle(verdict mq.Verdict, tag uint64, awaitCommit bool) error {
 	s := mq.Settlement{Verdict: verdict, Held: c.out.takeUnacked(c.heldScratch[:0], tag)}
 	if len(s.Held) == 0 {

@@ -18,7 +18,7 @@ const (
 	loginFrameBytesMax = 64 << 10
 )
 
-// handshake reads frames until the client has logged in, and reports whether it has. first is the frame
+// handshake reads frames until the client has logged in, and reports whether it has. firstFrame is the frame
 // that caused an implicit login, if any. The writer does not run yet.
 func (c *connection) handshake() (firstFrame *wire.Frame, ok bool) {
 	for {

@@ -80,9 +80,9 @@ type connection struct {
 	reservation       frontend.Reservation // for the current frame
 	declaredQueues    map[string]bool      // the /queue destinations that this connection has declared
 	transactions      transactions
-	propertyScratch   []byte     // scratch for encoding
-	heldScratch       []mq.Held  // scratch for settling
-	publishScratch    mq.Publish // scratch for publishing
+	propertyScratch   []byte
+	heldScratch       []mq.Held
+	publishScratch    mq.Publish
 	directReply       *subscription
 	command           string  // the command of the current frame
 	needsQuickAck     bool    // the last frame requested no receipt
@@ -292,7 +292,8 @@ func (c *connection) awaitResponses() bool {
 
 func (c *connection) setWriteTimeout(d time.Duration) { c.conn.SetWriteDeadline(time.Now().Add(d)) }
 
-// runWriter runs the writer, and reports whether all output reached the socket.
+// runWriter writes the queued output until the queue is finished, and reports whether all of it reached the
+// socket.
 func (c *connection) runWriter() (ok bool) {
 	defer func() {
 		if !ok {

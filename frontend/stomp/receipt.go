@@ -69,7 +69,7 @@ const (
 // responses holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
 type responses struct {
 	queue            []response
-	firstNumber      uint64   // the number of waiting[0]
+	firstNumber      uint64   // the number of queue[0]
 	nextOutcomes     outcomes // of the operations since the last response
 	dropOutcome      mq.Outcome
 	failed           bool // an operation has failed, so no further response is sent
@@ -127,7 +127,7 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	o.sendDueResponsesAndUnlock()
 }
 
-// queueResponse queues a response behind all operations so far.
+// queueResponse queues a response that is sent once all earlier operations are confirmed.
 func (o *writeQueue) queueResponse(r response) {
 	o.Lock()
 	r.outcomes, o.responses.nextOutcomes = o.responses.nextOutcomes, outcomes{}
@@ -189,7 +189,7 @@ func (o *writeQueue) BeginHold(reason string) { o.conn.BeginHold(reason) }
 // EndHold implements mq.HoldListener.
 func (o *writeQueue) EndHold() { o.conn.EndHold() }
 
-// sendResponseLocked queues one response, or returns the failure that replaces it.
+// sendResponseLocked passes one response to the writer, or returns the failure that replaces it.
 func (o *writeQueue) sendResponseLocked(resp *response) *fault {
 	r := &o.responses
 	if resp.dropOutcome != mq.Pending {
@@ -212,7 +212,7 @@ func (o *writeQueue) sendResponseLocked(resp *response) *fault {
 	return nil
 }
 
-// messageRejectedFault is STOMP's equivalent of basic.nack.
+// messageRejectedFault returns the error that is STOMP's equivalent of basic.nack.
 func messageRejectedFault(outcome mq.Outcome) *fault {
 	cause := "a queue is unavailable or did not accept it"
 	switch outcome {

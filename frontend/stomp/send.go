@@ -13,7 +13,6 @@ import (
 // pooledBytesMax bounds the messages whose memory is reused.
 const pooledBytesMax = 256 << 10
 
-// handleSend handles SEND.
 func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 	d, err := c.config.destinationOf(f)
 	if err != nil {

@@ -45,7 +45,8 @@ func (c *connection) joinGroup(ctx context.Context, s *subscription) (run func()
 	}, nil
 }
 
-// runWhileActive activates the client's consumer, delivers until turn ends, and deactivates the consumer.
+// runWhileActive activates the client's consumer, delivers until activeCtx ends, and deactivates the
+// consumer.
 func (s *subscription) runWhileActive(activeCtx context.Context) error {
 	s.status.Store(statusActive)
 	offset, err := s.sendConsumerUpdate(true)

@@ -32,9 +32,9 @@ type connection struct {
 	reservation     frontend.Reservation // for a frame in the buffer
 	frames          *wire.Reader
 	batch           batch
-	command         wire.Key        // of the current frame
-	needsQuickAck   bool            // the last frame has no immediate response
-	failureLogged   bool            // a failure has been logged
+	command         wire.Key // of the current frame
+	needsQuickAck   bool     // the last frame has no immediate response
+	failureLogged   bool
 	lastFrame       wire.Command    // the last frame to send, if any
 	sequenceQueries []sequenceQuery // sequence queries not yet followed by DeclarePublisher, oldest first
 	offsetStreams   []string        // the streams whose stored offsets may not be committed yet
@@ -46,8 +46,8 @@ type connection struct {
 	lastUpdateID         uint32    // the correlation ID of the last ConsumerUpdate
 
 	tasks            sync.WaitGroup // the goroutines of publishers and subscriptions
-	acceptsDeliverV2 atomic.Bool    // the client accepts version 2 of Deliver
-	readBufferBytes  atomic.Int64   // the size of the buffer of frames
+	acceptsDeliverV2 atomic.Bool
+	readBufferBytes  atomic.Int64 // the size of the buffer of frames
 	closeReason      atomic.Pointer[mq.Error]
 }
 
@@ -126,7 +126,7 @@ func (c *connection) reserveFrame(frameBytes int) (err error) {
 	return err
 }
 
-// releaseFrame reverses reserve, once no frame is in use.
+// releaseFrame reverses reserveFrame, once no frame is in use.
 func (c *connection) releaseFrame() {
 	if c.reservation == (frontend.Reservation{}) {
 		return

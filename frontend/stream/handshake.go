@@ -142,7 +142,8 @@ func parsePlain(data []byte) (user, password string, ok bool) {
 	return strings.Clone(parts[1]), parts[2], true
 }
 
-// openSession opens the session and its only channel. count is the number of stream connections, including this one.
+// openSession opens the session and its only channel. connectionCount is the number of stream connections,
+// including this one.
 func (h *handshake) openSession(m *wire.Open, connectionCount int) (err error) {
 	if limit := h.config.ConnectionMax; limit > 0 && connectionCount > limit {
 		err = mq.Errorf(mq.NotAllowed, "the limit of stream.max_connections (%d) is reached", limit)
@@ -195,12 +196,13 @@ func (h *handshake) write(commands ...wire.Command) error {
 	return err
 }
 
-// sendFinalResponse sends the last response of a handshake.
+// sendFinalResponse sends the last response of a handshake that does not complete, and returns the error that
+// ends it.
 func (h *handshake) sendFinalResponse(request wire.Request, code wire.Code) error {
 	return cmp.Or(h.write(wire.ResponseTo(request, code)), errRefused)
 }
 
-// reportFailure ends a handshake that failed.
+// reportFailure reports the error of a failed handshake to the client or the log.
 func (h *handshake) reportFailure(err error) {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		h.conn.Refuse(mq.Errorf(mq.FrameError, "%s", e.Reason), "handshake")

@@ -13,7 +13,7 @@ import (
 // member is the part that publishers and subscriptions have in common.
 type member struct {
 	id         uint8
-	streamName string // of the stream
+	streamName string
 	access     mq.StreamAccess
 	stream     mq.Stream
 	ctx        context.Context // ends when the member is removed from its connection
@@ -21,7 +21,7 @@ type member struct {
 	failed     chan struct{} // signalled when the member cannot continue
 }
 
-// openMember opens a stream for a new member. The caller passes it to watch, or calls discard.
+// openMember opens a stream for a new member. The caller passes it to watchMember, or calls close.
 func (c *connection) openMember(ctx context.Context, id uint8, name string, access mq.StreamAccess) (member, error) {
 	stream, err := c.session.OpenStream(ctx, name, access)
 	if err != nil {
@@ -75,7 +75,7 @@ func (c *connection) leaveStreamLocked(name string) {
 	}
 }
 
-// endMembers removes the selected members, and reports whether there were any. They send no further frames.
+// endMembers removes the matching members, and reports whether there were any. They send no further frames.
 func (c *connection) endMembers(match func(*member) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -23,7 +23,7 @@ type batch struct {
 	ids       []uint64         // scratch
 }
 
-// addPublishFrame adds a frame to the batch.
+// addPublishFrame adds the entries of a Publish frame to the batch.
 func (c *connection) addPublishFrame(f wire.Frame) error {
 	b := &c.batch
 	if err := wire.DecodeInto(f, &b.frame); err != nil {

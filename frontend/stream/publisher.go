@@ -21,7 +21,7 @@ type publisher struct {
 	member
 	connection   *connection
 	reference    string
-	pendingEmpty chan struct{} // a signal that pending has become empty
+	pendingEmpty chan struct{} // signalled when pendingConfirms becomes empty
 
 	mu                                         sync.Mutex
 	pendingConfirms                            map[uint64]pendingConfirm // by tag

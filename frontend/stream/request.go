@@ -93,7 +93,7 @@ func (c *connection) reportError(err error) wire.Code {
 	return code
 }
 
-// responseCode converts an error of the broker or of this package.
+// responseCode returns the response code for an error of the broker or of this package.
 func responseCode(err error) wire.Code {
 	e, ok := errors.AsType[*mq.Error](err)
 	switch {

@@ -25,7 +25,7 @@ var heartbeatFrame = wire.Append(nil, &wire.Heartbeat{})
 type writeQueue struct {
 	*frontend.WriteQueue[output]
 	buffers      *buffer.Pool
-	deliveryLock chan struct{} // a lock held by the subscription that delivers next
+	deliveryLock chan struct{} // a semaphore held by the subscription that delivers next
 }
 
 // output is a sequence of encoded frames.
@@ -91,7 +91,8 @@ func (o *writeQueue) extendLocked(out *output, frames []byte) {
 	out.frames = frames
 }
 
-// acquireDelivery waits until a chunk may be delivered. Unless it fails, the caller must call releaseDelivery.
+// acquireDelivery takes deliveryLock and waits until a chunk may be queued. Unless it fails, the caller must
+// call releaseDelivery.
 func (o *writeQueue) acquireDelivery(ctx context.Context) error {
 	select {
 	case o.deliveryLock <- struct{}{}:

@@ -55,7 +55,7 @@ type Reader struct {
 	r             io.Reader
 	buf           []byte
 	start, end    int // buf[start:end] has been read but not yet returned
-	lastReadBytes int // the size of the last read
+	lastReadBytes int
 	frame         Frame
 }
 

@@ -36,7 +36,7 @@ func streamEntry(c *codec, e *mq.StreamEntry) {
 	}
 }
 
-// version2Flag maps a flag to the frame's version.
+// version2Flag encodes or decodes a flag that is set if the frame has version 2.
 func (c *codec) version2Flag(v *bool) {
 	if c.decoding {
 		*v = c.version == 2

@@ -28,7 +28,7 @@ type Reader struct {
 	source        io.Reader
 	buf           []byte
 	start         int // the offset of the unread bytes in buf
-	lastReadBytes int // the size of the last read
+	lastReadBytes int
 }
 
 // NewReader returns a Reader.

@@ -218,7 +218,7 @@ func Decode(f Frame) (Command, error) {
 	return cmd, nil
 }
 
-// DecodeInto is Decode for a frame of a known type. It reuses the arrays of cmd.
+// DecodeInto decodes a frame of a known type into cmd, and reuses the arrays of cmd.
 func DecodeInto(f Frame, cmd Command) error {
 	if f.Version == 0 || f.Version > f.Key.maxVersion() {
 		return Errorf(UnknownFrame, "%s has no version %d", f.Key, f.Version)
