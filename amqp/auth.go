@@ -15,11 +15,11 @@ func (c *conn) mechanisms() []string {
 	if c.IsPreauthenticated() {
 		return []string{"PLAIN"}
 	}
-	all := c.config.Mechanisms
+	offered := c.config.Mechanisms
 	if c.TLS() == nil {
-		all = slices.DeleteFunc(slices.Clone(all), func(m string) bool { return m == frontend.External })
+		offered = slices.DeleteFunc(slices.Clone(offered), func(m string) bool { return m == frontend.External })
 	}
-	return all
+	return offered
 }
 
 // login parses a SASL response and authenticates the client.

@@ -20,14 +20,14 @@ type autoDeleteSession struct {
 	sinks map[mq.ConsumerID]mq.Sink
 }
 
-func (b autoDeleteBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, user, vhost, forced)
+func (b autoDeleteBroker) Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, user, vhost, forceClose)
 	return autoDeleteSession{s, map[mq.ConsumerID]mq.Sink{}}, err
 }
 
-func (s autoDeleteSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
-	id, err := s.BrokerSession.Consume(ctx, spec, to)
-	s.sinks[id] = to
+func (s autoDeleteSession) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
+	id, err := s.BrokerSession.Consume(ctx, spec, sink)
+	s.sinks[id] = sink
 	return id, err
 }
 
@@ -38,9 +38,9 @@ func (s autoDeleteSession) Cancel(ctx context.Context, id mq.ConsumerID) error {
 
 // Change cancels all sinks before a queue deletion returns.
 func (s autoDeleteSession) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
-	if _, deletes := op.(mq.QueueDelete); deletes {
-		for _, to := range s.sinks {
-			to.Cancelled(mq.Errorf(mq.NotFound, "the queue is gone"))
+	if _, isDelete := op.(mq.QueueDelete); isDelete {
+		for _, sink := range s.sinks {
+			sink.Cancelled(mq.Errorf(mq.NotFound, "the queue is gone"))
 		}
 	}
 	return s.BrokerSession.Change(ctx, op)

@@ -32,10 +32,10 @@ func methodPayload(class, id uint16, args ...byte) []byte {
 // The expected errors are RabbitMQ's (rabbit_reader.erl, rabbit_command_assembler.erl, rabbit_channel.erl).
 // Each case has its own connection with channel 1 open, and must not affect another connection.
 func TestMalformedInput(t *testing.T) {
-	deep := fieldtable.Append(nil, nil)
+	nestedTable := fieldtable.Append(nil, nil)
 	for range 10_000 {
-		inner := append([]byte{1, 'k', 'F'}, deep...)
-		deep = append(binary.BigEndian.AppendUint32(nil, uint32(len(inner))), inner...)
+		inner := append([]byte{1, 'k', 'F'}, nestedTable...)
+		nestedTable = append(binary.BigEndian.AppendUint32(nil, uint32(len(inner))), inner...)
 	}
 	declare := func(args []byte) []byte {
 		return wire.AppendFrame(nil, wire.Frame{Type: wire.FrameMethod, Channel: 1, Payload: methodPayload(50, 10, append([]byte{0, 0, 1, 'q', 0}, args...)...)})
@@ -68,23 +68,23 @@ func TestMalformedInput(t *testing.T) {
 		{"a second channel.open", wire.AppendMethod(nil, 1, &wire.ChannelOpen{}), 0, mq.ChannelError, "second 'channel.open' seen", 20, 10},
 		{"a channel method on channel 0", wire.AppendMethod(nil, 0, &wire.BasicQos{}), 0, mq.ChannelError, "unexpected method in connection state running", 60, 10},
 		{"a connection method on a channel", wire.AppendMethod(nil, 1, &wire.ConnectionTuneOk{}), 0, mq.CommandInvalid, "unimplemented method", 10, 31},
-		{"deeply nested tables", declare(deep), 0, mq.SyntaxError, "", 50, 10},
+		{"deeply nested tables", declare(nestedTable), 0, mq.SyntaxError, "", 50, 10},
 		{"a table of 4 GiB", declare([]byte{0xff, 0xff, 0xff, 0xff}), 0, mq.SyntaxError, "", 50, 10},
 		{"a string of 4 GiB in a table", declare([]byte{0, 0, 0, 9, 1, 'k', 'S', 0xff, 0xff, 0xff, 0xff, 'x', 'y'}), 0, mq.SyntaxError, "", 50, 10},
 		{"a body of 2^63 bytes", wire.AppendHeader(bytes.Clone(publish), 1, 60, 1<<63, nil), 1, mq.PreconditionFailed, "message size 9223372036854775808 is larger than configured max size 16777216", 60, 40},
 	}
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	other := s.Dial(t).Open(1)
-	for _, k := range cases {
-		t.Run(k.name, func(t *testing.T) {
+	for _, tt := range cases {
+		t.Run(tt.name, func(t *testing.T) {
 			c := s.Dial(t).Open(1)
 			before := heapBytes()
-			c.Write(k.send)
-			closed := c.ExpectClose(k.channel, k.code)
-			if grown := int64(heapBytes()) - int64(before); grown > 4<<20 {
-				t.Errorf("memory grew by %d bytes", grown)
+			c.Write(tt.send)
+			closed := c.ExpectClose(tt.channel, tt.code)
+			if growth := int64(heapBytes()) - int64(before); growth > 4<<20 {
+				t.Errorf("memory grew by %d bytes", growth)
 			}
-			if !strings.Contains(closed.ReplyText, k.text) || closed.ClassID != k.class || closed.MethodID != k.method {
+			if !strings.Contains(closed.ReplyText, tt.text) || closed.ClassID != tt.class || closed.MethodID != tt.method {
 				t.Errorf("got %+v", closed)
 			}
 			other.ExpectNothing(1)
@@ -113,8 +113,8 @@ func TestDeclaredBodySizeIsNotPreallocated(t *testing.T) {
 	}
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
-	if grown := int64(heapBytes()) - int64(before); grown > 160<<20 {
-		t.Errorf("100 GiB announced: memory grew by %d MiB", grown>>20)
+	if growth := int64(heapBytes()) - int64(before); growth > 160<<20 {
+		t.Errorf("100 GiB announced: memory grew by %d MiB", growth>>20)
 	}
 }
 
@@ -200,18 +200,18 @@ func TestChannelErrors(t *testing.T) {
 		b := wire.AppendMethod(nil, 1, &m)
 		return wire.AppendHeader(b, 1, 60, 0, format.AppendProperties(nil, p))
 	}
-	methods := func(ms ...wire.Method) (b []byte) {
+	encodeMethods := func(ms ...wire.Method) (b []byte) {
 		for _, m := range ms {
 			b = wire.AppendMethod(b, 1, m)
 		}
 		return b
 	}
 	cases := []struct {
-		name string
-		send []byte
-		hard bool
-		code mq.Code
-		text string
+		name             string
+		send             []byte
+		closesConnection bool
+		code             mq.Code
+		text             string
 	}{
 		{"missing exchange", publish(format.Properties{}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
 		{"immediate", publish(format.Properties{}, wire.BasicPublish{Immediate: true}), true, mq.NotImplemented, "immediate=true"},
@@ -220,33 +220,33 @@ func TestChannelErrors(t *testing.T) {
 		{"an empty expiration", publish(format.Properties{Present: format.HasExpiration}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '': no_integer"},
 		{"an expiration of eleven years", publish(format.Properties{Present: format.HasExpiration, Expiration: "0346896000000"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "invalid expiration '0346896000000': {value_too_large,346896000000}"},
 		{"an expiration beyond 64 bits", publish(format.Properties{Present: format.HasExpiration, Expiration: "99999999999999999999"}, wire.BasicPublish{}), false, mq.PreconditionFailed, "{value_too_large,99999999999999999999}"},
-		{"consumer priority as a string", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "1"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority' for queue 'q' in vhost '/': \"expected integer, got longstr\""},
+		{"consumer priority as a string", encodeMethods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "1"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority' for queue 'q' in vhost '/': \"expected integer, got longstr\""},
 		{"missing exchange is reported before bad expiration", publish(format.Properties{Present: format.HasExpiration, Expiration: "x"}, wire.BasicPublish{Exchange: []byte("x")}), false, mq.NotFound, "no exchange 'x' in vhost '/'"},
-		{"an unknown delivery tag", methods(&wire.BasicAck{DeliveryTag: 1}), false, mq.PreconditionFailed, "unknown delivery tag 1"},
-		{"a nack of an unknown tag", methods(&wire.BasicNack{DeliveryTag: 3, Multiple: true}), false, mq.PreconditionFailed, "unknown delivery tag 3"},
-		{"a reject of an unknown tag", methods(&wire.BasicReject{DeliveryTag: 0}), false, mq.PreconditionFailed, "unknown delivery tag 0"},
-		{"prefetch_size", methods(&wire.BasicQos{PrefetchSize: 9}), true, mq.NotImplemented, "prefetch_size!=0 (9)"},
-		{"recover without requeue", methods(&wire.BasicRecover{}), true, mq.NotImplemented, "requeue=false"},
-		{"channel.flow with active=false", methods(&wire.ChannelFlow{}), true, mq.NotImplemented, "active=false"},
-		{"no current queue", methods(&wire.QueuePurge{}), false, mq.NotFound, "no previously declared queue"},
-		{"tx on a confirm channel", methods(&wire.ConfirmSelect{NoWait: true}, &wire.TxSelect{}), false, mq.PreconditionFailed, "cannot switch from confirm to tx mode"},
-		{"commit without select", methods(&wire.TxCommit{}), false, mq.PreconditionFailed, "channel is not transactional"},
-		{"rollback without select", methods(&wire.TxRollback{}), false, mq.PreconditionFailed, "channel is not transactional"},
-		{"duplicate consumer tag", methods(&wire.BasicConsume{Queue: "q", ConsumerTag: "t", NoWait: true}, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"}), true, mq.NotAllowed, "attempt to reuse consumer tag 't'"},
-		{"non-numeric consumer priority", methods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "high"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority'"},
+		{"an unknown delivery tag", encodeMethods(&wire.BasicAck{DeliveryTag: 1}), false, mq.PreconditionFailed, "unknown delivery tag 1"},
+		{"a nack of an unknown tag", encodeMethods(&wire.BasicNack{DeliveryTag: 3, Multiple: true}), false, mq.PreconditionFailed, "unknown delivery tag 3"},
+		{"a reject of an unknown tag", encodeMethods(&wire.BasicReject{DeliveryTag: 0}), false, mq.PreconditionFailed, "unknown delivery tag 0"},
+		{"prefetch_size", encodeMethods(&wire.BasicQos{PrefetchSize: 9}), true, mq.NotImplemented, "prefetch_size!=0 (9)"},
+		{"recover without requeue", encodeMethods(&wire.BasicRecover{}), true, mq.NotImplemented, "requeue=false"},
+		{"channel.flow with active=false", encodeMethods(&wire.ChannelFlow{}), true, mq.NotImplemented, "active=false"},
+		{"no current queue", encodeMethods(&wire.QueuePurge{}), false, mq.NotFound, "no previously declared queue"},
+		{"tx on a confirm channel", encodeMethods(&wire.ConfirmSelect{NoWait: true}, &wire.TxSelect{}), false, mq.PreconditionFailed, "cannot switch from confirm to tx mode"},
+		{"commit without select", encodeMethods(&wire.TxCommit{}), false, mq.PreconditionFailed, "channel is not transactional"},
+		{"rollback without select", encodeMethods(&wire.TxRollback{}), false, mq.PreconditionFailed, "channel is not transactional"},
+		{"duplicate consumer tag", encodeMethods(&wire.BasicConsume{Queue: "q", ConsumerTag: "t", NoWait: true}, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"}), true, mq.NotAllowed, "attempt to reuse consumer tag 't'"},
+		{"non-numeric consumer priority", encodeMethods(&wire.BasicConsume{Queue: "q", Arguments: mq.Table{{Key: "x-priority", Value: "high"}}}), false, mq.PreconditionFailed, "invalid arg 'x-priority'"},
 	}
-	for _, k := range cases {
-		t.Run(k.name, func(t *testing.T) {
+	for _, tt := range cases {
+		t.Run(tt.name, func(t *testing.T) {
 			c := s.Dial(t).Open(2)
-			c.Write(k.send)
+			c.Write(tt.send)
 			channel := uint16(1)
-			if k.hard {
+			if tt.closesConnection {
 				channel = 0
 			}
-			if closed := c.ExpectClose(channel, k.code); !strings.Contains(closed.ReplyText, k.text) {
+			if closed := c.ExpectClose(channel, tt.code); !strings.Contains(closed.ReplyText, tt.text) {
 				t.Errorf("got %q", closed.ReplyText)
 			}
-			if !k.hard {
+			if !tt.closesConnection {
 				c.ExpectNothing(2)
 			}
 		})

@@ -41,7 +41,7 @@ func (b *budgetFixture) connect(channels uint16) *amqptest.Client {
 	return c
 }
 
-func (b *budgetFixture) wantUsed(h budget.Holder, want int64) {
+func (b *budgetFixture) checkReservedBytes(h budget.Holder, want int64) {
 	b.t.Helper()
 	synctest.Wait()
 	if b.budget.Account(h).Used() != want {
@@ -76,13 +76,13 @@ func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
 		synctest.Wait()
 		sendPublishHeader(second, 1, largeBytes)
 		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
-		b.wantUsed(budget.Publishes, largeBytes)
+		b.checkReservedBytes(budget.Publishes, largeBytes)
 		if b.broker.Ready("q") != 1 {
 			t.Error("small message is blocked behind the large ones")
 		}
 		sendBody(first, 1, largeBytes)
 		sendBody(second, 1, largeBytes)
-		b.wantUsed(budget.Publishes, 0)
+		b.checkReservedBytes(budget.Publishes, 0)
 		if b.broker.Ready("q") != 3 {
 			t.Errorf("%d of 3 messages arrived", b.broker.Ready("q"))
 		}
@@ -97,7 +97,7 @@ func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
 		sendPublishHeader(c, 2, largeBytes)
 		sendBody(c, 2, largeBytes)
 		sendBody(c, 1, largeBytes)
-		b.wantUsed(budget.Publishes, 0)
+		b.checkReservedBytes(budget.Publishes, 0)
 		if b.broker.Ready("q") != 2 {
 			t.Errorf("%d of 2 messages arrived", b.broker.Ready("q"))
 		}
@@ -113,50 +113,50 @@ func TestTooManyInterleavedBodiesAreRefused(t *testing.T) {
 		}
 		c.ExpectClose(0, mq.ResourceError)
 		time.Sleep(time.Minute)
-		b.wantUsed(budget.Publishes, 0)
+		b.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestStalledBodyEvictedForWaitingPublisher(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := newBudgetFixture(t)
-		stalled, waiting := b.connect(1), b.connect(1)
-		sendPublishHeader(stalled, 1, largeBytes)
+		stalledClient, waitingClient := b.connect(1), b.connect(1)
+		sendPublishHeader(stalledClient, 1, largeBytes)
 		time.Sleep(20 * time.Second) // the connection stays open while no other publisher waits
-		b.wantUsed(budget.Publishes, largeBytes)
-		sendPublishHeader(waiting, 1, largeBytes)
+		b.checkReservedBytes(budget.Publishes, largeBytes)
+		sendPublishHeader(waitingClient, 1, largeBytes)
 		time.Sleep(5 * time.Second)
-		stalled.ExpectClose(0, mq.ResourceError)
-		sendBody(waiting, 1, largeBytes)
-		b.wantUsed(budget.Publishes, 0)
+		stalledClient.ExpectClose(0, mq.ResourceError)
+		sendBody(waitingClient, 1, largeBytes)
+		b.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestNonReadingClientEvictedForWaitingPublisher(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := newBudgetFixture(t)
-		stalled, waiting := b.connect(2), b.connect(1)
-		sendPublishHeader(waiting, 1, largeBytes)
-		sendBody(waiting, 1, largeBytes)
+		stalledClient, waitingClient := b.connect(2), b.connect(1)
+		sendPublishHeader(waitingClient, 1, largeBytes)
+		sendBody(waitingClient, 1, largeBytes)
 		synctest.Wait()
-		sendPublishHeader(stalled, 2, largeBytes)
-		stalled.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
+		sendPublishHeader(stalledClient, 2, largeBytes)
+		stalledClient.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
 		synctest.Wait()
-		sendBody(stalled, 2, 2048) // the server's reader blocks until the client reads the response
-		sendPublishHeader(waiting, 1, largeBytes)
+		sendBody(stalledClient, 2, 2048) // the server's reader blocks until the client reads the response
+		sendPublishHeader(waitingClient, 1, largeBytes)
 		time.Sleep(time.Minute)
 		if b.budget.Account(budget.Publishes).Waiting() > 0 {
 			t.Fatal("the other publisher still waits")
 		}
-		sendBody(waiting, 1, largeBytes)
-		b.wantUsed(budget.Publishes, 0)
+		sendBody(waitingClient, 1, largeBytes)
+		b.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := newBudgetFixture(t)
-		begin := func(bytes int) *amqptest.Client {
+		beginTx := func(bytes int) *amqptest.Client {
 			c := b.connect(1)
 			c.Send(1, &wire.TxSelect{})
 			amqptest.Expect[wire.TxSelectOk](c)
@@ -165,32 +165,32 @@ func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 			synctest.Wait()
 			return c
 		}
-		resident, abandoned, committed := begin(largeBytes), begin(largeBytes), begin(2048)
+		inMemoryClient, abortingClient, committingClient := beginTx(largeBytes), beginTx(largeBytes), beginTx(2048)
 		bodies := []string{strings.Repeat("a", largeBytes), "b", strings.Repeat("c", 100_000)}
 		for _, body := range bodies {
-			publish(committed, "q", body)
+			publish(committingClient, "q", body)
 		}
 		synctest.Wait()
 		if b.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
 			t.Errorf("transactions have %d bytes in memory, want less than two messages", b.budget.Account(budget.Transactions).Used())
 		}
-		committed.Send(1, &wire.TxCommit{})
-		amqptest.Expect[wire.TxCommitOk](committed)
+		committingClient.Send(1, &wire.TxCommit{})
+		amqptest.Expect[wire.TxCommitOk](committingClient)
 		for i, want := range append([]string{""}, bodies...) {
-			committed.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
-			if _, got := amqptest.ExpectContent[wire.BasicGetOk](committed); i > 0 && got.Body != want {
+			committingClient.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
+			if _, got := amqptest.ExpectContent[wire.BasicGetOk](committingClient); i > 0 && got.Body != want {
 				t.Errorf("message %d has %d bytes that begin with %.5q", i, len(got.Body), got.Body)
 			}
 		}
-		resident.Close()
-		abandoned.Close()
-		b.wantUsed(budget.Transactions, 0)
-		b.wantUsed(budget.Publishes, 0)
+		inMemoryClient.Close()
+		abortingClient.Close()
+		b.checkReservedBytes(budget.Transactions, 0)
+		b.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
-	for outcome, closes := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: false} {
+	for outcome, wantClose := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: false} {
 		withFakeClock(t, func(t *testing.T) {
 			b := newBudgetFixture(t)
 			c := b.connect(1)
@@ -198,7 +198,7 @@ func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
 			publish(c, "q", "m")
 			synctest.Wait()
 			b.broker.Decide(0, outcome)
-			if closes {
+			if wantClose {
 				c.ExpectClose(0, mq.ConnectionForced)
 			} else {
 				c.ExpectNothing(1)

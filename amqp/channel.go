@@ -28,36 +28,36 @@ const (
 // the writeQueue's lock guards.
 type channel struct {
 	*frontend.Channel
-	number       uint16
-	lastDeclared string    // the queue that an empty name refers to
-	prefetch     uint16    // the prefetch count for new consumers
-	confirms     *confirms // nil until the client sends confirm.select
-	tx           *tx       // nil until the client sends tx.select
-	replies      *consumer // the consumer of direct replies; nil if there is none
-	replyTo      string    // the reply-to address of that consumer
-	settlements  settlementBatch
-	deliveries   deliveryState
-	link         linkState
+	number            uint16
+	lastDeclaredQueue string          // the queue that an empty name refers to
+	prefetch          uint16          // the prefetch count for new consumers
+	confirms          *confirmTracker // nil until the client sends confirm.select
+	tx                *tx             // nil until the client sends tx.select
+	replyConsumer     *consumer       // the consumer of direct replies; nil if there is none
+	replyTo           string          // the reply-to address of that consumer
+	settlements       settlementBatch
+	deliveries        deliveryState
+	link              linkState
 
 	// Copies of the state above for the management API, which reads them from other goroutines.
-	sharedConfirms atomic.Pointer[confirms]
+	sharedConfirms atomic.Pointer[confirmTracker]
 	transactional  atomic.Bool
 	sharedPrefetch atomic.Uint32
-	uncommitted    uncommitted
+	uncommitted    uncommittedCounts
 }
 
 var errUnimplemented = mq.Errorf(mq.CommandInvalid, "unimplemented method")
 
 // handleMethod executes a method that is not on the hot path.
 func (s *slot) handleMethod(m wire.Method) error {
-	if !s.async {
+	if !s.asyncOwner {
 		s.conn.needsQuickAck = false
 	}
 	switch m := m.(type) {
 	case *wire.ChannelOpen:
-		return s.open()
+		return s.openChannel()
 	case *wire.ChannelClose:
-		s.close()
+		s.handleChannelClose()
 	case *wire.ChannelCloseOk:
 		return nil // the close has already been completed
 	case *wire.ChannelFlow:
@@ -91,19 +91,19 @@ func (s *slot) handleMethod(m wire.Method) error {
 		return s.queueDelete(m)
 
 	case *wire.BasicQos:
-		return s.qos(m)
+		return s.handleQos(m)
 	case *wire.BasicConsume:
-		return s.consume(m)
+		return s.handleConsume(m)
 	case *wire.BasicCancel:
 		return s.cancelConsumer(m)
 	case *wire.BasicCancelOk:
 		return nil // some clients respond to the server's basic.cancel
 	case *wire.BasicGet:
-		return s.get(m)
+		return s.handleGet(m)
 	case *wire.BasicRecover:
-		return s.recover(m.Requeue, &wire.BasicRecoverOk{})
+		return s.handleRecover(m.Requeue, &wire.BasicRecoverOk{})
 	case *wire.BasicRecoverAsync:
-		return s.recover(m.Requeue, nil)
+		return s.handleRecover(m.Requeue, nil)
 
 	case *wire.ConfirmSelect:
 		return s.confirmSelect(m)
@@ -121,7 +121,7 @@ func (s *slot) handleMethod(m wire.Method) error {
 	return nil
 }
 
-func (s *slot) open() error {
+func (s *slot) openChannel() error {
 	if s.ch != nil {
 		return mq.Errorf(mq.ChannelError, "second 'channel.open' seen")
 	}
@@ -131,7 +131,7 @@ func (s *slot) open() error {
 	}
 	ch := &channel{number: s.number}
 	var err error
-	if ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.describe(ch, x) }); err != nil {
+	if ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.fillChannelState(ch, x) }); err != nil {
 		return err
 	}
 	s.ch, s.closedAt = ch, time.Time{}
@@ -139,8 +139,8 @@ func (s *slot) open() error {
 	return nil
 }
 
-// close handles the client's channel.close.
-func (s *slot) close() {
+// handleChannelClose handles the client's channel.close.
+func (s *slot) handleChannelClose() {
 	ch := s.ch
 	s.flushBeforeClose()
 	s.releaseChannel(ch, 0, func() {
@@ -177,11 +177,11 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
 
 // changeTopology executes a topology change and, if it succeeds, calls done with the reply.
-func (s *slot) changeTopology(op mq.Op, done func(mq.Reply)) error {
+func (s *slot) changeTopology(op mq.Op, onSuccess func(mq.Reply)) error {
 	return s.runAsync(func(ctx context.Context) error {
 		r, err := s.conn.session.Change(ctx, op)
 		if err == nil {
-			done(r)
+			onSuccess(r)
 		}
 		return err
 	})
@@ -196,16 +196,16 @@ func (s *slot) replyUnlessNoWait(noWait bool, m wire.Method) func(mq.Reply) {
 	}
 }
 
-// queueName resolves a queue argument. An empty name refers to the last queue declared on the channel
+// resolveQueueName resolves a queue argument. An empty name refers to the last queue declared on the channel
 // (§1.7.2.3).
-func (s *slot) queueName(name string) (string, error) {
+func (s *slot) resolveQueueName(name string) (string, error) {
 	if name = stripNewlines(name); name != "" {
 		return name, nil
 	}
-	if s.ch.lastDeclared == "" {
+	if s.ch.lastDeclaredQueue == "" {
 		return "", mq.Errorf(mq.NotFound, "no previously declared queue")
 	}
-	return s.ch.lastDeclared, nil
+	return s.ch.lastDeclaredQueue, nil
 }
 
 // stripNewlines removes CR and LF from a name, as RabbitMQ does.

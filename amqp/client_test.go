@@ -145,23 +145,23 @@ func TestConcurrentChannels(t *testing.T) {
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for n := range 4 {
 		c := dial(t, s)
 		for k := range 8 {
-			all.Go(func() {
-				if err := pingPong(ctx, c, fmt.Sprintf("q%d-%d", n, k)); err != nil {
+			wg.Go(func() {
+				if err := publishAndConsume(ctx, c, fmt.Sprintf("q%d-%d", n, k)); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 	}
-	all.Wait()
+	wg.Wait()
 	testwait.For(t, "every consumer to end", func() bool { return s.Stats().Consumers == 0 })
 }
 
-// pingPong publishes to its own queue and consumes, over several channels in turn.
-func pingPong(ctx context.Context, c *amqp091.Connection, queue string) error {
+// publishAndConsume publishes to its own queue and consumes, over several channels in turn.
+func publishAndConsume(ctx context.Context, c *amqp091.Connection, queue string) error {
 	for range 5 {
 		ch, err := c.Channel()
 		if err != nil {

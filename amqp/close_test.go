@@ -82,7 +82,7 @@ func TestStopDoesNotWaitForLingeringSocket(t *testing.T) {
 func TestSessionEndsBeforeServerClose(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
-	for _, end := range []func(c *amqptest.Client){
+	for _, closeConn := range []func(c *amqptest.Client){
 		func(c *amqptest.Client) { c.Send(2, &wire.QueueDeclare{}) }, // a protocol error: channel 2 is not open
 		func(*amqptest.Client) { b.Force(mq.Errorf(mq.ConnectionForced, "asked for")) },
 		func(*amqptest.Client) { s.CloseConnection(s.Connections()[0].Name, "asked for") },
@@ -90,7 +90,7 @@ func TestSessionEndsBeforeServerClose(t *testing.T) {
 		c := s.Dial(t).Open(1)
 		c.Send(1, &wire.QueueDeclare{Queue: "mine", Exclusive: true})
 		amqptest.Expect[wire.QueueDeclareOk](c)
-		end(c)
+		closeConn(c)
 		if _, got := c.Next(); b.Sessions() != 0 {
 			t.Errorf("%d sessions after %T", b.Sessions(), got.Method)
 		}
@@ -109,7 +109,7 @@ func TestDisconnectDuringBlockedPublishRequeuesUnacked(t *testing.T) {
 		c.Send(1, &wire.BasicConsume{Queue: "q"})
 		amqptest.Expect[wire.BasicConsumeOk](c)
 		amqptest.ExpectContent[wire.BasicDeliver](c)
-		entered, _ := gate(b, "publish")
+		entered, _ := blockCalls(b, "publish")
 		publish(c, "q", "waits for ever")
 		<-entered
 		c.Conn.Close()

@@ -35,9 +35,9 @@ type Config struct {
 
 // Protocol is AMQP 0-9-1 as a frontend.Protocol. It holds the pools that its connections share.
 type Protocol struct {
-	config   func() Config
-	items    sync.Pool   // *[]item for write queues
-	contents buffer.Pool // buffers for published content, reused once the broker has copied it
+	config      func() Config
+	itemPool    sync.Pool   // *[]item for write queues
+	contentPool buffer.Pool // buffers for published content, reused once the broker has copied it
 }
 
 // New returns the protocol. It calls config for each new connection.

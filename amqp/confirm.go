@@ -13,7 +13,7 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 		return mq.Errorf(mq.PreconditionFailed, "cannot switch from tx to confirm mode")
 	}
 	if s.ch.confirms == nil {
-		s.ch.confirms = newConfirms(s.conn.out, s.ch)
+		s.ch.confirms = newConfirmTracker(s.conn.out, s.ch)
 		s.ch.sharedConfirms.Store(s.ch.confirms)
 	}
 	if !m.NoWait {
@@ -22,24 +22,24 @@ func (s *slot) confirmSelect(m *wire.ConfirmSelect) error {
 	return nil
 }
 
-// confirms sends the publisher confirms of a channel.
+// confirmTracker sends the publisher confirms of a channel.
 //
 // Consecutive outcomes are sent as one ack or nack with "multiple". An outcome that arrives while an earlier
 // tag is pending is held as long as the writer is busy, and is sent individually when the writer is idle.
-type confirms struct {
+type confirmTracker struct {
 	out *writeQueue
 	ch  *channel
 
-	mu   sync.Mutex // guards all below
-	last uint64     // the last tag assigned
+	mu      sync.Mutex // guards all below
+	lastTag uint64     // the last tag assigned
 	// window[head:] holds the states of the tags base, base+1, …, last.
-	window []confirmState
-	head   int
-	base   uint64
-	// outOfOrder holds the tags whose outcome arrived while an older tag was pending.
-	outOfOrder []uint64
-	scheduled  bool // an itemConfirms is in the write queue
-	closed     bool // the channel has closed, so no more confirms are sent
+	window  []confirmState
+	head    int
+	baseTag uint64
+	// outOfOrderTrackers holds the tags whose outcome arrived while an older tag was pending.
+	outOfOrderTags []uint64
+	writeScheduled bool // an itemConfirms is in the write queue
+	closed         bool // the channel has closed, so no more confirms are sent
 }
 
 type confirmState uint8
@@ -66,12 +66,12 @@ func (k confirmState) afterSend() confirmState {
 // outOfOrderMax is the number of out-of-order confirms above which they are sent even if the writer is busy.
 const outOfOrderMax = 1024
 
-func newConfirms(out *writeQueue, ch *channel) *confirms {
-	return &confirms{out: out, ch: ch, base: 1}
+func newConfirmTracker(out *writeQueue, ch *channel) *confirmTracker {
+	return &confirmTracker{out: out, ch: ch, baseTag: 1}
 }
 
 // nextTag assigns a tag to a publish.
-func (c *confirms) nextTag() uint64 {
+func (c *confirmTracker) nextTag() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.head > 1024 && c.head > len(c.window)/2 {
@@ -79,25 +79,25 @@ func (c *confirms) nextTag() uint64 {
 		c.head = 0
 	}
 	c.window = append(c.window, confirmPending)
-	c.last++
-	return c.last
+	c.lastTag++
+	return c.lastTag
 }
 
 // Confirm implements mq.Confirmer.
-func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
+func (c *confirmTracker) Confirm(tag uint64, o mq.Outcome) {
 	if c.recordOutcome(tag, o) {
 		c.out.queueConfirms(c)
 	}
 }
 
 // recordOutcome stores an outcome and reports whether the writer must be notified.
-func (c *confirms) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
+func (c *confirmTracker) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed || tag < c.base || tag > c.last {
+	if c.closed || tag < c.baseTag || tag > c.lastTag {
 		return false
 	}
-	state := &c.window[c.head+int(tag-c.base)]
+	state := &c.window[c.head+int(tag-c.baseTag)]
 	if *state != confirmPending {
 		return false
 	}
@@ -105,59 +105,59 @@ func (c *confirms) recordOutcome(tag uint64, o mq.Outcome) (wake bool) {
 	if o.Nacked() {
 		*state = confirmNack
 	}
-	if tag != c.base {
-		c.outOfOrder = append(c.outOfOrder, tag)
+	if tag != c.baseTag {
+		c.outOfOrderTags = append(c.outOfOrderTags, tag)
 	}
-	wake = !c.scheduled
-	c.scheduled = true
+	wake = !c.writeScheduled
+	c.writeScheduled = true
 	return wake
 }
 
 // close stops further confirms. It is called when the channel's last method is written.
-func (c *confirms) close() {
+func (c *confirmTracker) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	c.window, c.head, c.outOfOrder = nil, 0, nil // the management API may still read window
+	c.window, c.head, c.outOfOrderTags = nil, 0, nil // the management API may still read window
 }
 
 // appendInOrder appends frames for all outcomes before the first pending tag. more reports that out-of-order
 // outcomes remain, for which the writer calls appendOutOfOrder when it is idle.
-func (c *confirms) appendInOrder(dst []byte) (_ []byte, more bool) {
+func (c *confirmTracker) appendInOrder(dst []byte) (_ []byte, more bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.scheduled = false
+	c.writeScheduled = false
 	if c.closed {
 		return dst, false
 	}
 	for c.head < len(c.window) && c.window[c.head] != confirmPending {
 		// A run ends at a tag that was already confirmed with the opposite outcome, because some clients
 		// would apply the "multiple" to that tag too.
-		kind, unsent, last := c.window[c.head], 0, uint64(0)
+		kind, unsentCount, runEndTag := c.window[c.head], 0, uint64(0)
 		for c.head < len(c.window) && (c.window[c.head] == kind || c.window[c.head] == kind.afterSend()) {
 			if c.window[c.head] != kind.afterSend() {
-				unsent++
-				last = c.base
+				unsentCount++
+				runEndTag = c.baseTag
 			}
 			c.head++
-			c.base++
+			c.baseTag++
 		}
-		dst = c.appendConfirm(dst, kind, last, unsent)
+		dst = c.appendConfirm(dst, kind, runEndTag, unsentCount)
 	}
 	if c.head == len(c.window) {
-		c.window, c.head, c.outOfOrder = c.window[:0], 0, c.outOfOrder[:0]
+		c.window, c.head, c.outOfOrderTags = c.window[:0], 0, c.outOfOrderTags[:0]
 		if cap(c.window) > 4*outOfOrderMax {
-			c.window, c.outOfOrder = nil, nil
+			c.window, c.outOfOrderTags = nil, nil
 		}
 	}
-	if len(c.outOfOrder) > outOfOrderMax {
+	if len(c.outOfOrderTags) > outOfOrderMax {
 		return c.appendOutOfOrderLocked(dst), false
 	}
-	return dst, len(c.outOfOrder) > 0
+	return dst, len(c.outOfOrderTags) > 0
 }
 
 // appendOutOfOrder appends one frame for each out-of-order outcome.
-func (c *confirms) appendOutOfOrder(dst []byte) []byte {
+func (c *confirmTracker) appendOutOfOrder(dst []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -166,21 +166,21 @@ func (c *confirms) appendOutOfOrder(dst []byte) []byte {
 	return c.appendOutOfOrderLocked(dst)
 }
 
-func (c *confirms) appendOutOfOrderLocked(dst []byte) []byte {
-	for _, tag := range c.outOfOrder {
-		if tag < c.base {
+func (c *confirmTracker) appendOutOfOrderLocked(dst []byte) []byte {
+	for _, tag := range c.outOfOrderTags {
+		if tag < c.baseTag {
 			continue // already covered by a confirm with "multiple"
 		}
-		state := &c.window[c.head+int(tag-c.base)]
+		state := &c.window[c.head+int(tag-c.baseTag)]
 		dst = c.appendConfirm(dst, *state, tag, 1)
 		*state = state.afterSend()
 	}
-	c.outOfOrder = c.outOfOrder[:0]
+	c.outOfOrderTags = c.outOfOrderTags[:0]
 	return dst
 }
 
 // appendConfirm appends one ack or nack that covers count tags, the last of which is tag.
-func (c *confirms) appendConfirm(dst []byte, kind confirmState, tag uint64, count int) []byte {
+func (c *confirmTracker) appendConfirm(dst []byte, kind confirmState, tag uint64, count int) []byte {
 	switch {
 	case count == 0:
 		return dst

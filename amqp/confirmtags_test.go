@@ -14,19 +14,19 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		b := newHarness(t)
-		c := newConfirms(b.conn.out, b.slot.ch)
+		c := newConfirmTracker(b.conn.out, b.slot.ch)
 		const tags = 3000
 		want, received := [tags + 1]mq.Outcome{}, [tags + 1]mq.Outcome{}
-		var waiting []uint64
+		var pendingTags []uint64
 		var buf []byte
-		for next := 1; next <= tags || len(waiting) > 0; {
+		for next := 1; next <= tags || len(pendingTags) > 0; {
 			if next <= tags && rnd.IntN(2) == 0 {
-				waiting = append(waiting, c.nextTag())
+				pendingTags = append(pendingTags, c.nextTag())
 				next++
-			} else if len(waiting) > 0 {
-				at := rnd.IntN(min(len(waiting), 1+rnd.IntN(20)))
-				tag := waiting[at]
-				waiting = append(waiting[:at], waiting[at+1:]...)
+			} else if len(pendingTags) > 0 {
+				i := rnd.IntN(min(len(pendingTags), 1+rnd.IntN(20)))
+				tag := pendingTags[i]
+				pendingTags = append(pendingTags[:i], pendingTags[i+1:]...)
 				want[tag] = mq.Confirmed
 				if rnd.IntN(5) == 0 {
 					want[tag] = mq.Rejected
@@ -57,7 +57,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 // A channel may close while the management API is listing it.
 func TestPendingCountIsZeroAfterClose(t *testing.T) {
 	b := newHarness(t)
-	c := newConfirms(b.conn.out, b.slot.ch)
+	c := newConfirmTracker(b.conn.out, b.slot.ch)
 	c.nextTag()
 	c.nextTag()
 	c.recordOutcome(1, mq.Confirmed)

@@ -58,7 +58,7 @@ type conn struct {
 	disconnected   bool                // no more frames are expected from the client
 	onPublishWait  func(reason string) // the mq.Publish.Waits callback for the reader goroutine, allocated once
 
-	readBuffer atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
+	readBufferBytes atomic.Int64 // size of the read buffer when the reader last waited; read by any goroutine
 	// serverClose is the server's connection.close, or nil. Any goroutine may access it.
 	serverClose atomic.Pointer[wire.ConnectionClose]
 }
@@ -69,8 +69,8 @@ type capabilities struct {
 }
 
 func newConn(p *Protocol, base *frontend.Conn) *conn {
-	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotPruneThreshold: slotsKept}
-	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.items), base.OutputMemory()}
+	c := &conn{Conn: base, protocol: p, config: p.config().withDefaults(), slots: map[uint16]*slot{}, slotPruneThreshold: retainedSlotsMin}
+	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.itemPool), base.OutputMemory()}
 	c.onPublishWait = func(reason string) {
 		c.flushPending()
 		c.Blocked(reason)
@@ -90,8 +90,8 @@ func (c *conn) serve() {
 	w := newEncoder(c)
 	// The connection times out after two intervals without traffic (§4.2.7).
 	tick := c.StartHeartbeats(frontend.Heartbeats{Interval: c.heartbeat / 2, Timeout: 2 * c.heartbeat, Stalled: c.out.IsStalled})
-	var writing sync.WaitGroup
-	writing.Go(func() {
+	var writer sync.WaitGroup
+	writer.Go(func() {
 		defer c.Recover("writer")
 		if c.out.Run(w.encode, frontend.Keepalive{Frame: heartbeatFrame, Tick: tick}) == nil {
 			return
@@ -109,7 +109,7 @@ func (c *conn) serve() {
 	c.queueFinalMethod()
 	c.out.Finish()
 	defer context.AfterFunc(c.Shutdown(), c.setCloseDeadline)()
-	writing.Wait()
+	writer.Wait()
 	if !c.disconnected {
 		c.awaitClientClose()
 	}
@@ -120,7 +120,7 @@ func (c *conn) readLoop() {
 	defer c.Recover("reader")
 	for !c.Closing() {
 		if !c.frames.Ready() {
-			c.readBuffer.Store(int64(c.frames.Size()))
+			c.readBufferBytes.Store(int64(c.frames.Size()))
 			c.flushPending()
 		}
 		f, err := c.frames.Next()
@@ -267,7 +267,7 @@ func (c *conn) drainChannels() {
 			return
 		case <-time.After(c.Config.CloseTimeout):
 		}
-		if !c.isPublishing() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
+		if !c.hasPublishesWithoutConfirms() || c.Shutdown().Err() != nil || !time.Now().Before(deadline) {
 			c.Cancel()
 		}
 	}
@@ -275,10 +275,10 @@ func (c *conn) drainChannels() {
 	<-done
 }
 
-// isPublishing reports whether a busy channel has publishes without confirms.
-func (c *conn) isPublishing() bool {
+// hasPublishesWithoutConfirms reports whether a busy channel has publishes without confirms.
+func (c *conn) hasPublishesWithoutConfirms() bool {
 	for _, s := range c.slots {
-		if s.publishing.Load() {
+		if s.publishingWithoutConfirms.Load() {
 			return true
 		}
 	}

@@ -76,7 +76,7 @@ func TestAckSingleAndMultiple(t *testing.T) {
 // Settling a delivery that the broker recalled is not an error and has no effect, even if the message was
 // redelivered.
 func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
-	for _, late := range []struct {
+	for _, tt := range []struct {
 		name string
 		send wire.Method
 	}{
@@ -85,7 +85,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 		{"nack with requeue", &wire.BasicNack{DeliveryTag: 2, Requeue: true}},
 		{"multiple", &wire.BasicAck{DeliveryTag: 2, Multiple: true}},
 	} {
-		t.Run(late.name, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			b := frontendtest.New()
 			c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
 			c.Declare(1, "q")
@@ -100,7 +100,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 					t.Fatalf("got %+v", d)
 				}
 			}
-			c.Send(1, late.send)
+			c.Send(1, tt.send)
 			c.ExpectNothing(1)
 			if got := b.Settled(); len(got) != 0 {
 				t.Errorf("settled = %v, want none: the redeliveries are still unacknowledged", got)

@@ -16,20 +16,20 @@ type closeOnConsumeBroker struct{ *frontendtest.Broker }
 
 type closeOnConsumeSession struct {
 	frontend.BrokerSession
-	forced func(*mq.Error)
+	forceClose func(*mq.Error)
 }
 
-func (b closeOnConsumeBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, u, vhost, forced)
-	return closeOnConsumeSession{s, forced}, err
+func (b closeOnConsumeBroker) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forceClose)
+	return closeOnConsumeSession{s, forceClose}, err
 }
 
-func (s closeOnConsumeSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s closeOnConsumeSession) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	if _, err := s.Publish(ctx, &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}); err != nil {
 		return 0, err
 	}
-	s.forced(mq.Errorf(mq.ConnectionForced, "the node is drained"))
-	return s.BrokerSession.Consume(ctx, spec, to)
+	s.forceClose(mq.Errorf(mq.ConnectionForced, "the node is drained"))
+	return s.BrokerSession.Consume(ctx, spec, sink)
 }
 
 func TestNoAckConsumerStartedDuringCloseReceivesMessages(t *testing.T) {

@@ -19,8 +19,8 @@ type consumer struct {
 	ch                   *channel
 	tag                  string
 	noAck                bool
-	supportsCancelNotify bool    // the client understands basic.cancel
-	origin               *origin // used to compute message identities for a link; nil unless the link requested them
+	supportsCancelNotify bool         // the client understands basic.cancel
+	lineageHash          *lineageHash // used to compute message identities for a link; nil unless the link requested them
 
 	credit credit // limits its unacknowledged deliveries
 	// resizeLock is held while the consumer's credit is sent to the broker. It is a Go channel, because a
@@ -36,8 +36,8 @@ type consumer struct {
 	cancelledEarly  bool          // Cancelled was called before started was set
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
-	recalled    []uint64    // sorted tags of deliveries that the broker recalled, kept until the writer skips them
-	anyRecalled atomic.Bool // recalled is not empty; the writer reads it without the lock
+	recalledTags    []uint64    // sorted tags of deliveries that the broker recalled, kept until the writer skips them
+	hasRecalledTags atomic.Bool // recalled is not empty; the writer reads it without the lock
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -61,11 +61,11 @@ func (c *consumer) Cancelled(error) {
 	}
 }
 
-// qos handles basic.qos. With the global flag, it immediately limits the total of the channel's
+// handleQos handles basic.qos. With the global flag, it immediately limits the total of the channel's
 // unacknowledged deliveries. Without the flag, it removes that limit and sets the prefetch count of each
 // consumer. Unlike in RabbitMQ, the count also applies to existing consumers, so that clients can adapt it to
 // their load.
-func (s *slot) qos(m *wire.BasicQos) error {
+func (s *slot) handleQos(m *wire.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return mq.Errorf(mq.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
 	}
@@ -77,26 +77,26 @@ func (s *slot) qos(m *wire.BasicQos) error {
 		s.ch.sharedPrefetch.Store(uint32(m.PrefetchCount))
 	}
 	ch := s.ch
-	resized, changed := s.conn.out.setLimit(ch, limit)
-	if changed != nil {
-		s.conn.limiters.Go(func() { s.conn.enforceLimit(ch, changed) })
+	resizedConsumers, limiterWake := s.conn.out.setLimit(ch, limit)
+	if limiterWake != nil {
+		s.conn.limiters.Go(func() { s.conn.enforceLimit(ch, limiterWake) })
 	}
-	if len(resized) == 0 {
+	if len(resizedConsumers) == 0 {
 		s.reply(&wire.BasicQosOk{})
 		return nil
 	}
 	return s.runAsync(func(ctx context.Context) error {
-		for _, k := range resized {
-			s.conn.resize(ctx, k)
+		for _, k := range resizedConsumers {
+			s.conn.syncCredit(ctx, k)
 		}
 		s.reply(&wire.BasicQosOk{})
 		return nil
 	})
 }
 
-// consume handles basic.consume.
-func (s *slot) consume(m *wire.BasicConsume) error {
-	queue, err := s.queueName(m.Queue)
+// handleConsume handles basic.consume.
+func (s *slot) handleConsume(m *wire.BasicConsume) error {
+	queue, err := s.resolveQueueName(m.Queue)
 	if err != nil {
 		return err
 	}
@@ -107,24 +107,24 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 		takeOffsetName(&spec)
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
-		n, whole := mq.Int(v)
-		if !whole || n != int64(int32(n)) {
+		n, isInteger := mq.Int(v)
+		if !isInteger || n != int64(int32(n)) {
 			return mq.Errorf(mq.PreconditionFailed, "invalid arg 'x-priority' for queue '%s' in vhost '%s': \"expected integer, got %s\"",
 				queue, s.conn.VHost(), mq.TypeName(v))
 		}
 		spec.Priority = int32(n)
 	}
 	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, supportsCancelNotify: s.conn.caps.consumerCancelNotify,
-		origin: s.ch.link.origin, resizeLock: make(chan struct{}, 1)}
+		lineageHash: s.ch.link.lineageHash, resizeLock: make(chan struct{}, 1)}
 	if !k.noAck {
-		spec.Credit = uint32(s.ch.deliveries.limit) // only the slot's owner changes limit
+		spec.Credit = uint32(s.ch.deliveries.globalPrefetch) // only the slot's owner changes limit
 	}
 	k.credit = credit{spec.Prefetch, spec.Credit}
 	k.brokerCredit = k.credit
 	if k.tag == "" {
 		k.tag = newConsumerTag()
 	}
-	if s.conn.out.consumer(s.ch, k.tag) != nil {
+	if s.conn.out.findConsumer(s.ch, k.tag) != nil {
 		return mq.Errorf(mq.NotAllowed, "attempt to reuse consumer tag '%s'", k.tag)
 	}
 	if k.noAck && s.conn.out.isClosing() { // a closing connection drops responses, so consume-ok could not be sent
@@ -136,14 +136,14 @@ func (s *slot) consume(m *wire.BasicConsume) error {
 	return s.runAsync(func(ctx context.Context) error {
 		id, err := s.ch.Consume(ctx, k.tag, spec, k)
 		if err != nil {
-			s.conn.out.clearEarly(k)
+			s.conn.out.clearEarlyDeliveries(k)
 			return err
 		}
-		var ok wire.Method
+		var consumeOk wire.Method
 		if !m.NoWait {
-			ok = &wire.BasicConsumeOk{ConsumerTag: k.tag}
+			consumeOk = &wire.BasicConsumeOk{ConsumerTag: k.tag}
 		}
-		s.conn.out.startConsumer(k, id, ok)
+		s.conn.out.startConsumer(k, id, consumeOk)
 		return nil
 	})
 }
@@ -158,18 +158,18 @@ func newConsumerTag() string {
 // cancelConsumer handles basic.cancel. An unknown tag is not an error, because the broker may have cancelled
 // the consumer concurrently (§1.8.3.5).
 func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
-	k := s.conn.out.consumer(s.ch, m.ConsumerTag)
-	done := func() {
+	k := s.conn.out.findConsumer(s.ch, m.ConsumerTag)
+	sendCancelOk := func() {
 		if !m.NoWait {
 			s.reply(&wire.BasicCancelOk{ConsumerTag: m.ConsumerTag})
 		}
 	}
 	if k == nil {
-		done()
+		sendCancelOk()
 		return nil
 	}
-	if k == s.ch.replies {
-		s.ch.replies, s.ch.replyTo = nil, ""
+	if k == s.ch.replyConsumer {
+		s.ch.replyConsumer, s.ch.replyTo = nil, ""
 	}
 	s.conn.out.markCancelling(k) // cancelling may auto-delete the queue, which must not trigger a basic.cancel
 	return s.runAsync(func(ctx context.Context) error {
@@ -180,7 +180,7 @@ func (s *slot) cancelConsumer(m *wire.BasicCancel) error {
 		if err := s.requeueOrphans(); err != nil {
 			return err
 		}
-		done()
+		sendCancelOk()
 		return nil
 	})
 }
@@ -209,13 +209,13 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	for _, ch := range channels {
 		consumers = append(consumers, c.out.allConsumers(ch)...)
 	}
-	var pausing sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, k := range consumers {
 		c.out.markCancelling(k)
 		if !k.noAck {
 			c.out.endConsumer(k) // the client cannot settle later deliveries
 		}
-		pausing.Go(func() {
+		wg.Go(func() {
 			defer c.Recover("pause")
 			if err := c.session.Pause(ctx, k.id); err != nil {
 				c.Log.Warn("failed to pause a consumer of a closed channel", "chan", k.ch.number, "err", err)
@@ -223,7 +223,7 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 			c.out.endConsumer(k)
 		})
 	}
-	pausing.Wait()
+	wg.Wait()
 	for _, ch := range channels {
 		held, unsent := c.out.drainDeliveries(ch)
 		ch.CountSettled(mq.Requeue, len(held))
@@ -239,9 +239,9 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	return consumers
 }
 
-// get handles basic.get.
-func (s *slot) get(m *wire.BasicGet) error {
-	queue, err := s.queueName(m.Queue)
+// handleGet handles basic.get.
+func (s *slot) handleGet(m *wire.BasicGet) error {
+	queue, err := s.resolveQueueName(m.Queue)
 	if err != nil {
 		return err
 	}

@@ -14,14 +14,14 @@ type deliveryState struct {
 	lastTag   uint64
 	unacked   frontend.UnackedSet[struct{}]
 	consumers map[string]*consumer // started consumers, by tag
-	// limit is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
-	limit       int
-	limiterWake chan struct{} // wakes enforceLimit; nil if it is not running
-	throttled   bool          // a consumer's credit is below the limit
-	// parked holds the deliveries that exceed the limit, oldest first. The consumers' credit bounds its
+	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
+	globalPrefetch int
+	limiterWake    chan struct{} // wakes enforceLimit; nil if it is not running
+	throttled      bool          // a consumer's credit is below the limit
+	// parkedDeliveries holds the deliveries that exceed the limit, oldest first. The consumers' credit bounds its
 	// length.
-	parked      []parkedDelivery
-	lastRelease time.Time // when a parked delivery was last sent
+	parkedDeliveries []parkedDelivery
+	lastUnparkTime   time.Time // when a parked delivery was last sent
 	// orphans are deliveries that arrived after their channel or consumer ended. They must be requeued.
 	orphans []mq.Held
 	closed  bool
@@ -34,23 +34,23 @@ type deliveryState struct {
 type parkedDelivery struct {
 	consumer *consumer
 	delivery mq.Delivery
-	since    time.Time
+	parkedAt time.Time
 }
 
 // deliver queues a delivery for the writer, or holds it until it can be sent.
 func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 	o.Lock()
 	defer o.Unlock()
-	l := &c.ch.deliveries
+	state := &c.ch.deliveries
 	switch {
-	case l.closed || c.ended:
+	case state.closed || c.ended:
 		if !c.noAck {
-			l.orphans = append(l.orphans, d.Held())
+			state.orphans = append(state.orphans, d.Held())
 		}
 	case !c.started: // before basic.consume-ok
 		c.earlyDeliveries = append(c.earlyDeliveries, *d)
 		o.memory.Add(memoryBytes(d.Content))
-	case l.mustPark(c):
+	case state.mustPark(c):
 		o.park(c, d)
 	default:
 		o.queueDelivery(c, d)
@@ -58,31 +58,31 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 }
 
 // mustPark reports whether the channel-wide limit delays a delivery to c. No-ack consumers are not limited.
-func (l *deliveryState) mustPark(c *consumer) bool {
-	return !c.noAck && (len(l.parked) > 0 || l.limit > 0 && l.unacked.Counted() >= l.limit)
+func (state *deliveryState) mustPark(c *consumer) bool {
+	return !c.noAck && (len(state.parkedDeliveries) > 0 || state.globalPrefetch > 0 && state.unacked.Counted() >= state.globalPrefetch)
 }
 
 // park holds a delivery until the limit allows it.
 func (o *writeQueue) park(c *consumer, d *mq.Delivery) {
-	l := &c.ch.deliveries
+	state := &c.ch.deliveries
 	o.memory.Add(memoryBytes(d.Content))
-	l.parked = append(l.parked, parkedDelivery{c, *d, time.Now()})
-	if len(l.parked) == 1 {
-		l.wakeLimiter()
+	state.parkedDeliveries = append(state.parkedDeliveries, parkedDelivery{c, *d, time.Now()})
+	if len(state.parkedDeliveries) == 1 {
+		state.wakeLimiter()
 	}
 }
 
 // queueDelivery assigns a tag to a delivery and queues it. The caller holds the lock.
 func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
-	l := &c.ch.deliveries
-	l.lastTag++
+	state := &c.ch.deliveries
+	state.lastTag++
 	if !c.noAck {
-		l.unacked.Add(l.lastTag, d.Held(), true, struct{}{})
+		state.unacked.Add(state.lastTag, d.Held(), true, struct{}{})
 	}
-	c.lastTag = l.lastTag
+	c.lastTag = state.lastTag
 	o.add(&item{
 		kind: itemDeliver, redelivered: d.Redelivered, channel: c.ch.number,
-		tag: l.lastTag, consumerID: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
+		tag: state.lastTag, consumerID: d.Consumer, queue: d.Queue, seq: d.Seq, content: d.Content, memory: d.Memory, consumer: c,
 	})
 }
 
@@ -90,64 +90,64 @@ func (o *writeQueue) queueDelivery(c *consumer, d *mq.Delivery) {
 func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 	o.Lock()
 	defer o.Unlock()
-	l := &ch.deliveries
-	l.lastTag++
+	state := &ch.deliveries
+	state.lastTag++
 	ch.CountGet(noAck, d.Redelivered)
 	if !noAck {
-		l.unacked.Add(l.lastTag, d.Held(), false, struct{}{})
+		state.unacked.Add(state.lastTag, d.Held(), false, struct{}{})
 	}
 	o.add(&item{
 		kind: itemGetOk, redelivered: d.Redelivered, noAck: noAck, channel: ch.number,
-		tag: l.lastTag, content: d.Content, remaining: d.Remaining, queue: d.Queue, seq: d.Seq, origin: ch.link.origin,
+		tag: state.lastTag, content: d.Content, remainingMessages: d.Remaining, queue: d.Queue, seq: d.Seq, lineageHash: ch.link.lineageHash,
 	})
 }
 
 // releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds the lock.
-func (o *writeQueue) releaseParked(l *deliveryState) {
+func (o *writeQueue) releaseParked(state *deliveryState) {
 	n := 0
-	for n < len(l.parked) && !l.closed && (l.limit == 0 || l.unacked.Counted() < l.limit) {
-		o.queueDelivery(l.parked[n].consumer, &l.parked[n].delivery)
-		o.releaseMemory(&l.parked[n].delivery)
+	for n < len(state.parkedDeliveries) && !state.closed && (state.globalPrefetch == 0 || state.unacked.Counted() < state.globalPrefetch) {
+		o.queueDelivery(state.parkedDeliveries[n].consumer, &state.parkedDeliveries[n].delivery)
+		o.releaseMemory(&state.parkedDeliveries[n].delivery)
 		n++
 	}
 	if n > 0 {
-		l.lastRelease = time.Now()
+		state.lastUnparkTime = time.Now()
 	}
-	clear(l.parked[:n])
-	if l.parked = l.parked[n:]; len(l.parked) == 0 {
-		l.parked = nil
+	clear(state.parkedDeliveries[:n])
+	if state.parkedDeliveries = state.parkedDeliveries[n:]; len(state.parkedDeliveries) == 0 {
+		state.parkedDeliveries = nil
 	}
-	if l.throttled {
-		l.wakeLimiter()
+	if state.throttled {
+		state.wakeLimiter()
 	}
 }
 
 // setLimit sets the channel-wide prefetch limit and updates the consumers' credit. It returns the consumers
 // whose credit changed. If changed is not nil, the caller must start enforceLimit with it.
-func (o *writeQueue) setLimit(ch *channel, limit int) (resized []*consumer, changed chan struct{}) {
+func (o *writeQueue) setLimit(ch *channel, limit int) (resizedConsumers []*consumer, limiterWake chan struct{}) {
 	o.Lock()
 	defer o.Unlock()
-	l := &ch.deliveries
-	l.limit, l.throttled = limit, false
-	o.releaseParked(l)
-	for _, k := range l.consumers {
+	state := &ch.deliveries
+	state.globalPrefetch, state.throttled = limit, false
+	o.releaseParked(state)
+	for _, k := range state.consumers {
 		if k.noAck {
 			continue
 		}
 		if want := (credit{uint32(ch.prefetch), uint32(limit)}); k.credit != want {
 			k.credit = want
-			resized = append(resized, k)
+			resizedConsumers = append(resizedConsumers, k)
 		}
 	}
-	sortByLastDelivery(resized)
+	sortByLastDelivery(resizedConsumers)
 	switch {
-	case l.limiterWake != nil:
-		l.wakeLimiter()
+	case state.limiterWake != nil:
+		state.wakeLimiter()
 	case limit > 0:
-		l.limiterWake = make(chan struct{}, 1)
-		changed = l.limiterWake
+		state.limiterWake = make(chan struct{}, 1)
+		limiterWake = state.limiterWake
 	}
-	return resized, changed
+	return resizedConsumers, limiterWake
 }
 
 // markSettled marks the deliveries that a settlement covers and appends them to dst. It returns false if the
@@ -185,28 +185,28 @@ func (o *writeQueue) recall(c *consumer, seqs []mq.Seq) {
 		}
 		return found
 	}
-	l := &c.ch.deliveries
+	state := &c.ch.deliveries
 	c.earlyDeliveries = slices.DeleteFunc(c.earlyDeliveries, func(d mq.Delivery) bool { return drop(&d) })
-	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
-	l.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalled = append(c.recalled, tag) })
-	slices.Sort(c.recalled)
-	c.anyRecalled.Store(len(c.recalled) > 0)
-	o.releaseParked(l)
+	state.parkedDeliveries = slices.DeleteFunc(state.parkedDeliveries, func(p parkedDelivery) bool { return p.consumer == c && drop(&p.delivery) })
+	state.unacked.Recall(c.id, seqs, func(tag uint64, _ struct{}) { c.recalledTags = append(c.recalledTags, tag) })
+	slices.Sort(c.recalledTags)
+	c.hasRecalledTags.Store(len(c.recalledTags) > 0)
+	o.releaseParked(state)
 }
 
 // isRecalled reports whether the broker recalled the delivery that the writer is about to encode. The writer
 // skips such a delivery: the client could not settle it, and the message's redelivery could time out while it
 // waits behind the obsolete copy.
 func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
-	if !c.anyRecalled.Load() {
+	if !c.hasRecalledTags.Load() {
 		return false
 	}
 	o.Lock()
 	defer o.Unlock()
-	written, found := slices.BinarySearch(c.recalled, tag)
-	if c.recalled = c.recalled[written:]; len(c.recalled) == 0 {
-		c.recalled = nil
-		c.anyRecalled.Store(false)
+	i, found := slices.BinarySearch(c.recalledTags, tag)
+	if c.recalledTags = c.recalledTags[i:]; len(c.recalledTags) == 0 {
+		c.recalledTags = nil
+		c.hasRecalledTags.Store(false)
 	}
 	return found
 }
@@ -234,43 +234,43 @@ func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
-	l := &ch.deliveries
-	l.unacked.Drain(func(h mq.Held, _ struct{}) { held = append(held, h) })
-	for _, p := range l.parked {
+	state := &ch.deliveries
+	state.unacked.Drain(func(h mq.Held, _ struct{}) { held = append(held, h) })
+	for _, p := range state.parkedDeliveries {
 		unsent = append(unsent, p.delivery.Held())
 		o.releaseMemory(&p.delivery)
 	}
-	unsent = append(unsent, l.orphans...)
-	l.parked, l.orphans = nil, nil
+	unsent = append(unsent, state.orphans...)
+	state.parkedDeliveries, state.orphans = nil, nil
 	return held, unsent
 }
 
 // startConsumer registers a consumer under its tag. It queues the response ok, if not nil, and then the
 // deliveries that arrived before the consumer started.
-func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, ok wire.Method) {
+func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, consumeOk wire.Method) {
 	o.Lock()
 	defer o.Unlock()
 	if c.ch.deliveries.closed {
-		o.clearEarlyLocked(c)
+		o.clearEarlyDeliveriesLocked(c)
 		return
 	}
-	l := &c.ch.deliveries
-	if l.consumers == nil {
-		l.consumers = map[string]*consumer{}
+	state := &c.ch.deliveries
+	if state.consumers == nil {
+		state.consumers = map[string]*consumer{}
 	}
-	l.consumers[c.tag] = c
+	state.consumers[c.tag] = c
 	c.id, c.started = id, true
-	if ok != nil {
-		o.add(&item{channel: c.ch.number, method: ok, consumer: c})
+	if consumeOk != nil {
+		o.add(&item{channel: c.ch.number, method: consumeOk, consumer: c})
 	}
 	for i := range c.earlyDeliveries {
-		if d := &c.earlyDeliveries[i]; l.mustPark(c) {
+		if d := &c.earlyDeliveries[i]; state.mustPark(c) {
 			o.park(c, d)
 		} else {
 			o.queueDelivery(c, d)
 		}
 	}
-	o.clearEarlyLocked(c)
+	o.clearEarlyDeliveriesLocked(c)
 	if c.cancelledEarly {
 		o.handleBrokerCancel(c)
 	}
@@ -288,13 +288,13 @@ func (o *writeQueue) markCancelling(c *consumer) {
 // supports that and is not cancelling the consumer itself. The caller holds the lock.
 func (o *writeQueue) handleBrokerCancel(c *consumer) {
 	o.removeConsumer(c)
-	l := &c.ch.deliveries
-	if l.closed || !c.supportsCancelNotify || c.cancelling {
+	state := &c.ch.deliveries
+	if state.closed || !c.supportsCancelNotify || c.cancelling {
 		return
 	}
 	cancel := item{channel: c.ch.number, method: &wire.BasicCancel{ConsumerTag: c.tag, NoWait: true}}
-	if l.deferringCancels {
-		l.deferredCancels = append(l.deferredCancels, cancel)
+	if state.deferringCancels {
+		state.deferredCancels = append(state.deferredCancels, cancel)
 		return
 	}
 	o.add(&cancel)
@@ -310,20 +310,20 @@ func (o *writeQueue) deferCancels(ch *channel) {
 func (o *writeQueue) flushCancels(ch *channel) {
 	o.Lock()
 	defer o.Unlock()
-	l := &ch.deliveries
-	if !l.closed {
-		for _, cancel := range l.deferredCancels {
+	state := &ch.deliveries
+	if !state.closed {
+		for _, cancel := range state.deferredCancels {
 			o.add(&cancel)
 		}
 	}
-	l.deferringCancels, l.deferredCancels = false, nil
+	state.deferringCancels, state.deferredCancels = false, nil
 }
 
 // removeConsumer ends a consumer and turns its unsent deliveries into orphans. The caller holds the lock.
 func (o *writeQueue) removeConsumer(c *consumer) {
-	l := &c.ch.deliveries
-	if l.consumers[c.tag] == c {
-		delete(l.consumers, c.tag)
+	state := &c.ch.deliveries
+	if state.consumers[c.tag] == c {
+		delete(state.consumers, c.tag)
 	}
 	if c.started && !c.ended {
 		c.ch.RemoveConsumer(c.id)
@@ -331,21 +331,21 @@ func (o *writeQueue) removeConsumer(c *consumer) {
 	c.ended = true
 	for i := range c.earlyDeliveries {
 		if !c.noAck {
-			l.orphans = append(l.orphans, c.earlyDeliveries[i].Held())
+			state.orphans = append(state.orphans, c.earlyDeliveries[i].Held())
 		}
 	}
-	o.clearEarlyLocked(c)
+	o.clearEarlyDeliveriesLocked(c)
 	o.moveParkedToOrphansLocked(c)
 }
 
-// clearEarly discards the early deliveries of a consumer that failed to start.
-func (o *writeQueue) clearEarly(c *consumer) {
+// clearEarlyDeliveries discards the early deliveries of a consumer that failed to start.
+func (o *writeQueue) clearEarlyDeliveries(c *consumer) {
 	o.Lock()
 	defer o.Unlock()
-	o.clearEarlyLocked(c)
+	o.clearEarlyDeliveriesLocked(c)
 }
 
-func (o *writeQueue) clearEarlyLocked(c *consumer) {
+func (o *writeQueue) clearEarlyDeliveriesLocked(c *consumer) {
 	for i := range c.earlyDeliveries {
 		o.releaseMemory(&c.earlyDeliveries[i])
 	}
@@ -360,10 +360,10 @@ func (o *writeQueue) moveParkedToOrphans(c *consumer) {
 }
 
 func (o *writeQueue) moveParkedToOrphansLocked(c *consumer) {
-	l := &c.ch.deliveries
-	l.parked = slices.DeleteFunc(l.parked, func(p parkedDelivery) bool {
+	state := &c.ch.deliveries
+	state.parkedDeliveries = slices.DeleteFunc(state.parkedDeliveries, func(p parkedDelivery) bool {
 		if p.consumer == c {
-			l.orphans = append(l.orphans, p.delivery.Held())
+			state.orphans = append(state.orphans, p.delivery.Held())
 			o.releaseMemory(&p.delivery)
 		}
 		return p.consumer == c
@@ -384,8 +384,8 @@ func (o *writeQueue) endConsumer(c *consumer) {
 	o.removeConsumer(c)
 }
 
-// consumer returns the consumer with the given tag, or nil.
-func (o *writeQueue) consumer(ch *channel, tag string) *consumer {
+// findConsumer returns the consumer with the given tag, or nil.
+func (o *writeQueue) findConsumer(ch *channel, tag string) *consumer {
 	o.Lock()
 	defer o.Unlock()
 	return ch.deliveries.consumers[tag]

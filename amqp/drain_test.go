@@ -17,9 +17,9 @@ type drainOnOpenBroker struct {
 	server *amqptest.Server
 }
 
-func (b *drainOnOpenBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+func (b *drainOnOpenBroker) Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
 	b.server.Drain("connect to another node")
-	return b.Broker.Open(ctx, user, vhost, forced)
+	return b.Broker.Open(ctx, user, vhost, forceClose)
 }
 
 func TestDrainDuringHandshakeClosesAfterOpenOk(t *testing.T) {

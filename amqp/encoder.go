@@ -13,8 +13,8 @@ type encoder struct {
 	frameMax uint32
 	isLink   bool
 
-	outOfOrder       []*confirms // the confirm trackers that have unsent out-of-order outcomes
-	encodeOutOfOrder func()      // encodeOutOfOrderConfirms, allocated once
+	outOfOrderTrackers []*confirmTracker // the confirm trackers that have unsent out-of-order outcomes
+	encodeOutOfOrder   func()            // encodeOutOfOrderConfirms, allocated once
 }
 
 func newEncoder(c *conn) *encoder {
@@ -61,7 +61,7 @@ func (w *encoder) encodeItem(it *item) (err error) {
 		switch {
 		case w.out.isRecalled(it.consumer, it.tag):
 		case w.isLink:
-			err = w.deliverToLink(*it)
+			err = w.encodeDeliverForLink(*it)
 		default:
 			err = w.encodeDeliver(it)
 		}
@@ -89,7 +89,7 @@ func (w *encoder) encodeItem(it *item) (err error) {
 	case itemConfirms:
 		var more bool
 		if w.Buf, more = it.confirms.appendInOrder(w.Buf); more {
-			w.outOfOrder = append(w.outOfOrder, it.confirms)
+			w.outOfOrderTrackers = append(w.outOfOrderTrackers, it.confirms)
 			w.Deferred = w.encodeOutOfOrder
 		}
 	}
@@ -105,7 +105,7 @@ func (w *encoder) encodeDeliver(it *item) error {
 
 // encodeGetOk encodes a basic.get-ok with its message.
 func (w *encoder) encodeGetOk(it *item) error {
-	w.Buf = wire.AppendGetOk(w.Buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remaining)
+	w.Buf = wire.AppendGetOk(w.Buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remainingMessages)
 	return w.encodeContent(it)
 }
 
@@ -130,10 +130,10 @@ func (w *encoder) encodeContent(it *item) error {
 
 // encodeOutOfOrderConfirms encodes the confirms that were delayed because an earlier tag was pending.
 func (w *encoder) encodeOutOfOrderConfirms() {
-	for _, c := range w.outOfOrder {
+	for _, c := range w.outOfOrderTrackers {
 		w.AcquireBuffer()
 		w.Buf = c.appendOutOfOrder(w.Buf)
 	}
-	clear(w.outOfOrder)
-	w.outOfOrder = w.outOfOrder[:0]
+	clear(w.outOfOrderTrackers)
+	w.outOfOrderTrackers = w.outOfOrderTrackers[:0]
 }

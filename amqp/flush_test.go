@@ -25,8 +25,8 @@ type batchingSession struct {
 	b *batchingBroker
 }
 
-func (b *batchingBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, u, vhost, forced)
+func (b *batchingBroker) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forceClose)
 	return &batchingSession{s, b}, err
 }
 
@@ -51,7 +51,7 @@ func TestReaderFlushesBeforeBlocking(t *testing.T) {
 	ack := wire.AppendMethod(nil, 2, &wire.BasicAck{DeliveryTag: 1})
 	message := wire.AppendMethod(nil, 2, &wire.BasicPublish{RoutingKey: []byte("q")})
 	message = wire.AppendHeader(message, 2, 60, 0, nil)
-	for name, wait := range map[string]func(b *frontendtest.Broker, c *amqptest.Client) (end func()){
+	for name, blockReader := range map[string]func(b *frontendtest.Broker, c *amqptest.Client) (unblock func()){
 		"alarm": func(b *frontendtest.Broker, c *amqptest.Client) func() {
 			cleared := make(chan struct{})
 			b.Alarm = func(waits func(string)) { waits("low on disk"); <-cleared }
@@ -60,12 +60,12 @@ func TestReaderFlushesBeforeBlocking(t *testing.T) {
 			return func() { close(cleared) }
 		},
 		"full backlog": func(b *frontendtest.Broker, c *amqptest.Client) func() {
-			entered, open := gate(b, "change")
+			entered, release := blockCalls(b, "change")
 			c.Send(1, &wire.QueueDeclare{Queue: "q"})
 			<-entered
 			c.Write(bytes.Repeat(flow, 1024))
 			c.Write(bytes.Join([][]byte{ack, message, flow}, nil))
-			return open
+			return release
 		},
 		"full write queue": func(_ *frontendtest.Broker, c *amqptest.Client) func() {
 			c.Write(flow)
@@ -85,8 +85,8 @@ func TestReaderFlushesBeforeBlocking(t *testing.T) {
 				c.Send(2, &wire.BasicGet{Queue: "q"})
 				amqptest.Expect[wire.BasicGetOk](c)
 				synctest.Wait() // the reader owns the slot again
-				end := wait(b.Broker, c)
-				defer end()
+				unblock := blockReader(b.Broker, c)
+				defer unblock()
 				synctest.Wait()
 				if settled, unflushed := len(b.Settled()), b.unflushed.Load(); settled != 1 || unflushed != 0 {
 					t.Errorf("settled = %d, unflushed = %d, want 1 and 0", settled, unflushed)

@@ -22,24 +22,24 @@ type fuzzer struct {
 	c      *amqptest.Client
 	script []byte
 
-	mu       sync.Mutex // guards all below, which the reader and the script share
-	channels map[uint16]*fuzzedChannel
-	closing  bool // the connection is closing, so responses are no longer checked
-	faults   []string
+	mu         sync.Mutex // guards all below, which the reader and the script share
+	channels   map[uint16]*fuzzedChannel
+	closing    bool // the connection is closing, so responses are no longer checked
+	violations []string
 }
 
 // fuzzedChannel is the client's model of one channel.
 type fuzzedChannel struct {
-	awaited   []reflect.Type // expected replies, in request order
-	published uint64         // since confirm.select
-	confirmed map[uint64]bool
-	selected  bool
-	lastTag   uint64 // of the last delivery
-	untracked bool   // a close is in progress, so responses are unpredictable
+	expectedReplies []reflect.Type // expected replies, in request order
+	publishCount    uint64         // since confirm.select
+	confirmed       map[uint64]bool
+	confirmMode     bool
+	lastTag         uint64 // of the last delivery
+	untracked       bool   // a close is in progress, so responses are unpredictable
 }
 
-// byte returns the next byte of the script, or 0 at its end.
-func (f *fuzzer) byte() byte {
+// nextByte returns the next byte of the script, or 0 at its end.
+func (f *fuzzer) nextByte() byte {
 	if len(f.script) == 0 {
 		return 0
 	}
@@ -48,60 +48,60 @@ func (f *fuzzer) byte() byte {
 	return b
 }
 
-func (f *fuzzer) bool() bool { return f.byte()&1 == 1 }
+func (f *fuzzer) nextBool() bool { return f.nextByte()&1 == 1 }
 
-// queue returns a name from a small set, so that the steps of a script interact.
-func (f *fuzzer) queue() string {
-	return []string{"q", "r", "", "none", "amq.no"}[f.byte()%5]
+// nextQueueName returns a name from a small set, so that the steps of a script interact.
+func (f *fuzzer) nextQueueName() string {
+	return []string{"q", "r", "", "none", "amq.no"}[f.nextByte()%5]
 }
 
-func (f *fuzzer) exchange() string {
-	return []string{"", "x", "amq.direct", "amq.fanout", "none"}[f.byte()%5]
+func (f *fuzzer) nextExchangeName() string {
+	return []string{"", "x", "amq.direct", "amq.fanout", "none"}[f.nextByte()%5]
 }
 
-func (f *fuzzer) tag() string { return []string{"c", "d", ""}[f.byte()%3] }
+func (f *fuzzer) nextConsumerTag() string { return []string{"c", "d", ""}[f.nextByte()%3] }
 
-// method returns the next method of the script.
-func (f *fuzzer) method() wire.Method {
-	switch f.byte() % 32 {
+// nextMethod returns the next method of the script.
+func (f *fuzzer) nextMethod() wire.Method {
+	switch f.nextByte() % 32 {
 	case 0, 1, 2:
 		return &wire.ChannelOpen{}
 	case 3:
 		return &wire.ChannelClose{ReplyCode: 200}
 	case 4:
-		return &wire.ChannelFlow{Active: f.bool()}
+		return &wire.ChannelFlow{Active: f.nextBool()}
 	case 5:
-		return &wire.ExchangeDeclare{Exchange: f.exchange(), Type: []string{"fanout", "direct", "none"}[f.byte()%3], Passive: f.bool(), NoWait: f.bool()}
+		return &wire.ExchangeDeclare{Exchange: f.nextExchangeName(), Type: []string{"fanout", "direct", "none"}[f.nextByte()%3], Passive: f.nextBool(), NoWait: f.nextBool()}
 	case 6:
-		return &wire.ExchangeDelete{Exchange: f.exchange(), IfUnused: f.bool(), NoWait: f.bool()}
+		return &wire.ExchangeDelete{Exchange: f.nextExchangeName(), IfUnused: f.nextBool(), NoWait: f.nextBool()}
 	case 7, 8, 9:
-		return &wire.QueueDeclare{Queue: f.queue(), Passive: f.bool(), Exclusive: f.bool(), NoWait: f.bool()}
+		return &wire.QueueDeclare{Queue: f.nextQueueName(), Passive: f.nextBool(), Exclusive: f.nextBool(), NoWait: f.nextBool()}
 	case 10:
-		return &wire.QueueBind{Queue: f.queue(), Exchange: f.exchange(), RoutingKey: f.queue(), NoWait: f.bool()}
+		return &wire.QueueBind{Queue: f.nextQueueName(), Exchange: f.nextExchangeName(), RoutingKey: f.nextQueueName(), NoWait: f.nextBool()}
 	case 11:
-		return &wire.QueueUnbind{Queue: f.queue(), Exchange: f.exchange(), RoutingKey: f.queue()}
+		return &wire.QueueUnbind{Queue: f.nextQueueName(), Exchange: f.nextExchangeName(), RoutingKey: f.nextQueueName()}
 	case 12:
-		return &wire.QueuePurge{Queue: f.queue(), NoWait: f.bool()}
+		return &wire.QueuePurge{Queue: f.nextQueueName(), NoWait: f.nextBool()}
 	case 13:
-		return &wire.QueueDelete{Queue: f.queue(), IfEmpty: f.bool(), NoWait: f.bool()}
+		return &wire.QueueDelete{Queue: f.nextQueueName(), IfEmpty: f.nextBool(), NoWait: f.nextBool()}
 	case 14:
-		return &wire.BasicQos{PrefetchCount: uint16(f.byte() % 4), Global: f.bool()}
+		return &wire.BasicQos{PrefetchCount: uint16(f.nextByte() % 4), Global: f.nextBool()}
 	case 15, 16, 17:
-		return &wire.BasicConsume{Queue: f.queue(), ConsumerTag: f.tag(), NoAck: f.bool(), Exclusive: f.bool(), NoWait: f.bool()}
+		return &wire.BasicConsume{Queue: f.nextQueueName(), ConsumerTag: f.nextConsumerTag(), NoAck: f.nextBool(), Exclusive: f.nextBool(), NoWait: f.nextBool()}
 	case 18:
-		return &wire.BasicCancel{ConsumerTag: f.tag(), NoWait: f.bool()}
+		return &wire.BasicCancel{ConsumerTag: f.nextConsumerTag(), NoWait: f.nextBool()}
 	case 19, 20:
-		return &wire.BasicGet{Queue: f.queue(), NoAck: f.bool()}
+		return &wire.BasicGet{Queue: f.nextQueueName(), NoAck: f.nextBool()}
 	case 21, 22, 23:
-		return &wire.BasicAck{DeliveryTag: uint64(f.byte() % 8), Multiple: f.bool()}
+		return &wire.BasicAck{DeliveryTag: uint64(f.nextByte() % 8), Multiple: f.nextBool()}
 	case 24:
-		return &wire.BasicNack{DeliveryTag: uint64(f.byte() % 8), Multiple: f.bool(), Requeue: f.bool()}
+		return &wire.BasicNack{DeliveryTag: uint64(f.nextByte() % 8), Multiple: f.nextBool(), Requeue: f.nextBool()}
 	case 25:
-		return &wire.BasicReject{DeliveryTag: uint64(f.byte() % 8), Requeue: f.bool()}
+		return &wire.BasicReject{DeliveryTag: uint64(f.nextByte() % 8), Requeue: f.nextBool()}
 	case 26:
-		return &wire.BasicRecover{Requeue: f.bool()}
+		return &wire.BasicRecover{Requeue: f.nextBool()}
 	case 27:
-		return &wire.ConfirmSelect{NoWait: f.bool()}
+		return &wire.ConfirmSelect{NoWait: f.nextBool()}
 	case 28:
 		return &wire.TxSelect{}
 	case 29:
@@ -109,7 +109,7 @@ func (f *fuzzer) method() wire.Method {
 	case 30:
 		return &wire.TxRollback{}
 	default:
-		return &wire.BasicRecoverAsync{Requeue: f.bool()}
+		return &wire.BasicRecoverAsync{Requeue: f.nextBool()}
 	}
 }
 
@@ -169,9 +169,9 @@ func (f *fuzzer) write(b []byte) bool {
 	return err == nil
 }
 
-// step executes the next step of the script.
-func (f *fuzzer) step() bool {
-	number := uint16(f.byte() % 4) // channel 0 is invalid for most methods
+// sendNextFrame executes the next step of the script.
+func (f *fuzzer) sendNextFrame() bool {
+	number := uint16(f.nextByte() % 4) // channel 0 is invalid for most methods
 	f.mu.Lock()
 	ch := f.channels[number]
 	if ch == nil {
@@ -179,39 +179,39 @@ func (f *fuzzer) step() bool {
 		f.channels[number] = ch
 	}
 	var out []byte
-	switch kind := f.byte() % 16; {
+	switch kind := f.nextByte() % 16; {
 	case kind == 0: // an arbitrary frame
-		payload := make([]byte, f.byte()%32)
+		payload := make([]byte, f.nextByte()%32)
 		for i := range payload {
-			payload[i] = f.byte()
+			payload[i] = f.nextByte()
 		}
-		out = append([]byte{f.byte() % 9, 0, byte(number), 0, 0, 0, byte(len(payload))}, payload...)
-		out = append(out, 0xCE-f.byte()%2)
+		out = append([]byte{f.nextByte() % 9, 0, byte(number), 0, 0, 0, byte(len(payload))}, payload...)
+		out = append(out, 0xCE-f.nextByte()%2)
 		ch.untracked = true
 		f.stopChecking()
 	case kind < 5: // a message, or part of one
-		body := make([]byte, f.byte()%16)
-		m := &wire.BasicPublish{Exchange: []byte(f.exchange()), RoutingKey: []byte(f.queue()), Mandatory: f.bool()}
+		body := make([]byte, f.nextByte()%16)
+		m := &wire.BasicPublish{Exchange: []byte(f.nextExchangeName()), RoutingKey: []byte(f.nextQueueName()), Mandatory: f.nextBool()}
 		out = wire.AppendMethod(nil, number, m)
 		header := wire.AppendHeader(nil, number, 60, uint64(len(body)), []byte{0, 0})
-		whole := f.byte()%8 != 0
-		if whole {
+		complete := f.nextByte()%8 != 0
+		if complete {
 			out = wire.AppendBody(append(out, header...), number, body, wire.FrameMin)
 		} else {
 			ch.untracked = true
 			f.stopChecking() // any further frame on this channel closes the connection
 		}
-		if ch.selected {
-			ch.published++
+		if ch.confirmMode {
+			ch.publishCount++
 		}
 	default:
-		m := f.method()
+		m := f.nextMethod()
 		out = wire.AppendMethod(nil, number, m)
 		if r := replyType(m); r != nil {
-			ch.awaited = append(ch.awaited, r)
+			ch.expectedReplies = append(ch.expectedReplies, r)
 		}
 		if _, ok := m.(*wire.ConfirmSelect); ok {
-			ch.selected = true
+			ch.confirmMode = true
 		}
 	}
 	f.mu.Unlock()
@@ -221,12 +221,12 @@ func (f *fuzzer) step() bool {
 // stopChecking stops the checking of responses. The caller holds mu.
 func (f *fuzzer) stopChecking() { f.closing = true }
 
-func (f *fuzzer) fault(format string, args ...any) {
-	f.faults = append(f.faults, fmt.Sprintf(format, args...))
+func (f *fuzzer) recordViolation(format string, args ...any) {
+	f.violations = append(f.violations, fmt.Sprintf(format, args...))
 }
 
-// read checks the server's output until the server closes the socket.
-func (f *fuzzer) read() {
+// checkOutput checks the server's output until the server closes the socket.
+func (f *fuzzer) checkOutput() {
 	r := wire.NewReader(f.c.Conn, 0)
 	for {
 		_ = f.c.Conn.SetReadDeadline(time.Now().Add(20 * time.Second))
@@ -234,7 +234,7 @@ func (f *fuzzer) read() {
 		if err != nil {
 			if ne, ok := err.(interface{ Timeout() bool }); ok && ne.Timeout() {
 				f.mu.Lock()
-				f.fault("read timed out: the server neither responded nor closed the connection")
+				f.recordViolation("read timed out: the server neither responded nor closed the connection")
 				f.mu.Unlock()
 				f.c.Conn.Close()
 			}
@@ -247,7 +247,7 @@ func (f *fuzzer) read() {
 		m, err := wire.ParseMethod(append([]byte(nil), fr.Payload...))
 		f.mu.Lock()
 		if err != nil {
-			f.fault("cannot parse method: %v", err)
+			f.recordViolation("cannot parse method: %v", err)
 		} else {
 			f.checkMethod(fr.Channel, m)
 		}
@@ -298,15 +298,15 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 	if got == reflect.TypeFor[wire.BasicGetEmpty]() {
 		got = reflect.TypeFor[wire.BasicGetOk]()
 	}
-	if len(ch.awaited) == 0 || ch.awaited[0] != got {
-		f.fault("channel %d: got reply %v, want the first of %v", number, got, ch.awaited)
+	if len(ch.expectedReplies) == 0 || ch.expectedReplies[0] != got {
+		f.recordViolation("channel %d: got reply %v, want the first of %v", number, got, ch.expectedReplies)
 		f.closing = true
 		return
 	}
-	ch.awaited = ch.awaited[1:]
+	ch.expectedReplies = ch.expectedReplies[1:]
 	if got == reflect.TypeFor[wire.ChannelCloseOk]() {
-		awaited := ch.awaited
-		*ch = fuzzedChannel{awaited: awaited, confirmed: map[uint64]bool{}}
+		awaited := ch.expectedReplies
+		*ch = fuzzedChannel{expectedReplies: awaited, confirmed: map[uint64]bool{}}
 		ch.untracked = true // it may already be reopened, with tags starting from 1
 	}
 }
@@ -314,7 +314,7 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 // checkDeliveryTag checks that delivery tags are consecutive.
 func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) {
 	if !f.closing && !ch.untracked && tag != ch.lastTag+1 {
-		f.fault("channel %d: delivery %d after %d", number, tag, ch.lastTag)
+		f.recordViolation("channel %d: delivery %d after %d", number, tag, ch.lastTag)
 	}
 	ch.lastTag = tag
 }
@@ -328,16 +328,16 @@ func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, mult
 	if multiple {
 		first = 1
 	}
-	fresh := 0
+	newlyConfirmed := 0
 	for n := first; n <= tag && n < 1<<16; n++ {
 		if ch.confirmed[n] {
 			continue
 		}
-		fresh++
+		newlyConfirmed++
 		ch.confirmed[n] = true
 	}
-	if tag > ch.published || fresh == 0 {
-		f.fault("channel %d: confirm of %d (multiple=%v), %d published", number, tag, multiple, ch.published)
+	if tag > ch.publishCount || newlyConfirmed == 0 {
+		f.recordViolation("channel %d: confirm of %d (multiple=%v), %d published", number, tag, multiple, ch.publishCount)
 	}
 }
 
@@ -352,14 +352,14 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) {
 		z := &fuzzer{t: t, c: s.Dial(t), script: script[:min(len(script), 1024)], channels: map[uint16]*fuzzedChannel{}}
 		z.c.Open(3)
-		var reading sync.WaitGroup
-		reading.Go(z.read)
-		for len(z.script) > 0 && z.step() {
+		var reader sync.WaitGroup
+		reader.Go(z.checkOutput)
+		for len(z.script) > 0 && z.sendNextFrame() {
 		}
 		z.write(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: 200}))
-		reading.Wait()
+		reader.Wait()
 		z.c.Conn.Close()
-		for _, fault := range z.faults {
+		for _, fault := range z.violations {
 			t.Error(fault)
 		}
 		if n := s.Stats().Crashes; n != 0 {

@@ -25,7 +25,7 @@ const (
 func (c *conn) handshake() bool {
 	err := c.negotiate()
 	if e, ok := errors.AsType[*mq.Error](err); ok {
-		c.refuse(e)
+		c.refuseHandshake(e)
 	} else if err != nil {
 		c.LogHandshakeFailure(err)
 	}
@@ -36,45 +36,45 @@ func (c *conn) negotiate() error {
 	if err := c.readProtocolHeader(); err != nil {
 		return err
 	}
-	if err := c.start(); err != nil {
+	if err := c.exchangeStart(); err != nil {
 		return err
 	}
-	if err := c.tune(); err != nil {
+	if err := c.exchangeTune(); err != nil {
 		return err
 	}
-	return c.open()
+	return c.openSession()
 }
 
 // readProtocolHeader reads and checks the protocol header. As in RabbitMQ, the header of AMQP 0-9 (1-1-0-9)
 // is accepted as 0-9-1.
 func (c *conn) readProtocolHeader() error {
-	var got [8]byte
-	if _, err := io.ReadFull(c, got[:]); err != nil {
+	var header [8]byte
+	if _, err := io.ReadFull(c, header[:]); err != nil {
 		return err
 	}
-	if h := string(got[:]); h == wire.ProtocolHeader || h == "AMQP\x01\x01\x00\x09" {
+	if h := string(header[:]); h == wire.ProtocolHeader || h == "AMQP\x01\x01\x00\x09" {
 		return nil
 	}
 	if _, err := io.WriteString(c, wire.ProtocolHeader); err != nil {
 		return err
 	}
 	c.Linger()
-	return errors.New(describeProtocol(got[:]) + ", but this port expects AMQP 0-9-1")
+	return errors.New(describeProtocol(header[:]) + ", but this port expects AMQP 0-9-1")
 }
 
 // describeProtocol guesses the protocol of a client that did not send the AMQP 0-9-1 header.
-func describeProtocol(first []byte) string {
+func describeProtocol(header []byte) string {
 	switch {
-	case first[0] == 22 && first[1] == 3: // a TLS handshake record (RFC 8446, section 5.1)
+	case header[0] == 22 && header[1] == 3: // a TLS handshake record (RFC 8446, section 5.1)
 		return "the client uses TLS"
-	case string(first[:6]) == "PROXY " || string(first[:]) == "\r\n\r\n\x00\r\nQ":
+	case string(header[:6]) == "PROXY " || string(header[:]) == "\r\n\r\n\x00\r\nQ":
 		return "the client sent a PROXY header (set proxy_protocol = true to accept it)"
-	case string(first[:4]) == "AMQP":
-		return fmt.Sprintf("the client sent the AMQP protocol header %q", first)
-	case slices.Contains([]string{"GET ", "HEAD", "POST", "PUT "}, string(first[:4])):
+	case string(header[:4]) == "AMQP":
+		return fmt.Sprintf("the client sent the AMQP protocol header %q", header)
+	case slices.Contains([]string{"GET ", "HEAD", "POST", "PUT "}, string(header[:4])):
 		return "the client sent an HTTP request"
 	}
-	return fmt.Sprintf("the client's first bytes were %q", first)
+	return fmt.Sprintf("the client's first bytes were %q", header)
 }
 
 // send writes a method directly to the socket. It must not be called once the writer runs.
@@ -83,10 +83,10 @@ func (c *conn) send(m wire.Method) error {
 	return err
 }
 
-// refuse ends the handshake with an error. It sends the error in connection.close, unless the error is a
+// refuseHandshake ends the handshake with an error. It sends the error in connection.close, unless the error is a
 // refused login and the client lacks the authentication_failure_close capability. As in RabbitMQ, the close
 // identifies the failed method only if that method is connection.open.
-func (c *conn) refuse(e *mq.Error) {
+func (c *conn) refuseHandshake(e *mq.Error) {
 	var class, method uint16
 	action := mq.ActionLogin
 	if c.openReceived {
@@ -137,8 +137,8 @@ func unexpectedMethodError(state string) *mq.Error {
 	return mq.Errorf(mq.ChannelError, "unexpected method in connection state %s", state)
 }
 
-// start offers the mechanisms and authenticates the client.
-func (c *conn) start() error {
+// exchangeStart offers the mechanisms and authenticates the client.
+func (c *conn) exchangeStart() error {
 	err := c.send(&wire.ConnectionStart{
 		VersionMajor: 0, VersionMinor: 9,
 		ServerProperties: c.serverProperties(), Mechanisms: strings.Join(c.mechanisms(), " "), Locales: "en_US",
@@ -167,8 +167,8 @@ func (c *conn) start() error {
 	return c.login(startOk.Mechanism, startOk.Response)
 }
 
-// tune negotiates frame-max, channel-max and the heartbeat (§1.4.2.5).
-func (c *conn) tune() error {
+// exchangeTune negotiates frame-max, channel-max and the heartbeat (§1.4.2.5).
+func (c *conn) exchangeTune() error {
 	conf := c.config
 	err := c.send(&wire.ConnectionTune{
 		ChannelMax: conf.ChannelMax, FrameMax: conf.FrameMax, Heartbeat: uint16(min(conf.Heartbeat/time.Second, 65535)),
@@ -199,20 +199,20 @@ func (c *conn) tune() error {
 }
 
 // negotiateLimit validates the client's value. 0 selects the server's maximum.
-func negotiateLimit(name string, chosen, minimum, maximum uint64) (uint64, error) {
+func negotiateLimit(name string, clientValue, minimum, maximum uint64) (uint64, error) {
 	switch {
-	case chosen == 0:
+	case clientValue == 0:
 		return maximum, nil
-	case chosen < minimum:
-		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is lower than the minimum allowed value (%d)", name, chosen, minimum)
-	case chosen > maximum:
-		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is higher than the maximum allowed value (%d)", name, chosen, maximum)
+	case clientValue < minimum:
+		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is lower than the minimum allowed value (%d)", name, clientValue, minimum)
+	case clientValue > maximum:
+		return 0, mq.Errorf(mq.NotAllowed, "negotiated %s = %d is higher than the maximum allowed value (%d)", name, clientValue, maximum)
 	}
-	return chosen, nil
+	return clientValue, nil
 }
 
-// open handles connection.open and starts a session in the requested vhost.
-func (c *conn) open() error {
+// openSession handles connection.open and starts a session in the requested vhost.
+func (c *conn) openSession() error {
 	m, err := c.readMethod("opening")
 	if err != nil {
 		return err

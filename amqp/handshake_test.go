@@ -36,8 +36,8 @@ func TestConnectionStartProperties(t *testing.T) {
 		}
 		caps, _ := start.ServerProperties.Get("capabilities")
 		for _, name := range []string{"publisher_confirms", "basic.nack", "consumer_cancel_notify", "connection.blocked", "per_consumer_qos", "direct_reply_to"} {
-			if on, _ := caps.(mq.Table).Get(name); on != true {
-				t.Errorf("capability %s: got %v", name, on)
+			if enabled, _ := caps.(mq.Table).Get(name); enabled != true {
+				t.Errorf("capability %s: got %v", name, enabled)
 			}
 		}
 	}
@@ -106,10 +106,10 @@ func TestHandshakeErrors(t *testing.T) {
 		c.ExpectClose(0, mq.CommandInvalid)
 	})
 	t.Run("tune-ok out of range is 530", func(t *testing.T) {
-		for _, ok := range []wire.ConnectionTuneOk{{FrameMax: 4096}, {FrameMax: 1 << 20}, {ChannelMax: 2048}} {
+		for _, tuneOk := range []wire.ConnectionTuneOk{{FrameMax: 4096}, {FrameMax: 1 << 20}, {ChannelMax: 2048}} {
 			c := s.Dial(t)
 			c.Start("guest", "guest")
-			c.Send(0, &ok)
+			c.Send(0, &tuneOk)
 			closed := c.ExpectClose(0, mq.NotAllowed)
 			if !strings.HasPrefix(closed.ReplyText, "NOT_ALLOWED - negotiated ") {
 				t.Errorf("got %q", closed.ReplyText)
@@ -142,8 +142,8 @@ func TestHandshakeErrors(t *testing.T) {
 	})
 	t.Run("FirstFrameMax allows long tokens", func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{FirstFrameMax: 65536}})
-		long := strings.Repeat("t", 20000)
-		c.Start(long, long)
+		longToken := strings.Repeat("t", 20000)
+		c.Start(longToken, longToken)
 	})
 	t.Run("a broker panic closes only that connection", func(t *testing.T) {
 		other := s.Dial(t).Open(1)

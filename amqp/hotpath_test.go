@@ -17,27 +17,27 @@ import (
 // nullSession accepts and counts all operations. Methods that it does not define panic.
 type nullSession struct {
 	frontend.BrokerSession
-	retain                      bool
-	retained                    []mq.Content
-	published, settled, drained int
-	confirm                     bool
+	retain                                   bool
+	retained                                 []mq.Content
+	publishCount, settledCount, drainedCount int
+	autoConfirm                              bool
 }
 
 func (s *nullSession) Publish(_ context.Context, p *mq.Publish) (mq.Outcome, error) {
-	s.published++
+	s.publishCount++
 	if p.Copied = !s.retain; s.retain {
 		s.retained = append(s.retained, p.Content)
 	}
-	if s.confirm {
+	if s.autoConfirm {
 		p.Confirm.Confirm(p.Tag, mq.Confirmed)
 	}
 	return mq.Pending, nil
 }
 func (s *nullSession) Settle(_ context.Context, t mq.Settlement) error {
-	s.settled += len(t.Held)
+	s.settledCount += len(t.Held)
 	return nil
 }
-func (s *nullSession) Drained(_ mq.ConsumerID, messages, _ int) { s.drained += messages }
+func (s *nullSession) Drained(_ mq.ConsumerID, messages, _ int) { s.drainedCount += messages }
 func (s *nullSession) ID() uint64                               { return 1 }
 func (s *nullSession) Flush()                                   {}
 func (s *nullSession) OpenChannel(context.Context) error        { return nil }
@@ -101,16 +101,16 @@ func newHarness(t testing.TB) *harness {
 	b.conn, b.encode = c, newEncoder(c).encode
 	c.dispatchFrame(methodFrame(&wire.ChannelOpen{}))
 	b.slot = c.slots[1]
-	b.write()
+	b.flushOutput()
 	return b
 }
 
-// write encodes and flushes everything in the write queue, as the writer does.
-func (b *harness) write() { _ = b.conn.out.WriteQueued(b.encode) } // a nullSocket never fails
+// flushOutput encodes and flushes everything in the write queue, as the writer does.
+func (b *harness) flushOutput() { _ = b.conn.out.WriteQueued(b.encode) } // a nullSocket never fails
 
-func methodFrame(m wire.Method) wire.Frame { return frameOf(wire.AppendMethod(nil, 1, m)) }
+func methodFrame(m wire.Method) wire.Frame { return decodeFrame(wire.AppendMethod(nil, 1, m)) }
 
-func frameOf(b []byte) wire.Frame {
+func decodeFrame(b []byte) wire.Frame {
 	return wire.Frame{Type: b[0], Channel: 1, Payload: b[7 : len(b)-1]}
 }
 
@@ -118,8 +118,8 @@ func publishFrames(bodyBytes int) [3]wire.Frame {
 	props := format.AppendProperties(nil, format.Properties{Present: format.HasContentType | format.HasDeliveryMode, ContentType: "text/plain", DeliveryMode: 2})
 	return [3]wire.Frame{
 		methodFrame(&wire.BasicPublish{Exchange: []byte("amq.topic"), RoutingKey: []byte("a.routing.key.of.more.than.thirty-two.bytes")}),
-		frameOf(wire.AppendHeader(nil, 1, 60, uint64(bodyBytes), props)),
-		frameOf(wire.AppendBody(nil, 1, make([]byte, bodyBytes), 0)),
+		decodeFrame(wire.AppendHeader(nil, 1, 60, uint64(bodyBytes), props)),
+		decodeFrame(wire.AppendBody(nil, 1, make([]byte, bodyBytes), 0)),
 	}
 }
 
@@ -129,8 +129,8 @@ func (b *harness) publish(frames *[3]wire.Frame) {
 	}
 }
 
-// consumer starts a consumer on channel 1.
-func (b *harness) consumer() *consumer {
+// startConsumer starts a consumer on channel 1.
+func (b *harness) startConsumer() *consumer {
 	k := &consumer{out: b.conn.out, ch: b.slot.ch, tag: "amq.ctag-0123456789012345678901"}
 	b.conn.out.startConsumer(k, 1, nil)
 	return k
@@ -160,14 +160,14 @@ func TestRetainedContentIsNotReused(t *testing.T) {
 
 func TestConfirmedPublishAllocs(t *testing.T) {
 	b := newHarness(t)
-	b.session.confirm = true
+	b.session.autoConfirm = true
 	b.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
 	n := testing.AllocsPerRun(1000, func() {
 		for range 64 {
 			b.publish(&frames)
 		}
-		b.write()
+		b.flushOutput()
 	})
 	if n > 36 { // normally 0, but 32 with the race detector, under which sync.Pool drops items
 		t.Errorf("%v allocations for 64 publishes", n)
@@ -176,17 +176,17 @@ func TestConfirmedPublishAllocs(t *testing.T) {
 
 func TestDeliverAndAckAllocs(t *testing.T) {
 	b := newHarness(t)
-	k := b.consumer()
+	k := b.startConsumer()
 	d := mq.Delivery{Consumer: 1, Queue: 1, Content: append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)}
 	tag := uint64(0)
 	ack := wire.AppendMethod(nil, 1, &wire.BasicAck{DeliveryTag: 1})
-	f := frameOf(ack)
+	f := decodeFrame(ack)
 	n := testing.AllocsPerRun(1000, func() {
 		for range 64 {
 			d.Seq++
 			k.Deliver(d)
 		}
-		b.write()
+		b.flushOutput()
 		for range 64 {
 			tag++
 			f.Payload[11] = byte(tag)
@@ -199,8 +199,8 @@ func TestDeliverAndAckAllocs(t *testing.T) {
 	if n > 1 {
 		t.Errorf("%v allocations for 64 deliveries", n)
 	}
-	if b.session.settled != int(tag) || b.session.drained != int(tag) {
-		t.Errorf("settled %d, drained %d of %d", b.session.settled, b.session.drained, tag)
+	if b.session.settledCount != int(tag) || b.session.drainedCount != int(tag) {
+		t.Errorf("settled %d, drained %d of %d", b.session.settledCount, b.session.drainedCount, tag)
 	}
 }
 
@@ -210,47 +210,47 @@ func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
 		allocated := func() int { n, _ := b.conn.Buffers(); return n }
 		before := allocated()
 		content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
-		b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
-		waiting, taken := allocated()-before, 0
+		b.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
+		queuedBytes, batchBytes := allocated()-before, 0
 		defer b.conn.out.Finish()
 		go b.conn.out.Run(func(batch []item) error {
-			taken = allocated() - before
+			batchBytes = allocated() - before
 			return b.encode(batch)
 		}, frontend.Keepalive{})
 		synctest.Wait()
-		if waiting != len(content) || taken != len(content) || allocated() != 0 {
-			t.Errorf("%d-byte message: allocated = %d while queued, %d in the writer's batch, %d afterwards", len(content), waiting, taken, allocated())
+		if queuedBytes != len(content) || batchBytes != len(content) || allocated() != 0 {
+			t.Errorf("%d-byte message: allocated = %d while queued, %d in the writer's batch, %d afterwards", len(content), queuedBytes, batchBytes, allocated())
 		}
 	})
 }
 
 func BenchmarkPublish(b *testing.B) {
-	bb := newHarness(b)
+	h := newHarness(b)
 	frames := publishFrames(1024)
 	b.ReportAllocs()
 	for b.Loop() {
-		bb.publish(&frames)
+		h.publish(&frames)
 	}
 }
 
 func BenchmarkConfirmedPublish(b *testing.B) {
-	bb := newHarness(b)
-	bb.session.confirm = true
-	bb.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
+	h := newHarness(b)
+	h.session.autoConfirm = true
+	h.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
 	b.ReportAllocs()
 	n := 0
 	for b.Loop() {
-		bb.publish(&frames)
+		h.publish(&frames)
 		if n++; n%64 == 0 {
-			bb.write()
+			h.flushOutput()
 		}
 	}
 }
 
 func BenchmarkDelivery(b *testing.B) {
-	bb := newHarness(b)
-	k := bb.consumer()
+	h := newHarness(b)
+	k := h.startConsumer()
 	d := mq.Delivery{Consumer: 1, Queue: 1, Content: append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)}
 	ack := methodFrame(&wire.BasicAck{Multiple: true})
 	b.ReportAllocs()
@@ -259,9 +259,9 @@ func BenchmarkDelivery(b *testing.B) {
 		d.Seq++
 		k.Deliver(d)
 		if n++; n%64 == 0 {
-			bb.write()
-			bb.conn.dispatchFrame(ack)
-			bb.conn.flushPending()
+			h.flushOutput()
+			h.conn.dispatchFrame(ack)
+			h.conn.flushPending()
 		}
 	}
 }
@@ -282,8 +282,8 @@ func TestDeliveryMemoryReleasedOnceAfterCopy(t *testing.T) {
 	b := newHarness(t)
 	b.socket.output = new(bytes.Buffer)
 	m := &clearingMemory{content: append(mq.NewContent("x", "key", []byte{0, 0}, bodyBytes), bytes.Repeat([]byte{0xAA}, bodyBytes)...)}
-	b.consumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
-	b.write()
+	b.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
+	b.flushOutput()
 	if n := bytes.Count(b.socket.output.Bytes(), []byte{0xAA}); n != bodyBytes || m.releases != 1 {
 		t.Errorf("%d bytes of the body were written, and it was released %d times", n, m.releases)
 	}

@@ -18,8 +18,8 @@ type lateDeliveryBroker struct{ *frontendtest.Broker }
 
 type lateDeliverySession struct{ frontend.BrokerSession }
 
-func (b lateDeliveryBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, u, vhost, forced)
+func (b lateDeliveryBroker) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forceClose)
 	return lateDeliverySession{s}, err
 }
 

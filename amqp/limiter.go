@@ -31,19 +31,19 @@ type credit struct{ prefetch, window uint32 }
 
 // enforceLimit requeues deliveries that are parked for too long, and raises the consumers' credit when
 // capacity is free. It returns when the channel closes or its limit is removed.
-func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
+func (c *conn) enforceLimit(ch *channel, wake <-chan struct{}) {
 	defer c.Recover("limiter")
 	for {
-		next := c.out.nextLimiterStep(&ch.deliveries, time.Now())
-		if next.end {
+		step := c.out.nextLimiterStep(&ch.deliveries, time.Now())
+		if step.shouldExit {
 			return
 		}
-		for _, k := range next.consumers {
+		for _, k := range step.consumers {
 			ctx, cancel := context.WithTimeout(c.Context(), resizeTimeout)
-			c.resize(ctx, k)
+			c.syncCredit(ctx, k)
 			cancel()
 		}
-		if next.overdue { // only after the resize, or the leaders would resend the deliveries
+		if step.hasOverdueDelivery { // only after the resize, or the leaders would resend the deliveries
 			unsent := c.out.takeParked(&ch.deliveries)
 			if err := c.session.Settle(c.Context(), mq.Settlement{Verdict: mq.Unsent, Held: unsent}); err != nil && c.Context().Err() == nil {
 				c.Log.Warn("failed to requeue deliveries that exceed the channel's prefetch limit", "chan", ch.number, "err", err)
@@ -51,16 +51,16 @@ func (c *conn) enforceLimit(ch *channel, changed <-chan struct{}) {
 			continue
 		}
 		select {
-		case <-changed:
-		case <-next.wait:
+		case <-wake:
+		case <-step.overdueTimer:
 		case <-c.Context().Done():
 			return
 		}
 	}
 }
 
-// resize sends a consumer's credit to the broker if it has changed.
-func (c *conn) resize(ctx context.Context, k *consumer) {
+// syncCredit sends a consumer's credit to the broker if it has changed.
+func (c *conn) syncCredit(ctx context.Context, k *consumer) {
 	k.resizeLock <- struct{}{} // the latest credit must be sent last
 	defer func() { <-k.resizeLock }()
 	if want := c.out.creditOf(k); want != k.brokerCredit {
@@ -71,46 +71,46 @@ func (c *conn) resize(ctx context.Context, k *consumer) {
 
 // limiterStep is the next action of enforceLimit.
 type limiterStep struct {
-	end       bool
-	overdue   bool             // a delivery has been parked for too long
-	consumers []*consumer      // the consumers whose credit changed, least recently served first
-	wait      <-chan time.Time // fires when a parked delivery becomes overdue; nil if none is parked
+	shouldExit         bool
+	hasOverdueDelivery bool             // a delivery has been parked for too long
+	consumers          []*consumer      // the consumers whose credit changed, least recently served first
+	overdueTimer       <-chan time.Time // fires when a parked delivery becomes overdue; nil if none is parked
 }
 
 // nextLimiterStep computes the next action of enforceLimit and updates the consumers' credit.
-func (o *writeQueue) nextLimiterStep(l *deliveryState, now time.Time) (s limiterStep) {
+func (o *writeQueue) nextLimiterStep(state *deliveryState, now time.Time) (s limiterStep) {
 	o.Lock()
 	defer o.Unlock()
-	if l.closed || l.limit == 0 {
-		l.limiterWake = nil
-		return limiterStep{end: true}
+	if state.closed || state.globalPrefetch == 0 {
+		state.limiterWake = nil
+		return limiterStep{shouldExit: true}
 	}
-	if len(l.parked) > 0 {
-		age := now.Sub(l.parked[0].since)
-		if left := min(parkedTimeout-age, parkedStallTimeout-min(age, now.Sub(l.lastRelease))); left > 0 {
-			s.wait = time.After(left)
+	if len(state.parkedDeliveries) > 0 {
+		age := now.Sub(state.parkedDeliveries[0].parkedAt)
+		if remaining := min(parkedTimeout-age, parkedStallTimeout-min(age, now.Sub(state.lastUnparkTime))); remaining > 0 {
+			s.overdueTimer = time.After(remaining)
 			return s
 		}
-		s.overdue = true
+		s.hasOverdueDelivery = true
 	}
-	free := l.limit - l.unacked.Counted()
-	if !s.overdue && (free <= 0 || !l.throttled) {
+	freeCapacity := state.globalPrefetch - state.unacked.Counted()
+	if !s.hasOverdueDelivery && (freeCapacity <= 0 || !state.throttled) {
 		return s
 	}
-	l.throttled = s.overdue
-	for _, k := range l.consumers {
+	state.throttled = s.hasOverdueDelivery
+	for _, k := range state.consumers {
 		if k.noAck {
 			continue
 		}
-		before := k.credit.window
-		switch window := uint32(min(l.limit, l.unacked.CountFor(k.id)+free)); {
-		case s.overdue:
+		oldWindow := k.credit.window
+		switch window := uint32(min(state.globalPrefetch, state.unacked.CountFor(k.id)+freeCapacity)); {
+		case s.hasOverdueDelivery:
 			k.credit.window = mq.NoCredit
-		case before == mq.NoCredit || before < window:
+		case oldWindow == mq.NoCredit || oldWindow < window:
 			k.credit.window = window
 		}
-		l.throttled = l.throttled || k.credit.window != uint32(l.limit)
-		if k.credit.window != before {
+		state.throttled = state.throttled || k.credit.window != uint32(state.globalPrefetch)
+		if k.credit.window != oldWindow {
 			s.consumers = append(s.consumers, k)
 		}
 	}
@@ -124,15 +124,15 @@ func sortByLastDelivery(consumers []*consumer) {
 }
 
 // takeParked removes and returns all parked deliveries of a channel.
-func (o *writeQueue) takeParked(l *deliveryState) []mq.Held {
+func (o *writeQueue) takeParked(state *deliveryState) []mq.Held {
 	o.Lock()
 	defer o.Unlock()
-	held := make([]mq.Held, len(l.parked))
-	for i, p := range l.parked {
+	held := make([]mq.Held, len(state.parkedDeliveries))
+	for i, p := range state.parkedDeliveries {
 		held[i] = p.delivery.Held()
 		o.dropUnsent(p.consumer, &p.delivery)
 	}
-	l.parked = nil
+	state.parkedDeliveries = nil
 	return held
 }
 
@@ -143,12 +143,12 @@ func (o *writeQueue) creditOf(k *consumer) credit {
 }
 
 // wakeLimiter makes enforceLimit re-evaluate the state. The caller holds the writeQueue's lock.
-func (l *deliveryState) wakeLimiter() {
-	if l.limiterWake == nil {
+func (state *deliveryState) wakeLimiter() {
+	if state.limiterWake == nil {
 		return
 	}
 	select {
-	case l.limiterWake <- struct{}{}:
+	case state.limiterWake <- struct{}{}:
 	default:
 	}
 }

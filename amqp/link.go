@@ -13,24 +13,24 @@ import (
 
 // linkState is a channel's state in the protocol extension for links (ADR 0049).
 type linkState struct {
-	origin *origin  // nil before link.identify
-	claim  mq.Claim // the fields that link.deduplicate has set
-	mark   *mq.Mark // the link.mark that applies to the next publish
+	lineageHash *lineageHash // nil before link.identify
+	claim       mq.Claim     // the fields that link.deduplicate has set
+	mark        *mq.Mark     // the link.mark that applies to the next publish
 }
 
-// origin is a hash of Config.Lineage.
-type origin [16]byte
+// lineageHash is a hash of Config.Lineage.
+type lineageHash [16]byte
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// identity returns an id that is the same for each delivery of a message and differs between messages. A
+// messageIdentity returns an id that is the same for each delivery of a message and differs between messages. A
 // queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase, even
 // when it moves to another group. Only a restore from an older backup repeats sequence numbers; see
 // mq.Evidence.
-func (o *origin) identity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
+func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
-	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(o[:])^uint64(q))
-	binary.BigEndian.PutUint64(id[8:], binary.BigEndian.Uint64(o[8:])^uint64(seq)^sum<<32)
+	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(h[:])^uint64(q))
+	binary.BigEndian.PutUint64(id[8:], binary.BigEndian.Uint64(h[8:])^uint64(seq)^sum<<32)
 	return id
 }
 
@@ -46,7 +46,7 @@ func (s *slot) handleLinkMethod(m wire.Method) error {
 	switch m := m.(type) {
 	case *wire.LinkIdentify:
 		sum := sha256.Sum256([]byte(s.conn.config.Lineage))
-		l.origin = (*origin)(sum[:])
+		l.lineageHash = (*lineageHash)(sum[:])
 		s.reply(&wire.LinkIdentifyOk{})
 	case *wire.LinkDeduplicate:
 		if m.Keys == 0 || m.Keys > mq.ClaimKeysMax {
@@ -90,23 +90,23 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 	return c.VerdictAtClose(code)
 }
 
-// deliverToLink is encodeDeliver for a link's connection.
-func (w *encoder) deliverToLink(it item) error {
-	w.prepareForLink(&it, it.consumer.origin)
+// encodeDeliverForLink is encodeDeliver for a link's connection.
+func (w *encoder) encodeDeliverForLink(it item) error {
+	w.prepareForLink(&it, it.consumer.lineageHash)
 	return w.encodeDeliver(&it)
 }
 
 // encodeGetOkForLink is encodeGetOk for a link's connection.
 func (w *encoder) encodeGetOkForLink(it item) error {
-	w.prepareForLink(&it, it.origin)
+	w.prepareForLink(&it, it.lineageHash)
 	return w.encodeGetOk(&it)
 }
 
 // prepareForLink writes the message's identity, if the link requested it. It removes the delivery counts, so
 // that a link forwards the same content in each attempt.
-func (w *encoder) prepareForLink(it *item, o *origin) {
-	if o != nil && it.seq != 0 { // a direct reply has no queue
-		w.Buf = wire.AppendIdentity(w.Buf, it.channel, o.identity(it.queue, it.seq, it.content))
+func (w *encoder) prepareForLink(it *item, hash *lineageHash) {
+	if hash != nil && it.seq != 0 { // a direct reply has no queue
+		w.Buf = wire.AppendIdentity(w.Buf, it.channel, hash.messageIdentity(it.queue, it.seq, it.content))
 	}
 	if it.redelivered {
 		it.content = format.WithoutCounts(it.content)

@@ -11,29 +11,29 @@ import (
 )
 
 // openAsLink opens channel 1. It reports whether the server has announced the extension.
-func openAsLink(t *testing.T, lineage string, announce bool) (*amqptest.Client, bool) {
+func openAsLink(t *testing.T, lineage string, clientAnnounces bool) (*amqptest.Client, bool) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{Lineage: lineage}})
 	c.Write([]byte(wire.ProtocolHeader))
 	capabilities, _ := amqptest.Expect[wire.ConnectionStart](c).ServerProperties.Get("capabilities")
-	_, announced := capabilities.(mq.Table).Get(wire.LinkCapability)
-	own := mq.Table{{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: announce}}}}
-	c.Send(0, &wire.ConnectionStartOk{ClientProperties: own, Mechanism: "PLAIN", Response: "\x00guest\x00guest"})
+	_, serverAnnounced := capabilities.(mq.Table).Get(wire.LinkCapability)
+	clientProperties := mq.Table{{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: clientAnnounces}}}}
+	c.Send(0, &wire.ConnectionStartOk{ClientProperties: clientProperties, Mechanism: "PLAIN", Response: "\x00guest\x00guest"})
 	amqptest.Expect[wire.ConnectionTune](c)
 	c.Send(0, &wire.ConnectionTuneOk{})
 	c.Send(0, &wire.ConnectionOpen{VirtualHost: "/"})
 	amqptest.Expect[wire.ConnectionOpenOk](c)
 	c.Send(1, &wire.ChannelOpen{})
 	amqptest.Expect[wire.ChannelOpenOk](c)
-	return c, announced
+	return c, serverAnnounced
 }
 
 // The server announces the extension only if Config.Lineage is set, because otherwise the cluster may have
 // nodes that cannot apply a claim.
 func TestLinkExtensionRequiresBothPeers(t *testing.T) {
-	for lineage, announce := range map[string]bool{"": true, "c1": false} {
-		c, announced := openAsLink(t, lineage, announce)
-		if announced != (lineage != "") {
-			t.Errorf("lineage %q: extension announced = %v", lineage, announced)
+	for lineage, clientAnnounces := range map[string]bool{"": true, "c1": false} {
+		c, serverAnnounced := openAsLink(t, lineage, clientAnnounces)
+		if serverAnnounced != (lineage != "") {
+			t.Errorf("lineage %q: extension announced = %v", lineage, serverAnnounced)
 		}
 		c.Send(1, &wire.LinkDeduplicate{Keys: 1})
 		c.ExpectClose(0, mq.CommandInvalid)

@@ -7,7 +7,7 @@ import (
 
 // Buffers implements frontend.Client.
 func (c *conn) Buffers() (allocated, pending int) {
-	allocated = int(c.readBuffer.Load())
+	allocated = int(c.readBufferBytes.Load())
 	pending, busy := c.out.PendingBytes()
 	if busy { // a busy writer has a buffer
 		allocated += pending + frontend.WriteBytes
@@ -26,21 +26,21 @@ func (c *conn) NotifyBlocked(blocked bool, reason string) {
 	}
 }
 
-// describe fills in a channel's state for the management API. Any goroutine may call it.
-func (o *writeQueue) describe(ch *channel, x *frontend.ChannelState) {
-	x.Transactional, x.Prefetch = ch.transactional.Load(), int(ch.sharedPrefetch.Load())
-	x.Uncommitted, x.AcksUncommitted = int(ch.uncommitted.publishes.Load()), int(ch.uncommitted.settlements.Load())
+// fillChannelState fills in a channel's state for the management API. Any goroutine may call it.
+func (o *writeQueue) fillChannelState(ch *channel, state *frontend.ChannelState) {
+	state.Transactional, state.Prefetch = ch.transactional.Load(), int(ch.sharedPrefetch.Load())
+	state.Uncommitted, state.AcksUncommitted = int(ch.uncommitted.publishes.Load()), int(ch.uncommitted.settlements.Load())
 	if k := ch.sharedConfirms.Load(); k != nil {
-		x.Confirm, x.Unconfirmed = true, k.pendingCount()
+		state.Confirm, state.Unconfirmed = true, k.pendingCount()
 	}
 	o.Lock()
 	defer o.Unlock()
 	l := &ch.deliveries
-	x.GlobalLimit, x.Unacked = l.limit, l.unacked.Len()
+	state.GlobalLimit, state.Unacked = l.globalPrefetch, l.unacked.Len()
 }
 
 // pendingCount returns the number of publishes that have no outcome yet.
-func (c *confirms) pendingCount() (n int) {
+func (c *confirmTracker) pendingCount() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range c.window[c.head:] {

@@ -97,11 +97,11 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 		}
 	}
 	publish(ch, 3)
-	confirming := openChannel(t, client)
-	if err := confirming.Confirm(false); err != nil {
+	confirmChannel := openChannel(t, client)
+	if err := confirmChannel.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	publish(confirming, 4)
+	publish(confirmChannel, 4)
 	testwait.For(t, "seven messages", func() bool { return s.Stats().Published == 7 })
 	testwait.For(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
 	get := func(autoAck bool) {
@@ -113,17 +113,17 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 	}
 	get(true)
 	get(false)
-	auto := must[<-chan amqp091.Delivery](t)(ch.Consume(q.Name, "auto", true, false, false, false, nil))
+	autoAckDeliveries := must[<-chan amqp091.Delivery](t)(ch.Consume(q.Name, "auto", true, false, false, false, nil))
 	for range 5 {
-		<-auto
+		<-autoAckDeliveries
 	}
 	if err := ch.Cancel("auto", false); err != nil {
 		t.Fatal(err)
 	}
 	publish(ch, 2)
-	manual := must[<-chan amqp091.Delivery](t)(ch.Consume(q.Name, "manual", false, false, false, false, nil))
+	manualAckDeliveries := must[<-chan amqp091.Delivery](t)(ch.Consume(q.Name, "manual", false, false, false, false, nil))
 	for range 2 {
-		<-manual
+		<-manualAckDeliveries
 	}
 	st := s.Stats()
 	got := []uint64{st.PublishedConfirm, st.GotAutoAck, st.GotManualAck, st.DeliveredAutoAck, st.DeliveredManualAck}
@@ -143,14 +143,14 @@ type deleteOnCloseSession struct {
 	consumer mq.Sink
 }
 
-func (b *deleteOnCloseBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, u, vhost, forced)
+func (b *deleteOnCloseBroker) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forceClose)
 	return &deleteOnCloseSession{BrokerSession: s}, err
 }
 
-func (s *deleteOnCloseSession) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
-	s.consumer = to
-	return s.BrokerSession.Consume(ctx, spec, to)
+func (s *deleteOnCloseSession) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
+	s.consumer = sink
+	return s.BrokerSession.Consume(ctx, spec, sink)
 }
 
 func (s *deleteOnCloseSession) Close() error {
@@ -177,9 +177,9 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	client := dial(t, s)
 	openChannel(t, client) // publishes nothing
-	closed, open := openChannel(t, client), openChannel(t, client)
+	channelToClose, otherChannel := openChannel(t, client), openChannel(t, client)
 	for _, bytes := range []int{100, 101, 0} {
-		for _, ch := range []*amqp091.Channel{closed, open} {
+		for _, ch := range []*amqp091.Channel{channelToClose, otherChannel} {
 			if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{Body: make([]byte, bytes)}); err != nil {
 				t.Fatal(err)
 			}
@@ -189,7 +189,7 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 	if st := s.Stats(); st.PublishedSizes[0] != 4 || st.PublishedSizes[1] != 2 || st.PublishedBytes != 402 {
 		t.Errorf("sizes are %v, %d bytes in total", st.PublishedSizes, st.PublishedBytes)
 	}
-	if err := closed.Close(); err != nil {
+	if err := channelToClose.Close(); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "one publisher to close", func() bool { return s.Stats().Publishers == 1 })
@@ -202,13 +202,13 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 // A vhost's traffic counters persist after its channels and connections close.
 func TestVHostTrafficOutlivesConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
-	sum := func() (all frontend.Traffic) {
+	totalTraffic := func() (total frontend.Traffic) {
 		s.EachTraffic(false, func(x *frontend.Traffic) {
 			if x.VHost == "/" {
-				all.Add(x)
+				total.Add(x)
 			}
 		})
-		return all
+		return total
 	}
 	client := must[*amqp091.Connection](t)(amqp091.Dial("amqp://guest:guest@" + s.Addr))
 	defer client.Close()
@@ -217,23 +217,23 @@ func TestVHostTrafficOutlivesConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	closed := openChannel(t, client)
-	publish(closed)
-	if err := closed.Close(); err != nil {
+	channelToClose := openChannel(t, client)
+	publish(channelToClose)
+	if err := channelToClose.Close(); err != nil {
 		t.Fatal(err)
 	}
 	publish(openChannel(t, client))
-	testwait.For(t, "both messages to be counted", func() bool { return sum().Messages.Publish == 2 })
-	before := sum()
+	testwait.For(t, "both messages to be counted", func() bool { return totalTraffic().Messages.Publish == 2 })
+	before := totalTraffic()
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "the connection to close", func() bool { return s.Stats().ConnectionsClosed == 1 })
-	if got := sum(); got.Messages != before.Messages || got.BytesReceived <= before.BytesReceived {
+	if got := totalTraffic(); got.Messages != before.Messages || got.BytesReceived <= before.BytesReceived {
 		t.Errorf("got %+v after the close, %+v before", got, before)
 	}
 	s.ForgetVHosts(func(vhost string) bool { return vhost == "/" })
-	if got := sum(); got != (frontend.Traffic{}) {
+	if got := totalTraffic(); got != (frontend.Traffic{}) {
 		t.Errorf("traffic of a deleted vhost = %+v, want zero", got)
 	}
 }

@@ -20,35 +20,35 @@ const (
 	fullAllocDivisor = 8
 )
 
-type assemblyStage uint8
+type publishStage uint8
 
 const (
-	stageNone   assemblyStage = iota
-	stageHeader               // basic.publish was received
-	stageBody                 // the header was received, and the body is incomplete
+	stageNone   publishStage = iota
+	stageHeader              // basic.publish was received
+	stageBody                // the header was received, and the body is incomplete
 )
 
-// assembly is a partially received publish. Its method, header and body arrive in separate frames (§4.2.6).
-type assembly struct {
-	stage          assemblyStage
+// partialPublish is a partially received publish. Its method, header and body arrive in separate frames (§4.2.6).
+type partialPublish struct {
+	stage          publishStage
 	mandatory      bool
 	names          []byte // exchange, then routing key
 	exchangeLen    int    // length of the exchange in names
 	remainingBytes uint64 // body bytes not yet received
 	publish        mq.Publish
-	pooled         []byte // the content's buffer, if it is from Protocol.contents
+	pooledBuffer   []byte // the content's buffer, if it is from Protocol.contents
 }
 
 // unexpectedFrameError returns the error for a frame that does not continue the publish.
-func (a *assembly) unexpectedFrameError() *mq.Error {
+func (a *partialPublish) unexpectedFrameError() *mq.Error {
 	if a.stage == stageHeader {
 		return mq.Errorf(mq.UnexpectedFrame, "expected content header for class 60, got non content header frame instead")
 	}
 	return mq.Errorf(mq.UnexpectedFrame, "expected content body, got non content body frame instead")
 }
 
-// publish handles basic.publish.
-func (s *slot) publish(payload []byte) error {
+// handlePublish handles basic.publish.
+func (s *slot) handlePublish(payload []byte) error {
 	var m wire.BasicPublish
 	if err := wire.ParsePublish(payload, &m); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *slot) publish(payload []byte) error {
 	if m.Immediate {
 		return mq.Errorf(mq.NotImplemented, "immediate=true")
 	}
-	a := &s.content
+	a := &s.incoming
 	a.names = append(append(a.names[:0], m.Exchange...), m.RoutingKey...)
 	a.exchangeLen = len(m.Exchange)
 	a.mandatory = m.Mandatory
@@ -66,7 +66,7 @@ func (s *slot) publish(payload []byte) error {
 
 // handleContentFrame handles a content header or body frame.
 func (s *slot) handleContentFrame(f wire.Frame) error {
-	a := &s.content
+	a := &s.incoming
 	switch {
 	case a.stage == stageNone:
 		s.class, s.method = 0, 0
@@ -77,7 +77,7 @@ func (s *slot) handleContentFrame(f wire.Frame) error {
 		if uint64(len(f.Payload)) > a.remainingBytes {
 			return mq.Errorf(mq.FrameError, "content body frame exceeds remaining content size")
 		}
-		a.publish.Content = grow(a.publish.Content, len(f.Payload), a.remainingBytes)
+		a.publish.Content = growContent(a.publish.Content, len(f.Payload), a.remainingBytes)
 		a.publish.Content = append(a.publish.Content, f.Payload...)
 		a.remainingBytes -= uint64(len(f.Payload))
 		if a.remainingBytes > 0 {
@@ -88,16 +88,16 @@ func (s *slot) handleContentFrame(f wire.Frame) error {
 	return a.unexpectedFrameError()
 }
 
-// grow ensures capacity for n more bytes. It doubles the capacity until 1/fullAllocDivisor of the message has
+// growContent ensures capacity for n more bytes. It doubles the capacity until 1/fullAllocDivisor of the message has
 // arrived, and then allocates the rest. Each step copies the received bytes: at most 16 MiB of a 128 MiB
 // message.
-func grow(c mq.Content, n int, missing uint64) mq.Content {
+func growContent(c mq.Content, n int, remainingBytes uint64) mq.Content {
 	if len(c)+n <= cap(c) {
 		return c
 	}
-	extra, have := min(max(n, 2*cap(c)-len(c)), int(missing)), uint64(len(c)+n)
-	if missing-uint64(n) <= have*(fullAllocDivisor-1) {
-		extra = int(missing)
+	extra, receivedBytes := min(max(n, 2*cap(c)-len(c)), int(remainingBytes)), uint64(len(c)+n)
+	if remainingBytes-uint64(n) <= receivedBytes*(fullAllocDivisor-1) {
+		extra = int(remainingBytes)
 	}
 	return mq.Joined(len(c)+extra, c)
 }
@@ -115,7 +115,7 @@ func (s *slot) handleHeader(payload []byte) error {
 	if properties, err = s.conn.Intercept(properties, bodyBytes); err != nil {
 		return err
 	}
-	a := &s.content
+	a := &s.incoming
 	deliveryMode, priority, expiration, _, _, err := format.PeekProperties(properties)
 	if err != nil {
 		return err
@@ -139,14 +139,14 @@ func (s *slot) handleHeader(payload []byte) error {
 
 // newContent allocates the current message, with capacity for bodyBytes of its body.
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
-	a := &s.content
+	a := &s.incoming
 	exchange, key := unsafeString(a.names[:a.exchangeLen]), unsafeString(a.names[a.exchangeLen:])
 	bytes := mq.HeadBytes(exchange, key, properties) + bodyBytes
-	if a.pooled = nil; s.ch.tx != nil || bytes > pooledBytesMax { // a transaction keeps its messages
+	if a.pooledBuffer = nil; s.ch.tx != nil || bytes > pooledBytesMax { // a transaction keeps its messages
 		return mq.NewContent(exchange, key, properties, bodyBytes)
 	}
-	a.pooled = s.conn.protocol.contents.Get(bytes)
-	return mq.ContentIn(a.pooled, exchange, key, properties)
+	a.pooledBuffer = s.conn.protocol.contentPool.Get(bytes)
+	return mq.ContentIn(a.pooledBuffer, exchange, key, properties)
 }
 
 // unsafeString returns b as a string without copying. The result must not be retained.
@@ -154,10 +154,10 @@ func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), l
 
 // submitPublish passes a complete message to the broker.
 func (s *slot) submitPublish() error {
-	a, ch, c := &s.content, s.ch, s.conn
+	a, ch, c := &s.incoming, s.ch, s.conn
 	a.stage = stageNone
 	p := &a.publish
-	if !s.async { // only the reader may set the field
+	if !s.asyncOwner { // only the reader may set the field
 		c.needsQuickAck = ch.confirms == nil
 	}
 	if ch.tx != nil {
@@ -173,10 +173,10 @@ func (s *slot) submitPublish() error {
 	if ch.confirms != nil {
 		p.Confirm, p.Tag = ch.confirms, ch.confirms.nextTag()
 	}
-	if !s.async { // the reader must not block, or acks on other channels would wait
+	if !s.asyncOwner { // the reader must not block, or acks on other channels would wait
 		p.Prompt, p.Waits = true, c.onPublishWait
 	} else if ch.confirms == nil {
-		s.publishing.Store(true)
+		s.publishingWithoutConfirms.Store(true)
 	}
 	outcome, err := ch.Publish(c.Context(), p)
 	if outcome == mq.Postponed {
@@ -187,7 +187,7 @@ func (s *slot) submitPublish() error {
 
 // flushIfReader calls conn.flushPending if the reader owns the slot.
 func (s *slot) flushIfReader() {
-	if !s.async {
+	if !s.asyncOwner {
 		s.conn.flushPending()
 	}
 }
@@ -195,9 +195,9 @@ func (s *slot) flushIfReader() {
 // publishAsync publishes the current message on another goroutine, which may block while the reader serves
 // other channels.
 func (s *slot) publishAsync() error {
-	s.publishing.Store(s.ch.confirms == nil)
+	s.publishingWithoutConfirms.Store(s.ch.confirms == nil)
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
-		p := &s.content.publish
+		p := &s.incoming.publish
 		p.Prompt, p.Waits = false, nil
 		return s.finishPublish(s.ch.PublishStaged(ctx, p))
 	})
@@ -206,12 +206,12 @@ func (s *slot) publishAsync() error {
 // finishPublish releases the current message and reports its outcome to the publisher. The broker reports a
 // pending outcome later.
 func (s *slot) finishPublish(outcome mq.Outcome, err error) error {
-	ch, c, p := s.ch, s.conn, &s.content.publish
+	ch, c, p := s.ch, s.conn, &s.incoming.publish
 	content, tag, mandatory := p.Content, p.Tag, p.Mandatory
 	if p.Copied {
-		c.protocol.contents.Put(s.content.pooled)
+		c.protocol.contentPool.Put(s.incoming.pooledBuffer)
 	}
-	*p, s.content.pooled = mq.Publish{}, nil // so that an idle channel does not retain the message
+	*p, s.incoming.pooledBuffer = mq.Publish{}, nil // so that an idle channel does not retain the message
 	s.releaseReservation()
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ func (s *slot) queueDeclare(m *wire.QueueDeclare) error {
 		Passive: m.Passive, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete,
 		Args: m.Arguments,
 	}, func(r mq.Reply) {
-		s.ch.lastDeclared = r.Queue
+		s.ch.lastDeclaredQueue = r.Queue
 		if !m.NoWait {
 			s.reply(&wire.QueueDeclareOk{Queue: r.Queue, MessageCount: r.Messages, ConsumerCount: r.Consumers})
 		}
@@ -21,7 +21,7 @@ func (s *slot) queueDeclare(m *wire.QueueDeclare) error {
 }
 
 func (s *slot) queueBind(m *wire.QueueBind) error {
-	name, key, err := s.bindingNames(m.Queue, m.RoutingKey)
+	name, key, err := s.resolveBindingNames(m.Queue, m.RoutingKey)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (s *slot) queueBind(m *wire.QueueBind) error {
 }
 
 func (s *slot) queueUnbind(m *wire.QueueUnbind) error {
-	name, key, err := s.bindingNames(m.Queue, m.RoutingKey)
+	name, key, err := s.resolveBindingNames(m.Queue, m.RoutingKey)
 	if err != nil {
 		return err
 	}
@@ -38,10 +38,10 @@ func (s *slot) queueUnbind(m *wire.QueueUnbind) error {
 		s.replyUnlessNoWait(false, &wire.QueueUnbindOk{})) // queue.unbind has no no-wait field
 }
 
-// bindingNames is like queueName for a binding. If both the queue name and the routing key are empty, the key
+// resolveBindingNames is like resolveQueueName for a binding. If both the queue name and the routing key are empty, the key
 // is also the name of the last declared queue (§1.7.2.3).
-func (s *slot) bindingNames(queue, key string) (string, string, error) {
-	name, err := s.queueName(queue)
+func (s *slot) resolveBindingNames(queue, key string) (string, string, error) {
+	name, err := s.resolveQueueName(queue)
 	if err == nil && stripNewlines(queue) == "" && key == "" {
 		key = name
 	}
@@ -49,7 +49,7 @@ func (s *slot) bindingNames(queue, key string) (string, string, error) {
 }
 
 func (s *slot) queuePurge(m *wire.QueuePurge) error {
-	name, err := s.queueName(m.Queue)
+	name, err := s.resolveQueueName(m.Queue)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *slot) queuePurge(m *wire.QueuePurge) error {
 }
 
 func (s *slot) queueDelete(m *wire.QueueDelete) error {
-	name, err := s.queueName(m.Queue)
+	name, err := s.resolveQueueName(m.Queue)
 	if err != nil {
 		return err
 	}

@@ -47,12 +47,12 @@ func TestTxMessageMax(t *testing.T) {
 }
 
 func TestStampModes(t *testing.T) {
-	old := amqp091.Publishing{Timestamp: time.Unix(7, 0), Headers: amqp091.Table{"timestamp_in_ms": int64(7000), "x-routed-by": "there"}}
+	prestamped := amqp091.Publishing{Timestamp: time.Unix(7, 0), Headers: amqp091.Table{"timestamp_in_ms": int64(7000), "x-routed-by": "there"}}
 	for _, c := range []struct {
-		mode    stamp.Mode
-		sent    amqp091.Publishing
-		stamped bool
-	}{{stamp.Keep, amqp091.Publishing{}, true}, {stamp.Keep, old, false}, {stamp.Overwrite, old, true}} {
+		mode         stamp.Mode
+		sent         amqp091.Publishing
+		wantNewStamp bool
+	}{{stamp.Keep, amqp091.Publishing{}, true}, {stamp.Keep, prestamped, false}, {stamp.Overwrite, prestamped, true}} {
 		ch := channelWithQueue(t, amqptest.Config{Frontend: frontend.Config{Stamps: stamp.Options{Time: c.mode, Node: c.mode}, Node: "here"}})
 		deliveries := must[<-chan amqp091.Delivery](t)(ch.Consume("q", "", true, false, false, false, nil))
 		before := time.Now().UnixMilli()
@@ -61,7 +61,7 @@ func TestStampModes(t *testing.T) {
 		}
 		d := <-deliveries
 		ms, _ := d.Headers["timestamp_in_ms"].(int64)
-		if (ms >= before) != c.stamped || d.Timestamp.Unix() != ms/1000 || (d.Headers["x-routed-by"] == "here") != c.stamped || len(d.Headers) != 2 {
+		if (ms >= before) != c.wantNewStamp || d.Timestamp.Unix() != ms/1000 || (d.Headers["x-routed-by"] == "here") != c.wantNewStamp || len(d.Headers) != 2 {
 			t.Errorf("%+v: got %v at %v", c, d.Headers, d.Timestamp)
 		}
 	}

@@ -24,8 +24,8 @@ func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	b.Recall("q")
 	b.Recall("q")
 	c.Frame() // the content header of the first delivery
-	for left := 1 << 20; left > 0; {
-		left -= len(c.Frame().Payload)
+	for remaining := 1 << 20; remaining > 0; {
+		remaining -= len(c.Frame().Payload)
 	}
 	for tag := uint64(7); tag <= 9; tag++ {
 		if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != tag {

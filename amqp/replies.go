@@ -14,19 +14,19 @@ func (s *slot) consumeReplies(m *wire.BasicConsume, k *consumer) error {
 	switch {
 	case !m.NoAck:
 		return mq.Errorf(mq.PreconditionFailed, "reply consumer cannot acknowledge")
-	case s.ch.replies != nil:
+	case s.ch.replyConsumer != nil:
 		return mq.Errorf(mq.PreconditionFailed, "reply consumer already set")
 	}
 	id, name, err := s.ch.ConsumeReplies(k.tag, k)
 	if err != nil {
 		return err
 	}
-	s.ch.replies, s.ch.replyTo = k, name
-	var ok wire.Method
+	s.ch.replyConsumer, s.ch.replyTo = k, name
+	var consumeOk wire.Method
 	if !m.NoWait {
-		ok = &wire.BasicConsumeOk{ConsumerTag: k.tag}
+		consumeOk = &wire.BasicConsumeOk{ConsumerTag: k.tag}
 	}
-	s.conn.out.startConsumer(k, id, ok)
+	s.conn.out.startConsumer(k, id, consumeOk)
 	return nil
 }
 
@@ -36,7 +36,7 @@ func (s *slot) withReplyTo(properties []byte) (_ []byte, fault *mq.Error) {
 	if string(format.PeekReplyTo(properties)) != replyQueue {
 		return properties, nil
 	}
-	if s.ch.replies == nil {
+	if s.ch.replyConsumer == nil {
 		return properties, mq.Errorf(mq.PreconditionFailed, "fast reply consumer does not exist")
 	}
 	return format.WithReplyTo(properties, s.ch.replyTo), nil

@@ -13,7 +13,7 @@ import (
 
 const replyQueue = "amq.rabbitmq.reply-to"
 
-func request(c *amqptest.Client, channel uint16, replyTo string) {
+func publishRequest(c *amqptest.Client, channel uint16, replyTo string) {
 	p := format.Properties{Present: format.HasContentType | format.HasCorrelationID | format.HasReplyTo, ContentType: "text", CorrelationID: "7", ReplyTo: replyTo}
 	c.Publish(channel, wire.BasicPublish{RoutingKey: []byte("rpc")}, p, "question")
 }
@@ -23,7 +23,7 @@ func TestDirectReplyRoundTrip(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "rpc")
 	tag := consume(c, wire.BasicConsume{Queue: replyQueue, NoAck: true})
-	request(c, 1, replyQueue)
+	publishRequest(c, 1, replyQueue)
 	c.Send(1, &wire.BasicGet{Queue: "rpc", NoAck: true})
 	_, got := amqptest.ExpectContent[wire.BasicGetOk](c)
 	p := got.Properties
@@ -40,11 +40,11 @@ func TestDirectReplyRoundTrip(t *testing.T) {
 func TestOrdinaryReplyToIsUnchanged(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "rpc")
-	for _, to := range []string{"mine", replyQueue + "x", ""} {
-		request(c, 1, to)
+	for _, replyTo := range []string{"mine", replyQueue + "x", ""} {
+		publishRequest(c, 1, replyTo)
 		c.Send(1, &wire.BasicGet{Queue: "rpc", NoAck: true})
-		if _, got := amqptest.ExpectContent[wire.BasicGetOk](c); got.Properties.ReplyTo != to {
-			t.Errorf("got %q want %q", got.Properties.ReplyTo, to)
+		if _, got := amqptest.ExpectContent[wire.BasicGetOk](c); got.Properties.ReplyTo != replyTo {
+			t.Errorf("got %q want %q", got.Properties.ReplyTo, replyTo)
 		}
 	}
 }
@@ -79,12 +79,12 @@ func TestDirectReplyRequiresConsumerOnSameChannel(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(2)
 	c.Declare(1, "rpc")
 	consume(c, wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "a"})
-	request(c, 2, replyQueue)
+	publishRequest(c, 2, replyQueue)
 	if got := c.ExpectClose(2, mq.PreconditionFailed); got.ReplyText != "PRECONDITION_FAILED - fast reply consumer does not exist" || got.ClassID != 60 || got.MethodID != 40 {
 		t.Errorf("got %+v", got)
 	}
 	c.Send(1, &wire.BasicCancel{ConsumerTag: "a"})
 	amqptest.Expect[wire.BasicCancelOk](c)
-	request(c, 1, replyQueue)
+	publishRequest(c, 1, replyQueue)
 	c.ExpectClose(1, mq.PreconditionFailed)
 }

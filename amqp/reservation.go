@@ -11,9 +11,9 @@ import (
 // channel is busy. If each channel made its own reservations, a channel could wait for memory that is freed
 // only after the reader has read the rest of another body.
 
-// reservedBytes returns the memory to reserve for a frame: the body size if it is the header of a large body,
+// bytesToReserve returns the memory to reserve for a frame: the body size if it is the header of a large body,
 // otherwise 0.
-func (c *conn) reservedBytes(f wire.Frame) int64 {
+func (c *conn) bytesToReserve(f wire.Frame) int64 {
 	if f.Type != wire.FrameHeader {
 		return 0
 	}
@@ -24,9 +24,9 @@ func (c *conn) reservedBytes(f wire.Frame) int64 {
 	return int64(bodyBytes)
 }
 
-// admitFrame tracks the arrival of a slot's large bodies, and blocks until memory is reserved for a new one.
+// reserveForFrame tracks the arrival of a slot's large bodies, and blocks until memory is reserved for a new one.
 // It returns false if the connection ends first. Only the reader calls it.
-func (s *slot) admitFrame(f *wire.Frame) bool {
+func (s *slot) reserveForFrame(f *wire.Frame) bool {
 	c := s.conn
 	if s.unreadBodyBytes > 0 {
 		if s.unreadBodyBytes -= int64(len(f.Payload)); s.unreadBodyBytes <= 0 || f.Type != wire.FrameBody {
@@ -37,7 +37,7 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 			}
 		}
 	}
-	bytes := c.reservedBytes(*f)
+	bytes := c.bytesToReserve(*f)
 	if bytes == 0 {
 		return true
 	}
@@ -62,7 +62,7 @@ func (s *slot) admitFrame(f *wire.Frame) bool {
 
 // takeReservation moves the reservation of a content header to the current message.
 func (s *slot) takeReservation(f wire.Frame) {
-	if s.conn.reservedBytes(f) == 0 {
+	if s.conn.bytesToReserve(f) == 0 {
 		return
 	}
 	s.releaseReservation()

@@ -69,21 +69,21 @@ func negativeVerdict(requeue bool, requeueVerdict mq.Verdict) mq.Verdict {
 // settle marks the deliveries that a settlement covers and adds them to the batch.
 func (s *slot) settle(v mq.Verdict, tag uint64, multiple bool) error {
 	ch, c := s.ch, s.conn
-	g := &ch.settlements
-	if len(g.held) > 0 && g.verdict != v {
+	batch := &ch.settlements
+	if len(batch.held) > 0 && batch.verdict != v {
 		if err := s.flushSettlements(); err != nil {
 			return err
 		}
 	}
-	g.verdict = v
+	batch.verdict = v
 	var ok bool
 	if ch.tx != nil {
 		return ch.tx.addSettlement(c.out, ch, v, tag, multiple)
 	}
-	if g.held, ok = c.out.markSettled(ch, tag, multiple, g.held); !ok {
+	if batch.held, ok = c.out.markSettled(ch, tag, multiple, batch.held); !ok {
 		return unknownTagError(tag)
 	}
-	if s.async || len(g.held) >= settlementBatchMax {
+	if s.asyncOwner || len(batch.held) >= settlementBatchMax {
 		return s.flushSettlements()
 	}
 	c.batchingSlot = s
@@ -101,13 +101,13 @@ func (s *slot) flushSettlements() error {
 	if ch == nil || len(ch.settlements.held) == 0 {
 		return nil
 	}
-	g, n := &ch.settlements, len(ch.settlements.held)
-	s.ch.CountSettled(g.verdict, n)
-	err := s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: g.verdict, Held: g.held})
-	if cap(g.held) > 4096 {
-		g.held = nil
+	batch, n := &ch.settlements, len(ch.settlements.held)
+	s.ch.CountSettled(batch.verdict, n)
+	err := s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: batch.verdict, Held: batch.held})
+	if cap(batch.held) > 4096 {
+		batch.held = nil
 	}
-	g.held = g.held[:0]
+	batch.held = batch.held[:0]
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (s *slot) flushSettlements() error {
 // flushBeforeClose flushes the settlements that the client sent before an error or a close.
 func (s *slot) flushBeforeClose() {
 	c := s.conn
-	if !s.async && c.batchingSlot == s {
+	if !s.asyncOwner && c.batchingSlot == s {
 		c.batchingSlot = nil
 	}
 	if err := s.flushSettlements(); err != nil && c.Context().Err() == nil {
@@ -135,9 +135,9 @@ func (s *slot) requeueOrphans() error {
 	return s.conn.session.Settle(s.conn.Context(), mq.Settlement{Verdict: mq.Unsent, Held: orphans})
 }
 
-// recover requeues all unsettled deliveries of the channel. It handles basic.recover and, with a nil
+// handleRecover requeues all unsettled deliveries of the channel. It handles basic.recover and, with a nil
 // response, basic.recover-async.
-func (s *slot) recover(requeue bool, response wire.Method) error {
+func (s *slot) handleRecover(requeue bool, response wire.Method) error {
 	if !requeue {
 		return mq.Errorf(mq.NotImplemented, "requeue=false")
 	}

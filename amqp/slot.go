@@ -31,8 +31,8 @@ type slot struct {
 	ch                 *channel  // nil if the channel is not open
 	closing            bool      // the server sent channel.close and awaits close-ok
 	closedAt           time.Time // when the client closed the channel
-	async              bool      // the reader is not the owner
-	content            assembly
+	asyncOwner         bool      // the reader is not the owner
+	incoming           partialPublish
 	contentReservation frontend.Reservation // the memory reserved for the message in content
 
 	unreadBodyBytes int64 // unread bytes of a reserved body; always owned by the reader
@@ -41,10 +41,10 @@ type slot struct {
 	class, method uint16
 
 	busy atomic.Bool // the reader's view of async; only the reader sets it to true
-	// publishing is set from the first publish without a confirm until the slot is no longer busy.
-	publishing atomic.Bool
-	mu         sync.Mutex // guards all below
-	notFull    sync.Cond  // signalled when the backlog shrinks; uses mu
+	// publishingWithoutConfirms is set from the first publish without a confirm until the slot is no longer busy.
+	publishingWithoutConfirms atomic.Bool
+	mu                        sync.Mutex // guards all below
+	notFull                   sync.Cond  // signalled when the backlog shrinks; uses mu
 	// backlog holds copies of frames, and backlogBytes is their total payload size.
 	backlog      []wire.Frame
 	backlogBytes int
@@ -69,7 +69,7 @@ func (c *conn) dispatchFrame(f wire.Frame) {
 	if c.batchingSlot != nil && (c.batchingSlot != s || !continuesBatch(f)) {
 		c.flushBatchedSettlements()
 	}
-	if (s.unreadBodyBytes > 0 || f.Type == wire.FrameHeader) && !s.admitFrame(&f) {
+	if (s.unreadBodyBytes > 0 || f.Type == wire.FrameHeader) && !s.reserveForFrame(&f) {
 		return
 	}
 	if s.busy.Load() && s.deferFrame(f) {
@@ -100,8 +100,8 @@ func (c *conn) slotForFrame(f wire.Frame) *slot {
 	return s
 }
 
-// slotsKept is the number of slots that a connection retains even if their channels are closed.
-const slotsKept = 64
+// retainedSlotsMin is the number of slots that a connection retains even if their channels are closed.
+const retainedSlotsMin = 64
 
 // dropClosedSlots removes the slots of channels that closed at least closeGrace ago. Otherwise the slots of a
 // client that never reuses channel numbers would accumulate.
@@ -111,7 +111,7 @@ func (c *conn) dropClosedSlots() {
 			delete(c.slots, number)
 		}
 	}
-	c.slotPruneThreshold = max(slotsKept, 2*len(c.slots))
+	c.slotPruneThreshold = max(retainedSlotsMin, 2*len(c.slots))
 }
 
 // closeGrace is how long a channel's frames are ignored after the client's channel.close. Another thread of
@@ -142,8 +142,8 @@ func notOpenError(f wire.Frame) *mq.Error {
 	return mq.Errorf(mq.ChannelError, "expected 'channel.open'")
 }
 
-// backlogFull reports whether the backlog is at a limit. The caller holds mu.
-func (s *slot) backlogFull() bool {
+// isBacklogFull reports whether the backlog is at a limit. The caller holds mu.
+func (s *slot) isBacklogFull() bool {
 	return s.busy.Load() && (s.backlogBytes >= backlogBytesMax || len(s.backlog) >= backlogFramesMax)
 }
 
@@ -152,12 +152,12 @@ func (s *slot) backlogFull() bool {
 func (s *slot) deferFrame(f wire.Frame) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.backlogFull() {
+	if s.isBacklogFull() {
 		s.mu.Unlock()
 		s.conn.flushPending()
 		s.mu.Lock()
 	}
-	for s.backlogFull() {
+	for s.isBacklogFull() {
 		s.notFull.Wait()
 	}
 	if !s.busy.Load() {
@@ -181,11 +181,11 @@ func (s *slot) runAsync(f func(ctx context.Context) error) error {
 
 // runAsyncNoTimeout is runAsync without a deadline.
 func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
-	if s.async {
+	if s.asyncOwner {
 		return f(s.conn.Context())
 	}
 	s.conn.flushBatchedSettlements() // while the reader still owns the slot
-	s.async = true
+	s.asyncOwner = true
 	s.busy.Store(true)
 	s.conn.asyncMethods.Go(func() {
 		released := false
@@ -248,8 +248,8 @@ func (s *slot) releaseOwnership(force bool) bool {
 		return false
 	}
 	s.backlog, s.backlogBytes = nil, 0
-	s.async = false
-	s.publishing.Store(false)
+	s.asyncOwner = false
+	s.publishingWithoutConfirms.Store(false)
 	s.busy.Store(false)
 	s.notFull.Broadcast()
 	return true
@@ -258,7 +258,7 @@ func (s *slot) releaseOwnership(force bool) bool {
 // handleFrame processes a frame and reports any error to the client. The caller owns the slot.
 func (s *slot) handleFrame(f wire.Frame) {
 	if s.conn.Context().Err() != nil {
-		s.abandon(f)
+		s.discardFrame(f)
 		return
 	}
 	if err := s.processFrame(f); err != nil {
@@ -266,9 +266,9 @@ func (s *slot) handleFrame(f wire.Frame) {
 	}
 }
 
-// abandon discards a frame of a connection that has ended. If the frame belongs to a publish without a
+// discardFrame discards a frame of a connection that has ended. If the frame belongs to a publish without a
 // confirm, it reports the message as dropped.
-func (s *slot) abandon(f wire.Frame) {
+func (s *slot) discardFrame(f wire.Frame) {
 	if f.Type == wire.FrameHeader && s.ch != nil && s.ch.confirms == nil && s.ch.tx == nil {
 		s.conn.ReportAbandoned()
 	}
@@ -292,8 +292,8 @@ func (s *slot) processFrame(f wire.Frame) error {
 		return s.handleContentFrame(f)
 	}
 	class, method, ok := wire.MethodID(f.Payload)
-	if s.content.stage != stageNone { // the error names the incomplete publish
-		return s.content.unexpectedFrameError()
+	if s.incoming.stage != stageNone { // the error names the incomplete publish
+		return s.incoming.unexpectedFrameError()
 	}
 	s.class, s.method = class, method
 	if s.ch == nil && !isChannelOpen(f) {
@@ -302,7 +302,7 @@ func (s *slot) processFrame(f wire.Frame) error {
 	if ok && class == classBasic {
 		switch method {
 		case methodPublish:
-			return s.publish(f.Payload)
+			return s.handlePublish(f.Payload)
 		case methodAck, methodNack, methodReject:
 			return s.handleSettlement(method, f.Payload)
 		}
@@ -346,8 +346,8 @@ func (s *slot) fail(err error) {
 	action := wire.MethodName(s.class, s.method)
 	c.Log.Warn("closing channel", "chan", s.number, "err", e.Error(), "method", action, "user", c.User(), c.Audit(e, action))
 	ch := s.ch
-	if s.content.stage != stageNone {
-		s.content = assembly{}
+	if s.incoming.stage != stageNone {
+		s.incoming = partialPublish{}
 	}
 	s.releaseReservation()
 	s.flushBeforeClose()

@@ -20,28 +20,28 @@ import (
 	"warren/mq"
 )
 
-// gate blocks calls of one kind until it is opened.
-func gate(b *frontendtest.Broker, call string) (entered <-chan struct{}, open func()) {
-	in, out := make(chan struct{}, 16), make(chan struct{})
+// blockCalls blocks calls of one kind until it is opened.
+func blockCalls(b *frontendtest.Broker, call string) (entered <-chan struct{}, unblock func()) {
+	arrivals, released := make(chan struct{}, 16), make(chan struct{})
 	b.Before = func(ctx context.Context, c string) error {
 		if c != call {
 			return nil
 		}
-		in <- struct{}{}
+		arrivals <- struct{}{}
 		select {
-		case <-out:
+		case <-released:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-	return in, func() { close(out) }
+	return arrivals, func() { close(released) }
 }
 
 func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
-	entered, open := gate(b, "change")
+	entered, unblock := blockCalls(b, "change")
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
 	for n := range 100 { // these wait in the backlog until the declare finishes
@@ -49,7 +49,7 @@ func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	}
 	c.Send(1, &wire.BasicConsume{Queue: "q", NoAck: true})
 	c.ExpectNothing(2)
-	open()
+	unblock()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	for n := range 100 {
@@ -73,7 +73,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	c.Send(2, &wire.BasicConsume{Queue: "q"})
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	d, _ := amqptest.ExpectContent[wire.BasicDeliver](c)
-	entered, open := gate(b, "publish")
+	entered, unblock := blockCalls(b, "publish")
 	for n := range 3 {
 		publish(c, "q", fmt.Sprint(n+2))
 	}
@@ -85,7 +85,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 			t.Fatalf("got %q at %d", got.Body, n+1)
 		}
 		if n == 0 {
-			open()
+			unblock()
 		}
 		c.Send(2, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
 	}
@@ -93,7 +93,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 
 // For a publisher without confirms, a clean close is the only evidence that its messages arrived.
 func TestPublishesBeforeCloseAreRouted(t *testing.T) {
-	for name, end := range map[string]func(b *frontendtest.Broker, c *amqptest.Client, stop func()){
+	for name, closeConn := range map[string]func(b *frontendtest.Broker, c *amqptest.Client, stop func()){
 		"channel.close": func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) {
 			c.Send(1, &wire.ChannelClose{ReplyCode: 200})
 		},
@@ -117,14 +117,14 @@ func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 				go frontend.New(b, frontend.Config{}, slog.New(slog.DiscardHandler)).ServeConn(ctx, server, amqp.New(func() amqp.Config { return amqp.Config{} }))
 				c := amqptest.NewClient(t, client).Open(1)
 				c.Declare(1, "q")
-				_, open := gate(b, "publish")
+				_, unblock := blockCalls(b, "publish")
 				for n := range 5 {
 					publish(c, "q", fmt.Sprint(n))
 				}
 				synctest.Wait() // the server has read all publishes
-				end(b, c, stop)
+				closeConn(b, c, stop)
 				synctest.Wait()
-				open()
+				unblock()
 				synctest.Wait()
 				if n := b.Ready("q"); n != 5 {
 					t.Errorf("%d of 5 messages are in the queue", n)
@@ -139,14 +139,14 @@ func TestCloseReportsUnroutedPublishes(t *testing.T) {
 		b := frontendtest.New()
 		b.Postpones = true
 		c := amqptest.Pipe(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)
-		gate(b, "publish")
+		blockCalls(b, "publish")
 		publish(c, "q", "1")
 		publish(c, "q", "2")
-		began := time.Now()
+		start := time.Now()
 		c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 		time.Sleep(29 * time.Second)
 		c.ExpectClose(0, mq.ConnectionForced)
-		if took := time.Since(began); took != 30*time.Second {
+		if took := time.Since(start); took != 30*time.Second {
 			t.Errorf("closed after %v", took)
 		}
 	})
@@ -156,7 +156,7 @@ func TestCloseReportsUnroutedPublishes(t *testing.T) {
 func TestBacklogIsBounded(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Serve(t, b, amqptest.Config{}).Dial(t).Open(1)
-	entered, open := gate(b, "change")
+	entered, unblock := blockCalls(b, "change")
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
 	body := strings.Repeat("x", 100_000)
@@ -172,7 +172,7 @@ func TestBacklogIsBounded(t *testing.T) {
 		t.Error("server read 20 MB for a blocked channel")
 	case <-time.After(300 * time.Millisecond):
 	}
-	open()
+	unblock()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	<-sent
 	testwait.For(t, "all messages", func() bool { return b.Ready("q") == 200 })
@@ -182,7 +182,7 @@ func TestSlowTimeoutClosesChannel(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := amqptest.Pipe(t, b, amqptest.Config{Frontend: frontend.Config{SlowTimeout: 20 * time.Millisecond}}).Open(2)
-		gate(b, "consume")
+		blockCalls(b, "consume")
 		c.Declare(1, "q")
 		c.Send(1, &wire.BasicConsume{Queue: "q"})
 		closed := c.ExpectClose(1, mq.InternalError)
@@ -216,7 +216,7 @@ func TestDisconnectCancelsAsyncMethods(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Millisecond}})
 	c := s.Dial(t).Open(1)
-	entered, _ := gate(b, "change")
+	entered, _ := blockCalls(b, "change")
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	<-entered
 	c.Conn.Close()
@@ -229,9 +229,9 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	c := s.Dial(t).Open(1)
 	body := strings.Repeat("x", 10_000)
-	stuck := make(chan struct{})
+	writeBlocked := make(chan struct{})
 	go func() {
-		defer close(stuck)
+		defer close(writeBlocked)
 		m := wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}
 		frames := wire.AppendMethod(nil, 1, &m)
 		frames = wire.AppendHeader(frames, 1, 60, uint64(len(body)), nil)
@@ -244,7 +244,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 		}
 		t.Error("server queued 100 MB of returns for a client that does not read")
 	}()
-	<-stuck
+	<-writeBlocked
 	c.Conn.Close()
 	testwait.For(t, "the connection to end", func() bool { return s.Stats().Connections == 0 })
 }
@@ -282,8 +282,8 @@ type settleHookSession struct {
 	b *settleHookBroker
 }
 
-func (b *settleHookBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, u, vhost, forced)
+func (b *settleHookBroker) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, u, vhost, forceClose)
 	return &settleHookSession{s, b}, err
 }
 
@@ -308,9 +308,9 @@ func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 		amqptest.ExpectContent[wire.BasicDeliver](c)
 		amqptest.ExpectContent[wire.BasicDeliver](c)
 		b.Postpones = true
-		_, open := gate(b.Broker, "publish")
+		_, unblock := blockCalls(b.Broker, "publish")
 		b.onFirstSettle = func() {
-			open()
+			unblock()
 			time.Sleep(time.Second)
 		}
 		burst := wire.AppendMethod(nil, 1, &wire.BasicAck{DeliveryTag: 1})

@@ -15,11 +15,11 @@ type tx struct {
 	publishes   *frontend.Transaction
 	bytes       int
 	settlements []mq.Settlement
-	counts      *uncommitted // points into the channel
+	counts      *uncommittedCounts // points into the channel
 }
 
-// uncommitted counts a transaction's publishes and settlements for the management API.
-type uncommitted struct{ publishes, settlements atomic.Int64 }
+// uncommittedCounts counts a transaction's publishes and settlements for the management API.
+type uncommittedCounts struct{ publishes, settlements atomic.Int64 }
 
 // reset begins the next transaction.
 func (t *tx) reset() {
@@ -130,24 +130,24 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 	return s.awaitOutcomes(ctx, w)
 }
 
-func (s *slot) commitSettlements(ctx context.Context, settles []mq.Settlement) error {
-	if len(settles) == 0 {
+func (s *slot) commitSettlements(ctx context.Context, settlements []mq.Settlement) error {
+	if len(settlements) == 0 {
 		return nil
 	}
-	w, settled := newOutcomeWaiter(), 0
-	for _, settle := range settles {
-		if len(settle.Held) == 0 {
+	w, settledCount := newOutcomeWaiter(), 0
+	for _, settlement := range settlements {
+		if len(settlement.Held) == 0 {
 			continue
 		}
-		s.ch.CountSettled(settle.Verdict, len(settle.Held))
-		settle.Confirm = w
+		s.ch.CountSettled(settlement.Verdict, len(settlement.Held))
+		settlement.Confirm = w
 		w.pending.Add(1)
-		if err := s.conn.session.Settle(ctx, settle); err != nil {
+		if err := s.conn.session.Settle(ctx, settlement); err != nil {
 			return err
 		}
-		settled += len(settle.Held)
+		settledCount += len(settlement.Held)
 	}
-	s.conn.out.removeSettled(s.ch, settled) // the broker has accepted them
+	s.conn.out.removeSettled(s.ch, settledCount) // the broker has accepted them
 	return s.awaitOutcomes(ctx, w)
 }
 

@@ -18,17 +18,17 @@ import (
 	"warren/internal/budget"
 )
 
-// spoolTransactions fills the memory account for transactions, and returns a function that opens a
+// fillTransactionAccount fills the memory account for transactions, and returns a function that opens a
 // transaction with one spooled message. All connections share a server.
-func (b *budgetFixture) spoolTransactions() (begin func(bytes int) *amqptest.Client) {
+func (b *budgetFixture) fillTransactionAccount() (begin func(bytes int) *amqptest.Client) {
 	server := frontend.New(b.broker, frontend.Config{Budget: b.budget, Spool: b.spool}, slog.New(slog.DiscardHandler))
 	protocol := amqp.New(func() amqp.Config { return amqp.Config{} })
 	var conns sync.WaitGroup
 	b.t.Cleanup(conns.Wait)
 	begin = func(bytes int) *amqptest.Client {
-		near, far := net.Pipe()
-		conns.Go(func() { server.ServeConn(context.Background(), far, protocol) })
-		c := amqptest.NewClient(b.t, near).Open(1)
+		clientEnd, serverEnd := net.Pipe()
+		conns.Go(func() { server.ServeConn(context.Background(), serverEnd, protocol) })
+		c := amqptest.NewClient(b.t, clientEnd).Open(1)
 		c.Declare(1, "q")
 		c.Send(1, &wire.TxSelect{})
 		amqptest.Expect[wire.TxSelectOk](c)
@@ -52,7 +52,7 @@ func TestCommitWaitingForOutboxDoesNotStopOtherCommits(t *testing.T) {
 			}
 			return nil
 		}
-		begin := b.spoolTransactions()
+		begin := b.fillTransactionAccount()
 		blocked, healthy := begin(largeBytes), begin(largeBytes)
 		blocked.Send(1, &wire.TxCommit{})
 		synctest.Wait()
@@ -67,18 +67,18 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 		b := newBudgetFixture(t)
 		var publishes atomic.Int32
 		var alarmed atomic.Bool // the destination of the next publish has an alarm
-		ended := make(chan struct{})
-		endAlarm := sync.OnceFunc(func() { alarmed.Store(false); close(ended) })
+		alarmEnded := make(chan struct{})
+		endAlarm := sync.OnceFunc(func() { alarmed.Store(false); close(alarmEnded) })
 		defer endAlarm()
 		b.broker.Alarm = func(waits func(string)) {
 			if !alarmed.Load() {
 				return
 			}
 			if waits("low on memory"); publishes.Add(1) <= inMemoryMax { // further commits cancel their publish and retry later
-				<-ended
+				<-alarmEnded
 			}
 		}
-		begin := b.spoolTransactions()
+		begin := b.fillTransactionAccount()
 		baseline := b.budget.Account(budget.Transactions).Used()
 		alarmed.Store(true)
 		for range commits {
@@ -86,8 +86,8 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 			synctest.Wait()
 		}
 		time.Sleep(12 * time.Second) // long enough for the commits to retry
-		if kept := b.budget.Account(budget.Transactions).Used() - baseline; kept >= (inMemoryMax+1)*largeBytes || b.broker.Ready("q") != 0 {
-			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", kept, b.broker.Ready("q"))
+		if retainedBytes := b.budget.Account(budget.Transactions).Used() - baseline; retainedBytes >= (inMemoryMax+1)*largeBytes || b.broker.Ready("q") != 0 {
+			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", retainedBytes, b.broker.Ready("q"))
 		}
 		alarmed.Store(false)
 		healthy := begin(largeBytes)
@@ -99,6 +99,6 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 		if got := b.broker.Ready("q"); got != commits+1 {
 			t.Errorf("%d messages arrived, want %d", got, commits+1)
 		}
-		b.wantUsed(budget.Transactions, baseline)
+		b.checkReservedBytes(budget.Transactions, baseline)
 	})
 }

@@ -30,21 +30,21 @@ const (
 )
 
 type item struct {
-	kind        itemKind
-	redelivered bool
-	noAck       bool // for itemGetOk
-	channel     uint16
-	remaining   uint32
-	tag         uint64
-	consumerID  mq.ConsumerID
-	queue       mq.QueueID
-	seq         mq.Seq
-	content     mq.Content
-	memory      mq.Memory // the buffer that holds content; may be nil
-	consumer    *consumer
-	origin      *origin // for itemGetOk; nil unless a link requested message identities
-	confirms    *confirms
-	method      wire.Method
+	kind              itemKind
+	redelivered       bool
+	noAck             bool // for itemGetOk
+	channel           uint16
+	remainingMessages uint32
+	tag               uint64
+	consumerID        mq.ConsumerID
+	queue             mq.QueueID
+	seq               mq.Seq
+	content           mq.Content
+	memory            mq.Memory // the buffer that holds content; may be nil
+	consumer          *consumer
+	lineageHash       *lineageHash // for itemGetOk; nil unless a link requested message identities
+	confirms          *confirmTracker
+	method            wire.Method
 }
 
 // mustBeSent reports whether the item is a no-ack message, which its queue has already removed, or the
@@ -127,7 +127,7 @@ func (o *writeQueue) queueReturn(ch *channel, content mq.Content, tag uint64) {
 }
 
 // queueConfirms notifies the writer that c has unsent outcomes.
-func (o *writeQueue) queueConfirms(c *confirms) {
+func (o *writeQueue) queueConfirms(c *confirmTracker) {
 	o.Lock()
 	defer o.Unlock()
 	if !c.ch.deliveries.closed {

@@ -86,17 +86,17 @@ func (c *Client) Next() (uint16, Content) {
 	switch m.(type) {
 	case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn:
 		h := c.Frame()
-		_, left, props, err := wire.ParseHeader(h.Payload)
+		_, remaining, props, err := wire.ParseHeader(h.Payload)
 		if err == nil {
 			got.Properties, err = format.ParseProperties(props)
 		}
 		if err != nil {
 			c.T.Fatalf("content header: %v", err)
 		}
-		for left > 0 {
+		for remaining > 0 {
 			b := c.Frame()
 			got.Body += string(b.Payload)
-			left -= uint64(len(b.Payload))
+			remaining -= uint64(len(b.Payload))
 		}
 	}
 	return f.Channel, got
@@ -124,20 +124,20 @@ func ExpectContent[M any](c *Client) (*M, Content) {
 // if channel is 0, and returns it as connection.close.
 func (c *Client) ExpectClose(channel uint16, code mq.Code) wire.ConnectionClose {
 	c.T.Helper()
-	on, got := c.Next()
-	var closed wire.ConnectionClose
+	gotChannel, got := c.Next()
+	var closeMethod wire.ConnectionClose
 	switch m := got.Method.(type) {
 	case *wire.ConnectionClose:
-		closed = *m
+		closeMethod = *m
 	case *wire.ChannelClose:
-		closed = wire.ConnectionClose(*m)
+		closeMethod = wire.ConnectionClose(*m)
 	default:
 		c.T.Fatalf("want a close, got %T %+v", m, m)
 	}
-	if on != channel || closed.ReplyCode != code {
-		c.T.Fatalf("want close of channel %d with %d, got channel %d: %+v", channel, code, on, closed)
+	if gotChannel != channel || closeMethod.ReplyCode != code {
+		c.T.Fatalf("want close of channel %d with %d, got channel %d: %+v", channel, code, gotChannel, closeMethod)
 	}
-	return closed
+	return closeMethod
 }
 
 // ExpectEOF requires the peer to close the socket.

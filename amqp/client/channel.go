@@ -18,35 +18,35 @@ type Channel struct {
 	Deliveries *Inbox[Delivery]
 	Confirms   *Inbox[Confirm]
 
-	conn           *Conn
-	number         uint16
-	life           lifetime
-	requestLock    chan struct{} // holds a value during a request
-	response       chan wire.Method
-	closed         chan struct{}          // receives a value after channel.close-ok
-	consumer       atomic.Pointer[string] // tag of the latest consumer
-	discardContent atomic.Bool            // see DiscardContent
-	incoming       incomingMessage        // owned by the connection's reader
-	identity       [16]byte               // the identity of the next delivery; owned by the connection's reader
+	conn            *Conn
+	number          uint16
+	lifetime        lifetime
+	requestLock     chan struct{} // holds a value during a request
+	response        chan wire.Method
+	closeOk         chan struct{}          // receives a value after channel.close-ok
+	lastConsumerTag atomic.Pointer[string] // tag of the latest consumer
+	discardContent  atomic.Bool            // see DiscardContent
+	incoming        incomingMessage        // owned by the connection's reader
+	nextIdentity    [16]byte               // the identity of the next delivery; owned by the connection's reader
 
 	// The lock of the connection's writer guards the rest.
-	finished  bool // the channel's last frame has been queued
-	published uint64
+	lastFrameQueued bool // the channel's last frame has been queued
+	publishCount    uint64
 }
 
 func newChannel(c *Conn, number uint16) *Channel {
 	return &Channel{
 		Deliveries: newInbox[Delivery](), Confirms: newInbox[Confirm](),
-		conn: c, number: number, life: newLifetime(c.life.ctx),
-		requestLock: make(chan struct{}, 1), response: make(chan wire.Method, 1), closed: make(chan struct{}, 1),
+		conn: c, number: number, lifetime: newLifetime(c.life.ctx),
+		requestLock: make(chan struct{}, 1), response: make(chan wire.Method, 1), closeOk: make(chan struct{}, 1),
 	}
 }
 
 // Done is closed when the channel or its connection has ended.
-func (ch *Channel) Done() <-chan struct{} { return ch.life.ctx.Done() }
+func (ch *Channel) Done() <-chan struct{} { return ch.lifetime.ctx.Done() }
 
 // Err returns why the channel has ended, or nil. An *mq.Error comes from the server.
-func (ch *Channel) Err() error { return context.Cause(ch.life.ctx) }
+func (ch *Channel) Err() error { return context.Cause(ch.lifetime.ctx) }
 
 // Close closes the channel, and waits until the server has processed its earlier frames.
 // It discards the deliveries that have not been taken.
@@ -56,12 +56,12 @@ func (ch *Channel) Close(ctx context.Context) error {
 			d.Lease.Release()
 		}
 	}()
-	defer ch.conn.flow.readAhead()()
+	defer ch.conn.flow.beginReadAhead()()
 	if ch.Err() != nil || !ch.finish(ErrClosed, &wire.ChannelClose{ReplyCode: replySuccess, ReplyText: "closed"}) {
 		return ch.Err()
 	}
 	select {
-	case <-ch.closed:
+	case <-ch.closeOk:
 		return nil
 	case <-ch.conn.Done():
 		return ch.conn.Err()
@@ -72,25 +72,25 @@ func (ch *Channel) Close(ctx context.Context) error {
 
 // finish queues the channel's last frame and ends the channel. It returns false if a last frame was already
 // queued.
-func (ch *Channel) finish(reason error, last wire.Method) (first bool) {
+func (ch *Channel) finish(reason error, lastFrame wire.Method) (queued bool) {
 	ch.appendFrames(func(dst []byte) []byte {
-		first, ch.finished = true, true
-		return wire.AppendMethod(dst, ch.number, last)
+		queued, ch.lastFrameQueued = true, true
+		return wire.AppendMethod(dst, ch.number, lastFrame)
 	})
-	ch.life.end(reason)
+	ch.lifetime.end(reason)
 	ch.Deliveries.close() // closed before DiscardContent, so that the caller never takes a delivery without content
 	ch.DiscardContent()
 	ch.Confirms.close()
-	return first
+	return queued
 }
 
 // appendFrames appends frames unless the channel has been closed.
-func (ch *Channel) appendFrames(frames func(dst []byte) []byte) {
+func (ch *Channel) appendFrames(encode func(dst []byte) []byte) {
 	ch.conn.out.add(func(dst []byte) []byte {
-		if ch.finished {
+		if ch.lastFrameQueued {
 			return dst
 		}
-		return frames(dst)
+		return encode(dst)
 	})
 }
 
@@ -111,7 +111,7 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 		return zero, err
 	}
 	if ctx.Value(behindDeliveriesKey{}) == nil {
-		defer ch.conn.flow.readAhead()() // the response may follow deliveries
+		defer ch.conn.flow.beginReadAhead()() // the response may follow deliveries
 	}
 	ch.send(request)
 	var err error

@@ -104,9 +104,9 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 	})
 }
 
-// flood delivers the given number of 1 MiB messages in the background and then calls onDone. It returns a
+// deliverInBackground delivers the given number of 1 MiB messages in the background and then calls onDone. It returns a
 // counter of the messages sent.
-func (p *fakeServer) flood(messages int, onDone func()) *atomic.Int64 {
+func (p *fakeServer) deliverInBackground(messages int, onDone func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
 		for tag := range messages {
@@ -123,7 +123,7 @@ func (p *fakeServer) flood(messages int, onDone func()) *atomic.Int64 {
 
 func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		sent := p.flood(24, func() {})
+		sent := p.deliverInBackground(24, func() {})
 		if n := sent.Load(); n != windowMax>>20 {
 			t.Fatalf("the client read %d MiB", n)
 		}
@@ -139,7 +139,7 @@ func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
 
 func TestResponseNotBlockedByUntakenDeliveries(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		p.flood(24, func() { p.respond(&wire.TxCommitOk{}) })
+		p.deliverInBackground(24, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -190,7 +190,7 @@ func TestOversizedFrameRejected(t *testing.T) {
 func TestReadAheadIsBounded(t *testing.T) {
 	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 		c.flow.meter.Add(overrunBytesMax - 1<<20) // simulate earlier deliveries
-		p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
+		p.deliverInBackground(4, func() { p.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
 			t.Errorf("got %v", err)
 		}

@@ -30,8 +30,8 @@ type Conn struct {
 	heartbeat        time.Duration // 0 for none
 	in               *wire.Reader
 	out              *writer
-	flow             *flow
-	lastRun          atomic.Uint64 // the run number that the last call of Deduplicate sent
+	flow             *flowControl
+	lastRunNumber    atomic.Uint64 // the run number that the last call of Deduplicate sent
 	blockedReason    atomic.Pointer[string]
 	life             lifetime
 
@@ -54,7 +54,7 @@ func newLifetime(parent context.Context) lifetime {
 // Open performs the handshake on nc, which it then owns. ctx limits only the handshake.
 func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 	c := &Conn{nc: nc, channels: map[uint16]*Channel{}, life: newLifetime(context.Background())}
-	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlow(config.Memory, c.life.end)
+	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlowControl(config.Memory, c.life.end)
 	context.AfterFunc(c.life.ctx, func() { nc.Close() })
 	stop := context.AfterFunc(ctx, func() { c.life.end(context.Cause(ctx)) })
 	err := c.handshake(config)
@@ -66,8 +66,8 @@ func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
 		return nil, err
 	}
 	c.hasLinkExtension, c.acceptsEvidence = hasCapability(c.serverProperties, wire.LinkCapability), hasCapability(c.serverProperties, wire.EvidenceCapability)
-	c.lastRun.Store(firstRun(config.Serial))
-	go func() { c.life.end(c.read()) }()
+	c.lastRunNumber.Store(initialRunNumber(config.Serial))
+	go func() { c.life.end(c.readLoop()) }()
 	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2, c.frameMax)) }()
 	return c, nil
 }
@@ -136,7 +136,7 @@ func (c *Conn) addChannel() (*Channel, error) {
 	return nil, fmt.Errorf("the link needs more than %d channels: raise channel_max", c.channelMax)
 }
 
-func (c *Conn) channel(number uint16) *Channel {
+func (c *Conn) findChannel(number uint16) *Channel {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.channels[number]

@@ -57,9 +57,9 @@ func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec)
 	if _, set := args.Get("x-consumer-timeout"); !set && ch.conn.hasLinkExtension {
 		args = append(mq.Table{{Key: "x-consumer-timeout", Value: consumerTimeout.Milliseconds()}}, args...)
 	}
-	ok, err := call[*wire.BasicConsumeOk](ctx, ch, &wire.BasicConsume{Queue: spec.Queue, ConsumerTag: tag, NoAck: spec.NoAck, Exclusive: spec.Exclusive, Arguments: args})
+	consumeOk, err := call[*wire.BasicConsumeOk](ctx, ch, &wire.BasicConsume{Queue: spec.Queue, ConsumerTag: tag, NoAck: spec.NoAck, Exclusive: spec.Exclusive, Arguments: args})
 	if err == nil {
-		ch.consumer.Store(&ok.ConsumerTag)
+		ch.lastConsumerTag.Store(&consumeOk.ConsumerTag)
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec)
 // Cancel cancels the most recently started consumer, if it is still active. When Cancel returns, all of that
 // consumer's deliveries have been added to Deliveries.
 func (ch *Channel) Cancel(ctx context.Context) error {
-	tag := ch.consumer.Swap(nil)
+	tag := ch.lastConsumerTag.Swap(nil)
 	if tag == nil {
 		return ch.Err()
 	}

@@ -24,8 +24,8 @@ const (
 
 	// smallBodyBytes is the size up to which a body is always in memory, and is copied when it is published.
 	smallBodyBytes = 4 << 10
-	// deliveryBytes is the memory overhead of tracking a delivery in the client and its link.
-	deliveryBytes = 400
+	// deliveryOverheadBytes is the memory overhead of tracking a delivery in the client and its link.
+	deliveryOverheadBytes = 400
 )
 
 var errOverrun = errors.New("the server sent more than 1 GiB of messages before it answered a request: lower the prefetch count")
@@ -36,32 +36,32 @@ type Memory struct {
 	Spool   *Spool // if nil, a body that does not fit stays in memory and overdraws Account
 }
 
-// flow limits the memory of the deliveries that a connection has received and the caller has not released.
+// flowControl limits the memory of the deliveries that a connection has received and the caller has not released.
 //
 // That limit, the window, is the free part of the memory account, so each of n busy connections gets 1/(n+1)
 // of the account. While the window is full, the reader pauses before each delivery, and TCP slows the server
 // down. The reader waits only for its own deliveries to be released, never for those of another connection,
 // because a body that does not fit in the account goes to the spool. A stalled link therefore cannot block
 // other links, and no message has to be requeued.
-type flow struct {
+type flowControl struct {
 	Memory
 	fail func(error) // ends the connection
 	wake chan struct{}
 
-	mu         sync.Mutex
-	meter      budget.Meter
-	bodies     map[*SpooledBody]struct{}
-	spooled    int64 // bytes of bodies on disk
-	readAheads int
-	paused     bool
-	closed     bool
+	mu             sync.Mutex
+	meter          budget.Meter
+	bodies         map[*SpooledBody]struct{}
+	spooledBytes   int64 // bytes of bodies on disk
+	readAheadCount int
+	paused         bool
+	closed         bool
 }
 
-func newFlow(m Memory, fail func(error)) *flow {
-	return &flow{Memory: m, fail: fail, wake: make(chan struct{}, 1), meter: budget.Meter{Account: m.Account}, bodies: map[*SpooledBody]struct{}{}}
+func newFlowControl(m Memory, fail func(error)) *flowControl {
+	return &flowControl{Memory: m, fail: fail, wake: make(chan struct{}, 1), meter: budget.Meter{Account: m.Account}, bodies: map[*SpooledBody]struct{}{}}
 }
 
-func (f *flow) window() int64 {
+func (f *flowControl) windowBytes() int64 {
 	return min(max(f.Account.Limit()-f.Account.Used(), windowMin), windowMax)
 }
 
@@ -71,34 +71,36 @@ func transferBytes(account *budget.Account) int {
 	return int(min(max((account.Limit()-account.Used())/16, transferBytesMin), transferBytesMax))
 }
 
-func (f *flow) fullLocked() bool { return f.meter.Bytes() >= f.window() || f.spooled >= spoolWindow }
-
-func (f *flow) congested() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.paused || f.fullLocked()
+func (f *flowControl) isFullLocked() bool {
+	return f.meter.Bytes() >= f.windowBytes() || f.spooledBytes >= spoolWindow
 }
 
-// readAhead makes the reader ignore a full window until the returned function is called.
-func (f *flow) readAhead() func() {
-	change := func(by int) {
+func (f *flowControl) isCongested() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.paused || f.isFullLocked()
+}
+
+// beginReadAhead makes the reader ignore a full window until the returned function is called.
+func (f *flowControl) beginReadAhead() func() {
+	addCount := func(delta int) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		f.readAheads += by
+		f.readAheadCount += delta
 	}
-	change(1)
+	addCount(1)
 	signal(f.wake)
-	return func() { change(-1) }
+	return func() { addCount(-1) }
 }
 
-// admit waits until the connection may hold another delivery, and reserves its space. It returns a zero Lease
+// acquireLease waits until the connection may hold another delivery, and reserves its space. It returns a zero Lease
 // if wanted returns false. Any change to wanted's result must be followed by a signal on wake.
-func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func() bool) (Lease, error) {
+func (f *flowControl) acquireLease(ctx context.Context, headBytes, bodyBytes int, isWanted func() bool) (Lease, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for wanted() && !f.closed {
-		if f.readAheads > 0 || !f.fullLocked() {
-			if f.meter.Bytes()+f.spooled > overrunBytesMax {
+	for isWanted() && !f.closed {
+		if f.readAheadCount > 0 || !f.isFullLocked() {
+			if f.meter.Bytes()+f.spooledBytes > overrunBytesMax {
 				return Lease{}, errOverrun
 			}
 			return f.reserveLocked(headBytes, bodyBytes), nil
@@ -117,9 +119,9 @@ func (f *flow) admit(ctx context.Context, headBytes, bodyBytes int, wanted func(
 	return Lease{}, nil
 }
 
-func (f *flow) reserveLocked(headBytes, bodyBytes int) Lease {
-	inWindow := f.meter.Bytes() < f.window()
-	l := Lease{flow: f, bytes: deliveryBytes + headBytes + bodyBytes}
+func (f *flowControl) reserveLocked(headBytes, bodyBytes int) Lease {
+	inWindow := f.meter.Bytes() < f.windowBytes()
+	l := Lease{flow: f, bytes: deliveryOverheadBytes + headBytes + bodyBytes}
 	f.meter.Add(int64(l.bytes)) // charge before checking the limit, so that two connections cannot use the same free bytes
 	if bodyBytes <= smallBodyBytes || f.Spool == nil || inWindow && f.Account.Used() <= f.Account.Limit() {
 		return l
@@ -128,12 +130,12 @@ func (f *flow) reserveLocked(headBytes, bodyBytes int) Lease {
 	l.bytes -= bodyBytes
 	l.spooled = &SpooledBody{spool: f.Spool, size: bodyBytes, fail: f.fail}
 	f.bodies[l.spooled] = struct{}{}
-	f.spooled += l.spooled.diskBytes()
+	f.spooledBytes += l.spooled.diskBytes()
 	return l
 }
 
 // close releases all leases.
-func (f *flow) close() {
+func (f *flowControl) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
@@ -141,7 +143,7 @@ func (f *flow) close() {
 	for body := range f.bodies {
 		body.release()
 	}
-	f.bodies, f.spooled = nil, 0
+	f.bodies, f.spooledBytes = nil, 0
 	signal(f.wake)
 }
 
@@ -149,7 +151,7 @@ func (f *flow) close() {
 // unreleased leases fill its window. Conn.Close releases all leases. The zero value holds nothing. A Lease is
 // not safe for concurrent use, and only one of its copies may be used.
 type Lease struct {
-	flow    *flow
+	flow    *flowControl
 	bytes   int
 	spooled *SpooledBody
 }
@@ -176,7 +178,7 @@ func (l *Lease) Grow(bytes int) {
 
 // Release ends the lease. Further calls have no effect.
 func (l *Lease) Release() {
-	f, held := l.flow, *l
+	f, lease := l.flow, *l
 	if *l = (Lease{}); f == nil {
 		return
 	}
@@ -185,11 +187,11 @@ func (l *Lease) Release() {
 	if f.closed {
 		return
 	}
-	f.meter.Release(int64(held.bytes))
-	if held.spooled != nil {
-		held.spooled.release()
-		delete(f.bodies, held.spooled)
-		f.spooled -= held.spooled.diskBytes()
+	f.meter.Release(int64(lease.bytes))
+	if lease.spooled != nil {
+		lease.spooled.release()
+		delete(f.bodies, lease.spooled)
+		f.spooledBytes -= lease.spooled.diskBytes()
 	}
 	if f.paused {
 		signal(f.wake)
@@ -207,15 +209,15 @@ func BehindDeliveries(ctx context.Context) context.Context {
 
 // ReadAhead makes the connection read deliveries beyond its window, until the returned function is
 // called. Their bodies go to the spool.
-func (c *Conn) ReadAhead() (stop func()) { return c.flow.readAhead() }
+func (c *Conn) ReadAhead() (stop func()) { return c.flow.beginReadAhead() }
 
 // Congested reports whether the window is full. A request would then have to read ahead through all
 // deliveries that the server has sent.
-func (c *Conn) Congested() bool { return c.flow.congested() }
+func (c *Conn) Congested() bool { return c.flow.isCongested() }
 
 // Share returns the memory that the connection can expect for its deliveries.
 func (c *Conn) Share() int {
-	return int(max((c.flow.meter.Bytes()+c.flow.window())/2, windowMin))
+	return int(max((c.flow.meter.Bytes()+c.flow.windowBytes())/2, windowMin))
 }
 
 // MemoryLimit returns the memory that the connection shares with the node's other links.

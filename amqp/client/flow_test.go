@@ -94,7 +94,7 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 func TestConnectionUsesHalfOfAccount(t *testing.T) {
 	memory := newMemory(t, 8<<20)
 	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, _ *Channel) {
-		if sent := p.flood(8, func() {}); sent.Load() != 4 {
+		if sent := p.deliverInBackground(8, func() {}); sent.Load() != 4 {
 			t.Errorf("the client read %d MiB, want 4", sent.Load())
 		}
 	})
@@ -102,7 +102,7 @@ func TestConnectionUsesHalfOfAccount(t *testing.T) {
 
 func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
 	withConnMemory(t, newMemory(t, 1<<20), func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		sent := p.flood(4, func() { p.respond(&wire.TxCommitOk{}) })
+		sent := p.deliverInBackground(4, func() { p.respond(&wire.TxCommitOk{}) })
 		result := make(chan error)
 		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
 		synctest.Wait()
@@ -119,19 +119,19 @@ func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
 }
 
 func TestCloseReleasesMemoryAndSpool(t *testing.T) {
-	for name, closeIt := range map[string]func(*testing.T, *Conn, *Channel){
+	for name, closeFunc := range map[string]func(*testing.T, *Conn, *Channel){
 		"connection": func(_ *testing.T, c *Conn, _ *Channel) { c.Close() },
 		"channel":    func(t *testing.T, _ *Conn, ch *Channel) { _ = ch.Close(t.Context()) },
 	} {
 		memory, isSpooling := newWatchedMemory(t, 3<<20)
 		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
 			stop := c.ReadAhead()
-			p.flood(8, func() { p.respond(&wire.ChannelCloseOk{}) })
+			p.deliverInBackground(8, func() { p.respond(&wire.ChannelCloseOk{}) })
 			stop()
 			if memory.Account.Used() > 3<<20 || !isSpooling() {
 				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), isSpooling())
 			}
-			closeIt(t, c, ch)
+			closeFunc(t, c, ch)
 			synctest.Wait()
 			if memory.Account.Used() != 0 || isSpooling() {
 				t.Errorf("%s: %d bytes remain; spooled: %t", name, memory.Account.Used(), isSpooling())
@@ -159,7 +159,7 @@ func TestPublishOfReleasedBodyFails(t *testing.T) {
 func TestSpoolFailureClosesConnection(t *testing.T) {
 	memory := Memory{Account: budget.NewAccount(1), Spool: NewSpool(filepath.Join(t.TempDir(), "missing", "spool"))}
 	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
-		p.flood(1, func() {})
+		p.deliverInBackground(1, func() {})
 		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "cannot be kept on disk") || ch.Deliveries.Len() > 0 {
 			t.Errorf("got %v and %d deliveries", err, ch.Deliveries.Len())
 		}

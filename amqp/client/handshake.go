@@ -55,15 +55,15 @@ func (c *Conn) handshake(config Config) error {
 }
 
 func (config Config) buildStartOk(offered []string) (*wire.ConnectionStartOk, error) {
-	wanted := config.Mechanisms
-	if len(wanted) == 0 {
-		wanted = []string{"PLAIN", "AMQPLAIN"}
+	preferred := config.Mechanisms
+	if len(preferred) == 0 {
+		preferred = []string{"PLAIN", "AMQPLAIN"}
 	}
-	i := slices.IndexFunc(wanted, func(m string) bool { return slices.Contains(offered, m) })
+	i := slices.IndexFunc(preferred, func(m string) bool { return slices.Contains(offered, m) })
 	if i < 0 {
-		return nil, fmt.Errorf("the server offers the login mechanisms %q, but the link uses %q: set auth_mechanism in the URI", offered, wanted)
+		return nil, fmt.Errorf("the server offers the login mechanisms %q, but the link uses %q: set auth_mechanism in the URI", offered, preferred)
 	}
-	m := &wire.ConnectionStartOk{Mechanism: wanted[i], Locale: "en_US", ClientProperties: config.properties()}
+	m := &wire.ConnectionStartOk{Mechanism: preferred[i], Locale: "en_US", ClientProperties: config.clientProperties()}
 	switch m.Mechanism {
 	case "PLAIN":
 		m.Response = "\x00" + config.User + "\x00" + config.Password
@@ -73,7 +73,7 @@ func (config Config) buildStartOk(offered []string) (*wire.ConnectionStartOk, er
 	return m, nil
 }
 
-func (config Config) properties() mq.Table {
+func (config Config) clientProperties() mq.Table {
 	var capabilities mq.Table
 	for _, name := range []string{"publisher_confirms", "basic.nack", "consumer_cancel_notify", "connection.blocked", "authentication_failure_close", wire.LinkCapability} {
 		capabilities = append(capabilities, mq.Field{Key: name, Value: true})

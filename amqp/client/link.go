@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-var errNotExtended = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
+var errNoLinkExtension = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
 
 // A run number identifies one call of Deduplicate. serialShift is the bit position of Config.Serial in it;
 // the lower bits count the connection's calls.
@@ -25,9 +25,9 @@ func (c *Conn) Extended() bool { return c.hasLinkExtension }
 // AcceptsEvidence reports whether the server accepts Publishing.Evidence.
 func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
 
-// firstRun returns a connection's initial run number. A host that was restored from a backup repeats its
+// initialRunNumber returns a connection's initial run number. A host that was restored from a backup repeats its
 // epoch and serials, so the lower bits are random to keep it from reusing an earlier run number.
-func firstRun(serial uint64) uint64 {
+func initialRunNumber(serial uint64) uint64 {
 	if serial == 0 {
 		return 0
 	}
@@ -45,7 +45,7 @@ func hasCapability(server mq.Table, name string) bool {
 // RequestIdentities makes the server set Delivery.Identity. It must precede Consume.
 func (ch *Channel) RequestIdentities(ctx context.Context) error {
 	if !ch.conn.hasLinkExtension {
-		return errNotExtended
+		return errNoLinkExtension
 	}
 	return callDiscardResponse[*wire.LinkIdentifyOk](ctx, ch, &wire.LinkIdentify{})
 }
@@ -63,29 +63,29 @@ func Window(names ...string) uint64 {
 // epoch, then by Config.Serial, then by the order of their calls.
 func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error {
 	if !ch.conn.hasLinkExtension {
-		return errNotExtended
+		return errNoLinkExtension
 	}
-	return callDiscardResponse[*wire.LinkDeduplicateOk](ctx, ch, &wire.LinkDeduplicate{Window: window, Epoch: epoch, Run: ch.conn.lastRun.Add(1), Keys: keys})
+	return callDiscardResponse[*wire.LinkDeduplicateOk](ctx, ch, &wire.LinkDeduplicate{Window: window, Epoch: epoch, Run: ch.conn.lastRunNumber.Add(1), Keys: keys})
 }
 
-func (p *Publishing) needsMark() bool { return p.Key != [16]byte{} || p.Queue != "" }
+func (p *Publishing) needsLinkMark() bool { return p.Key != [16]byte{} || p.Queue != "" }
 
-// checkMark returns an error for a Key or a Queue that the connection cannot send.
-func (c *Conn) checkMark(p *Publishing) error {
+// checkLinkMark returns an error for a Key or a Queue that the connection cannot send.
+func (c *Conn) checkLinkMark(p *Publishing) error {
 	switch {
-	case !p.needsMark():
+	case !p.needsLinkMark():
 		return nil
 	case !c.hasLinkExtension:
-		return errNotExtended
+		return errNoLinkExtension
 	case !c.acceptsEvidence && p.Evidence.Round != 0:
 		return errors.New("the peer does not accept evidence")
 	}
 	return checkNames(nil, p.Queue)
 }
 
-// appendMark appends the frame that precedes the basic.publish of a message with a Key or a Queue.
-func (p *Publishing) appendMark(dst []byte, channel uint16, seq uint64) []byte {
-	if !p.needsMark() {
+// appendLinkMark appends the frame that precedes the basic.publish of a message with a Key or a Queue.
+func (p *Publishing) appendLinkMark(dst []byte, channel uint16, seq uint64) []byte {
+	if !p.needsLinkMark() {
 		return dst
 	}
 	return wire.AppendMark(dst, channel, wire.LinkMark{Key: p.Key, Number: cmp.Or(p.Number, seq), Queue: p.Queue, Evidence: p.Evidence})

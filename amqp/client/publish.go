@@ -40,7 +40,7 @@ func (ch *Channel) SelectConfirms(ctx context.Context) error {
 // Publish buffers a message and returns its sequence number, which starts at 1. It waits while
 // the buffer is full.
 func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ error) {
-	if err := ch.conn.checkMark(&p); err != nil {
+	if err := ch.conn.checkLinkMark(&p); err != nil {
 		return 0, err
 	}
 	if notFull := ch.conn.out.waitChanIfFull(); notFull != nil {
@@ -55,18 +55,18 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 		return 0, err
 	}
 	ch.appendFrames(func(dst []byte) []byte {
-		ch.published++
-		seq = ch.published
+		ch.publishCount++
+		seq = ch.publishCount
 		body := p.Content.Body()
 		size := len(body) + p.Spooled.Len()
-		dst = p.appendMark(dst, ch.number, seq)
+		dst = p.appendLinkMark(dst, ch.number, seq)
 		dst = wire.AppendMethod(dst, ch.number, &wire.BasicPublish{Exchange: p.Content.Exchange(), RoutingKey: p.Content.RoutingKey(), Mandatory: p.Mandatory})
 		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), p.Content.Properties())
 		switch {
 		case p.Spooled != nil:
-			ch.conn.out.addLargeBodyLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: p.Spooled})
+			ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: p.Spooled})
 		case size > smallBodyBytes:
-			ch.conn.out.addLargeBodyLocked(largeBody{at: len(dst), channel: ch.number, size: size, from: bytes.NewReader(body)})
+			ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: bytes.NewReader(body)})
 		default:
 			dst = wire.AppendBody(dst, ch.number, body, ch.conn.frameMax)
 		}

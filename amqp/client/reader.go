@@ -41,8 +41,8 @@ func readError(err error) error {
 	return fmt.Errorf("the connection was lost: %v", err) // not %w: an *mq.Error would be mistaken for one from the server
 }
 
-// read dispatches frames until the connection ends.
-func (c *Conn) read() error {
+// readLoop dispatches frames until the connection ends.
+func (c *Conn) readLoop() error {
 	for {
 		f, err := c.in.Next()
 		switch {
@@ -50,10 +50,10 @@ func (c *Conn) read() error {
 			return readError(err)
 		case f.Type == wire.FrameHeartbeat:
 		case f.Channel == 0:
-			err = c.receive(f)
+			err = c.handleControlFrame(f)
 		default:
-			if ch := c.channel(f.Channel); ch != nil {
-				err = ch.receive(f)
+			if ch := c.findChannel(f.Channel); ch != nil {
+				err = ch.handleFrame(f)
 			}
 		}
 		if err != nil {
@@ -64,7 +64,7 @@ func (c *Conn) read() error {
 
 func protocolError(problem any) error { return fmt.Errorf("the server violated AMQP: %v", problem) }
 
-func (c *Conn) receive(f wire.Frame) error {
+func (c *Conn) handleControlFrame(f wire.Frame) error {
 	m, err := wire.ParseMethod(f.Payload)
 	switch m := m.(type) {
 	case nil:
@@ -91,7 +91,7 @@ func (ch *Channel) checkReplies(m wire.Method) error {
 			return protocolError("it sends more confirms than there are publishes")
 		}
 	case *wire.ChannelFlow, *wire.ChannelClose:
-		if ch.conn.out.replies.Add(1) > unsentRepliesMax {
+		if ch.conn.out.unsentReplies.Add(1) > unsentRepliesMax {
 			return protocolError("it does not read the replies to its requests")
 		}
 	}
@@ -101,15 +101,15 @@ func (ch *Channel) checkReplies(m wire.Method) error {
 // incomingMessage is a delivered or returned message whose frames are arriving.
 type incomingMessage struct {
 	isGetOk        bool // it is the response to a basic.get
-	active         bool
-	returned       bool
+	inProgress     bool
+	isReturn       bool
 	exchange, key  string
 	inBody         bool     // the content header has arrived
 	delivery       Delivery // its Content is nil if the content is being discarded
 	remainingBytes uint64   // body bytes not yet received
 }
 
-func (ch *Channel) receive(f wire.Frame) error {
+func (ch *Channel) handleFrame(f wire.Frame) error {
 	in := &ch.incoming
 	switch {
 	case f.Type == wire.FrameMethod:
@@ -121,7 +121,7 @@ func (ch *Channel) receive(f wire.Frame) error {
 		*in = incomingMessage{}
 		ch.receiveMethod(m)
 		return ch.checkReplies(m)
-	case !in.active || (f.Type == wire.FrameHeader) == in.inBody:
+	case !in.inProgress || (f.Type == wire.FrameHeader) == in.inBody:
 		return protocolError("unexpected content frame")
 	case f.Type == wire.FrameHeader:
 		if err := ch.receiveHeader(f.Payload); err != nil {
@@ -144,13 +144,13 @@ func (ch *Channel) receive(f wire.Frame) error {
 	if in.remainingBytes > 0 {
 		return nil
 	}
-	if in.returned {
+	if in.isReturn {
 		ch.Confirms.put(Confirm{Outcome: mq.Unroutable, Returned: mq.NewContent(in.exchange, in.key, nil, 0)})
 	} else if closing := in.delivery.Content == nil && !ch.discardContent.Load(); closing || !ch.Deliveries.put(in.delivery) {
 		in.delivery.Lease.Release()
 	}
 	if in.isGetOk {
-		ch.respond(&wire.BasicGetOk{})
+		ch.deliverResponse(&wire.BasicGetOk{})
 	}
 	*in = incomingMessage{}
 	return nil
@@ -168,8 +168,8 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 		return protocolError(fmt.Sprintf("a message of %d bytes", size))
 	}
 	in.inBody, in.remainingBytes = true, size
-	wanted := func() bool { return !in.returned && !ch.discardContent.Load() }
-	lease, err := ch.conn.flow.admit(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), wanted)
+	isWanted := func() bool { return !in.isReturn && !ch.discardContent.Load() }
+	lease, err := ch.conn.flow.acquireLease(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), isWanted)
 	if lease != (Lease{}) {
 		in.delivery.Lease, in.delivery.Content = lease, mq.NewContent(in.exchange, in.key, properties, int(size)-lease.spooled.Len())
 	}
@@ -179,14 +179,14 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 func (ch *Channel) receiveMethod(m wire.Method) {
 	switch m := m.(type) {
 	case *wire.LinkIdentity:
-		ch.identity = m.Identity
+		ch.nextIdentity = m.Identity
 	case *wire.BasicDeliver:
 		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
 	case *wire.BasicGetOk:
 		ch.beginDelivery(m.DeliveryTag, m.Redelivered, m.Exchange, m.RoutingKey)
 		ch.incoming.isGetOk = true
 	case *wire.BasicReturn:
-		ch.incoming = incomingMessage{active: true, exchange: string(m.Exchange), key: string(m.RoutingKey), returned: true}
+		ch.incoming = incomingMessage{inProgress: true, exchange: string(m.Exchange), key: string(m.RoutingKey), isReturn: true}
 	case *wire.BasicAck:
 		ch.Confirms.put(Confirm{Seq: m.DeliveryTag, Multiple: m.Multiple, Outcome: mq.Confirmed})
 	case *wire.BasicNack:
@@ -204,19 +204,19 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 		ch.conn.removeChannel(ch.number)
 	case *wire.ChannelCloseOk:
 		ch.conn.removeChannel(ch.number)
-		signal(ch.closed)
+		signal(ch.closeOk)
 	default:
-		ch.respond(m)
+		ch.deliverResponse(m)
 	}
 }
 
 func (ch *Channel) beginDelivery(tag uint64, redelivered bool, exchange, key []byte) {
-	d := Delivery{Tag: tag, Redelivered: redelivered, Identity: ch.identity}
-	ch.identity = [16]byte{}
-	ch.incoming = incomingMessage{active: true, exchange: string(exchange), key: string(key), delivery: d}
+	d := Delivery{Tag: tag, Redelivered: redelivered, Identity: ch.nextIdentity}
+	ch.nextIdentity = [16]byte{}
+	ch.incoming = incomingMessage{inProgress: true, exchange: string(exchange), key: string(key), delivery: d}
 }
 
-func (ch *Channel) respond(m wire.Method) {
+func (ch *Channel) deliverResponse(m wire.Method) {
 	select {
 	case ch.response <- m:
 	default: // no request is waiting

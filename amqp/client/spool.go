@@ -30,10 +30,10 @@ type SpooledBody struct {
 	size  int
 	fail  func(error) // ends the connection that delivered it
 
-	mu       sync.Mutex // held during I/O, so that a block is not reused meanwhile
-	blocks   []int
-	written  int
-	released bool
+	mu           sync.Mutex // held during I/O, so that a block is not reused meanwhile
+	blocks       []int
+	writtenBytes int
+	released     bool
 }
 
 // Len returns the size of the body, or 0 if b is nil.
@@ -56,46 +56,46 @@ func (b *SpooledBody) append(p []byte) error {
 		return errReleased
 	}
 	for len(p) > 0 {
-		if b.written == len(b.blocks)*blockBytes {
+		if b.writtenBytes == len(b.blocks)*blockBytes {
 			block, err := b.spool.file.Allocate()
 			if err != nil {
 				return spoolError(err)
 			}
 			b.blocks = append(b.blocks, block)
 		}
-		within := b.written % blockBytes
-		n := min(len(p), blockBytes-within)
-		if err := b.spool.file.Write(p[:n], b.blocks[b.written/blockBytes], within); err != nil {
+		blockOffset := b.writtenBytes % blockBytes
+		n := min(len(p), blockBytes-blockOffset)
+		if err := b.spool.file.Write(p[:n], b.blocks[b.writtenBytes/blockBytes], blockOffset); err != nil {
 			return spoolError(err)
 		}
-		p, b.written = p[n:], b.written+n
+		p, b.writtenBytes = p[n:], b.writtenBytes+n
 	}
 	return nil
 }
 
 // ReadAt implements io.ReaderAt. A failure of the file also ends the connection that delivered the
 // body, so that the source delivers it again.
-func (b *SpooledBody) ReadAt(p []byte, offset int64) (read int, _ error) {
+func (b *SpooledBody) ReadAt(p []byte, offset int64) (total int, _ error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.released {
 		return 0, errReleased
 	}
-	for read < len(p) {
-		next := int(offset) + read
-		if next >= b.written {
-			return read, io.EOF
+	for total < len(p) {
+		position := int(offset) + total
+		if position >= b.writtenBytes {
+			return total, io.EOF
 		}
-		within := next % blockBytes
-		n := min(len(p)-read, blockBytes-within, b.written-next)
-		if err := b.spool.file.Read(p[read:read+n], b.blocks[next/blockBytes], within); err != nil {
+		blockOffset := position % blockBytes
+		n := min(len(p)-total, blockBytes-blockOffset, b.writtenBytes-position)
+		if err := b.spool.file.Read(p[total:total+n], b.blocks[position/blockBytes], blockOffset); err != nil {
 			err = spoolError(err)
 			b.fail(err)
-			return read, err
+			return total, err
 		}
-		read += n
+		total += n
 	}
-	return read, nil
+	return total, nil
 }
 
 func (b *SpooledBody) release() {

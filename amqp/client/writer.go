@@ -26,10 +26,10 @@ type batch struct {
 
 // largeBody is a body that is divided into frames only as it is written.
 type largeBody struct {
-	at      int // offset in the batch's frames
+	offset  int // offset in the batch's frames
 	channel uint16
 	size    int
-	from    io.ReaderAt
+	source  io.ReaderAt
 }
 
 // unsentRepliesMax limits the replies in the buffer, because the reader adds them without waiting.
@@ -37,9 +37,9 @@ const unsentRepliesMax = 64
 
 // writer sends frames on its own goroutine. Frames that are added during a write are batched into the next.
 type writer struct {
-	wake    chan struct{}
-	buffers sync.Pool    // of *[]byte; the garbage collector empties it, so an idle connection has none
-	replies atomic.Int32 // replies to server requests that are in unsent
+	wake          chan struct{}
+	buffers       sync.Pool    // of *[]byte; the garbage collector empties it, so an idle connection has none
+	unsentReplies atomic.Int32 // replies to server requests that are in unsent
 
 	mu       sync.Mutex
 	unsent   batch
@@ -52,32 +52,32 @@ func newWriter(account *budget.Account) *writer {
 	return &writer{wake: make(chan struct{}, 1), meter: budget.Meter{Account: account}}
 }
 
-func (w *writer) buffer() *[]byte {
+func (w *writer) getBuffer() *[]byte {
 	if buffer, ok := w.buffers.Get().(*[]byte); ok {
 		return buffer
 	}
 	return new([]byte)
 }
 
-func (w *writer) recycle(buffer *[]byte) {
+func (w *writer) putBuffer(buffer *[]byte) {
 	if *buffer = (*buffer)[:0]; cap(*buffer) <= 2*transferBytes(w.meter.Account) {
 		w.buffers.Put(buffer)
 	}
 }
 
 // add appends frames without blocking. It calls frames with mu held.
-func (w *writer) add(frames func(dst []byte) []byte) {
+func (w *writer) add(encode func(dst []byte) []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.finished {
 		return
 	}
 	if w.unsent.frames == nil {
-		w.unsent.frames = w.buffer()
+		w.unsent.frames = w.getBuffer()
 		signal(w.wake)
 	}
 	before := *w.unsent.frames
-	*w.unsent.frames = frames(before)
+	*w.unsent.frames = encode(before)
 	w.meter.Add(int64(len(*w.unsent.frames) - len(before)))
 }
 
@@ -112,7 +112,7 @@ func (w *writer) takeBatch() batch {
 		close(w.notFull)
 		w.notFull = nil
 	}
-	w.replies.Store(0)
+	w.unsentReplies.Store(0)
 	taken := w.unsent
 	w.unsent = batch{}
 	return taken
@@ -128,19 +128,19 @@ func (w *writer) discard() {
 
 // run writes until ctx ends or a write fails. Writes have no deadline, because a server with a
 // resource alarm stops reading. The reader detects a dead server by its missing heartbeats.
-func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration, frameMax uint32) error {
+func (w *writer) run(ctx context.Context, dst io.Writer, heartbeat time.Duration, frameMax uint32) error {
 	defer w.discard()
-	var beat <-chan time.Time
+	var heartbeatTick <-chan time.Time
 	if heartbeat > 0 {
 		ticker := time.NewTicker(heartbeat)
 		defer ticker.Stop()
-		beat = ticker.C
+		heartbeatTick = ticker.C
 	}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-beat:
+		case <-heartbeatTick:
 			w.add(wire.AppendHeartbeat)
 		case <-w.wake:
 		}
@@ -148,51 +148,51 @@ func (w *writer) run(ctx context.Context, to io.Writer, heartbeat time.Duration,
 		if b.frames == nil {
 			continue
 		}
-		if err := w.write(to, b, frameMax); err != nil {
+		if err := w.writeBatch(dst, b, frameMax); err != nil {
 			return err
 		}
 		w.meter.Release(int64(len(*b.frames)))
-		w.recycle(b.frames)
+		w.putBuffer(b.frames)
 	}
 }
 
-// write sends a batch. If a body cannot be read, the connection ends in the middle of that message, so the
+// writeBatch sends a batch. If a body cannot be read, the connection ends in the middle of that message, so the
 // server discards the message.
-func (w *writer) write(to io.Writer, b batch, frameMax uint32) error {
+func (w *writer) writeBatch(dst io.Writer, b batch, frameMax uint32) error {
 	if len(b.bodies) == 0 {
-		return writeFrames(to, *b.frames)
+		return writeFrames(dst, *b.frames)
 	}
-	buffer := w.buffer()
-	defer w.recycle(buffer)
+	buffer := w.getBuffer()
+	defer w.putBuffer(buffer)
 	writeBytes := transferBytes(w.meter.Account)
-	out, copied := slices.Grow(*buffer, writeBytes), 0
+	out, copiedBytes := slices.Grow(*buffer, writeBytes), 0
 	*buffer = out
 	for i, body := range b.bodies {
 		b.bodies[i] = largeBody{} // drop the reference, because the body's lease may be released before the batch is written
-		out, copied = append(out, (*b.frames)[copied:body.at]...), body.at
+		out, copiedBytes = append(out, (*b.frames)[copiedBytes:body.offset]...), body.offset
 		for offset := 0; offset < body.size; {
 			if len(out) > writeBytes-smallBodyBytes {
-				if err := writeFrames(to, out); err != nil {
+				if err := writeFrames(dst, out); err != nil {
 					return err
 				}
 				out = out[:0]
 			}
 			n := min(body.size-offset, min(writeBytes-len(out), int(frameMax))-wire.FrameOverhead)
 			payload := out[:cap(out)][len(out)+wire.FrameOverhead-1:][:n] // the payload's position in the frame, within the capacity
-			if _, err := body.from.ReadAt(payload, int64(offset)); err != nil {
+			if _, err := body.source.ReadAt(payload, int64(offset)); err != nil {
 				return err
 			}
 			out, offset = wire.AppendBody(out, body.channel, payload, frameMax), offset+n
 		}
 	}
-	return writeFrames(to, append(out, (*b.frames)[copied:]...))
+	return writeFrames(dst, append(out, (*b.frames)[copiedBytes:]...))
 }
 
-func writeFrames(to io.Writer, frames []byte) error {
+func writeFrames(dst io.Writer, frames []byte) error {
 	if len(frames) == 0 {
 		return nil
 	}
-	if _, err := to.Write(frames); err != nil {
+	if _, err := dst.Write(frames); err != nil {
 		return fmt.Errorf("the connection was lost: %w", err)
 	}
 	return nil

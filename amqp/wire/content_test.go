@@ -49,9 +49,9 @@ func TestHotPathParsersMatchParseMethod(t *testing.T) {
 		string(publish.RoutingKey) != "k" || publish.Mandatory || !publish.Immediate {
 		t.Errorf("publish: %+v, %v", publish, err)
 	}
-	wantError(t, ParseAck(payloadOf(BasicReject{6, true}), &ack), mq.SyntaxError, "another method")
-	wantError(t, ParseNack(payloadOf(BasicNack{})[:12], &nack), mq.SyntaxError, "basic.nack")
-	wantError(t, ParsePublish(nil, &publish), mq.SyntaxError, "basic.publish")
+	checkError(t, ParseAck(payloadOf(BasicReject{6, true}), &ack), mq.SyntaxError, "another method")
+	checkError(t, ParseNack(payloadOf(BasicNack{})[:12], &nack), mq.SyntaxError, "basic.nack")
+	checkError(t, ParsePublish(nil, &publish), mq.SyntaxError, "basic.publish")
 }
 
 // publishFrames returns the method, header and body frames of a publish.

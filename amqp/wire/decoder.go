@@ -20,9 +20,9 @@ type decoder struct {
 }
 
 // fail records the first fault and discards the remaining input.
-func (d *decoder) fail(what string) {
+func (d *decoder) fail(fault string) {
 	if d.fault == "" {
-		d.fault = what
+		d.fault = fault
 	}
 	d.b = nil
 }

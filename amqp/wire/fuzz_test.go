@@ -26,8 +26,8 @@ func FuzzDecode(f *testing.F) {
 	f.Add(payload(header))
 	f.Add(payload(header)[12:])
 	f.Add(format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "a"}, {Key: "BCC"}, {Key: "b"}}}))
-	f.Add(nested('F', 70))
-	f.Add(nested('A', 3))
+	f.Add(nestedTable('F', 70))
+	f.Add(nestedTable('A', 3))
 	f.Add(unhex(f, "0000001b 0161 41 00000014 74ff 62fe 42fe 73fffe 75fffe 4cffffffffffffffff"))
 	f.Add(unhex(f, "0000001a 0161 66 7f800001 0162 64 7ff0000000000001 0163 4402 00000001"))
 	f.Add(unhex(f, "0000000f 0161 54 ffffffffffffffff 0162 7400"))
@@ -35,7 +35,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(unhex(f, "000a 0028 00 02 6161 00")) // text in a reserved field
 	f.Add(unhex(f, "01 0001 ffffffff"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		got := allocated(func() {
+		got := allocatedBytes(func() {
 			fuzzMethod(t, b)
 			fuzzTable(t, b)
 			fuzzProperties(t, b)
@@ -49,7 +49,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-func wantClientError(t *testing.T, err error) {
+func checkClientError(t *testing.T, err error) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) || !e.Hard() {
@@ -61,18 +61,18 @@ func wantClientError(t *testing.T, err error) {
 func fuzzMethod(t *testing.T, b []byte) {
 	m, err := ParseMethod(b)
 	if err != nil {
-		wantClientError(t, err)
+		checkClientError(t, err)
 		return
 	}
 	first := AppendMethod(nil, 1, m)
 	if len(payload(first)) != len(b) && !hasReservedString(m) {
 		t.Fatalf("%s: %d octets in, %d out", MethodName(m.ID()), len(b), len(payload(first)))
 	}
-	again, err := ParseMethod(payload(first))
+	decoded, err := ParseMethod(payload(first))
 	if err != nil {
 		t.Fatalf("%s does not decode again: %v", MethodName(m.ID()), err)
 	}
-	if second := AppendMethod(nil, 1, again); !bytes.Equal(first, second) {
+	if second := AppendMethod(nil, 1, decoded); !bytes.Equal(first, second) {
 		t.Fatalf("%s: encoded %x, then %x", MethodName(m.ID()), first, second)
 	}
 	fuzzHotPath(t, b, m)
@@ -121,18 +121,18 @@ func fuzzTable(t *testing.T, b []byte) {
 		}
 	}
 	if err != nil {
-		wantClientError(t, err)
+		checkClientError(t, err)
 		return
 	}
 	first := fieldtable.Append(nil, table)
 	if len(first)+len(rest) != len(b) {
 		t.Fatalf("%d octets in, %d out and %d left", len(b), len(first), len(rest))
 	}
-	again, _, err := fieldtable.Parse(first)
+	decoded, _, err := fieldtable.Parse(first)
 	if err != nil {
 		t.Fatalf("table does not decode again: %v", err)
 	}
-	if second := fieldtable.Append(nil, again); !bytes.Equal(first, second) {
+	if second := fieldtable.Append(nil, decoded); !bytes.Equal(first, second) {
 		t.Fatalf("encoded %x, then %x", first, second)
 	}
 }
@@ -141,7 +141,7 @@ func fuzzProperties(t *testing.T, b []byte) {
 	p, err := format.ParseProperties(b)
 	mode, priority, expiration, headers, userID, peekErr := format.PeekProperties(b)
 	if err != nil {
-		wantClientError(t, err)
+		checkClientError(t, err)
 		if peekErr == nil && fieldtable.Check(headers) == "" {
 			t.Fatalf("PeekProperties accepted properties that ParseProperties rejects: %v", err)
 		}
@@ -175,7 +175,7 @@ func fuzzPeekProperty(t *testing.T, b []byte, p *format.Properties) {
 func fuzzHeader(t *testing.T, b []byte) {
 	class, bodyBytes, properties, err := ParseHeader(b)
 	if err != nil {
-		wantClientError(t, err)
+		checkClientError(t, err)
 		return
 	}
 	if _, err := format.ParseProperties(properties); err != nil {
@@ -198,7 +198,7 @@ func fuzzFrames(t *testing.T, b []byte) {
 		}
 		if err != nil {
 			if err != io.ErrUnexpectedEOF {
-				wantClientError(t, err)
+				checkClientError(t, err)
 			}
 			return
 		}
@@ -209,12 +209,12 @@ func fuzzFrames(t *testing.T, b []byte) {
 	}
 }
 
-// nested returns a table with n levels of nested tables or arrays.
-func nested(letter byte, n int) []byte {
+// nestedTable returns a table with n levels of nested tables or arrays.
+func nestedTable(fieldType byte, n int) []byte {
 	b := []byte{}
 	for i := range n {
-		entry := append([]byte{letter}, binary.BigEndian.AppendUint32(nil, uint32(len(b)))...)
-		if letter == 'F' || i == n-1 {
+		entry := append([]byte{fieldType}, binary.BigEndian.AppendUint32(nil, uint32(len(b)))...)
+		if fieldType == 'F' || i == n-1 {
 			entry = append([]byte{0}, entry...)
 		}
 		b = append(entry, b...)
@@ -226,7 +226,7 @@ func nested(letter byte, n int) []byte {
 // 32-byte key and value.
 const allocationFactorMax = 24
 
-func allocated(f func()) uint64 {
+func allocatedBytes(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()

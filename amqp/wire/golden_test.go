@@ -2,7 +2,7 @@ package wire
 
 import "warren/mq"
 
-var someTable = mq.Table{{Key: "key", Value: "value"}}
+var sampleTable = mq.Table{{Key: "key", Value: "value"}}
 
 // golden holds every method as a struct and as its expected payload.
 //
@@ -15,9 +15,9 @@ var golden = []struct {
 	name    string
 	payload string // hex
 }{
-	{&ConnectionStart{VersionMajor: 0xf1, VersionMinor: 0xf2, ServerProperties: someTable, Mechanisms: "\x00mechanisms", Locales: "\x00locales"}, "connection.start",
+	{&ConnectionStart{VersionMajor: 0xf1, VersionMinor: 0xf2, ServerProperties: sampleTable, Mechanisms: "\x00mechanisms", Locales: "\x00locales"}, "connection.start",
 		"000a000af1f20000000e036b6579530000000576616c75650000000b006d656368616e69736d7300000008006c6f63616c6573"},
-	{&ConnectionStartOk{ClientProperties: someTable, Mechanism: "mechanism", Response: "\x00response", Locale: "locale"}, "connection.start-ok",
+	{&ConnectionStartOk{ClientProperties: sampleTable, Mechanism: "mechanism", Response: "\x00response", Locale: "locale"}, "connection.start-ok",
 		"000a000b0000000e036b6579530000000576616c7565096d656368616e69736d0000000900726573706f6e7365066c6f63616c65"},
 	{&ConnectionSecure{Challenge: "\x00challenge"}, "connection.secure",
 		"000a00140000000a006368616c6c656e6765"},
@@ -55,7 +55,7 @@ var golden = []struct {
 		"00140028f1010a7265706c792d74657874f103f104"},
 	{&ChannelCloseOk{}, "channel.close-ok",
 		"00140029"},
-	{&ExchangeDeclare{Exchange: "exchange", Type: "type", Passive: true, AutoDelete: true, NoWait: true, Arguments: someTable}, "exchange.declare",
+	{&ExchangeDeclare{Exchange: "exchange", Type: "type", Passive: true, AutoDelete: true, NoWait: true, Arguments: sampleTable}, "exchange.declare",
 		"0028000a00000865786368616e67650474797065150000000e036b6579530000000576616c7565"},
 	{&ExchangeDeclareOk{}, "exchange.declare-ok",
 		"0028000b"},
@@ -63,23 +63,23 @@ var golden = []struct {
 		"0028001400000865786368616e676501"},
 	{&ExchangeDeleteOk{}, "exchange.delete-ok",
 		"00280015"},
-	{&ExchangeBind{Destination: "destination", Source: "source", RoutingKey: "routing-key", NoWait: true, Arguments: someTable}, "exchange.bind",
+	{&ExchangeBind{Destination: "destination", Source: "source", RoutingKey: "routing-key", NoWait: true, Arguments: sampleTable}, "exchange.bind",
 		"0028001e00000b64657374696e6174696f6e06736f757263650b726f7574696e672d6b6579010000000e036b6579530000000576616c7565"},
 	{&ExchangeBindOk{}, "exchange.bind-ok",
 		"0028001f"},
-	{&ExchangeUnbind{Destination: "destination", Source: "source", RoutingKey: "routing-key", NoWait: true, Arguments: someTable}, "exchange.unbind",
+	{&ExchangeUnbind{Destination: "destination", Source: "source", RoutingKey: "routing-key", NoWait: true, Arguments: sampleTable}, "exchange.unbind",
 		"0028002800000b64657374696e6174696f6e06736f757263650b726f7574696e672d6b6579010000000e036b6579530000000576616c7565"},
 	{&ExchangeUnbindOk{}, "exchange.unbind-ok",
 		"00280033"},
-	{&QueueDeclare{Queue: "queue", Passive: true, Exclusive: true, NoWait: true, Arguments: someTable}, "queue.declare",
+	{&QueueDeclare{Queue: "queue", Passive: true, Exclusive: true, NoWait: true, Arguments: sampleTable}, "queue.declare",
 		"0032000a0000057175657565150000000e036b6579530000000576616c7565"},
 	{&QueueDeclareOk{Queue: "queue", MessageCount: 0xf2000002, ConsumerCount: 0xf2000003}, "queue.declare-ok",
 		"0032000b057175657565f2000002f2000003"},
-	{&QueueBind{Queue: "queue", Exchange: "exchange", RoutingKey: "routing-key", NoWait: true, Arguments: someTable}, "queue.bind",
+	{&QueueBind{Queue: "queue", Exchange: "exchange", RoutingKey: "routing-key", NoWait: true, Arguments: sampleTable}, "queue.bind",
 		"0032001400000571756575650865786368616e67650b726f7574696e672d6b6579010000000e036b6579530000000576616c7565"},
 	{&QueueBindOk{}, "queue.bind-ok",
 		"00320015"},
-	{&QueueUnbind{Queue: "queue", Exchange: "exchange", RoutingKey: "routing-key", Arguments: someTable}, "queue.unbind",
+	{&QueueUnbind{Queue: "queue", Exchange: "exchange", RoutingKey: "routing-key", Arguments: sampleTable}, "queue.unbind",
 		"0032003200000571756575650865786368616e67650b726f7574696e672d6b65790000000e036b6579530000000576616c7565"},
 	{&QueueUnbindOk{}, "queue.unbind-ok",
 		"00320033"},
@@ -95,7 +95,7 @@ var golden = []struct {
 		"003c000af2000001f10201"},
 	{&BasicQosOk{}, "basic.qos-ok",
 		"003c000b"},
-	{&BasicConsume{Queue: "queue", ConsumerTag: "consumer-tag", NoLocal: true, Exclusive: true, Arguments: someTable}, "basic.consume",
+	{&BasicConsume{Queue: "queue", ConsumerTag: "consumer-tag", NoLocal: true, Exclusive: true, Arguments: sampleTable}, "basic.consume",
 		"003c001400000571756575650c636f6e73756d65722d746167050000000e036b6579530000000576616c7565"},
 	{&BasicConsumeOk{ConsumerTag: "consumer-tag"}, "basic.consume-ok",
 		"003c00150c636f6e73756d65722d746167"},

@@ -33,8 +33,8 @@ func MethodID(payload []byte) (class, method uint16, ok bool) {
 // MethodName returns the specification's name of a method, like "queue.declare", or its ids, like "60.200",
 // if it is unknown.
 func MethodName(class, method uint16) string {
-	if known, ok := methodSet[[2]uint16{class, method}]; ok {
-		return known.name
+	if entry, ok := methodSet[[2]uint16{class, method}]; ok {
+		return entry.name
 	}
 	return fmt.Sprintf("%d.%d", class, method)
 }
@@ -47,15 +47,15 @@ func ParseMethod(payload []byte) (Method, error) {
 	if !ok {
 		return nil, mq.Errorf(mq.SyntaxError, "method frame too short: %d octets", len(payload))
 	}
-	known, ok := methodSet[[2]uint16{class, method}]
+	entry, ok := methodSet[[2]uint16{class, method}]
 	if !ok {
 		// For an unknown method, RabbitMQ drops the connection without connection.close. Use 503, which
 		// RabbitMQ sends for a method that it knows but does not implement.
 		return nil, mq.Errorf(mq.CommandInvalid, "unimplemented method %d.%d", class, method)
 	}
-	m, d := known.new(), decoder{b: payload[4:]}
+	m, d := entry.new(), decoder{b: payload[4:]}
 	m.decode(&d)
-	if err := d.finish(known.name); err != nil {
+	if err := d.finish(entry.name); err != nil {
 		return nil, err
 	}
 	return m, nil

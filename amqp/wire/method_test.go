@@ -21,8 +21,8 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// wantError checks that err is an *mq.Error with the given code whose text contains text.
-func wantError(t *testing.T, err error, code mq.Code, text string) {
+// checkError checks that err is an *mq.Error with the given code whose text contains text.
+func checkError(t *testing.T, err error, code mq.Code, text string) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) {
@@ -41,8 +41,8 @@ func TestGoldenTableIsComplete(t *testing.T) {
 	}
 	for class := range uint16(256) {
 		for method := range uint16(256) {
-			if known, ok := methodSet[[2]uint16{class, method}]; ok {
-				m := known.new()
+			if entry, ok := methodSet[[2]uint16{class, method}]; ok {
+				m := entry.new()
 				if c, i := m.ID(); c != class || i != method {
 					t.Errorf("the row for %d, %d has a method with the ids %d, %d", class, method, c, i)
 				}
@@ -93,8 +93,8 @@ func TestZeroMethodRoundTrip(t *testing.T) {
 			t.Errorf("%s: %v", g.name, err)
 			continue
 		}
-		if again := AppendMethod(nil, 1, got); !bytes.Equal(again, frame) {
-			t.Errorf("%s: encoded %x, then %x", g.name, frame, again)
+		if reencoded := AppendMethod(nil, 1, got); !bytes.Equal(reencoded, frame) {
+			t.Errorf("%s: encoded %x, then %x", g.name, frame, reencoded)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestParseMethodTruncated(t *testing.T) {
 		payload := unhex(t, g.payload)
 		for n := range len(payload) {
 			_, err := ParseMethod(payload[:n:n])
-			wantError(t, err, mq.SyntaxError, "")
+			checkError(t, err, mq.SyntaxError, "")
 		}
 	}
 }
@@ -112,7 +112,7 @@ func TestParseMethodTruncated(t *testing.T) {
 func TestParseMethodTrailingOctets(t *testing.T) {
 	for _, g := range golden {
 		_, err := ParseMethod(append(unhex(t, g.payload), 0))
-		wantError(t, err, mq.SyntaxError, "trailing octets")
+		checkError(t, err, mq.SyntaxError, "trailing octets")
 	}
 }
 
@@ -136,7 +136,7 @@ func TestParseMethodErrors(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := ParseMethod(unhex(t, c.payload))
-			wantError(t, err, c.code, c.text)
+			checkError(t, err, c.code, c.text)
 		})
 	}
 }
@@ -175,8 +175,8 @@ func TestReplyTextTruncatedAtRuneBoundary(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := m.(*ChannelClose).ReplyText
-			kept, dots := strings.CutSuffix(got, "...")
-			if !strings.HasPrefix(text, kept) || !utf8.ValidString(got) || len(got) > 255 || len(got) < 252 || dots != (len(text) > 255) {
+			prefix, hasEllipsis := strings.CutSuffix(got, "...")
+			if !strings.HasPrefix(text, prefix) || !utf8.ValidString(got) || len(got) > 255 || len(got) < 252 || hasEllipsis != (len(text) > 255) {
 				t.Errorf("%d x and %s: cut to %d bytes %q", n, char, len(got), got)
 			}
 		}
@@ -203,7 +203,7 @@ func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
 		"array":       "0032 000a 0000 00 00 00000006 00 41 ffffffff",
 	} {
 		b := unhex(t, payload)
-		if got := allocated(func() { _, _ = ParseMethod(b) }); got > 4096 {
+		if got := allocatedBytes(func() { _, _ = ParseMethod(b) }); got > 4096 {
 			t.Errorf("%s of 4 GiB: %d bytes allocated", name, got)
 		}
 	}

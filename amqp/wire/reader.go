@@ -78,7 +78,7 @@ func (r *Reader) Next() (Frame, error) {
 			r.err = err
 			break
 		}
-		if err := r.fill(n); err != nil {
+		if err := r.fillBuffer(n); err != nil {
 			return Frame{}, err
 		}
 	}
@@ -132,7 +132,7 @@ func checkType(f Frame) error {
 			break
 		}
 		if f.Channel != 0 {
-			return mq.Errorf(mq.UnexpectedFrame, "type %d, %s", f.Type, snippet(f.Payload))
+			return mq.Errorf(mq.UnexpectedFrame, "type %d, %s", f.Type, formatPayloadPrefix(f.Payload))
 		}
 		return nil
 	}
@@ -141,16 +141,16 @@ func checkType(f Frame) error {
 
 // frameError formats a framing error as rabbit_reader:frame_error does.
 func frameError(typ uint8, payload []byte, cause string) *mq.Error {
-	return mq.Errorf(mq.FrameError, "type %d, %s: %s", typ, snippet(payload), cause)
+	return mq.Errorf(mq.FrameError, "type %d, %s: %s", typ, formatPayloadPrefix(payload), cause)
 }
 
-// snippet formats the start of a payload as Erlang prints a binary: as text if all of it is printable.
-func snippet(payload []byte) string {
-	which := "all"
+// formatPayloadPrefix formats the start of a payload as Erlang prints a binary: as text if all of it is printable.
+func formatPayloadPrefix(payload []byte) string {
+	label := "all"
 	if len(payload) > 16 {
-		which, payload = "first 16", payload[:16]
+		label, payload = "first 16", payload[:16]
 	}
-	text := []byte(which + " octets = <<")
+	text := []byte(label + " octets = <<")
 	if quoted := strconv.QuoteToASCII(string(payload)); len(payload) > 0 && !strings.Contains(quoted, `\`) {
 		return string(append(text, quoted+">>"...))
 	}
@@ -163,9 +163,9 @@ func snippet(payload []byte) string {
 	return string(append(text, ">>"...))
 }
 
-// fill reads more data. want is the size of the frame at start, or 0 if unknown.
-func (r *Reader) fill(want int) error {
-	r.prepareBuffer(want)
+// fillBuffer reads more data. want is the size of the frame at start, or 0 if unknown.
+func (r *Reader) fillBuffer(frameBytes int) error {
+	r.prepareBuffer(frameBytes)
 	free := len(r.buf) - r.end
 	for range emptyReadsMax {
 		n, err := r.r.Read(r.buf[r.end:])
@@ -199,14 +199,14 @@ func (r *Reader) recordRead(n, free int) {
 
 // prepareBuffer moves the unconsumed bytes to the front. It grows the buffer if the frame does not fit, and
 // halves it after many small reads.
-func (r *Reader) prepareBuffer(want int) {
+func (r *Reader) prepareBuffer(frameBytes int) {
 	if r.start > 0 {
 		r.end = copy(r.buf, r.buf[r.start:r.end])
 		r.start = 0
 	}
 	switch {
 	case r.end == len(r.buf): // the buffer is full with part of a larger frame
-		r.resize(min(2*len(r.buf), max(want, bufferBytesMin)))
+		r.resize(min(2*len(r.buf), max(frameBytes, bufferBytesMin)))
 	case r.smallReads >= smallReadsMax && len(r.buf) > bufferBytesMin && r.end <= len(r.buf)/4:
 		r.resize(len(r.buf) / 2)
 	}

@@ -69,13 +69,13 @@ func TestBadFrames(t *testing.T) {
 			in := append(unhex(t, c.bytes), AppendHeartbeat(nil)...)
 			r := NewReader(bytes.NewReader(in), 0)
 			_, err := r.Next()
-			wantError(t, err, c.code, c.text)
+			checkError(t, err, c.code, c.text)
 			if !r.Ready() {
 				t.Error("Ready() = false with the next frame buffered")
 			}
 			f, err := r.Next()
 			if c.permanent {
-				wantError(t, err, c.code, c.text)
+				checkError(t, err, c.code, c.text)
 			} else if err != nil || f.Type != FrameHeartbeat {
 				t.Errorf("then %+v, %v", f, err)
 			}
@@ -99,7 +99,7 @@ func TestSetFrameMaxAppliesToNextFrame(t *testing.T) {
 	}
 	r.SetFrameMax(8192)
 	_, err := r.Next()
-	wantError(t, err, mq.FrameError, "{frame_too_large,9000,8184}")
+	checkError(t, err, mq.FrameError, "{frame_too_large,9000,8184}")
 }
 
 func TestTruncatedFrameReturnsUnexpectedEOF(t *testing.T) {
@@ -113,8 +113,8 @@ func TestTruncatedFrameReturnsUnexpectedEOF(t *testing.T) {
 
 func TestReadyOnlyWhenNextWillNotRead(t *testing.T) {
 	frame := AppendAck(nil, 1, 1, false)
-	two := append(bytes.Clone(frame), frame...)
-	r := NewReader(io.MultiReader(bytes.NewReader(append(two, frame[:9]...)), bytes.NewReader(frame[9:])), 0)
+	twoFrames := append(bytes.Clone(frame), frame...)
+	r := NewReader(io.MultiReader(bytes.NewReader(append(twoFrames, frame[:9]...)), bytes.NewReader(frame[9:])), 0)
 	for i, want := range []bool{false, true, false, false} {
 		if got := r.Ready(); got != want {
 			t.Errorf("before frame %d: ready %v, want %v", i, got, want)
@@ -196,8 +196,8 @@ func TestNextWithShortReads(t *testing.T) {
 }
 
 func TestBufferShrinksWhenIdle(t *testing.T) {
-	busy := bytes.Repeat(AppendFrame(nil, Frame{FrameBody, 1, make([]byte, 20_000)}), 40)
-	r := NewReader(bytes.NewReader(busy), 0)
+	largeFrames := bytes.Repeat(AppendFrame(nil, Frame{FrameBody, 1, make([]byte, 20_000)}), 40)
+	r := NewReader(bytes.NewReader(largeFrames), 0)
 	for range 40 {
 		if _, err := r.Next(); err != nil {
 			t.Fatal(err)
@@ -284,11 +284,11 @@ func TestParseHeaderErrors(t *testing.T) {
 		"too short":            {"003c 0000 00000000000000", "content header"},
 		"no property flags":    {"003c 0000 0000000000000000", "content properties"},
 		"headers do not parse": {"003c 0000 0000000000000000 2000 00000003 01 61 7a", "unknown field type"},
-		"headers nested deep":  {"003c 0000 0000000000000000 2000" + hexOf(nested('F', 10_000)), "nested too deep"},
+		"headers nested deep":  {"003c 0000 0000000000000000 2000" + hexOf(nestedTable('F', 10_000)), "nested too deep"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, _, err := ParseHeader(unhex(t, c.bytes))
-			wantError(t, err, mq.SyntaxError, c.text)
+			checkError(t, err, mq.SyntaxError, c.text)
 		})
 	}
 }
