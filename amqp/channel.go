@@ -176,7 +176,7 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 // reply sends a method on the channel.
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
 
-// changeTopology executes a topology change and, if it succeeds, calls done with the reply.
+// changeTopology executes a topology change and, if it succeeds, calls onSuccess with the reply.
 func (s *slot) changeTopology(op mq.Op, onSuccess func(mq.Reply)) error {
 	return s.runAsync(func(ctx context.Context) error {
 		r, err := s.conn.session.Change(ctx, op)

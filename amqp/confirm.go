@@ -32,7 +32,7 @@ type confirmTracker struct {
 
 	mu      sync.Mutex // guards all below
 	lastTag uint64     // the last tag assigned
-	// window[head:] holds the states of the tags base, base+1, …, last.
+	// window[head:] holds the states of the tags baseTag, baseTag+1, …, lastTag.
 	window  []confirmState
 	head    int
 	baseTag uint64

@@ -227,8 +227,8 @@ func (c *conn) fail(e *mq.Error, class, method uint16) {
 	c.Cancel()
 }
 
-// closeWithError is like fail, but lets the channels drain their backlogs (see drainChannels). It is for
-// errors that no channel caused.
+// closeWithError closes the connection with an error. Unlike fail, it lets the channels drain their backlogs
+// (see drainChannels). It is for errors that no channel caused.
 func (c *conn) closeWithError(e *mq.Error, class, method uint16) {
 	m := wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error(), ClassID: class, MethodID: method}
 	if c.Closing() || !c.serverClose.CompareAndSwap(nil, &m) {

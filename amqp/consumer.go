@@ -37,7 +37,7 @@ type consumer struct {
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set
 
 	recalledTags    []uint64    // sorted tags of deliveries that the broker recalled, kept until the writer skips them
-	hasRecalledTags atomic.Bool // recalled is not empty; the writer reads it without the lock
+	hasRecalledTags atomic.Bool // recalledTags is not empty; the writer reads it without the lock
 
 	linkCredit frontend.Credit // owned by the writer
 }
@@ -94,7 +94,6 @@ func (s *slot) handleQos(m *wire.BasicQos) error {
 	})
 }
 
-// handleConsume handles basic.consume.
 func (s *slot) handleConsume(m *wire.BasicConsume) error {
 	queue, err := s.resolveQueueName(m.Queue)
 	if err != nil {
@@ -239,7 +238,6 @@ func (c *conn) requeueAll(ctx context.Context, sentVerdict, unsentVerdict mq.Ver
 	return consumers
 }
 
-// handleGet handles basic.get.
 func (s *slot) handleGet(m *wire.BasicGet) error {
 	queue, err := s.resolveQueueName(m.Queue)
 	if err != nil {

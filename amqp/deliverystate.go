@@ -123,7 +123,7 @@ func (o *writeQueue) releaseParked(state *deliveryState) {
 }
 
 // setLimit sets the channel-wide prefetch limit and updates the consumers' credit. It returns the consumers
-// whose credit changed. If changed is not nil, the caller must start enforceLimit with it.
+// whose credit changed. If limiterWake is not nil, the caller must start enforceLimit with it.
 func (o *writeQueue) setLimit(ch *channel, limit int) (resizedConsumers []*consumer, limiterWake chan struct{}) {
 	o.Lock()
 	defer o.Unlock()
@@ -211,7 +211,8 @@ func (o *writeQueue) isRecalled(c *consumer, tag uint64) bool {
 	return found
 }
 
-// releaseMemory releases the memory charged for a delivery while it was in earlyDeliveries or parked.
+// releaseMemory releases the memory charged for a delivery while it was in earlyDeliveries or
+// parkedDeliveries.
 func (o *writeQueue) releaseMemory(d *mq.Delivery) { o.memory.Release(memoryBytes(d.Content)) }
 
 // dropUnsent discards a held delivery that will not be sent. It queues an item that makes the writer return
@@ -245,8 +246,8 @@ func (o *writeQueue) drainDeliveries(ch *channel) (held, unsent []mq.Held) {
 	return held, unsent
 }
 
-// startConsumer registers a consumer under its tag. It queues the response ok, if not nil, and then the
-// deliveries that arrived before the consumer started.
+// startConsumer registers a consumer under its tag. It queues consumeOk, if not nil, and then the deliveries
+// that arrived before the consumer started.
 func (o *writeQueue) startConsumer(c *consumer, id mq.ConsumerID, consumeOk wire.Method) {
 	o.Lock()
 	defer o.Unlock()
@@ -377,7 +378,7 @@ func (o *writeQueue) hasEnded(c *consumer) bool {
 	return c.ended
 }
 
-// endConsumer is removeConsumer for callers that do not hold the lock.
+// endConsumer takes the lock and calls removeConsumer.
 func (o *writeQueue) endConsumer(c *consumer) {
 	o.Lock()
 	defer o.Unlock()

@@ -169,7 +169,7 @@ func (f *fuzzer) write(b []byte) bool {
 	return err == nil
 }
 
-// sendNextFrame executes the next step of the script.
+// sendNextFrame sends the next frame or message of the script, and reports whether the write succeeded.
 func (f *fuzzer) sendNextFrame() bool {
 	number := uint16(f.nextByte() % 4) // channel 0 is invalid for most methods
 	f.mu.Lock()

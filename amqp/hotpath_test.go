@@ -74,7 +74,7 @@ func (h captureProtocol) Serve(c *frontend.Conn) {
 }
 
 // harness is a connection without a real socket, with channel 1 open. Its writer runs only when the test
-// calls write.
+// calls flushOutput.
 type harness struct {
 	server  *frontend.Server
 	socket  *nullSocket

@@ -43,7 +43,7 @@ func (c *conn) enforceLimit(ch *channel, wake <-chan struct{}) {
 			c.syncCredit(ctx, k)
 			cancel()
 		}
-		if step.hasOverdueDelivery { // only after the resize, or the leaders would resend the deliveries
+		if step.hasOverdueDelivery { // only after the credit is lowered, or the leaders would resend the deliveries
 			unsent := c.out.takeParked(&ch.deliveries)
 			if err := c.session.Settle(c.Context(), mq.Settlement{Verdict: mq.Unsent, Held: unsent}); err != nil && c.Context().Err() == nil {
 				c.Log.Warn("failed to requeue deliveries that exceed the channel's prefetch limit", "chan", ch.number, "err", err)

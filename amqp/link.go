@@ -23,9 +23,9 @@ type lineageHash [16]byte
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// messageIdentity returns an id that is the same for each delivery of a message and differs between messages. A
-// queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase, even
-// when it moves to another group. Only a restore from an older backup repeats sequence numbers; see
+// messageIdentity returns an id that is the same for each delivery of a message and differs between messages.
+// A queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase,
+// even when it moves to another group. Only a restore from an older backup repeats sequence numbers; see
 // mq.Evidence.
 func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
@@ -90,13 +90,11 @@ func (c *conn) verdictAtClose(code mq.Code) mq.Verdict {
 	return c.VerdictAtClose(code)
 }
 
-// encodeDeliverForLink is encodeDeliver for a link's connection.
 func (w *encoder) encodeDeliverForLink(it item) error {
 	w.prepareForLink(&it, it.consumer.lineageHash)
 	return w.encodeDeliver(&it)
 }
 
-// encodeGetOkForLink is encodeGetOk for a link's connection.
 func (w *encoder) encodeGetOkForLink(it item) error {
 	w.prepareForLink(&it, it.lineageHash)
 	return w.encodeGetOk(&it)

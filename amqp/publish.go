@@ -36,7 +36,7 @@ type partialPublish struct {
 	exchangeLen    int    // length of the exchange in names
 	remainingBytes uint64 // body bytes not yet received
 	publish        mq.Publish
-	pooledBuffer   []byte // the content's buffer, if it is from Protocol.contents
+	pooledBuffer   []byte // the content's buffer, if it is from Protocol.contentPool
 }
 
 // unexpectedFrameError returns the error for a frame that does not continue the publish.
@@ -47,7 +47,6 @@ func (a *partialPublish) unexpectedFrameError() *mq.Error {
 	return mq.Errorf(mq.UnexpectedFrame, "expected content body, got non content body frame instead")
 }
 
-// handlePublish handles basic.publish.
 func (s *slot) handlePublish(payload []byte) error {
 	var m wire.BasicPublish
 	if err := wire.ParsePublish(payload, &m); err != nil {

@@ -38,8 +38,8 @@ func (s *slot) queueUnbind(m *wire.QueueUnbind) error {
 		s.replyUnlessNoWait(false, &wire.QueueUnbindOk{})) // queue.unbind has no no-wait field
 }
 
-// resolveBindingNames is like resolveQueueName for a binding. If both the queue name and the routing key are empty, the key
-// is also the name of the last declared queue (§1.7.2.3).
+// resolveBindingNames returns the queue name and routing key of a binding. An empty name refers to the last
+// declared queue. If the key is also empty, it is that queue's name too (§1.7.2.3).
 func (s *slot) resolveBindingNames(queue, key string) (string, string, error) {
 	name, err := s.resolveQueueName(queue)
 	if err == nil && stripNewlines(queue) == "" && key == "" {

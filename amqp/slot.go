@@ -33,14 +33,14 @@ type slot struct {
 	closedAt           time.Time // when the client closed the channel
 	asyncOwner         bool      // the reader is not the owner
 	incoming           partialPublish
-	contentReservation frontend.Reservation // the memory reserved for the message in content
+	contentReservation frontend.Reservation // the memory reserved for the message in incoming
 
 	unreadBodyBytes int64 // unread bytes of a reserved body; always owned by the reader
 
 	// class and method identify the current method, for error reports.
 	class, method uint16
 
-	busy atomic.Bool // the reader's view of async; only the reader sets it to true
+	busy atomic.Bool // the reader's view of asyncOwner; only the reader sets it to true
 	// publishingWithoutConfirms is set from the first publish without a confirm until the slot is no longer busy.
 	publishingWithoutConfirms atomic.Bool
 	mu                        sync.Mutex // guards all below
@@ -179,7 +179,7 @@ func (s *slot) runAsync(f func(ctx context.Context) error) error {
 	})
 }
 
-// runAsyncNoTimeout is runAsync without a deadline.
+// runAsyncNoTimeout runs f as runAsync does, but without a deadline.
 func (s *slot) runAsyncNoTimeout(f func(ctx context.Context) error) error {
 	if s.asyncOwner {
 		return f(s.conn.Context())

@@ -20,7 +20,8 @@ import (
 	"warren/mq"
 )
 
-// blockCalls blocks calls of one kind until it is opened.
+// blockCalls blocks the broker's calls of one kind until unblock is called. Each blocked call signals
+// entered.
 func blockCalls(b *frontendtest.Broker, call string) (entered <-chan struct{}, unblock func()) {
 	arrivals, released := make(chan struct{}, 16), make(chan struct{})
 	b.Before = func(ctx context.Context, c string) error {

@@ -109,7 +109,7 @@ func Expect[M any](c *Client) *M {
 	return m
 }
 
-// ExpectContent is Expect for methods with content.
+// ExpectContent reads the next method, requires it to be a *M, and also returns its content.
 func ExpectContent[M any](c *Client) (*M, Content) {
 	c.T.Helper()
 	_, got := c.Next()

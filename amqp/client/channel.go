@@ -23,14 +23,14 @@ type Channel struct {
 	lifetime        lifetime
 	requestLock     chan struct{} // holds a value during a request
 	response        chan wire.Method
-	closeOk         chan struct{}          // receives a value after channel.close-ok
-	lastConsumerTag atomic.Pointer[string] // tag of the latest consumer
-	discardContent  atomic.Bool            // see DiscardContent
-	incoming        incomingMessage        // owned by the connection's reader
-	nextIdentity    [16]byte               // the identity of the next delivery; owned by the connection's reader
+	closeOk         chan struct{} // receives a value after channel.close-ok
+	lastConsumerTag atomic.Pointer[string]
+	discardContent  atomic.Bool     // see DiscardContent
+	incoming        incomingMessage // owned by the connection's reader
+	nextIdentity    [16]byte        // the message identity of the next delivery; owned by the connection's reader
 
 	// The lock of the connection's writer guards the rest.
-	lastFrameQueued bool // the channel's last frame has been queued
+	lastFrameQueued bool
 	publishCount    uint64
 }
 

@@ -51,7 +51,7 @@ type flowControl struct {
 	mu             sync.Mutex
 	meter          budget.Meter
 	bodies         map[*SpooledBody]struct{}
-	spooledBytes   int64 // bytes of bodies on disk
+	spooledBytes   int64
 	readAheadCount int
 	paused         bool
 	closed         bool
@@ -93,8 +93,9 @@ func (f *flowControl) beginReadAhead() func() {
 	return func() { addCount(-1) }
 }
 
-// acquireLease waits until the connection may hold another delivery, and reserves its space. It returns a zero Lease
-// if wanted returns false. Any change to wanted's result must be followed by a signal on wake.
+// acquireLease waits until the connection may hold another delivery, and reserves its space. It returns a
+// zero Lease if isWanted returns false. Any change to the result of isWanted must be followed by a signal on
+// wake.
 func (f *flowControl) acquireLease(ctx context.Context, headBytes, bodyBytes int, isWanted func() bool) (Lease, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

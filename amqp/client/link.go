@@ -22,7 +22,8 @@ const serialShift = 32
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
 func (c *Conn) Extended() bool { return c.hasLinkExtension }
 
-// AcceptsEvidence reports whether the server accepts Publishing.Evidence.
+// AcceptsEvidence reports whether the server accepts Publishing.Evidence, the data with which a queue detects
+// a key that a restored source has reused; see mq.Evidence.
 func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
 
 // initialRunNumber returns a connection's initial run number. A host that was restored from a backup repeats its

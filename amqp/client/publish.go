@@ -15,7 +15,7 @@ type Publishing struct {
 	Content   mq.Content   // must not change after Publish
 	Spooled   *SpooledBody // the body, if it is on disk instead of in Content
 	Mandatory bool
-	// The other fields need an Extended connection.
+	// The other fields need a server with the link extension; see Conn.Extended.
 	Key    [16]byte // see Deduplicate; zero for none
 	Number uint64   // see Deduplicate; 0 for the sequence number of the publish
 	Queue  string   // if set, this queue receives the message without routing, and CC and BCC are ignored

@@ -65,7 +65,7 @@ func (w *writer) putBuffer(buffer *[]byte) {
 	}
 }
 
-// add appends frames without blocking. It calls frames with mu held.
+// add appends the frames that encode produces, without blocking. It calls encode with mu held.
 func (w *writer) add(encode func(dst []byte) []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

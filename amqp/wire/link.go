@@ -8,7 +8,7 @@ import "warren/mq"
 // LinkCapability is the extension's name in the capabilities of client and server.
 const LinkCapability = "warren.links"
 
-// EvidenceCapability is announced by a server that accepts a LinkMark with evidence.
+// EvidenceCapability is announced by a server that accepts LinkMark.Evidence.
 const EvidenceCapability = "warren.links.evidence"
 
 // The ids of the class link, and of its methods that are sent for each message.
@@ -75,7 +75,7 @@ type LinkMark struct {
 	Key    [16]byte // zero for none
 	Number uint64
 	Queue  string // empty for a message that is routed
-	// Evidence is omitted if its Round is 0.
+	// Evidence lets a queue detect a Key that a restored source has reused. It is omitted if its Round is 0.
 	Evidence mq.Evidence
 }
 

@@ -163,7 +163,7 @@ func formatPayloadPrefix(payload []byte) string {
 	return string(append(text, ">>"...))
 }
 
-// fillBuffer reads more data. want is the size of the frame at start, or 0 if unknown.
+// fillBuffer reads more data. frameBytes is the size of the frame at start, or 0 if unknown.
 func (r *Reader) fillBuffer(frameBytes int) error {
 	r.prepareBuffer(frameBytes)
 	free := len(r.buf) - r.end
