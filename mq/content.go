@@ -36,18 +36,18 @@ func ContentIn(buf []byte, exchange, routingKey string, properties []byte) Conte
 
 // ParseContent checks that b is laid out as a Content. It copies nothing.
 func ParseContent(b []byte) (Content, bool) {
-	at := 0
+	pos := 0
 	for range 2 {
-		if at >= len(b) {
+		if pos >= len(b) {
 			return nil, false
 		}
-		at += 1 + int(b[at])
+		pos += 1 + int(b[pos])
 	}
-	if at+4 > len(b) {
+	if pos+4 > len(b) {
 		return nil, false
 	}
-	n := uint64(binary.BigEndian.Uint32(b[at:]))
-	if uint64(at)+4+n > uint64(len(b)) {
+	n := uint64(binary.BigEndian.Uint32(b[pos:]))
+	if uint64(pos)+4+n > uint64(len(b)) {
 		return nil, false
 	}
 	return Content(b), true
@@ -58,15 +58,15 @@ func (c Content) Exchange() []byte { return c[1 : 1+int(c[0])] }
 
 // RoutingKey returns the key that the message was published with.
 func (c Content) RoutingKey() []byte {
-	at := 1 + int(c[0])
-	return c[at+1 : at+1+int(c[at])]
+	pos := 1 + int(c[0])
+	return c[pos+1 : pos+1+int(c[pos])]
 }
 
 // Properties returns the property flags and list as the publisher sent them.
 func (c Content) Properties() []byte {
-	at := c.propertiesAt()
-	n := int(binary.BigEndian.Uint32(c[at:]))
-	return c[at+4 : at+4+n]
+	pos := c.propertiesOffset()
+	n := int(binary.BigEndian.Uint32(c[pos:]))
+	return c[pos+4 : pos+4+n]
 }
 
 // Head returns the message without its body. The result is a valid Content.
@@ -74,11 +74,11 @@ func (c Content) Head() Content { return c[: len(c)-len(c.Body()) : len(c)-len(c
 
 // Body returns the message's body.
 func (c Content) Body() []byte {
-	at := c.propertiesAt()
-	return c[at+4+int(binary.BigEndian.Uint32(c[at:])):]
+	pos := c.propertiesOffset()
+	return c[pos+4+int(binary.BigEndian.Uint32(c[pos:])):]
 }
 
-func (c Content) propertiesAt() int {
-	at := 1 + int(c[0])
-	return at + 1 + int(c[at])
+func (c Content) propertiesOffset() int {
+	pos := 1 + int(c[0])
+	return pos + 1 + int(c[pos])
 }

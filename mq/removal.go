@@ -19,10 +19,10 @@ const (
 	DeadLettered                 // the queues bound to the dead-letter exchange accepted it
 	Undelivered                  // it was handed over to other queues, but none accepted it
 
-	removalReasons
+	removalReasonCount
 )
 
-var removalNames = [removalReasons]string{
+var removalNames = [removalReasonCount]string{
 	"acknowledged", "delivered_without_ack", "rejected", "expired", "max_length", "delivery_limit",
 	"duplicate", "purged", "queue_deleted", "moved", "dead_lettered", "dead_letter_unroutable",
 }
@@ -31,10 +31,10 @@ var removalNames = [removalReasons]string{
 func (r Removal) String() string { return removalNames[r] }
 
 // Valid reports whether r is one of the reasons.
-func (r Removal) Valid() bool { return r < removalReasons }
+func (r Removal) Valid() bool { return r < removalReasonCount }
 
 // Removals counts removed messages, indexed by Removal.
-type Removals [removalReasons]uint64
+type Removals [removalReasonCount]uint64
 
 // Add adds the counts of another queue or node.
 func (n *Removals) Add(o *Removals) {

@@ -32,7 +32,7 @@ func NumberedSuperStream(name string, partitions int) (SuperStreamDeclare, error
 	}
 	d := SuperStreamDeclare{Name: name}
 	for i := range partitions {
-		d.add(strconv.Itoa(i))
+		d.addPartition(strconv.Itoa(i))
 	}
 	return d, nil
 }
@@ -42,13 +42,13 @@ func KeyedSuperStream(name, keys string) SuperStreamDeclare {
 	d := SuperStreamDeclare{Name: name}
 	for key := range strings.SplitSeq(keys, ",") {
 		if key = strings.TrimSpace(key); key != "" && len(d.Partitions) <= PartitionsMax { // one over the limit is enough to fail validation
-			d.add(key)
+			d.addPartition(key)
 		}
 	}
 	return d
 }
 
-func (d *SuperStreamDeclare) add(key string) {
+func (d *SuperStreamDeclare) addPartition(key string) {
 	d.Partitions, d.BindingKeys = append(d.Partitions, d.Name+"-"+key), append(d.BindingKeys, key)
 }
 

@@ -27,11 +27,11 @@ const copyPieceBytes = 64 << 10
 // can take 30 ms, during which the garbage collector blocks a second processor while it waits to scan the
 // goroutine.
 func Joined(n int, parts ...[]byte) []byte {
-	to := Uncleared(n)
+	dst := Uncleared(n)
 	for _, part := range parts {
 		for piece := range slices.Chunk(part, copyPieceBytes) {
-			to = append(to, piece...)
+			dst = append(dst, piece...)
 		}
 	}
-	return to
+	return dst
 }

@@ -14,21 +14,21 @@ import (
 	"warren/mq/format"
 )
 
-func compound(code byte, items ...[]byte) []byte {
+func encodeCompound(code byte, items ...[]byte) []byte {
 	b, start := beginCompound(nil, code)
 	return finishCompound(append(b, slices.Concat(items...)...), start, len(items))
 }
 
-func section(descriptor byte, v []byte) []byte {
+func encodeSection(descriptor byte, v []byte) []byte {
 	return append(appendDescriptor(nil, descriptor), v...)
 }
-func text(s string) []byte   { return appendBytes(nil, codeString, s) }
-func symbol(s string) []byte { return appendBytes(nil, codeSymbol, s) }
+func encodeString(s string) []byte { return appendBytes(nil, codeString, s) }
+func encodeSymbol(s string) []byte { return appendBytes(nil, codeSymbol, s) }
 
-var body = section(sectionData, appendBytes(nil, codeBinary, "body"))
+var bodySection = encodeSection(sectionData, appendBytes(nil, codeBinary, "body"))
 
-func annotated(entries ...[]byte) []byte {
-	return append(section(sectionAnnotations, compound(codeMap, entries...)), body...)
+func messageWithAnnotations(entries ...[]byte) []byte {
+	return append(encodeSection(sectionAnnotations, encodeCompound(codeMap, entries...)), bodySection...)
 }
 
 // checkPublishable fails unless a broker would accept c from a publisher, and returns its properties.
@@ -57,13 +57,13 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 	for name, message := range map[string][]byte{
 		"empty":                 {},
 		"text":                  []byte("hello"),
-		"truncated":             body[:len(body)-1],
-		"trailing byte":         append(slices.Clone(body), 0),
-		"unknown section":       section(sectionFooter+1, text("a")),
-		"unknown name":          slices.Concat([]byte{codeDescribed}, symbol("other"), text("a")),
-		"data of another type":  section(sectionData, text("a")),
-		"properties after body": slices.Concat(body, section(sectionProperties, compound(codeList, text("id")))),
-		"size beyond the end":   section(sectionData, []byte{codeBinary | wideBit, 0xff, 0xff, 0xff, 0xff}),
+		"truncated":             bodySection[:len(bodySection)-1],
+		"trailing byte":         append(slices.Clone(bodySection), 0),
+		"unknown section":       encodeSection(sectionFooter+1, encodeString("a")),
+		"unknown name":          slices.Concat([]byte{codeDescribed}, encodeSymbol("other"), encodeString("a")),
+		"data of another type":  encodeSection(sectionData, encodeString("a")),
+		"properties after body": slices.Concat(bodySection, encodeSection(sectionProperties, encodeCompound(codeList, encodeString("id")))),
+		"size beyond the end":   encodeSection(sectionData, []byte{codeBinary | wideBit, 0xff, 0xff, 0xff, 0xff}),
 	} {
 		if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, message); !bytes.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
@@ -74,9 +74,9 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 // RabbitMQ closes the consumer's connection for most of these annotations. The conversion must convert or
 // omit them.
 func TestUnusualAnnotations(t *testing.T) {
-	deep := text("a")
+	deeplyNested := encodeString("a")
 	for range depthMax {
-		deep = compound(codeList, deep)
+		deeplyNested = encodeCompound(codeList, deeplyNested)
 	}
 	omitted := new(int)
 	for name, c := range map[string]struct {
@@ -85,20 +85,20 @@ func TestUnusualAnnotations(t *testing.T) {
 	}{
 		"uuid":            {append([]byte{codeUUID}, make([]byte, 16)...), "urn:uuid:00000000-0000-0000-0000-000000000000"},
 		"char":            {[]byte{codeChar, 0, 0, 0, 0xe9}, "é"},
-		"described":       {section(1, section(2, text("a"))), "a"},
-		"nested ulong":    {compound(codeList, appendUlong(nil, 1)), []any{int64(1)}},
+		"described":       {encodeSection(1, encodeSection(2, encodeString("a"))), "a"},
+		"nested ulong":    {encodeCompound(codeList, appendUlong(nil, 1)), []any{int64(1)}},
 		"array of true":   {[]byte{codeArray, 2, 2, codeTrue}, []any{true, true}},
-		"numeric map key": {compound(codeMap, appendUlong(nil, 1), text("a")), omitted},
-		"long map key":    {compound(codeMap, text(strings.Repeat("k", 256)), text("a")), omitted},
-		"too deep":        {deep, omitted},
-		"too large":       {text(strings.Repeat("a", headerBytesMax)), omitted},
+		"numeric map key": {encodeCompound(codeMap, appendUlong(nil, 1), encodeString("a")), omitted},
+		"long map key":    {encodeCompound(codeMap, encodeString(strings.Repeat("k", 256)), encodeString("a")), omitted},
+		"too deep":        {deeplyNested, omitted},
+		"too large":       {encodeString(strings.Repeat("a", headerBytesMax)), omitted},
 		"endless array":   {[]byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeNull}, omitted},
 	} {
 		want := mq.Table{{Key: "x-a", Value: c.want}, {Key: "x-b", Value: "kept"}}
 		if c.want == omitted {
 			want = want[1:]
 		}
-		content := ToContent(annotated(symbol("x-b"), text("kept"), symbol("x-a"), c.value), "s")
+		content := ToContent(messageWithAnnotations(encodeSymbol("x-b"), encodeString("kept"), encodeSymbol("x-a"), c.value), "s")
 		if got := checkPublishable(t, content).Headers; !reflect.DeepEqual(got, want) || string(content.Body()) != "body" {
 			t.Errorf("%s: headers %v and body %q, want %v", name, got, content.Body(), want)
 		}
@@ -106,25 +106,25 @@ func TestUnusualAnnotations(t *testing.T) {
 }
 
 func TestInvalidPropertiesAreOmitted(t *testing.T) {
-	long := strings.Repeat("a", 256)
+	longText := strings.Repeat("a", 256)
 	message := slices.Concat(
-		section(sectionAnnotations, compound(codeMap,
-			symbol("x-exchange"), text(long), symbol("x-routing-key"), text(long), symbol("x-basic-type"), text(long),
-			symbol("x-basic-expiration"), text("-1"), symbol("x-basic-delivery-mode"), []byte{codeUbyte, 9},
-			symbol("x-cc"), text("no array"), symbol("x-opt-deaths"), compound(codeList, text("no map")), symbol("x-stream-offset"), text("7"))),
-		section(sectionProperties, compound(codeList, bytes.Repeat([]byte{codeNull}, fieldContentType), symbol(long), symbol(long))),
-		body)
+		encodeSection(sectionAnnotations, encodeCompound(codeMap,
+			encodeSymbol("x-exchange"), encodeString(longText), encodeSymbol("x-routing-key"), encodeString(longText), encodeSymbol("x-basic-type"), encodeString(longText),
+			encodeSymbol("x-basic-expiration"), encodeString("-1"), encodeSymbol("x-basic-delivery-mode"), []byte{codeUbyte, 9},
+			encodeSymbol("x-cc"), encodeString("no array"), encodeSymbol("x-opt-deaths"), encodeCompound(codeList, encodeString("no map")), encodeSymbol("x-stream-offset"), encodeString("7"))),
+		encodeSection(sectionProperties, encodeCompound(codeList, bytes.Repeat([]byte{codeNull}, fieldContentType), encodeSymbol(longText), encodeSymbol(longText))),
+		bodySection)
 	if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, []byte("body")); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestHeadersLimitedToFrameSize(t *testing.T) {
-	entries := [][]byte{symbol("x-large"), text(strings.Repeat("a", 1<<20))}
+	entries := [][]byte{encodeSymbol("x-large"), encodeString(strings.Repeat("a", 1<<20))}
 	for i := range 5000 {
-		entries = append(entries, symbol("x-"+strconv.Itoa(i)), text(strings.Repeat("a", 50)))
+		entries = append(entries, encodeSymbol("x-"+strconv.Itoa(i)), encodeString(strings.Repeat("a", 50)))
 	}
-	if n := len(checkPublishable(t, ToContent(annotated(entries...), "s")).Headers); n < 1900 {
+	if n := len(checkPublishable(t, ToContent(messageWithAnnotations(entries...), "s")).Headers); n < 1900 {
 		t.Errorf("only %d headers remain, although more fit", n)
 	}
 }
@@ -132,20 +132,20 @@ func TestHeadersLimitedToFrameSize(t *testing.T) {
 func TestToContentAllocsAreLinear(t *testing.T) {
 	var entries [][]byte
 	for range 100 {
-		entries = append(entries, symbol("x-a"), []byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
+		entries = append(entries, encodeSymbol("x-a"), []byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
 	}
-	message := annotated(entries...)
+	message := messageWithAnnotations(entries...)
 	if n := testing.AllocsPerRun(1, func() { ToContent(message, "s") }); n > float64(2*len(message)) {
 		t.Errorf("%.0f allocations for a message of %d bytes", n, len(message))
 	}
 }
 
 func TestBodyCannotOverrideUserID(t *testing.T) {
-	forged := append(section(sectionProperties, compound(codeList, []byte{codeNull}, appendBytes(nil, codeBinary, "admin"))), body...)
-	for _, b := range [][]byte{forged, slices.Concat(body, forged), {}} {
+	forged := append(encodeSection(sectionProperties, encodeCompound(codeList, []byte{codeNull}, appendBytes(nil, codeBinary, "admin"))), bodySection...)
+	for _, b := range [][]byte{forged, slices.Concat(bodySection, forged), {}} {
 		c := format.Encode("", "s", format.Properties{Present: format.HasType | format.HasDeliveryMode, Type: encodedType, DeliveryMode: 2}, b)
-		if back := ToContent(AppendMessage(nil, c), "s"); !bytes.Equal(back, c) {
-			t.Errorf("got %q, want %q", back, c)
+		if roundTripped := ToContent(AppendMessage(nil, c), "s"); !bytes.Equal(roundTripped, c) {
+			t.Errorf("got %q, want %q", roundTripped, c)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 		message := AppendMessage(nil, format.Encode("", "s", format.Properties{Present: format.HasHeaders, Headers: headers}, nil))
 		if c.annotation == "" {
 			headers = nil
-		} else if !bytes.Contains(message, symbol(c.annotation)) {
+		} else if !bytes.Contains(message, encodeSymbol(c.annotation)) {
 			t.Errorf("%s: no %s in %q", name, c.annotation, message)
 		}
 		if got := checkPublishable(t, ToContent(message, "s")).Headers; !reflect.DeepEqual(got, headers) {
@@ -214,16 +214,16 @@ func FuzzAppendMessage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, properties, body []byte) {
 		c := append(mq.NewContent("exchange", "key", properties, 0), body...)
 		message := AppendMessage(nil, c)
-		if _, ok := parse(message); !ok {
+		if _, ok := parseMessage(message); !ok {
 			t.Fatalf("malformed message %q", message)
 		}
-		back := ToContent(message, "s")
+		roundTripped := ToContent(message, "s")
 		sent, _ := format.Decode(c)
-		if p := checkPublishable(t, back); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
+		if p := checkPublishable(t, roundTripped); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
 			t.Fatalf("round trip changed %+v to %+v", sent, p)
 		}
-		if string(back.Exchange()) != "exchange" || string(back.RoutingKey()) != "key" || sent.Type != encodedType && !bytes.Equal(back.Body(), body) {
-			t.Fatalf("round trip changed %q to %q", c, back)
+		if string(roundTripped.Exchange()) != "exchange" || string(roundTripped.RoutingKey()) != "key" || sent.Type != encodedType && !bytes.Equal(roundTripped.Body(), body) {
+			t.Fatalf("round trip changed %q to %q", c, roundTripped)
 		}
 	})
 }

@@ -12,8 +12,8 @@ import (
 // deathGrowthBytes bounds how much larger an entry of x-death is than its entry of x-opt-deaths.
 const deathGrowthBytes = 32
 
-// death is one entry of the header x-death, or of the annotation x-opt-deaths.
-type death struct {
+// deathEntry is one entry of the header x-death, or of the annotation x-opt-deaths.
+type deathEntry struct {
 	queue, reason, exchange string
 	count                   int64
 	time                    time.Time
@@ -22,7 +22,7 @@ type death struct {
 
 // readDeath reads the fields that x-death and x-opt-deaths have in common. The two use different keys for the
 // time, which the caller passes as timeKey.
-func readDeath(entry any, timeKey string) (d death, ok bool) {
+func readDeath(entry any, timeKey string) (d deathEntry, ok bool) {
 	t, _ := entry.(mq.Table)
 	ok = readField(t, "queue", &d.queue) && readField(t, "reason", &d.reason) && readField(t, "exchange", &d.exchange) &&
 		readField(t, "count", &d.count) && readField(t, timeKey, &d.time) && readField(t, "routing-keys", &d.keys)
@@ -49,7 +49,7 @@ func isValidDeathHeader(entries []any) bool {
 // appendDeaths appends the value of x-opt-deaths. The header has only the time of the first death, which is
 // therefore also used as the time of the last.
 func appendDeaths(dst []byte, entries []any) []byte {
-	dst, array := beginCompound(dst, codeArray)
+	dst, arrayStart := beginCompound(dst, codeArray)
 	for i, entry := range entries {
 		var start int
 		dst, start = beginCompound(dst, codeMap)
@@ -60,7 +60,7 @@ func appendDeaths(dst []byte, entries []any) []byte {
 		dst, count = appendDeath(dst, entry.(mq.Table))
 		dst = finishWide(dst, start, count)
 	}
-	return finishCompound(dst, array, len(entries))
+	return finishCompound(dst, arrayStart, len(entries))
 }
 
 // appendDeath appends the keys and values of one death, and returns their number.
@@ -81,16 +81,16 @@ func appendDeath(dst []byte, entry mq.Table) (_ []byte, count int) {
 	dst = appendTimestamp(appendKey("first-time"), d.time)
 	dst = appendTimestamp(appendKey("last-time"), d.time)
 	dst = appendBytes(appendKey("exchange"), codeString, d.exchange)
-	dst, keys := beginCompound(appendKey("routing-keys"), codeArray)
+	dst, keysStart := beginCompound(appendKey("routing-keys"), codeArray)
 	dst = append(dst, codeString|wideBit)
 	for _, key := range d.keys {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(key.(string)))), key.(string)...)
 	}
-	return finishCompound(dst, keys, len(d.keys)), count
+	return finishCompound(dst, keysStart, len(d.keys)), count
 }
 
-// deathHeader returns the value of x-death for the converted value of x-opt-deaths.
-func deathHeader(annotation any) (header []any, ok bool) {
+// toDeathHeader returns the value of x-death for the converted value of x-opt-deaths.
+func toDeathHeader(annotation any) (header []any, ok bool) {
 	entries, _ := annotation.([]any)
 	for _, entry := range entries {
 		d, ok := readDeath(entry, "first-time")

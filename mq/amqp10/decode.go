@@ -127,18 +127,18 @@ func (v value) isText() bool { return v.kind() == codeString || v.kind() == code
 
 func (v value) isTrue() bool { return v.code == codeTrue || v.code == codeBoolean && v.data[0] != 0 }
 
-// unsigned decodes the value as an unsigned big-endian integer.
-func (v value) unsigned() (n uint64) {
+// toUint64 decodes the value as an unsigned big-endian integer.
+func (v value) toUint64() (n uint64) {
 	for _, b := range v.data {
 		n = n<<8 | uint64(b)
 	}
 	return n
 }
 
-// signed decodes the value as a signed integer or a timestamp.
-func (v value) signed() int64 {
-	unused := 64 - 8*len(v.data)
-	return int64(v.unsigned()) << unused >> unused
+// toInt64 decodes the value as a signed integer or a timestamp.
+func (v value) toInt64() int64 {
+	unusedBits := 64 - 8*len(v.data)
+	return int64(v.toUint64()) << unusedBits >> unusedBits
 }
 
 // items yields the items of a list or an array, or the alternating keys and values of a map, up to the first
@@ -185,8 +185,8 @@ func (v value) pairs() iter.Seq2[value, value] {
 	}
 }
 
-// fields fills dst with the first items of a list. It does nothing for another type.
-func (v value) fields(dst []value) {
+// readFields fills dst with the first items of a list. It does nothing for another type.
+func (v value) readFields(dst []value) {
 	if v.kind() != codeList {
 		return
 	}

@@ -25,7 +25,7 @@ func AppendMessage(dst []byte, c mq.Content) []byte {
 // hasOnlyBodySections reports whether b has only body sections and a footer. Other sections would let a
 // publisher replace the properties, and with them the user ID that the broker has checked.
 func hasOnlyBodySections(b []byte) bool {
-	m, ok := parse(b)
+	m, ok := parseMessage(b)
 	return ok && len(b) > 0 && len(m.body) == len(b)
 }
 
@@ -43,7 +43,7 @@ func appendHeader(dst []byte, c mq.Content, p *format.Properties) []byte {
 		dst = append(dst, codeNull)
 	}
 	firstAcquirer := len(format.ReadDeaths(p.Headers)) == 0
-	return finishCompound(appendUint(appendFlag(dst, firstAcquirer), 0), start, headerFields)
+	return finishCompound(appendUint(appendFlag(dst, firstAcquirer), 0), start, headerFieldCount)
 }
 
 func appendFlag(dst []byte, flag bool) []byte {
@@ -83,7 +83,7 @@ func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
 }
 
 func appendProperties(dst []byte, p *format.Properties) []byte {
-	before := len(dst)
+	sectionStart := len(dst)
 	dst, start := beginCompound(appendDescriptor(dst, sectionProperties), codeList)
 	count := 0
 	// beginField reports whether the message has the property. If so, it pads the list with nulls up to
@@ -123,7 +123,7 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 		dst = appendBytes(dst, codeString, p.AppID)
 	}
 	if count == 0 {
-		return dst[:before]
+		return dst[:sectionStart]
 	}
 	return finishCompound(dst, start, count)
 }
@@ -136,7 +136,7 @@ func appendID(dst []byte, id string) []byte {
 }
 
 func appendApplicationProperties(dst []byte, headers mq.Table) []byte {
-	before := len(dst)
+	sectionStart := len(dst)
 	dst, start := beginCompound(appendDescriptor(dst, sectionApplication), codeMap)
 	count := 0
 	for _, f := range headers {
@@ -150,7 +150,7 @@ func appendApplicationProperties(dst []byte, headers mq.Table) []byte {
 		}
 	}
 	if count == 0 {
-		return dst[:before]
+		return dst[:sectionStart]
 	}
 	return finishCompound(dst, start, count)
 }

@@ -29,26 +29,26 @@ type headerBuilder struct {
 
 // add converts and adds a header.
 func (h *headerBuilder) add(key string, v value) {
-	before := h.bytesLeft
+	savedBytesLeft := h.bytesLeft
 	converted, ok := h.convert(v, 1)
-	h.addConverted(key, converted, ok, before)
+	h.addConverted(key, converted, ok, savedBytesLeft)
 }
 
 // addConverted adds a converted header if it is valid and fits. Otherwise it resets bytesLeft to before.
-func (h *headerBuilder) addConverted(key string, v any, ok bool, before int) {
+func (h *headerBuilder) addConverted(key string, v any, ok bool, savedBytesLeft int) {
 	_, isArray := v.([]any)
 	if (key == "CC" || key == "BCC") && !isArray { // a broker would reject the message if it were republished
 		ok = false
 	}
 	if !ok || key == mq.StreamOffsetHeader || len(key) > fieldtable.ShortStringMax || !h.reserve(1+len(key)) {
-		h.bytesLeft = before
+		h.bytesLeft = savedBytesLeft
 		return
 	}
 	h.table = append(h.table, mq.Field{Key: key, Value: v})
 }
 
-// sorted returns the headers sorted by key. For duplicate keys, the first that was added is kept.
-func (h *headerBuilder) sorted() mq.Table {
+// sortedTable returns the headers sorted by key. For duplicate keys, the first that was added is kept.
+func (h *headerBuilder) sortedTable() mq.Table {
 	slices.SortStableFunc(h.table, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	return slices.CompactFunc(h.table, func(a, b mq.Field) bool { return a.Key == b.Key })
 }
@@ -106,33 +106,35 @@ func convertScalar(v value) (_ any, ok bool) {
 	case codeBoolean:
 		return v.isTrue(), true
 	case codeUbyte:
-		return uint8(v.unsigned()), true
+		return uint8(v.toUint64()), true
 	case codeUshort:
-		return uint16(v.unsigned()), true
+		return uint16(v.toUint64()), true
 	case codeUint:
-		return uint32(v.unsigned()), true
+		return uint32(v.toUint64()), true
 	case codeUlong: // clients do not support unsigned 64-bit values
-		return int64(v.unsigned()), true
+		return int64(v.toUint64()), true
 	case codeByte:
-		return int8(v.signed()), true
+		return int8(v.toInt64()), true
 	case codeShort:
-		return int16(v.signed()), true
+		return int16(v.toInt64()), true
 	case codeInt:
-		return int32(v.signed()), true
+		return int32(v.toInt64()), true
 	case codeLong:
-		return v.signed(), true
+		return v.toInt64(), true
 	case codeFloat:
-		return math.Float32frombits(uint32(v.unsigned())), true
+		return math.Float32frombits(uint32(v.toUint64())), true
 	case codeDouble:
-		return math.Float64frombits(v.unsigned()), true
+		return math.Float64frombits(v.toUint64()), true
 	case codeChar:
-		return string(rune(v.unsigned())), true
+		return string(rune(v.toUint64())), true
 	case codeTimestamp:
 		return truncateToSeconds(v), true
 	}
 	return nil, false
 }
 
-func truncateToSeconds(timestamp value) time.Time { return time.Unix(timestamp.signed()/1000, 0).UTC() }
+func truncateToSeconds(timestamp value) time.Time {
+	return time.Unix(timestamp.toInt64()/1000, 0).UTC()
+}
 
 func isShortText(v value) bool { return v.isText() && len(v.data) <= fieldtable.ShortStringMax }

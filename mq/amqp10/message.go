@@ -28,7 +28,7 @@ const (
 	fieldTTL
 	fieldFirstAcquirer
 	fieldDeliveryCount
-	headerFields
+	headerFieldCount
 )
 
 // The fields of the properties section, up to the last one that has an AMQP 0-9-1 equivalent.
@@ -44,17 +44,17 @@ const (
 	_ // absolute-expiry-time
 	fieldCreationTime
 	fieldGroupID
-	propertyFields
+	propertyFieldCount
 )
 
 // The annotations that represent parts of an AMQP 0-9-1 message.
 const (
-	annotationExchange   = "x-exchange"
-	annotationRoutingKey = "x-routing-key"
-	annotationCC         = "x-cc"
-	annotationType       = "x-basic-type"
-	annotationDeaths     = "x-opt-deaths"
-	annotationReceived   = "x-opt-rabbitmq-received-time"
+	annotationExchange     = "x-exchange"
+	annotationRoutingKey   = "x-routing-key"
+	annotationCC           = "x-cc"
+	annotationType         = "x-basic-type"
+	annotationDeaths       = "x-opt-deaths"
+	annotationReceivedTime = "x-opt-rabbitmq-received-time"
 )
 
 // encodedType is the type property of an AMQP 0-9-1 message whose body consists of AMQP 1.0 sections.
@@ -62,14 +62,14 @@ const encodedType = "amqp-1.0"
 
 // message is an AMQP 1.0 message, split into its sections. An absent section is the zero value.
 type message struct {
-	header, annotations, properties, application value
+	header, annotations, properties, applicationProperties value
 
 	body           []byte // the body sections and the footer
 	hasEncodedBody bool   // the body has sections other than data
 }
 
-// parse splits a message. It returns false unless b is a sequence of sections that ends with the body.
-func parse(b []byte) (m message, ok bool) {
+// parseMessage splits a message. It returns false unless b is a sequence of sections that ends with the body.
+func parseMessage(b []byte) (m message, ok bool) {
 	for len(b) > 0 {
 		section, v, rest, ok := splitSection(b)
 		if !ok || section < sectionData && m.body != nil {
@@ -86,7 +86,7 @@ func parse(b []byte) (m message, ok bool) {
 		case sectionProperties:
 			m.properties = v
 		case sectionApplication:
-			m.application = v
+			m.applicationProperties = v
 		case sectionSequence, sectionValue:
 			m.hasEncodedBody = true
 		}
@@ -103,7 +103,7 @@ func splitSection(b []byte) (section uint64, v value, rest []byte, ok bool) {
 	descriptor, b, _ := splitData(b[1], b[2:])
 	switch descriptor.kind() {
 	case codeUlong:
-		section = descriptor.unsigned()
+		section = descriptor.toUint64()
 	case codeSymbol:
 		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.data)))
 	}

@@ -19,15 +19,15 @@ func ToContent(message []byte, stream string) mq.Content { return ToContentIn(ni
 
 // ToContentIn is like ToContent, but reuses buf if it is large enough.
 func ToContentIn(buf, message []byte, stream string) mq.Content {
-	m, ok := parse(message)
+	m, ok := parseMessage(message)
 	if !ok {
 		m.body, m.hasEncodedBody = message, true
 	}
-	c := conversion{key: stream, headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: len(message) + extraValues}}
+	c := contentBuilder{key: stream, headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: len(message) + extraValues}}
 	c.readAnnotations(m.annotations)
 	c.readHeader(m.header)
 	c.readProperties(m.properties)
-	for key, v := range m.application.pairs() {
+	for key, v := range m.applicationProperties.pairs() {
 		if key.kind() == codeString && isShortText(key) {
 			c.headers.add(string(key.data), v)
 		}
@@ -36,7 +36,7 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 		c.Type = encodedType
 		c.Present |= format.HasType
 	}
-	if c.Headers = c.headers.sorted(); len(c.Headers) > 0 {
+	if c.Headers = c.headers.sortedTable(); len(c.Headers) > 0 {
 		c.Present |= format.HasHeaders
 	}
 	var scratch [256]byte
@@ -45,14 +45,14 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 	return m.appendBody(mq.ContentIn(buf, c.exchange, c.key, properties))
 }
 
-// conversion is the head of an AMQP 0-9-1 message under construction.
-type conversion struct {
+// contentBuilder is the head of an AMQP 0-9-1 message under construction.
+type contentBuilder struct {
 	format.Properties
 	exchange, key string
 	headers       headerBuilder
 }
 
-func (c *conversion) readAnnotations(annotations value) {
+func (c *contentBuilder) readAnnotations(annotations value) {
 	for key, v := range annotations.pairs() {
 		if key.kind() == codeSymbol && isShortText(key) {
 			c.readAnnotation(string(key.data), v)
@@ -60,7 +60,7 @@ func (c *conversion) readAnnotations(annotations value) {
 	}
 }
 
-func (c *conversion) readAnnotation(key string, v value) {
+func (c *contentBuilder) readAnnotation(key string, v value) {
 	switch key {
 	case annotationExchange:
 		c.setText(0, &c.exchange, v)
@@ -71,11 +71,11 @@ func (c *conversion) readAnnotation(key string, v value) {
 	case annotationCC:
 		c.headers.add("CC", v)
 	case annotationDeaths:
-		before := c.headers.bytesLeft
+		savedBytesLeft := c.headers.bytesLeft
 		deaths, _ := c.headers.convert(v, 1)
-		header, ok := deathHeader(deaths)
-		c.headers.addConverted("x-death", header, ok && c.headers.reserve(len(header)*deathGrowthBytes), before)
-	case annotationReceived:
+		header, ok := toDeathHeader(deaths)
+		c.headers.addConverted("x-death", header, ok && c.headers.reserve(len(header)*deathGrowthBytes), savedBytesLeft)
+	case annotationReceivedTime:
 		if v.kind() == codeTimestamp {
 			c.headers.add("timestamp_in_ms", value{codeLong, v.data})
 		}
@@ -98,32 +98,32 @@ func (c *conversion) readAnnotation(key string, v value) {
 	}
 }
 
-func (c *conversion) readHeader(header value) {
-	var f [headerFields]value
-	header.fields(f[:])
+func (c *contentBuilder) readHeader(header value) {
+	var f [headerFieldCount]value
+	header.readFields(f[:])
 	if f[fieldDurable].kind() == codeBoolean {
 		c.setDurable(f[fieldDurable].isTrue())
 	}
 	c.setPriority(f[fieldPriority])
 	if f[fieldTTL].kind() == codeUint {
-		c.setTTL(f[fieldTTL].unsigned())
+		c.setTTL(f[fieldTTL].toUint64())
 	}
 }
 
-func (c *conversion) readProperties(properties value) {
-	var f [propertyFields]value
-	properties.fields(f[:])
+func (c *contentBuilder) readProperties(properties value) {
+	var f [propertyFieldCount]value
+	properties.readFields(f[:])
 	c.setID(format.HasMessageID, &c.MessageID, "x-message-id", f[fieldMessageID])
 	c.setID(format.HasCorrelationID, &c.CorrelationID, "x-correlation-id", f[fieldCorrelationID])
 	c.setText(format.HasContentType, &c.ContentType, f[fieldContentType])
 	c.setText(format.HasContentEncoding, &c.ContentEncoding, f[fieldContentEncoding])
 	c.setText(format.HasAppID, &c.AppID, f[fieldGroupID])
 	if v := f[fieldUserID]; (v.kind() == codeBinary || v.isText()) && isPlainText(string(v.data)) {
-		c.set(format.HasUserID, &c.UserID, string(v.data))
+		c.setString(format.HasUserID, &c.UserID, string(v.data))
 	}
 	if v := f[fieldReplyTo]; v.isText() {
 		if name, ok := parseReplyTo(string(v.data)); ok {
-			c.set(format.HasReplyTo, &c.ReplyTo, name)
+			c.setString(format.HasReplyTo, &c.ReplyTo, name)
 		}
 	}
 	if v := f[fieldCreationTime]; v.kind() == codeTimestamp {
@@ -132,39 +132,39 @@ func (c *conversion) readProperties(properties value) {
 	}
 }
 
-// set sets a property, unless s is too long for an AMQP short string.
-func (c *conversion) set(property format.Property, field *string, s string) {
+// setString sets a property, unless s is too long for an AMQP short string.
+func (c *contentBuilder) setString(property format.Property, field *string, s string) {
 	if len(s) <= fieldtable.ShortStringMax {
 		*field = s
 		c.Present |= property
 	}
 }
 
-func (c *conversion) setText(property format.Property, field *string, v value) {
+func (c *contentBuilder) setText(property format.Property, field *string, v value) {
 	if v.isText() {
-		c.set(property, field, string(v.data))
+		c.setString(property, field, string(v.data))
 	}
 }
 
 // setID sets a message ID or a correlation ID. An ID that is not a short string becomes a header.
-func (c *conversion) setID(property format.Property, field *string, header string, v value) {
+func (c *contentBuilder) setID(property format.Property, field *string, header string, v value) {
 	switch {
 	case v.kind() == codeUUID:
-		c.set(property, field, formatUUID(v.data))
+		c.setString(property, field, formatUUID(v.data))
 	case v.kind() == codeUlong:
-		c.set(property, field, strconv.FormatUint(v.unsigned(), 10))
+		c.setString(property, field, strconv.FormatUint(v.toUint64(), 10))
 	case v.kind() == codeBinary:
-		before := c.headers.bytesLeft
+		savedBytesLeft := c.headers.bytesLeft
 		_, ok := c.headers.convert(v, 1)
-		c.headers.addConverted(header, v.data, ok, before)
+		c.headers.addConverted(header, v.data, ok, savedBytesLeft)
 	case isShortText(v):
-		c.set(property, field, string(v.data))
+		c.setString(property, field, string(v.data))
 	case v.isText():
 		c.headers.add(header, v)
 	}
 }
 
-func (c *conversion) setDurable(durable bool) {
+func (c *contentBuilder) setDurable(durable bool) {
 	c.DeliveryMode = 1
 	if durable {
 		c.DeliveryMode = 2
@@ -172,13 +172,13 @@ func (c *conversion) setDurable(durable bool) {
 	c.Present |= format.HasDeliveryMode
 }
 
-func (c *conversion) setPriority(v value) {
+func (c *contentBuilder) setPriority(v value) {
 	if v.kind() == codeUbyte {
 		c.Priority = v.data[0]
 		c.Present |= format.HasPriority
 	}
 }
 
-func (c *conversion) setTTL(ms uint64) {
-	c.set(format.HasExpiration, &c.Expiration, strconv.FormatUint(ms, 10))
+func (c *contentBuilder) setTTL(ms uint64) {
+	c.setString(format.HasExpiration, &c.Expiration, strconv.FormatUint(ms, 10))
 }

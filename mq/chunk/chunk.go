@@ -161,11 +161,11 @@ func (c Chunk) Entries() iter.Seq2[uint64, Entry] {
 	return func(yield func(uint64, Entry) bool) {
 		offset, rest := c.Header().First, c.Deliver()[DeliverHeaderBytes:]
 		for {
-			e, after, ok := SplitEntry(rest)
+			e, remaining, ok := SplitEntry(rest)
 			if !ok || !yield(offset, e) {
 				return
 			}
-			offset, rest = offset+uint64(e.Records()), after
+			offset, rest = offset+uint64(e.Records()), remaining
 		}
 	}
 }

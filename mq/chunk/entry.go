@@ -44,7 +44,7 @@ func (e Entry) Records() int {
 }
 
 // Compression returns the codec of a sub-batch, and the uncompressed size that its publisher declared.
-func (e Entry) Compression() (codec uint8, plainBytes uint32) {
+func (e Entry) Compression() (codec uint8, uncompressedBytes uint32) {
 	return e[0] >> 4 & 7, binary.BigEndian.Uint32(e[3:])
 }
 

@@ -20,7 +20,7 @@ func (c Chunk) Matches(f Filter) bool {
 		return true
 	}
 	for _, v := range f.Values {
-		if first, second := b.bits([]byte(v)); b.has(first) && b.has(second) {
+		if first, second := b.bitPositions([]byte(v)); b.has(first) && b.has(second) {
 			return true
 		}
 	}
@@ -39,7 +39,7 @@ func (b bloom) add(value []byte) {
 	case value == nil:
 		b.set(unfilteredBit)
 	default:
-		first, second := b.bits(value)
+		first, second := b.bitPositions(value)
 		b.set(first)
 		b.set(second)
 	}
@@ -48,7 +48,7 @@ func (b bloom) add(value []byte) {
 func (b bloom) set(bit uint32)      { b[bit/8] |= 1 << (bit % 8) }
 func (b bloom) has(bit uint32) bool { return b[bit/8]&(1<<(bit%8)) != 0 }
 
-func (b bloom) bits(value []byte) (first, second uint32) {
+func (b bloom) bitPositions(value []byte) (first, second uint32) {
 	h, n := Hash(value), uint32(8*len(b)-1)
 	return 1 + uint32(h)%n, 1 + uint32(h>>32)%n
 }

@@ -100,10 +100,10 @@ func CheckSegment(f io.ReaderAt, size int64, id string) error {
 	}
 	_, _ = in.Discard(SegmentHeadBytes) // cannot fail: Peek has buffered them
 	var b []byte
-	for at, next := int64(SegmentHeadBytes), s.First; at < size; at += int64(len(b)) {
+	for position, nextOffset := int64(SegmentHeadBytes), s.First; position < size; position += int64(len(b)) {
 		var err error
-		if b, next, err = checkNext(in, b, size-at, next); err != nil {
-			return fmt.Errorf("segment %s at byte %d: %w", id, at, err)
+		if b, nextOffset, err = checkNextChunk(in, b, size-position, nextOffset); err != nil {
+			return fmt.Errorf("segment %s at byte %d: %w", id, position, err)
 		}
 	}
 	return nil
@@ -112,16 +112,16 @@ func CheckSegment(f io.ReaderAt, size int64, id string) error {
 // footerBytesMax bounds the allocation that a corrupt file can cause.
 const footerBytesMax = 64 << 20
 
-// checkNext reads the footer, or the chunk that begins at offset, into b and verifies it. left is the number
+// checkNextChunk reads the footer, or the chunk that begins at offset, into b and verifies it. left is the number
 // of bytes remaining in the file.
-func checkNext(in *bufio.Reader, b []byte, left int64, offset uint64) (read []byte, next uint64, err error) {
+func checkNextChunk(in *bufio.Reader, b []byte, remaining int64, offset uint64) (buf []byte, nextOffset uint64, err error) {
 	head, _ := in.Peek(HeadBytesMax)
-	footer := bytes.HasPrefix(head, []byte(footerMagic))
+	isFooter := bytes.HasPrefix(head, []byte(footerMagic))
 	h, err := ParseHeader(head)
 	size := int64(h.Size())
-	if footer && left <= footerBytesMax {
-		size = left
-	} else if err != nil || h.First != offset || size > left {
+	if isFooter && remaining <= footerBytesMax {
+		size = remaining
+	} else if err != nil || h.First != offset || size > remaining {
 		return nil, 0, ErrDamaged
 	}
 	if b = b[:0]; int64(cap(b)) < size {
@@ -130,7 +130,7 @@ func checkNext(in *bufio.Reader, b []byte, left int64, offset uint64) (read []by
 	if _, err = io.ReadFull(in, b[:size]); err != nil {
 		return nil, 0, err
 	}
-	if footer {
+	if isFooter {
 		_, err = ParseFooter(b[:size])
 	} else {
 		_, _, err = Parse(b[:size])

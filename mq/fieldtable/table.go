@@ -156,7 +156,7 @@ func Decode(b []byte) (t mq.Table, fault string) {
 		return nil, ""
 	}
 	d := decoder{b: b, s: string(b)}
-	t = d.table(len(b), 1)
+	t = d.decodeTable(len(b), 1)
 	return t, d.fault
 }
 
@@ -167,7 +167,7 @@ func Check(b []byte) (fault string) {
 		return ""
 	}
 	d := decoder{b: b[4:]}
-	d.check(len(d.b), 1, true)
+	d.checkEntries(len(d.b), 1, true)
 	return d.fault
 }
 
@@ -177,13 +177,13 @@ func AppendWithout(dst, table []byte, key string) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	d := decoder{b: table[4:]}
-	for end := len(d.b); d.at < end; {
-		from := d.at
-		k := d.skipKey(end)
-		name := d.b[k:d.at]
+	for end := len(d.b); d.pos < end; {
+		entryStart := d.pos
+		keyStart := d.skipKey(end)
+		name := d.b[keyStart:d.pos]
 		d.skipValue(end)
 		if string(name) != key {
-			dst = append(dst, d.b[from:d.at]...)
+			dst = append(dst, d.b[entryStart:d.pos]...)
 		}
 	}
 	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-4))
@@ -195,7 +195,7 @@ func AppendWithout(dst, table []byte, key string) []byte {
 type decoder struct {
 	b     []byte
 	s     string
-	at    int
+	pos   int
 	fault string
 }
 
@@ -203,28 +203,28 @@ func (d *decoder) fail(fault string) {
 	if d.fault == "" {
 		d.fault = fault
 	}
-	d.at = len(d.b)
+	d.pos = len(d.b)
 }
 
 // advance skips n bytes, which must lie before end, and returns their start.
-func (d *decoder) advance(n uint64, end int) (from int, ok bool) {
-	if d.fault != "" || n > uint64(end-d.at) {
+func (d *decoder) advance(n uint64, end int) (start int, ok bool) {
+	if d.fault != "" || n > uint64(end-d.pos) {
 		d.fail("too short")
 		return 0, false
 	}
-	from = d.at
-	d.at += int(n)
-	return from, true
+	start = d.pos
+	d.pos += int(n)
+	return start, true
 }
 
 // readLength reads a u32 length prefix and checks that the data fits before end.
 func (d *decoder) readLength(end int) (n int, ok bool) {
-	from, ok := d.advance(4, end)
+	start, ok := d.advance(4, end)
 	if !ok {
 		return 0, false
 	}
-	u := uint64(binary.BigEndian.Uint32(d.b[from:]))
-	if u > uint64(end-d.at) {
+	u := uint64(binary.BigEndian.Uint32(d.b[start:]))
+	if u > uint64(end-d.pos) {
 		d.fail("too short")
 		return 0, false
 	}
@@ -234,7 +234,7 @@ func (d *decoder) readLength(end int) (n int, ok bool) {
 // countEntries returns the number of entries before end, so that the result is allocated once and with the
 // actual size.
 func (d *decoder) countEntries(end int, keyed bool) (n int) {
-	for c := *d; c.at < end && c.fault == ""; n++ {
+	for c := *d; c.pos < end && c.fault == ""; n++ {
 		if keyed {
 			c.skipKey(end)
 		}
@@ -244,28 +244,28 @@ func (d *decoder) countEntries(end int, keyed bool) (n int) {
 }
 
 // skipKey skips a key and returns its start.
-func (d *decoder) skipKey(end int) (from int) {
-	at, ok := d.advance(1, end)
+func (d *decoder) skipKey(end int) (start int) {
+	lengthPos, ok := d.advance(1, end)
 	if !ok {
-		return d.at
+		return d.pos
 	}
-	if from, ok = d.advance(uint64(d.b[at]), end); !ok {
-		return d.at
+	if start, ok = d.advance(uint64(d.b[lengthPos]), end); !ok {
+		return d.pos
 	}
-	return from
+	return start
 }
 
-// check validates the table (keyed) or array up to end.
-func (d *decoder) check(end, depth int, keyed bool) {
+// checkEntries validates the table (keyed) or array up to end.
+func (d *decoder) checkEntries(end, depth int, keyed bool) {
 	for d.hasEntries(end, depth) {
 		if keyed {
 			d.skipKey(end)
 		}
-		letter, from, ok := d.skipValue(end)
+		letter, start, ok := d.skipValue(end)
 		if ok && (letter == 'F' || letter == 'A') {
-			inner := d.at
-			d.at = from
-			d.check(inner, depth+1, letter == 'F')
+			innerEnd := d.pos
+			d.pos = start
+			d.checkEntries(innerEnd, depth+1, letter == 'F')
 		}
 	}
 }
@@ -275,31 +275,31 @@ func (d *decoder) hasEntries(end, depth int) bool {
 	if depth > depthMax {
 		d.fail("nested too deep")
 	}
-	return d.at < end && d.fault == ""
+	return d.pos < end && d.fault == ""
 }
 
-// table decodes the entries up to end; nil if there are none.
-func (d *decoder) table(end, depth int) mq.Table {
+// decodeTable decodes the entries up to end; nil if there are none.
+func (d *decoder) decodeTable(end, depth int) mq.Table {
 	if !d.hasEntries(end, depth) {
 		return nil
 	}
 	t := make(mq.Table, 0, d.countEntries(end, true))
-	for d.at < end && d.fault == "" {
-		from := d.skipKey(end)
-		key := d.s[from:d.at]
-		t = append(t, mq.Field{Key: key, Value: d.value(end, depth)})
+	for d.pos < end && d.fault == "" {
+		start := d.skipKey(end)
+		key := d.s[start:d.pos]
+		t = append(t, mq.Field{Key: key, Value: d.decodeValue(end, depth)})
 	}
 	return t
 }
 
-// array decodes the values up to end; nil if there are none.
-func (d *decoder) array(end, depth int) []any {
+// decodeArray decodes the values up to end; nil if there are none.
+func (d *decoder) decodeArray(end, depth int) []any {
 	if !d.hasEntries(end, depth) {
 		return nil
 	}
 	a := make([]any, 0, d.countEntries(end, false))
-	for d.at < end && d.fault == "" {
-		a = append(a, d.value(end, depth))
+	for d.pos < end && d.fault == "" {
+		a = append(a, d.decodeValue(end, depth))
 	}
 	return a
 }
@@ -327,12 +327,12 @@ func fixedBytes(letter byte) int {
 }
 
 // skipValue skips a value, including its type letter and any length prefix. from is the start of its data.
-func (d *decoder) skipValue(end int) (letter byte, from int, ok bool) {
-	at, ok := d.advance(1, end)
+func (d *decoder) skipValue(end int) (letter byte, start int, ok bool) {
+	letterPos, ok := d.advance(1, end)
 	if !ok {
 		return 0, 0, false
 	}
-	letter = d.b[at]
+	letter = d.b[letterPos]
 	n := fixedBytes(letter)
 	if n == -2 {
 		d.fail("unknown field type")
@@ -343,17 +343,17 @@ func (d *decoder) skipValue(end int) (letter byte, from int, ok bool) {
 			return 0, 0, false
 		}
 	}
-	from, ok = d.advance(uint64(n), end)
-	return letter, from, ok
+	start, ok = d.advance(uint64(n), end)
+	return letter, start, ok
 }
 
-// value decodes one value before end.
-func (d *decoder) value(end, depth int) any {
-	letter, from, ok := d.skipValue(end)
+// decodeValue decodes one value before end.
+func (d *decoder) decodeValue(end, depth int) any {
+	letter, start, ok := d.skipValue(end)
 	if !ok {
 		return nil
 	}
-	b := d.b[from:d.at]
+	b := d.b[start:d.pos]
 	switch letter {
 	case 't':
 		return b[0] != 0
@@ -380,21 +380,21 @@ func (d *decoder) value(end, depth int) any {
 	case 'T':
 		return time.Unix(int64(binary.BigEndian.Uint64(b)), 0).UTC()
 	case 'S':
-		return d.s[from:d.at]
+		return d.s[start:d.pos]
 	case 'x':
-		return []byte(d.s[from:d.at])
+		return []byte(d.s[start:d.pos])
 	case 'F', 'A':
-		return d.nested(letter, from, depth+1)
+		return d.decodeNested(letter, start, depth+1)
 	}
 	return nil // 'V'
 }
 
-// nested decodes the table or array that lies between from and d.at.
-func (d *decoder) nested(letter byte, from, depth int) any {
-	end := d.at
-	d.at = from
+// decodeNested decodes the table or array that lies between from and d.at.
+func (d *decoder) decodeNested(letter byte, start, depth int) any {
+	end := d.pos
+	d.pos = start
 	if letter == 'A' {
-		return d.array(end, depth)
+		return d.decodeArray(end, depth)
 	}
-	return d.table(end, depth)
+	return d.decodeTable(end, depth)
 }

@@ -81,13 +81,13 @@ func TestRoundTripPreservesOrderAndDuplicateKeys(t *testing.T) {
 func TestNestingDepthLimit(t *testing.T) {
 	for _, letter := range []byte{'F', 'A'} {
 		for n, ok := range map[int]bool{1: true, depthMax - 1: true, depthMax: false, 10_000: false} {
-			b := nested(letter, n)
+			b := nestedTable(letter, n)
 			_, _, err := Parse(b)
 			if ok && err != nil || ok != (Check(b) == "") {
 				t.Errorf("%d of %c: %v, check %q", n, letter, err, Check(b))
 			}
 			if !ok {
-				wantError(t, err, mq.SyntaxError, "nested too deep")
+				checkError(t, err, mq.SyntaxError, "nested too deep")
 			}
 		}
 	}
@@ -115,7 +115,7 @@ func TestParseMalformed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			_, _, err := Parse(b)
-			wantError(t, err, mq.SyntaxError, c.text)
+			checkError(t, err, mq.SyntaxError, c.text)
 			if len(b) > 4 && uint64(binary.BigEndian.Uint32(b)) == uint64(len(b)-4) && Check(b) == "" {
 				t.Error("Check accepted the malformed table")
 			}
@@ -129,7 +129,7 @@ func TestParseAllocationIsBounded(t *testing.T) {
 	array := append([]byte{0, 'A'}, binary.BigEndian.AppendUint32(nil, uint32(len(values)))...)
 	for name, entries := range map[string][]byte{"table": fields, "array": append(array, values...)} {
 		b := append(binary.BigEndian.AppendUint32(nil, uint32(len(entries))), entries...)
-		got := allocated(func() {
+		got := allocatedBytes(func() {
 			if _, _, err := Parse(b); err != nil {
 				t.Fatal(err)
 			}
@@ -149,8 +149,8 @@ func TestAppendPanicsOnUnsupportedType(t *testing.T) {
 	Append(nil, mq.Table{{Key: "k", Value: 1}})
 }
 
-// nested returns a table with n levels of nested tables or arrays.
-func nested(letter byte, n int) []byte {
+// nestedTable returns a table with n levels of nested tables or arrays.
+func nestedTable(letter byte, n int) []byte {
 	b := []byte{}
 	for i := range n {
 		entry := append([]byte{letter}, binary.BigEndian.AppendUint32(nil, uint32(len(b)))...)
@@ -166,7 +166,7 @@ func nested(letter byte, n int) []byte {
 // 32-byte key and value.
 const allocationFactorMax = 24
 
-func allocated(f func()) uint64 {
+func allocatedBytes(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -183,7 +183,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-func wantError(t *testing.T, err error, code mq.Code, text string) {
+func checkError(t *testing.T, err error, code mq.Code, text string) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) {

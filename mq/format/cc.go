@@ -23,7 +23,7 @@ type SenderKeys struct {
 // ReadSenderKeys reads CC and BCC. It skips elements that are not strings, and refuses
 // a value that is not an array, as RabbitMQ does.
 func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
-	headers := peek(c.Properties(), HasHeaders)
+	headers := peekProperty(c.Properties(), HasHeaders)
 	if !bytes.Contains(headers, []byte(ccHeader)) { // also matches BCC
 		return SenderKeys{}, nil
 	}
@@ -65,7 +65,7 @@ func HideBlindKeys(c mq.Content) mq.Content {
 
 // MayHaveBlindKeys cheaply reports whether a message may have a BCC header. It has no false negatives.
 func MayHaveBlindKeys(c mq.Content) bool {
-	return bytes.Contains(peek(c.Properties(), HasHeaders), []byte(bccHeader))
+	return bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(bccHeader))
 }
 
 // BlindKeys returns the keys of the BCC header.

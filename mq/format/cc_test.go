@@ -9,11 +9,11 @@ import (
 
 func TestReadSenderKeys(t *testing.T) {
 	for _, c := range []struct {
-		name  string
-		p     Properties
-		keys  []string
-		blind bool
-		err   string
+		name   string
+		p      Properties
+		keys   []string
+		hasBCC bool
+		err    string
 	}{
 		{"no headers", Properties{Present: HasType, Type: "CC"}, nil, false, ""},
 		{"other headers", propertiesWithHeaders("a", "CC", "xCCx", keyList("k"), "cc", "k"), nil, false, ""},
@@ -27,14 +27,14 @@ func TestReadSenderKeys(t *testing.T) {
 	} {
 		got, err := ReadSenderKeys(Encode("", "", c.p, nil))
 		if c.err != "" {
-			wantError(t, err, mq.PreconditionFailed, c.err)
+			checkError(t, err, mq.PreconditionFailed, c.err)
 			continue
 		}
 		var keys []string
 		for _, k := range got.Keys {
 			keys = append(keys, string(k))
 		}
-		if err != nil || !slices.Equal(keys, c.keys) || got.hasBCC != c.blind {
+		if err != nil || !slices.Equal(keys, c.keys) || got.hasBCC != c.hasBCC {
 			t.Errorf("%s: got %q, blind %v, %v", c.name, keys, got.hasBCC, err)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 // The headers that show a redelivered message's earlier deliveries.
 const (
-	deliveryCount = "x-delivery-count" // deliveries that failed
-	acquiredCount = "x-acquired-count" // deliveries that ended with a requeue
+	deliveryCountHeader = "x-delivery-count" // deliveries that failed
+	acquiredCountHeader = "x-acquired-count" // deliveries that ended with a requeue
 )
 
 // WithCounts returns a copy of a message, or of its head, with the delivery count headers. They replace any
@@ -24,25 +24,25 @@ func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 	if err != nil {
 		return c // the headers are malformed, so a client could not read the counts anyway
 	}
-	h := slices.DeleteFunc(p.Headers, isCount)
+	h := slices.DeleteFunc(p.Headers, isCountHeader)
 	if failed > 0 {
-		h = append(h, mq.Field{Key: deliveryCount, Value: int64(failed)})
+		h = append(h, mq.Field{Key: deliveryCountHeader, Value: int64(failed)})
 	}
-	p.Headers = append(h, mq.Field{Key: acquiredCount, Value: int64(acquired)})
+	p.Headers = append(h, mq.Field{Key: acquiredCountHeader, Value: int64(acquired)})
 	p.Present |= HasHeaders
 	return withProperties(c, AppendProperties(nil, p))
 }
 
 // WithoutCounts removes the headers that WithCounts adds. A message without them is not copied.
 func WithoutCounts(c mq.Content) mq.Content {
-	if !bytes.Contains(peek(c.Properties(), HasHeaders), []byte(acquiredCount)) {
+	if !bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(acquiredCountHeader)) {
 		return c
 	}
 	p, err := Decode(c)
 	if err != nil {
 		return c
 	}
-	if p.Headers = slices.DeleteFunc(p.Headers, isCount); len(p.Headers) == 0 {
+	if p.Headers = slices.DeleteFunc(p.Headers, isCountHeader); len(p.Headers) == 0 {
 		p.Present &^= HasHeaders
 	}
 	return withProperties(c, AppendProperties(nil, p))
@@ -55,10 +55,12 @@ func PropertiesChecksum(c mq.Content) uint32 {
 	if err != nil {
 		return 0
 	}
-	if p.Headers = slices.DeleteFunc(p.Headers, isCount); len(p.Headers) == 0 {
+	if p.Headers = slices.DeleteFunc(p.Headers, isCountHeader); len(p.Headers) == 0 {
 		p.Present &^= HasHeaders
 	}
 	return crc32.ChecksumIEEE(AppendProperties(make([]byte, 0, len(c.Properties())), p))
 }
 
-func isCount(f mq.Field) bool { return f.Key == acquiredCount || f.Key == deliveryCount }
+func isCountHeader(f mq.Field) bool {
+	return f.Key == acquiredCountHeader || f.Key == deliveryCountHeader
+}

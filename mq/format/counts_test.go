@@ -8,18 +8,18 @@ import (
 )
 
 func TestCountsReplaceClientHeaders(t *testing.T) {
-	p := Properties{Present: HasHeaders | HasMessageID, MessageID: "id", Headers: args(deliveryCount, "mine", "other", int32(1), acquiredCount, int32(9))}
+	p := Properties{Present: HasHeaders | HasMessageID, MessageID: "id", Headers: makeTable(deliveryCountHeader, "mine", "other", int32(1), acquiredCountHeader, int32(9))}
 	c := Encode("x", "key", p, []byte("body"))
 	for failed, headers := range map[uint32]mq.Table{
-		2: args("other", int32(1), "x-delivery-count", int64(2), "x-acquired-count", int64(3)),
-		0: args("other", int32(1), "x-acquired-count", int64(3)),
+		2: makeTable("other", int32(1), "x-delivery-count", int64(2), "x-acquired-count", int64(3)),
+		0: makeTable("other", int32(1), "x-acquired-count", int64(3)),
 	} {
 		p.Headers = headers
 		if got, want := WithCounts(c, failed, 3), Encode("x", "key", p, []byte("body")); !bytes.Equal(got, want) {
 			t.Errorf("%d failures: got %q, want %q", failed, got, want)
 		}
 	}
-	if same := WithCounts(c, 0, 0); &same[0] != &c[0] {
+	if got := WithCounts(c, 0, 0); &got[0] != &c[0] {
 		t.Error("a message without counts was copied")
 	}
 }

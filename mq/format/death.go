@@ -14,8 +14,8 @@ type Deaths []any
 // ReadDeaths returns the x-death header.
 func ReadDeaths(headers mq.Table) Deaths {
 	v, _ := headers.Get("x-death")
-	all, _ := v.([]any)
-	return all
+	entries, _ := v.([]any)
+	return entries
 }
 
 // Queue returns the queue of entry i.
@@ -75,9 +75,9 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 	if d.Trusted {
 		deaths = ReadDeaths(p.Headers)
 	}
-	first := len(deaths) == 0
+	isFirstDeath := len(deaths) == 0
 	keys := RoutingKeys(c, p.Headers)
-	deaths = prependDeath(deaths, d.entry(c, keys, &p))
+	deaths = prependDeath(deaths, d.newEntry(c, keys, &p))
 	key := d.Key
 	if d.Rekey {
 		keys = [][]byte{[]byte(key)}
@@ -90,11 +90,11 @@ func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
 		case "x-death", "x-last-death-queue", "x-last-death-reason", "x-last-death-exchange":
 			return true
 		case "x-first-death-queue", "x-first-death-reason", "x-first-death-exchange":
-			return first
+			return isFirstDeath
 		}
 		return d.Rekey && (f.Key == ccHeader || f.Key == bccHeader)
 	})
-	if first {
+	if isFirstDeath {
 		h = d.appendHeaders(h, "x-first-death-", c)
 	}
 	p.Headers = append(d.appendHeaders(h, "x-last-death-", c), mq.Field{Key: "x-death", Value: deaths})
@@ -109,8 +109,8 @@ func (d *Death) appendHeaders(h mq.Table, prefix string, c mq.Content) mq.Table 
 		mq.Field{Key: prefix + "exchange", Value: string(c.Exchange())})
 }
 
-// entry returns a new x-death entry with a count of 1.
-func (d *Death) entry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
+// newEntry returns a new x-death entry with a count of 1.
+func (d *Death) newEntry(c mq.Content, keys [][]byte, p *Properties) mq.Table {
 	var t mq.Table
 	if p.Has(HasExpiration) {
 		t = append(t, mq.Field{Key: "original-expiration", Value: p.Expiration})

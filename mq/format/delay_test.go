@@ -9,22 +9,22 @@ import (
 
 func TestDelayAcceptsAnyNumericType(t *testing.T) {
 	for _, c := range []struct {
-		v, after any
-		want     int64 // 0: none
+		v, wantNegated any
+		want           int64 // 0: none
 	}{
 		{uint8(200), int64(-200), 200}, {int64(1 << 32), nil, 0}, {"1500", "-1500", 1500}, {"soon", nil, 0},
 		{1000.0, int64(-1000), 1000}, {float32(2.9), int64(-2), 2}, {-1.0, nil, 0}, {math.NaN(), nil, 0}, {math.Inf(1), nil, 0}, {0.5, nil, 0},
 		{mq.Decimal{Scale: 1, Value: 15000}, int64(-1500), 1500}, {true, nil, 0}, {nil, nil, 0},
 	} {
-		ms, ok := Delay(args(DelayHeader, c.v))
+		ms, ok := Delay(makeTable(DelayHeader, c.v))
 		if ok != (c.want > 0) || ok && ms != c.want {
 			t.Errorf("%T %v: got %d, %v; want %d", c.v, c.v, ms, ok, c.want)
 		}
 		if !ok {
 			continue
 		}
-		if got := negateDelay(c.v); got != c.after {
-			t.Errorf("%T %v becomes %v, want %v", c.v, c.v, got, c.after)
+		if got := negateDelay(c.v); got != c.wantNegated {
+			t.Errorf("%T %v becomes %v, want %v", c.v, c.v, got, c.wantNegated)
 		}
 	}
 }

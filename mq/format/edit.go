@@ -21,7 +21,7 @@ func WithHeader(c mq.Content, key string, value any) mq.Content {
 
 // WithoutHeader removes a header.
 func WithoutHeader(c mq.Content, key string) mq.Content {
-	if !bytes.Contains(peek(c.Properties(), HasHeaders), []byte(key)) {
+	if !bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(key)) {
 		return c
 	}
 	return editHeaders(c, nil, key)
@@ -31,7 +31,7 @@ func WithoutHeader(c mq.Content, key string) mq.Content {
 // header becomes the second element.
 func WithHeaderEntry(c mq.Content, key string, entry mq.Table) mq.Content {
 	entries := []any{entry}
-	if old, ok := header(c, key); ok {
+	if old, ok := lookupHeader(c, key); ok {
 		if list, isArray := old.([]any); isArray {
 			entries = append(entries, list...)
 		} else {
@@ -44,7 +44,7 @@ func WithHeaderEntry(c mq.Content, key string, entry mq.Table) mq.Content {
 // WithoutCopies removes a message's additional routing keys: it renames the CC header to x-original-cc, and
 // removes BCC. A message that has neither header is returned as is.
 func WithoutCopies(c mq.Content) mq.Content {
-	if keys, ok := header(c, ccHeader); ok {
+	if keys, ok := lookupHeader(c, ccHeader); ok {
 		return editHeaders(c, mq.Table{{Key: originalCCHeader, Value: keys}}, originalCCHeader, ccHeader, bccHeader)
 	}
 	return WithoutHeader(c, bccHeader)
@@ -52,25 +52,25 @@ func WithoutCopies(c mq.Content) mq.Content {
 
 // WithoutProperty removes a set of properties.
 func WithoutProperty(c mq.Content, set Property) mq.Content {
-	if !has(c.Properties(), set) {
+	if !hasProperty(c.Properties(), set) {
 		return c
 	}
-	return merge(c, []byte{0, 0}, set)
+	return mergeProperties(c, []byte{0, 0}, set)
 }
 
 // WithOverrides sets the properties that are present in p.
 func WithOverrides(c mq.Content, p Properties) mq.Content {
-	return merge(c, AppendProperties(nil, p), 0)
+	return mergeProperties(c, AppendProperties(nil, p), 0)
 }
 
 // SetClusterID sets the property cluster-id, which AMQP 0-9-1 reserves.
 func (p *Properties) SetClusterID(id string) {
-	p.Present, p.reservedCluster = p.Present|hasClusterID, id
+	p.Present, p.clusterID = p.Present|hasClusterID, id
 }
 
-// header returns one header. It decodes the headers only if their bytes contain the key.
-func header(c mq.Content, key string) (any, bool) {
-	if !bytes.Contains(peek(c.Properties(), HasHeaders), []byte(key)) {
+// lookupHeader returns one header. It decodes the headers only if their bytes contain the key.
+func lookupHeader(c mq.Content, key string) (any, bool) {
+	if !bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(key)) {
 		return nil, false
 	}
 	return Headers(c).Get(key)
@@ -78,7 +78,7 @@ func header(c mq.Content, key string) (any, bool) {
 
 // editHeaders removes headers, and then appends others.
 func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
-	table := peek(c.Properties(), HasHeaders)
+	table := peekProperty(c.Properties(), HasHeaders)
 	if table == nil {
 		table = make([]byte, 4)
 	}
@@ -92,25 +92,25 @@ func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
 	size := len(table) - 4 + len(added)
 	list := binary.BigEndian.AppendUint16(make([]byte, 0, 2+4+size), uint16(HasHeaders))
 	list = binary.BigEndian.AppendUint32(list, uint32(size))
-	return merge(c, append(append(list, table[4:]...), added...), 0)
+	return mergeProperties(c, append(append(list, table[4:]...), added...), 0)
 }
 
-// merge applies the encoded properties in overrides to a message, and removes those in drop.
-func merge(c mq.Content, overrides []byte, drop Property) mq.Content {
-	old, set := newReader(c.Properties()), newReader(overrides)
-	present := old.unread&^drop | set.unread
+// mergeProperties applies the encoded properties in overrides to a message, and removes those in drop.
+func mergeProperties(c mq.Content, overrides []byte, drop Property) mq.Content {
+	originalReader, overrideReader := newReader(c.Properties()), newReader(overrides)
+	present := originalReader.unreadProperties&^drop | overrideReader.unreadProperties
 	list := binary.BigEndian.AppendUint16(make([]byte, 0, len(c.Properties())+len(overrides)), uint16(present))
-	for left := old.unread | set.unread; left != 0; {
-		property := left.takeFirst()
-		encoded := old.readEncoded(property)
-		if override := set.readEncoded(property); override != nil {
+	for remaining := originalReader.unreadProperties | overrideReader.unreadProperties; remaining != 0; {
+		property := remaining.takeFirst()
+		encoded := originalReader.readEncoded(property)
+		if override := overrideReader.readEncoded(property); override != nil {
 			encoded = override
 		}
 		if present&property != 0 {
 			list = append(list, encoded...)
 		}
 	}
-	if old.finish() != nil {
+	if originalReader.finish() != nil {
 		return c
 	}
 	return withProperties(c, list)
@@ -118,10 +118,10 @@ func merge(c mq.Content, overrides []byte, drop Property) mq.Content {
 
 // readEncoded reads a property, which must be the next one if it is present, and returns it with its length.
 func (r *reader) readEncoded(property Property) []byte {
-	if r.unread&property == 0 {
+	if r.unreadProperties&property == 0 {
 		return nil
 	}
-	before := r.rest
+	start := r.rest
 	r.next()
-	return before[:len(before)-len(r.rest)]
+	return start[:len(start)-len(r.rest)]
 }

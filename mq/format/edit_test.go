@@ -27,24 +27,24 @@ func TestEditsPreserveOtherFieldBytes(t *testing.T) {
 }
 
 func TestEditedProperties(t *testing.T) {
-	with := func(headers ...mq.Field) Properties {
+	withHeaders := func(headers ...mq.Field) Properties {
 		return Properties{Present: HasHeaders | HasUserID, Headers: headers, UserID: "me"}
 	}
 	message := func(p Properties) mq.Content { return Encode("x", "k", p, []byte("body")) }
 	field := func(key string, value any) mq.Field { return mq.Field{Key: key, Value: value} }
-	bare, entry := message(Properties{Present: HasUserID, UserID: "me"}), mq.Table{field("k", "v")}
+	noHeaders, entry := message(Properties{Present: HasUserID, UserID: "me"}), mq.Table{field("k", "v")}
 	for name, x := range map[string]struct {
 		got  mq.Content
 		want Properties
 	}{
-		"first header":    {WithHeader(bare, "a", "1"), with(field("a", "1"))},
-		"replaced header": {WithHeader(message(with(field("a", "0"), field("b", "2"))), "a", "1"), with(field("b", "2"), field("a", "1"))},
-		"removed header":  {WithoutHeader(message(with(field("a", "0"), field("b", "a"))), "a"), with(field("b", "a"))},
-		"second entry":    {WithHeaderEntry(message(with(field("a", []any{"old"}))), "a", entry), with(field("a", []any{entry, "old"}))},
-		"not an array":    {WithHeaderEntry(message(with(field("a", "old"))), "a", entry), with(field("a", []any{entry, "old"}))},
-		"copies":          {WithoutCopies(message(with(field("CC", []any{"q"}), field("BCC", []any{"r"})))), with(field("x-original-cc", []any{"q"}))},
-		"no user":         {WithoutProperty(bare, HasUserID), Properties{}},
-		"overrides": {WithOverrides(bare, Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}),
+		"first header":    {WithHeader(noHeaders, "a", "1"), withHeaders(field("a", "1"))},
+		"replaced header": {WithHeader(message(withHeaders(field("a", "0"), field("b", "2"))), "a", "1"), withHeaders(field("b", "2"), field("a", "1"))},
+		"removed header":  {WithoutHeader(message(withHeaders(field("a", "0"), field("b", "a"))), "a"), withHeaders(field("b", "a"))},
+		"second entry":    {WithHeaderEntry(message(withHeaders(field("a", []any{"old"}))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
+		"not an array":    {WithHeaderEntry(message(withHeaders(field("a", "old"))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
+		"copies":          {WithoutCopies(message(withHeaders(field("CC", []any{"q"}), field("BCC", []any{"r"})))), withHeaders(field("x-original-cc", []any{"q"}))},
+		"no user":         {WithoutProperty(noHeaders, HasUserID), Properties{}},
+		"overrides": {WithOverrides(noHeaders, Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}),
 			Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}},
 	} {
 		if got, err := Decode(x.got); err != nil || !reflect.DeepEqual(got, x.want) {

@@ -13,12 +13,12 @@ const offsetField = string(rune(len(mq.StreamOffsetHeader))) + mq.StreamOffsetHe
 // WithStreamOffset returns a copy of a stream's message for delivery: with the offset header, and without
 // BCC. It allocates once, unless the message already has one of these two headers.
 func WithStreamOffset(c mq.Content, offset uint64) mq.Content {
-	if table := peek(c.Properties(), HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(bccHeader)) {
+	if table := peekProperty(c.Properties(), HasHeaders); bytes.Contains(table, []byte(mq.StreamOffsetHeader)) || bytes.Contains(table, []byte(bccHeader)) {
 		c = editHeaders(c, nil, mq.StreamOffsetHeader, bccHeader)
 	}
 	be, old := binary.BigEndian, c.Properties()
 	r := newReader(old)
-	present := r.unread | HasHeaders
+	present := r.unreadProperties | HasHeaders
 	contentType, encoding, fields := r.readEncoded(HasContentType), r.readEncoded(HasContentEncoding), r.readEncoded(HasHeaders)
 	fields = fields[min(4, len(fields)):]
 	tableBytes := len(fields) + len(offsetField) + 8

@@ -19,9 +19,9 @@ func (set *Property) takeFirst() Property {
 // reader iterates over a property list without allocating. It stops at the first error, which is recorded in
 // fault.
 type reader struct {
-	unread Property
-	rest   []byte
-	fault  string
+	unreadProperties Property
+	rest             []byte
+	fault            string
 }
 
 func newReader(b []byte) reader {
@@ -32,7 +32,7 @@ func newReader(b []byte) reader {
 	if present&hasUnknown != 0 { // an unknown property cannot be skipped
 		return reader{fault: "unknown property flags"}
 	}
-	return reader{unread: present, rest: b[2:]}
+	return reader{unreadProperties: present, rest: b[2:]}
 }
 
 func (r *reader) fail(fault string) { *r = reader{fault: fault} }
@@ -40,8 +40,8 @@ func (r *reader) fail(fault string) { *r = reader{fault: fault} }
 // next returns the next property and its bytes, or nil after an error. The bytes exclude the length prefix of
 // a short string, but include that of the headers.
 func (r *reader) next() (Property, []byte) {
-	property, b := r.unread.takeFirst(), r.rest
-	from, end := 0, uint64(1)
+	property, b := r.unreadProperties.takeFirst(), r.rest
+	start, end := 0, uint64(1)
 	switch property {
 	case HasDeliveryMode, HasPriority:
 	case HasTimestamp:
@@ -51,7 +51,7 @@ func (r *reader) next() (Property, []byte) {
 			end += uint64(binary.BigEndian.Uint32(b))
 		}
 	default:
-		if from = 1; len(b) >= 1 {
+		if start = 1; len(b) >= 1 {
 			end += uint64(b[0])
 		}
 	}
@@ -60,7 +60,7 @@ func (r *reader) next() (Property, []byte) {
 		return property, nil
 	}
 	r.rest = b[end:]
-	return property, b[from:end:end]
+	return property, b[start:end:end]
 }
 
 // finish returns the error of a complete iteration, if any. As in RabbitMQ, trailing bytes are an error.
@@ -74,26 +74,26 @@ func (r *reader) finish() error {
 	return nil
 }
 
-// seek returns the bytes of one property, as next does, and the bytes that follow it. value is nil if the
+// seekProperty returns the bytes of one property, as next does, and the bytes that follow it. value is nil if the
 // property is absent.
-func seek(b []byte, want Property) (value, rest []byte) {
+func seekProperty(b []byte, want Property) (value, rest []byte) {
 	r := newReader(b)
-	for r.unread&want != 0 {
+	for r.unreadProperties&want != 0 {
 		_, value = r.next()
 	}
 	return value, r.rest
 }
 
-// peek returns the bytes of one property as a slice of b, or nil. An absent property costs
+// peekProperty returns the bytes of one property as a slice of b, or nil. An absent property costs
 // one test of the flags.
-func peek(b []byte, want Property) (value []byte) {
-	if has(b, want) {
-		value, _ = seek(b, want)
+func peekProperty(b []byte, want Property) (value []byte) {
+	if hasProperty(b, want) {
+		value, _ = seekProperty(b, want)
 	}
 	return value
 }
 
-func has(b []byte, want Property) bool {
+func hasProperty(b []byte, want Property) bool {
 	return len(b) >= 2 && Property(binary.BigEndian.Uint16(b))&want != 0
 }
 
@@ -102,7 +102,7 @@ func has(b []byte, want Property) bool {
 // its length, whose entries are not validated.
 func PeekProperties(b []byte) (deliveryMode, priority uint8, expiration, headers, userID []byte, err error) {
 	r := newReader(b)
-	for r.unread != 0 {
+	for r.unreadProperties != 0 {
 		switch property, v := r.next(); {
 		case v == nil:
 		case property == HasDeliveryMode:
@@ -133,19 +133,19 @@ func CheckProperties(b []byte) error {
 }
 
 // PeekReplyTo returns the reply-to property as a slice of b, or nil.
-func PeekReplyTo(b []byte) []byte { return peek(b, HasReplyTo) }
+func PeekReplyTo(b []byte) []byte { return peekProperty(b, HasReplyTo) }
 
 // WithReplyTo returns a copy of b with its reply-to property set to the short string to. b must have that
 // property.
-func WithReplyTo(b []byte, to string) []byte {
-	value, rest := seek(b, HasReplyTo)
-	out := append(make([]byte, 0, len(b)-len(value)+len(to)), b[:len(b)-len(rest)-len(value)-1]...)
-	return append(fieldtable.AppendShortString(out, to), rest...)
+func WithReplyTo(b []byte, replyTo string) []byte {
+	value, rest := seekProperty(b, HasReplyTo)
+	out := append(make([]byte, 0, len(b)-len(value)+len(replyTo)), b[:len(b)-len(rest)-len(value)-1]...)
+	return append(fieldtable.AppendShortString(out, replyTo), rest...)
 }
 
 // withoutHeader returns a copy of b without one header. All other bytes stay as they are.
 func withoutHeader(b []byte, key string) []byte {
-	headers, rest := seek(b, HasHeaders)
+	headers, rest := seekProperty(b, HasHeaders)
 	if headers == nil {
 		return slices.Clone(b)
 	}

@@ -10,29 +10,29 @@ import (
 )
 
 func TestPeekEachProperty(t *testing.T) {
-	all := Properties{
-		Present: 0xfffc, ContentType: "ct", ContentEncoding: "ce", Headers: someTable, DeliveryMode: 2, Priority: 9,
+	allProperties := Properties{
+		Present: 0xfffc, ContentType: "ct", ContentEncoding: "ce", Headers: sampleTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
 		Timestamp: time.Unix(5, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai",
 	}
 	want := map[Property]string{
-		HasContentType: "ct", HasContentEncoding: "ce", HasHeaders: string(fieldtable.Append(nil, someTable)), HasDeliveryMode: "\x02",
+		HasContentType: "ct", HasContentEncoding: "ce", HasHeaders: string(fieldtable.Append(nil, sampleTable)), HasDeliveryMode: "\x02",
 		HasPriority: "\x09", HasCorrelationID: "ci", HasReplyTo: "rt", HasExpiration: "100", HasMessageID: "mi",
 		HasTimestamp: "\x00\x00\x00\x00\x00\x00\x00\x05", HasType: "ty", HasUserID: "ui", HasAppID: "ai",
 	}
 	for flag, text := range want {
-		if got := peek(AppendProperties(nil, all), flag); string(got) != text {
+		if got := peekProperty(AppendProperties(nil, allProperties), flag); string(got) != text {
 			t.Errorf("%04x: got %q, want %q", flag, got, text)
 		}
-		without := all
-		without.Present &^= flag
-		if got := peek(AppendProperties(nil, without), flag); got != nil {
+		withoutFlag := allProperties
+		withoutFlag.Present &^= flag
+		if got := peekProperty(AppendProperties(nil, withoutFlag), flag); got != nil {
 			t.Errorf("%04x: got %q for an absent property, want nil", flag, got)
 		}
-		only := all
-		only.Present = flag
-		b := AppendProperties(nil, only)
-		if got := peek(b, flag); string(got) != text {
+		onlyFlag := allProperties
+		onlyFlag.Present = flag
+		b := AppendProperties(nil, onlyFlag)
+		if got := peekProperty(b, flag); string(got) != text {
 			t.Errorf("%04x alone: got %q, want %q", flag, got, text)
 		}
 	}
@@ -45,21 +45,21 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 		}
 		return t
 	}
-	for _, c := range []struct{ have, want mq.Table }{
+	for _, c := range []struct{ input, want mq.Table }{
 		{headers("a", "BCC", "b"), headers("a", "b")},
 		{headers("BCC"), nil},
 		{headers("BCC", "a", "BCC"), headers("a")},
 		{headers("CC", "bcc"), headers("CC", "bcc")},
 		{nil, nil},
 	} {
-		p := Properties{Present: HasContentType | HasHeaders | HasAppID, ContentType: "t", Headers: c.have, AppID: "me"}
+		p := Properties{Present: HasContentType | HasHeaders | HasAppID, ContentType: "t", Headers: c.input, AppID: "me"}
 		b := AppendProperties(nil, p)
-		before := bytes.Clone(b)
+		original := bytes.Clone(b)
 		p.Headers = c.want
 		if got, want := withoutHeader(b, "BCC"), AppendProperties(nil, p); !bytes.Equal(got, want) {
-			t.Errorf("%v: got %x, want %x", c.have, got, want)
+			t.Errorf("%v: got %x, want %x", c.input, got, want)
 		}
-		if !bytes.Equal(b, before) {
+		if !bytes.Equal(b, original) {
 			t.Error("the input was modified")
 		}
 	}

@@ -35,13 +35,13 @@ const (
 type Properties struct {
 	Present Property
 
-	ContentType, ContentEncoding         string
-	Headers                              mq.Table
-	DeliveryMode, Priority               uint8
-	CorrelationID, ReplyTo, Expiration   string
-	MessageID                            string
-	Timestamp                            time.Time // whole seconds
-	Type, UserID, AppID, reservedCluster string
+	ContentType, ContentEncoding       string
+	Headers                            mq.Table
+	DeliveryMode, Priority             uint8
+	CorrelationID, ReplyTo, Expiration string
+	MessageID                          string
+	Timestamp                          time.Time // whole seconds
+	Type, UserID, AppID, clusterID     string
 }
 
 // Has reports whether all the given properties are present.
@@ -91,8 +91,8 @@ func WithAddress(c mq.Content, exchange, key string) mq.Content {
 // ParseProperties decodes the property flags and list, which must fill b exactly.
 func ParseProperties(b []byte) (Properties, error) {
 	r := newReader(b)
-	p := Properties{Present: r.unread}
-	for r.unread != 0 {
+	p := Properties{Present: r.unreadProperties}
+	for r.unreadProperties != 0 {
 		switch property, v := r.next(); {
 		case v == nil:
 		case property == HasHeaders:
@@ -107,7 +107,7 @@ func ParseProperties(b []byte) (Properties, error) {
 		case property == HasTimestamp:
 			p.Timestamp = time.Unix(int64(binary.BigEndian.Uint64(v)), 0).UTC()
 		default:
-			*p.text(property) = string(v)
+			*p.textField(property) = string(v)
 		}
 	}
 	if err := r.finish(); err != nil {
@@ -118,10 +118,10 @@ func ParseProperties(b []byte) (Properties, error) {
 
 // AppendProperties appends property flags and list: the present properties, in the order of the flags.
 func AppendProperties(dst []byte, p Properties) []byte {
-	left := p.Present &^ hasUnknown
-	dst = binary.BigEndian.AppendUint16(dst, uint16(left))
-	for left != 0 {
-		switch property := left.takeFirst(); property {
+	remaining := p.Present &^ hasUnknown
+	dst = binary.BigEndian.AppendUint16(dst, uint16(remaining))
+	for remaining != 0 {
+		switch property := remaining.takeFirst(); property {
 		case HasHeaders:
 			dst = fieldtable.Append(dst, p.Headers)
 		case HasDeliveryMode:
@@ -131,14 +131,14 @@ func AppendProperties(dst []byte, p Properties) []byte {
 		case HasTimestamp:
 			dst = binary.BigEndian.AppendUint64(dst, uint64(p.Timestamp.Unix()))
 		default:
-			dst = fieldtable.AppendShortString(dst, *p.text(property))
+			dst = fieldtable.AppendShortString(dst, *p.textField(property))
 		}
 	}
 	return dst
 }
 
-// text returns the field of a property that is a short string.
-func (p *Properties) text(property Property) *string {
+// textField returns the field of a property that is a short string.
+func (p *Properties) textField(property Property) *string {
 	switch property {
 	case HasContentType:
 		return &p.ContentType
@@ -159,5 +159,5 @@ func (p *Properties) text(property Property) *string {
 	case HasAppID:
 		return &p.AppID
 	}
-	return &p.reservedCluster
+	return &p.clusterID
 }

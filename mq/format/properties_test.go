@@ -14,18 +14,18 @@ import (
 )
 
 func TestPropertiesEncoding(t *testing.T) {
-	all := Properties{
+	allProperties := Properties{
 		Present:     0xfffc,
-		ContentType: "ct", ContentEncoding: "ce", Headers: someTable, DeliveryMode: 2, Priority: 9,
+		ContentType: "ct", ContentEncoding: "ce", Headers: sampleTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
-		Timestamp: time.Unix(1700000000, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai", reservedCluster: "cl",
+		Timestamp: time.Unix(1700000000, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai", clusterID: "cl",
 	}
 	for name, c := range map[string]struct {
 		p     Properties
 		bytes string
 	}{
 		"none": {Properties{}, "0000"},
-		"all": {all, "fffc 026374 026365 0000000e 036b6579 53 00000005 76616c7565 02 09" +
+		"all": {allProperties, "fffc 026374 026365 0000000e 036b6579 53 00000005 76616c7565 02 09" +
 			"026369 027274 03313030 026d69 000000006553f100 027479 027569 026169 02636c"},
 		"persistent":            {Properties{Present: HasDeliveryMode, DeliveryMode: 2}, "1000 02"},
 		"present but empty":     {Properties{Present: HasType | HasHeaders}, "2020 00000000 00"},
@@ -51,9 +51,9 @@ func TestPropertiesEncoding(t *testing.T) {
 			}
 			for n := range b {
 				_, err := ParseProperties(b[:n:n])
-				wantError(t, err, mq.SyntaxError, "content properties")
+				checkError(t, err, mq.SyntaxError, "content properties")
 				_, _, _, _, _, err = PeekProperties(b[:n:n])
-				wantError(t, err, mq.SyntaxError, "content properties")
+				checkError(t, err, mq.SyntaxError, "content properties")
 			}
 		})
 	}
@@ -72,14 +72,14 @@ func TestMalformedProperties(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := unhex(t, c.bytes)
 			_, err := ParseProperties(b)
-			wantError(t, err, mq.SyntaxError, c.text)
+			checkError(t, err, mq.SyntaxError, c.text)
 			_, _, _, _, _, err = PeekProperties(b)
-			wantError(t, err, mq.SyntaxError, c.text)
+			checkError(t, err, mq.SyntaxError, c.text)
 		})
 	}
 }
 
-var someTable = mq.Table{{Key: "key", Value: "value"}}
+var sampleTable = mq.Table{{Key: "key", Value: "value"}}
 
 func unhex(t testing.TB, s string) []byte {
 	t.Helper()
@@ -90,7 +90,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-func wantError(t *testing.T, err error, code mq.Code, text string) {
+func checkError(t *testing.T, err error, code mq.Code, text string) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) {
@@ -101,7 +101,7 @@ func wantError(t *testing.T, err error, code mq.Code, text string) {
 	}
 }
 
-func args(kv ...any) (t mq.Table) {
+func makeTable(kv ...any) (t mq.Table) {
 	for i := 0; i < len(kv); i += 2 {
 		t = append(t, mq.Field{Key: kv[i].(string), Value: kv[i+1]})
 	}

@@ -14,7 +14,7 @@ import (
 
 // Headers returns the headers of a message, or nil.
 func Headers(c mq.Content) mq.Table {
-	raw := peek(c.Properties(), HasHeaders)
+	raw := peekProperty(c.Properties(), HasHeaders)
 	if raw == nil {
 		return nil
 	}
@@ -24,20 +24,20 @@ func Headers(c mq.Content) mq.Table {
 
 // UserID returns the user-id property as a slice of c. It is nil if the property is absent, and non-nil if it
 // is empty.
-func UserID(c mq.Content) []byte { return peek(c.Properties(), HasUserID) }
+func UserID(c mq.Content) []byte { return peekProperty(c.Properties(), HasUserID) }
 
 // MessageID returns the message-id property as a slice of c, or nil if it is absent.
-func MessageID(c mq.Content) []byte { return peek(c.Properties(), HasMessageID) }
+func MessageID(c mq.Content) []byte { return peekProperty(c.Properties(), HasMessageID) }
 
 // CorrelationID returns the correlation-id property as a slice of c, or nil if it is absent.
-func CorrelationID(c mq.Content) []byte { return peek(c.Properties(), HasCorrelationID) }
+func CorrelationID(c mq.Content) []byte { return peekProperty(c.Properties(), HasCorrelationID) }
 
 // HasPriorityProperty reports whether a message has the priority property.
-func HasPriorityProperty(c mq.Content) bool { return has(c.Properties(), HasPriority) }
+func HasPriorityProperty(c mq.Content) bool { return hasProperty(c.Properties(), HasPriority) }
 
 // Timestamp returns the timestamp property, in seconds since 1970.
 func Timestamp(c mq.Content) (seconds int64, ok bool) {
-	b := peek(c.Properties(), HasTimestamp)
+	b := peekProperty(c.Properties(), HasTimestamp)
 	if b == nil {
 		return 0, false
 	}
@@ -46,7 +46,7 @@ func Timestamp(c mq.Content) (seconds int64, ok bool) {
 
 // TTL returns a message's own time to live in milliseconds, or -1.
 func TTL(c mq.Content) int64 {
-	if b := peek(c.Properties(), HasExpiration); b != nil {
+	if b := peekProperty(c.Properties(), HasExpiration); b != nil {
 		if ms, err := strconv.ParseInt(string(b), 10, 64); err == nil && ms >= 0 {
 			return ms
 		}

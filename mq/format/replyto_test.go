@@ -12,7 +12,7 @@ func TestWithReplyToPreservesOtherProperties(t *testing.T) {
 	full := Properties{
 		Present: ^hasUnknown, ContentType: "text", ContentEncoding: "gzip", Headers: mq.Table{{Key: "k", Value: "v"}},
 		DeliveryMode: 2, Priority: 3, CorrelationID: "c", ReplyTo: "here", Expiration: "4", MessageID: "m",
-		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a", reservedCluster: "r",
+		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a", clusterID: "r",
 	}
 	for name, p := range map[string]Properties{
 		"all":  full,

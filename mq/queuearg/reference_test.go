@@ -11,8 +11,8 @@ import (
 )
 
 func TestReferenceIsCurrent(t *testing.T) {
-	doctest.Generated(t, "docs/reference/arguments.md", referencePage())
-	doctest.Generated(t, "management/page/files/queuearguments.js", webList())
+	doctest.Generated(t, "docs/reference/arguments.md", renderReferencePage())
+	doctest.Generated(t, "management/page/files/queuearguments.js", renderWebRows())
 }
 
 const introduction = `# Queue arguments and policy keys
@@ -26,66 +26,66 @@ unknown argument, which has no effect. A policy with an unknown key is refused.
 - **Must match** is *yes* if a redeclaration with another value fails with ` + "`406 PRECONDITION_FAILED`" + `.
 `
 
-func referencePage() string {
+func renderReferencePage() string {
 	var b strings.Builder
 	b.WriteString(doctest.Header("mq/queuearg/table.go") + introduction)
 	rows := slices.SortedFunc(All(), func(a, b Row) int { return strings.Compare(a.Name, b.Name) })
-	section := func(title string, has func(Row) bool) {
+	writeSection := func(title string, include func(Row) bool) {
 		fmt.Fprintf(&b, "\n## %s\n\n| argument | description | values | policy | precedence | must match |\n|---|---|---|---|---|---|\n", title)
 		for _, r := range rows {
-			if !r.IsArgument() || !has(r) {
+			if !r.IsArgument() || !include(r) {
 				continue
 			}
-			precedence, matches := "", "no"
+			precedence, mustMatch := "", "no"
 			if r.Policy != NoPolicy {
 				precedence = [...]string{"argument", "policy", "lowest", "lowest; a negative value means no limit", "lowest; of two policies, the higher"}[r.Merge]
 			}
 			if r.Compared {
-				matches = "yes"
+				mustMatch = "yes"
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", r.Name, r.Description, valuesOf(r), [...]string{"no", "yes", "also operator"}[r.Policy], precedence, matches)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", r.Name, r.Description, describeValues(r), [...]string{"no", "yes", "also operator"}[r.Policy], precedence, mustMatch)
 		}
 	}
-	list := func(has func(Row) bool) string {
+	listNames := func(include func(Row) bool) string {
 		var names []string
 		for _, r := range rows {
-			if has(r) {
+			if include(r) {
 				names = append(names, "`"+r.Name+"`")
 			}
 		}
 		return strings.Join(names, ", ")
 	}
-	section("Arguments", func(r Row) bool { return r.Support == Supported })
+	writeSection("Arguments", func(r Row) bool { return r.Support == Supported })
 	b.WriteString("\nA queue can be redeclared with the other of the types `classic` and `quorum`. It keeps its first type.\n")
-	section("Arguments of streams only", func(r Row) bool { return r.Support == StreamsOnly })
+	writeSection("Arguments of streams only", func(r Row) bool { return r.Support == StreamsOnly })
 	fmt.Fprintf(&b, "\nA queue refuses these with `406 PRECONDITION_FAILED`. A stream refuses the other known arguments, except %s. "+
 		"For a stream, a policy wins over an argument.\n\nA policy with a key for streams only matches no queue. "+
 		"A policy with a key for queues only, such as `message-ttl`, matches no stream.\n",
-		list(func(r Row) bool {
+		listNames(func(r Row) bool {
 			return r.IsArgument() && r.ValidForStream() && r.Support != StreamsOnly && r.Support != Refused
 		}))
-	section("Arguments without effect", func(r Row) bool { return r.Support == Ignored })
+	writeSection("Arguments without effect", func(r Row) bool { return r.Support == Ignored })
 	b.WriteString("\n## Keys of policies only\n\n")
 	for _, r := range rows {
 		if !r.IsArgument() && r.Documented() {
 			fmt.Fprintf(&b, "- `%s`: %s.\n", r.Name, r.Description)
 		}
 	}
-	fmt.Fprintf(&b, "- %s: %s.\n", list(func(r Row) bool { return !r.IsArgument() && !r.Documented() }), noEffect)
-	fmt.Fprintf(&b, "\n## Refused arguments\n\nWith `540 NOT_IMPLEMENTED`: %s.\n", list(func(r Row) bool { return r.Support == Refused }))
+	fmt.Fprintf(&b, "- %s: %s.\n", listNames(func(r Row) bool { return !r.IsArgument() && !r.Documented() }), noEffect)
+	fmt.Fprintf(&b, "\n## Refused arguments\n\nWith `540 NOT_IMPLEMENTED`: %s.\n", listNames(func(r Row) bool { return r.Support == Refused }))
 	return b.String()
 }
 
-func valuesOf(r Row) string {
-	among := "`" + strings.Join(r.Values, "`, `") + "`"
-	text := [...]string{Any: "any", Integer: integers(r.Range), Text: "string", Boolean: "`true`, `false`", Age: "a positive number and a unit"}[r.Type]
+func describeValues(r Row) string {
+	allowedValues := "`" + strings.Join(r.Values, "`, `") + "`"
+	text := [...]string{Any: "any", Integer: describeRange(r.Range), Text: "string", Boolean: "`true`, `false`", Age: "a positive number and a unit"}[r.Type]
 	switch {
 	case r.Values != nil && r.Type == Any:
-		text += "; in a policy " + among
+		text += "; in a policy " + allowedValues
 	case r.Values != nil:
-		text = among
+		text = allowedValues
 	case r.PolicyRange != Range{}:
-		text += "; in a policy " + integers(r.PolicyRange)
+		text += "; in a policy " + describeRange(r.PolicyRange)
 	case r.Type == Text && r.Range.Max > 0:
 		text += fmt.Sprintf(" of at most %d bytes", r.Range.Max)
 	}
@@ -95,7 +95,7 @@ func valuesOf(r Row) string {
 	return text
 }
 
-func integers(r Range) string {
+func describeRange(r Range) string {
 	switch {
 	case r.Min == math.MinInt64:
 		return "integer"
@@ -105,8 +105,8 @@ func integers(r Range) string {
 	return fmt.Sprintf("%d to %d", r.Min, r.Max)
 }
 
-// webList renders the rows that the forms of the web UI offer.
-func webList() string {
+// renderWebRows renders the rows that the forms of the web UI offer.
+func renderWebRows() string {
 	var b strings.Builder
 	b.WriteString("// Generated by `make docs`. Edit mq/queuearg/table.go instead.\n\n" +
 		"/** Name, type, whether a policy can set it, description. @type {[string, string, boolean, string][]} */\nexport const rows = [\n")

@@ -108,15 +108,15 @@ func All() iter.Seq[Row] { return slices.Values(table) }
 
 // Argument returns the row of a queue argument, or the zero Row.
 func Argument(name string) Row {
-	return find(func(r *Row) bool { return r.Name == name && r.IsArgument() })
+	return findRow(func(r *Row) bool { return r.Name == name && r.IsArgument() })
 }
 
 // PolicyKey returns the row of a policy key, or the zero Row.
 func PolicyKey(key string) Row {
-	return find(func(r *Row) bool { return r.Policy != NoPolicy && r.Key() == key })
+	return findRow(func(r *Row) bool { return r.Policy != NoPolicy && r.Key() == key })
 }
 
-func find(match func(*Row) bool) Row {
+func findRow(match func(*Row) bool) Row {
 	for i, rows := 0, table; i < len(rows); i++ {
 		if match(&rows[i]) {
 			return rows[i]
@@ -190,8 +190,8 @@ func (r Row) ValidInPolicy(v any) bool {
 		return isText && len(s) <= fieldtable.ShortStringMax
 	case r.Type == Integer:
 		n, ok := mq.Int(v)
-		within := cmp.Or(r.PolicyRange, r.Range)
-		return ok && n >= max(within.Min, -policyIntegerMax) && n <= min(within.Max, policyIntegerMax)
+		bounds := cmp.Or(r.PolicyRange, r.Range)
+		return ok && n >= max(bounds.Min, -policyIntegerMax) && n <= min(bounds.Max, policyIntegerMax)
 	}
 	return r.Fault(v, nil) == ""
 }
@@ -210,15 +210,15 @@ func (m Merge) OfArgument(argument, policies any) any {
 // OfPolicies returns the value that applies if both a policy and an operator policy set the key. A number
 // takes precedence over a non-number, which an imported definition may contain.
 func (m Merge) OfPolicies(policy, operator any) any {
-	a, isA := mq.Int(policy)
-	b, isB := mq.Int(operator)
+	policyValue, policyIsInt := mq.Int(policy)
+	operatorValue, operatorIsInt := mq.Int(operator)
 	switch {
-	case m == ArgumentWins, m == PolicyWins, !isA:
+	case m == ArgumentWins, m == PolicyWins, !policyIsInt:
 		return operator
-	case !isB:
+	case !operatorIsInt:
 		return policy
-	case m == HigherPolicyWins, m == LowestLimitWins && (a < 0 || b < 0):
-		return max(a, b)
+	case m == HigherPolicyWins, m == LowestLimitWins && (policyValue < 0 || operatorValue < 0):
+		return max(policyValue, operatorValue)
 	}
-	return min(a, b)
+	return min(policyValue, operatorValue)
 }

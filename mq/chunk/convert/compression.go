@@ -29,8 +29,8 @@ const (
 // zstdWindowMax bounds the memory that a Zstandard frame can demand. Levels up to 20 stay within it.
 const zstdWindowMax = 32 << 20
 
-// decodingMax is the maximum number of sub-batches that a node decodes concurrently.
-const decodingMax = 8
+// concurrentDecodesMax is the maximum number of sub-batches that a node decodes concurrently.
+const concurrentDecodesMax = 8
 
 // Unpacker bounds the memory of a node's decoders. Readers share a fixed number of decoder slots, and do not
 // hold a slot while they wait for their consumer. It is safe for concurrent use.
@@ -42,7 +42,7 @@ type Unpacker struct {
 
 // NewUnpacker returns the Unpacker of a node.
 func NewUnpacker() *Unpacker {
-	u := &Unpacker{make(chan weak.Pointer[decoders], min(runtime.GOMAXPROCS(0), decodingMax))}
+	u := &Unpacker{make(chan weak.Pointer[decoders], min(runtime.GOMAXPROCS(0), concurrentDecodesMax))}
 	for range cap(u.slots) {
 		u.slots <- weak.Pointer[decoders]{}
 	}
@@ -60,14 +60,14 @@ type decoders struct {
 func (u *Unpacker) decode(e chunk.Entry, read func(io.Reader) error) error {
 	slot := <-u.slots
 	defer func() { u.slots <- slot }()
-	all := slot.Value()
-	if all == nil {
-		all = new(decoders)
-		slot = weak.Make(all)
+	set := slot.Value()
+	if set == nil {
+		set = new(decoders)
+		slot = weak.Make(set)
 	}
 	codec, _ := e.Compression()
 	// Not a bytes.Buffer: the Zstandard decoder would decode all of that at once, without a limit.
-	r, err := all.open(codec, bytes.NewReader(e.Data()))
+	r, err := set.open(codec, bytes.NewReader(e.Data()))
 	if err == nil {
 		err = read(r)
 	}

@@ -31,7 +31,7 @@ func (u *Unpacker) Contents(c chunk.Chunk, stream string, maxMessageBytes int) i
 // Before it yields a converted message, it passes the size of its buffers to reportMemory.
 func (u *Unpacker) ContentsFrom(c chunk.Chunk, from uint64, stream string, maxMessageBytes int, reportMemory func(bytes int)) iter.Seq2[uint64, mq.Content] {
 	return func(yield func(uint64, mq.Content) bool) {
-		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, from: from, yield: yield, reportMemory: reportMemory, window: window{unpacker: u}}
+		r := reader{stream: stream, maxMessageBytes: maxMessageBytes, startOffset: from, yield: yield, reportMemory: reportMemory, window: window{unpacker: u}}
 		kind := c.Header().Kind
 		for offset, e := range c.Entries() {
 			var more bool
@@ -65,7 +65,7 @@ func UnpackBytes(c chunk.Chunk) (bytes int) {
 			codec, uncompressedBytes := e.Compression()
 			if size /= max(e.Records(), 1); codec != codecNone {
 				size = int(uncompressedBytes) / max(e.Records(), 1)
-				size += min(int(uncompressedBytes), size+max(windowBytes, int(uncompressedBytes)/windowMovesMax))
+				size += min(int(uncompressedBytes), size+max(windowBytes, int(uncompressedBytes)/windowAdvancesMax))
 			}
 		}
 		bytes = max(bytes, size)
@@ -77,7 +77,7 @@ func UnpackBytes(c chunk.Chunk) (bytes int) {
 type reader struct {
 	stream          string
 	maxMessageBytes int
-	from            uint64
+	startOffset     uint64
 	reportMemory    func(bytes int)
 	yield           func(uint64, mq.Content) bool
 
@@ -86,7 +86,7 @@ type reader struct {
 }
 
 func (r *reader) yieldMessage(offset uint64, message []byte) bool {
-	if offset < r.from {
+	if offset < r.startOffset {
 		return true
 	}
 	r.content = amqp10.ToContentIn(r.content, message, r.stream)
@@ -99,7 +99,7 @@ func (r *reader) yieldBatch(offset uint64, e chunk.Entry) bool {
 	err := r.window.open(e, uncompressedBytesMax(e, r.maxMessageBytes))
 	for ; err == nil && offset < end; offset++ {
 		var message []byte
-		if message, err = r.window.next(); err != nil {
+		if message, err = r.window.nextMessage(); err != nil {
 			break
 		}
 		if !r.yieldMessage(offset, message) {
@@ -109,7 +109,7 @@ func (r *reader) yieldBatch(offset uint64, e chunk.Entry) bool {
 	if err == nil {
 		return true
 	}
-	for c := placeholder(r.stream, err); offset < end; offset++ {
+	for c := newPlaceholder(r.stream, err); offset < end; offset++ {
 		if !r.yield(offset, c) {
 			return false
 		}
@@ -123,7 +123,7 @@ func entryContent(e chunk.Entry, stream string) mq.Content {
 	if c, ok := mq.ParseContent(e.Data()); ok {
 		return escapeErrorHeader(c)
 	}
-	return placeholder(stream, errors.New("the stored message is malformed"))
+	return newPlaceholder(stream, errors.New("the stored message is malformed"))
 }
 
 // escapeErrorHeader renames the ErrorHeader of a published message, so that a consumer cannot mistake the
@@ -138,7 +138,7 @@ func escapeErrorHeader(c mq.Content) mq.Content {
 	return c
 }
 
-func placeholder(stream string, reason error) mq.Content {
+func newPlaceholder(stream string, reason error) mq.Content {
 	headers := mq.Table{{Key: ErrorHeader, Value: reason.Error()}}
 	return format.Encode("", stream, format.Properties{Present: format.HasHeaders, Headers: headers}, nil)
 }

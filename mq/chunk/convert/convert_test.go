@@ -28,17 +28,17 @@ import (
 )
 
 const (
-	firstOffset = 100 // the first offset of each chunk
-	limit       = 1000
+	firstOffset       = 100 // the first offset of each chunk
+	messageBytesLimit = 1000
 )
 
-func message(body string) []byte {
+func encodeMessage(body string) []byte {
 	return amqp10.AppendMessage(nil, format.Encode("", "s", format.Properties{}, []byte(body)))
 }
 
 func encodeMessages(bodies ...string) (b []byte) {
 	for _, body := range bodies {
-		b = chunk.AppendEntry(b, message(body))
+		b = chunk.AppendEntry(b, encodeMessage(body))
 	}
 	return b
 }
@@ -64,7 +64,7 @@ func compress(t testing.TB, codec byte, data []byte) []byte {
 	return b.Bytes()
 }
 
-func batch(codec byte, records uint16, uncompressedBytes uint32, data []byte) chunk.Entry {
+func makeSubBatch(codec byte, records uint16, uncompressedBytes uint32, data []byte) chunk.Entry {
 	head := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16([]byte{0x80 | codec<<4}, records), uncompressedBytes)
 	return chunk.AppendEntry(head, data)
 }
@@ -85,10 +85,10 @@ func makeChunk(kind chunk.Kind, entries ...[]byte) chunk.Chunk {
 // message.
 func readBodies(t *testing.T, c chunk.Chunk) []string {
 	t.Helper()
-	return readUpTo(t, c, limit)
+	return readBodiesWithLimit(t, c, messageBytesLimit)
 }
 
-func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string) {
+func readBodiesWithLimit(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string) {
 	t.Helper()
 	u := &Unpacker{make(chan weak.Pointer[decoders], 1)} // the sub-batches share one decoder
 	u.slots <- weak.Pointer[decoders]{}
@@ -109,21 +109,21 @@ func readUpTo(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodies []string
 }
 
 func TestSubBatches(t *testing.T) {
-	two := encodeMessages("a", "b")
+	twoMessages := encodeMessages("a", "b")
 	for codec := range byte(codecCount) {
-		packed := compress(t, codec, two)
+		packed := compress(t, codec, twoMessages)
 		cases := map[string]struct {
 			entry chunk.Entry
 			want  string
 		}{
-			"intact":                  {batch(codec, 2, uint32(len(two)), packed), "a b"},
-			"wrong uncompressed size": {batch(codec, 2, 1, packed), "a b"},
-			"fewer messages":          {batch(codec, 4, 0, packed), "a b ! !"},
-			"more messages":           {batch(codec, 1, 0, packed), "a"},
-			"truncated":               {batch(codec, 2, 0, packed[:20]), "! !"},
-			"empty":                   {batch(codec, 2, 0, nil), "! !"},
-			"invalid data":            {batch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
-			"unknown codec":           {batch(7, 2, 0, packed), "! !"},
+			"intact":                  {makeSubBatch(codec, 2, uint32(len(twoMessages)), packed), "a b"},
+			"wrong uncompressed size": {makeSubBatch(codec, 2, 1, packed), "a b"},
+			"fewer messages":          {makeSubBatch(codec, 4, 0, packed), "a b ! !"},
+			"more messages":           {makeSubBatch(codec, 1, 0, packed), "a"},
+			"truncated":               {makeSubBatch(codec, 2, 0, packed[:20]), "! !"},
+			"empty":                   {makeSubBatch(codec, 2, 0, nil), "! !"},
+			"invalid data":            {makeSubBatch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
+			"unknown codec":           {makeSubBatch(7, 2, 0, packed), "! !"},
 		}
 		for name, c := range cases {
 			// The second sub-batch shows that a decoder recovers from a failure.
@@ -148,7 +148,7 @@ func TestJavaClientFrames(t *testing.T) {
 	} {
 		data, _ := hex.DecodeString(c.data)
 		want := []string{strings.Repeat("a", 100), "b"}
-		if got := readBodies(t, makeChunk(chunk.Wire, batch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
+		if got := readBodies(t, makeChunk(chunk.Wire, makeSubBatch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}
@@ -156,16 +156,16 @@ func TestJavaClientFrames(t *testing.T) {
 
 func TestUnpackingStopsAtLimit(t *testing.T) {
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
-		for size, want := range map[int]string{limit: strings.Repeat("a", limit), limit + 1: "!", 1 << 20: "!"} {
+		for size, want := range map[int]string{messageBytesLimit: strings.Repeat("a", messageBytesLimit), messageBytesLimit + 1: "!", 1 << 20: "!"} {
 			packed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
-			if got := readBodies(t, makeChunk(chunk.Wire, batch(codec, 1, 10, packed))); got[0] != want {
+			if got := readBodies(t, makeChunk(chunk.Wire, makeSubBatch(codec, 1, 10, packed))); got[0] != want {
 				t.Errorf("codec %d, %d bytes: got a body of %d bytes, want %d", codec, size, len(got[0]), len(want))
 			}
 		}
 		// The error would differ if the decoder reached the corrupt end.
 		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
 		w := window{unpacker: NewUnpacker()}
-		if err := w.open(batch(codec, 1, 0, damaged), limit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
+		if err := w.open(makeSubBatch(codec, 1, 0, damaged), messageBytesLimit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
 			t.Errorf("codec %d: %v", codec, err)
 		}
 	}
@@ -186,22 +186,22 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 	u := NewUnpacker()
 	data := encodeMessages("a", "b")
 	// One raw block, in a frame with a window of 32 MiB.
-	wide := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
+	largeWindowFrame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
 		packed := compress(t, codec, data)
 		if codec == codecZstd {
-			packed = wide
+			packed = largeWindowFrame
 		}
-		c, before := makeChunk(chunk.Wire, batch(codec, 2, 0, packed)), liveHeapBytes()
+		c, before := makeChunk(chunk.Wire, makeSubBatch(codec, 2, 0, packed)), liveHeapBytes()
 		for range readers {
-			next, stop := iter.Pull2(u.Contents(c, "s", limit))
+			next, stop := iter.Pull2(u.Contents(c, "s", messageBytesLimit))
 			defer stop()
 			if _, content, _ := next(); string(content.Body()) != "a" {
 				t.Fatalf("codec %d: got %q", codec, content)
 			}
 		}
-		if each := (liveHeapBytes() - before) / readers; each > bytesMax {
-			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(packed), each)
+		if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > bytesMax {
+			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(packed), bytesPerReader)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 func TestIdleReaderRetainsOneWindow(t *testing.T) {
 	const readers, messages = 3, 60
 	data := bytes.Repeat(encodeMessages(strings.Repeat("a", windowBytes/10)), messages)
-	c := makeChunk(chunk.Wire, batch(codecSnappy, messages, 0, compress(t, codecSnappy, data)))
+	c := makeChunk(chunk.Wire, makeSubBatch(codecSnappy, messages, 0, compress(t, codecSnappy, data)))
 	u, before := NewUnpacker(), liveHeapBytes()
 	for range readers {
 		next, stop := iter.Pull2(u.Contents(c, "s", 16<<20))
@@ -218,21 +218,21 @@ func TestIdleReaderRetainsOneWindow(t *testing.T) {
 			t.Fatalf("got %d bytes", len(content.Body()))
 		}
 	}
-	if each := (liveHeapBytes() - before) / readers; each > 3*windowBytes {
-		t.Errorf("each reader keeps %d bytes", each)
+	if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > 3*windowBytes {
+		t.Errorf("each reader keeps %d bytes", bytesPerReader)
 	}
 }
 
 func TestDecodeConcurrencyIsLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u, e, proceed := NewUnpacker(), batch(codecSnappy, 1, 0, nil), make(chan struct{})
+		u, e, proceed := NewUnpacker(), makeSubBatch(codecSnappy, 1, 0, nil), make(chan struct{})
 		var decoding atomic.Int32
 		var readers sync.WaitGroup
-		for range 2 * decodingMax {
+		for range 2 * concurrentDecodesMax {
 			readers.Go(func() { _ = u.decode(e, func(io.Reader) error { decoding.Add(1); <-proceed; return nil }) })
 		}
 		synctest.Wait()
-		if decoding.Load() > decodingMax {
+		if decoding.Load() > concurrentDecodesMax {
 			t.Errorf("%d readers decode at once", decoding.Load())
 		}
 		close(proceed)
@@ -241,41 +241,41 @@ func TestDecodeConcurrencyIsLimited(t *testing.T) {
 }
 
 func TestSubBatchesLargerThanAWindow(t *testing.T) {
-	// sized returns a body whose message takes n bytes of a sub-batch.
-	sized := func(letter string, n int) string {
+	// bodyOfSize returns a body whose message takes n bytes of a sub-batch.
+	bodyOfSize := func(letter string, n int) string {
 		return strings.Repeat(letter, n-(len(encodeMessages(strings.Repeat("x", 300)))-300))
 	}
 	for i, c := range []struct {
-		name    string
-		bodies  []string
-		tail    string // follows the messages
-		missing int
+		name            string
+		bodies          []string
+		tail            string // follows the messages
+		missingMessages int
 	}{
-		{name: "exactly one window", bodies: []string{sized("a", windowBytes)}, missing: 1},
-		{name: "a message ends with the window", bodies: []string{sized("a", windowBytes), "b"}},
-		{name: "the window splits a length", bodies: []string{sized("a", windowBytes-2), "b", "c"}},
-		{name: "a message is larger than the window", bodies: []string{"a", sized("b", windowBytes+9), "c", sized("d", windowBytes), "e"}},
-		{name: "a length exceeds the remaining data", bodies: []string{sized("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missing: 2},
+		{name: "exactly one window", bodies: []string{bodyOfSize("a", windowBytes)}, missingMessages: 1},
+		{name: "a message ends with the window", bodies: []string{bodyOfSize("a", windowBytes), "b"}},
+		{name: "the window splits a length", bodies: []string{bodyOfSize("a", windowBytes-2), "b", "c"}},
+		{name: "a message is larger than the window", bodies: []string{"a", bodyOfSize("b", windowBytes+9), "c", bodyOfSize("d", windowBytes), "e"}},
+		{name: "a length exceeds the remaining data", bodies: []string{bodyOfSize("a", windowBytes-4)}, tail: "\xff\xff\xff\xffrest", missingMessages: 2},
 	} {
 		codec := byte(codecGzip + i%4)
-		e := batch(codec, uint16(len(c.bodies)+c.missing), 0, compress(t, codec, append(encodeMessages(c.bodies...), c.tail...)))
-		got := readUpTo(t, makeChunk(chunk.Wire, e, batch(codec, 1, 0, compress(t, codec, encodeMessages("z")))), 16<<20)
-		if want := slices.Concat(c.bodies, slices.Repeat([]string{"!"}, c.missing), []string{"z"}); !slices.Equal(got, want) {
+		e := makeSubBatch(codec, uint16(len(c.bodies)+c.missingMessages), 0, compress(t, codec, append(encodeMessages(c.bodies...), c.tail...)))
+		got := readBodiesWithLimit(t, makeChunk(chunk.Wire, e, makeSubBatch(codec, 1, 0, compress(t, codec, encodeMessages("z")))), 16<<20)
+		if want := slices.Concat(c.bodies, slices.Repeat([]string{"!"}, c.missingMessages), []string{"z"}); !slices.Equal(got, want) {
 			t.Errorf("%s: got %.3q", c.name, got)
 		}
 	}
-	damaged := compress(t, codecGzip, encodeMessages("a", sized("b", 2*windowBytes)))
+	damaged := compress(t, codecGzip, encodeMessages("a", bodyOfSize("b", 2*windowBytes)))
 	damaged[len(damaged)-5]++ // the checksum
-	if got := readUpTo(t, makeChunk(chunk.Wire, batch(codecGzip, 2, 0, damaged)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
+	if got := readBodiesWithLimit(t, makeChunk(chunk.Wire, makeSubBatch(codecGzip, 2, 0, damaged)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
 		t.Errorf("damage after the first window: got %.3q", got)
 	}
 }
 
 func TestContentsStopsEarly(t *testing.T) {
-	c := makeChunk(chunk.Wire, encodeMessages("a"), batch(codecNone, 3, 0, encodeMessages("b")), encodeMessages("c"))
+	c := makeChunk(chunk.Wire, encodeMessages("a"), makeSubBatch(codecNone, 3, 0, encodeMessages("b")), encodeMessages("c"))
 	for last := range uint64(c.Header().Records) {
 		calls := uint64(0)
-		NewUnpacker().Contents(c, "s", limit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < firstOffset+last })
+		NewUnpacker().Contents(c, "s", messageBytesLimit)(func(offset uint64, _ mq.Content) bool { calls++; return offset < firstOffset+last })
 		if calls != last+1 {
 			t.Errorf("%d calls after a stop at message %d", calls, last)
 		}
@@ -287,18 +287,18 @@ func TestCheckEntry(t *testing.T) {
 		entry chunk.Entry
 		want  string
 	}{
-		"largest message":   {chunk.AppendEntry(nil, make([]byte, limit)), ""},
-		"larger message":    {chunk.AppendEntry(nil, make([]byte, limit+1)), "message size 1001"},
-		"plain sub-batch":   {batch(codecNone, 2, 0, encodeMessages("a", "b")), ""},
-		"fewer messages":    {batch(codecNone, 3, 0, encodeMessages("a", "b")), "fewer messages"},
-		"more messages":     {batch(codecNone, 1, 0, encodeMessages("a", "b")), "after its last message"},
-		"nested sub-batch":  {batch(codecNone, 1, 0, batch(codecNone, 1, 0, encodeMessages("a"))), "fewer messages"},
-		"largest sub-batch": {batch(codecZstd, 2, limit+8, []byte("unread")), ""},
-		"larger sub-batch":  {batch(codecZstd, 2, limit+9, nil), "sub-batch size 1009"},
-		"larger data":       {batch(codecGzip, 2, 0, make([]byte, limit+9)), "sub-batch size 1009"},
-		"unknown codec":     {batch(5, 1, 0, nil), "unknown compression 5"},
+		"largest message":   {chunk.AppendEntry(nil, make([]byte, messageBytesLimit)), ""},
+		"larger message":    {chunk.AppendEntry(nil, make([]byte, messageBytesLimit+1)), "message size 1001"},
+		"plain sub-batch":   {makeSubBatch(codecNone, 2, 0, encodeMessages("a", "b")), ""},
+		"fewer messages":    {makeSubBatch(codecNone, 3, 0, encodeMessages("a", "b")), "fewer messages"},
+		"more messages":     {makeSubBatch(codecNone, 1, 0, encodeMessages("a", "b")), "after its last message"},
+		"nested sub-batch":  {makeSubBatch(codecNone, 1, 0, makeSubBatch(codecNone, 1, 0, encodeMessages("a"))), "fewer messages"},
+		"largest sub-batch": {makeSubBatch(codecZstd, 2, messageBytesLimit+8, []byte("unread")), ""},
+		"larger sub-batch":  {makeSubBatch(codecZstd, 2, messageBytesLimit+9, nil), "sub-batch size 1009"},
+		"larger data":       {makeSubBatch(codecGzip, 2, 0, make([]byte, messageBytesLimit+9)), "sub-batch size 1009"},
+		"unknown codec":     {makeSubBatch(5, 1, 0, nil), "unknown compression 5"},
 	} {
-		if err := CheckEntry(c.entry, limit); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := CheckEntry(c.entry, messageBytesLimit); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}
@@ -311,8 +311,8 @@ func TestContentChunks(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	wire := makeChunk(chunk.Wire, encodeMessages("a"), encodeMessages("b"))
-	for _, from := range []chunk.Chunk{c, wire} {
-		got := AppendDeliver([]byte("before"), from)
+	for _, source := range []chunk.Chunk{c, wire} {
+		got := AppendDeliver([]byte("before"), source)
 		if want := append([]byte("before"), wire.Deliver()...); !bytes.Equal(got, want) {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
@@ -327,13 +327,13 @@ func FuzzSubBatch(f *testing.F) {
 		f.Add(codec, byte(1), compress(f, codec, encodeMessages("a", strings.Repeat("b", 200))))
 	}
 	f.Fuzz(func(t *testing.T, codec, records byte, data []byte) {
-		e := batch(codec&7, uint16(records)+1, 0, data)
-		accepted := CheckEntry(e, limit) == nil
+		e := makeSubBatch(codec&7, uint16(records)+1, 0, data)
+		accepted := CheckEntry(e, messageBytesLimit) == nil
 		size := 0
 		for _, body := range readBodies(t, makeChunk(chunk.Wire, e)) {
 			size += len(body)
 		}
-		if accepted && size > uncompressedBytesMax(e, limit)+e.Records() {
+		if accepted && size > uncompressedBytesMax(e, messageBytesLimit)+e.Records() {
 			t.Fatalf("unpacked %d bytes", size)
 		}
 	})

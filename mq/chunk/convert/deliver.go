@@ -17,9 +17,9 @@ func AppendDeliver(dst []byte, c chunk.Chunk) []byte {
 	start := len(dst)
 	dst = append(dst, make([]byte, chunk.DeliverHeaderBytes)...)
 	for _, e := range c.Entries() {
-		at := len(dst)
+		entryStart := len(dst)
 		dst = amqp10.AppendMessage(chunk.AppendEntry(dst, nil), entryContent(e, ""))
-		binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-lengthBytes))
+		binary.BigEndian.PutUint32(dst[entryStart:], uint32(len(dst)-entryStart-lengthBytes))
 	}
 	chunk.AppendDeliverHeader(dst[:start], h, dst[start+chunk.DeliverHeaderBytes:])
 	return dst

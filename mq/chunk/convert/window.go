@@ -16,9 +16,9 @@ import (
 const (
 	// windowBytes is the size of a window. A sub-batch that fits in it is decoded once.
 	windowBytes = 1 << 20
-	// windowMovesMax bounds how often one sub-batch is decoded again: the window is enlarged to at least
-	// 1/windowMovesMax of the decompressed size.
-	windowMovesMax = 16
+	// windowAdvancesMax bounds how often one sub-batch is decoded again: the window is enlarged to at least
+	// 1/windowAdvancesMax of the decompressed size.
+	windowAdvancesMax = 16
 )
 
 // window yields the messages of one sub-batch at a time, and reuses its buffer.
@@ -54,8 +54,8 @@ func (w *window) open(e chunk.Entry, limit int) error {
 	return err
 }
 
-// next returns the next message, which is valid until the next call.
-func (w *window) next() ([]byte, error) {
+// nextMessage returns the next message, which is valid until the next call.
+func (w *window) nextMessage() ([]byte, error) {
 	for {
 		message, rest, err := splitMessage(w.unread)
 		if err == nil || w.end == w.size {
@@ -78,7 +78,7 @@ func (w *window) advance() error {
 	if start+length > w.size {
 		return errIncomplete
 	}
-	n := int(min(length+max(windowBytes, w.size/windowMovesMax), w.size-start))
+	n := int(min(length+max(windowBytes, w.size/windowAdvancesMax), w.size-start))
 	return w.unpacker.decode(w.entry, func(r io.Reader) error {
 		if _, err := io.CopyN(io.Discard, r, start); err != nil {
 			return err
