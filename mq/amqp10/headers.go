@@ -34,7 +34,8 @@ func (h *headerBuilder) add(key string, v value) {
 	h.addConverted(key, converted, ok, savedBytesLeft)
 }
 
-// addConverted adds a converted header if it is valid and fits. Otherwise it resets bytesLeft to before.
+// addConverted adds a converted header if it is valid and fits. Otherwise it resets bytesLeft to
+// savedBytesLeft.
 func (h *headerBuilder) addConverted(key string, v any, ok bool, savedBytesLeft int) {
 	_, isArray := v.([]any)
 	if (key == "CC" || key == "BCC") && !isArray { // a broker would reject the message if it were republished

@@ -45,7 +45,7 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 	return m.appendBody(mq.ContentIn(buf, c.exchange, c.key, properties))
 }
 
-// contentBuilder is the head of an AMQP 0-9-1 message under construction.
+// contentBuilder collects the address, properties and headers of an AMQP 0-9-1 message.
 type contentBuilder struct {
 	format.Properties
 	exchange, key string

@@ -112,8 +112,8 @@ func CheckSegment(f io.ReaderAt, size int64, id string) error {
 // footerBytesMax bounds the allocation that a corrupt file can cause.
 const footerBytesMax = 64 << 20
 
-// checkNextChunk reads the footer, or the chunk that begins at offset, into b and verifies it. left is the number
-// of bytes remaining in the file.
+// checkNextChunk reads the footer, or the chunk that begins at offset, into b and verifies it. remaining is
+// the number of unread bytes in the file.
 func checkNextChunk(in *bufio.Reader, b []byte, remaining int64, offset uint64) (buf []byte, nextOffset uint64, err error) {
 	head, _ := in.Peek(HeadBytesMax)
 	isFooter := bytes.HasPrefix(head, []byte(footerMagic))

@@ -326,7 +326,8 @@ func fixedBytes(letter byte) int {
 	return -2
 }
 
-// skipValue skips a value, including its type letter and any length prefix. from is the start of its data.
+// skipValue skips a value, including its type letter and any length prefix. start is the position of its
+// data.
 func (d *decoder) skipValue(end int) (letter byte, start int, ok bool) {
 	letterPos, ok := d.advance(1, end)
 	if !ok {
@@ -389,7 +390,7 @@ func (d *decoder) decodeValue(end, depth int) any {
 	return nil // 'V'
 }
 
-// decodeNested decodes the table or array that lies between from and d.at.
+// decodeNested decodes the table or array that lies between start and d.pos.
 func (d *decoder) decodeNested(letter byte, start, depth int) any {
 	end := d.pos
 	d.pos = start

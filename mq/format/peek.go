@@ -135,8 +135,8 @@ func CheckProperties(b []byte) error {
 // PeekReplyTo returns the reply-to property as a slice of b, or nil.
 func PeekReplyTo(b []byte) []byte { return peekProperty(b, HasReplyTo) }
 
-// WithReplyTo returns a copy of b with its reply-to property set to the short string to. b must have that
-// property.
+// WithReplyTo returns a copy of b with its reply-to property set to the short string replyTo. b must have
+// that property.
 func WithReplyTo(b []byte, replyTo string) []byte {
 	value, rest := seekProperty(b, HasReplyTo)
 	out := append(make([]byte, 0, len(b)-len(value)+len(replyTo)), b[:len(b)-len(rest)-len(value)-1]...)
