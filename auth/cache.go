@@ -18,7 +18,7 @@ import (
 // Denial is a backend's definite refusal, with its reason. Any other error from mq.Rights may be temporary.
 type Denial string
 
-func (n Denial) Error() string { return string(n) }
+func (d Denial) Error() string { return string(d) }
 
 // cacheEntriesMax limits a Cache to a few megabytes.
 const cacheEntriesMax = 20_000
@@ -129,8 +129,8 @@ func (c *Cache) getOrLoad(key cacheKey, load func() (mq.User, error)) (mq.User, 
 // isRefusal reports whether err is a definite refusal, rather than a failure of the backend.
 func isRefusal(err error) bool {
 	var denial Denial
-	var refused *mq.Error
-	return errors.As(err, &denial) || errors.As(err, &refused) && refused.Code == mq.AccessRefused
+	var mqErr *mq.Error
+	return errors.As(err, &denial) || errors.As(err, &mqErr) && mqErr.Code == mq.AccessRefused
 }
 
 // cachedRights caches the permission checks of one login.
@@ -141,21 +141,21 @@ type cachedRights struct {
 }
 
 // Enter implements mq.Rights. Its result is cached per client address.
-func (k *cachedRights) Enter(vhost string) error {
-	return k.check(func() error { return k.Rights.Enter(vhost) }, "enter", k.address, vhost)
+func (r *cachedRights) Enter(vhost string) error {
+	return r.cachedCheck(func() error { return r.Rights.Enter(vhost) }, "enter", r.address, vhost)
 }
 
 // Use implements mq.Rights.
-func (k *cachedRights) Use(vhost, kind, name, permission string) error {
-	return k.check(func() error { return k.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
+func (r *cachedRights) Use(vhost, kind, name, permission string) error {
+	return r.cachedCheck(func() error { return r.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
 }
 
 // Route implements mq.Rights.
-func (k *cachedRights) Route(vhost, exchange, key, permission string) error {
-	return k.check(func() error { return k.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
+func (r *cachedRights) Route(vhost, exchange, key, permission string) error {
+	return r.cachedCheck(func() error { return r.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
 }
 
-func (k *cachedRights) check(load func() error, parts ...string) error {
-	_, err := k.cache.getOrLoad(k.cache.keyFor(append(parts, k.loginKey)...), func() (mq.User, error) { return mq.User{}, load() })
+func (r *cachedRights) cachedCheck(load func() error, parts ...string) error {
+	_, err := r.cache.getOrLoad(r.cache.keyFor(append(parts, r.loginKey)...), func() (mq.User, error) { return mq.User{}, load() })
 	return err
 }

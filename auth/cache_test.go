@@ -16,7 +16,7 @@ type countingBackend struct {
 	calls   int
 	err     error
 	expires time.Time
-	from    string
+	address string
 }
 
 func (c *countingBackend) Login(_ context.Context, creds mq.Credentials) (mq.User, error) {
@@ -28,7 +28,7 @@ func (c *countingBackend) Authorize(ctx context.Context, _ mq.User, creds mq.Cre
 	return c.Login(ctx, creds)
 }
 
-func (c *countingBackend) From(address string) mq.Rights { c.from = address; return c }
+func (c *countingBackend) From(address string) mq.Rights { c.address = address; return c }
 
 func (c *countingBackend) respond() error { c.calls++; return c.err }
 
@@ -79,24 +79,24 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 			}
 		}
 		login("ann", "a", "10.0.0.9")
-		if b.from != "10.0.0.9" {
-			t.Errorf("rights are bound to address %q, want 10.0.0.9", b.from)
+		if b.address != "10.0.0.9" {
+			t.Errorf("rights are bound to address %q, want 10.0.0.9", b.address)
 		}
 	})
 }
 
 func TestCacheRefusalsOption(t *testing.T) {
 	for _, tt := range []struct {
-		err      error
-		refusals bool
-		want     int // backend calls for two logins
+		err           error
+		cacheRefusals bool
+		want          int // backend calls for two logins
 	}{
 		{mq.LoginRefused("PLAIN", "no"), false, 2},
 		{mq.LoginRefused("PLAIN", "no"), true, 1},
 		{errors.New("connection refused"), true, 2},
 	} {
 		b := &countingBackend{err: tt.err}
-		c := NewCache(Step{"b", b, b}, time.Minute, tt.refusals)
+		c := NewCache(Step{"b", b, b}, time.Minute, tt.cacheRefusals)
 		got := b.callsDuring(func() {
 			for range 2 {
 				if _, err := c.Login(t.Context(), mq.Credentials{User: "ann"}); !errors.Is(err, tt.err) {
@@ -105,7 +105,7 @@ func TestCacheRefusalsOption(t *testing.T) {
 			}
 		})
 		if got != tt.want {
-			t.Errorf("%v, refusals %v: %d backend calls, want %d", tt.err, tt.refusals, got, tt.want)
+			t.Errorf("%v, refusals %v: %d backend calls, want %d", tt.err, tt.cacheRefusals, got, tt.want)
 		}
 	}
 }

@@ -37,9 +37,9 @@ func (c Chain) Login(ctx context.Context, creds mq.Credentials) (mq.User, error)
 }
 
 // login is like Login, and also returns the error of a step that could not decide, if any.
-func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, undecided, _ error) {
+func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, backendErr, _ error) {
 	var reasons []string
-	var refused *mq.Error
+	var mqErr *mq.Error
 	for i, s := range c {
 		stepCtx, cancel := withStepTimeout(ctx, len(c)-i)
 		user, err := s.login(stepCtx, creds)
@@ -47,32 +47,32 @@ func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, unde
 		if err == nil {
 			return user, nil, nil
 		}
-		if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
-			undecided = err // the next step may know the user
+		if !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused {
+			backendErr = err // the next step may know the user
 			reasons = append(reasons, s.Name+": "+safetext.Redact(err.Error()))
 			continue
 		}
-		reasons = append(reasons, s.Name+": "+safetext.Redact(refused.Why))
+		reasons = append(reasons, s.Name+": "+safetext.Redact(mqErr.Why))
 	}
-	if errors.As(undecided, &refused) { // an error meant for clients, such as a lost quorum
-		return mq.User{}, undecided, undecided
+	if errors.As(backendErr, &mqErr) { // an error meant for clients, such as a lost quorum
+		return mq.User{}, backendErr, backendErr
 	}
-	if undecided != nil && len(c) == 1 {
-		return mq.User{}, undecided, mq.Errorf(mq.InternalError, "the login could not be checked, see the broker's log").Because("%s", reasons[0])
+	if backendErr != nil && len(c) == 1 {
+		return mq.User{}, backendErr, mq.Errorf(mq.InternalError, "the login could not be checked, see the broker's log").Because("%s", reasons[0])
 	}
-	refused = mq.LoginRefused(creds.Mechanism, strings.Join(reasons, "; "))
-	refused.Undecided = undecided != nil
-	return mq.User{}, undecided, refused
+	mqErr = mq.LoginRefused(creds.Mechanism, strings.Join(reasons, "; "))
+	mqErr.Undecided = backendErr != nil
+	return mq.User{}, backendErr, mqErr
 }
 
 // withStepTimeout gives the next of the remaining steps an equal share of the time left. It reserves a tenth
 // for the response to the client.
 func withStepTimeout(ctx context.Context, steps int) (context.Context, context.CancelFunc) {
-	end, ok := ctx.Deadline()
+	deadline, ok := ctx.Deadline()
 	if !ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, time.Until(end)*9/10/time.Duration(steps))
+	return context.WithTimeout(ctx, time.Until(deadline)*9/10/time.Duration(steps))
 }
 
 func (s *Step) login(ctx context.Context, creds mq.Credentials) (mq.User, error) {

@@ -38,16 +38,16 @@ func (b *fakeBackend) Authorize(_ context.Context, user mq.User, _ mq.Credential
 func TestChainTriesBackendsInOrder(t *testing.T) {
 	red, blue := &fakeBackend{users: map[string]string{"ann": "r", "bob": "r"}, tag: "red"}, &fakeBackend{users: map[string]string{"ann": "b", "cat": "b"}, tag: "blue"}
 	down := &fakeBackend{err: errors.New("connection refused")}
-	all := Chain{{"red", red, red}, {"blue", blue, blue}}
+	bothBackends := Chain{{"red", red, red}, {"blue", blue, blue}}
 	for _, tt := range []struct {
-		name           string
-		c              Chain
-		user, password string
-		tag, why       string
+		name                string
+		c                   Chain
+		user, password      string
+		wantTag, wantReason string
 	}{
-		{"first backend accepts", all, "ann", "r", "red", ""},
-		{"second backend accepts", all, "ann", "b", "blue", ""},
-		{"all backends refuse", all, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
+		{"first backend accepts", bothBackends, "ann", "r", "red", ""},
+		{"second backend accepts", bothBackends, "ann", "b", "blue", ""},
+		{"all backends refuse", bothBackends, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
 		{"one backend is down", Chain{{"down", down, down}, {"blue", blue, blue}}, "cat", "b", "blue", ""},
 		{"one backend is down and the other refuses", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
 		{"separate authorization backend", Chain{{"split", red, blue}}, "ann", "r", "blue", ""},
@@ -56,9 +56,9 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		u, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password})
 		var e *mq.Error
 		switch {
-		case tt.tag != "" && (err != nil || !u.Has(tt.tag)):
+		case tt.wantTag != "" && (err != nil || !u.Has(tt.wantTag)):
 			t.Errorf("%s: got %+v, %v", tt.name, u, err)
-		case tt.tag == "" && (!errors.As(err, &e) || e.Why != tt.why):
+		case tt.wantTag == "" && (!errors.As(err, &e) || e.Why != tt.wantReason):
 			t.Errorf("%s: got %v", tt.name, err)
 		}
 	}

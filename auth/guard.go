@@ -11,11 +11,11 @@ import (
 	"warren/mq"
 )
 
-// Login throttling. After freeFailures wrong passwords, each attempt is delayed, and the delay doubles with
+// Login throttling. After undelayedFailures wrong passwords, each attempt is delayed, and the delay doubles with
 // each failure. An attempt that would wait longer than waitMax is refused immediately, because a login must
 // finish within a few seconds. The count expires failuresTTL after the last failure.
 const (
-	freeFailures      = 10
+	undelayedFailures = 10
 	initialWait       = 100 * time.Millisecond
 	waitMax           = 2 * time.Second
 	failuresTTL       = 10 * time.Minute
@@ -37,11 +37,11 @@ type Guard struct {
 
 // failureRecord tracks consecutive failed logins.
 type failureRecord struct {
-	count int
-	last  time.Time
-	next  time.Time // earliest time of the next attempt
+	count       int
+	lastFailure time.Time
+	nextAttempt time.Time // earliest time of the next attempt
 
-	spelling uint64 // the hash of the exact name used in the failures, or 0 if they used several spellings
+	nameHash uint64 // the hash of the exact name used in the failures, or 0 if they used several spellings
 }
 
 // NewGuard returns a Guard that wraps c.
@@ -56,7 +56,7 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 		return user, err
 	}
 	key := maphash.Comparable(g.seed, [2]string{c.Address, foldName(c.User)})
-	spelling := maphash.String(g.seed, c.User)
+	nameHash := maphash.String(g.seed, c.User)
 	wait, ok := g.reserveAttempt(key, time.Now())
 	if !ok {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, "too many failed logins for this user from this address: try again in a few seconds")
@@ -68,21 +68,21 @@ func (g *Guard) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 			return mq.User{}, ctx.Err()
 		}
 	}
-	user, undecided, err := g.authenticate(ctx, c)
+	user, backendErr, err := g.authenticate(ctx, c)
 	if err == nil {
-		g.resetFailures(key, spelling)
-	} else if undecided == nil { // otherwise the password may have been right
-		g.recordFailure(key, spelling, time.Now())
+		g.resetFailures(key, nameHash)
+	} else if backendErr == nil { // otherwise the password may have been right
+		g.recordFailure(key, nameHash, time.Now())
 	}
 	return user, err
 }
 
 // authenticate calls the Chain and applies the Restrictions. A login that the Restrictions refuse counts as a
 // wrong password, so that the delays do not reveal whether the password was correct.
-func (g *Guard) authenticate(ctx context.Context, c mq.Credentials) (_ mq.User, undecided, _ error) {
-	user, undecided, err := g.login(ctx, c)
+func (g *Guard) authenticate(ctx context.Context, c mq.Credentials) (_ mq.User, backendErr, _ error) {
+	user, backendErr, err := g.login(ctx, c)
 	if err != nil {
-		return mq.User{}, undecided, err
+		return mq.User{}, backendErr, err
 	}
 	if err := checkRestrictions(g.Restrictions, user, c); err != nil {
 		return mq.User{}, nil, err
@@ -107,53 +107,53 @@ func isToken(password string) bool {
 func (g *Guard) reserveAttempt(key uint64, now time.Time) (time.Duration, bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m := g.failuresLocked(key, now)
-	if m.count < freeFailures {
+	record := g.failuresLocked(key, now)
+	if record.count < undelayedFailures {
 		return 0, true
 	}
-	wait := max(0, m.next.Sub(now))
+	wait := max(0, record.nextAttempt.Sub(now))
 	if wait > waitMax {
 		return 0, false
 	}
-	m.next = now.Add(wait + m.interval()) // concurrent attempts are serialized
-	g.failures.Put(key, m)
+	record.nextAttempt = now.Add(wait + record.interval()) // concurrent attempts are serialized
+	g.failures.Put(key, record)
 	return wait, true
 }
 
 // interval returns the minimum time between two attempts.
-func (m failureRecord) interval() time.Duration {
-	return min(waitMax, initialWait<<min(m.count-freeFailures, 10))
+func (r failureRecord) interval() time.Duration {
+	return min(waitMax, initialWait<<min(r.count-undelayedFailures, 10))
 }
 
-func (g *Guard) recordFailure(key, spelling uint64, now time.Time) {
+func (g *Guard) recordFailure(key, nameHash uint64, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m := g.failuresLocked(key, now)
-	if m.count > 0 && m.spelling != spelling {
-		spelling = 0
+	record := g.failuresLocked(key, now)
+	if record.count > 0 && record.nameHash != nameHash {
+		nameHash = 0
 	}
-	m.last, m.spelling = now, spelling
-	if m.count++; m.count == freeFailures {
-		m.next = now.Add(m.interval())
+	record.lastFailure, record.nameHash = now, nameHash
+	if record.count++; record.count == undelayedFailures {
+		record.nextAttempt = now.Add(record.interval())
 	}
-	g.failures.Put(key, m)
+	g.failures.Put(key, record)
 }
 
 // failuresLocked returns the unexpired record for key. The caller holds mu.
 func (g *Guard) failuresLocked(key uint64, now time.Time) failureRecord {
-	m, _ := g.failures.Get(key)
-	if now.Sub(m.last) >= failuresTTL {
+	record, _ := g.failures.Get(key)
+	if now.Sub(record.lastFailure) >= failuresTTL {
 		return failureRecord{}
 	}
-	return m
+	return record
 }
 
 // resetFailures clears the count after a successful login. Failures under another spelling are kept, because
 // that may be another user: a login by "Ann" must not reset the guesses at "ann".
-func (g *Guard) resetFailures(key, spelling uint64) {
+func (g *Guard) resetFailures(key, nameHash uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if m, _ := g.failures.Get(key); m.spelling == spelling {
+	if record, _ := g.failures.Get(key); record.nameHash == nameHash {
 		g.failures.Delete(key)
 	}
 }

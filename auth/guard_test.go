@@ -17,34 +17,34 @@ func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		red := &fakeBackend{users: map[string]string{"ann": "a", "bob": "b"}, tag: "red"}
 		g := NewGuard(Chain{{"red", red, red}})
-		try := func(address, user, password string) (time.Duration, error) {
+		timedLogin := func(address, user, password string) (time.Duration, error) {
 			begin := time.Now()
 			_, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Address: address})
 			return time.Since(begin), err
 		}
 		const addr1, addr2 = "203.0.113.1", "203.0.113.2"
-		for range freeFailures {
-			if took, _ := try(addr1, "ann", "wrong"); took != 0 {
-				t.Fatalf("one of the first %d attempts was delayed by %v", freeFailures, took)
+		for range undelayedFailures {
+			if delay, _ := timedLogin(addr1, "ann", "wrong"); delay != 0 {
+				t.Fatalf("one of the first %d attempts was delayed by %v", undelayedFailures, delay)
 			}
 		}
-		previous := time.Duration(0)
+		previousDelay := time.Duration(0)
 		for range 8 {
-			took, err := try(addr1, "ann", "wrong")
-			if took < previous || took > waitMax || took == 0 || err == nil {
-				t.Errorf("previous delay = %v, next delay = %v, err = %v; want a refusal after a non-decreasing delay", previous, took, err)
+			took, err := timedLogin(addr1, "ann", "wrong")
+			if took < previousDelay || took > waitMax || took == 0 || err == nil {
+				t.Errorf("previous delay = %v, next delay = %v, err = %v; want a refusal after a non-decreasing delay", previousDelay, took, err)
 			}
-			previous = took
+			previousDelay = took
 		}
 		for _, other := range []struct{ address, user, password string }{{addr2, "ann", "a"}, {addr1, "bob", "b"}} {
-			if took, err := try(other.address, other.user, other.password); took != 0 || err != nil {
+			if took, err := timedLogin(other.address, other.user, other.password); took != 0 || err != nil {
 				t.Errorf("%+v: delay = %v, err = %v; want an immediate login", other, took, err)
 			}
 		}
-		if _, err := try(addr1, "ann", "a"); err != nil {
+		if _, err := timedLogin(addr1, "ann", "a"); err != nil {
 			t.Errorf("with the right password: %v", err)
 		}
-		if took, _ := try(addr1, "ann", "wrong"); took != 0 {
+		if took, _ := timedLogin(addr1, "ann", "wrong"); took != 0 {
 			t.Errorf("delay after a successful login = %v, want 0", took)
 		}
 	})
@@ -54,20 +54,20 @@ func TestGuardFailuresExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		red := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "red"}
 		g := NewGuard(Chain{{"red", red, red}})
-		guess := func(times int) time.Duration {
+		failLogins := func(times int) time.Duration {
 			begin := time.Now()
 			for range times {
 				_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "wrong"})
 			}
 			return time.Since(begin)
 		}
-		guess(freeFailures)
+		failLogins(undelayedFailures)
 		time.Sleep(10*time.Minute - time.Second)
-		if guess(2) == 0 {
+		if failLogins(2) == 0 {
 			t.Error("failures expired in less than ten minutes")
 		}
 		time.Sleep(10 * time.Minute)
-		if took := guess(freeFailures); took != 0 {
+		if took := failLogins(undelayedFailures); took != 0 {
 			t.Errorf("delay after ten minutes without a failure = %v, want 0", took)
 		}
 	})
@@ -78,7 +78,7 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 		down, red := &fakeBackend{err: errors.New("connection refused"), users: map[string]string{"ann": "a"}}, &fakeBackend{tag: "red"}
 		g := NewGuard(Chain{{"down", down, down}, {"red", red, red}})
 		ann := mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}
-		for range 2 * freeFailures {
+		for range 2 * undelayedFailures {
 			if _, err := g.Login(t.Context(), ann); err == nil {
 				t.Fatal("login succeeded although no backend accepted it")
 			}
@@ -93,14 +93,14 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 
 func TestGuardDoesNotThrottleTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const expired, good = "eyJhbGciOiJSUzI1NiJ9.e30.YQ", "eyJhbGciOiJSUzI1NiJ9.e30.Yg"
-		red := &fakeBackend{users: map[string]string{"app": good}, tag: "red"}
+		const expiredToken, validToken = "eyJhbGciOiJSUzI1NiJ9.e30.YQ", "eyJhbGciOiJSUzI1NiJ9.e30.Yg"
+		red := &fakeBackend{users: map[string]string{"app": validToken}, tag: "red"}
 		g := NewGuard(Chain{{"red", red, red}})
-		for range 2 * freeFailures {
-			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: expired})
+		for range 2 * undelayedFailures {
+			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: expiredToken})
 		}
 		begin := time.Now()
-		if _, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: good}); err != nil || time.Since(begin) > 0 {
+		if _, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: validToken}); err != nil || time.Since(begin) > 0 {
 			t.Errorf("valid token: delay = %v, err = %v; want an immediate login", time.Since(begin), err)
 		}
 	})
@@ -110,14 +110,14 @@ func TestGuardSerializesConcurrentAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		backend := &refusingBackend{}
 		g := NewGuard(Chain{{"red", backend, backend}})
-		var all sync.WaitGroup
-		for range freeFailures {
+		var wg sync.WaitGroup
+		for range undelayedFailures {
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann"})
 		}
 		var mu sync.Mutex
 		rejected := 0
 		for range 1000 {
-			all.Go(func() {
+			wg.Go(func() {
 				_, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann"})
 				if err != nil && strings.Contains(err.(*mq.Error).Why, "too many failed logins") {
 					mu.Lock()
@@ -126,9 +126,9 @@ func TestGuardSerializesConcurrentAttempts(t *testing.T) {
 				}
 			})
 		}
-		all.Wait()
-		if tried := backend.count() - freeFailures; tried > 30 || tried+rejected != 1000 {
-			t.Errorf("of 1000 concurrent attempts, %d reached the backend and %d were rejected", tried, rejected)
+		wg.Wait()
+		if backendCalls := backend.count() - undelayedFailures; backendCalls > 30 || backendCalls+rejected != 1000 {
+			t.Errorf("of 1000 concurrent attempts, %d reached the backend and %d were rejected", backendCalls, rejected)
 		}
 		for i := range 3 * failureEntriesMax {
 			g.recordFailure(uint64(i), 0, time.Now())

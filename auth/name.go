@@ -32,8 +32,8 @@ func Normalize(name string) string {
 var (
 	// attributeType matches a type in a distinguished name with the separators around it. Types have
 	// aliases, such as uid, userid and a numeric identifier.
-	attributeType = regexp.MustCompile(`(?:^|[ "]*[,;+]) *[\w.-]+ *=[ "]*`)
-	escape        = regexp.MustCompile(`\\(?:[0-9a-fA-F]{2}|.)`)
+	attributeType  = regexp.MustCompile(`(?:^|[ "]*[,;+]) *[\w.-]+ *=[ "]*`)
+	escapeSequence = regexp.MustCompile(`\\(?:[0-9a-fA-F]{2}|.)`)
 )
 
 // foldName returns the same key for all spellings that a directory may treat as one name: those that
@@ -42,7 +42,7 @@ var (
 // access.
 func foldName(name string) string {
 	if strings.Contains(name, "=") {
-		name = escape.ReplaceAllStringFunc(name, func(s string) string {
+		name = escapeSequence.ReplaceAllStringFunc(name, func(s string) string {
 			if b, err := hex.DecodeString(s[1:]); err == nil {
 				return string(b)
 			}

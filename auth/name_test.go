@@ -43,19 +43,19 @@ func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		red := &fakeBackend{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
 		g := NewGuard(Chain{{"red", red, red}})
-		try := func(user, password string) time.Duration {
+		timedLogin := func(user, password string) time.Duration {
 			begin := time.Now()
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password})
 			return time.Since(begin)
 		}
-		for _, name := range spellingsOfAnn()[:freeFailures] {
-			try(name, "wrong")
+		for _, name := range spellingsOfAnn()[:undelayedFailures] {
+			timedLogin(name, "wrong")
 		}
-		if try("ann", "wrong") == 0 {
+		if timedLogin("ann", "wrong") == 0 {
 			t.Error("attempt with a new spelling was not delayed")
 		}
-		try("Ann", "known")
-		if try("ann", "wrong") == 0 {
+		timedLogin("Ann", "known")
+		if timedLogin("ann", "wrong") == 0 {
 			t.Error("the login of another user has cleared the count")
 		}
 	})
@@ -85,20 +85,20 @@ func TestRestrictionsApplyToAllSpellings(t *testing.T) {
 		}
 		return ""
 	}
-	local, limited := fakeRestrictions{loopback: []string{"ann"}}, fakeRestrictions{limited: []string{"ann"}}
+	loopbackOnly, withLimits := fakeRestrictions{loopback: []string{"ann"}}, fakeRestrictions{limited: []string{"ann"}}
 	for _, name := range append(spellingsOfAnn(), "ann") {
-		if got := refusalReason(local, name, "p", false); !strings.Contains(got, "loopback_users") {
+		if got := refusalReason(loopbackOnly, name, "p", false); !strings.Contains(got, "loopback_users") {
 			t.Errorf("%q from another machine: %q", name, got)
 		}
-		if got := refusalReason(local, name, "p", true); got != "" {
+		if got := refusalReason(loopbackOnly, name, "p", true); got != "" {
 			t.Errorf("%q from this machine: %q", name, got)
 		}
-		if got := refusalReason(limited, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
+		if got := refusalReason(withLimits, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
 			t.Errorf("%q with limits on ann: %q", name, got)
 		}
 	}
 	const token = "eyJa.b.c"
-	if got := refusalReason(local, "bob", "p", false) + refusalReason(local, "ann", token, false) + refusalReason(limited, "", token, false); got != "" {
+	if got := refusalReason(loopbackOnly, "bob", "p", false) + refusalReason(loopbackOnly, "ann", token, false) + refusalReason(withLimits, "", token, false); got != "" {
 		t.Errorf("another user is refused: %q", got)
 	}
 	if refusalReason(fakeRestrictions{loopback: []string{"Ann"}}, "", token, false) == "" {

@@ -22,13 +22,13 @@ func checkRestrictions(r Restrictions, user mq.User, c mq.Credentials) error {
 	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend
 		return nil
 	}
-	key := foldName
+	nameKey := foldName
 	if c.Mechanism == "EXTERNAL" || user.Name != c.User { // the issuer of the certificate or token chose the spelling
-		key = func(name string) string { return name }
+		nameKey = func(name string) string { return name }
 	}
-	userKey := key(user.Name)
+	userKey := nameKey(user.Name)
 	for _, name := range r.LoopbackUsers() {
-		if !c.Loopback && key(name) == userKey {
+		if !c.Loopback && nameKey(name) == userKey {
 			return mq.LoginRefused(c.Mechanism, "the user can only log in from localhost (loopback_users)")
 		}
 	}
@@ -37,7 +37,7 @@ func checkRestrictions(r Restrictions, user mq.User, c mq.Credentials) error {
 		if name == user.Name {
 			return nil
 		}
-		if key(name) == userKey {
+		if nameKey(name) == userKey {
 			err = mq.LoginRefused(c.Mechanism, fmt.Sprintf("the username is another spelling of %q, which has user limits: log in with that spelling", name))
 		}
 	}

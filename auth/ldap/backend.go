@@ -34,8 +34,8 @@ func New(c Config, tlsConfig *tls.Config, log *slog.Logger) *Backend {
 
 // directoryUser is a user that was found in the directory.
 type directoryUser struct {
-	name, dn string
-	queryAs  identity // the bind identity for queries about the user
+	name, dn      string
+	queryIdentity identity // the bind identity for queries about the user
 }
 
 // Login verifies a password against the directory. A login by certificate needs no password.
@@ -45,8 +45,8 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 		return mq.User{Name: user.name, Tags: b.queryTags(ctx, user), Rights: &rights{b, user}}, nil
 	}
 	var denial auth.Denial
-	var rejected bindRejectedError
-	if errors.As(err, &denial) || errors.As(err, &rejected) {
+	var bindErr bindRejectedError
+	if errors.As(err, &denial) || errors.As(err, &bindErr) {
 		return mq.User{}, mq.LoginRefused(c.Mechanism, err.Error())
 	}
 	return mq.User{}, err
@@ -55,7 +55,7 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 // Authorize returns the user's tags and rights. The password is checked only if the queries bind as the user.
 func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	c.User = user.Name
-	if !b.config.OtherBind.asUser() {
+	if !b.config.OtherBind.bindsAsUser() {
 		c.Mechanism = "EXTERNAL"
 	}
 	return b.Login(ctx, c)
@@ -67,15 +67,15 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 		return nil, err
 	}
 	values := userVariables(c.User)
-	user := &directoryUser{name: c.User, queryAs: b.config.OtherBind.identity()}
+	user := &directoryUser{name: c.User, queryIdentity: b.config.OtherBind.identity()}
 	lookupBind := b.config.Lookup.Bind.identity()
-	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.asUser() // the DN is looked up before the password is checked
+	lookupFirst := b.config.Lookup.Attribute != "" && !b.config.Lookup.Bind.bindsAsUser() // the DN is looked up before the password is checked
 	if c.Mechanism == "EXTERNAL" {
-		if b.config.OtherBind.asUser() {
+		if b.config.OtherBind.bindsAsUser() {
 			return nil, auth.Denial("no password is available for the LDAP query: set auth_ldap.other_bind to an account")
 		}
 		if !lookupFirst {
-			lookupBind = user.queryAs
+			lookupBind = user.queryIdentity
 		}
 		return user, b.resolveDN(ctx, user, lookupBind, values)
 	}
@@ -99,8 +99,8 @@ func (b *Backend) authenticate(ctx context.Context, c *mq.Credentials) (*directo
 	if err == nil && !lookupFirst {
 		err = b.resolveDN(ctx, user, userBind, values)
 	}
-	if b.config.OtherBind.asUser() {
-		user.queryAs = userBind
+	if b.config.OtherBind.bindsAsUser() {
+		user.queryIdentity = userBind
 	}
 	return user, err
 }
@@ -112,37 +112,37 @@ func (b *Backend) resolveDN(ctx context.Context, user *directoryUser, bind ident
 		user.dn, err = pattern(b.config.UserDN).expandDN(values)
 		return err
 	}
-	wanted, err := pattern(b.config.UserDN).expandText(values)
+	value, err := pattern(b.config.UserDN).expandText(values)
 	if err != nil {
 		return err
 	}
-	found, err := b.search(ctx, bind, l.Base, ldap.ScopeWholeSubtree, equalityFilter(l.Attribute, wanted))
+	entries, err := b.search(ctx, bind, l.Base, ldap.ScopeWholeSubtree, equalityFilter(l.Attribute, value))
 	if err != nil {
 		return err
 	}
-	if len(found) != 1 {
-		return auth.Denial(fmt.Sprintf("%d entries below %q have %s = %q", len(found), l.Base, l.Attribute, wanted))
+	if len(entries) != 1 {
+		return auth.Denial(fmt.Sprintf("%d entries below %q have %s = %q", len(entries), l.Base, l.Attribute, value))
 	}
-	user.dn = found[0].DN
+	user.dn = entries[0].DN
 	return nil
 }
 
 // queryTags returns the user's tags. As in RabbitMQ, a tag whose query fails is omitted.
-func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (all []string) {
+func (b *Backend) queryTags(ctx context.Context, user *directoryUser) (tags []string) {
 	env := b.newEnv(ctx, user, nil)
 	for i, tag := range b.config.Tags.names {
 		reason, err := b.config.Tags.roots[i].eval(env)
 		if err != nil {
 			b.log.Warn("failed to evaluate an LDAP tag query", "user", user.name, "tag", tag, "err", err)
 		} else if reason == "" {
-			all = append(all, tag)
+			tags = append(tags, tag)
 		}
 	}
-	return all
+	return tags
 }
 
 // search returns the entries that match a filter, or none if base does not exist.
-func (b *Backend) search(ctx context.Context, bind identity, base string, scope int, filter string, attributes ...string) (found []*ldap.Entry, err error) {
+func (b *Backend) search(ctx context.Context, bind identity, base string, scope int, filter string, attributes ...string) (entries []*ldap.Entry, err error) {
 	if len(attributes) == 0 {
 		attributes = []string{"1.1"} // request no attributes (RFC 4511 §4.5.1.8)
 	}
@@ -150,21 +150,21 @@ func (b *Backend) search(ctx context.Context, bind identity, base string, scope 
 	err = b.withConn(ctx, bind, false, func(c *ldap.Conn) error {
 		result, err := c.Search(r)
 		if err == nil {
-			found = result.Entries
+			entries = result.Entries
 		}
 		return err
 	})
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
 		return nil, nil
 	}
-	var rejected bindRejectedError
-	if errors.As(err, &rejected) { // a rejected query bind must not be reported as a wrong login
+	var bindErr bindRejectedError
+	if errors.As(err, &bindErr) { // a rejected query bind must not be reported as a wrong login
 		err = errors.New(err.Error())
 	}
 	if err != nil {
 		return nil, fmt.Errorf("search for %s at %q: %w", filter, base, err)
 	}
-	return found, nil
+	return entries, nil
 }
 
 // newEnv returns the environment for a query about user, with extra variables.
@@ -173,7 +173,7 @@ func (b *Backend) newEnv(ctx context.Context, user *directoryUser, extra map[str
 	values["user_dn"] = user.dn
 	maps.Copy(values, extra)
 	return &queryEnv{user.dn, b.config.groupBase(), values, func(base string, scope int, filter string, attributes ...string) ([]*ldap.Entry, error) {
-		return b.search(ctx, user.queryAs, base, scope, filter, attributes...)
+		return b.search(ctx, user.queryIdentity, base, scope, filter, attributes...)
 	}}
 }
 
@@ -185,23 +185,23 @@ type rights struct {
 
 // Enter evaluates the vhost query.
 func (r *rights) Enter(vhost string) error {
-	return r.check("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
+	return r.evalQuery("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
 }
 
 // Use evaluates the resource query.
 func (r *rights) Use(vhost, kind, name, permission string) error {
-	return r.check("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
+	return r.evalQuery("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
 }
 
 // Route evaluates the topic query.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
-	return r.check("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
+	return r.evalQuery("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
 }
 
 // Until returns the zero time, because an LDAP login does not expire.
 func (r *rights) Until() time.Time { return time.Time{} }
 
-func (r *rights) check(key string, q *Query, variables map[string]string) error {
+func (r *rights) evalQuery(key string, q *Query, variables map[string]string) error {
 	if q.root == nil {
 		return nil
 	}

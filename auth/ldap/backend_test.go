@@ -70,8 +70,8 @@ func TestLogin(t *testing.T) {
 	lookupAfterBind := func(c *Config) {
 		c.UserBind, c.UserDN, c.Lookup = c.UserDN, "${username}", Lookup{Attribute: "uid", Base: baseDN}
 	}
-	asApp := func(c *Config) { c.OtherBind = appBind }
-	domain := func(c *Config) { c.UserDN = "uid=${ad_user},ou=People," + baseDN }
+	withServiceAccount := func(c *Config) { c.OtherBind = appBind }
+	withDomainPattern := func(c *Config) { c.UserDN = "uid=${ad_user},ou=People," + baseDN }
 	const specialChars = "cat, ou=Groups (x)*"
 	for _, tt := range []struct {
 		name           string
@@ -89,9 +89,9 @@ func TestLogin(t *testing.T) {
 		{"filter injection", byUID, "a*", "ann-secret", `refused: 0 entries below`},
 		{"a name with filter special characters", byUID, specialChars, "cat-secret", ""},
 		{"lookup bound as the user", lookupAfterBind, "ann", "ann-secret", ""},
-		{"name with a domain", domain, `CORP\ann`, "ann-secret", ""},
-		{"name without a domain", domain, "ann", "ann-secret", `refused: the username is not of the form DOMAIN\name`},
-		{"a certificate", asApp, "ann", "EXTERNAL", ""},
+		{"name with a domain", withDomainPattern, `CORP\ann`, "ann-secret", ""},
+		{"name without a domain", withDomainPattern, "ann", "ann-secret", `refused: the username is not of the form DOMAIN\name`},
+		{"a certificate", withServiceAccount, "ann", "EXTERNAL", ""},
 		{"a certificate without a query account", defaults, "ann", "EXTERNAL", "refused: no password is available for the LDAP query"},
 		{"a wrong lookup password", func(c *Config) { byUID(c); c.Lookup.Bind.Password = "x" }, "ann", "ann-secret", "undecided: search for (uid=ann)"},
 	} {
@@ -165,8 +165,8 @@ func TestResourceTopicAndTagQueries(t *testing.T) {
 			"a key":         u.Rights.Route("prod", "x", user+".b", "write"),
 			"another key":   u.Rights.Route("prod", "x", "x"+user+".b", "write"),
 		} {
-			refused := strings.Contains(name, "another") || name == "configure" && user == "bob"
-			if (err != nil) != refused {
+			wantRefused := strings.Contains(name, "another") || name == "configure" && user == "bob"
+			if (err != nil) != wantRefused {
 				t.Errorf("%s, %s: got %v", user, name, err)
 			}
 		}
@@ -198,14 +198,14 @@ func TestPoolReusesAndReplacesConnections(t *testing.T) {
 func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	d := startDirectory(t, nil, false)
 	b := d.newBackend(func(c *Config) { c.Timeout = 10 * time.Second })
-	var open func(n int) error
-	open = func(n int) error {
+	var openConns func(n int) error
+	openConns = func(n int) error {
 		if n == 0 {
 			return nil
 		}
-		return b.withConn(t.Context(), identity{}, true, func(*ldap.Conn) error { return open(n - 1) })
+		return b.withConn(t.Context(), identity{}, true, func(*ldap.Conn) error { return openConns(n - 1) })
 	}
-	if err := open(3); err != nil || d.dials.Load() != 3 {
+	if err := openConns(3); err != nil || d.dials.Load() != 3 {
 		t.Fatalf("there are %d connections, %v", d.dials.Load(), err)
 	}
 	d.stallConnections()
@@ -225,7 +225,7 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 
 func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 	d := startDirectory(t, nil, false)
-	d.hangs.Store(true)
+	d.unresponsive.Store(true)
 	login := func(configure func(*Config)) string {
 		_, err := d.newBackend(configure).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "ann-secret"})
 		if err != nil && strings.Contains(err.Error(), "secret") {

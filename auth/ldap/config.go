@@ -46,8 +46,8 @@ type Bind struct {
 	DN, Password string // a service account
 }
 
-// asUser reports whether requests bind as the user who logs in.
-func (b *Bind) asUser() bool { return !b.Anonymous && b.DN == "" }
+// bindsAsUser reports whether requests bind as the user who logs in.
+func (b *Bind) bindsAsUser() bool { return !b.Anonymous && b.DN == "" }
 
 func (b *Bind) identity() identity { return identity{b.DN, b.Password} }
 
@@ -78,7 +78,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	for key, p := range map[string]string{"user_dn_pattern": c.UserDN, "user_bind_pattern": c.UserBind} {
-		if err := pattern(p).check(); err != nil {
+		if err := pattern(p).checkVariables(); err != nil {
 			errs = append(errs, fmt.Errorf("auth_ldap.%s: %w", key, err))
 		}
 	}

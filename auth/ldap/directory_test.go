@@ -23,12 +23,12 @@ type fakeDirectory struct {
 	entries []*ldap.Entry
 	stop    func()
 
-	hangs atomic.Bool // ignores all requests
-	dials atomic.Int32
-	binds atomic.Int32 // bind requests received
+	unresponsive atomic.Bool // ignores all requests
+	dials        atomic.Int32
+	binds        atomic.Int32 // bind requests received
 
-	mu   sync.Mutex
-	open map[net.Conn]*atomic.Bool // the open connections, and whether each one hangs; guarded by mu
+	mu        sync.Mutex
+	openConns map[net.Conn]*atomic.Bool // the open connections, and whether each one hangs; guarded by mu
 }
 
 func realOrFakeDirectory(t *testing.T) *fakeDirectory {
@@ -50,32 +50,32 @@ func startDirectory(t *testing.T, tlsConfig *tls.Config, startTLS bool) *fakeDir
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &fakeDirectory{t: t, host: "127.0.0.1", port: ln.Addr().(*net.TCPAddr).Port, entries: loadEntries(t), open: map[net.Conn]*atomic.Bool{}}
+	d := &fakeDirectory{t: t, host: "127.0.0.1", port: ln.Addr().(*net.TCPAddr).Port, entries: loadEntries(t), openConns: map[net.Conn]*atomic.Bool{}}
 	if tlsConfig != nil && !startTLS {
 		ln = tls.NewListener(ln, tlsConfig)
 	}
-	var work sync.WaitGroup
-	work.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
 			d.mu.Lock()
-			hangs := &atomic.Bool{}
-			d.open[c] = hangs
+			stalled := &atomic.Bool{}
+			d.openConns[c] = stalled
 			d.mu.Unlock()
 			d.dials.Add(1)
-			work.Go(func() { d.serve(c, tlsConfig, hangs) })
+			wg.Go(func() { d.serve(c, tlsConfig, stalled) })
 		}
 	})
-	d.stop = func() { ln.Close(); d.closeConnections(); work.Wait() }
+	d.stop = func() { ln.Close(); d.closeConnections(); wg.Wait() }
 	t.Cleanup(d.stop)
 	return d
 }
 
 // loadEntries reads the entries in testdata.
-func loadEntries(t *testing.T) (all []*ldap.Entry) {
+func loadEntries(t *testing.T) (entries []*ldap.Entry) {
 	text, err := os.ReadFile("testdata/people.ldif")
 	if err != nil {
 		t.Fatal(err)
@@ -86,15 +86,15 @@ func loadEntries(t *testing.T) (all []*ldap.Entry) {
 			name, value, _ := strings.Cut(line, ": ")
 			attributes[name] = append(attributes[name], value)
 		}
-		all = append(all, ldap.NewEntry(attributes["dn"][0], attributes))
+		entries = append(entries, ldap.NewEntry(attributes["dn"][0], attributes))
 	}
-	return all
+	return entries
 }
 
 func (d *fakeDirectory) closeConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for c := range d.open {
+	for c := range d.openConns {
 		c.Close()
 	}
 }
@@ -103,19 +103,19 @@ func (d *fakeDirectory) closeConnections() {
 func (d *fakeDirectory) stallConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, hangs := range d.open {
-		hangs.Store(true)
+	for _, stalled := range d.openConns {
+		stalled.Store(true)
 	}
 }
 
-func (d *fakeDirectory) serve(c net.Conn, tlsConfig *tls.Config, hangs *atomic.Bool) {
+func (d *fakeDirectory) serve(c net.Conn, tlsConfig *tls.Config, stalled *atomic.Bool) {
 	defer c.Close()
 	for {
 		p, err := ber.ReadPacket(c)
 		if err != nil {
 			return
 		}
-		if d.hangs.Load() || hangs.Load() {
+		if d.unresponsive.Load() || stalled.Load() {
 			continue
 		}
 		id, op := p.Children[0].Value.(int64), p.Children[1]
@@ -160,30 +160,30 @@ func (d *fakeDirectory) search(c net.Conn, id int64, op *ber.Packet) {
 		d.send(c, id, resultPacket(ldap.ApplicationSearchResultDone, ldap.LDAPResultNoSuchObject))
 		return
 	}
-	top, _ := ldap.ParseDN(base)
+	baseName, _ := ldap.ParseDN(base)
 	for _, e := range d.entries {
-		if dn, _ := ldap.ParseDN(e.DN); !top.EqualFold(dn) && (scope == ldap.ScopeBaseObject || !top.AncestorOfFold(dn)) {
+		if dn, _ := ldap.ParseDN(e.DN); !baseName.EqualFold(dn) && (scope == ldap.ScopeBaseObject || !baseName.AncestorOfFold(dn)) {
 			continue
 		}
 		if filter.Tag == ldap.FilterEqualityMatch && !hasValue(e, filter.Children[0].Data.String(), filter.Children[1].Data.String()) {
 			continue
 		}
-		found := ber.Encode(ber.ClassApplication, ber.TypeConstructed, ldap.ApplicationSearchResultEntry, nil, "")
-		found.AppendChild(berString(e.DN))
-		all := ber.NewSequence("")
-		for _, wanted := range op.Children[7].Children {
-			one, values := ber.NewSequence(""), ber.Encode(ber.ClassUniversal, ber.TypeConstructed, ber.TagSet, nil, "")
-			one.AppendChild(berString(wanted.Data.String()))
-			for _, v := range e.GetEqualFoldAttributeValues(wanted.Data.String()) {
+		result := ber.Encode(ber.ClassApplication, ber.TypeConstructed, ldap.ApplicationSearchResultEntry, nil, "")
+		result.AppendChild(berString(e.DN))
+		attributes := ber.NewSequence("")
+		for _, requested := range op.Children[7].Children {
+			attribute, values := ber.NewSequence(""), ber.Encode(ber.ClassUniversal, ber.TypeConstructed, ber.TagSet, nil, "")
+			attribute.AppendChild(berString(requested.Data.String()))
+			for _, v := range e.GetEqualFoldAttributeValues(requested.Data.String()) {
 				values.AppendChild(berString(v))
 			}
-			one.AppendChild(values)
+			attribute.AppendChild(values)
 			if len(values.Children) > 0 {
-				all.AppendChild(one)
+				attributes.AppendChild(attribute)
 			}
 		}
-		found.AppendChild(all)
-		d.send(c, id, found)
+		result.AppendChild(attributes)
+		d.send(c, id, result)
 	}
 	d.send(c, id, resultPacket(ldap.ApplicationSearchResultDone, ldap.LDAPResultSuccess))
 }

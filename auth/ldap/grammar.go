@@ -47,34 +47,34 @@ func parseNode(t *erlang.Term) (node, error) {
 	var err error
 	switch {
 	case name == "constant" && len(args) == 1 && (args[0].Text == "true" || args[0].Text == "false"):
-		return constant{args[0].Text == "true"}, nil
+		return constantNode{args[0].Text == "true"}, nil
 	case name == "exists" && len(args) == 1:
 		dn, err := parsePattern(&args[0])
-		return exists{dn}, err
+		return existsNode{dn}, err
 	case name == "in_group" && len(args) <= 2:
 		return parseGroup(args)
 	case name == "in_group_nested" && len(args) <= 3:
-		return parseNested(args)
+		return parseNestedGroup(args)
 	case name == "not" && len(args) == 1:
 		n, err = parseNode(&args[0])
-		return not{n, args[0].String()}, err
+		return notNode{n, args[0].String()}, err
 	case (name == "and" || name == "or") && len(args) == 1 && args[0].Kind == erlang.List:
 		parts, err := parseNodes(args[0].Parts)
 		if name == "or" {
-			return or{parts}, err
+			return orNode{parts}, err
 		}
-		return and{parts}, err
+		return andNode{parts}, err
 	case name == "for" && len(args) == 1 && len(args[0].Parts) > 0:
 		return parseCases(args[0].Parts)
 	case name == "equals" && len(args) == 2:
 		a, b, err := parseValues(args)
-		return equals{a, b}, err
+		return equalsNode{a, b}, err
 	case name == "match" && len(args) == 2:
 		a, b, err := parseValues(args)
 		if p, ok := b.(pattern); ok && err == nil {
-			_, err = regexp.Compile(variable.ReplaceAllString(string(p), "x"))
+			_, err = regexp.Compile(variableRegexp.ReplaceAllString(string(p), "x"))
 		}
-		return match{a, b}, err
+		return matchNode{a, b}, err
 	}
 	if form, ok := queryForms[name]; ok {
 		return nil, fmt.Errorf("%s is not of the form %s", t, form)
@@ -82,22 +82,22 @@ func parseNode(t *erlang.Term) (node, error) {
 	return nil, fmt.Errorf("%s: unknown query %q", t, name)
 }
 
-func parseNodes(terms []erlang.Term) (all []node, err error) {
+func parseNodes(terms []erlang.Term) (nodes []node, err error) {
 	for i := range terms {
 		n, err := parseNode(&terms[i])
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, n)
+		nodes = append(nodes, n)
 	}
-	return all, nil
+	return nodes, nil
 }
 
 // attributeName matches a valid attribute name in a filter.
 var attributeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.;-]*$`)
 
 // parseGroup parses a group's DN and its membership attribute, which defaults to "member".
-func parseGroup(args []erlang.Term) (g inGroup, err error) {
+func parseGroup(args []erlang.Term) (g inGroupNode, err error) {
 	g.attribute = "member"
 	if len(args) > 1 {
 		g.attribute = args[1].Text
@@ -109,7 +109,7 @@ func parseGroup(args []erlang.Term) (g inGroup, err error) {
 	return g, err
 }
 
-func parseNested(args []erlang.Term) (n inGroupNested, err error) {
+func parseNestedGroup(args []erlang.Term) (n inGroupNestedNode, err error) {
 	n.scope = ldap.ScopeWholeSubtree
 	if len(args) == 3 {
 		switch scope := args[2].Text; {
@@ -119,11 +119,11 @@ func parseNested(args []erlang.Term) (n inGroupNested, err error) {
 			return n, fmt.Errorf("%q is neither subtree nor onelevel", scope)
 		}
 	}
-	n.inGroup, err = parseGroup(args[:min(len(args), 2)])
+	n.inGroupNode, err = parseGroup(args[:min(len(args), 2)])
 	return n, err
 }
 
-func parseCases(terms []erlang.Term) (n cases, err error) {
+func parseCases(terms []erlang.Term) (n forNode, err error) {
 	for _, t := range terms {
 		if t.Kind != erlang.Tuple || len(t.Parts) != 3 || !slices.Contains(variableNames, t.Parts[0].Text) {
 			return n, fmt.Errorf("%s is not of the form {permission, configure, QUERY}", &t)
@@ -132,7 +132,7 @@ func parseCases(terms []erlang.Term) (n cases, err error) {
 		if err != nil {
 			return n, err
 		}
-		n.all = append(n.all, caseClause{t.Parts[0].Text, t.Parts[1].Text, part})
+		n.clauses = append(n.clauses, forClause{t.Parts[0].Text, t.Parts[1].Text, part})
 	}
 	return n, nil
 }
@@ -152,7 +152,7 @@ func parseValue(t *erlang.Term) (value, error) {
 		return parsePattern(&t.Parts[1])
 	case t.Kind == erlang.Tuple && len(t.Parts) == 3 && t.Parts[0].Text == "attribute":
 		dn, err := parsePattern(&t.Parts[1])
-		return attribute{dn, t.Parts[2].Text}, err
+		return attributeValue{dn, t.Parts[2].Text}, err
 	}
 	return nil, fmt.Errorf("%s is neither a string nor of the form %s", t, queryForms["attribute"])
 }
@@ -161,5 +161,5 @@ func parsePattern(t *erlang.Term) (pattern, error) {
 	if t.Kind != erlang.String {
 		return "", fmt.Errorf("%s is not a string in double quotes", t)
 	}
-	return pattern(t.Text), pattern(t.Text).check()
+	return pattern(t.Text), pattern(t.Text).checkVariables()
 }

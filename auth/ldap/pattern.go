@@ -17,10 +17,10 @@ type pattern string
 // variableNames lists all variables. Which of them are set depends on the query.
 var variableNames = strings.Fields("username user_dn ad_domain ad_user vhost resource name permission routing_key")
 
-var variable = regexp.MustCompile(`\$\{([^}]*)\}`)
+var variableRegexp = regexp.MustCompile(`\$\{([^}]*)\}`)
 
-func (p pattern) check() error {
-	for _, v := range variable.FindAllStringSubmatch(string(p), -1) {
+func (p pattern) checkVariables() error {
+	for _, v := range variableRegexp.FindAllStringSubmatch(string(p), -1) {
 		if !slices.Contains(variableNames, v[1]) {
 			return fmt.Errorf("%s in %q is not one of ${%s}", v[0], p, strings.Join(variableNames, "} ${"))
 		}
@@ -31,8 +31,8 @@ func (p pattern) check() error {
 // expand replaces each variable with its value, as transformed by escape.
 func (p pattern) expand(values map[string]string, escape func(variable, value, before string) string) (string, error) {
 	var out strings.Builder
-	at := 0
-	for _, v := range variable.FindAllStringSubmatchIndex(string(p), -1) {
+	pos := 0
+	for _, v := range variableRegexp.FindAllStringSubmatchIndex(string(p), -1) {
 		name := string(p[v[2]:v[3]])
 		value, ok := values[name]
 		switch {
@@ -41,11 +41,11 @@ func (p pattern) expand(values map[string]string, escape func(variable, value, b
 		case !ok:
 			return "", fmt.Errorf("${%s} in %q has no value in this query", name, p)
 		}
-		out.WriteString(string(p[at:v[0]]))
+		out.WriteString(string(p[pos:v[0]]))
 		out.WriteString(escape(name, value, string(p[:v[0]])))
-		at = v[1]
+		pos = v[1]
 	}
-	out.WriteString(string(p[at:]))
+	out.WriteString(string(p[pos:]))
 	return out.String(), nil
 }
 

@@ -59,8 +59,8 @@ func (p *pool) withConn(ctx context.Context, id identity, rebind bool, f func(*l
 		if err != nil {
 			return err
 		}
-		end, _ := ctx.Deadline()
-		c.SetTimeout(max(time.Until(end), time.Millisecond))
+		deadline, _ := ctx.Deadline()
+		c.SetTimeout(max(time.Until(deadline), time.Millisecond))
 		if err = c.bindAs(id, rebind); err == nil {
 			err = f(c.Conn)
 		}
@@ -104,12 +104,12 @@ func (c *conn) bindAs(id identity, rebind bool) error {
 func (p *pool) get(ctx context.Context, id identity) (c *conn, reused bool, err error) {
 	p.mu.Lock()
 	for len(p.idle) > 0 && c == nil {
-		at := slices.IndexFunc(p.idle, func(c *conn) bool { return c.boundAs == id })
-		if at < 0 {
-			at = len(p.idle) - 1
+		i := slices.IndexFunc(p.idle, func(c *conn) bool { return c.boundAs == id })
+		if i < 0 {
+			i = len(p.idle) - 1
 		}
-		c = p.idle[at]
-		p.idle = slices.Delete(p.idle, at, at+1)
+		c = p.idle[i]
+		p.idle = slices.Delete(p.idle, i, i+1)
 		if !c.idleTimer.Stop() || c.IsClosing() {
 			c = nil // it has timed out or is closing
 		}
@@ -157,8 +157,8 @@ func (p *pool) closeIdle() {
 func (p *pool) open(ctx context.Context) (*conn, error) {
 	var errs []error
 	for i, server := range p.config.Servers {
-		end, _ := ctx.Deadline()
-		dialCtx, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(len(p.config.Servers)-i))
+		deadline, _ := ctx.Deadline()
+		dialCtx, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(p.config.Servers)-i))
 		c, err := p.dial(dialCtx, server)
 		cancel()
 		if err == nil {
@@ -178,8 +178,8 @@ func (p *pool) dial(ctx context.Context, server string) (*ldap.Conn, error) {
 	if tlsConfig.ServerName == "" {
 		tlsConfig.ServerName = server
 	}
-	end, _ := ctx.Deadline()
-	raw.SetDeadline(end)
+	deadline, _ := ctx.Deadline()
+	raw.SetDeadline(deadline)
 	if p.config.UseSSL {
 		t := tls.Client(raw, tlsConfig)
 		if err := t.HandshakeContext(ctx); err != nil {

@@ -83,102 +83,102 @@ type queryEnv struct {
 
 // value is an expression that evaluates to a list of strings.
 type value interface {
-	get(env *queryEnv, expand expandFunc) ([]string, error)
+	evalStrings(env *queryEnv, expand expandFunc) ([]string, error)
 }
 
 // expandFunc is one of the expand methods of pattern.
 type expandFunc func(pattern, map[string]string) (string, error)
 
 type (
-	constant struct{ result bool }
-	exists   struct{ dn pattern }
-	inGroup  struct {
+	constantNode struct{ result bool }
+	existsNode   struct{ dn pattern }
+	inGroupNode  struct {
 		dn        pattern
 		attribute string
 	}
-	inGroupNested struct {
-		inGroup
+	inGroupNestedNode struct {
+		inGroupNode
 		scope int
 	}
-	not struct {
-		part node
-		text string
+	notNode struct {
+		operand node
+		text    string
 	}
-	and   struct{ parts []node }
-	or    struct{ parts []node }
-	cases struct{ all []caseClause } // "for" in RabbitMQ's syntax
-	// caseClause applies if variable equals value.
-	caseClause struct {
+	andNode struct{ operands []node }
+	orNode  struct{ operands []node }
+	forNode struct{ clauses []forClause } // "for" in RabbitMQ's syntax
+	// forClause applies if variable equals value.
+	forClause struct {
 		variable, value string
-		part            node
+		query           node
 	}
-	equals struct{ a, b value }
-	match  struct{ text, expression value }
+	equalsNode struct{ a, b value }
+	matchNode  struct{ text, expression value }
 
-	attribute struct {
+	attributeValue struct {
 		dn   pattern
 		name string
 	}
 )
 
-func (c constant) eval(*queryEnv) (string, error) {
+func (c constantNode) eval(*queryEnv) (string, error) {
 	if c.result {
 		return "", nil
 	}
 	return "the query is {constant, false}", nil
 }
 
-func (e exists) eval(env *queryEnv) (string, error) {
+func (e existsNode) eval(env *queryEnv) (string, error) {
 	dn, err := e.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	found, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter)
-	if err == nil && len(found) == 0 {
+	entries, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter)
+	if err == nil && len(entries) == 0 {
 		return fmt.Sprintf("%q does not exist", dn), nil
 	}
 	return "", err
 }
 
-func (g inGroup) eval(env *queryEnv) (string, error) {
+func (g inGroupNode) eval(env *queryEnv) (string, error) {
 	dn, err := g.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	found, err := env.search(dn, ldap.ScopeBaseObject, equalityFilter(g.attribute, env.userDN))
-	if err == nil && len(found) == 0 {
+	entries, err := env.search(dn, ldap.ScopeBaseObject, equalityFilter(g.attribute, env.userDN))
+	if err == nil && len(entries) == 0 {
 		return g.notMemberReason(env, dn), nil
 	}
 	return "", err
 }
 
-func (g inGroup) notMemberReason(env *queryEnv, dn string) string {
+func (g inGroupNode) notMemberReason(env *queryEnv, dn string) string {
 	return fmt.Sprintf("%q is not a %s of %q", env.userDN, g.attribute, dn)
 }
 
 // groupsMax limits the number of groups that a nested search visits.
 const groupsMax = 1000
 
-func (g inGroupNested) eval(env *queryEnv) (string, error) {
+func (g inGroupNestedNode) eval(env *queryEnv) (string, error) {
 	dn, err := g.dn.expandDN(env.values)
 	if err != nil {
 		return "", err
 	}
-	next := []string{env.userDN}
-	for at := 0; at < len(next); at++ {
-		if at == groupsMax {
+	queue := []string{env.userDN}
+	for i := 0; i < len(queue); i++ {
+		if i == groupsMax {
 			return "", fmt.Errorf("%q is in more than %d groups", env.userDN, groupsMax)
 		}
-		groups, err := env.search(env.groupBase, g.scope, equalityFilter(g.attribute, next[at]))
+		groups, err := env.search(env.groupBase, g.scope, equalityFilter(g.attribute, queue[i]))
 		if err != nil {
 			return "", err
 		}
-		for _, found := range groups {
-			if equalDN(found.DN, dn) {
+		for _, group := range groups {
+			if equalDN(group.DN, dn) {
 				return "", nil
 			}
-			if !slices.ContainsFunc(next, func(seen string) bool { return equalDN(seen, found.DN) }) {
-				next = append(next, found.DN)
+			if !slices.ContainsFunc(queue, func(seen string) bool { return equalDN(seen, group.DN) }) {
+				queue = append(queue, group.DN)
 			}
 		}
 	}
@@ -195,16 +195,16 @@ func equalDN(a, b string) bool {
 	return err == nil && err2 == nil && x.EqualFold(y)
 }
 
-func (n not) eval(env *queryEnv) (string, error) {
-	reason, err := n.part.eval(env)
+func (n notNode) eval(env *queryEnv) (string, error) {
+	reason, err := n.operand.eval(env)
 	if err != nil || reason != "" {
 		return "", err
 	}
 	return n.text + " is true", nil
 }
 
-func (n and) eval(env *queryEnv) (string, error) {
-	for _, p := range n.parts {
+func (n andNode) eval(env *queryEnv) (string, error) {
+	for _, p := range n.operands {
 		if reason, err := p.eval(env); err != nil || reason != "" {
 			return reason, err
 		}
@@ -212,10 +212,10 @@ func (n and) eval(env *queryEnv) (string, error) {
 	return "", nil
 }
 
-func (n or) eval(env *queryEnv) (string, error) {
+func (n orNode) eval(env *queryEnv) (string, error) {
 	var reasons []string
 	var errs []error
-	for _, p := range n.parts {
+	for _, p := range n.operands {
 		reason, err := p.eval(env)
 		if err == nil && reason == "" {
 			return "", nil
@@ -228,26 +228,26 @@ func (n or) eval(env *queryEnv) (string, error) {
 	return "no alternative matched: " + strings.Join(reasons, "; "), nil
 }
 
-func (n cases) eval(env *queryEnv) (string, error) {
-	for _, c := range n.all {
+func (n forNode) eval(env *queryEnv) (string, error) {
+	for _, c := range n.clauses {
 		if v, ok := env.values[c.variable]; ok && v == c.value {
-			return c.part.eval(env)
+			return c.query.eval(env)
 		} else if !ok {
 			return "", fmt.Errorf("%s has no value in this query", c.variable)
 		}
 	}
-	return "", fmt.Errorf("{for, …} has no clause for %s = %q", n.all[0].variable, env.values[n.all[0].variable])
+	return "", fmt.Errorf("{for, …} has no clause for %s = %q", n.clauses[0].variable, env.values[n.clauses[0].variable])
 }
 
-func (n equals) eval(a *queryEnv) (string, error) {
-	x, y, err := evalOperands(a, n.a, n.b, pattern.expandText)
+func (n equalsNode) eval(env *queryEnv) (string, error) {
+	x, y, err := evalOperands(env, n.a, n.b, pattern.expandText)
 	if err != nil || slices.ContainsFunc(x, func(s string) bool { return slices.Contains(y, s) }) {
 		return "", err
 	}
 	return fmt.Sprintf("%q is not %q", x, y), nil
 }
 
-func (n match) eval(env *queryEnv) (string, error) {
+func (n matchNode) eval(env *queryEnv) (string, error) {
 	texts, expressions, err := evalOperands(env, n.text, n.expression, pattern.expandRegexp)
 	if err != nil {
 		return "", err
@@ -266,27 +266,27 @@ func (n match) eval(env *queryEnv) (string, error) {
 
 // evalOperands evaluates x as plain text, and y with expand.
 func evalOperands(env *queryEnv, x, y value, expand expandFunc) (xs, ys []string, err error) {
-	if xs, err = x.get(env, pattern.expandText); err == nil {
-		ys, err = y.get(env, expand)
+	if xs, err = x.evalStrings(env, pattern.expandText); err == nil {
+		ys, err = y.evalStrings(env, expand)
 	}
 	return xs, ys, err
 }
 
-func (p pattern) get(env *queryEnv, expand expandFunc) ([]string, error) {
+func (p pattern) evalStrings(env *queryEnv, expand expandFunc) ([]string, error) {
 	s, err := expand(p, env.values)
 	return []string{s}, err
 }
 
-func (at attribute) get(env *queryEnv, _ expandFunc) (all []string, err error) {
-	dn, err := at.dn.expandDN(env.values)
+func (a attributeValue) evalStrings(env *queryEnv, _ expandFunc) (values []string, err error) {
+	dn, err := a.dn.expandDN(env.values)
 	if err != nil {
 		return nil, err
 	}
-	found, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter, at.name)
-	for _, e := range found {
-		all = append(all, e.GetEqualFoldAttributeValues(at.name)...)
+	entries, err := env.search(dn, ldap.ScopeBaseObject, matchAllFilter, a.name)
+	for _, e := range entries {
+		values = append(values, e.GetEqualFoldAttributeValues(a.name)...)
 	}
-	return all, err
+	return values, err
 }
 
 const matchAllFilter = "(objectClass=*)"

@@ -24,8 +24,8 @@ func TestParseQueryRoundTrip(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 			continue
 		}
-		if again, err := ParseQuery(q.String()); err != nil || again.String() != q.String() {
-			t.Errorf("%s formats as %s, which parses as %s, %v", text, q, again, err)
+		if reparsed, err := ParseQuery(q.String()); err != nil || reparsed.String() != q.String() {
+			t.Errorf("%s formats as %s, which parses as %s, %v", text, q, reparsed, err)
 		}
 	}
 }
@@ -120,9 +120,9 @@ func FuzzParseQuery(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := ParseQuery(q.String())
-		if err != nil || again.String() != q.String() {
-			t.Errorf("%q formats as %q, which parses as %q, %v", text, q, again, err)
+		reparsed, err := ParseQuery(q.String())
+		if err != nil || reparsed.String() != q.String() {
+			t.Errorf("%q formats as %q, which parses as %q, %v", text, q, reparsed, err)
 		}
 		q.root.eval(&queryEnv{values: userVariables(`d\u`), search: func(string, int, string, ...string) ([]*ldap.Entry, error) { return nil, nil }})
 	})

@@ -45,11 +45,11 @@ func New(o Options, log *slog.Logger) (*Backend, error) {
 	b := &Backend{servers: o.Servers, providers: map[string]*keyCache{}}
 	for i := range o.Providers {
 		p := &o.Providers[i]
-		w, err := newFetcher(p)
+		f, err := newFetcher(p)
 		if err != nil {
 			return nil, fmt.Errorf("auth_oauth2: %w", err)
 		}
-		k := &keyCache{provider: p, fetcher: w, log: log}
+		k := &keyCache{provider: p, fetcher: f, log: log}
 		if k.keys, err = p.readKeyFiles(); err != nil {
 			return nil, fmt.Errorf("auth_oauth2.signing_keys: %w", err)
 		}
@@ -87,35 +87,35 @@ func (b *Backend) Login(ctx context.Context, c mq.Credentials) (mq.User, error) 
 
 // Authorize derives the user's tags and rights from the token that was used to log in at another backend.
 func (b *Backend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
-	found, err := b.Login(ctx, c)
-	found.Name = user.Name
-	return found, err
+	authorized, err := b.Login(ctx, c)
+	authorized.Name = user.Name
+	return authorized, err
 }
 
 // keyFetchError means that a provider's signing keys could not be fetched.
 type keyFetchError struct{ err error }
 
-func (u *keyFetchError) Error() string { return "the token cannot be verified: " + u.err.Error() }
-func (u *keyFetchError) Unwrap() error { return u.err }
+func (e *keyFetchError) Error() string { return "the token cannot be verified: " + e.err.Error() }
+func (e *keyFetchError) Unwrap() error { return e.err }
 
 // verifyToken returns the claims of a valid token, and the resource server that it is for.
 func (b *Backend) verifyToken(ctx context.Context, token string) (claims, *Server, error) {
 	if len(token) > tokenBytesMax {
 		return nil, nil, fmt.Errorf("the token has %d bytes, the limit is %d", len(token), tokenBytesMax)
 	}
-	signed, err := jose.ParseSignedCompact(token, supportedAlgorithms())
-	if other := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &other) {
-		return nil, nil, fmt.Errorf("the token's signature algorithm %q is not supported", other.Got)
+	jws, err := jose.ParseSignedCompact(token, supportedAlgorithms())
+	if algorithmErr := (*jose.ErrUnexpectedSignatureAlgorithm)(nil); errors.As(err, &algorithmErr) {
+		return nil, nil, fmt.Errorf("the token's signature algorithm %q is not supported", algorithmErr.Got)
 	}
 	if err != nil {
 		return nil, nil, errors.New("the password is not a token (JWT)")
 	}
 	// The unverified audience is used only to select the keys that must have signed the token.
-	server, err := b.serverForAudience(decodeClaims(signed.UnsafePayloadWithoutVerification()))
+	server, err := b.serverForAudience(decodeClaims(jws.UnsafePayloadWithoutVerification()))
 	if err != nil {
 		return nil, nil, err
 	}
-	tokenClaims, err := b.keysFor(server).verify(ctx, signed)
+	tokenClaims, err := b.keysFor(server).verify(ctx, jws)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -130,28 +130,28 @@ func (b *Backend) keysFor(s *Server) *keyCache {
 }
 
 // verify returns the claims of a token that one of the keys has signed.
-func (k *keyCache) verify(ctx context.Context, signed *jose.JSONWebSignature) (claims, error) {
-	header := signed.Signatures[0].Header
+func (k *keyCache) verify(ctx context.Context, jws *jose.JSONWebSignature) (claims, error) {
+	header := jws.Signatures[0].Header
 	if !slices.Contains(k.provider.algorithms(), jose.SignatureAlgorithm(header.Algorithm)) {
 		return nil, fmt.Errorf("the token is signed with %s, which is not listed in auth_oauth2.algorithms", header.Algorithm)
 	}
-	name := cmp.Or(header.KeyID, k.provider.DefaultKey)
+	keyID := cmp.Or(header.KeyID, k.provider.DefaultKey)
 	for _, refresh := range []bool{false, true} { // on a mismatch, refresh: the provider may have replaced the key
-		found, err := k.find(ctx, name, refresh)
+		keys, err := k.findKeys(ctx, keyID, refresh)
 		if errors.Is(err, errUnknownKey) {
-			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", name, k.provider.displayName())
+			return nil, fmt.Errorf("the token is signed with the key %q, which %s does not have", keyID, k.provider.displayName())
 		}
 		if err != nil {
 			return nil, &keyFetchError{err}
 		}
-		for _, key := range found {
-			if payload, err := signed.Verify(key); err == nil {
+		for _, key := range keys {
+			if payload, err := jws.Verify(key); err == nil {
 				tokenClaims := decodeClaims(payload)
 				return tokenClaims, k.checkIssuer(tokenClaims)
 			}
 		}
 	}
-	return nil, fmt.Errorf("the token's signature does not match the key %q of %s", name, k.provider.displayName())
+	return nil, fmt.Errorf("the token's signature does not match the key %q of %s", keyID, k.provider.displayName())
 }
 
 // checkIssuer rejects a token from another issuer that uses the same keys, if VerifyIssuer is set.
@@ -219,28 +219,28 @@ func (b *Backend) serverForAudience(c claims) (*Server, error) {
 	return nil, fmt.Errorf("the token's audience (aud) is %s, expected %s", quoteNames(audience), quoteNames(ids))
 }
 
-// quotedMax limits the number of names in an error message.
-const quotedMax = 10
+// quotedNamesMax limits the number of names in an error message.
+const quotedNamesMax = 10
 
 // quoteNames formats names for an error message.
 func quoteNames(names []string) string {
 	if len(names) == 0 {
 		return "none"
 	}
-	text := fmt.Sprintf("%q", names[:min(len(names), quotedMax)])
-	if text = text[1 : len(text)-1]; len(names) > quotedMax {
-		text += fmt.Sprintf(" and %d more", len(names)-quotedMax)
+	text := fmt.Sprintf("%q", names[:min(len(names), quotedNamesMax)])
+	if text = text[1 : len(text)-1]; len(names) > quotedNamesMax {
+		text += fmt.Sprintf(" and %d more", len(names)-quotedNamesMax)
 	}
 	return text
 }
 
 // checkTime returns an error unless the token is valid at now.
 func (c claims) checkTime(now time.Time) error {
-	expiry, err := c.time("exp")
+	expiry, err := c.timestamp("exp")
 	if err != nil {
 		return err
 	}
-	notBefore, err := c.time("nbf")
+	notBefore, err := c.timestamp("nbf")
 	switch {
 	case err != nil:
 		return err

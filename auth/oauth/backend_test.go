@@ -58,11 +58,11 @@ func login(t *testing.T, b *Backend, token string) (mq.User, error) {
 // refusalReason returns the reason of err, which must be a refusal.
 func refusalReason(t *testing.T, err error) string {
 	t.Helper()
-	var refused *mq.Error
-	if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
+	var mqErr *mq.Error
+	if !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused {
 		t.Fatalf("got %v, want a refusal", err)
 	}
-	return refused.Why
+	return mqErr.Why
 }
 
 func TestLoginDerivesUserAndRightsFromToken(t *testing.T) {
@@ -89,8 +89,8 @@ func TestLoginDerivesUserAndRightsFromToken(t *testing.T) {
 
 func TestInvalidTokenReasons(t *testing.T) {
 	p, untrusted := oauthtest.New(issuer), oauthtest.New(issuer)
-	good := p.Token(nil)
-	head, rest, _ := strings.Cut(good, ".")
+	validToken := p.Token(nil)
+	head, rest, _ := strings.Cut(validToken, ".")
 	payload, signature, _ := strings.Cut(rest, ".")
 	encode := base64.RawURLEncoding.EncodeToString
 	secret := make([]byte, 32)
@@ -98,7 +98,7 @@ func TestInvalidTokenReasons(t *testing.T) {
 	for name, tt := range map[string]struct{ token, want string }{
 		"no token":                 {"guest", "is not a token"},
 		"empty":                    {"", "is not a token"},
-		"truncated":                {good[:len(good)-7], "signature does not match the key"},
+		"truncated":                {validToken[:len(validToken)-7], "signature does not match the key"},
 		"no signature":             {head + "." + payload, "is not a token"},
 		"alg none":                 {encode([]byte(`{"alg":"none"}`)) + "." + payload + ".", `"none" is not supported`},
 		"symmetric":                {oauthtest.Sign(map[string]any{"aud": "rabbitmq"}, jose.HS256, secret), `"HS256" is not supported`},
@@ -119,24 +119,24 @@ func TestInvalidTokenReasons(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, refusalReason(t, err), tt.want)
 		}
 	}
-	if _, err := login(t, b, good); err != nil {
+	if _, err := login(t, b, validToken); err != nil {
 		t.Errorf("valid token: %v", err)
 	}
 }
 
-func manyScopes() (all []string) {
+func manyScopes() (scopes []string) {
 	for i := range scopesMax + 1 {
-		all = append(all, "rabbitmq."+strconv.Itoa(i))
+		scopes = append(scopes, "rabbitmq."+strconv.Itoa(i))
 	}
-	return all
+	return scopes
 }
 
 func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := oauthtest.New(issuer)
 		b := newBackend(t, p)
-		old := p.Token(nil)
-		if _, err := login(t, b, old); err != nil {
+		oldKeyToken := p.Token(nil)
+		if _, err := login(t, b, oldKeyToken); err != nil {
 			t.Fatal(err)
 		}
 		p.Rotate()
@@ -145,7 +145,7 @@ func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 			t.Errorf("with a new key: %v", err)
 		}
 		for range 100 {
-			if _, err := login(t, b, old); !strings.Contains(refusalReason(t, err), "does not have") {
+			if _, err := login(t, b, oldKeyToken); !strings.Contains(refusalReason(t, err), "does not have") {
 				t.Errorf("with a key that was withdrawn: %v", err)
 			}
 		}
@@ -162,17 +162,17 @@ func TestCachedKeysUsedWhileProviderIsDown(t *testing.T) {
 		if _, err := login(t, b, p.Token(nil)); err != nil {
 			t.Fatal(err)
 		}
-		known := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
+		knownKeyToken := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
 		p.Rotate()
-		unknown := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
+		unknownKeyToken := p.Token(map[string]any{"exp": time.Now().Add(24 * time.Hour).Unix()})
 		b.defaultKeys.fetcher.client.Transport = hangingTransport{}
 		time.Sleep(2 * keysAgeMax)
 		begin := time.Now()
-		if _, err := login(t, b, known); err != nil || time.Since(begin) > 0 {
+		if _, err := login(t, b, knownKeyToken); err != nil || time.Since(begin) > 0 {
 			t.Errorf("with a known key after %s: %v", time.Since(begin), err)
 		}
-		var refused *mq.Error
-		if _, err := login(t, b, unknown); err == nil || errors.As(err, &refused) || !strings.Contains(err.Error(), issuer) {
+		var mqErr *mq.Error
+		if _, err := login(t, b, unknownKeyToken); err == nil || errors.As(err, &mqErr) || !strings.Contains(err.Error(), issuer) {
 			t.Errorf("with an unknown key: got %v, want a key fetch error", err)
 		}
 		if took := time.Since(begin); took > requestTimeout {
@@ -191,11 +191,11 @@ func (hangingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestKeysInFiles(t *testing.T) {
-	private, err := rsa.GenerateKey(rand.Reader, 2048)
+	privateKey, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
-	der, err := x509.MarshalPKIXPublicKey(private.Public())
+	der, err := x509.MarshalPKIXPublicKey(privateKey.Public())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,23 +207,23 @@ func TestKeysInFiles(t *testing.T) {
 		}
 		return file
 	}
-	public := write("public.pem", "PUBLIC KEY", der)
+	publicKeyFile := write("public.pem", "PUBLIC KEY", der)
 	tokenClaims := map[string]any{"aud": "rabbitmq", "exp": time.Now().Add(time.Hour).Unix(), "client_id": "app"}
-	named, nameless := oauthtest.Sign(tokenClaims, jose.RS256, jose.JSONWebKey{Key: private, KeyID: "one"}), oauthtest.Sign(tokenClaims, jose.PS256, private)
+	withKeyID, withoutKeyID := oauthtest.Sign(tokenClaims, jose.RS256, jose.JSONWebKey{Key: privateKey, KeyID: "one"}), oauthtest.Sign(tokenClaims, jose.PS256, privateKey)
 	servers := []Server{{ID: "rabbitmq"}}
 	for name, tt := range map[string]struct {
 		p     Provider
 		token string
 		want  string
 	}{
-		"matching key ID":          {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
-		"unknown key ID":           {Provider{KeyFiles: map[string]string{"two": public}}, named, `"one", which auth_oauth2.signing_keys does not have`},
-		"no key ID":                {Provider{KeyFiles: map[string]string{"two": public}}, nameless, ""},
-		"default key":              {Provider{KeyFiles: map[string]string{"one": public}, DefaultKey: "one"}, nameless, ""},
-		"unlisted algorithm":       {Provider{KeyFiles: map[string]string{"one": public}, Algorithms: []string{"RS256"}}, nameless, "signed with PS256, which is not listed in auth_oauth2.algorithms"},
-		"HMAC with the public key": {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.Sign(tokenClaims, jose.HS256, der), "is not supported"},
-		"untrusted signer":         {Provider{KeyFiles: map[string]string{"one": public}}, oauthtest.New(issuer).Token(nil), "does not have"},
-		"default claims":           {Provider{KeyFiles: map[string]string{"one": public}}, named, ""},
+		"matching key ID":          {Provider{KeyFiles: map[string]string{"one": publicKeyFile}}, withKeyID, ""},
+		"unknown key ID":           {Provider{KeyFiles: map[string]string{"two": publicKeyFile}}, withKeyID, `"one", which auth_oauth2.signing_keys does not have`},
+		"no key ID":                {Provider{KeyFiles: map[string]string{"two": publicKeyFile}}, withoutKeyID, ""},
+		"default key":              {Provider{KeyFiles: map[string]string{"one": publicKeyFile}, DefaultKey: "one"}, withoutKeyID, ""},
+		"unlisted algorithm":       {Provider{KeyFiles: map[string]string{"one": publicKeyFile}, Algorithms: []string{"RS256"}}, withoutKeyID, "signed with PS256, which is not listed in auth_oauth2.algorithms"},
+		"HMAC with the public key": {Provider{KeyFiles: map[string]string{"one": publicKeyFile}}, oauthtest.Sign(tokenClaims, jose.HS256, der), "is not supported"},
+		"untrusted signer":         {Provider{KeyFiles: map[string]string{"one": publicKeyFile}}, oauthtest.New(issuer).Token(nil), "does not have"},
+		"default claims":           {Provider{KeyFiles: map[string]string{"one": publicKeyFile}}, withKeyID, ""},
 	} {
 		b, err := New(Options{Servers: servers, Providers: []Provider{tt.p}}, slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -251,8 +251,8 @@ func TestKeysInFiles(t *testing.T) {
 
 func TestAudienceSelectsResourceServer(t *testing.T) {
 	p := oauthtest.New(issuer)
-	yes, api := true, "api:"
-	b := newBackend(t, p, Server{ID: "", Prefix: &api}, Server{ID: "blue", AdditionalScopes: "roles"}, Server{ID: "red", AnyAudience: &yes})
+	anyAudience, prefix := true, "api:"
+	b := newBackend(t, p, Server{ID: "", Prefix: &prefix}, Server{ID: "blue", AdditionalScopes: "roles"}, Server{ID: "red", AnyAudience: &anyAudience})
 	for _, tt := range []struct {
 		aud   any
 		scope string
@@ -311,9 +311,9 @@ func TestConcurrentRenewalsShareOneRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.defaultKeys.fetcher.client.Transport = handlerTransport{p}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 4 { // concurrent requests of one page; the provider accepts each refresh token once
-		all.Go(func() {
+		wg.Go(func() {
 			token, next, err := b.SignIn().Renew(t.Context(), "0")
 			if err != nil || next != "1" {
 				t.Errorf("got the refresh token %q, %v", next, err)
@@ -322,7 +322,7 @@ func TestConcurrentRenewalsShareOneRequest(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if _, _, err := b.SignIn().Renew(t.Context(), "0 again"); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
 		t.Errorf("invalid refresh token: err = %v, want invalid_grant", err)
 	}

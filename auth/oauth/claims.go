@@ -20,43 +20,43 @@ const umaScopesPath = "authorization.permissions.scopes"
 
 // scopes returns the scopes for a resource server, without its prefix.
 func (c claims) scopes(s *Server) ([]string, error) {
-	all := stringList(c["scope"])
+	rawScopes := stringList(c["scope"])
 	for _, path := range append(strings.Fields(s.AdditionalScopes), umaScopesPath) {
-		all = append(all, s.findScopes(map[string]any(c), path)...)
+		rawScopes = append(rawScopes, s.findScopes(map[string]any(c), path)...)
 	}
-	for _, alias := range all {
-		all = append(all, s.Aliases[alias]...)
+	for _, alias := range rawScopes {
+		rawScopes = append(rawScopes, s.Aliases[alias]...)
 	}
-	own := c.detailedScopes(s)
-	for _, text := range all {
+	serverScopes := c.authorizationDetailScopes(s)
+	for _, text := range rawScopes {
 		if text, ok := strings.CutPrefix(text, s.prefix()); ok {
-			own = append(own, text)
+			serverScopes = append(serverScopes, text)
 		}
 	}
-	slices.Sort(own)
-	own = slices.Compact(own)
-	if len(own) > scopesMax {
-		return nil, fmt.Errorf("the token has %d scopes that begin with %q, the limit is %d", len(own), s.prefix(), scopesMax)
+	slices.Sort(serverScopes)
+	serverScopes = slices.Compact(serverScopes)
+	if len(serverScopes) > scopesMax {
+		return nil, fmt.Errorf("the token has %d scopes that begin with %q, the limit is %d", len(serverScopes), s.prefix(), scopesMax)
 	}
-	return own, nil
+	return serverScopes, nil
 }
 
 // findScopes returns the scopes in a claim, or at a dotted path. A list on the path is searched element by
 // element. The final value may be a space-separated string, a list of strings, or a map from resource server
 // IDs to either.
-func (s *Server) findScopes(in any, path string) (all []string) {
-	switch in := in.(type) {
+func (s *Server) findScopes(claim any, path string) (scopes []string) {
+	switch in := claim.(type) {
 	case []any:
 		for _, v := range in {
-			all = append(all, s.findScopes(v, path)...)
+			scopes = append(scopes, s.findScopes(v, path)...)
 		}
 	case map[string]any:
 		if v, ok := in[path]; ok { // a claim's name may itself contain dots
 			if byServer, ok := v.(map[string]any); ok {
 				for _, text := range stringList(byServer[s.ID]) {
-					all = append(all, s.prefix()+text)
+					scopes = append(scopes, s.prefix()+text)
 				}
-				return all
+				return scopes
 			}
 			return stringList(v)
 		}
@@ -64,22 +64,22 @@ func (s *Server) findScopes(in any, path string) (all []string) {
 			return s.findScopes(in[first], rest)
 		}
 	}
-	return all
+	return scopes
 }
 
 // stringList returns the strings of a claim that is a list or a space-separated string.
-func stringList(v any) (all []string) {
+func stringList(v any) (list []string) {
 	switch v := v.(type) {
 	case string:
 		return strings.Fields(v)
 	case []any:
 		for _, e := range v {
 			if text, ok := e.(string); ok {
-				all = append(all, text)
+				list = append(list, text)
 			}
 		}
 	}
-	return all
+	return list
 }
 
 // username returns the first non-empty claim among names, "sub" and "client_id".
@@ -92,8 +92,8 @@ func (c claims) username(names []string) string {
 	return "unknown"
 }
 
-// time returns a timestamp claim, or the zero time if it is absent.
-func (c claims) time(name string) (time.Time, error) {
+// timestamp returns a timestamp claim, or the zero time if it is absent.
+func (c claims) timestamp(name string) (time.Time, error) {
 	v, ok := c[name]
 	if !ok {
 		return time.Time{}, nil

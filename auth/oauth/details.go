@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// detailedScopes translates the entries of a rich authorization request (RFC 9396) that are for a
+// authorizationDetailScopes translates the entries of a rich authorization request (RFC 9396) that are for a
 // resource server into scopes without their prefix.
-func (c claims) detailedScopes(s *Server) (all []string) {
+func (c claims) authorizationDetailScopes(s *Server) (scopes []string) {
 	details, _ := c["authorization_details"].([]any)
 	for _, d := range details {
 		detail, _ := d.(map[string]any)
@@ -23,17 +23,17 @@ func (c claims) detailedScopes(s *Server) (all []string) {
 			}
 			for _, action := range []string{"configure", "write", "read"} {
 				if slices.Contains(actions, action) {
-					all = append(all, action+":"+resource)
+					scopes = append(scopes, action+":"+resource)
 				}
 			}
 			for _, tag := range []string{"administrator", "monitoring", "policymaker", "management"} {
 				if slices.Contains(actions, tag) {
-					all = append(all, tagPrefix+tag)
+					scopes = append(scopes, tagPrefix+tag)
 				}
 			}
 		}
 	}
-	return all
+	return scopes
 }
 
 // stringOrList returns the strings of a list, or a single string without splitting it.
@@ -51,8 +51,8 @@ func stringOrList(v any) []string {
 func parseLocation(location, cluster string) (resource string, ok bool) {
 	attributes := map[string]string{}
 	for part := range strings.SplitSeq(strings.TrimSuffix(location, "/"), "/") {
-		name, value, named := strings.Cut(part, ":")
-		if !named && len(attributes) == 0 {
+		name, value, hasColon := strings.Cut(part, ":")
+		if !hasColon && len(attributes) == 0 {
 			continue
 		}
 		if value == "" || attributes[name] != "" || !slices.Contains([]string{"cluster", "vhost", "queue", "exchange", "routing-key"}, name) {

@@ -64,8 +64,8 @@ type discoveryDocument struct {
 
 // discover fetches the provider's discovery document, applies the configured overrides and validates its
 // URLs.
-func (w *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocument, err error) {
-	if err := w.getJSON(ctx, p.discoveryURL(), &d); err != nil {
+func (f *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocument, err error) {
+	if err := f.getJSON(ctx, p.discoveryURL(), &d); err != nil {
 		return d, err
 	}
 	d.AuthorizationEndpoint = cmp.Or(p.AuthorizationEndpoint, d.AuthorizationEndpoint)
@@ -82,13 +82,13 @@ func (w *fetcher) discover(ctx context.Context, p *Provider) (d discoveryDocumen
 }
 
 // getJSON fetches address and decodes the response into dst.
-func (w *fetcher) getJSON(ctx context.Context, address string, dst any) error {
+func (f *fetcher) getJSON(ctx context.Context, address string, dst any) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return err
 	}
 	r.Header.Set("Accept", "application/json")
-	resp, err := w.client.Do(r)
+	resp, err := f.client.Do(r)
 	if err != nil {
 		return err // already includes the URL
 	}

@@ -8,11 +8,11 @@ import (
 )
 
 func TestCertificateChainDepthLimit(t *testing.T) {
-	w, err := newFetcher(&Provider{Depth: new(1)})
+	f, err := newFetcher(&Provider{Depth: new(1)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	verify := w.client.Transport.(*http.Transport).TLSClientConfig.VerifyConnection
+	verify := f.client.Transport.(*http.Transport).TLSClientConfig.VerifyConnection
 	for length, accepted := range map[int]bool{2: true, 3: true, 4: false} { // the length includes the leaf and the root
 		err := verify(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{make([]*x509.Certificate, length)}})
 		if (err == nil) != accepted {

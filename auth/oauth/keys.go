@@ -43,18 +43,18 @@ type keyCache struct {
 	fetchedAt   time.Time         // when keys were fetched; guarded by mu
 	issuer      string            // from the discovery document, once fetched; guarded by mu
 	lastAttempt time.Time         // guarded by mu
-	refreshing  chan struct{}     // closed when the running refresh ends; nil if there is none; guarded by mu
+	refreshDone chan struct{}     // closed when the running refresh ends; nil if there is none; guarded by mu
 	lastErr     error             // the error of the last refresh; guarded by mu
 }
 
 // errUnknownKey means that a provider has no key with the requested ID.
 var errUnknownKey = errors.New("the provider has no such key")
 
-// find returns the keys with the given ID, or all keys if name is empty. If there are none, or if refresh is
+// findKeys returns the keys with the given ID, or all keys if name is empty. If there are none, or if refresh is
 // set, it first fetches the keys again, subject to refreshIntervalMin.
-func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.JSONWebKey, error) {
+func (k *keyCache) findKeys(ctx context.Context, keyID string, refresh bool) ([]jose.JSONWebKey, error) {
 	k.mu.Lock()
-	found := keysWithID(k.keys, name)
+	found := keysWithID(k.keys, keyID)
 	useCached := len(found) > 0 && !refresh
 	if useCached && time.Since(k.fetchedAt) < keysAgeMax {
 		k.mu.Unlock()
@@ -72,7 +72,7 @@ func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if found = keysWithID(k.keys, name); len(found) > 0 {
+	if found = keysWithID(k.keys, keyID); len(found) > 0 {
 		return found, nil
 	}
 	if k.lastErr != nil {
@@ -84,51 +84,51 @@ func (k *keyCache) find(ctx context.Context, name string, refresh bool) ([]jose.
 // startRefreshLocked starts fetching the keys, unless a fetch is running or started recently. It returns a
 // channel that is closed when no fetch is running. The caller holds mu.
 func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
-	if k.refreshing != nil {
-		return k.refreshing
+	if k.refreshDone != nil {
+		return k.refreshDone
 	}
 	done := make(chan struct{})
 	if time.Since(k.lastAttempt) < refreshIntervalMin {
 		close(done)
 		return done
 	}
-	k.lastAttempt, k.refreshing = time.Now(), done
+	k.lastAttempt, k.refreshDone = time.Now(), done
 	// Other logins may wait for the result, so the fetch is not cancelled with this login. It has its own
 	// timeout.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	go func() {
 		defer cancel()
-		fetched, err := k.load(ctx)
+		keys, err := k.loadKeys(ctx)
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.lastErr = err; err == nil {
-			k.keys, k.fetchedAt = fetched, time.Now()
+			k.keys, k.fetchedAt = keys, time.Now()
 		} else {
 			k.log.Warn("failed to fetch the token signing keys; the previous keys remain in use", "keys", len(k.keys), "err", err)
 		}
-		k.refreshing = nil
+		k.refreshDone = nil
 		close(done)
 	}()
 	return done
 }
 
 // keysWithID returns the keys with the given ID, or all keys if name is empty.
-func keysWithID(all []jose.JSONWebKey, name string) []jose.JSONWebKey {
-	if name == "" {
-		return all
+func keysWithID(keys []jose.JSONWebKey, keyID string) []jose.JSONWebKey {
+	if keyID == "" {
+		return keys
 	}
 	var found []jose.JSONWebKey
-	for _, key := range all {
-		if key.KeyID == name {
+	for _, key := range keys {
+		if key.KeyID == keyID {
 			found = append(found, key)
 		}
 	}
 	return found
 }
 
-// load reads the key files and fetches the keys that the provider publishes.
-func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
-	all, err := k.provider.readKeyFiles()
+// loadKeys reads the key files and fetches the keys that the provider publishes.
+func (k *keyCache) loadKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
+	keys, err := k.provider.readKeyFiles()
 	if err != nil {
 		return nil, err
 	}
@@ -146,26 +146,26 @@ func (k *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
 		}
 	}
 	if address == "" {
-		return all, nil
+		return keys, nil
 	}
-	var published struct{ Keys []json.RawMessage }
-	if err := k.fetcher.getJSON(ctx, address, &published); err != nil {
+	var keySet struct{ Keys []json.RawMessage }
+	if err := k.fetcher.getJSON(ctx, address, &keySet); err != nil {
 		return nil, err
 	}
-	for _, raw := range published.Keys[:min(len(published.Keys), keysMax)] {
+	for _, raw := range keySet.Keys[:min(len(keySet.Keys), keysMax)] {
 		var key jose.JSONWebKey
 		// Skip keys of unsupported types, private and symmetric keys, and encryption keys.
 		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
-			all = append(all, key)
+			keys = append(keys, key)
 		}
 	}
-	if len(all) == 0 {
+	if len(keys) == 0 {
 		return nil, fmt.Errorf("%s has no public key for verifying signatures", address)
 	}
-	return all, nil
+	return keys, nil
 }
 
-func (p *Provider) readKeyFiles() (all []jose.JSONWebKey, err error) {
+func (p *Provider) readKeyFiles() (keys []jose.JSONWebKey, err error) {
 	for name, file := range p.KeyFiles {
 		b, err := textfile.Read(file, keyFileBytesMax)
 		if err != nil {
@@ -175,9 +175,9 @@ func (p *Provider) readKeyFiles() (all []jose.JSONWebKey, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		all = append(all, jose.JSONWebKey{Key: key, KeyID: name})
+		keys = append(keys, jose.JSONWebKey{Key: key, KeyID: name})
 	}
-	return all, nil
+	return keys, nil
 }
 
 // parseKey parses a PEM-encoded public key or certificate.
@@ -206,11 +206,11 @@ func (p *Provider) algorithms() []jose.SignatureAlgorithm {
 	if len(p.Algorithms) == 0 {
 		return supportedAlgorithms()
 	}
-	var all []jose.SignatureAlgorithm
+	var algorithms []jose.SignatureAlgorithm
 	for _, name := range p.Algorithms {
-		all = append(all, jose.SignatureAlgorithm(name))
+		algorithms = append(algorithms, jose.SignatureAlgorithm(name))
 	}
-	return all
+	return algorithms
 }
 
 // supportedAlgorithms returns the asymmetric algorithms. With a symmetric one, any verifier could also forge

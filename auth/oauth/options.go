@@ -99,7 +99,7 @@ func (o Options) Validate() error {
 		return err
 	}
 	if o.SignIn.Enabled {
-		_, err := o.SignIn.resolveProvider(o.provider(o.Servers[0].Provider))
+		_, err := o.SignIn.resolveProvider(o.findProvider(o.Servers[0].Provider))
 		return err
 	}
 	return nil
@@ -131,8 +131,8 @@ func (o *Options) normalize() error {
 	defaults := &o.Servers[0]
 	for i := range o.Servers {
 		s := &o.Servers[i]
-		s.inherit(defaults)
-		if o.provider(s.Provider) == nil {
+		s.inheritDefaults(defaults)
+		if o.findProvider(s.Provider) == nil {
 			return fmt.Errorf("auth_oauth2: unknown provider %q, referenced by %q", s.Provider, s.ID)
 		}
 	}
@@ -142,7 +142,7 @@ func (o *Options) normalize() error {
 	return nil
 }
 
-func (s *Server) inherit(defaults *Server) {
+func (s *Server) inheritDefaults(defaults *Server) {
 	if s.Provider == "" {
 		s.Provider = defaults.Provider
 	}
@@ -166,8 +166,8 @@ func (s *Server) inherit(defaults *Server) {
 	}
 }
 
-// provider returns the named provider, the default if name is empty, or nil.
-func (o *Options) provider(name string) *Provider {
+// findProvider returns the named provider, the default if name is empty, or nil.
+func (o *Options) findProvider(name string) *Provider {
 	if name == "" {
 		return &o.Providers[0]
 	}

@@ -13,7 +13,7 @@ type rights struct {
 	tags      []string
 	rawScopes []string // the unparsed scopes, for error messages
 	prefix    string
-	until     time.Time
+	expiry    time.Time
 }
 
 func newRights(tokenClaims claims, s *Server) (*rights, error) {
@@ -22,7 +22,7 @@ func newRights(tokenClaims claims, s *Server) (*rights, error) {
 		return nil, err
 	}
 	r := &rights{rawScopes: rawScopes, prefix: s.prefix()}
-	if r.until, err = tokenClaims.time("exp"); err != nil {
+	if r.expiry, err = tokenClaims.timestamp("exp"); err != nil {
 		return nil, err
 	}
 	for _, text := range rawScopes {
@@ -38,7 +38,7 @@ func newRights(tokenClaims claims, s *Server) (*rights, error) {
 }
 
 // Until returns the token's expiry time.
-func (r *rights) Until() time.Time { return r.until }
+func (r *rights) Until() time.Time { return r.expiry }
 
 // Enter allows access to a vhost if any scope matches it.
 func (r *rights) Enter(vhost string) error {

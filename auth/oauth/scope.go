@@ -37,23 +37,23 @@ type pattern string
 
 // matches reports whether a pattern matches a name in a vhost.
 func (p pattern) matches(name, vhost string) bool {
-	runs := strings.Split(strings.ReplaceAll(string(p), vhostVariable, url.QueryEscape(vhost)), "*")
-	for i, run := range runs {
+	literals := strings.Split(strings.ReplaceAll(string(p), vhostVariable, url.QueryEscape(vhost)), "*")
+	for i, literal := range literals {
 		var err error
-		if runs[i], err = url.QueryUnescape(run); err != nil {
+		if literals[i], err = url.QueryUnescape(literal); err != nil {
 			return false
 		}
 	}
-	first, last := runs[0], runs[len(runs)-1]
-	if len(runs) == 1 {
+	first, last := literals[0], literals[len(literals)-1]
+	if len(literals) == 1 {
 		return name == first
 	}
 	if len(name) < len(first)+len(last) || !strings.HasPrefix(name, first) || !strings.HasSuffix(name, last) {
 		return false
 	}
 	name = name[len(first) : len(name)-len(last)]
-	for _, run := range runs[1 : len(runs)-1] {
-		_, rest, found := strings.Cut(name, run)
+	for _, literal := range literals[1 : len(literals)-1] {
+		_, rest, found := strings.Cut(name, literal)
 		if !found {
 			return false
 		}
@@ -68,14 +68,14 @@ func expandClaims(text string, c claims) (string, bool) {
 	var b strings.Builder
 	for {
 		before, rest, found := strings.Cut(text, "{")
-		name, after, closed := strings.Cut(rest, "}")
+		name, after, hasClosingBrace := strings.Cut(rest, "}")
 		b.WriteString(before)
 		if !found {
 			return b.String(), true
 		}
 		value, isString := c[name].(string)
 		switch {
-		case !closed:
+		case !hasClosingBrace:
 			return "", false
 		case "{"+name+"}" == vhostVariable:
 			b.WriteString(vhostVariable) // expanded by matches

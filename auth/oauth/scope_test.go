@@ -58,7 +58,7 @@ func TestScopeMatching(t *testing.T) {
 }
 
 func TestScopeLocations(t *testing.T) {
-	for _, tt := range []struct{ name, token, additional, want string }{
+	for _, tt := range []struct{ name, token, additionalScopes, want string }{
 		{"text", `{"scope": "openid r.a r.b"}`, "", "a b"},
 		{"a list with duplicates", `{"scope": ["r.b", "r.a", "r.b", 7]}`, "", "a b"},
 		{"none", `{}`, "roles", ""},
@@ -71,7 +71,7 @@ func TestScopeLocations(t *testing.T) {
 		{"a path into a string", `{"a": "r.b"}`, "a.b.c", ""},
 	} {
 		c := decodeClaims([]byte(tt.token))
-		got, err := c.scopes(&Server{ID: "r", AdditionalScopes: tt.additional, Aliases: map[string][]string{"admin": {"r.a", "r.c"}}})
+		got, err := c.scopes(&Server{ID: "r", AdditionalScopes: tt.additionalScopes, Aliases: map[string][]string{"admin": {"r.a", "r.c"}}})
 		if err != nil || strings.Join(got, " ") != tt.want {
 			t.Errorf("%s: got %q, %v, want %q", tt.name, got, err, tt.want)
 		}

@@ -87,7 +87,7 @@ func (s *SignIn) Finish(ctx context.Context, redirectURL, code, verifier string)
 }
 
 // Renew exchanges a refresh token for a new access token and the next refresh token.
-func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, next string, err error) {
+func (s *SignIn) Renew(ctx context.Context, refreshToken string) (token, nextRefreshToken string, err error) {
 	s.mu.Lock()
 	renew, ok := s.renewals[refreshToken]
 	if !ok {
@@ -137,9 +137,9 @@ func (s *SignIn) withHTTPClient(ctx context.Context) context.Context {
 	return context.WithValue(ctx, oauth2.HTTPClient, s.fetcher.client)
 }
 
-func authCodeOptions(query url.Values) (all []oauth2.AuthCodeOption) {
+func authCodeOptions(query url.Values) (options []oauth2.AuthCodeOption) {
 	for name := range query {
-		all = append(all, oauth2.SetAuthURLParam(name, query.Get(name)))
+		options = append(options, oauth2.SetAuthURLParam(name, query.Get(name)))
 	}
-	return all
+	return options
 }

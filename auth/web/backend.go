@@ -32,8 +32,8 @@ type Config struct {
 
 const (
 	responseBytesMax = 64 << 10
-	// idleMax is the maximum number of idle connections.
-	idleMax = 32
+	// idleConnsMax is the maximum number of idle connections.
+	idleConnsMax = 32
 )
 
 // Validate returns all errors in c. If authorize is set, the authorization URLs are required.
@@ -41,9 +41,9 @@ func (c *Config) Validate(authorize bool) error {
 	var errs []error
 	for _, p := range []struct {
 		key, url string
-		needed   bool
+		required bool
 	}{{"user_path", c.User, true}, {"vhost_path", c.VHost, authorize}, {"resource_path", c.Resource, authorize}, {"topic_path", c.Topic, authorize}} {
-		if p.url == "" && !p.needed {
+		if p.url == "" && !p.required {
 			continue
 		}
 		if u, err := url.Parse(p.url); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -69,7 +69,7 @@ func New(c Config, tlsConfig *tls.Config) *Backend {
 			DialContext:         (&net.Dialer{Timeout: c.ConnectTimeout}).DialContext,
 			TLSHandshakeTimeout: c.ConnectTimeout,
 			TLSClientConfig:     tlsConfig,
-			MaxIdleConnsPerHost: idleMax,
+			MaxIdleConnsPerHost: idleConnsMax,
 			IdleConnTimeout:     time.Minute,
 		},
 	}}

@@ -135,9 +135,9 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 	var conns atomic.Int32
 	var replaced atomic.Bool
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old := r.Context().Value(connNumberKey{}).(int32) <= concurrency; old && replaced.Load() {
+		if isOldConn := r.Context().Value(connNumberKey{}).(int32) <= concurrency; isOldConn && replaced.Load() {
 			<-r.Context().Done()
-		} else if old {
+		} else if isOldConn {
 			arrived.Done()
 			arrived.Wait() // block all requests, so that each uses its own connection
 		}
@@ -154,15 +154,15 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 		_, err := b.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 		return err
 	}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range concurrency {
-		all.Go(func() {
+		wg.Go(func() {
 			if err := login(t.Context()); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	replaced.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
@@ -175,17 +175,17 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 }
 
 func TestUnreachableServerErrorOmitsCredentials(t *testing.T) {
-	hung := make(chan struct{})
-	slow := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-hung }))
-	defer slow.Close()
-	defer close(hung)
-	down := httptest.NewServer(nil)
-	down.Close()
-	for _, tt := range []struct{ url, want string }{{slow.URL, "no response within"}, {down.URL, "refused"}} {
+	release := make(chan struct{})
+	slowServer := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
+	defer slowServer.Close()
+	defer close(release)
+	stoppedServer := httptest.NewServer(nil)
+	stoppedServer.Close()
+	for _, tt := range []struct{ url, want string }{{slowServer.URL, "no response within"}, {stoppedServer.URL, "refused"}} {
 		c := Config{User: tt.url + "/user", Timeout: 50 * time.Millisecond, ConnectTimeout: time.Minute}
 		_, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
-		var refused *mq.Error
-		if err == nil || errors.As(err, &refused) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), tt.url) {
+		var mqErr *mq.Error
+		if err == nil || errors.As(err, &mqErr) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), tt.url) {
 			t.Errorf("got %v, want %q", err, tt.want)
 		}
 		if err != nil && (strings.Contains(err.Error(), "secret") || strings.Contains(err.Error(), "ann")) {
@@ -215,10 +215,10 @@ func TestConfigValidate(t *testing.T) {
 
 func TestRedirectIsNotFollowed(t *testing.T) {
 	other := newFakeServer(t, nil)
-	moved := httptest.NewServer(http.RedirectHandler(other.URL+"/user", http.StatusTemporaryRedirect))
-	defer moved.Close()
+	redirectServer := httptest.NewServer(http.RedirectHandler(other.URL+"/user", http.StatusTemporaryRedirect))
+	defer redirectServer.Close()
 	for _, post := range []bool{false, true} {
-		c := Config{User: moved.URL + "/user", Post: post, Timeout: time.Minute, ConnectTimeout: time.Minute}
+		c := Config{User: redirectServer.URL + "/user", Post: post, Timeout: time.Minute, ConnectTimeout: time.Minute}
 		_, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
 		if err == nil || !strings.Contains(err.Error(), "responded with 307 Temporary Redirect") {
 			t.Errorf("got %v, want the redirect status", err)

@@ -29,9 +29,9 @@ type Provider struct {
 	keyRequests int             // guarded by mu
 	// Claims are the claims of the tokens that the token endpoint issues. They must be set before the first
 	// login.
-	Claims       map[string]any
-	challenges   map[string]string // PKCE challenge by authorization code; guarded by mu
-	refreshToken int               // the last one issued; guarded by mu
+	Claims           map[string]any
+	challenges       map[string]string // PKCE challenge by authorization code; guarded by mu
+	lastRefreshToken int               // the last one issued; guarded by mu
 }
 
 // New returns a provider with one key.
@@ -43,13 +43,13 @@ func New(issuer string) *Provider {
 
 // Rotate replaces the key.
 func (p *Provider) Rotate() {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	privateKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		panic(err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.key = jose.JSONWebKey{Key: private, KeyID: rand.Text(), Algorithm: string(jose.ES256), Use: "sig"}
+	p.key = jose.JSONWebKey{Key: privateKey, KeyID: rand.Text(), Algorithm: string(jose.ES256), Use: "sig"}
 }
 
 // KeyRequests returns the number of requests for the key set.
@@ -114,7 +114,7 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/authorize":
 		p.authorize(w, r)
 	case "/token":
-		p.grant(w, r)
+		p.issueTokens(w, r)
 	default:
 		http.NotFound(w, r)
 	}
@@ -130,8 +130,8 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, q.Get("redirect_uri")+"?"+params.Encode(), http.StatusFound)
 }
 
-// grant issues tokens for a code with its PKCE verifier, or for the latest refresh token.
-func (p *Provider) grant(w http.ResponseWriter, r *http.Request) {
+// issueTokens issues tokens for a code with its PKCE verifier, or for the latest refresh token.
+func (p *Provider) issueTokens(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	var valid bool
 	switch r.FormValue("grant_type") {
@@ -140,17 +140,17 @@ func (p *Provider) grant(w http.ResponseWriter, r *http.Request) {
 		valid = p.challenges[r.FormValue("code")] == base64.RawURLEncoding.EncodeToString(sum[:])
 		delete(p.challenges, r.FormValue("code"))
 	case "refresh_token":
-		valid = r.FormValue("refresh_token") == strconv.Itoa(p.refreshToken)
+		valid = r.FormValue("refresh_token") == strconv.Itoa(p.lastRefreshToken)
 	}
-	p.refreshToken++
-	next := strconv.Itoa(p.refreshToken)
+	p.lastRefreshToken++
+	refreshToken := strconv.Itoa(p.lastRefreshToken)
 	p.mu.Unlock()
 	if !valid {
 		w.WriteHeader(http.StatusBadRequest)
 		writeJSON(w, map[string]string{"error": "invalid_grant"})
 		return
 	}
-	writeJSON(w, map[string]any{"access_token": p.Token(p.Claims), "token_type": "Bearer", "refresh_token": next})
+	writeJSON(w, map[string]any{"access_token": p.Token(p.Claims), "token_type": "Bearer", "refresh_token": refreshToken})
 }
 
 func writeJSON(w http.ResponseWriter, v any) {
