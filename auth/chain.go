@@ -36,7 +36,8 @@ func (c Chain) Login(ctx context.Context, creds mq.Credentials) (mq.User, error)
 	return user, err
 }
 
-// login is like Login, and also returns the error of a step that could not decide, if any.
+// login authenticates a user as Login does, and also returns the error of a backend that could not decide, if
+// any.
 func (c Chain) login(ctx context.Context, creds mq.Credentials) (_ mq.User, backendErr, _ error) {
 	var reasons []string
 	var mqErr *mq.Error

@@ -11,9 +11,9 @@ import (
 	"warren/mq"
 )
 
-// Login throttling. After undelayedFailures wrong passwords, each attempt is delayed, and the delay doubles with
-// each failure. An attempt that would wait longer than waitMax is refused immediately, because a login must
-// finish within a few seconds. The count expires failuresTTL after the last failure.
+// Login throttling. After undelayedFailures wrong passwords, each attempt is delayed, and the delay doubles
+// with each failure. An attempt that would wait longer than waitMax is refused immediately, because a login
+// must finish within a few seconds. The count expires failuresTTL after the last failure.
 const (
 	undelayedFailures = 10
 	initialWait       = 100 * time.Millisecond

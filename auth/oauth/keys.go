@@ -50,8 +50,8 @@ type keyCache struct {
 // errUnknownKey means that a provider has no key with the requested ID.
 var errUnknownKey = errors.New("the provider has no such key")
 
-// findKeys returns the keys with the given ID, or all keys if name is empty. If there are none, or if refresh is
-// set, it first fetches the keys again, subject to refreshIntervalMin.
+// findKeys returns the keys with the given ID, or all keys if keyID is empty. If there are none, or if
+// refresh is set, it first fetches the keys again, subject to refreshIntervalMin.
 func (k *keyCache) findKeys(ctx context.Context, keyID string, refresh bool) ([]jose.JSONWebKey, error) {
 	k.mu.Lock()
 	found := keysWithID(k.keys, keyID)
@@ -112,7 +112,7 @@ func (k *keyCache) startRefreshLocked(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// keysWithID returns the keys with the given ID, or all keys if name is empty.
+// keysWithID returns the keys with the given ID, or all keys if keyID is empty.
 func keysWithID(keys []jose.JSONWebKey, keyID string) []jose.JSONWebKey {
 	if keyID == "" {
 		return keys

@@ -32,8 +32,7 @@ type Config struct {
 
 const (
 	responseBytesMax = 64 << 10
-	// idleConnsMax is the maximum number of idle connections.
-	idleConnsMax = 32
+	idleConnsMax     = 32
 )
 
 // Validate returns all errors in c. If authorize is set, the authorization URLs are required.

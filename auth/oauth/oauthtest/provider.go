@@ -31,7 +31,7 @@ type Provider struct {
 	// login.
 	Claims           map[string]any
 	challenges       map[string]string // PKCE challenge by authorization code; guarded by mu
-	lastRefreshToken int               // the last one issued; guarded by mu
+	lastRefreshToken int               // guarded by mu
 }
 
 // New returns a provider with one key.
