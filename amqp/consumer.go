@@ -116,7 +116,7 @@ func (s *slot) handleConsume(m *wire.BasicConsume) error {
 	k := &consumer{out: s.conn.out, ch: s.ch, tag: m.ConsumerTag, noAck: m.NoAck, supportsCancelNotify: s.conn.caps.consumerCancelNotify,
 		lineageHash: s.ch.link.lineageHash, resizeLock: make(chan struct{}, 1)}
 	if !k.noAck {
-		spec.Credit = uint32(s.ch.deliveries.globalPrefetch) // only the slot's owner changes limit
+		spec.Credit = uint32(s.ch.deliveries.globalPrefetch) // only the slot's owner changes globalPrefetch
 	}
 	k.credit = credit{spec.Prefetch, spec.Credit}
 	k.brokerCredit = k.credit

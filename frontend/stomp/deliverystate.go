@@ -24,7 +24,7 @@ type deliveryState struct {
 type unackedDelivery struct {
 	subscription *subscription
 	tag          uint64
-	next         *unackedDelivery // see subscription.oldest
+	next         *unackedDelivery // see subscription.oldestUnacked
 	// claimed is set by the writer before it sends the message, or by the code that returns the message to its
 	// queue. Only the first to set it proceeds.
 	claimed atomic.Bool
