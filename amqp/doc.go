@@ -12,7 +12,7 @@
 //
 // Locks:
 //   - The writeQueue's lock guards the queued output, and the consumers and deliveries of all channels.
-//   - confirms.mu guards one channel's publish outcomes.
+//   - confirmTracker.mu guards one channel's publish outcomes.
 //   - slot.mu guards one slot's backlog and memory reservations.
 //   - consumer.resizeLock serializes credit updates to the broker. It is taken before the writeQueue's lock.
 //
