@@ -52,11 +52,11 @@ type As struct {
 
 // Dial tries the URIs in random order, and returns the first connection with its URI.
 // The connection closes when ctx ends.
-func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, as As) (*client.Conn, uri.URI, error) {
+func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, id As) (*client.Conn, uri.URI, error) {
 	err := errors.New("the link has no URI")
 	for _, i := range rand.Perm(len(uris)) {
 		var c *client.Conn
-		if c, err = d.dial(ctx, uris[i], as); err == nil {
+		if c, err = d.dial(ctx, uris[i], id); err == nil {
 			go closeOnCancel(ctx, c)
 			return c, uris[i], nil
 		}
@@ -73,7 +73,7 @@ func closeOnCancel(ctx context.Context, c *client.Conn) {
 	}
 }
 
-func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, error) {
+func (d *Dialer) dial(ctx context.Context, u uri.URI, id As) (*client.Conn, error) {
 	o, rules := u.Options(), d.Rules()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(o.ConnectTimeout, timeoutDefault))
 	defer cancel()
@@ -81,22 +81,22 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, erro
 		return nil, err
 	}
 	config := client.Config{
-		VHost: u.VHost(), User: cmp.Or(o.User, "guest"), Password: cmp.Or(o.Password, "guest"), Name: as.Name,
+		VHost: u.VHost(), User: cmp.Or(o.User, "guest"), Password: cmp.Or(o.Password, "guest"), Name: id.Name,
 		Mechanisms: o.Mechanisms, Heartbeat: o.Heartbeat, FrameMax: o.FrameMax, ChannelMax: o.ChannelMax, Serial: d.serial.Add(1),
 		Memory: d.Memory,
 	}
 	if u.IsLocal() {
 		config.Heartbeat = -1 // the connection cannot fail silently
-		return client.Open(ctx, d.dialLocal(u, as), config)
+		return client.Open(ctx, d.dialLocal(u, id), config)
 	}
-	if c, named := rules.Credentials[o.Credentials]; named {
+	if c, hasCredentials := rules.Credentials[o.Credentials]; hasCredentials {
 		password, err := textfile.Read(c.PasswordFile, passwordBytesMax)
 		if err != nil {
 			return nil, fmt.Errorf("reading the password of the credentials %q: %w", o.Credentials, err)
 		}
 		config.User, config.Password = c.User, strings.TrimRight(string(password), "\r\n")
 	}
-	nc, err := d.dialRemote(ctx, u, rules, as)
+	nc, err := d.dialRemote(ctx, u, rules, id)
 	if err != nil {
 		return nil, err
 	}
@@ -104,8 +104,8 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, as As) (*client.Conn, erro
 }
 
 // dialRemote connects to a URI's host, with TLS if the URI asks for it.
-func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, as As) (net.Conn, error) {
-	limits, err := rules.limits(u)
+func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id As) (net.Conn, error) {
+	limits, err := rules.hostLimitsFor(u)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, as As) 
 	}
 	nc, err := d.connect(ctx, u.Address(), func(ip netip.Addr) error {
 		// Connections from the node's own machine are trusted by loopback_users and by many firewalls.
-		if as.User != "" && len(limits) == 0 && (ip.IsLoopback() || ip.IsUnspecified() || ip.IsLinkLocalUnicast()) {
+		if id.User != "" && len(limits) == 0 && (ip.IsLoopback() || ip.IsUnspecified() || ip.IsLinkLocalUnicast()) {
 			return errors.New("only an administrator's link may reach a loopback or link-local address, unless links.allowed_hosts lists it; for this cluster, use a URI without a host")
 		}
 		return limits.check(u.Address(), ip)
@@ -125,12 +125,12 @@ func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, as As) 
 	if err != nil || config == nil {
 		return nc, err
 	}
-	secured := tls.Client(nc, config)
-	if err := secured.HandshakeContext(ctx); err != nil {
+	tlsConn := tls.Client(nc, config)
+	if err := tlsConn.HandshakeContext(ctx); err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
-	return secured, nil
+	return tlsConn, nil
 }
 
 func (d *Dialer) tlsConfig(u uri.URI, rules Rules) (*tls.Config, error) {

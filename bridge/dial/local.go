@@ -12,13 +12,13 @@ import (
 const UnrestrictedUser = "(link)"
 
 // dialLocal opens an in-memory connection to this node.
-func (d *Dialer) dialLocal(u uri.URI, as As) net.Conn {
+func (d *Dialer) dialLocal(u uri.URI, id As) net.Conn {
 	clientEnd, serverEnd := net.Pipe()
-	end := localEnd{Conn: serverEnd, restricted: as.User != ""}
+	end := localEnd{Conn: serverEnd, restricted: id.User != ""}
 	switch {
 	case u.HasLogin():
 	case end.restricted:
-		end.user = &mq.User{Name: as.User}
+		end.user = &mq.User{Name: id.User}
 	default:
 		end.user = &mq.User{Name: UnrestrictedUser, Tags: []string{"impersonator"}, Rights: allRights{}}
 	}

@@ -44,7 +44,7 @@ func (r Rules) Check(u uri.URI) error {
 	if u.IsLocal() {
 		return nil
 	}
-	limits, err := r.limits(u)
+	limits, err := r.hostLimitsFor(u)
 	if err != nil {
 		return err
 	}
@@ -55,24 +55,24 @@ func (r Rules) Check(u uri.URI) error {
 	return err
 }
 
-// limits returns the lists of hosts that must all contain the URI's host.
-func (r Rules) limits(u uri.URI) (limits, error) {
+// hostLimits returns the lists of hosts that must all contain the URI's host.
+func (r Rules) hostLimitsFor(u uri.URI) (hostLimits, error) {
 	all := r.allowedHostLimits()
 	if name := u.Options().Credentials; name != "" {
 		c, ok := r.Credentials[name]
 		if !ok {
 			return nil, fmt.Errorf("the credentials %q are not configured: add them under links.credentials on every node", name)
 		}
-		all = append(all, limit{"links.credentials." + name + ".hosts", c.Hosts})
+		all = append(all, hostLimit{"links.credentials." + name + ".hosts", c.Hosts})
 	}
 	return all, nil
 }
 
-func (r Rules) allowedHostLimits() limits {
+func (r Rules) allowedHostLimits() hostLimits {
 	if r.AllowedHosts == nil {
 		return nil
 	}
-	return limits{{"links.allowed_hosts", r.AllowedHosts}}
+	return hostLimits{{"links.allowed_hosts", r.AllowedHosts}}
 }
 
 // resolveFiles returns the options with the full paths of their files. It fails if a file is outside
@@ -89,24 +89,24 @@ func (r Rules) resolveFiles(o uri.TLS) (uri.TLS, error) {
 			*file = filepath.Join(r.FilesDir, *file)
 		}
 		*file = filepath.Clean(*file)
-		if within, err := filepath.Rel(r.FilesDir, *file); err != nil || !filepath.IsLocal(within) {
+		if relative, err := filepath.Rel(r.FilesDir, *file); err != nil || !filepath.IsLocal(relative) {
 			return o, fmt.Errorf("the file %q is not in links.files_dir", *file)
 		}
 	}
 	return o, nil
 }
 
-// limit is a list of allowed hosts, with the configuration key that set it.
-type limit struct {
+// hostLimit is a list of allowed hosts, with the configuration key that set it.
+type hostLimit struct {
 	key   string
 	hosts Hosts
 }
 
-type limits []limit
+type hostLimits []hostLimit
 
 // check returns an error unless every list contains the address. ip is the address that the host resolved to.
 // Before resolution ip is the zero value, and a name passes if it could resolve into a listed network.
-func (all limits) check(address string, ip netip.Addr) error {
+func (all hostLimits) check(address string, ip netip.Addr) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return err

@@ -21,12 +21,12 @@ type bindings struct {
 	label         string      // the name of the local exchange in the boundFrom argument
 	maxHops       int64
 
-	local *meta.Exchange // as of the last update
-	sent  map[string]*sentBinding
+	localExchange *meta.Exchange // as of the last update
+	sentByID      map[string]*sentBinding
 
-	nonEmpty     atomic.Bool   // sent is not empty
+	hasBindings  atomic.Bool   // sent is not empty
 	sawMaskedBCC atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
-	lost         chan struct{} // closed when a message shows that the upstream has lost the link's bindings
+	bindingsLost chan struct{} // closed when a message shows that the upstream has lost the link's bindings
 }
 
 // sentBinding is a binding at the upstream. Local bindings that differ only in their destinations share one.
@@ -40,38 +40,38 @@ type sentBinding struct {
 // proportional to the number of changed bindings. Binds precede unbinds, so a message that matches both the
 // old and the new bindings is never missed.
 func (bs *bindings) update(x *meta.Exchange) []mq.Op {
-	if bs.local != nil && bs.local.Version == x.Version {
+	if bs.localExchange != nil && bs.localExchange.Version == x.Version {
 		return nil
 	}
-	var changed []string
-	for b, added := range x.BindingsSince(bs.local) {
+	var changedIDs []string
+	for b, added := range x.BindingsSince(bs.localExchange) {
 		args, propagates := bs.upstreamArgs(b)
 		if !propagates {
 			continue
 		}
 		id := string(fieldtable.Append(fieldtable.AppendShortString(nil, b.Key), args))
-		if bs.sent[id] == nil {
-			bs.sent[id] = &sentBinding{op: mq.ExchangeBind{Destination: bs.relay, Source: bs.source, RoutingKey: b.Key, Args: args}}
+		if bs.sentByID[id] == nil {
+			bs.sentByID[id] = &sentBinding{op: mq.ExchangeBind{Destination: bs.relay, Source: bs.source, RoutingKey: b.Key, Args: args}}
 		}
-		if changed = append(changed, id); added {
-			bs.sent[id].refs++
+		if changedIDs = append(changedIDs, id); added {
+			bs.sentByID[id].refs++
 		} else {
-			bs.sent[id].refs--
+			bs.sentByID[id].refs--
 		}
 	}
-	bs.local = x
+	bs.localExchange = x
 	var binds, unbinds []mq.Op
-	for _, id := range changed {
-		switch s := bs.sent[id]; {
+	for _, id := range changedIDs {
+		switch s := bs.sentByID[id]; {
 		case s == nil:
 		case s.refs == 0:
-			delete(bs.sent, id)
+			delete(bs.sentByID, id)
 			unbinds = append(unbinds, mq.ExchangeUnbind(s.op))
 		case !s.bound:
 			s.bound, binds = true, append(binds, s.op)
 		}
 	}
-	bs.nonEmpty.Store(len(bs.sent) > 0)
+	bs.hasBindings.Store(len(bs.sentByID) > 0)
 	return append(binds, unbinds...)
 }
 
@@ -85,11 +85,11 @@ func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates boo
 	hops := bs.maxHops
 	if len(path) > 0 {
 		latest, _ := path[0].(mq.Table)
-		left, _ := latest.Int("hops")
-		if left <= 1 || bs.from.In(path) {
+		hopsLeft, _ := latest.Int("hops")
+		if hopsLeft <= 1 || bs.from.In(path) {
 			return nil, false
 		}
-		hops = min(hops, left-1)
+		hops = min(hops, hopsLeft-1)
 	}
 	entry := append(bs.to.Fields(), mq.Field{Key: "exchange", Value: bs.label}, mq.Field{Key: "hops", Value: int16(hops)})
 	args = slices.DeleteFunc(slices.Clone(args), func(f mq.Field) bool { return f.Key == boundFrom })
@@ -105,7 +105,7 @@ func (bs *bindings) upstreamArgs(b *meta.Binding) (args mq.Table, propagates boo
 
 // rebindOps returns the operations that create all sent bindings again.
 func (bs *bindings) rebindOps() (ops []mq.Op) {
-	for _, s := range bs.sent {
+	for _, s := range bs.sentByID {
 		ops = append(ops, s.op)
 	}
 	return ops

@@ -12,7 +12,7 @@ import (
 func newBindings() *bindings {
 	return &bindings{
 		from: format.Site{Cluster: "up", VHost: "/"}, to: format.Site{Cluster: "down", VHost: "shop"},
-		label: "shop:x B", maxHops: 3, sent: map[string]*sentBinding{},
+		label: "shop:x B", maxHops: 3, sentByID: map[string]*sentBinding{},
 	}
 }
 

@@ -29,7 +29,7 @@ func newExchangeLink(x *meta.Exchange, u upstream) *exchangeLink {
 
 func (l *exchangeLink) describe() bridge.Link {
 	d := l.link.describe()
-	if d.Run = l.run; l.cleansUp() && l.refusal == nil {
+	if d.Run = l.run; l.allowsCleanup() && l.configErr == nil {
 		d.Remove = l.remove
 	}
 	return d
@@ -57,7 +57,7 @@ func (l *exchangeLink) forward(ctx context.Context, h bridge.Host) error {
 	}
 	defer ends.Close()
 	bs := &bindings{
-		source: l.remote, maxHops: l.maxHops, lost: make(chan struct{}),
+		source: l.remoteName, maxHops: l.maxHops, bindingsLost: make(chan struct{}),
 		from: format.Site{Cluster: ends.Source.ClusterName(), VHost: ends.SourceURI.VHost()},
 		to:   format.Site{Cluster: h.ClusterName(), VHost: l.id.VHost},
 	}
@@ -73,7 +73,7 @@ func (l *exchangeLink) forward(ctx context.Context, h bridge.Host) error {
 		return fmt.Errorf("bind at the upstream: %w", err)
 	}
 	cfg.Transform = l.transform(ends.SourceURI.String(), ends.Source.Extended(), bs)
-	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followBindings(ctx, h, ends, bs) })
+	return l.pumpAndWatch(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followBindings(ctx, h, ends, bs) })
 }
 
 // localExchange returns the local exchange, and a channel that is closed when it may have changed.
@@ -95,10 +95,10 @@ func (l *exchangeLink) prepareSource(ctx context.Context, h bridge.Host, c *clie
 	if _, err := pump.EnsureQueue(ctx, c, queue, l.queueArguments()); err != nil {
 		return err
 	}
-	found, err := exists(ctx, c, passiveExchange(l.remote))
+	found, err := exists(ctx, c, passiveExchange(l.remoteName))
 	if !found && err == nil {
 		args, _ := meta.CutGiven(x.Args)
-		_, err = pump.Change(ctx, c, mq.ExchangeDeclare{Name: l.remote, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Args: args})
+		_, err = pump.Change(ctx, c, mq.ExchangeDeclare{Name: l.remoteName, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Args: args})
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func (l *exchangeLink) prepareSource(ctx context.Context, h bridge.Host, c *clie
 // has been given all bindings. A message that passes both relays enters the queue once.
 func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
 	queue := bs.queue
-	if err := lock(ctx, ends.Source, queue); err != nil {
+	if err := lockUpstreamQueue(ctx, ends.Source, queue); err != nil {
 		return err
 	}
 	// A successful Save proves that this node still hosts the link, and that its View has every binding that
@@ -119,14 +119,14 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	}
 	hasA, errA := exists(ctx, ends.Source, passiveExchange(suffixA.relayName(queue)))
 	hasB, errB := exists(ctx, ends.Source, passiveExchange(suffixB.relayName(queue)))
-	guarded, errS := declareSentinel(ctx, ends.Source, queue, l.remote) // declared first, so that it detects the loss of any binding below
+	hasSentinel, errS := declareSentinel(ctx, ends.Source, queue, l.remoteName) // declared first, so that it detects the loss of any binding below
 	if err := cmp.Or(errA, errB, errS); err != nil {
 		return err
 	}
-	bs.hasSentinel = guarded
+	bs.hasSentinel = hasSentinel
 	next := suffixB
 	if hasA && hasB { // an earlier replacement was interrupted, so either relay may be incomplete
-		if err := l.switchTo(ctx, h, ends.Source, suffixA, bs); err != nil {
+		if err := l.switchToRelay(ctx, h, ends.Source, suffixA, bs); err != nil {
 			return err
 		}
 	} else if hasB {
@@ -135,35 +135,35 @@ func (l *exchangeLink) replaceRelay(ctx context.Context, h bridge.Host, ends *pu
 	if err := l.declareRelay(ctx, h, ends, next.relayName(queue), bs.to); err != nil {
 		return err
 	}
-	if err := l.switchTo(ctx, h, ends.Source, next, bs); err != nil {
+	if err := l.switchToRelay(ctx, h, ends.Source, next, bs); err != nil {
 		return err
 	}
 	_, err := pump.Change(ctx, ends.Source, mq.QueueDelete{Name: lockName(queue)})
 	return err
 }
 
-// switchTo gives an existing relay all bindings, and then deletes the other relay.
+// switchToRelay gives an existing relay all bindings, and then deletes the other relay.
 //
 // A history exchange replays its messages to each new binding, so the link's queue is bound last. RabbitMQ
 // closes the connection if the replayed messages reach no queue, so the lock queue is bound first to absorb
 // them.
-func (l *exchangeLink) switchTo(ctx context.Context, h bridge.Host, c *client.Conn, to relaySuffix, bs *bindings) error {
+func (l *exchangeLink) switchToRelay(ctx context.Context, h bridge.Host, c *client.Conn, to relaySuffix, bs *bindings) error {
 	x, _, err := l.localExchange(h)
 	if err != nil {
 		return err
 	}
 	bs.relay, bs.label = to.relayName(bs.queue), to.relayName(l.id.VHost+":"+l.id.Name)
-	bs.local, bs.sent = nil, map[string]*sentBinding{}
+	bs.localExchange, bs.sentByID = nil, map[string]*sentBinding{}
 	var ops []mq.Op
 	if !c.Extended() {
 		ops = append(ops, mq.QueueBind{Queue: lockName(bs.queue), Exchange: bs.relay})
 	}
 	ops = append(ops, bs.update(x)...)
-	return l.apply(ctx, c, bs, append(ops, mq.QueueBind{Queue: bs.queue, Exchange: bs.relay}, mq.ExchangeDelete{Name: to.other().relayName(bs.queue)}))
+	return l.applyBindingOps(ctx, c, bs, append(ops, mq.QueueBind{Queue: bs.queue, Exchange: bs.relay}, mq.ExchangeDelete{Name: to.other().relayName(bs.queue)}))
 }
 
-// apply applies operations in order, and stops at the first refusal.
-func (l *exchangeLink) apply(ctx context.Context, c *client.Conn, bs *bindings, ops []mq.Op) error {
+// applyBindingOps applies operations in order, and stops at the first refusal.
+func (l *exchangeLink) applyBindingOps(ctx context.Context, c *client.Conn, bs *bindings, ops []mq.Op) error {
 	if !l.bindNoWait {
 		_, err := pump.Change(ctx, c, ops...)
 		return err
@@ -198,10 +198,10 @@ func (l *exchangeLink) sendBindings(ctx context.Context, h bridge.Host, ends *pu
 		// new bindings, the upstream would mask BCC keys that queued messages need in order to match the lost
 		// bindings.
 		if bs.hasSentinel {
-			err = l.check(ctx, ends.Source, bs)
+			err = l.checkExchanges(ctx, ends.Source, bs)
 		}
 		if err == nil {
-			err = l.apply(ctx, ends.Source, bs, ops)
+			err = l.applyBindingOps(ctx, ends.Source, bs, ops)
 		}
 	}
 	return changed, err
@@ -227,16 +227,16 @@ func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *
 		period = rebindInterval
 	}
 	for check := time.After(period); h.ClusterName() == bs.to.Cluster; {
-		changed, err := l.sendBindings(ctx, h, requests.ends(ctx), bs)
+		changed, err := l.sendBindings(ctx, h, requests.chooseEnds(ctx), bs)
 		if err != nil {
 			return fmt.Errorf("bind at the upstream: %w", err)
 		}
 		select {
 		case <-changed:
-		case <-bs.lost:
+		case <-bs.bindingsLost:
 			return errors.New("the upstream has lost the link's bindings")
 		case <-check:
-			if err := l.check(ctx, requests.ends(ctx).Source, bs); err != nil {
+			if err := l.checkExchanges(ctx, requests.chooseEnds(ctx).Source, bs); err != nil {
 				return fmt.Errorf("check the upstream's exchanges: %w", err)
 			}
 			check = time.After(period)

@@ -10,7 +10,7 @@ import (
 
 // hopFields returns the fields that begin every entry of the format.ReceivedFrom header.
 func (l *link) hopFields(address string, m *pump.Message) mq.Table {
-	return mq.Table{{Key: "uri", Value: address}, {Key: l.object, Value: l.remote}, {Key: "redelivered", Value: m.Redelivered}}
+	return mq.Table{{Key: "uri", Value: address}, {Key: l.objectType, Value: l.remoteName}, {Key: "redelivered", Value: m.Redelivered}}
 }
 
 // withHops returns c with latest and earlier as its format.ReceivedFrom header. It removes the user ID unless
@@ -33,9 +33,9 @@ func (l *exchangeLink) transform(address string, upstreamIsWarren bool, bs *bind
 	var hold bool
 	return func(m *pump.Message) bool {
 		headers := format.Headers(m.Content)
-		if !hold && upstreamIsWarren && format.AwaitsBindings(headers) && bs.nonEmpty.Load() {
+		if !hold && upstreamIsWarren && format.AwaitsBindings(headers) && bs.hasBindings.Load() {
 			hold = true
-			close(bs.lost)
+			close(bs.bindingsLost)
 		}
 		if len(format.BlindKeys(headers)) > 0 {
 			bs.sawMaskedBCC.Store(true)
@@ -66,7 +66,7 @@ func (l *queueLink) transform(address string) func(*pump.Message) bool {
 			entry, _ := hop.(mq.Table)
 			from, _ := entry.String("uri")
 			queue, _ := entry.String("queue")
-			same := from == address && queue == l.remote
+			same := from == address && queue == l.remoteName
 			if same {
 				visits, _ = entry.Int("visit-count")
 			}

@@ -64,15 +64,15 @@ func canFederate(q *meta.Queue, u *upstream) bool {
 // link is the part that exchange links and queue links share.
 type link struct {
 	upstream
-	id     bridge.ID
-	object string // "exchange" or "queue"
-	remote string // the name of that object at the upstream
+	id         bridge.ID
+	objectType string // "exchange" or "queue"
+	remoteName string // the name of that object at the upstream
 }
 
 func newLink(kind bridge.Kind, object, vhost, name, remote string, u upstream) link {
-	l := link{upstream: u, id: bridge.ID{Kind: kind, VHost: vhost, Name: name, Upstream: u.name}, object: object, remote: cmp.Or(remote, name)}
-	if l.remote != name { // a set can name one upstream several times
-		l.id.Upstream = fmt.Sprintf("%s %q", u.name, l.remote)
+	l := link{upstream: u, id: bridge.ID{Kind: kind, VHost: vhost, Name: name, Upstream: u.name}, objectType: object, remoteName: cmp.Or(remote, name)}
+	if l.remoteName != name { // a set can name one upstream several times
+		l.id.Upstream = fmt.Sprintf("%s %q", u.name, l.remoteName)
 	}
 	return l
 }
@@ -82,15 +82,15 @@ func (l *link) describe() bridge.Link {
 	return bridge.Link{
 		ID: l.id, Definition: l.sourceJSON, User: l.user, ReconnectDelay: l.reconnectDelay(),
 		Fields: map[string]string{
-			"type": l.object, "upstream": l.name, "uri": l.uris[0].String(), l.object: l.id.Name, "upstream_" + l.object: l.remote,
+			"type": l.objectType, "upstream": l.name, "uri": l.uris[0].String(), l.objectType: l.id.Name, "upstream_" + l.objectType: l.remoteName,
 		},
 	}
 }
 
 // connect connects to the upstream and to the local vhost.
 func (l *link) connect(ctx context.Context, h bridge.Host) (*pump.Ends, error) {
-	if l.refusal != nil {
-		return nil, l.refusal
+	if l.configErr != nil {
+		return nil, l.configErr
 	}
 	ends, err := pump.Connect(ctx, h, l.uris, []uri.URI{uri.Local(l.id.VHost)})
 	if err == nil {
@@ -99,17 +99,17 @@ func (l *link) connect(ctx context.Context, h bridge.Host) (*pump.Ends, error) {
 	return ends, err
 }
 
-// pumpWhile forwards messages and runs watch concurrently. When either fails, it stops the other and returns
+// pumpAndWatch forwards messages and runs watch concurrently. When either fails, it stops the other and returns
 // the first error.
-func (l *link) pumpWhile(ctx context.Context, h bridge.Host, ends *pump.Ends, cfg pump.Config, watch func(context.Context) error) error {
+func (l *link) pumpAndWatch(ctx context.Context, h bridge.Host, ends *pump.Ends, cfg pump.Config, watch func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
-	watched := make(chan struct{})
+	watchDone := make(chan struct{})
 	go func() {
-		defer close(watched)
+		defer close(watchDone)
 		stop(watch(ctx))
 	}()
 	cfg.ID = l.id
 	stop(pump.Run(ctx, h, ends, cfg))
-	<-watched
+	<-watchDone
 	return context.Cause(ctx)
 }

@@ -29,7 +29,7 @@ const linkPriority int64 = -1
 // queueLink moves messages from an upstream queue to a local queue that has demand.
 type queueLink struct {
 	link
-	local *meta.Queue
+	localQueue *meta.Queue
 }
 
 func newQueueLink(q *meta.Queue, u upstream) *queueLink {
@@ -38,16 +38,16 @@ func newQueueLink(q *meta.Queue, u upstream) *queueLink {
 
 func (l *queueLink) describe() bridge.Link {
 	d := l.link.describe()
-	d.Definition += fmt.Sprint(uint64(l.local.ID))
-	d.Queue, d.Run = l.local.Name, l.run
-	if l.local.AutoDelete && l.queue == "" && l.cleansUp() && l.refusal == nil {
+	d.Definition += fmt.Sprint(uint64(l.localQueue.ID))
+	d.Queue, d.Run = l.localQueue.Name, l.run
+	if l.localQueue.AutoDelete && l.queue == "" && l.allowsCleanup() && l.configErr == nil {
 		d.Remove = l.remove
 	}
 	return d
 }
 
 func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
-	demands, ok := h.(DemandHost)
+	demandHost, ok := h.(DemandHost)
 	if !ok {
 		return errors.New("the host cannot observe the consumers of queues")
 	}
@@ -57,19 +57,19 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	}
 	defer ends.Close()
 	cfg := l.pumpConfig()
-	if cfg.Poll, err = l.prepare(ctx, h, ends.Source); err != nil {
+	if cfg.Poll, err = l.ensureUpstreamQueue(ctx, h, ends.Source); err != nil {
 		return fmt.Errorf("prepare the upstream queue: %w", err)
 	}
 	if cfg.Poll { // a polling link has no consumer, so only the lock shows that it may hold the queue's messages
-		if err := pump.ShareLock(ctx, ends.Source, l.remote); err != nil {
+		if err := pump.ShareLock(ctx, ends.Source, l.remoteName); err != nil {
 			return fmt.Errorf("lock the upstream queue: %w", err)
 		}
 	}
 	active := make(chan bool)
-	cfg.Queue, cfg.ToQueue, cfg.Active = l.remote, l.local.Name, active
+	cfg.Queue, cfg.ToQueue, cfg.Active = l.remoteName, l.localQueue.Name, active
 	cfg.BeforeConsume = l.autoDeleteGuard(ends.Source)
 	cfg.Args, cfg.Transform = mq.Table{{Key: "x-priority", Value: linkPriority}}, l.transform(ends.SourceURI.String())
-	return l.pumpWhile(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demands, active) })
+	return l.pumpAndWatch(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demandHost, active) })
 }
 
 // declaredMarker returns the state that the link saves after it has declared an auto-delete queue at this
@@ -78,14 +78,14 @@ func (l *queueLink) declaredMarker() string { return "declared at " + l.uris[0].
 
 // declaration returns a declaration of the upstream queue with the properties of the local queue.
 func (l *queueLink) declaration() mq.QueueDeclare {
-	args, _ := meta.CutGiven(l.local.Args)
-	return mq.QueueDeclare{Name: l.remote, Durable: l.local.Durable, AutoDelete: l.local.AutoDelete, Args: args}
+	args, _ := meta.CutGiven(l.localQueue.Args)
+	return mq.QueueDeclare{Name: l.remoteName, Durable: l.localQueue.Durable, AutoDelete: l.localQueue.AutoDelete, Args: args}
 }
 
-// prepare declares the upstream queue unless it exists, and reports whether it is auto-delete.
-func (l *queueLink) prepare(ctx context.Context, h bridge.Host, c *client.Conn) (autoDelete bool, _ error) {
+// ensureUpstreamQueue declares the upstream queue unless it exists, and reports whether it is auto-delete.
+func (l *queueLink) ensureUpstreamQueue(ctx context.Context, h bridge.Host, c *client.Conn) (autoDelete bool, _ error) {
 	declare := l.declaration()
-	found, err := exists(ctx, c, mq.QueueDeclare{Name: l.remote, Passive: true})
+	found, err := exists(ctx, c, mq.QueueDeclare{Name: l.remoteName, Passive: true})
 	switch {
 	case err != nil:
 		return false, err
@@ -106,14 +106,14 @@ const refusalInterval = time.Second
 // autoDeleteGuard returns a function that fails if the upstream queue has become auto-delete, so that the
 // next run polls it. A paused link has no consumer, and is not notified when a client replaces the queue.
 func (l *queueLink) autoDeleteGuard(c *client.Conn) func(context.Context) error {
-	var next time.Time
+	var nextCheck time.Time
 	return func(ctx context.Context) error {
-		if time.Now().Before(next) {
+		if time.Now().Before(nextCheck) {
 			return nil
 		}
 		autoDelete, refused, err := pump.IsAutoDelete(ctx, c, l.declaration())
 		if refused {
-			next = time.Now().Add(refusalInterval)
+			nextCheck = time.Now().Add(refusalInterval)
 		}
 		if autoDelete && err == nil {
 			return errors.New("the upstream queue is now auto-delete, or the link has lost configure access to it")
@@ -125,7 +125,7 @@ func (l *queueLink) autoDeleteGuard(c *client.Conn) func(context.Context) error 
 // followDemand sends each change of the local queue's demand to active.
 func (l *queueLink) followDemand(ctx context.Context, h DemandHost, active chan<- bool) (err error) {
 	for demand := false; ; {
-		if demand, err = h.AwaitDemand(ctx, l.local, demand); err != nil {
+		if demand, err = h.AwaitDemand(ctx, l.localQueue, demand); err != nil {
 			return fmt.Errorf("observe the local queue: %w", err)
 		}
 		select {

@@ -39,11 +39,11 @@ func (l relaySuffix) relayName(queue string) string { return queue + " " + strin
 
 // queueName returns the name of the link's queue in a vhost of the upstream.
 func (l *exchangeLink) queueName(cluster, vhost string) (string, error) {
-	name := "federation: " + l.remote + " -> " + cluster
+	name := "federation: " + l.remoteName + " -> " + cluster
 	switch {
 	case vhost != l.id.VHost:
 		name += ":" + l.id.VHost + ":" + l.id.Name
-	case l.remote != l.id.Name:
+	case l.remoteName != l.id.Name:
 		name += ":" + l.id.Name
 	}
 	if len(suffixA.relayName(name)) > fieldtable.ShortStringMax {
@@ -66,11 +66,11 @@ func (l *exchangeLink) queueArguments() mq.Table {
 
 func lockName(queue string) string { return queue + " L" }
 
-// lock declares an exclusive queue that guards the deletion of a link's relays and queue. Without the lock,
+// lockUpstreamQueue declares an exclusive queue that guards the deletion of a link's relays and queue. Without the lock,
 // two connections could each delete the relay that the other one keeps. That can happen if two upstreams
 // point to the same cluster, or if the link's former host is still running. The lock is released at the
 // latest when its connection closes.
-func lock(ctx context.Context, c *client.Conn, queue string) error {
+func lockUpstreamQueue(ctx context.Context, c *client.Conn, queue string) error {
 	_, err := pump.Change(ctx, c, exclusiveQueue(lockName(queue)))
 	if pump.HasCode(err, mq.ResourceLocked) {
 		return fmt.Errorf("another connection is changing the bindings of the queue %q", queue)
@@ -87,19 +87,19 @@ func passiveExchange(name string) mq.Op { return mq.ExchangeDeclare{Name: name, 
 // declareRelay declares a relay of the type x-federation-upstream, which filters messages by their hops. If
 // the upstream does not support that type, it declares a fanout exchange.
 func (l *exchangeLink) declareRelay(ctx context.Context, h bridge.Host, ends *pump.Ends, name string, to format.Site) error {
-	plain := mq.ExchangeDeclare{Name: name, Type: "fanout", Durable: true, AutoDelete: true, Internal: true, Args: mq.Table{internalPurpose}}
-	filtering := plain
-	filtering.Type, filtering.Args = "x-federation-upstream", mq.Table{
+	fanoutRelay := mq.ExchangeDeclare{Name: name, Type: "fanout", Durable: true, AutoDelete: true, Internal: true, Args: mq.Table{internalPurpose}}
+	filteringRelay := fanoutRelay
+	filteringRelay.Type, filteringRelay.Args = "x-federation-upstream", mq.Table{
 		{Key: "x-max-hops", Value: l.maxHops}, {Key: "x-downstream-name", Value: to.Cluster}, {Key: "x-downstream-vhost", Value: to.VHost}, internalPurpose,
 	}
 	// RabbitMQ 3 closes the connection if the type is unknown, so the attempt uses a separate connection.
-	attempt, _, err := h.Dial(ctx, []uri.URI{ends.SourceURI})
+	probeConn, _, err := h.Dial(ctx, []uri.URI{ends.SourceURI})
 	if err != nil {
 		return err
 	}
-	defer attempt.Close()
-	if _, err = pump.Change(ctx, attempt, filtering); pump.HasCode(err, mq.PreconditionFailed) || pump.HasCode(err, mq.CommandInvalid) {
-		_, err = pump.Change(ctx, ends.Source, plain)
+	defer probeConn.Close()
+	if _, err = pump.Change(ctx, probeConn, filteringRelay); pump.HasCode(err, mq.PreconditionFailed) || pump.HasCode(err, mq.CommandInvalid) {
+		_, err = pump.Change(ctx, ends.Source, fanoutRelay)
 	}
 	return err
 }

@@ -34,7 +34,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	// Addresses and cluster names cannot show whether two upstreams are the same cluster. A marker queue can:
 	// it is declared here, and looked up through each other upstream.
 	marker := queue + " M"
-	if err := lock(ctx, c, queue); err != nil {
+	if err := lockUpstreamQueue(ctx, c, queue); err != nil {
 		return err
 	}
 	if _, err := pump.Change(ctx, c, exclusiveQueue(marker)); err != nil {
@@ -45,7 +45,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if err := h.Save(ctx, nil); err != nil {
 		return err
 	}
-	if l.mustKeep(h) {
+	if l.isCleanupForbidden(h) {
 		return nil
 	}
 	for _, u := range l.possibleSuccessors(h) {
@@ -58,13 +58,13 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	if err != nil {
 		return err
 	}
-	return deleteEmpty(ctx, h, c, queue)
+	return deleteQueueIfEmpty(ctx, h, c, queue)
 }
 
 // remove deletes the auto-delete queue that the link has declared at the upstream, once the local queue is
 // gone. The link only polled that queue, so the upstream would never delete it by itself.
 func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
-	if v, _ := h.View(); string(h.State()) != l.declaredMarker() || v.Queue(l.id.VHost, l.id.Name) != nil || l.mustKeep(h) {
+	if v, _ := h.View(); string(h.State()) != l.declaredMarker() || v.Queue(l.id.VHost, l.id.Name) != nil || l.isCleanupForbidden(h) {
 		return nil
 	}
 	c, _, err := h.Dial(ctx, l.uris)
@@ -75,10 +75,10 @@ func (l *queueLink) remove(ctx context.Context, h bridge.Host) error {
 	if autoDelete, _, err := pump.IsAutoDelete(ctx, c, l.declaration()); !autoDelete || err != nil { // a client may have replaced it
 		return err
 	}
-	return deleteEmpty(ctx, h, c, l.remote)
+	return deleteQueueIfEmpty(ctx, h, c, l.remoteName)
 }
 
-func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+func deleteQueueIfEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
 	err := pump.DeleteEmpty(ctx, c, queue)
 	if errors.Is(err, pump.ErrNotEmpty) || errors.Is(err, pump.ErrUnconditional) {
 		h.Log().Warn("kept the upstream queue of a removed link; drain and delete it", "queue", queue, "reason", err)
@@ -87,18 +87,18 @@ func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue strin
 	return err
 }
 
-// mustKeep reports whether the current settings of the link's upstream forbid the clean-up, either in the
+// isCleanupForbidden reports whether the current settings of the link's upstream forbid the clean-up, either in the
 // upstream's own parameter or in any set that contains it.
-func (l *link) mustKeep(h bridge.Host) bool {
+func (l *link) isCleanupForbidden(h bridge.Host) bool {
 	v, _ := h.View()
 	s := newSelector(v, upstreamsByVHost(v)[l.id.VHost])
-	variants := s.named(l.name)
+	variants := s.upstreamsNamed(l.name)
 	for set := range v.Parameters(SetComponent) {
 		if set.VHost == l.id.VHost {
-			variants = append(variants, s.members(set)...)
+			variants = append(variants, s.upstreamsInSet(set)...)
 		}
 	}
-	return slices.ContainsFunc(variants, func(u upstream) bool { return u.name == l.name && !u.cleansUp() })
+	return slices.ContainsFunc(variants, func(u upstream) bool { return u.name == l.name && !u.allowsCleanup() })
 }
 
 // possibleSuccessors returns the upstreams of the local exchange that name the link's upstream exchange and vhost.
@@ -109,7 +109,7 @@ func (l *exchangeLink) possibleSuccessors(h bridge.Host) (others []upstream) {
 		return nil
 	}
 	for _, u := range newSelector(v, upstreamsByVHost(v)[x.VHost]).forPolicy(x.Policy()) {
-		if newExchangeLink(x, u).remote == l.remote && overlap(l.uris, u.uris, uri.URI.VHost) {
+		if newExchangeLink(x, u).remoteName == l.remoteName && urisOverlap(l.uris, u.uris, uri.URI.VHost) {
 			others = append(others, u)
 		}
 	}
@@ -117,11 +117,11 @@ func (l *exchangeLink) possibleSuccessors(h bridge.Host) (others []upstream) {
 }
 
 func (l *exchangeLink) sharesAddress(u upstream) bool {
-	return overlap(l.uris, u.uris, uri.URI.Address)
+	return urisOverlap(l.uris, u.uris, uri.URI.Address)
 }
 
-// overlap reports whether part returns the same value for some URI in a and some URI in b.
-func overlap(a, b []uri.URI, part func(uri.URI) string) bool {
+// urisOverlap reports whether part returns the same value for some URI in a and some URI in b.
+func urisOverlap(a, b []uri.URI, part func(uri.URI) string) bool {
 	return slices.ContainsFunc(a, func(x uri.URI) bool {
 		return slices.ContainsFunc(b, func(y uri.URI) bool { return part(x) == part(y) })
 	})

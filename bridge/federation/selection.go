@@ -14,9 +14,9 @@ const allUpstreams = "all"
 
 // selector finds the upstreams that the policies of one vhost select.
 type selector struct {
-	view     *meta.View
-	all      []upstream
-	byPolicy map[*meta.Policy][]upstream
+	view      *meta.View
+	upstreams []upstream
+	byPolicy  map[*meta.Policy][]upstream
 }
 
 // newSelector returns the selector of a vhost. It omits a parameter that this version cannot read.
@@ -25,7 +25,7 @@ func newSelector(v *meta.View, parameters []*meta.Parameter) *selector {
 	for _, p := range parameters {
 		if u, err := parseUpstream(p.VHost, p.Name, p.Value); err == nil {
 			u.user = p.User
-			s.all = append(s.all, u)
+			s.upstreams = append(s.upstreams, u)
 		}
 	}
 	return s
@@ -38,56 +38,56 @@ func (s *selector) forPolicy(p *meta.Policy) []upstream {
 	}
 	selected, known := s.byPolicy[p]
 	if !known {
-		selected = s.evaluate(p)
+		selected = s.evaluatePolicy(p)
 		s.byPolicy[p] = selected
 	}
 	return selected
 }
 
-func (s *selector) evaluate(p *meta.Policy) []upstream {
+func (s *selector) evaluatePolicy(p *meta.Policy) []upstream {
 	if name, ok := p.Definition.String(queuearg.Upstream); ok {
-		return s.named(name)
+		return s.upstreamsNamed(name)
 	}
 	if name, ok := p.Definition.String(queuearg.UpstreamSet); ok {
 		if name == allUpstreams {
-			return s.all
+			return s.upstreams
 		}
-		return s.members(s.view.Parameter(p.VHost, SetComponent, name))
+		return s.upstreamsInSet(s.view.Parameter(p.VHost, SetComponent, name))
 	}
 	if text, ok := p.Definition.String(queuearg.UpstreamPattern); ok {
 		if pattern, err := meta.CompilePattern(text); err == nil {
-			return s.matching(pattern.MatchString)
+			return s.upstreamsMatching(pattern.MatchString)
 		}
 	}
 	return nil
 }
 
-func (s *selector) named(name string) []upstream {
-	return s.matching(func(other string) bool { return other == name })
+func (s *selector) upstreamsNamed(name string) []upstream {
+	return s.upstreamsMatching(func(other string) bool { return other == name })
 }
 
-func (s *selector) matching(match func(name string) bool) []upstream {
-	return slices.DeleteFunc(slices.Clone(s.all), func(u upstream) bool { return !match(u.name) })
+func (s *selector) upstreamsMatching(match func(name string) bool) []upstream {
+	return slices.DeleteFunc(slices.Clone(s.upstreams), func(u upstream) bool { return !match(u.name) })
 }
 
-// members returns the existing upstreams of a set. set may be nil.
+// upstreamsInSet returns the existing upstreams of a set. set may be nil.
 //
 // The user who defined the set chooses its exchanges and queues, so that user's permissions apply if they are
 // restricted. A link runs as one user, so it refuses to connect if a different restricted user defined the
 // upstream.
-func (s *selector) members(set *meta.Parameter) (selected []upstream) {
+func (s *selector) upstreamsInSet(set *meta.Parameter) (selected []upstream) {
 	if set == nil {
 		return nil
 	}
 	members, _ := parseSet(set.Value)
 	for _, member := range members {
-		for _, u := range s.named(member.upstream) {
+		for _, u := range s.upstreamsNamed(member.upstream) {
 			u, _ = u.withOverrides(member.settings) // parseSet has checked it
 			if set.User != "" && u.user != "" && set.User != u.user {
-				u.refusal = fmt.Errorf("the user '%s' has set the upstream, and '%s' the set '%s': one of them, or an administrator, must set both", u.user, set.User, set.Name)
+				u.configErr = fmt.Errorf("the user '%s' has set the upstream, and '%s' the set '%s': one of them, or an administrator, must set both", u.user, set.User, set.Name)
 			}
 			u.user = cmp.Or(set.User, u.user)
-			u.sourceJSON += fmt.Sprint(u.refusal) // makes the link restart when the refusal changes
+			u.sourceJSON += fmt.Sprint(u.configErr) // makes the link restart when the refusal changes
 			selected = append(selected, u)
 		}
 	}

@@ -34,11 +34,11 @@ func declareSentinel(ctx context.Context, c *client.Conn, queue, exchange string
 	return err == nil, err
 }
 
-// check fails if the relay or the sentinel is gone. If the link has no sentinel, check also sends all
+// checkExchanges fails if the relay or the sentinel is gone. If the link has no sentinel, check also sends all
 // bindings again.
-func (l *exchangeLink) check(ctx context.Context, c *client.Conn, bs *bindings) error {
+func (l *exchangeLink) checkExchanges(ctx context.Context, c *client.Conn, bs *bindings) error {
 	if !bs.hasSentinel {
-		return l.apply(ctx, c, bs, append(bs.rebindOps(), passiveExchange(bs.relay)))
+		return l.applyBindingOps(ctx, c, bs, append(bs.rebindOps(), passiveExchange(bs.relay)))
 	}
 	_, err := pump.Change(ctx, c, passiveExchange(bs.relay), passiveExchange(sentinelName(bs.queue)))
 	if pump.IsAbsent(err) {

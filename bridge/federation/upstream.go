@@ -29,14 +29,14 @@ type upstream struct {
 	name       string
 	user       string // see bridge.Link.User
 	sourceJSON string // the JSON that the settings were read from
-	refusal    error  // if set, the upstream's links fail with this error instead of connecting
+	configErr  error  // if set, the upstream's links fail with this error instead of connecting
 
 	uris            []uri.URI
 	exchange, queue string // names at the upstream; if empty, the local name is used
 	consumerTag     string
 	queueType       string
 	ackMode         string
-	cleanup         string
+	cleanupMode     string
 	prefetch        int64
 	delaySeconds    int64
 	maxHops         int64 // 0 means 1
@@ -46,8 +46,8 @@ type upstream struct {
 	bindNoWait      bool
 }
 
-// read applies the keys that both an upstream and a member of a set can have. Any other key is an error.
-func (u *upstream) read(o jsonkey.Object) {
+// readCommonKeys applies the keys that both an upstream and a member of a set can have. Any other key is an error.
+func (u *upstream) readCommonKeys(o jsonkey.Object) {
 	text := func(to *string, key string) {
 		if s := o.Text(key); s != nil {
 			*to = *s
@@ -59,8 +59,8 @@ func (u *upstream) read(o jsonkey.Object) {
 			*to = s
 		}
 	}
-	integer := func(to *int64, key string, most int64) {
-		if n, ok := o.Integer(key, 0, most); ok {
+	integer := func(to *int64, key string, maxValue int64) {
+		if n, ok := o.Integer(key, 0, maxValue); ok {
 			*to = n
 		}
 	}
@@ -69,7 +69,7 @@ func (u *upstream) read(o jsonkey.Object) {
 	text(&u.consumerTag, "consumer-tag")
 	choice(&u.queueType, "queue-type", "classic", "quorum")
 	choice(&u.ackMode, "ack-mode", "on-confirm", "on-publish", "no-ack")
-	choice(&u.cleanup, "resource-cleanup-mode", "default", "never")
+	choice(&u.cleanupMode, "resource-cleanup-mode", "default", "never")
 	integer(&u.prefetch, "prefetch-count", math.MaxUint16)
 	integer(&u.delaySeconds, "reconnect-delay", math.MaxInt32)
 	integer(&u.maxHops, "max-hops", math.MaxInt16)
@@ -93,7 +93,7 @@ func parseUpstream(vhost, name, value string) (u upstream, err error) {
 		prefetch: 1000, delaySeconds: 5, messageTTLMs: unset,
 	}
 	addresses, given := o.Take("uri")
-	u.read(o)
+	u.readCommonKeys(o)
 	if !given {
 		o.Fail("uri", "the key is required")
 	} else if u.uris, err = uri.ParseList(addresses); err != nil {
@@ -105,14 +105,14 @@ func parseUpstream(vhost, name, value string) (u upstream, err error) {
 	return u, o.Err()
 }
 
-// member is an item of a set.
-type member struct {
+// setMember is an item of a set.
+type setMember struct {
 	upstream string
 	settings json.RawMessage
 }
 
 // parseSet reads the members of a SetComponent.
-func parseSet(value string) (members []member, _ error) {
+func parseSet(value string) (members []setMember, _ error) {
 	var items []json.RawMessage
 	if json.Unmarshal([]byte(value), &items) != nil || items == nil {
 		return nil, errors.New("the value must be a JSON list of objects with the key upstream")
@@ -122,7 +122,7 @@ func parseSet(value string) (members []member, _ error) {
 		if err != nil {
 			return nil, fmt.Errorf("item %d: %w", i+1, err)
 		}
-		members = append(members, member{u.name, item})
+		members = append(members, setMember{u.name, item})
 	}
 	return members, nil
 }
@@ -134,7 +134,7 @@ func (u upstream) withOverrides(settings []byte) (upstream, error) {
 		return u, errors.New("must be a JSON object with the key upstream")
 	}
 	name := o.Text("upstream")
-	u.read(o)
+	u.readCommonKeys(o)
 	if name == nil {
 		o.Fail("upstream", "the key is required")
 	} else {
@@ -144,7 +144,7 @@ func (u upstream) withOverrides(settings []byte) (upstream, error) {
 	return u, o.Err()
 }
 
-func (u *upstream) cleansUp() bool { return u.cleanup != "never" }
+func (u *upstream) allowsCleanup() bool { return u.cleanupMode != "never" }
 
 // reconnectDelay is at least a second, so that a link to a dead upstream does not spin.
 func (u *upstream) reconnectDelay() time.Duration {

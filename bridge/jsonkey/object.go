@@ -17,15 +17,15 @@ import (
 // Object reads the keys of a JSON object. Reading a key removes it, so the keys that remain are unknown. Only
 // the first error is kept. No error quotes a value, because that may be a password.
 type Object struct {
-	path   string // precedes the keys in errors
-	values map[string]any
-	known  map[string]bool // the keys that were asked for
-	err    *error
+	path      string // precedes the keys in errors
+	values    map[string]any
+	knownKeys map[string]bool // the keys that were asked for
+	err       *error
 }
 
 // Decode parses a JSON object. It returns false if value is not one.
 func Decode(value []byte) (Object, bool) {
-	o := Object{known: map[string]bool{}, err: new(error)}
+	o := Object{knownKeys: map[string]bool{}, err: new(error)}
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.UseNumber()
 	ok := d.Decode(&o.values) == nil && o.values != nil
@@ -47,7 +47,7 @@ func (o Object) Fail(key, format string, args ...any) {
 
 // Take removes a key and returns its value, of any type.
 func (o Object) Take(key string) (any, bool) {
-	o.known[key] = true
+	o.knownKeys[key] = true
 	v, ok := o.values[key]
 	delete(o.values, key)
 	return v, ok
@@ -69,8 +69,8 @@ func (o Object) Finish() {
 		return
 	}
 	key, advice := slices.Min(slices.Collect(maps.Keys(o.values))), "remove it or check its spelling"
-	if meant := typo.Nearest(key, slices.Sorted(maps.Keys(o.known))); meant != "" {
-		advice = "did you mean " + meant + "?"
+	if suggestion := typo.Nearest(key, slices.Sorted(maps.Keys(o.knownKeys))); suggestion != "" {
+		advice = "did you mean " + suggestion + "?"
 	}
 	o.Fail(fmt.Sprintf("%.64q", key), "unknown key; %s", advice)
 }
@@ -128,23 +128,23 @@ func (o Object) Boolean(key string, fallback bool) bool {
 
 // Number returns the key's value, which must be between least and most, and reports whether it is present and
 // valid.
-func (o Object) Number(key string, least, most int64) (float64, bool) {
+func (o Object) Number(key string, minValue, maxValue int64) (float64, bool) {
 	v, ok := o.Take(key)
 	if !ok {
 		return 0, false
 	}
 	text, _ := v.(json.Number)
 	n, err := text.Float64()
-	if err != nil || n < float64(least) || n > float64(most) {
-		o.Fail(key, "must be a number from %d to %d", least, most)
+	if err != nil || n < float64(minValue) || n > float64(maxValue) {
+		o.Fail(key, "must be a number from %d to %d", minValue, maxValue)
 		return 0, false
 	}
 	return n, true
 }
 
 // Integer is Number for a whole number.
-func (o Object) Integer(key string, least, most int64) (int64, bool) {
-	n, ok := o.Number(key, least, most)
+func (o Object) Integer(key string, minValue, maxValue int64) (int64, bool) {
+	n, ok := o.Number(key, minValue, maxValue)
 	if n != math.Trunc(n) {
 		o.Fail(key, "must be a whole number")
 	}
@@ -158,5 +158,5 @@ func (o Object) Nested(key string) Object {
 	if list, isList := v.([]any); ok && !isObject && (!isList || len(list) > 0) {
 		o.Fail(key, "must be a JSON object")
 	}
-	return Object{path: key + ".", values: values, known: map[string]bool{}, err: o.err}
+	return Object{path: key + ".", values: values, knownKeys: map[string]bool{}, err: o.err}
 }

@@ -21,23 +21,23 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	if err != nil {
 		return nil, false, err
 	}
-	var failure error
+	var lastErr error
 	for _, i := range mathrand.Perm(len(uris)) {
 		conn, _, err := l.service.Dialer.Dial(ctx, uris[i:i+1], dial.As{Name: rounds.Prefix + "link"})
 		if err != nil {
-			failure = err
+			lastErr = err
 			continue
 		}
-		if direct, err := l.isDirect(ctx, conn); err != nil {
-			failure = err
+		if direct, err := l.isDirectConn(ctx, conn); err != nil {
+			lastErr = err
 		} else if direct {
 			return conn, false, nil
 		}
 		conn.Close()
 	}
-	if failure != nil { // The address that failed may be that of the right node, so report the failure. If the queues are on different nodes, however, no node is right, and a relayed connection is the only option.
-		if shared, err := l.placement(ctx).shareNode(l.key.name, l.ledger()); shared || err != nil {
-			return nil, false, failure
+	if lastErr != nil { // The address that failed may be that of the right node, so report the failure. If the queues are on different nodes, however, no node is right, and a relayed connection is the only option.
+		if shared, err := l.placement(ctx).areOnSameNode(l.key.name, l.ledgerName()); shared || err != nil {
+			return nil, false, lastErr
 		}
 	}
 	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, "link")
@@ -53,15 +53,15 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	return conn, true, nil
 }
 
-// isDirect reports whether conn is connected to the node that hosts the link's classic queues. If it returns
+// isDirectConn reports whether conn is connected to the node that hosts the link's classic queues. If it returns
 // true, the ledger exists.
-func (l queueLink) isDirect(ctx context.Context, conn *client.Conn) (bool, error) {
+func (l queueLink) isDirectConn(ctx context.Context, conn *client.Conn) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
 	if conn.Extended() { // any Warren node will do, because it retries a publish until the queue's leader has it
 		return true, l.placement(ctx).ensureLedger(changeFunc(ctx, conn))
 	}
-	return l.placement(ctx).isLocal(changeFunc(ctx, conn))
+	return l.placement(ctx).isOnConnNode(changeFunc(ctx, conn))
 }
 
 func changeFunc(ctx context.Context, conn *client.Conn) func(mq.Op) error {
@@ -81,20 +81,20 @@ type location struct{ Type, Node string }
 
 func (l queueLink) placement(ctx context.Context) placement {
 	remote := l.service.rabbitMQ(l.migration.Source)
-	return placement{l.key.name, l.ledger(), func(name string) (location, error) {
+	return placement{l.key.name, l.ledgerName(), func(name string) (location, error) {
 		return get[location](ctx, remote, "/api/queues/"+objectKey{l.key.vhost, name}.path()+"?disable_stats=true")
 	}}
 }
 
-// isLocal reports whether the classic queues are on the node of the connection that change uses. A load
-// balancer may hide which node that is, so isLocal declares an exclusive probe queue, which RabbitMQ always
+// isOnConnNode reports whether the classic queues are on the node of the connection that change uses. A load
+// balancer may hide which node that is, so isOnConnNode declares an exclusive probe queue, which RabbitMQ always
 // places on the connection's node.
-func (p placement) isLocal(change func(mq.Op) error) (bool, error) {
+func (p placement) isOnConnNode(change func(mq.Op) error) (bool, error) {
 	probe := rounds.Prefix + "probe." + rand.Text()
 	if err := change(mq.QueueDeclare{Name: probe, Exclusive: true, Args: mq.Table{{Key: "x-queue-type", Value: "classic"}}}); err != nil {
 		return false, err
 	}
-	local, err := p.shareNode(probe, p.queue)
+	local, err := p.areOnSameNode(probe, p.queue)
 	if local {
 		local, err = p.placeLedger(change, probe)
 	}
@@ -122,7 +122,7 @@ func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, er
 	if err := p.ensureLedger(change); err != nil {
 		return false, err
 	}
-	if local, err := p.shareNode(probe, p.ledger); local || err != nil {
+	if local, err := p.areOnSameNode(probe, p.ledger); local || err != nil {
 		return local, err
 	}
 	if err := change(mq.QueueDelete{Name: p.ledger, IfUnused: true, IfEmpty: true}); pump.HasCode(err, mq.PreconditionFailed) {
@@ -137,11 +137,11 @@ func (p placement) placeLedger(change func(mq.Op) error, probe string) (bool, er
 	} else if err != nil {
 		return false, err
 	}
-	return p.shareNode(probe, p.ledger)
+	return p.areOnSameNode(probe, p.ledger)
 }
 
-// shareNode reports whether the classic queues among names are all on the same node.
-func (p placement) shareNode(names ...string) (bool, error) {
+// areOnSameNode reports whether the classic queues among names are all on the same node.
+func (p placement) areOnSameNode(names ...string) (bool, error) {
 	var nodes []string
 	for _, name := range names {
 		q, err := p.lookUp(name)

@@ -36,7 +36,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 			}
 			return location{}, errors.New("not found")
 		}}
-		direct, err := p.isLocal(func(op mq.Op) error { // on node a
+		direct, err := p.isOnConnNode(func(op mq.Op) error { // on node a
 			switch op := op.(type) {
 			case mq.QueueDelete:
 				if c.inUse && op.IfEmpty {

@@ -17,48 +17,48 @@ const (
 	// pollInterval is the shortest wait between two polls of RabbitMQ. Slow polls lengthen it, up to pollWaitMax.
 	pollInterval = 2 * time.Second
 	pollWaitMax  = 30 * time.Second
-	// stopMax is how long the links stay stopped before the coordinator assumes that the node running "warren
+	// stoppedTimeMax is how long the links stay stopped before the coordinator assumes that the node running "warren
 	// migrate finish" has failed, and resumes them.
-	stopMax = 3 * stopWait
+	stoppedTimeMax = 3 * stopWait
 	// problemsMax bounds the problems in a status.
 	problemsMax = 10
 )
 
 // coordinate polls RabbitMQ's definitions and the consumers of both brokers, until it fails.
-func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state) error {
-	var stop string
-	var stopSince, renewed time.Time
-	var expiring []string
+func (s *Service) coordinate(ctx context.Context, h bridge.Host, initial *state) error {
+	var stopToken string
+	var stoppedSince, renewedAt time.Time
+	var expiryProblems []string
 	for {
-		began := time.Now()
+		pollStart := time.Now()
 		current, err := s.Metadata.Current(ctx)
 		if err != nil {
 			return err
 		}
-		if time.Since(renewed) >= renewInterval {
-			if expiring, err = s.renew(ctx, current.View(), started); err != nil {
-				expiring = []string{"queues may expire in RabbitMQ: " + err.Error()}
+		if time.Since(renewedAt) >= renewInterval {
+			if expiryProblems, err = s.renewExpiringQueues(ctx, current.View(), initial); err != nil {
+				expiryProblems = []string{"queues may expire in RabbitMQ: " + err.Error()}
 			}
-			renewed, began = time.Now(), time.Now()
+			renewedAt, pollStart = time.Now(), time.Now()
 		}
-		var polled importResult
-		switch st := started.reload(current.View()); {
+		var result importResult
+		switch st := initial.reload(current.View()); {
 		case st == nil || st.Finished: // the host is about to end this link
 		case st.Stop == "":
-			polled, err = s.synchronize(ctx, current.View(), st)
-		case st.Stop != stop:
-			stop, stopSince = st.Stop, began
-		case time.Since(stopSince) > stopMax:
-			err = s.resume(ctx, st)
+			result, err = s.synchronize(ctx, current.View(), st)
+		case st.Stop != stopToken:
+			stopToken, stoppedSince = st.Stop, pollStart
+		case time.Since(stoppedSince) > stoppedTimeMax:
+			err = s.resumeLinks(ctx, st)
 		}
 		if err != nil {
 			return err
 		}
-		problems := append(polled.problems, expiring...)
+		problems := append(result.problems, expiryProblems...)
 		h.Report(func(p *bridge.Progress) {
 			p.Running, p.Fields = true, map[string]string{fieldProblems: strings.Join(problems[:min(len(problems), problemsMax)], "\n")}
 		})
-		if err := pause(ctx, min(pollInterval+4*time.Since(began), pollWaitMax)); err != nil {
+		if err := sleep(ctx, min(pollInterval+4*time.Since(pollStart), pollWaitMax)); err != nil {
 			return err
 		}
 	}
@@ -66,56 +66,56 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, started *state)
 
 // synchronize imports RabbitMQ's changes, and updates the records of the queues. v must have been read before
 // the call. Otherwise the record of a queue that was created in RabbitMQ after the poll could be removed.
-func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o importResult, _ error) {
+func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (result importResult, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	inv, err := remote.definitions(ctx)
 	if err != nil {
-		return o, err
+		return result, err
 	}
 	remoteConsumers, err := remote.consumers(ctx)
 	if err != nil {
-		return o, err
+		return result, err
 	}
-	if now := st.reload(s.Metadata.View()); now == nil || now.Finished || now.Stop != st.Stop {
-		return o, nil
+	if latest := st.reload(s.Metadata.View()); latest == nil || latest.Finished || latest.Stop != st.Stop {
+		return result, nil
 	}
-	if o, err = s.importChanges(ctx, v, st, inv.all); err != nil {
-		return o, err
+	if result, err = s.importChanges(ctx, v, st, inv.defs); err != nil {
+		return result, err
 	}
-	localConsumers, now := s.consumers(ctx), s.Metadata.View()
-	for _, risk := range inv.differences(now, policy.FromView(now)) {
+	localConsumers, latestView := s.localConsumerCounts(ctx), s.Metadata.View()
+	for _, risk := range inv.discardRisks(latestView, policy.FromView(latestView)) {
 		if !risk.Default {
-			o.problems = append(o.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
+			result.problems = append(result.problems, fmt.Sprintf("Warren can discard messages that RabbitMQ would keep, because of %s", risk))
 		}
 	}
-	local, err := localDefinitions(now)
+	local, err := localDefinitions(latestView)
 	if err != nil {
-		return o, err
+		return result, err
 	}
 	var ops []meta.Op
-	exists, routes := map[objectKey]bool{}, compareRoutes(local, inv)
+	exists, routeGapsOf := map[objectKey]bool{}, compareRoutes(local, inv)
 	shovels := inv.shovelsNeedingOriginalExchange()
-	for _, d := range inv.all {
+	for _, d := range inv.defs {
 		if d.section.name != "queues" {
 			continue
 		}
-		at := d.objectKey()
-		exists[at] = true
-		old, recorded := recordOf(v, at)
+		key := d.objectKey()
+		exists[key] = true
+		old, recorded := recordOf(v, key)
 		next := old
-		next.Shovel = shovels[at]
-		if next.Lacks = routes(at); next.Lacks.Warren != "" {
-			o.problems = append(o.problems, fmt.Sprintf("%s: %v", at, next.Lacks.obstacle(rounds.Inward)))
+		next.Shovel = shovels[key]
+		if next.Lacks = routeGapsOf(key); next.Lacks.Warren != "" {
+			result.problems = append(result.problems, fmt.Sprintf("%s: %v", key, next.Lacks.obstacle(rounds.Inward)))
 		}
-		next = next.withUpdatedSide(len(remoteConsumers[at]), localConsumers[at])
-		switch q := now.Queue(at.vhost, at.name); {
-		case d.isStream() && at.isStream(now): // the stream may have replaced a linked queue since the last poll
-			delete(exists, at)
+		next = next.withUpdatedSide(len(remoteConsumers[key]), localConsumers[key])
+		switch q := latestView.Queue(key.vhost, key.name); {
+		case d.isStream() && key.isStream(latestView): // the stream may have replaced a linked queue since the last poll
+			delete(exists, key)
 		case recorded && next != old:
 			ops = append(ops, swapOp(old.stored, next))
 		case !recorded && q != nil && q.Durable && !q.AutoDelete && !q.IsStream() && d.isLinkable():
-			next.Queue = at.name
-			ops = append(ops, meta.ParameterSwap{Parameter: parameter(at.vhost, queuePrefix+shortName(at.name), next)})
+			next.Queue = key.name
+			ops = append(ops, meta.ParameterSwap{Parameter: newParameter(key.vhost, queuePrefix+shortName(key.name), next)})
 		}
 	}
 	for _, r := range recordsOf(v) {
@@ -123,7 +123,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (o i
 			ops = append(ops, swapOp(r.stored, nil))
 		}
 	}
-	return o, s.commit(ctx, ops)
+	return result, s.commit(ctx, ops)
 }
 
 // isLinkable reports whether the queue that d defines gets a link. RabbitMQ would delete an auto-delete
@@ -150,8 +150,8 @@ func (r queueRecord) withUpdatedSide(onRabbitMQ, onWarren int) queueRecord {
 	return r
 }
 
-// consumers counts the applications' consumers in this cluster.
-func (s *Service) consumers(ctx context.Context) map[objectKey]int {
+// localConsumerCounts counts the applications' consumers in this cluster.
+func (s *Service) localConsumerCounts(ctx context.Context) map[objectKey]int {
 	counts := map[objectKey]int{}
 	for vhost := range s.Metadata.View().VHosts() {
 		for _, c := range s.Clients.Consumers(ctx, vhost.Name, "") {
@@ -163,7 +163,7 @@ func (s *Service) consumers(ctx context.Context) map[objectKey]int {
 	return counts
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

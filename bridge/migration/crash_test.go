@@ -33,7 +33,7 @@ func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
 			"value":{"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"out",` + source + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
 		}
 		return err
 	}
@@ -70,7 +70,7 @@ func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n.hasCapacity = range []bool{false, true} {
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
 		if err != nil || (len(o.problems) == 0) != n.hasCapacity {
 			t.Fatalf("with capacity %v: problems %q, error %v", n.hasCapacity, o.problems, err)
 		}
@@ -105,9 +105,9 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
+		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
 		problems := strings.Join(o.problems, "\n")
-		if err != nil || !strings.Contains(problems, c.problem) || o.incomplete() != c.incomplete {
+		if err != nil || !strings.Contains(problems, c.problem) || o.isIncomplete() != c.incomplete {
 			t.Errorf("%s: got %+v, error %v", c.section, o, err)
 		}
 	}
@@ -138,7 +138,7 @@ func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
 		n.stops, n.stopped = limit == "1", false
 		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.all)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
 		}
 		if n.stopped != n.stops || err != nil && !n.stops {
 			t.Fatalf("the import of the limit %s: error %v", limit, err)

@@ -11,14 +11,14 @@ import (
 	"warren/broker/topology/exchange"
 )
 
-// deadLetterRoute is the state of a search in RabbitMQ for a queue that receives every dead letter of the
+// deadLetterSearch is the state of a search in RabbitMQ for a queue that receives every dead letter of the
 // queue from.
-type deadLetterRoute struct {
-	remote   rabbitMQ
-	policies func() (policy.Set, error)
-	from     remoteQueue
-	key      *string // nil if each message keeps its own routing key
-	visited  map[string]bool
+type deadLetterSearch struct {
+	remote      rabbitMQ
+	policies    func() (policy.Set, error)
+	sourceQueue remoteQueue
+	routingKey  *string // nil if each message keeps its own routing key
+	visited     map[string]bool
 }
 
 type remoteBinding struct {
@@ -30,40 +30,40 @@ type remoteBinding struct {
 
 // keepsDeadLetters reports whether every dead letter of a queue has a route, whatever its key and headers.
 func (r rabbitMQ) keepsDeadLetters(ctx context.Context, q remoteQueue, policies func() (policy.Set, error)) (bool, error) {
-	exchanges := q.values("dead-letter-exchange")
+	exchanges := q.settingValues("dead-letter-exchange")
 	if len(exchanges) == 0 {
 		return false, nil
 	}
-	route := deadLetterRoute{remote: r, policies: policies, from: q, visited: map[string]bool{}}
-	if keys := q.values("dead-letter-routing-key"); len(keys) > 0 {
-		route.key = &keys[0]
+	search := deadLetterSearch{remote: r, policies: policies, sourceQueue: q, visited: map[string]bool{}}
+	if keys := q.settingValues("dead-letter-routing-key"); len(keys) > 0 {
+		search.routingKey = &keys[0]
 	}
-	return route.exchangeKeeps(ctx, exchanges[0])
+	return search.exchangeKeepsDeadLetters(ctx, exchanges[0])
 }
 
-// exchangeKeeps reports whether an exchange routes every dead letter to a queue that keeps it. It ignores
+// exchangeKeepsDeadLetters reports whether an exchange routes every dead letter to a queue that keeps it. It ignores
 // alternate exchanges, which get a message only if no binding has led to a queue.
-func (d deadLetterRoute) exchangeKeeps(ctx context.Context, name string) (bool, error) {
+func (d deadLetterSearch) exchangeKeepsDeadLetters(ctx context.Context, name string) (bool, error) {
 	switch {
-	case name == "" && d.key != nil:
-		return d.queueKeeps(ctx, *d.key)
+	case name == "" && d.routingKey != nil:
+		return d.queueKeepsDeadLetters(ctx, *d.routingKey)
 	case name == "" || d.visited[name]:
 		return false, nil
 	}
 	d.visited[name] = true
-	path := "/api/exchanges/" + objectKey{d.from.VHost, name}.path()
+	path := "/api/exchanges/" + objectKey{d.sourceQueue.VHost, name}.path()
 	x, err := get[struct{ Type string }](ctx, d.remote, path+"?disable_stats=true")
 	if err != nil {
 		return false, ignoreNotFound(err)
 	}
 	bindings, err := get[[]remoteBinding](ctx, d.remote, path+"/bindings/source")
 	for _, b := range bindings {
-		if !d.matches(x.Type, b) {
+		if !d.bindingMatchesAll(x.Type, b) {
 			continue
 		}
-		follow := d.queueKeeps
+		follow := d.queueKeepsDeadLetters
 		if b.Kind == "exchange" {
-			follow = d.exchangeKeeps
+			follow = d.exchangeKeepsDeadLetters
 		}
 		if found, err := follow(ctx, b.Destination); found || err != nil {
 			return found, err
@@ -72,16 +72,16 @@ func (d deadLetterRoute) exchangeKeeps(ctx context.Context, name string) (bool, 
 	return false, ignoreNotFound(err)
 }
 
-// queueKeeps reports whether a queue keeps dead letters until they are consumed. A queue with its own
+// queueKeepsDeadLetters reports whether a queue keeps dead letters until they are consumed. A queue with its own
 // dead-letter exchange does not qualify: the message may have come from that queue, and RabbitMQ drops a
 // message that returns to a queue without having been rejected.
-func (d deadLetterRoute) queueKeeps(ctx context.Context, name string) (bool, error) {
+func (d deadLetterSearch) queueKeepsDeadLetters(ctx context.Context, name string) (bool, error) {
 	if name == "" {
 		return false, nil
 	}
-	q, err := d.remote.queue(ctx, objectKey{d.from.VHost, name})
-	linked := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // a queue without a link would leave its messages in RabbitMQ
-	if err != nil || !linked || !q.isRunning() {
+	q, err := d.remote.queue(ctx, objectKey{d.sourceQueue.VHost, name})
+	linkable := q.Durable && !q.Exclusive && !q.AutoDelete && q.Type != "stream" // a queue without a link would leave its messages in RabbitMQ
+	if err != nil || !linkable || !q.isRunning() {
 		return false, ignoreNotFound(err)
 	}
 	// After its node has crashed, a classic queue is reported as down only in the list of all queues, not in
@@ -91,19 +91,19 @@ func (d deadLetterRoute) queueKeeps(ctx context.Context, name string) (bool, err
 		return false, err
 	}
 	known, err := d.remote.refreshPolicy(ctx, &q, d.policies)
-	limited := slices.ContainsFunc(policy.LimitKeys(), func(key string) bool { return q.has(key, "") })
-	return err == nil && known && !limited && !q.has("dead-letter-exchange", ""), err
+	limited := slices.ContainsFunc(policy.LimitKeys(), func(key string) bool { return q.hasSetting(key, "") })
+	return err == nil && known && !limited && !q.hasSetting("dead-letter-exchange", ""), err
 }
 
-// matches reports whether b, a binding of an exchange of the type kind, matches every dead letter.
-func (d deadLetterRoute) matches(kind string, b remoteBinding) bool {
+// bindingMatchesAll reports whether b, a binding of an exchange of the type kind, matches every dead letter.
+func (d deadLetterSearch) bindingMatchesAll(kind string, b remoteBinding) bool {
 	switch kind {
 	case "fanout":
 		return true
 	case "direct":
-		return d.key != nil && *d.key == b.Key
+		return d.routingKey != nil && *d.routingKey == b.Key
 	case "topic":
-		return b.Key == "#" || d.key != nil && topicMatches(b.Key, *d.key)
+		return b.Key == "#" || d.routingKey != nil && topicMatches(b.Key, *d.routingKey)
 	case "headers":
 		conditions := maps.Clone(b.Arguments)
 		delete(conditions, "x-match")

@@ -21,9 +21,9 @@ const (
 	importer = "warren-migrate"
 
 	digestBytes = 8
-	// seenParameters is the number of parameters across which the digests of imported definitions are spread.
+	// digestBuckets is the number of parameters across which the digests of imported definitions are spread.
 	// definitionsMax is the number of digests that fit into them.
-	seenParameters = 32
+	digestBuckets  = 32
 	definitionsMax = 150_000
 )
 
@@ -58,7 +58,7 @@ type definition struct {
 // the cluster.
 type inventory struct {
 	broker policy.Broker
-	all    []definition
+	defs   []definition
 }
 
 func parseDefinitions(file []byte) (inv inventory, _ error) {
@@ -77,7 +77,7 @@ func parseDefinitions(file []byte) (inv inventory, _ error) {
 				continue // treated like the exclusive queues of other shovels, which the file omits
 			}
 			if !isMigrationObject(name) && !isMigrationObject(o.text("source")) && (s.name != "global_parameters" || name != "cluster_name" && name != "internal_cluster_id") {
-				inv.all = append(inv.all, definition{o, s})
+				inv.defs = append(inv.defs, definition{o, s})
 			}
 		}
 	}
@@ -103,11 +103,11 @@ func (r rabbitMQ) definitions(ctx context.Context) (inventory, error) {
 	exchanges = slices.DeleteFunc(exchanges, func(d definition) bool {
 		return d.text("internal") != "true" || strings.HasPrefix(d.text("name"), "amq.")
 	})
-	afterExchanges := slices.IndexFunc(inv.all, func(d definition) bool { return d.section.name == "queues" || d.section.name == "bindings" })
+	afterExchanges := slices.IndexFunc(inv.defs, func(d definition) bool { return d.section.name == "queues" || d.section.name == "bindings" })
 	if afterExchanges < 0 {
-		afterExchanges = len(inv.all)
+		afterExchanges = len(inv.defs)
 	}
-	inv.all = slices.Insert(inv.all, afterExchanges, exchanges...)
+	inv.defs = slices.Insert(inv.defs, afterExchanges, exchanges...)
 	return inv, err
 }
 
@@ -124,9 +124,9 @@ func (r rabbitMQ) listDefinitions(ctx context.Context, kind string) (all []defin
 }
 
 func localDefinitions(v *meta.View) (inventory, error) {
-	own := definitions.Export(v)
-	own.Product = "Warren"       // keeps parseDefinitions from narrowing the policies
-	file, _ := json.Marshal(own) // cannot fail: own contains only JSON types
+	exported := definitions.Export(v)
+	exported.Product = "Warren"       // keeps parseDefinitions from narrowing the policies
+	file, _ := json.Marshal(exported) // cannot fail: own contains only JSON types
 	return parseDefinitions(file)
 }
 
@@ -173,8 +173,8 @@ func (d definition) isLink() bool {
 	return d.section.name == "parameters" && definitions.IsLink(d.text("component"))
 }
 
-// isTemporary reports whether d is a shovel that deletes itself, and so must not run a second time.
-func (d definition) isTemporary() bool {
+// isSelfDeleting reports whether d is a shovel that deletes itself, and so must not run a second time.
+func (d definition) isSelfDeleting() bool {
 	value := d.child("value")
 	return d.isLink() && slices.ContainsFunc([]string{"src-delete-after", "delete-after", "src-delete-after-duration"}, func(key string) bool {
 		return value.text(key) != "" && value.text(key) != "never"

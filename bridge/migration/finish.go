@@ -29,13 +29,13 @@ func (s *Service) Finish(ctx context.Context) (result api.MigrationResult, _ err
 		return result, err
 	}
 	if !st.Finished {
-		o, err := s.synchronize(ctx, v, st)
+		imported, err := s.synchronize(ctx, v, st)
 		if err != nil {
 			return result, err
 		}
-		if result.Notes = o.problems; o.incomplete() {
+		if result.Notes = imported.problems; imported.isIncomplete() {
 			return result, api.Refused(api.ExitUnavailable, "the migration goes on, because Warren could discard messages that RabbitMQ routes; "+
-				"remove the cause, or delete the definition on RabbitMQ:\n%s", formatList(o.problems))
+				"remove the cause, or delete the definition on RabbitMQ:\n%s", formatList(imported.problems))
 		}
 		if st, err = s.stopPermanently(ctx, st, &result); err != nil {
 			return result, err
@@ -63,24 +63,24 @@ func isInvalidDefinition(err error) bool {
 // count the messages that a link holds, so only the second check, after the links have stopped, is
 // conclusive.
 func (s *Service) stopPermanently(ctx context.Context, st *state, result *api.MigrationResult) (*state, error) {
-	if err := s.checkUnused(ctx, st, 1); err != nil {
+	if err := s.checkRabbitMQUnused(ctx, st, 1); err != nil {
 		return nil, err
 	}
-	st, running, err := s.stop(ctx, st)
+	st, running, err := s.stopLinks(ctx, st)
 	if err == nil && len(running) > 0 {
 		err = api.Refused(api.ExitUnavailable, "the migration goes on, because some links could not stop in order:\n%s", formatList(running))
 	}
 	if err == nil {
-		err = s.checkUnused(ctx, st, 0)
+		err = s.checkRabbitMQUnused(ctx, st, 0)
 	}
 	if err != nil {
-		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
+		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWait)
 		defer cancel()
-		_ = s.resume(cleanup, st) // if this fails, the coordinator resumes the links
+		_ = s.resumeLinks(cleanupCtx, st) // if this fails, the coordinator resumes the links
 		return nil, err
 	}
 	result.Notes = append(result.Notes, s.describeDuplicates(st))
-	return s.update(ctx, st, func(st *state) { st.Finished = true })
+	return s.updateState(ctx, st, func(st *state) { st.Finished = true })
 }
 
 func (s *Service) describeDuplicates(st *state) string {
@@ -92,9 +92,9 @@ func (s *Service) describeDuplicates(st *state) string {
 	return fmt.Sprintf("Possible duplicates: %d.", total)
 }
 
-// checkUnused returns an error if RabbitMQ has clients or messages. linkConsumers is the number of consumers
+// checkRabbitMQUnused returns an error if RabbitMQ has clients or messages. linkConsumers is the number of consumers
 // per queue that are tolerated because they may belong to a link.
-func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint32) error {
+func (s *Service) checkRabbitMQUnused(ctx context.Context, st *state, linkConsumers uint32) error {
 	remote := s.rabbitMQ(st.Source)
 	clients, err := remote.clients(ctx)
 	if err != nil {
@@ -119,17 +119,17 @@ func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint
 			}
 			defer conns[q.VHost].Close()
 		}
-		found, err := pump.Change(ctx, conns[q.VHost], mq.QueueDeclare{Name: q.Name, Passive: true})
+		reply, err := pump.Change(ctx, conns[q.VHost], mq.QueueDeclare{Name: q.Name, Passive: true})
 		switch {
 		case err != nil:
 			uses = append(uses, fmt.Sprintf("%s cannot be checked: %v", q.objectKey(), err))
 		case !q.isRunning(): // its counts would read 0
 			uses = append(uses, fmt.Sprintf("%s cannot be checked: its state is %s", q.objectKey(), q.State))
-		case found.Messages > 0:
-			uses = append(uses, fmt.Sprintf("%s has %s", q.objectKey(), pluralize(int(found.Messages), "message")))
-		case q.notReady() > 0: // a passive declare does not count them
-			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.objectKey(), pluralize(q.notReady(), "message")))
-		case found.Consumers > linkConsumers:
+		case reply.Messages > 0:
+			uses = append(uses, fmt.Sprintf("%s has %s", q.objectKey(), pluralize(int(reply.Messages), "message")))
+		case q.notReadyCount() > 0: // a passive declare does not count them
+			uses = append(uses, fmt.Sprintf("%s had %s awaiting an acknowledgement, a retry or dead-lettering a few seconds ago", q.objectKey(), pluralize(q.notReadyCount(), "message")))
+		case reply.Consumers > linkConsumers:
 			uses = append(uses, fmt.Sprintf("%s has consumers", q.objectKey()))
 		}
 	}
@@ -140,13 +140,13 @@ func (s *Service) checkUnused(ctx context.Context, st *state, linkConsumers uint
 	return nil
 }
 
-// stop asks the links to stop gracefully, and describes those that are still running after stopWait.
-func (s *Service) stop(ctx context.Context, st *state) (_ *state, running []string, err error) {
-	if st, err = s.update(ctx, st, func(st *state) { st.Stop = rand.Text() }); err != nil {
+// stopLinks asks the links to stop gracefully, and describes those that are still running after stopWait.
+func (s *Service) stopLinks(ctx context.Context, st *state) (_ *state, running []string, err error) {
+	if st, err = s.updateState(ctx, st, func(st *state) { st.Stop = rand.Text() }); err != nil {
 		return st, nil, err
 	}
 	for deadline := time.Now().Add(stopWait); ; {
-		links, _, err := s.links(ctx, st)
+		links, _, err := s.linkStatuses(ctx, st)
 		v := s.Metadata.View()
 		running = nil
 		for _, r := range recordsOf(v) {
@@ -157,14 +157,14 @@ func (s *Service) stop(ctx context.Context, st *state) (_ *state, running []stri
 		if err != nil || len(running) == 0 || time.Now().After(deadline) {
 			return st, running, err
 		}
-		if err := pause(ctx, stopPoll); err != nil {
+		if err := sleep(ctx, stopPoll); err != nil {
 			return st, running, err
 		}
 	}
 }
 
-func (s *Service) resume(ctx context.Context, st *state) error {
-	_, err := s.update(ctx, st, func(st *state) { st.Stop = "" })
+func (s *Service) resumeLinks(ctx context.Context, st *state) error {
+	_, err := s.updateState(ctx, st, func(st *state) { st.Stop = "" })
 	return err
 }
 
@@ -183,7 +183,7 @@ func (s *Service) Abandon(ctx context.Context) (result api.MigrationResult, _ er
 	}
 	if !st.Finished {
 		var running []string
-		if st, running, err = s.stop(ctx, st); err != nil {
+		if st, running, err = s.stopLinks(ctx, st); err != nil {
 			return result, err
 		}
 		if len(running) > 0 {

@@ -23,7 +23,7 @@ type importResult struct {
 	failedVHosts []string
 }
 
-func (o importResult) incomplete() bool { return len(o.failedVHosts) > 0 }
+func (o importResult) isIncomplete() bool { return len(o.failedVHosts) > 0 }
 
 // importChanges imports the definitions that are new or have changed since the last call on any node. Each
 // version of a definition is imported once, so a user or a binding that is later deleted in this cluster
@@ -32,7 +32,7 @@ func (o importResult) incomplete() bool { return len(o.failedVHosts) > 0 }
 // If an exchange or a queue has changed, or is missing in this cluster, its bindings are imported again.
 // Deleting an exchange or a queue deletes its bindings too, and RabbitMQ may have recreated them between two
 // polls, so that they look unchanged.
-func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (o importResult, _ error) {
+func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, all []definition) (result importResult, _ error) {
 	seen := readDigests(v, seenPrefix)
 	var imported, links, policies, others []definition
 	needsRebind, created, local := map[string]bool{}, map[string]bool{}, s.Metadata.View()
@@ -57,33 +57,33 @@ func (s *Service) importChanges(ctx context.Context, v *meta.View, st *state, al
 		// crashed and RabbitMQ then reverted to a former version, that version would be skipped as already
 		// imported.
 		if err := s.commit(ctx, digestUpdateOps(s.Metadata.View(), st, seenPrefix, contentDigests(imported))); err != nil {
-			return o, err
+			return result, err
 		}
 	}
 	if err := s.pauseLinks(ctx, v, st.stored.VHost, links); err != nil {
-		return o, err
+		return result, err
 	}
-	leftOut, err := s.importAll(ctx, others)
-	if err != nil || len(leftOut) > 0 {
-		others, leftOut = s.importSingly(ctx, others, &o)
+	skipped, err := s.importAll(ctx, others)
+	if err != nil || len(skipped) > 0 {
+		others, skipped = s.importOneByOne(ctx, others, &result)
 	}
 	for _, d := range all {
 		if err := d.checkQueueType(all); err != nil {
-			o.problems, o.failedVHosts = append(o.problems, err.Error()), append(o.failedVHosts, d.text("vhost"))
+			result.problems, result.failedVHosts = append(result.problems, err.Error()), append(result.failedVHosts, d.text("vhost"))
 		}
 	}
-	policies = s.importPolicies(ctx, policies, created, &o)
-	o.problems = slices.Concat(o.problems, s.advanceLinks(ctx, all, o.incomplete()), leftOut)
-	now := s.Metadata.View() // read again: a concurrent poll may have recorded a definition that this poll has overwritten
-	seen, known := map[digest]bool{}, readDigests(now, knownPrefix)
+	policies = s.importPolicies(ctx, policies, created, &result)
+	result.problems = slices.Concat(result.problems, s.advanceLinks(ctx, all, result.isIncomplete()), skipped)
+	latestView := s.Metadata.View() // read again: a concurrent poll may have recorded a definition that this poll has overwritten
+	seen, known := map[digest]bool{}, readDigests(latestView, knownPrefix)
 	for _, d := range slices.Concat(imported, links, policies, others) {
 		seen[d.contentDigest()], known[d.identityDigest()] = true, true
 	}
-	return o, s.commit(ctx, append(digestUpdateOps(now, st, knownPrefix, known), digestUpdateOps(now, st, seenPrefix, seen)...))
+	return result, s.commit(ctx, append(digestUpdateOps(latestView, st, knownPrefix, known), digestUpdateOps(latestView, st, seenPrefix, seen)...))
 }
 
-// importAll imports definitions. leftOut describes those that it has omitted, wholly or in part.
-func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []string, _ error) {
+// importAll imports definitions. skipped describes those that it has omitted, wholly or in part.
+func (s *Service) importAll(ctx context.Context, all []definition) (skipped []string, _ error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
@@ -97,22 +97,22 @@ func (s *Service) importAll(ctx context.Context, all []definition) (leftOut []st
 	return plan.Skipped, err
 }
 
-// importSingly imports one definition at a time, so that one failure does not delay the others. done lists
+// importOneByOne imports one definition at a time, so that one failure does not delay the others. done lists
 // the definitions that need no further attempt. missing describes the exchanges, queues and bindings that
 // were left out.
-func (s *Service) importSingly(ctx context.Context, all []definition, o *importResult) (done []definition, missing []string) {
+func (s *Service) importOneByOne(ctx context.Context, all []definition, result *importResult) (done []definition, missing []string) {
 	for _, d := range all {
 		affectsRouting := d.isContainer() || d.section.name == "bindings"
-		switch leftOut, err := s.importAll(ctx, []definition{d}); {
+		switch skipped, err := s.importAll(ctx, []definition{d}); {
 		case err != nil:
-			o.problems = append(o.problems, "a definition could not be imported: "+errorLine(err))
+			result.problems = append(result.problems, "a definition could not be imported: "+errorLine(err))
 			if affectsRouting {
-				o.failedVHosts = append(o.failedVHosts, cmp.Or(d.text("vhost"), d.text("name")))
+				result.failedVHosts = append(result.failedVHosts, cmp.Or(d.text("vhost"), d.text("name")))
 			}
-		case len(leftOut) == 0 || !affectsRouting || d.existsIn(s.Metadata.View()):
+		case len(skipped) == 0 || !affectsRouting || d.existsIn(s.Metadata.View()):
 			done = append(done, d)
 		default:
-			missing = append(missing, "not imported: "+stripLineNumbers(leftOut[0]))
+			missing = append(missing, "not imported: "+stripLineNumbers(skipped[0]))
 		}
 	}
 	return done, missing
@@ -120,13 +120,13 @@ func (s *Service) importSingly(ctx context.Context, all []definition, o *importR
 
 // existsIn reports whether v has the vhost, exchange or queue that d defines.
 func (d definition) existsIn(v *meta.View) bool {
-	switch at := d.objectKey(); d.section.name {
+	switch key := d.objectKey(); d.section.name {
 	case "vhosts":
-		return v.VHost(at.name) != nil
+		return v.VHost(key.name) != nil
 	case "exchanges":
-		return v.Exchange(at.vhost, at.name) != nil
+		return v.Exchange(key.vhost, key.name) != nil
 	case "queues":
-		return v.Queue(at.vhost, at.name) != nil
+		return v.Queue(key.vhost, key.name) != nil
 	}
 	return false
 }
@@ -141,7 +141,7 @@ func contentDigests(all []definition) map[digest]bool {
 
 func readDigests(v *meta.View, prefix string) map[digest]bool {
 	all := map[digest]bool{}
-	for _, p := range parameters(v, prefix) {
+	for _, p := range parametersWithPrefix(v, prefix) {
 		var digests []byte
 		_ = json.Unmarshal([]byte(p.Value), &digests) // cannot fail: digestUpdateOps encoded the value
 		for d := range slices.Chunk(digests, digestBytes) {
@@ -154,13 +154,13 @@ func readDigests(v *meta.View, prefix string) map[digest]bool {
 // digestUpdateOps returns the operations that make the parameters with the given prefix hold exactly the
 // digests in all. The digests are spread over buckets, so a new definition changes only one parameter.
 func digestUpdateOps(v *meta.View, st *state, prefix string, all map[digest]bool) (ops []meta.Op) {
-	var buckets [seenParameters][][]byte
+	var buckets [digestBuckets][][]byte
 	for d := range all {
-		buckets[d[0]%seenParameters] = append(buckets[d[0]%seenParameters], d[:])
+		buckets[d[0]%digestBuckets] = append(buckets[d[0]%digestBuckets], d[:])
 	}
 	for i, bucket := range buckets {
 		sortby.Func(bucket, bytes.Compare)
-		p := parameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(bucket, nil))
+		p := newParameter(st.stored.VHost, prefix+strconv.Itoa(i), bytes.Join(bucket, nil))
 		if old := v.Parameter(p.VHost, component, p.Name); old == nil && len(bucket) > 0 || old != nil && old.Value != p.Value {
 			ops = append(ops, meta.ParameterSet{Parameter: p})
 		}

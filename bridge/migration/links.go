@@ -40,21 +40,21 @@ func (s *Service) Links(v *meta.View) []bridge.Link {
 	if st == nil || st.Finished {
 		return nil
 	}
-	from := strings.Join(st.Source.URLs, " ")
+	sourceURLs := strings.Join(st.Source.URLs, " ")
 	all := []bridge.Link{{
 		ID:         bridge.ID{Kind: bridge.Migration, VHost: st.stored.VHost, Name: stateName},
-		Definition: st.ID, ReconnectDelay: reconnectDelay, Fields: map[string]string{"uri": from},
+		Definition: st.ID, ReconnectDelay: reconnectDelay, Fields: map[string]string{"uri": sourceURLs},
 		Run: func(ctx context.Context, h bridge.Host) error { return s.coordinate(ctx, h, st) },
 	}}
 	for _, r := range recordsOf(v) {
-		at := r.objectKey()
-		if v.Queue(at.vhost, at.name) == nil {
+		key := r.objectKey()
+		if v.Queue(key.vhost, key.name) == nil {
 			continue
 		}
-		l := queueLink{s, st, at}
+		l := queueLink{s, st, key}
 		all = append(all, bridge.Link{
-			ID: l.id(), Definition: st.ID, Queue: at.name, ReconnectDelay: reconnectDelay,
-			Fields: map[string]string{"uri": from, "queue": at.name}, Run: l.run, Remove: l.remove,
+			ID: l.id(), Definition: st.ID, Queue: key.name, ReconnectDelay: reconnectDelay,
+			Fields: map[string]string{"uri": sourceURLs, "queue": key.name}, Run: l.run, Remove: l.remove,
 		})
 	}
 	return all
@@ -81,16 +81,18 @@ func (l queueLink) id() bridge.ID {
 	return bridge.ID{Kind: bridge.Migration, VHost: l.key.vhost, Name: l.key.name, Upstream: l.migration.ID}
 }
 
-func (l queueLink) ledger() string {
+func (l queueLink) ledgerName() string {
 	return rounds.Prefix + l.migration.ID + "." + shortName(l.key.name)
 }
 
-// exchange returns the name of the link's exchange in RabbitMQ. The name differs between vhosts, because
+// exchangeName returns the name of the link's exchange in RabbitMQ. The name differs between vhosts, because
 // federation connects exchanges that have the same name.
-func (l queueLink) exchange() string { return l.ledger() + "." + shortName(l.key.vhost) + topicSuffix }
+func (l queueLink) exchangeName() string {
+	return l.ledgerName() + "." + shortName(l.key.vhost) + topicSuffix
+}
 
-// wanted returns the direction in which v tells the link to move messages, and the value of state.Stop.
-func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
+// wantedDirection returns the direction in which v tells the link to move messages, and the value of state.Stop.
+func (l queueLink) wantedDirection(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reload(v)
 	r, ok := recordOf(v, l.key)
 	switch {
@@ -107,7 +109,7 @@ func (l queueLink) wanted(v *meta.View) (_ rounds.Direction, stop string) {
 func (l queueLink) run(ctx context.Context, h bridge.Host) error {
 	h.Report(func(p *bridge.Progress) { p.InDoubt = parseLinkState(h.State()).InDoubt })
 	for {
-		cfg, err := l.config(ctx, h)
+		cfg, err := l.sessionConfig(ctx, h)
 		if err != nil {
 			return err
 		}
@@ -115,12 +117,12 @@ func (l queueLink) run(ctx context.Context, h bridge.Host) error {
 		if errors.Is(err, rounds.ErrDeliveryLimit) {
 			blocked := err.Error() + "; remove the cause, and then restart the link"
 			h.Report(func(p *bridge.Progress) { p.Pending, p.Oldest, p.Blocked = 0, time.Time{}, blocked })
-			err = l.await(ctx, h, func(wanted rounds.Direction, _ string) bool { return wanted != rounds.Inward })
+			err = l.awaitDirection(ctx, h, func(wanted rounds.Direction, _ string) bool { return wanted != rounds.Inward })
 		}
 		if err != nil {
 			return err
 		}
-		err = l.await(ctx, h, func(wanted rounds.Direction, stop string) bool {
+		err = l.awaitDirection(ctx, h, func(wanted rounds.Direction, stop string) bool {
 			h.Report(func(p *bridge.Progress) { p.Fields = map[string]string{fieldStopped: stop} })
 			return wanted != rounds.Stopped
 		})
@@ -130,10 +132,10 @@ func (l queueLink) run(ctx context.Context, h bridge.Host) error {
 	}
 }
 
-func (l queueLink) await(ctx context.Context, h bridge.Host, done func(wanted rounds.Direction, stop string) bool) error {
+func (l queueLink) awaitDirection(ctx context.Context, h bridge.Host, done func(wanted rounds.Direction, stop string) bool) error {
 	for {
 		v, changed := h.View()
-		if done(l.wanted(v)) {
+		if done(l.wantedDirection(v)) {
 			return nil
 		}
 		select {
@@ -144,9 +146,9 @@ func (l queueLink) await(ctx context.Context, h bridge.Host, done func(wanted ro
 	}
 }
 
-// config returns the configuration of a session. The session's connections outlive ctx, so that it can
+// sessionConfig returns the configuration of a session. The session's connections outlive ctx, so that it can
 // complete its current round.
-func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, error) {
+func (l queueLink) sessionConfig(ctx context.Context, h bridge.Host) (rounds.Config, error) {
 	v, _ := h.View()
 	if v.Queue(l.key.vhost, l.key.name) == nil {
 		return rounds.Config{}, meta.NoQueue(l.key.vhost, l.key.name)
@@ -158,19 +160,19 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 	}
 	allowsUserID, err := remote.userIDFilter(ctx)
 	return rounds.Config{
-		Queue: l.key.name, Ledger: l.ledger(), Exchange: l.exchange(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
+		Queue: l.key.name, Ledger: l.ledgerName(), Exchange: l.exchangeName(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
 		AllowsUserID: allowsUserID, StartedBefore: len(h.State()) > 0,
-		Remote: opener(func(ctx context.Context) (conn *client.Conn, err error) {
+		Remote: channelOpener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err
 		}),
-		Local: opener(func(ctx context.Context) (*client.Conn, error) {
+		Local: channelOpener(func(ctx context.Context) (*client.Conn, error) {
 			conn, _, err := h.Dial(ctx, []uri.URI{uri.Local(l.key.vhost)})
 			return conn, err
 		}),
 		Wanted: func() rounds.Direction {
 			v, _ := h.View()
-			wanted, _ := l.wanted(v)
+			wanted, _ := l.wantedDirection(v)
 			return wanted
 		},
 		Inspect: func(ctx context.Context) (rounds.Health, error) {
@@ -190,22 +192,22 @@ func (l queueLink) config(ctx context.Context, h bridge.Host) (rounds.Config, er
 			v, _ := h.View()
 			return l.withRouteObstacles(h, localRules(v.Queue(l.key.vhost, l.key.name)), rounds.Inward, rounds.Outward)
 		},
-		Record: func(ctx context.Context, doubtful int) error { return recordInDoubt(ctx, h, doubtful) },
-		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { report(p, progress) }) },
+		Record: func(ctx context.Context, inDoubt int) error { return recordInDoubt(ctx, h, inDoubt) },
+		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { copyProgress(p, progress) }) },
 	}, err
 }
 
 // withRouteObstacles adds to the rules of one broker's queue the obstacles from the queue's record, such as a
-// missing dead-letter route. toEnd and fromEnd are the directions towards and away from that broker.
-func (l queueLink) withRouteObstacles(h bridge.Host, rules rounds.Rules, toEnd, fromEnd rounds.Direction) rounds.Rules {
+// missing dead-letter route. toBroker and fromBroker are the directions towards and away from that broker.
+func (l queueLink) withRouteObstacles(h bridge.Host, rules rounds.Rules, toBroker, fromBroker rounds.Direction) rounds.Rules {
 	v, _ := h.View()
 	r, _ := recordOf(v, l.key)
-	rules.PublishObstacle, rules.RouteObstacle = cmp.Or(rules.PublishObstacle, r.obstacle(toEnd)), r.obstacle(fromEnd)
+	rules.PublishObstacle, rules.RouteObstacle = cmp.Or(rules.PublishObstacle, r.obstacle(toBroker)), r.obstacle(fromBroker)
 	return rules
 }
 
-// opener returns a function that opens a channel on a new connection. Its context limits only the opening.
-func opener(dial func(context.Context) (*client.Conn, error)) func(context.Context) (rounds.Channel, error) {
+// channelOpener returns a function that opens a channel on a new connection. Its context limits only the opening.
+func channelOpener(dial func(context.Context) (*client.Conn, error)) func(context.Context) (rounds.Channel, error) {
 	return func(ctx context.Context) (rounds.Channel, error) {
 		connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		defer context.AfterFunc(ctx, cancel)()
@@ -229,7 +231,7 @@ func recordInDoubt(ctx context.Context, h bridge.Host, inDoubt int) error {
 	return nil
 }
 
-func report(p *bridge.Progress, from rounds.Progress) {
+func copyProgress(p *bridge.Progress, from rounds.Progress) {
 	side := api.SideRabbitMQ
 	if from.Direction == rounds.Inward {
 		side = api.SideWarren
@@ -251,8 +253,8 @@ func (l queueLink) remove(ctx context.Context, _ bridge.Host) error {
 	defer conn.Close()
 	ch, err := conn.Channel(ctx)
 	for _, op := range []mq.Op{
-		mq.ExchangeDelete{Name: l.exchange()}, mq.ExchangeDelete{Name: strings.TrimSuffix(l.exchange(), topicSuffix)},
-		mq.ExchangeDelete{Name: l.ledger()}, mq.QueueDelete{Name: l.ledger()},
+		mq.ExchangeDelete{Name: l.exchangeName()}, mq.ExchangeDelete{Name: strings.TrimSuffix(l.exchangeName(), topicSuffix)},
+		mq.ExchangeDelete{Name: l.ledgerName()}, mq.QueueDelete{Name: l.ledgerName()},
 	} {
 		if err == nil {
 			_, err = ch.Change(ctx, op)

@@ -38,22 +38,22 @@ type pausedLink struct {
 	stored *meta.Parameter
 }
 
-func parsePaused(p *meta.Parameter) (l pausedLink, ok bool) {
+func parsePausedLink(p *meta.Parameter) (l pausedLink, ok bool) {
 	l.section, l.stored = parametersSection(), p
 	ok = p != nil && json.Unmarshal([]byte(p.Value), &l.object) == nil
 	return l, ok
 }
 
 func pausedLinks(v *meta.View) (all []pausedLink) {
-	for _, p := range parameters(v, linkPrefix) {
-		if l, ok := parsePaused(p); ok {
+	for _, p := range parametersWithPrefix(v, linkPrefix) {
+		if l, ok := parsePausedLink(p); ok {
 			all = append(all, l)
 		}
 	}
 	return all
 }
 
-func idOf(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
+func queueIDString(q *meta.Queue) string { return strconv.FormatUint(uint64(q.ID), 10) }
 
 // pauseLinks records changed links as paused. before must be a View from before the import of the other
 // definitions of the same poll. A record is stored in its link's vhost, so that it is deleted with that
@@ -67,15 +67,15 @@ func (s *Service) pauseLinks(ctx context.Context, before *meta.View, fallbackVHo
 			vhost = fallbackVHost
 		}
 		record, source := maps.Clone(d.object), d.sourceQueue()
-		if former, ok := parsePaused(v.Parameter(vhost, component, name)); ok && former.sourceQueue() == source {
+		if former, ok := parsePausedLink(v.Parameter(vhost, component, name)); ok && former.sourceQueue() == source {
 			record[olderSourceKey] = former.text(olderSourceKey)
 		} else if q := before.Queue(source.vhost, source.name); q != nil {
-			record[olderSourceKey] = idOf(q)
+			record[olderSourceKey] = queueIDString(q)
 		}
-		if former, ok := (pausedLink{definition: d}).runningDefinition(v); ok && !former.isTemporary() {
+		if former, ok := (pausedLink{definition: d}).runningDefinition(v); ok && !former.isSelfDeleting() {
 			record[runningKey] = true
 		}
-		ops = append(ops, meta.ParameterSet{Parameter: parameter(vhost, name, record)})
+		ops = append(ops, meta.ParameterSet{Parameter: newParameter(vhost, name, record)})
 	}
 	return s.commit(ctx, ops)
 }
@@ -84,70 +84,70 @@ func (s *Service) pauseLinks(ctx context.Context, before *meta.View, fallbackVHo
 // incomplete is true if some of them could not be imported.
 func (s *Service) advanceLinks(ctx context.Context, all []definition, incomplete bool) (problems []string) {
 	for _, l := range pausedLinks(s.Metadata.View()) {
-		if err := s.advance(ctx, l, all, incomplete); err != nil {
+		if err := s.advanceLink(ctx, l, all, incomplete); err != nil {
 			problems = append(problems, l.describeLink()+" could not be started: "+errorLine(err))
 		}
 	}
 	return problems
 }
 
-// advance starts a paused link if it can run already. Otherwise it stops the link's former definition where
+// advanceLink starts a paused link if it can run already. Otherwise it stops the link's former definition where
 // necessary. A shovel that deletes itself is started only if it is an edit of a running shovel, and its
 // record is never kept until the end of the migration.
-func (s *Service) advance(ctx context.Context, l pausedLink, all []definition, incomplete bool) (reported error) {
+func (s *Service) advanceLink(ctx context.Context, l pausedLink, all []definition, incomplete bool) (problem error) {
 	v := s.Metadata.View()
 	former, running := l.runningDefinition(v)
 	switch {
 	case l.text(runningKey) != "" && !running && l.hasMarker(v):
 		return s.commit(ctx, []meta.Op{swapOp(l.stored, nil)})
-	case !l.runsOnBoth(all, v) || l.isTemporary() && !running:
+	case !l.runsOnBothBrokers(all, v) || l.isSelfDeleting() && !running:
 	case l.lacksSource(v): // the shovel would declare an ordinary queue
-		reported = errors.New("this cluster lacks its stream")
-	case incomplete && !l.isTemporary() && !l.sourceQueue().isStream(v) && l.lacksDestination(all, v):
+		problem = errors.New("this cluster lacks its stream")
+	case incomplete && !l.isSelfDeleting() && !l.sourceQueue().isStream(v) && l.lacksDestination(all, v):
 		// Start the shovel so that it collects the exchange's messages. It must not declare its dest-queue,
 		// which would then lack its arguments.
 		err := s.setLink(ctx, l.withPredeclaredDestination(), meta.ParameterSet{Parameter: l.marker()})
 		if err == nil && l.text(runningKey) == "" {
-			err = s.commit(ctx, []meta.Op{l.recordRunning(true)})
+			err = s.commit(ctx, []meta.Op{l.setRunningOp(true)})
 		}
 		return cmp.Or(err, errors.New("it waits for the import of its dest-queue"))
 	default:
-		reported = s.storeStart(ctx, l)
-		stored := reported == nil
-		mustWait := stored && incomplete && l.sourceQueue().isStream(v) && s.isValid(l.definition)
+		problem = s.storeStartOffset(ctx, l)
+		startStored := problem == nil
+		mustWait := startStored && incomplete && l.sourceQueue().isStream(v) && s.isValidDefinition(l.definition)
 		if mustWait { // waiting loses nothing, because a stream, unlike an exchange, keeps its messages
-			reported = errors.New("it waits for the definitions that could not be imported")
-		} else if stored {
-			reported = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.marker()})
+			problem = errors.New("it waits for the definitions that could not be imported")
+		} else if startStored {
+			problem = s.setLink(ctx, l, meta.ParameterSet{Parameter: l.marker()})
 		}
-		if reported == nil {
+		if problem == nil {
 			return s.commit(ctx, []meta.Op{swapOp(l.stored, nil)})
 		}
-		stopFormer := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, stored)
-		if l.isTemporary() && !mustWait {
-			stopFormer = isInvalidDefinition(reported)
+		stopFormer := former.sourceQueue() != l.sourceQueue() && l.hasFixedStart(v, startStored)
+		if l.isSelfDeleting() && !mustWait {
+			stopFormer = isInvalidDefinition(problem)
 		}
 		if !stopFormer {
-			return reported
+			return problem
 		}
 	}
 	var ops []meta.Op
-	if mark := l.marker(); running {
+	if marker := l.marker(); running {
 		// Delete the shovel's former definition. It would run forever, or forward messages that also reach
 		// the new source.
-		ops = append(ops, meta.ParameterClear{VHost: mark.VHost, Component: shovel.Component, Name: l.text("name")},
-			meta.ParameterClear{VHost: mark.VHost, Component: component, Name: mark.Name})
+		ops = append(ops, meta.ParameterClear{VHost: marker.VHost, Component: shovel.Component, Name: l.text("name")},
+			meta.ParameterClear{VHost: marker.VHost, Component: component, Name: marker.Name})
 	}
-	if l.isTemporary() {
+	if l.isSelfDeleting() {
 		ops = append(ops, swapOp(l.stored, nil))
 	} else if l.text(runningKey) != "" {
-		ops = append(ops, l.recordRunning(false))
+		ops = append(ops, l.setRunningOp(false))
 	}
-	return errors.Join(reported, s.commit(ctx, ops))
+	return errors.Join(problem, s.commit(ctx, ops))
 }
 
-// recordRunning returns the change that adds or removes runningKey.
-func (l pausedLink) recordRunning(running bool) meta.Op {
+// setRunningOp returns the change that adds or removes runningKey.
+func (l pausedLink) setRunningOp(running bool) meta.Op {
 	record := maps.Clone(l.object)
 	delete(record, runningKey)
 	if running {
@@ -157,17 +157,17 @@ func (l pausedLink) recordRunning(running bool) meta.Op {
 }
 
 // hasFixedStart reports whether the shovel will forward all messages that reach its stream from now on,
-// however late it starts. stored is true if storeStart has succeeded. That proves nothing for a malformed
-// shovel, for which storeStart does nothing.
-func (l pausedLink) hasFixedStart(v *meta.View, stored bool) bool {
-	_, malformed := shovel.Check("", "", []byte(l.parameter().Value))
-	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || stored && malformed == nil)
+// however late it starts. stored is true if storeStartOffset has succeeded. That proves nothing for a malformed
+// shovel, for which storeStartOffset does nothing.
+func (l pausedLink) hasFixedStart(v *meta.View, startStored bool) bool {
+	_, checkErr := shovel.Check("", "", []byte(l.parameter().Value))
+	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || startStored && checkErr == nil)
 }
 
 // hasNewerSource reports whether the src-queue, which must be in v, is newer than the shovel.
 func (l pausedLink) hasNewerSource(v *meta.View) bool {
 	source := l.sourceQueue()
-	return l.text(olderSourceKey) != idOf(v.Queue(source.vhost, source.name))
+	return l.text(olderSourceKey) != queueIDString(v.Queue(source.vhost, source.name))
 }
 
 func (l pausedLink) withPredeclaredDestination() pausedLink {
@@ -179,10 +179,10 @@ func (l pausedLink) withPredeclaredDestination() pausedLink {
 }
 
 func (l pausedLink) parameter() meta.Parameter {
-	return parameter(l.text("vhost"), l.text("name"), l.child("value"))
+	return newParameter(l.text("vhost"), l.text("name"), l.child("value"))
 }
 
-func (s *Service) isValid(d definition) bool {
+func (s *Service) isValidDefinition(d definition) bool {
 	_, err := definitions.Read(encodeDefinitions([]definition{d}), s.Metadata, "/")
 	return err == nil
 }
@@ -190,12 +190,12 @@ func (s *Service) isValid(d definition) bool {
 // marker returns the parameter that records that the migration has set this shovel. It distinguishes the
 // shovel from a local one of the same name.
 func (l pausedLink) marker() meta.Parameter {
-	return parameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
+	return newParameter(l.text("vhost"), startedPrefix+shortName(l.identity()), true)
 }
 
 func (l pausedLink) hasMarker(v *meta.View) bool {
-	mark := l.marker()
-	return v.Parameter(mark.VHost, component, mark.Name) != nil
+	marker := l.marker()
+	return v.Parameter(marker.VHost, component, marker.Name) != nil
 }
 
 // runningDefinition returns the definition with which the shovel is running in this cluster, if the migration
@@ -210,7 +210,7 @@ func (l pausedLink) runningDefinition(v *meta.View) (_ definition, ok bool) {
 }
 
 func (s *Service) startLink(ctx context.Context, l pausedLink) error {
-	if err := s.storeStart(ctx, l); err != nil {
+	if err := s.storeStartOffset(ctx, l); err != nil {
 		return err
 	}
 	return s.setLink(ctx, l)
@@ -229,10 +229,10 @@ func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) e
 	return plan.Apply(ctx, importer)
 }
 
-// storeStart stores the offset at which a shovel starts in this cluster's stream, so that the shovel skips no
+// storeStartOffset stores the offset at which a shovel starts in this cluster's stream, so that the shovel skips no
 // message that is published before it runs. It does nothing if the shovel already reads that stream, because
 // the shovel then tracks its own offset.
-func (s *Service) storeStart(ctx context.Context, l pausedLink) error {
+func (s *Service) storeStartOffset(ctx context.Context, l pausedLink) error {
 	v, source := s.Metadata.View(), l.sourceQueue()
 	if !l.hasLocalSource() || !source.isStream(v) {
 		return nil
@@ -240,13 +240,13 @@ func (s *Service) storeStart(ctx context.Context, l pausedLink) error {
 	if former, ok := l.runningDefinition(v); ok && former.hasLocalSource() && former.sourceQueue() == source {
 		return nil
 	}
-	local, err := uri.Parse("amqp:///" + url.PathEscape(source.vhost))
+	localURI, err := uri.Parse("amqp:///" + url.PathEscape(source.vhost))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	conn, _, err := s.Dialer.Dial(ctx, []uri.URI{local}, dial.As{Name: rounds.Prefix + "start"})
+	conn, _, err := s.Dialer.Dial(ctx, []uri.URI{localURI}, dial.As{Name: rounds.Prefix + "start"})
 	if err != nil {
 		return err
 	}

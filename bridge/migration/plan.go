@@ -39,22 +39,22 @@ type plan struct {
 }
 
 // Plan describes what Start would do. It changes nothing on either broker.
-func (s *Service) Plan(ctx context.Context, from api.MigrationSource) (api.MigrationPlan, error) {
-	p, err := s.plan(ctx, from, s.Metadata)
+func (s *Service) Plan(ctx context.Context, source api.MigrationSource) (api.MigrationPlan, error) {
+	p, err := s.buildPlan(ctx, source, s.Metadata)
 	if err != nil {
 		return api.MigrationPlan{}, err
 	}
 	return p.MigrationPlan, nil
 }
 
-func (s *Service) plan(ctx context.Context, from api.MigrationSource, into definitions.Cluster) (_ *plan, err error) {
-	p := &plan{view: into.View(), MigrationPlan: api.MigrationPlan{
+func (s *Service) buildPlan(ctx context.Context, source api.MigrationSource, cluster definitions.Cluster) (_ *plan, err error) {
+	p := &plan{view: cluster.View(), MigrationPlan: api.MigrationPlan{
 		Changes: []string{}, PausedLinks: []string{}, Queues: []api.MigrationBacklog{}, Obstacles: []api.MigrationObstacle{},
 	}}
-	if p.source, err = checkSource(from); err != nil {
+	if p.source, err = checkSource(source); err != nil {
 		return nil, err
 	}
-	if p.source.AMQP, p.Product, err = s.discover(ctx, p.source); err != nil {
+	if p.source.AMQP, p.Product, err = s.discoverAddresses(ctx, p.source); err != nil {
 		return nil, err
 	}
 	uris, err := amqpURIs(p.source, "/")
@@ -81,30 +81,30 @@ func (s *Service) plan(ctx context.Context, from api.MigrationSource, into defin
 		return nil, err
 	}
 	p.checkCluster(nodes)
-	p.checkDefinitions(into)
-	ours, err := localDefinitions(p.view)
+	p.checkDefinitions(cluster)
+	localDefs, err := localDefinitions(p.view)
 	if err != nil {
 		return nil, err
 	}
-	routes := compareRoutes(ours, p.remoteDefs)
-	for _, d := range p.remoteDefs.all {
-		if err := routes(d.objectKey()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isLinkable() {
+	routeGapsOf := compareRoutes(localDefs, p.remoteDefs)
+	for _, d := range p.remoteDefs.defs {
+		if err := routeGapsOf(d.objectKey()).obstacle(rounds.Outward); err != nil && d.section.name == "queues" && d.isLinkable() {
 			p.block("%s: %v", d.objectKey(), err)
 		}
 	}
-	present := policy.NewSet(broker.broker(), policies...)
+	policySet := policy.NewSet(broker.broker(), policies...)
 	for _, q := range queues {
-		rules, err := remote.rules(ctx, broker, q, func() (policy.Set, error) { return present, nil })
+		rules, err := remote.rules(ctx, broker, q, func() (policy.Set, error) { return policySet, nil })
 		if err != nil {
 			return nil, err
 		}
 		p.checkQueue(q, rules, consumers[q.objectKey()])
 	}
-	if slices.ContainsFunc(queues, func(q remoteQueue) bool { return q.has("message-ttl", "") }) {
+	if slices.ContainsFunc(queues, func(q remoteQueue) bool { return q.hasSetting("message-ttl", "") }) {
 		p.warn("some queues have a message TTL, which starts again when a message moves")
 	}
-	for _, listed := range policies {
-		p.checkPolicy(broker.broker(), listed)
+	for _, remotePolicy := range policies {
+		p.checkPolicy(broker.broker(), remotePolicy)
 	}
 	p.checkClients()
 	p.checkDisk(s.Cluster.Figures(ctx))
@@ -120,7 +120,7 @@ func (p *plan) block(format string, args ...any) {
 	p.Obstacles = append(p.Obstacles, api.MigrationObstacle{Blocking: true, Text: fmt.Sprintf(format, args...)})
 }
 
-func (p *plan) blocking() (texts []string) {
+func (p *plan) blockingObstacles() (texts []string) {
 	for _, o := range p.Obstacles {
 		if o.Blocking {
 			texts = append(texts, o.Text)
@@ -129,10 +129,10 @@ func (p *plan) blocking() (texts []string) {
 	return texts
 }
 
-// ownUsers returns the users that this cluster has and RabbitMQ does not.
-func (p *plan) ownUsers() (names []string) {
+// localOnlyUsers returns the users that this cluster has and RabbitMQ does not.
+func (p *plan) localOnlyUsers() (names []string) {
 	for u := range p.view.Users() {
-		if !slices.ContainsFunc(p.remoteDefs.all, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
+		if !slices.ContainsFunc(p.remoteDefs.defs, func(d definition) bool { return d.section.name == "users" && d.text("name") == u.Name }) {
 			names = append(names, u.Name)
 		}
 	}
@@ -159,12 +159,12 @@ func (p *plan) checkCluster(nodes []remoteNode) {
 	}
 }
 
-func (p *plan) checkDefinitions(into definitions.Cluster) {
-	if len(p.remoteDefs.all) > definitionsMax {
-		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.remoteDefs.all), definitionsMax)
+func (p *plan) checkDefinitions(cluster definitions.Cluster) {
+	if len(p.remoteDefs.defs) > definitionsMax {
+		p.block("RabbitMQ has %d definitions, and a migration can follow %d", len(p.remoteDefs.defs), definitionsMax)
 	}
 	var err error
-	if p.importPlan, err = definitions.ReadKeepingEmptyPolicies(encodeDefinitions(withoutLinks(p.remoteDefs.all)), into); err != nil {
+	if p.importPlan, err = definitions.ReadKeepingEmptyPolicies(encodeDefinitions(withoutLinks(p.remoteDefs.defs)), cluster); err != nil {
 		p.block("the definitions cannot be imported: %s", errorLine(err))
 		return
 	}
@@ -173,22 +173,22 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 		p.warn("not imported: %s", stripLineNumbers(text))
 	}
 	p.checkSettings()
-	for _, d := range p.remoteDefs.all {
-		if err := d.checkQueueType(p.remoteDefs.all); err != nil {
+	for _, d := range p.remoteDefs.defs {
+		if err := d.checkQueueType(p.remoteDefs.defs); err != nil {
 			p.block("%v", err)
 		}
-		what := fmt.Sprintf("exchange '%s' in vhost '%s'", d.text("name"), d.text("vhost"))
+		description := fmt.Sprintf("exchange '%s' in vhost '%s'", d.text("name"), d.text("vhost"))
 		switch kind := d.text("type"); {
-		case d.isTemporary():
+		case d.isSelfDeleting():
 			p.warn("not imported: %s deletes itself; let it finish on RabbitMQ", d.describeLink())
 		case d.usesAMQP10():
 			p.warn("%s uses AMQP 1.0, so it forwards none of the messages that reach Warren: replace it before its publishers move", d.describeLink())
 		case d.isLink():
-			if d.runsOnBoth(p.remoteDefs.all, p.view) {
+			if d.runsOnBothBrokers(p.remoteDefs.defs, p.view) {
 				p.warn("%s reads an exchange or a stream, so it also runs on Warren from the start", d.describeLink())
 			} else {
 				p.PausedLinks = append(p.PausedLinks, d.describeLink())
-				if d.readsExchangeOrStream(p.remoteDefs.all, p.view) {
+				if d.readsExchangeOrStream(p.remoteDefs.defs, p.view) {
 					p.warn("%s misses the messages that are published while it is paused: if its source is this RabbitMQ, remove the host from its src-uri", d.describeLink())
 				}
 			}
@@ -200,13 +200,13 @@ func (p *plan) checkDefinitions(into definitions.Cluster) {
 				p.warn("%s has no dest-exchange or dest-queue, so the messages that reach its queue on Warren wait there until finish", d.describeLink())
 			}
 			vhost := definition{object{"name": d.text("vhost")}, section{name: "vhosts"}}
-			if _, err := definitions.Read(encodeDefinitions([]definition{vhost, d}), into, "/"); err != nil {
+			if _, err := definitions.Read(encodeDefinitions([]definition{vhost, d}), cluster, "/"); err != nil {
 				p.warn("cannot start on Warren: %s", errorLine(err))
 			}
 		case kind == "x-delayed-message":
-			p.warn("%s: its delayed messages move only when they are due, and finish cannot see them; wait for the longest delay", what)
+			p.warn("%s: its delayed messages move only when they are due, and finish cannot see them; wait for the longest delay", description)
 		case kind == "x-consistent-hash":
-			p.warn("%s: the brokers map keys to different queues; move its publishers together", what)
+			p.warn("%s: the brokers map keys to different queues; move its publishers together", description)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (p *plan) checkSettings() {
 		}
 	}
 	defaults := 0
-	for _, risk := range p.remoteDefs.differences(p.view, policy.FromView(p.view).With(p.importPlan.Policies()...)) {
+	for _, risk := range p.remoteDefs.discardRisks(p.view, policy.FromView(p.view).With(p.importPlan.Policies()...)) {
 		switch _, exists := localTarget(p.view, risk.Target); {
 		case risk.Default:
 			defaults++
@@ -248,54 +248,54 @@ func errorLine(err error) string {
 func stripLineNumbers(text string) string { return strings.ReplaceAll(text, " (line 1)", "") }
 
 func (p *plan) checkQueue(q remoteQueue, rules rounds.Rules, consumers []remoteConsumer) {
-	at := q.objectKey()
-	ours := p.view.Queue(q.VHost, q.Name)
+	key := q.objectKey()
+	localQueue := p.view.Queue(q.VHost, q.Name)
 	switch {
-	case ours != nil && ours.IsStream() != (q.Type == "stream"):
-		p.block("%s is a stream on only one of the brokers: delete it on Warren", at)
+	case localQueue != nil && localQueue.IsStream() != (q.Type == "stream"):
+		p.block("%s is a stream on only one of the brokers: delete it on Warren", key)
 		return
 	case q.Type == "stream":
 		p.warn("%s is a stream, and gets no link: its %s and its consumers' offsets stay in RabbitMQ; move its publishers and consumers together",
-			at, pluralize(q.Messages, "message"))
+			key, pluralize(q.Messages, "message"))
 		return
 	case strings.HasPrefix(q.Name, localShovelPrefix):
-		p.warn("%s belongs to a shovel, and gets no link: delete that shovel only after its publishers have moved and the queue is empty", at)
+		p.warn("%s belongs to a shovel, and gets no link: delete that shovel only after its publishers have moved and the queue is empty", key)
 		return
 	case q.AutoDelete && q.Messages > 0:
-		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", at, pluralize(q.Messages, "message"))
+		p.warn("%s is auto-delete, and gets no link: let its consumers finish its %s, which RabbitMQ deletes when they leave", key, pluralize(q.Messages, "message"))
 		return
 	case q.Exclusive || !q.Durable || q.AutoDelete || strings.HasPrefix(q.Name, "amq."):
-		p.warn("%s is exclusive, transient, auto-delete or server-named, and gets no link: move its publishers and consumers together", at)
+		p.warn("%s is exclusive, transient, auto-delete or server-named, and gets no link: move its publishers and consumers together", key)
 		return
 	}
 	p.Queues = append(p.Queues, api.MigrationBacklog{VHost: q.VHost, Name: q.Name, Messages: q.Messages, Bytes: q.Bytes, Consumers: len(consumers)})
 	p.checkRules(q, rules)
-	if q.has("overflow", "reject-publish") {
-		p.warn("%s refuses messages when it is full, so an interrupted round towards RabbitMQ is repeated", at)
+	if q.hasSetting("overflow", "reject-publish") {
+		p.warn("%s refuses messages when it is full, so an interrupted round towards RabbitMQ is repeated", key)
 	}
-	if q.has("message-deduplication", "true") {
+	if q.hasSetting("message-deduplication", "true") {
 		p.warn("%s deduplicates on Warren: unless it does so on RabbitMQ too, let its consumers empty it first, "+
-			"because moved messages that repeat an x-deduplication-header are dropped", at)
+			"because moved messages that repeat an x-deduplication-header are dropped", key)
 	}
 	if slices.ContainsFunc(consumers, func(c remoteConsumer) bool { return c.Exclusive }) {
-		p.warn("%s has an exclusive consumer, which the link's consumer would keep out: stop it, switch the queue, and then start it on Warren", at)
+		p.warn("%s has an exclusive consumer, which the link's consumer would keep out: stop it, switch the queue, and then start it on Warren", key)
 	}
 }
 
 func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
-	at := q.objectKey()
+	key := q.objectKey()
 	if obstacle := cmp.Or(rules.ConsumeObstacle, rules.PublishObstacle); obstacle != nil {
-		p.block("%s: %v", at, obstacle)
+		p.block("%s: %v", key, obstacle)
 		return
 	}
 	if rules.Deliveries > 0 {
-		p.warn("%s has the delivery limit %d: a cut connection during a message's last permitted delivery dead-letters it", at, rules.Deliveries)
+		p.warn("%s has the delivery limit %d: a cut connection during a message's last permitted delivery dead-letters it", key, rules.Deliveries)
 	}
-	if q.has("expires", "") {
-		p.warn("%s expires: the migration keeps it, unless Warren cannot reach RabbitMQ for %v", at, time.Duration(min(q.limit("expires"), math.MaxInt64/int64(time.Millisecond)))*time.Millisecond)
+	if q.hasSetting("expires", "") {
+		p.warn("%s expires: the migration keeps it, unless Warren cannot reach RabbitMQ for %v", key, time.Duration(min(q.limit("expires"), math.MaxInt64/int64(time.Millisecond)))*time.Millisecond)
 	}
 	if rules.Length >= 0 || rules.Bytes >= 0 {
-		p.warn("%s discards messages when it is full, so its link waits for consumers to make room; with max-length-bytes, until it is empty", at)
+		p.warn("%s discards messages when it is full, so its link waits for consumers to make room; with max-length-bytes, until it is empty", key)
 	}
 }
 
@@ -372,16 +372,16 @@ func (s *Service) checkAccess(ctx context.Context, p *plan) {
 			p.block("the source is this cluster, or a Warren cluster with the same name")
 			return
 		}
-		if !p.permits(vhost, queues[vhost]) {
+		if !p.userHasPermissions(vhost, queues[vhost]) {
 			p.block("the user '%s' lacks permissions in vhost '%s': allow it to configure, write and read .*", p.source.User, vhost)
 		}
 	}
 }
 
-// permits reports whether the permissions that RabbitMQ lists for the migration's user allow links for the
+// userHasPermissions reports whether the permissions that RabbitMQ lists for the migration's user allow links for the
 // given queues. It returns true if none are listed, as for a user of an external backend.
-func (p *plan) permits(vhost string, queues []string) bool {
-	i := slices.IndexFunc(p.remoteDefs.all, func(d definition) bool {
+func (p *plan) userHasPermissions(vhost string, queues []string) bool {
+	i := slices.IndexFunc(p.remoteDefs.defs, func(d definition) bool {
 		return d.section.name == "permissions" && d.text("vhost") == vhost && d.text("user") == p.source.User
 	})
 	if i < 0 {
@@ -390,7 +390,7 @@ func (p *plan) permits(vhost string, queues []string) bool {
 	for permission, names := range map[string][]string{
 		"configure": {sampleLedger}, "write": append([]string{sampleLedger, "amq.default"}, queues...), "read": append([]string{sampleLedger}, queues...),
 	} {
-		text := p.remoteDefs.all[i].text(permission)
+		text := p.remoteDefs.defs[i].text(permission)
 		pattern, err := meta.CompilePattern(text)
 		if text == "" || err == nil && slices.ContainsFunc(names, func(name string) bool { return !pattern.MatchString(name) }) {
 			return false

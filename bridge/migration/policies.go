@@ -31,17 +31,17 @@ const (
 
 // importPolicies imports changed policies, and returns those that need no further attempt. created has the
 // identities of the queues and exchanges that this poll has created.
-func (s *Service) importPolicies(ctx context.Context, changed []definition, created map[string]bool, o *importResult) (done []definition) {
+func (s *Service) importPolicies(ctx context.Context, changed []definition, created map[string]bool, result *importResult) (done []definition) {
 	byVHost := map[string][]definition{}
 	for _, d := range changed {
 		byVHost[d.text("vhost")] = append(byVHost[d.text("vhost")], d)
 	}
 	for _, vhost := range slices.Sorted(maps.Keys(byVHost)) {
-		if slices.Contains(o.failedVHosts, vhost) {
-			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies until its other definitions are imported", vhost))
-		} else if err := s.importTogether(ctx, vhost, byVHost[vhost], created); err != nil {
-			o.problems = append(o.problems, fmt.Sprintf("vhost '%s' keeps its former policies: %s", vhost, errorLine(err)))
-			o.failedVHosts = append(o.failedVHosts, vhost)
+		if slices.Contains(result.failedVHosts, vhost) {
+			result.problems = append(result.problems, fmt.Sprintf("vhost '%s' keeps its former policies until its other definitions are imported", vhost))
+		} else if err := s.importVHostPolicies(ctx, vhost, byVHost[vhost], created); err != nil {
+			result.problems = append(result.problems, fmt.Sprintf("vhost '%s' keeps its former policies: %s", vhost, errorLine(err)))
+			result.failedVHosts = append(result.failedVHosts, vhost)
 		} else {
 			done = append(done, byVHost[vhost]...)
 		}
@@ -49,7 +49,7 @@ func (s *Service) importPolicies(ctx context.Context, changed []definition, crea
 	return done
 }
 
-func (s *Service) importTogether(ctx context.Context, vhost string, policies []definition, created map[string]bool) error {
+func (s *Service) importVHostPolicies(ctx context.Context, vhost string, policies []definition, created map[string]bool) error {
 	file := encodeDefinitions(policies)
 	plan, err := definitions.ReadKeepingEmptyPolicies(file, s.Metadata)
 	if err != nil {
@@ -73,12 +73,12 @@ func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) 
 	return before.RisksOf(before.With(plan.Policies()...), targets)
 }
 
-// differences returns the ways in which this cluster could discard messages that RabbitMQ's queues and
+// discardRisks returns the ways in which this cluster could discard messages that RabbitMQ's queues and
 // exchanges would keep. This cluster is described by v and localPolicies. A queue or exchange that v lacks is
 // assumed to be declared as in RabbitMQ.
-func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks []policy.Risk) {
-	policies, targets := inv.policies(), targetsOf(inv.all)
-	for _, d := range inv.all {
+func (inv inventory) discardRisks(v *meta.View, localPolicies policy.Set) (risks []policy.Risk) {
+	policies, targets := inv.policies(), targetsOf(inv.defs)
+	for _, d := range inv.defs {
 		if d.section.name != "vhosts" {
 			continue
 		}
@@ -89,16 +89,16 @@ func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks 
 		}
 	}
 	for _, t := range targets {
-		here, _ := localTarget(v, t)
-		if risk, found := policy.Compare(here, localPolicies.Apply(here), policies.Apply(t)); found {
+		local, _ := localTarget(v, t)
+		if risk, found := policy.Compare(local, localPolicies.Apply(local), policies.Apply(t)); found {
 			risks = append(risks, risk)
 		}
 	}
-	for _, d := range inv.all {
-		if here, there, ok := inv.bufferTargets(d); ok {
-			here, _ = localTarget(v, here)
+	for _, d := range inv.defs {
+		if local, remote, ok := inv.bufferTargets(d); ok {
+			local, _ = localTarget(v, local)
 			// A shovel's retries do not count towards Warren's delivery limit.
-			if risk, found := policy.Compare(here, localPolicies.Apply(here), policies.Apply(there)); found && risk.Key != "delivery-limit" {
+			if risk, found := policy.Compare(local, localPolicies.Apply(local), policies.Apply(remote)); found && risk.Key != "delivery-limit" {
 				risks = append(risks, risk)
 			}
 		}
@@ -110,7 +110,7 @@ func (inv inventory) differences(v *meta.View, localPolicies policy.Set) (risks 
 // limits and routes that RabbitMQ would apply.
 func (inv inventory) policies() policy.Set {
 	var all []meta.Policy
-	for _, d := range onlyPolicies(inv.all) {
+	for _, d := range onlyPolicies(inv.defs) {
 		all = append(all, d.asPolicy())
 	}
 	return policy.NewSet(inv.broker, all...)
@@ -150,7 +150,7 @@ func (o object) asPolicy(operator bool) meta.Policy {
 func (o object) table() (t mq.Table) {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		f := mq.Field{Key: key, Value: o.text(key)}
-		if number, is := o[key].(json.Number); is {
+		if number, isNumber := o[key].(json.Number); isNumber {
 			if n, err := number.Int64(); err == nil {
 				f.Value = n
 			}

@@ -24,10 +24,10 @@ const (
 
 // findQueueOfOtherType returns a classic or quorum queue among all to which Warren may apply p although its
 // kind differs from only.
-func findQueueOfOtherType(p meta.Policy, only string, all []policy.Target) (_ policy.Target, ok bool) {
-	if only != "" {
-		for _, t := range policy.Warren.MatchingTargets(p, all) {
-			if t.Kind != only && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
+func findQueueOfOtherType(p meta.Policy, onlyType string, targets []policy.Target) (_ policy.Target, ok bool) {
+	if onlyType != "" {
+		for _, t := range policy.Warren.MatchingTargets(p, targets) {
+			if t.Kind != onlyType && (t.Kind == meta.ApplyToClassic || t.Kind == meta.ApplyToQuorum) {
 				return t, true
 			}
 		}
@@ -38,35 +38,35 @@ func findQueueOfOtherType(p meta.Policy, only string, all []policy.Target) (_ po
 // narrowPolicies edits RabbitMQ's policies so that Warren applies them only to the queues to which RabbitMQ
 // would.
 func (inv inventory) narrowPolicies() {
-	targets := targetsOf(inv.all)
-	var forExchanges []meta.Policy
-	for _, d := range onlyPolicies(inv.all) {
-		if p := d.asPolicy(); changesExchanges(p) {
-			forExchanges = append(forExchanges, p)
+	targets := targetsOf(inv.defs)
+	var exchangePolicies []meta.Policy
+	for _, d := range onlyPolicies(inv.defs) {
+		if p := d.asPolicy(); affectsExchanges(p) {
+			exchangePolicies = append(exchangePolicies, p)
 		}
 	}
-	for _, d := range onlyPolicies(inv.all) {
+	for _, d := range onlyPolicies(inv.defs) {
 		p, narrowed := d.asPolicy(), d.policy()
 		mayHide := func(other meta.Policy) bool {
 			return p.VHost == other.VHost && p.Operator == other.Operator && p.Priority >= other.Priority
 		}
-		only, streamsToo := inv.broker.QueueType(p)
-		switch to := p.ApplyTo; {
-		case only == "" || to == only || to == meta.ApplyToExchanges || streamsToo && to == meta.ApplyToStreams:
-		case streamsToo && slices.ContainsFunc(policy.Warren.MatchingTargets(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),
-			to == meta.ApplyToAll && only != policy.NoType && slices.ContainsFunc(forExchanges, mayHide):
-			narrowed[queueTypeKey] = only
-		case to == meta.ApplyToAll && only == policy.NoType && !p.Operator:
+		onlyType, allowsStreams := inv.broker.QueueType(p)
+		switch applyTo := p.ApplyTo; {
+		case onlyType == "" || applyTo == onlyType || applyTo == meta.ApplyToExchanges || allowsStreams && applyTo == meta.ApplyToStreams:
+		case allowsStreams && slices.ContainsFunc(policy.Warren.MatchingTargets(p, targets), func(t policy.Target) bool { return t.Kind == meta.ApplyToStreams }),
+			applyTo == meta.ApplyToAll && onlyType != policy.NoType && slices.ContainsFunc(exchangePolicies, mayHide):
+			narrowed[queueTypeKey] = onlyType
+		case applyTo == meta.ApplyToAll && onlyType == policy.NoType && !p.Operator:
 			narrowed["apply-to"] = meta.ApplyToExchanges
-		case only != policy.NoType && (to == meta.ApplyToAll || to == meta.ApplyToQueues):
-			narrowed["apply-to"] = only
+		case onlyType != policy.NoType && (applyTo == meta.ApplyToAll || applyTo == meta.ApplyToQueues):
+			narrowed["apply-to"] = onlyType
 		default:
 			narrowed["pattern"] = neverMatches
 		}
 	}
 }
 
-func changesExchanges(p meta.Policy) bool {
+func affectsExchanges(p meta.Policy) bool {
 	for _, f := range p.Definition {
 		if f.Key == "alternate-exchange" || strings.HasPrefix(f.Key, "federation-") {
 			return p.ApplyTo == meta.ApplyToAll || p.ApplyTo == meta.ApplyToExchanges
@@ -78,11 +78,11 @@ func changesExchanges(p meta.Policy) bool {
 // checkQueueType returns an error if d is a policy that could not be narrowed, and Warren would apply it to a
 // queue in all whose type RabbitMQ excludes.
 func (d definition) checkQueueType(all []definition) error {
-	only := d.policy().text(queueTypeKey)
-	if only == "" {
+	onlyType := d.policy().text(queueTypeKey)
+	if onlyType == "" {
 		return nil
 	}
-	if t, ok := findQueueOfOtherType(d.asPolicy(), only, targetsOf(all)); ok {
+	if t, ok := findQueueOfOtherType(d.asPolicy(), onlyType, targetsOf(all)); ok {
 		return fmt.Errorf("RabbitMQ does not apply the policy '%s' to the %s %s, but Warren would: set its apply-to to one type of queue, "+
 			"and give exchanges and streams policies of their own", d.text("name"), strings.TrimSuffix(t.Kind, "_queues"), t)
 	}

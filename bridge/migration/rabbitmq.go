@@ -55,22 +55,22 @@ func (s *Service) rabbitMQ(source api.MigrationSource) rabbitMQ {
 
 // request tries the URLs in their order, and returns the first successful response.
 func (r rabbitMQ) request(ctx context.Context, method, path string, body []byte) (response []byte, err error) {
-	answered := false
+	gotResponse := false
 	for _, base := range r.source.URLs {
 		var refused bool
-		if response, refused, err = r.requestAt(ctx, base, method, path, body); err == nil {
+		if response, refused, err = r.requestFromNode(ctx, base, method, path, body); err == nil {
 			return response, nil
 		}
 		path, _, _ := strings.Cut(path, "?")
-		answered, err = answered || refused, fmt.Errorf("%s %s%s: %w", method, base, path, err)
+		gotResponse, err = gotResponse || refused, fmt.Errorf("%s %s%s: %w", method, base, path, err)
 	}
-	if err != nil && !answered {
+	if err != nil && !gotResponse {
 		err = noResponseError{err}
 	}
 	return nil, err
 }
 
-func (r rabbitMQ) requestAt(ctx context.Context, base, method, path string, body []byte) (_ []byte, refused bool, _ error) {
+func (r rabbitMQ) requestFromNode(ctx context.Context, base, method, path string, body []byte) (_ []byte, refused bool, _ error) {
 	timeout := queryTimeout
 	if path == definitionsPath {
 		timeout = transferTimeout
@@ -162,7 +162,7 @@ type remoteQueue struct {
 	Arguments                        object
 	Policy                           object        `json:"effective_policy_definition"`
 	OperatorPolicy                   string        `json:"operator_policy"`
-	operatorPolicy                   *remotePolicy // the policy that OperatorPolicy names; read only if liftCommand needs it
+	operatorPolicy                   *remotePolicy // the policy that OperatorPolicy names; read only if liftLimitCommand needs it
 }
 
 type remotePolicy struct {
@@ -175,16 +175,16 @@ const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusi
 
 func (q remoteQueue) objectKey() objectKey { return objectKey{q.VHost, q.Name} }
 
-// notReady returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter
+// notReadyCount returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter
 // target.
-func (q remoteQueue) notReady() int64 { return q.Messages - q.Ready }
+func (q remoteQueue) notReadyCount() int64 { return q.Messages - q.Ready }
 
 func (q remoteQueue) isRunning() bool {
 	return slices.Contains([]string{"", "running", "idle", "flow"}, q.State)
 }
 
-// values returns the values that a queue's argument and policy give a key, in that order.
-func (q remoteQueue) values(key string) (all []string) {
+// settingValues returns the values that a queue's argument and policy give a key, in that order.
+func (q remoteQueue) settingValues(key string) (all []string) {
 	for _, value := range []any{q.Arguments["x-"+key], q.Policy[key]} {
 		if value != nil {
 			all = append(all, fmt.Sprint(value))
@@ -193,13 +193,13 @@ func (q remoteQueue) values(key string) (all []string) {
 	return all
 }
 
-// has reports whether a queue's argument or policy gives a key a value that begins with prefix.
-func (q remoteQueue) has(key, prefix string) bool {
-	return slices.ContainsFunc(q.values(key), func(value string) bool { return strings.HasPrefix(value, prefix) })
+// hasSetting reports whether a queue's argument or policy gives a key a value that begins with prefix.
+func (q remoteQueue) hasSetting(key, prefix string) bool {
+	return slices.ContainsFunc(q.settingValues(key), func(value string) bool { return strings.HasPrefix(value, prefix) })
 }
 
-func (r rabbitMQ) queue(ctx context.Context, at objectKey) (remoteQueue, error) {
-	return get[remoteQueue](ctx, r, "/api/queues/"+at.path()+queueColumns)
+func (r rabbitMQ) queue(ctx context.Context, key objectKey) (remoteQueue, error) {
+	return get[remoteQueue](ctx, r, "/api/queues/"+key.path()+queueColumns)
 }
 
 // queues returns the applications' queues. Their counts are a few seconds old.
@@ -217,8 +217,8 @@ func isMigrationObject(name string) bool {
 }
 
 // health returns the state of RabbitMQ and of one queue.
-func (r rabbitMQ) health(ctx context.Context, p product, at objectKey) (h rounds.Health, _ error) {
-	q, err := r.queue(ctx, at)
+func (r rabbitMQ) health(ctx context.Context, p product, key objectKey) (h rounds.Health, _ error) {
+	q, err := r.queue(ctx, key)
 	if err != nil {
 		return h, err
 	}
@@ -299,8 +299,8 @@ func (r rabbitMQ) consumers(ctx context.Context) (map[objectKey][]remoteConsumer
 	all, err := get[[]remoteConsumer](ctx, r, "/api/consumers")
 	byQueue := map[objectKey][]remoteConsumer{}
 	for _, c := range all {
-		if at := (objectKey{c.Queue.VHost, c.Queue.Name}); !isMigrationObject(c.Tag) {
-			byQueue[at] = append(byQueue[at], c)
+		if key := (objectKey{c.Queue.VHost, c.Queue.Name}); !isMigrationObject(c.Tag) {
+			byQueue[key] = append(byQueue[key], c)
 		}
 	}
 	return byQueue, err
@@ -327,7 +327,7 @@ func (r rabbitMQ) clients(ctx context.Context) ([]api.MigrationClient, error) {
 
 // userIDFilter returns a function that reports whether RabbitMQ accepts a user_id from the migration's user.
 func (r rabbitMQ) userIDFilter(ctx context.Context) (func(string) bool, error) {
-	me, err := get[object](ctx, r, "/api/whoami")
-	impersonator := strings.Contains(me.text("tags"), "impersonator") // a list, or a text in older versions
+	user, err := get[object](ctx, r, "/api/whoami")
+	impersonator := strings.Contains(user.text("tags"), "impersonator") // a list, or a text in older versions
 	return func(id string) bool { return impersonator || id == r.source.User }, err
 }

@@ -19,9 +19,9 @@ const (
 	expiryMin = 5 * time.Minute
 )
 
-// renew keeps the linked queues in RabbitMQ from expiring, whatever their links are doing. Package shard does
+// renewExpiringQueues keeps the linked queues in RabbitMQ from expiring, whatever their links are doing. Package shard does
 // the same for the linked queues in this cluster.
-func (s *Service) renew(ctx context.Context, v *meta.View, st *state) (problems []string, _ error) {
+func (s *Service) renewExpiringQueues(ctx context.Context, v *meta.View, st *state) (problems []string, _ error) {
 	remote := s.rabbitMQ(st.Source)
 	p, err := remote.product(ctx)
 	if err != nil {
@@ -50,8 +50,8 @@ func (s *Service) touchQueue(ctx context.Context, st *state, p product, q remote
 		return err
 	}
 	defer conn.Close()
-	found, err := pump.Change(ctx, conn, mq.QueueDeclare{Name: q.Name, Passive: true})
-	if err != nil || found.Consumers > 0 || !q.isRenewedByDelivery(p) {
+	reply, err := pump.Change(ctx, conn, mq.QueueDeclare{Name: q.Name, Passive: true})
+	if err != nil || reply.Consumers > 0 || !q.isRenewedByDelivery(p) {
 		return err
 	}
 	if q.deliveryLimit(p) >= 0 { // a delivery could use up the message's last permitted attempt

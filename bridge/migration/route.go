@@ -14,30 +14,30 @@ import (
 // routing holds the definitions that determine how a broker routes messages: exchanges, queues, bindings, the
 // shovels that read its exchanges, and policies.
 type routing struct {
-	all      []definition
+	defs     []definition
 	byID     map[string]definition // omits the shovels that Warren has stored but not bound yet
 	policies policy.Set
 }
 
 func (inv inventory) routing() routing {
 	r := routing{byID: map[string]definition{}, policies: inv.policies()}
-	for _, d := range inv.all {
+	for _, d := range inv.defs {
 		switch d.section.name {
 		case "vhosts": // a definitions file omits the built-in exchanges
 			for _, name := range []string{"amq.direct", "amq.fanout", "amq.topic", "amq.headers", "amq.match"} {
-				r.all = append(r.all, definition{object{"vhost": d.text("name"), "name": name}, section{"exchanges", []string{"vhost", "name"}}})
+				r.defs = append(r.defs, definition{object{"vhost": d.text("name"), "name": name}, section{"exchanges", []string{"vhost", "name"}}})
 			}
 		case "exchanges", "queues", "bindings":
 			if !d.isShovelBuffer() && d.text("type") != "x-federation-upstream" { // skip the internal objects of links, which differ between the brokers
-				r.all = append(r.all, d.normalised())
+				r.defs = append(r.defs, d.normalised())
 			}
 		case "parameters":
 			if d.sourceExchange().name != "" && (d.hasLocalSource() || inv.isBound(d)) { // a src-uri with a host may also refer to this broker
-				r.all = append(r.all, d)
+				r.defs = append(r.defs, d)
 			}
 		}
 	}
-	for _, d := range r.all {
+	for _, d := range r.defs {
 		if d.section.name != "parameters" || inv.broker != policy.Warren || inv.isBound(d) {
 			r.byID[d.identity()] = d
 		}
@@ -71,23 +71,23 @@ func (d definition) normalised() definition {
 func (r routing) atRiskQueues(other routing) map[objectKey]string {
 	var pending []string
 	missingByID, sources := map[string]string{}, map[string][]string{} // sources maps an object to those that route to it
-	mark := func(id, missing string) {
+	markMissing := func(id, missing string) {
 		if missingByID[id] == "" {
 			missingByID[id], pending = missing, append(pending, id)
 		}
 	}
-	follow := func(d definition) { // a dead letter is subject to the settings of each exchange and queue on its way
+	followSettings := func(d definition) { // a dead letter is subject to the settings of each exchange and queue on its way
 		id := d.identity()
 		for _, to := range routesOf(d, r.policies) {
 			sources[to] = append(sources[to], id)
 		}
 		if counterpart, exists := other.byID[id]; exists {
 			if risk, found := policy.Compare(d.target(), other.policies.Apply(counterpart.target()), r.policies.Apply(d.target())); found && !risk.Default {
-				mark(id, fmt.Sprintf("the same %s of '%s'", risk.Key, d.text("name")))
+				markMissing(id, fmt.Sprintf("the same %s of '%s'", risk.Key, d.text("name")))
 			}
 		}
 	}
-	for _, d := range r.all {
+	for _, d := range r.defs {
 		id, vhost := d.identity(), d.text("vhost")
 		counterpart, exists := other.byID[id]
 		switch d.section.name {
@@ -95,32 +95,32 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 			from, to := identity("exchanges", vhost, d.text("source")), identity(d.text("destination_type")+"s", vhost, d.text("destination"))
 			sources[to] = append(sources[to], from)
 			if _, hasEnd := other.byID[to]; hasEnd && !exists {
-				mark(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
+				markMissing(from, fmt.Sprintf("a binding from '%s' to '%s'", d.text("source"), d.text("destination")))
 			}
 		case "exchanges":
 			if !exists || counterpart.text("type") != d.text("type") {
-				mark(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
+				markMissing(id, fmt.Sprintf("the %s exchange '%s'", cmp.Or(d.text("type"), "built-in"), d.text("name")))
 			}
 			sources[id] = append(sources[id], identity("exchanges", vhost, "")) // see localDestination
-			follow(d)
+			followSettings(d)
 		case "queues":
 			if !exists && (d.isLinkable() || d.isStream()) {
-				mark(id, fmt.Sprintf("the queue '%s'", d.text("name")))
+				markMissing(id, fmt.Sprintf("the queue '%s'", d.text("name")))
 			}
 			sources[id] = append(sources[id], identity("queues", vhost, "")) // see routeTo
-			follow(d)
+			followSettings(d)
 		case "parameters":
 			source, to := d.sourceExchange(), d.localDestination()
 			from := identity("exchanges", source.vhost, source.name)
 			sources[to] = append(sources[to], from)
 			if counterpart.shovelRoute() != d.shovelRoute() {
-				mark(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
+				markMissing(from, fmt.Sprintf("the shovel '%s'", d.text("name")))
 			}
 		}
 	}
 	for ; len(pending) > 0; pending = pending[1:] {
 		for _, from := range sources[pending[0]] {
-			mark(from, missingByID[pending[0]])
+			markMissing(from, missingByID[pending[0]])
 		}
 	}
 	return r.queuesRoutingTo(missingByID)
@@ -130,7 +130,7 @@ func (r routing) atRiskQueues(other routing) map[objectKey]string {
 // that object's value in missingByID.
 func (r routing) queuesRoutingTo(missingByID map[string]string) map[objectKey]string {
 	queues := map[objectKey]string{}
-	for _, d := range r.all {
+	for _, d := range r.defs {
 		if d.section.name != "queues" {
 			continue
 		}
@@ -154,7 +154,7 @@ type routeGaps struct {
 func compareRoutes(localDefs, remoteDefs inventory) func(objectKey) routeGaps {
 	local, remote := localDefs.routing(), remoteDefs.routing()
 	inward, outward := remote.atRiskQueues(local), local.atRiskQueues(remote)
-	return func(at objectKey) routeGaps { return routeGaps{Warren: inward[at], RabbitMQ: outward[at]} }
+	return func(key objectKey) routeGaps { return routeGaps{Warren: inward[key], RabbitMQ: outward[key]} }
 }
 
 // obstacle returns why no message may move in a direction, or nil.

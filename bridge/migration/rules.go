@@ -91,7 +91,7 @@ func (r rabbitMQ) product(ctx context.Context) (product, error) {
 // limit returns the lower of the values that a queue's argument and policy give a key, or -1.
 func (q remoteQueue) limit(key string) int64 {
 	limit := int64(-1)
-	for _, text := range q.values(key) {
+	for _, text := range q.settingValues(key) {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 && (limit < 0 || n < limit) {
 			limit = n
 		}
@@ -104,7 +104,7 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 	switch {
 	case q.Type != "quorum" || p.isWarren():
 		return -1
-	case len(q.values("delivery-limit")) == 0:
+	case len(q.settingValues("delivery-limit")) == 0:
 		return p.broker().DeliveryLimit()
 	}
 	return q.limit("delivery-limit")
@@ -115,8 +115,8 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
 	rules.DeadLetters = describeDeadLetterRoute(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
-	rules.Bounded = q.has("overflow", "reject-publish")
-	if overflow := q.values("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
+	rules.Bounded = q.hasSetting("overflow", "reject-publish")
+	if overflow := q.settingValues("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
 		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
 	}
@@ -143,7 +143,7 @@ func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 }
 
 func (q remoteQueue) delaysRetries() bool {
-	return slices.ContainsFunc(q.values("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
+	return slices.ContainsFunc(q.settingValues("delayed-retry-type"), func(kind string) bool { return kind != "disabled" })
 }
 
 // retryDelayMs returns an upper bound of the delay of a retry.
@@ -151,7 +151,7 @@ func (q remoteQueue) retryDelayMs() (longest int64) {
 	if !q.delaysRetries() {
 		return 0
 	}
-	for _, text := range append(q.values("delayed-retry-min"), q.values("delayed-retry-max")...) {
+	for _, text := range append(q.settingValues("delayed-retry-min"), q.settingValues("delayed-retry-max")...) {
 		n, _ := strconv.ParseInt(text, 10, 64)
 		longest = max(longest, min(n, queuearg.DurationMsMax))
 	}
@@ -164,26 +164,26 @@ func (q remoteQueue) limitRemedy() string {
 			"without a length limit, TTL, expiry, auto-delete or dead-letter exchange, through a fanout exchange " +
 			"or with a dead-letter-routing-key that a binding matches"
 	}
-	return "lift it with " + q.liftCommand()
+	return "lift it with " + q.liftLimitCommand()
 }
 
-// liftCommand returns a command that lifts the default delivery limit, and changes no other setting. RabbitMQ
+// liftLimitCommand returns a command that lifts the default delivery limit, and changes no other setting. RabbitMQ
 // applies only one operator policy to a queue. The command therefore sets a vhost-wide policy with the lowest
 // priority. If the queue already has an operator policy, the command instead sets a copy of that policy for
 // this queue alone.
-func (q remoteQueue) liftCommand() string {
+func (q remoteQueue) liftLimitCommand() string {
 	name, pattern, priority, definition := rounds.Prefix+"unlimited", ".*", int64(math.MinInt32), object{}
-	if present := q.operatorPolicy; present != nil {
-		name, pattern, priority = name+"."+shortName(q.Name), "^"+regexp.QuoteMeta(q.Name)+"$", present.Priority+1
-		maps.Copy(definition, present.Definition)
+	if existing := q.operatorPolicy; existing != nil {
+		name, pattern, priority = name+"."+shortName(q.Name), "^"+regexp.QuoteMeta(q.Name)+"$", existing.Priority+1
+		maps.Copy(definition, existing.Definition)
 	}
 	definition["delivery-limit"] = -1
 	text, _ := json.Marshal(definition) // cannot fail: the definition was decoded from JSON
 	return fmt.Sprintf("rabbitmqctl set_operator_policy --vhost=%s --priority=%d --apply-to quorum_queues %s %s %s",
-		shellWord(q.VHost), priority, name, shellWord(pattern), shellWord(string(text)))
+		shellQuote(q.VHost), priority, name, shellQuote(pattern), shellQuote(string(text)))
 }
 
-func shellWord(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // rules returns the rules of a queue that the API has listed. policies returns the policies of the queue's
 // vhost.
@@ -192,11 +192,11 @@ func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies 
 	if !p.isWarren() {
 		known, err = r.refreshPolicy(ctx, &q, policies)
 	}
-	deadLetters := false
+	keepsDeadLetters := false
 	if err == nil && q.deliveryLimit(p) > 0 {
-		deadLetters, err = r.keepsDeadLetters(ctx, q, policies)
+		keepsDeadLetters, err = r.keepsDeadLetters(ctx, q, policies)
 	}
-	rules := q.rules(p, deadLetters)
+	rules := q.rules(p, keepsDeadLetters)
 	if !known {
 		rules.ConsumeObstacle, rules.PublishObstacle, rules.Bounded = errUnknownPolicy, errUnknownPolicy, true
 	}
@@ -217,19 +217,19 @@ func (r rabbitMQ) refreshPolicy(ctx context.Context, q *remoteQueue, policies fu
 	if q.Type == "quorum" {
 		return true, r.readPolicy(ctx, q)
 	}
-	present, err := policies()
-	return err == nil && q.derivePolicy(present), err
+	policySet, err := policies()
+	return err == nil && q.derivePolicy(policySet), err
 }
 
 // readPolicy reads the current policy of a quorum queue into q. RabbitMQ returns the current policy only for
 // quorum queues, and only with disable_stats.
 func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
-	now, err := get[remoteQueue](ctx, r, "/api/queues/"+q.objectKey().path()+"?disable_stats=true")
-	if now.Policy != nil {
-		q.Policy = now.Policy
+	current, err := get[remoteQueue](ctx, r, "/api/queues/"+q.objectKey().path()+"?disable_stats=true")
+	if current.Policy != nil {
+		q.Policy = current.Policy
 	}
-	if now.OperatorPolicy != "" && len(q.values("delivery-limit")) == 0 { // a failure affects only the remedy's text
-		q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+objectKey{q.VHost, now.OperatorPolicy}.path())
+	if current.OperatorPolicy != "" && len(q.settingValues("delivery-limit")) == 0 { // a failure affects only the remedy's text
+		q.operatorPolicy, _ = get[*remotePolicy](ctx, r, "/api/operator-policies/"+objectKey{q.VHost, current.OperatorPolicy}.path())
 	}
 	return ignoreNotFound(err)
 }
@@ -237,14 +237,14 @@ func (r rabbitMQ) readPolicy(ctx context.Context, q *remoteQueue) error {
 // derivePolicy computes a queue's current policy, and reports whether it is known. The API's value comes from
 // the statistics, which are up to 40 s old and have no policy for a new queue, so it is used only to break
 // ties between equal priorities.
-func (q *remoteQueue) derivePolicy(present policy.Set) (known bool) {
-	possible := present.Apply(policy.Target{VHost: q.VHost, Name: q.Name, Kind: kindOf(q.Type)})
-	for _, settings := range possible {
+func (q *remoteQueue) derivePolicy(policies policy.Set) (known bool) {
+	candidates := policies.Apply(policy.Target{VHost: q.VHost, Name: q.Name, Kind: kindOf(q.Type)})
+	for _, settings := range candidates {
 		derived := object{}
 		for _, f := range settings.Definition() {
 			derived[f.Key] = f.Value
 		}
-		if len(possible) == 1 || maps.EqualFunc(derived, q.Policy, func(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) }) {
+		if len(candidates) == 1 || maps.EqualFunc(derived, q.Policy, func(a, b any) bool { return fmt.Sprint(a) == fmt.Sprint(b) }) {
 			q.Policy = derived
 			return true
 		}
@@ -259,10 +259,10 @@ func ignoreNotFound(err error) error {
 	return err
 }
 
-// obstacles describes the selected queues whose messages cannot move in a direction. It returns nothing if
+// describeObstacles describes the selected queues whose messages cannot move in a direction. It returns nothing if
 // RabbitMQ does not respond, so that the operator can still change a queue's side. That is safe because each
 // link checks its own queue too.
-func (r rabbitMQ) obstacles(ctx context.Context, v *meta.View, selected []queueRecord, direction rounds.Direction) (texts []string) {
+func (r rabbitMQ) describeObstacles(ctx context.Context, v *meta.View, selected []queueRecord, direction rounds.Direction) (texts []string) {
 	p, err := r.product(ctx)
 	if err != nil {
 		return nil

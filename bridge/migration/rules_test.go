@@ -88,7 +88,7 @@ func TestPolicyNarrowedToQueueType(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		entries := remoteDefs.all
+		entries := remoteDefs.defs
 		got := entries[0].text("apply-to") + " " + entries[0].text("pattern")
 		if entries[0].checkQueueType(entries) != nil {
 			got = "refused"

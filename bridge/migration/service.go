@@ -54,8 +54,8 @@ func (s *Service) commit(ctx context.Context, ops []meta.Op) error {
 	return err
 }
 
-// update changes the state, unless another command has changed it since it was read.
-func (s *Service) update(ctx context.Context, st *state, change func(*state)) (*state, error) {
+// updateState changes the state, unless another command has changed it since it was read.
+func (s *Service) updateState(ctx context.Context, st *state, change func(*state)) (*state, error) {
 	next := *st
 	change(&next)
 	op := swapOp(st.stored, next)
@@ -68,15 +68,15 @@ func (s *Service) update(ctx context.Context, st *state, change func(*state)) (*
 }
 
 // Start imports RabbitMQ's definitions and starts the links, unless the plan has a blocking obstacle.
-func (s *Service) Start(ctx context.Context, from api.MigrationSource, into definitions.Cluster) (result api.MigrationResult, _ error) {
-	p, err := s.plan(ctx, from, into)
+func (s *Service) Start(ctx context.Context, source api.MigrationSource, cluster definitions.Cluster) (result api.MigrationResult, _ error) {
+	p, err := s.buildPlan(ctx, source, cluster)
 	if err != nil {
 		return result, err
 	}
-	if blocking := p.blocking(); len(blocking) > 0 {
+	if blocking := p.blockingObstacles(); len(blocking) > 0 {
 		return result, api.Refused(api.ExitUnavailable, "the migration cannot start, and nothing was changed:\n%s", formatList(blocking))
 	}
-	st := state{ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.ownUsers()}
+	st := state{ID: strings.ToLower(rand.Text()[:12]), Source: p.source, OwnUsers: p.localOnlyUsers()}
 	if err := p.importPlan.Apply(ctx, importer); err != nil {
 		return result, err
 	}
@@ -85,22 +85,22 @@ func (s *Service) Start(ctx context.Context, from api.MigrationSource, into defi
 		if err := s.commit(ctx, removeRecords(v)); err != nil {
 			return result, err
 		}
-		if err := s.pauseLinks(ctx, p.view, stateVHost(v), onlyLinks(p.remoteDefs.all)); err != nil {
+		if err := s.pauseLinks(ctx, p.view, stateVHost(v), onlyLinks(p.remoteDefs.defs)); err != nil {
 			return result, err
 		}
 	}
-	created, err := s.Metadata.Administer(ctx, meta.ParameterSwap{Parameter: parameter(stateVHost(v), stateName, st)})
+	created, err := s.Metadata.Administer(ctx, meta.ParameterSwap{Parameter: newParameter(stateVHost(v), stateName, st)})
 	if err != nil {
 		return result, err
 	}
 	if !created {
 		return result, api.Refused(api.ExitUnavailable, "another migration has just started")
 	}
-	v, started, err := s.currentMigration(ctx)
+	v, startedState, err := s.currentMigration(ctx)
 	if err == nil {
-		var o importResult
-		o, err = s.synchronize(ctx, v, started)
-		result.Notes = o.problems
+		var imported importResult
+		imported, err = s.synchronize(ctx, v, startedState)
+		result.Notes = imported.problems
 	}
 	if err != nil {
 		return result, fmt.Errorf("the migration has started, but its links have not yet; see warren migrate status: %w", err)
@@ -136,9 +136,9 @@ func (s *Service) Switch(ctx context.Context, selection api.MigrationSelection) 
 	if err != nil {
 		return api.MigrationResult{}, err
 	}
-	poll, cancel := context.WithTimeout(ctx, queryTimeout)
+	pollCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	_, _ = s.synchronize(poll, v, st) // if RabbitMQ does not respond, the routes of the last poll apply
+	_, _ = s.synchronize(pollCtx, v, st) // if RabbitMQ does not respond, the routes of the last poll apply
 	if v, st, err = s.currentMigration(ctx); err != nil {
 		return api.MigrationResult{}, err
 	}
@@ -153,7 +153,7 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	if err != nil {
 		return result, err
 	}
-	if result.Notes, err = exportNew(ctx, v, st, s.rabbitMQ(st.Source)); err != nil {
+	if result.Notes, err = exportNewDefinitions(ctx, v, st, s.rabbitMQ(st.Source)); err != nil {
 		return result, fmt.Errorf("no side was changed, because the new definitions could not be created in RabbitMQ: %w", err)
 	}
 	if _, err := s.synchronize(ctx, v, st); err != nil { // links the queues that were exported
@@ -169,7 +169,7 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 
 // setSide gives the selected queues the Side and Returning values of to, and returns notes for the operator.
 // broker is the display name of that side.
-func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, to queueRecord, broker string) ([]string, error) {
+func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, target queueRecord, broker string) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)
 	})
@@ -181,9 +181,9 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	if selection.VHost != "" && v.VHost(selection.VHost) == nil {
 		return nil, meta.NoVHost(selection.VHost)
 	}
-	obstacles := s.rabbitMQ(st.Source).obstacles(ctx, v, selected, to.direction())
+	obstacles := s.rabbitMQ(st.Source).describeObstacles(ctx, v, selected, target.direction())
 	for _, r := range selected {
-		if err := r.obstacle(to.direction()); err != nil && r.Side != to.Side {
+		if err := r.obstacle(target.direction()); err != nil && r.Side != target.Side {
 			obstacles = append(obstacles, fmt.Sprintf("%s: %v", r.objectKey(), err))
 		}
 	}
@@ -192,8 +192,8 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	var ops []meta.Op
 	for _, r := range selected {
-		to.Queue, to.Lacks, to.Shovel = r.Queue, r.Lacks, r.Shovel
-		ops = append(ops, meta.ParameterSet{Parameter: parameter(r.stored.VHost, r.stored.Name, to)})
+		target.Queue, target.Lacks, target.Shovel = r.Queue, r.Lacks, r.Shovel
+		ops = append(ops, meta.ParameterSet{Parameter: newParameter(r.stored.VHost, r.stored.Name, target)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", pluralize(len(selected), "queue"), broker)}
 	return notes, s.commit(ctx, ops)
@@ -208,8 +208,8 @@ func pluralize[N int | int64 | uint64](n N, noun string) string {
 
 // formatList formats at most problemsMax lines, followed by the number of omitted lines.
 func formatList(lines []string) string {
-	if more := len(lines) - problemsMax; more > 0 {
-		lines = append(lines[:problemsMax:problemsMax], fmt.Sprintf("and %d more", more))
+	if omitted := len(lines) - problemsMax; omitted > 0 {
+		lines = append(lines[:problemsMax:problemsMax], fmt.Sprintf("and %d more", omitted))
 	}
 	return "  " + strings.Join(lines, "\n  ")
 }

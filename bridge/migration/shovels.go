@@ -68,7 +68,7 @@ func (d definition) needsOriginalExchange() bool {
 // true to the name of one such shovel.
 func (inv inventory) shovelsNeedingOriginalExchange() map[objectKey]string {
 	names := map[objectKey]string{}
-	for _, d := range onlyLinks(inv.all) {
+	for _, d := range onlyLinks(inv.defs) {
 		if d.needsOriginalExchange() {
 			names[d.sourceQueue()] = max(names[d.sourceQueue()], d.text("name"))
 		}
@@ -100,12 +100,12 @@ func (inv inventory) bufferPrefix(d definition) string {
 // cluster and in RabbitMQ. Their names differ, so they can get different policies.
 func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, ok bool) {
 	source := d.sourceExchange()
-	if source.name == "" || !d.hasLocalSource() || d.isTemporary() || d.usesAMQP10() || inv.broker == policy.Warren {
+	if source.name == "" || !d.hasLocalSource() || d.isSelfDeleting() || d.usesAMQP10() || inv.broker == policy.Warren {
 		return local, remote, false
 	}
 	args := d.child("value").child("src-queue-args")
 	queueType := args.text("x-queue-type")
-	for _, vhost := range inv.all {
+	for _, vhost := range inv.defs {
 		if queueType == "" && vhost.section.name == "vhosts" && vhost.text("name") == source.vhost {
 			queueType = cmp.Or(vhost.text("default_queue_type"), vhost.child("metadata").text("default_queue_type"))
 		}
@@ -120,7 +120,7 @@ func (inv inventory) bufferTargets(d definition) (local, remote policy.Target, o
 // its key.
 func (inv inventory) isBound(d definition) bool {
 	source, queue := d.sourceExchange(), inv.bufferPrefix(d)
-	return slices.ContainsFunc(inv.all, func(b definition) bool {
+	return slices.ContainsFunc(inv.defs, func(b definition) bool {
 		to, key := b.text("destination"), b.text("routing_key")
 		return objectKey{b.text("vhost"), b.text("source")} == source && strings.HasPrefix(to, queue) && (key == d.sourceKey() || key == to)
 	})
@@ -175,10 +175,10 @@ func (d definition) readsExchangeOrStream(all []definition, v *meta.View) bool {
 	})
 }
 
-// runsOnBoth reports whether d is a shovel that reads an exchange or a stream of its own broker. No migration
+// runsOnBothBrokers reports whether d is a shovel that reads an exchange or a stream of its own broker. No migration
 // link carries those messages, so the shovel runs on both brokers, and each forwards the messages that are
 // published to it.
-func (d definition) runsOnBoth(all []definition, v *meta.View) bool {
+func (d definition) runsOnBothBrokers(all []definition, v *meta.View) bool {
 	return d.hasLocalSource() && d.readsExchangeOrStream(all, v)
 }
 

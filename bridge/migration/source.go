@@ -72,13 +72,13 @@ type overview struct {
 	Listeners []object
 }
 
-// discover returns the AMQP address of the node behind each URL, and a description of the broker.
+// discoverAddresses returns the AMQP address of the node behind each URL, and a description of the broker.
 // With HTTPS it accepts only a TLS listener, so that the password is never sent in the clear.
-func (s *Service) discover(ctx context.Context, source api.MigrationSource) (addresses []string, product string, _ error) {
+func (s *Service) discoverAddresses(ctx context.Context, source api.MigrationSource) (addresses []string, product string, _ error) {
 	for _, base := range source.URLs {
-		one := source
-		one.URLs = []string{base}
-		o, err := get[overview](ctx, s.rabbitMQ(one), "/api/overview")
+		nodeSource := source
+		nodeSource.URLs = []string{base}
+		o, err := get[overview](ctx, s.rabbitMQ(nodeSource), "/api/overview")
 		if err != nil {
 			return nil, "", err
 		}

@@ -59,8 +59,8 @@ func (st *state) reload(v *meta.View) *state {
 	if p == st.stored {
 		return st
 	}
-	if now := (&state{stored: p}); p != nil && json.Unmarshal([]byte(p.Value), now) == nil && now.ID == st.ID {
-		return now
+	if latest := (&state{stored: p}); p != nil && json.Unmarshal([]byte(p.Value), latest) == nil && latest.ID == st.ID {
+		return latest
 	}
 	return nil
 }
@@ -68,15 +68,15 @@ func (st *state) reload(v *meta.View) *state {
 // objectKey identifies a queue or an exchange.
 type objectKey struct{ vhost, name string }
 
-func (at objectKey) String() string {
-	return fmt.Sprintf("queue '%s' in vhost '%s'", at.name, at.vhost)
+func (k objectKey) String() string {
+	return fmt.Sprintf("queue '%s' in vhost '%s'", k.name, k.vhost)
 }
 
 // path returns the end of the queue's path in the management API.
-func (at objectKey) path() string { return url.PathEscape(at.vhost) + "/" + url.PathEscape(at.name) }
+func (k objectKey) path() string { return url.PathEscape(k.vhost) + "/" + url.PathEscape(k.name) }
 
-func (at objectKey) compare(other objectKey) int {
-	return cmp.Or(cmp.Compare(at.vhost, other.vhost), cmp.Compare(at.name, other.name))
+func (k objectKey) compare(other objectKey) int {
+	return cmp.Or(cmp.Compare(k.vhost, other.vhost), cmp.Compare(k.name, other.name))
 }
 
 // queueRecord is the stored record of a queue that has a link. Side names the broker to which the link moves
@@ -121,13 +121,13 @@ func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {
 	return r, ok
 }
 
-func recordOf(v *meta.View, at objectKey) (queueRecord, bool) {
-	return parseRecord(v.Parameter(at.vhost, component, queuePrefix+shortName(at.name)))
+func recordOf(v *meta.View, key objectKey) (queueRecord, bool) {
+	return parseRecord(v.Parameter(key.vhost, component, queuePrefix+shortName(key.name)))
 }
 
 // recordsOf returns the records of all queues, ordered by vhost and name.
 func recordsOf(v *meta.View) (all []queueRecord) {
-	for _, p := range parameters(v, queuePrefix) {
+	for _, p := range parametersWithPrefix(v, queuePrefix) {
 		if r, ok := parseRecord(p); ok {
 			all = append(all, r)
 		}
@@ -136,7 +136,7 @@ func recordsOf(v *meta.View) (all []queueRecord) {
 	return all
 }
 
-func parameters(v *meta.View, prefix string) (all []*meta.Parameter) {
+func parametersWithPrefix(v *meta.View, prefix string) (all []*meta.Parameter) {
 	for p := range v.Parameters(component) {
 		if strings.HasPrefix(p.Name, prefix) {
 			all = append(all, p)
@@ -145,7 +145,7 @@ func parameters(v *meta.View, prefix string) (all []*meta.Parameter) {
 	return all
 }
 
-func parameter(vhost, name string, value any) meta.Parameter {
+func newParameter(vhost, name string, value any) meta.Parameter {
 	text, _ := json.Marshal(value) // cannot fail: the records contain only JSON types
 	return meta.Parameter{VHost: vhost, Component: component, Name: name, Value: string(text)}
 }
@@ -153,7 +153,7 @@ func parameter(vhost, name string, value any) meta.Parameter {
 // swapOp returns an operation that sets a parameter to value, unless the parameter has changed since old was
 // read. A nil value removes the parameter.
 func swapOp(old *meta.Parameter, value any) meta.ParameterSwap {
-	op := meta.ParameterSwap{Parameter: parameter(old.VHost, old.Name, value), Expected: old.Value}
+	op := meta.ParameterSwap{Parameter: newParameter(old.VHost, old.Name, value), Expected: old.Value}
 	if value == nil {
 		op.Value = ""
 	}

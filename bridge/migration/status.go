@@ -17,7 +17,7 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	if err != nil {
 		return api.MigrationStatus{}, err
 	}
-	links, coordinator, err := s.links(ctx, st)
+	links, coordinator, err := s.linkStatuses(ctx, st)
 	if err != nil {
 		return api.MigrationStatus{}, err
 	}
@@ -34,7 +34,7 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	if err != nil {
 		status.Problems = append(status.Problems, "RabbitMQ's clients are unknown: "+err.Error())
 	}
-	localConsumers, totalRate, backlogKnown := s.consumers(ctx), 0.0, true
+	localConsumers, totalRate, backlogKnown := s.localConsumerCounts(ctx), 0.0, true
 	for _, r := range recordsOf(v) {
 		q, rate := queueStatus(v, st, r, links[r.objectKey()])
 		q.RabbitMQConsumers, q.WarrenConsumers = len(remoteConsumers[r.objectKey()]), localConsumers[r.objectKey()]
@@ -51,8 +51,8 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	return status, nil
 }
 
-// links returns the status of the migration's links.
-func (s *Service) links(ctx context.Context, st *state) (queues map[objectKey]api.LinkStatus, coordinator api.LinkStatus, _ error) {
+// linkStatuses returns the status of the migration's links.
+func (s *Service) linkStatuses(ctx context.Context, st *state) (queues map[objectKey]api.LinkStatus, coordinator api.LinkStatus, _ error) {
 	all, err := s.Manager.List(ctx)
 	queues = map[objectKey]api.LinkStatus{}
 	for _, l := range all {
@@ -85,16 +85,16 @@ func problemsOf(st *state, coordinator api.LinkStatus) []string {
 
 // queueStatus returns the status of a queue, and the rate at which its backlog shrinks.
 func queueStatus(v *meta.View, st *state, r queueRecord, link api.LinkStatus) (q api.MigrationQueue, rate float64) {
-	at := r.objectKey()
+	key := r.objectKey()
 	q = api.MigrationQueue{
-		VHost: at.vhost, Name: at.name, Side: r.Side, State: cmp.Or(link.State, api.LinkStarting),
+		VHost: key.vhost, Name: key.name, Side: r.Side, State: cmp.Or(link.State, api.LinkStarting),
 		Reason: cmp.Or(link.Reason, link.Progress.Blocked), Backlog: -1, SecondsLeft: -1,
 	}
-	if record := v.Link(meta.LinkID{Kind: component, VHost: at.vhost, Name: at.name, Upstream: st.ID}); record != nil {
+	if record := v.Link(meta.LinkID{Kind: component, VHost: key.vhost, Name: key.name, Upstream: st.ID}); record != nil {
 		q.InDoubt = parseLinkState([]byte(record.State)).InDoubt
 	}
 	switch {
-	case v.Queue(at.vhost, at.name) == nil:
+	case v.Queue(key.vhost, key.name) == nil:
 		q.State, q.Reason = api.LinkTerminated, "the queue was deleted in this cluster: declare it again, or delete it in RabbitMQ"
 	case q.State == api.LinkRunning && link.Fields[fieldSide] != r.Side:
 		q.State = api.LinkStarting

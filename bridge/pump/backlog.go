@@ -9,20 +9,20 @@ import (
 
 // The number of ticks between two polls of the backlog.
 const (
-	pollBusy = 2
-	pollIdle = 10
+	pollTicksBusy = 2
+	pollTicksIdle = 10
 )
 
 // backlog is the last observed state of the source queue. It comes from passive declares on a separate
 // channel, because a refusal closes the channel.
 type backlog struct {
-	ch        *client.Channel // used only by the goroutine that polls
-	polling   bool
-	polled    bool
-	forbidden bool  // the user may not inspect the queue
-	age       int   // ticks since the last poll
-	changed   bool  // messages have arrived since the last poll
-	messages  int64 // -1 if unknown
+	ch             *client.Channel // used only by the goroutine that polls
+	polling        bool
+	hasPolled      bool
+	forbidden      bool  // the user may not inspect the queue
+	ticksSincePoll int   // ticks since the last poll
+	sawDeliveries  bool  // messages have arrived since the last poll
+	messages       int64 // -1 if unknown
 	// drained is set if two consecutive polls found the queue empty, no message arrived between them, and the
 	// queue had no other consumer. Another consumer, such as a former connection of this link, could still
 	// requeue messages.
@@ -32,28 +32,28 @@ type backlog struct {
 // pollBacklog asks for the length of the source queue when that is due. A failure does not stop the link.
 func (p *pump) pollBacklog() {
 	b := &p.backlog
-	quiet := b.messages == 0 && !b.changed
-	due := !b.polled || b.age >= pollIdle || b.age >= pollBusy && !quiet
-	due = due || b.age > 0 && !p.source.unpaused // while the pump is paused, the declare keeps the queue from expiring
+	idle := b.messages == 0 && !b.sawDeliveries
+	due := !b.hasPolled || b.ticksSincePoll >= pollTicksIdle || b.ticksSincePoll >= pollTicksBusy && !idle
+	due = due || b.ticksSincePoll > 0 && !p.source.active // while the pump is paused, the declare keeps the queue from expiring
 	if !due || b.polling || b.forbidden || !p.source.established {
 		return
 	}
-	b.polled, b.age, b.changed = true, 0, false
+	b.hasPolled, b.ticksSincePoll, b.sawDeliveries = true, 0, false
 	var reply mq.Reply
 	var err error
 	p.startCall(&b.polling, func(ctx context.Context) error {
-		reply, err = b.inspect(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
+		reply, err = b.queryQueue(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
 		return nil
 	}, func() {
 		b.messages, b.forbidden = int64(reply.Messages), HasCode(err, mq.AccessRefused)
 		if err != nil {
 			b.messages = -1
 		}
-		b.drained = quiet && !b.changed && b.messages == 0 && reply.Consumers <= 1
+		b.drained = idle && !b.sawDeliveries && b.messages == 0 && reply.Consumers <= 1
 	})
 }
 
-func (b *backlog) inspect(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (reply mq.Reply, err error) {
+func (b *backlog) queryQueue(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (reply mq.Reply, err error) {
 	if b.ch == nil {
 		b.ch, err = c.Channel(ctx)
 	}

@@ -29,8 +29,8 @@ const (
 
 	lockAttempts = 10
 	lockDelay    = 200 * time.Millisecond
-	// sharedExpiry is the x-expires of a shared lock. It removes a lock queue that never got a consumer.
-	sharedExpiry = time.Minute
+	// sharedLockExpiry is the x-expires of a shared lock. It removes a lock queue that never got a consumer.
+	sharedLockExpiry = time.Minute
 )
 
 // The reasons why DeleteEmpty keeps a queue.
@@ -67,16 +67,16 @@ func Lock(ctx context.Context, c *client.Conn, buffer string) error {
 // prevent that, ShareLock returns nil and the link runs without the lock, because it could otherwise never
 // read the upstream.
 func ShareLock(ctx context.Context, c *client.Conn, queue string) error {
-	shared := lockDeclaration(queue)
-	shared.Exclusive, shared.Durable, shared.AutoDelete = false, true, true
-	shared.Args = append(shared.Args, mq.Field{Key: "x-expires", Value: sharedExpiry.Milliseconds()})
+	declaration := lockDeclaration(queue)
+	declaration.Exclusive, declaration.Durable, declaration.AutoDelete = false, true, true
+	declaration.Args = append(declaration.Args, mq.Field{Key: "x-expires", Value: sharedLockExpiry.Milliseconds()})
 	ch, err := c.Channel(ctx)
 	if err != nil {
 		return err
 	}
 	ch.DiscardContent() // a stray message in the lock queue would occupy part of the connection's memory window
-	if _, err = ch.Change(ctx, shared); err == nil {
-		err = ch.Consume(ctx, "", mq.ConsumeSpec{Queue: shared.Name, Prefetch: 1})
+	if _, err = ch.Change(ctx, declaration); err == nil {
+		err = ch.Consume(ctx, "", mq.ConsumeSpec{Queue: declaration.Name, Prefetch: 1})
 	}
 	if HasCode(err, mq.AccessRefused) || HasCode(err, mq.PreconditionFailed) || HasCode(err, mq.NotFound) && !IsAbsent(err) {
 		return nil
@@ -122,11 +122,11 @@ func DeleteEmpty(ctx context.Context, c *client.Conn, buffer string) error {
 // checkDeletable returns an error unless it is safe to send a conditional delete for a buffer. RabbitMQ
 // ignores if-empty and if-unused if the queue is a stream or its node has stopped.
 func checkDeletable(ctx context.Context, c *client.Conn, buffer string) error {
-	found, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
+	reply, err := Change(ctx, c, mq.QueueDeclare{Name: buffer, Passive: true}) // fails if the queue's node has stopped
 	if err != nil || c.Extended() {
 		return err
 	}
-	if found.Messages > 0 || found.Consumers > 0 {
+	if reply.Messages > 0 || reply.Consumers > 0 {
 		return ErrNotEmpty
 	}
 	ch, err := c.Channel(ctx)

@@ -6,17 +6,17 @@ import (
 	"math"
 )
 
-// count is the progress towards Config.Limit.
-type count struct {
-	admitted int64 // deliveries within the limit
-	settled  int64 // acknowledged, and committed if the channel has transactions
-	saved    int64 // the value of settled at the last checkpoint
-	saving   bool
-	due      bool // a tick has passed since the last checkpoint
+// limitProgress is the progress towards Config.Limit.
+type limitProgress struct {
+	admitted          int64 // deliveries within the limit
+	settled           int64 // acknowledged, and committed if the channel has transactions
+	checkpointed      int64 // the value of settled at the last checkpoint
+	checkpointRunning bool
+	checkpointDue     bool // a tick has passed since the last checkpoint
 }
 
-// admit reports whether another delivery is within the limit, and counts it.
-func (p *pump) admit() bool {
+// admitDelivery reports whether another delivery is within the limit, and counts it.
+func (p *pump) admitDelivery() bool {
 	if p.Limit > 0 && p.count.admitted == p.Limit {
 		return false
 	}
@@ -24,18 +24,18 @@ func (p *pump) admit() bool {
 	return true
 }
 
-func (p *pump) remaining() int64 {
+func (p *pump) remainingCount() int64 {
 	if p.Limit <= 0 {
 		return -1
 	}
 	return p.Limit - p.count.settled
 }
 
-func (p *pump) finished() bool {
-	if p.pending() > 0 {
+func (p *pump) isFinished() bool {
+	if p.pendingCount() > 0 {
 		return false
 	}
-	return p.remaining() == 0 || p.UntilEmpty && p.backlog.drained && !p.backlog.changed && p.unsettled() == 0
+	return p.remainingCount() == 0 || p.UntilEmpty && p.backlog.drained && !p.backlog.sawDeliveries && p.unsettledCount() == 0
 }
 
 func (p *pump) usesCheckpoints() bool { return p.Limit > 0 && p.Checkpoint != nil }
@@ -46,22 +46,22 @@ func (p *pump) checkpointCapacity() int {
 		return math.MaxInt
 	}
 	published := p.count.admitted - int64(len(p.waiting))
-	return int(p.count.saved + 3*int64(p.Prefetch) - published)
+	return int(p.count.checkpointed + 3*int64(p.Prefetch) - published)
 }
 
-// checkpoint stores the remaining count when that is due. The count includes only acknowledged messages, so a
+// checkpointIfDue stores the remaining count when that is due. The count includes only acknowledged messages, so a
 // crash makes the link forward too many messages rather than too few.
-func (p *pump) checkpoint() {
+func (p *pump) checkpointIfDue() {
 	c := &p.count
-	if !p.usesCheckpoints() || c.saving || c.settled == c.saved || !c.due && c.settled-c.saved < int64(p.Prefetch) {
+	if !p.usesCheckpoints() || c.checkpointRunning || c.settled == c.checkpointed || !c.checkpointDue && c.settled-c.checkpointed < int64(p.Prefetch) {
 		return
 	}
-	c.due = false
-	settled, remaining := c.settled, p.remaining()
-	p.startCall(&c.saving, func(ctx context.Context) error {
+	c.checkpointDue = false
+	settled, remaining := c.settled, p.remainingCount()
+	p.startCall(&c.checkpointRunning, func(ctx context.Context) error {
 		if err := p.Checkpoint(ctx, remaining); err != nil {
 			return fmt.Errorf("cannot store the remaining count: %w", err)
 		}
 		return nil
-	}, func() { c.saved = settled })
+	}, func() { c.checkpointed = settled })
 }

@@ -38,25 +38,25 @@ type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty if the source provides message identities
 
-	round      uint32 // see mq.Evidence; 0 if the destination does not support it
-	checksums  bool   // send checksums; set only if every node that may host the link later sends them too
-	confirming bool   // a call of Host.Confirm is running
+	fenceRound     uint32 // see mq.Evidence; 0 if the destination does not support it
+	checksums      bool   // send checksums; set only if every node that may host the link later sends them too
+	confirmingHost bool   // a call of Host.Confirm is running
 
 	// heldFrom and heldTo bound the numbers of the redeliveries that are held back until confirmRedeliveries
 	// has confirmed the host.
-	heldFrom, heldTo uint64 // heldFrom is 0 if there is none
-	confirmingHeld   bool   // the call of confirmRedeliveries is running
+	heldFrom, heldTo       uint64 // heldFrom is 0 if there is none
+	confirmingRedeliveries bool   // the call of confirmRedeliveries is running
 }
 
-// confirmAfter is the backoff at or above which the pump calls Host.Confirm before each retry.
-const confirmAfter = 500 * time.Millisecond
+// hostConfirmBackoff is the backoff at or above which the pump calls Host.Confirm before each retry.
+const hostConfirmBackoff = 500 * time.Millisecond
 
 // enableDedup enables deduplication if both ends allow it. It fails if DedupKey requires it and they do not.
 func (p *pump) enableDedup(ctx context.Context) error {
 	// A source below feature level 12 provides identities only to consumers, not for basic.get.
-	identities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.AcceptsEvidence())
+	hasIdentities := p.ends.Source.Extended() && (!p.Poll || p.ends.Source.AcceptsEvidence())
 	switch {
-	case p.AtLeastOnce || p.AckMode != OnConfirm || !identities && p.DedupKey == "":
+	case p.AtLeastOnce || p.AckMode != OnConfirm || !hasIdentities && p.DedupKey == "":
 		return nil
 	case !p.ends.Destination.Extended() && p.DedupKey != "":
 		return errors.New("the destination cannot remove duplicates: remove dedup-key")
@@ -70,9 +70,9 @@ func (p *pump) enableDedup(ctx context.Context) error {
 	}
 	p.dedup.enabled, p.source.transactional = true, true
 	if p.ends.Destination.AcceptsEvidence() {
-		p.dedup.round, p.dedup.checksums = 1, view.Level() >= meta.LevelRefusals
+		p.dedup.fenceRound, p.dedup.checksums = 1, view.Level() >= meta.LevelRefusals
 	}
-	if !identities {
+	if !hasIdentities {
 		p.dedup.scope = p.dedupScope()
 	} else if err := p.source.ch.RequestIdentities(ctx); err != nil {
 		return sourceError(err)
@@ -93,8 +93,8 @@ func (p *pump) dedupScope() string {
 	return fmt.Sprintf("%q%q%q%q", slices.Compact(addresses), p.ends.SourceURI.VHost(), p.Queue, p.DedupKey)
 }
 
-// identify gives the latest admitted message its number, and its key if it has one.
-func (p *pump) identify(m *client.Publishing, d *client.Delivery) {
+// assignNumberAndKey gives the latest admitted message its number, and its key if it has one.
+func (p *pump) assignNumberAndKey(m *client.Publishing, d *client.Delivery) {
 	m.Key, m.Number = d.Identity, uint64(p.count.admitted)
 	if p.dedup.scope == "" {
 		m.Evidence.Fresh = !d.Redelivered
@@ -147,21 +147,21 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 // restored from a backup. The pump publishes nothing during the confirmation, because all nacks must precede
 // it.
 func (p *pump) retryNacked() {
-	if p.dedup.round == 0 || p.destination.backoff < confirmAfter {
-		p.retry()
+	if p.dedup.fenceRound == 0 || p.destination.backoff < hostConfirmBackoff {
+		p.requeueNacked()
 		return
 	}
 	var confirmed bool
-	p.startCall(&p.dedup.confirming, func(ctx context.Context) error {
+	p.startCall(&p.dedup.confirmingHost, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, backoffMax)
 		defer cancel()
 		confirmed = p.host.Confirm(ctx) == nil
 		return nil
 	}, func() {
 		if confirmed {
-			p.dedup.round++
+			p.dedup.fenceRound++
 		}
-		p.retry()
+		p.requeueNacked()
 	})
 }
 
@@ -170,19 +170,19 @@ func (p *pump) retryNacked() {
 // then accept it from both hosts.
 func (p *pump) confirmRedeliveries() {
 	state := &p.dedup
-	if state.heldFrom == 0 || state.confirmingHeld {
+	if state.heldFrom == 0 || state.confirmingRedeliveries {
 		return
 	}
-	covered := state.heldTo
-	p.startCall(&state.confirmingHeld, func(ctx context.Context) error {
+	lastCovered := state.heldTo
+	p.startCall(&state.confirmingRedeliveries, func(ctx context.Context) error {
 		for p.host.Confirm(ctx) != nil {
-			if !Sleep(ctx, confirmAfter) {
+			if !Sleep(ctx, hostConfirmBackoff) {
 				return ctx.Err()
 			}
 		}
 		return nil
 	}, func() {
-		if state.heldFrom = covered + 1; state.heldTo == covered {
+		if state.heldFrom = lastCovered + 1; state.heldTo == lastCovered {
 			state.heldFrom = 0
 		}
 	})
@@ -190,7 +190,7 @@ func (p *pump) confirmRedeliveries() {
 
 // awaitsCommit reports whether the first waiting message may be published only after more have been settled.
 func (p *pump) awaitsCommit() bool {
-	return p.dedup.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.checkpointCapacity() <= 0 && !p.count.saving)
+	return p.dedup.enabled && (p.waiting[0].publishing.Number > p.leadLimit() || p.checkpointCapacity() <= 0 && !p.count.checkpointRunning)
 }
 
 // leadLimit returns the highest number that may be published before the next commit.

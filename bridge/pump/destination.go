@@ -28,10 +28,10 @@ type destination struct {
 	window      int
 	backoff     time.Duration // the last wait; 0 if the latest response was a confirm
 	retryTimer  <-chan time.Time
-	returned    bool // a message was returned as unroutable, so later confirms do not prove delivery
+	sawReturn   bool // a message was returned as unroutable, so later confirms do not prove delivery
 	hasAccepted bool // the destination has accepted a message in this run
 
-	unreported, inDoubt uint64 // messages accepted since the last report
+	unreportedAccepted, unreportedInDoubt uint64 // messages accepted since the last report
 }
 
 func destinationError(err error) error {
@@ -41,8 +41,8 @@ func destinationError(err error) error {
 	return fmt.Errorf("destination: %w", err)
 }
 
-// publishingFor sets the final address of a message, and returns the request that publishes it.
-func (p *pump) publishingFor(m *Message) client.Publishing {
+// preparePublishing sets the final address of a message, and returns the request that publishes it.
+func (p *pump) preparePublishing(m *Message) client.Publishing {
 	if p.ToQueue != "" {
 		m.Content = format.WithoutCopies(m.Content)
 		if len(m.Content.Exchange()) > 0 || string(m.Content.RoutingKey()) != p.ToQueue {
@@ -52,30 +52,30 @@ func (p *pump) publishingFor(m *Message) client.Publishing {
 	return client.Publishing{Content: m.Content, Queue: m.Queue, Mandatory: m.Queue != "" || len(m.Content.Exchange()) == 0}
 }
 
-// publish sends the next batch.
-func (p *pump) publish() {
+// publishBatch sends the next batch.
+func (p *pump) publishBatch() {
 	d := &p.destination
 	capacity := min(d.window-p.inFlight, p.checkpointCapacity(), p.windowCapacity())
-	if d.publishing || capacity <= 0 || len(p.waiting) == 0 || len(p.refused) > 0 || p.ends.Destination.Blocked() != "" {
+	if d.publishing || capacity <= 0 || len(p.waiting) == 0 || len(p.nacked) > 0 || p.ends.Destination.Blocked() != "" {
 		return
 	}
-	batch := p.send(capacity)
+	batch := p.takeBatch(capacity)
 	publishings := make([]client.Publishing, len(batch))
 	for i, e := range batch {
 		publishings[i] = e.publishing
-		publishings[i].Evidence.Round = p.dedup.round
+		publishings[i].Evidence.Round = p.dedup.fenceRound
 	}
 	// Acknowledge before the confirm only if the destination is known to accept messages. Otherwise a broken
 	// link would lose messages on each attempt.
-	early := d.hasAccepted && d.backoff == 0
-	releaseIn := func(mode AckMode) {
-		if early && p.AckMode == mode {
+	ackEarly := d.hasAccepted && d.backoff == 0
+	markAckableInMode := func(mode AckMode) {
+		if ackEarly && p.AckMode == mode {
 			for _, e := range batch {
-				e.released = true
+				e.ackable = true
 			}
 		}
 	}
-	releaseIn(NoAck)
+	markAckableInMode(NoAck)
 	p.startCall(&d.publishing, func(ctx context.Context) error {
 		for i, m := range publishings {
 			publishings[i] = client.Publishing{} // drop the reference, because the message's memory may be released before the batch ends
@@ -84,28 +84,28 @@ func (p *pump) publish() {
 			}
 		}
 		return nil
-	}, func() { releaseIn(OnPublish) })
+	}, func() { markAckableInMode(OnPublish) })
 }
 
-// confirm processes the destination's confirms, nacks and returns.
-func (p *pump) confirm() error {
+// processConfirms processes the destination's confirms, nacks and returns.
+func (p *pump) processConfirms() error {
 	d := &p.destination
-	if d.returned {
+	if d.sawReturn {
 		return nil
 	}
 	for _, c := range d.ch.Confirms.Take(math.MaxInt) {
 		if c.Outcome == mq.Unroutable {
 			// A return precedes the confirm of its message, but does not identify that message.
-			d.returned = true
+			d.sawReturn = true
 			return p.returnError(c.Returned)
 		}
 		accepted, inDoubt := p.recordConfirm(c.Seq, c.Multiple, c.Outcome.Nacked())
-		d.unreported, d.inDoubt = d.unreported+uint64(accepted), d.inDoubt+uint64(inDoubt)
-		if accepted > 0 && len(p.refused) == 0 {
+		d.unreportedAccepted, d.unreportedInDoubt = d.unreportedAccepted+uint64(accepted), d.unreportedInDoubt+uint64(inDoubt)
+		if accepted > 0 && len(p.nacked) == 0 {
 			d.window, d.backoff, d.hasAccepted = min(d.window+accepted, int(p.Prefetch)), 0, true
 		}
 	}
-	if len(p.refused) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.dedup.confirming {
+	if len(p.nacked) > 0 && p.inFlight == 0 && d.retryTimer == nil && !p.dedup.confirmingHost {
 		d.window, d.backoff = 1, min(max(2*d.backoff, backoffMin), backoffMax)
 		d.retryTimer = time.After(d.backoff)
 	}
@@ -119,12 +119,12 @@ func (p *pump) returnError(c mq.Content) error {
 	return fmt.Errorf("the destination returned a message because the queue %q does not exist", c.RoutingKey())
 }
 
-// blocked returns why the destination accepts no messages, or "".
-func (p *pump) blocked() string {
+// blockedReason returns why the destination accepts no messages, or "".
+func (p *pump) blockedReason() string {
 	if reason := p.ends.Destination.Blocked(); reason != "" {
 		return reason
 	}
-	if p.destination.backoff > 0 && p.dedup.enabled && p.dedup.round == 0 {
+	if p.destination.backoff > 0 && p.dedup.enabled && p.dedup.fenceRound == 0 {
 		return "the destination rejects messages; a queue is full or unavailable, or this cluster was restored from a copy and the link must be renamed"
 	}
 	if p.destination.backoff > 0 {

@@ -41,13 +41,13 @@ func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) 
 
 // Close closes both connections.
 func (e *Ends) Close() {
-	var closing sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, c := range []*client.Conn{e.Source, e.Destination} {
 		if c != nil {
-			closing.Go(c.Close)
+			wg.Go(c.Close)
 		}
 	}
-	closing.Wait()
+	wg.Wait()
 	if e.cancel != nil {
 		e.cancel()
 	}

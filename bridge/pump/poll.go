@@ -15,14 +15,14 @@ const (
 	getDelayMax = 500 * time.Millisecond
 )
 
-// get fetches one message, if the pump has credit for it. See Config.Poll.
-func (p *pump) get() {
+// getMessage fetches one message, if the pump has credit for it. See Config.Poll.
+func (p *pump) getMessage() {
 	s := &p.source
-	if s.requesting || !s.unpaused || s.getTimer != nil || p.unsettled() >= int(p.Prefetch) || p.ends.Source.Congested() {
+	if s.requestInFlight || !s.active || s.getTimer != nil || p.unsettledCount() >= int(p.Prefetch) || p.ends.Source.Congested() {
 		return
 	}
 	var found bool
-	p.startCall(&s.requesting, func(ctx context.Context) (err error) {
+	p.startCall(&s.requestInFlight, func(ctx context.Context) (err error) {
 		found, err = s.ch.Get(ctx, p.Queue)
 		return sourceError(err)
 	}, func() {
@@ -39,18 +39,18 @@ func (p *pump) get() {
 // declaration guess. AMQP reveals the flag only by refusing a declaration that differs: brokers compare
 // durable, auto-delete and the arguments, in that order. If the user may not declare the queue, it counts as
 // auto-delete, because consuming from it could then destroy it.
-func IsAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (autoDelete, refused bool, _ error) {
+func IsAutoDelete(ctx context.Context, c *client.Conn, declaration mq.QueueDeclare) (autoDelete, refused bool, _ error) {
 	differsIn := func(err error, property string) bool {
 		return HasCode(err, mq.PreconditionFailed) && strings.Contains(err.Error(), "inequivalent arg '"+property+"'")
 	}
-	_, err := Change(ctx, c, guess)
+	_, err := Change(ctx, c, declaration)
 	refused = err != nil
 	if differsIn(err, "durable") {
-		guess.Durable = !guess.Durable
-		_, err = Change(ctx, c, guess)
+		declaration.Durable = !declaration.Durable
+		_, err = Change(ctx, c, declaration)
 	}
 	if differsIn(err, "auto_delete") {
-		return !guess.AutoDelete, refused, nil
+		return !declaration.AutoDelete, refused, nil
 	}
 	if HasCode(err, mq.AccessRefused) {
 		return true, refused, nil
@@ -58,5 +58,5 @@ func IsAutoDelete(ctx context.Context, c *client.Conn, guess mq.QueueDeclare) (a
 	if HasCode(err, mq.PreconditionFailed) {
 		err = nil
 	}
-	return guess.AutoDelete, refused, err
+	return declaration.AutoDelete, refused, err
 }

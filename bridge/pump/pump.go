@@ -29,7 +29,7 @@ type pump struct {
 	source      source
 	destination destination
 	backlog     backlog
-	count       count
+	count       limitProgress
 	dedup       dedupState
 
 	// Asynchronous calls run in callCtx, which outlives the context of Run. Each sends one function to
@@ -52,21 +52,21 @@ func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	p := &pump{Config: cfg, host: h, ends: ends, callCtx: callCtx, results: make(chan func() error, callKinds)}
 	defer p.calls.Wait()
 	defer cancel()
-	if err := p.open(ctx); err != nil {
+	if err := p.openChannels(ctx); err != nil {
 		return err
 	}
 	err := p.forward(ctx)
 	p.stop()
 	p.dropContents()
 	if ctx.Err() == nil && p.nearDeliveryLimit() {
-		return p.park(ctx, err)
+		return p.blockUntilRestart(ctx, err)
 	}
 	return err
 }
 
-// open sets up the channels.
-func (p *pump) open(ctx context.Context) (err error) {
-	p.source.unpaused, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
+// openChannels sets up the channels.
+func (p *pump) openChannels(ctx context.Context) (err error) {
+	p.source.active, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
 	if p.destination.ch, err = p.ends.Destination.Channel(ctx); err == nil {
 		err = p.destination.ch.SelectConfirms(ctx)
 	}
@@ -84,21 +84,21 @@ func (p *pump) forward(ctx context.Context) (err error) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for err == nil {
-		p.advance()
-		if p.finished() {
+		p.startPendingWork()
+		if p.isFinished() {
 			return bridge.ErrFinished
 		}
-		if p.source.holdErr != nil && p.pending() == 0 {
+		if p.source.holdErr != nil && p.pendingCount() == 0 {
 			return p.source.holdErr
 		}
 		select {
 		case <-p.source.ch.Deliveries.Ready():
 		case <-p.destination.ch.Confirms.Ready():
-			err = p.confirm()
+			err = p.processConfirms()
 		case result := <-p.results:
 			err = result()
-		case wanted, open := <-p.Active:
-			if p.source.unpaused = wanted; !open {
+		case active, open := <-p.Active:
+			if p.source.active = active; !open {
 				p.Active = nil
 			}
 		case <-p.destination.retryTimer:
@@ -107,7 +107,7 @@ func (p *pump) forward(ctx context.Context) (err error) {
 		case <-p.source.getTimer:
 			p.source.getTimer = nil
 		case <-ticker.C:
-			err = p.tick()
+			err = p.handleTick()
 		case <-p.source.ch.Done():
 			err = sourceError(p.source.ch.Err())
 		case <-p.destination.ch.Done():
@@ -119,31 +119,31 @@ func (p *pump) forward(ctx context.Context) (err error) {
 	return err
 }
 
-// advance starts all work that the current state permits.
-func (p *pump) advance() {
-	p.receive()
+// startPendingWork starts all work that the current state permits.
+func (p *pump) startPendingWork() {
+	p.receiveDeliveries()
 	p.confirmRedeliveries()
-	p.publish()
+	p.publishBatch()
 	if !p.source.transactional {
-		p.acknowledge()
+		p.sendAcks()
 	}
-	p.subscribe()
+	p.updateConsumer()
 	p.pollBacklog()
 	if p.source.transactional {
-		p.acknowledge()
+		p.sendAcks()
 	}
-	p.checkpoint()
+	p.checkpointIfDue()
 	p.readAheadIfStuck()
-	p.report()
+	p.reportProgress()
 }
 
-func (p *pump) tick() error {
-	p.backlog.age++
-	p.count.due = true
+func (p *pump) handleTick() error {
+	p.backlog.ticksSincePoll++
+	p.count.checkpointDue = true
 	// Stopping would lose a message that has already been acknowledged.
-	if e := p.oldest(); e != nil && !e.released && time.Since(e.received) > stallMax {
+	if e := p.oldestPending(); e != nil && !e.ackable && time.Since(e.receivedAt) > stallMax {
 		return fmt.Errorf("a message waited %v for the destination and was returned to the source: %s",
-			stallMax, cmp.Or(p.blocked(), "the destination is slow"))
+			stallMax, cmp.Or(p.blockedReason(), "the destination is slow"))
 	}
 	return nil
 }
@@ -164,21 +164,21 @@ func (p *pump) startCall(busy *bool, call func(context.Context) error, done func
 	})
 }
 
-// report passes the current progress to the host.
-func (p *pump) report() {
+// reportProgress passes the current progress to the host.
+func (p *pump) reportProgress() {
 	d := &p.destination
-	now := bridge.Progress{
-		Running: p.source.established, Blocked: p.blocked(), Pending: p.pending(), Backlog: p.backlog.messages,
-		Remaining: p.remaining(), Once: p.dedup.enabled, Forwarded: d.unreported, InDoubt: d.inDoubt,
+	current := bridge.Progress{
+		Running: p.source.established, Blocked: p.blockedReason(), Pending: p.pendingCount(), Backlog: p.backlog.messages,
+		Remaining: p.remainingCount(), Once: p.dedup.enabled, Forwarded: d.unreportedAccepted, InDoubt: d.unreportedInDoubt,
 	}
-	d.unreported, d.inDoubt = 0, 0
-	if e := p.oldest(); e != nil {
-		now.Oldest = e.received
+	d.unreportedAccepted, d.unreportedInDoubt = 0, 0
+	if e := p.oldestPending(); e != nil {
+		current.Oldest = e.receivedAt
 	}
 	p.host.Report(func(total *bridge.Progress) {
-		now.Forwarded += total.Forwarded
-		now.InDoubt += total.InDoubt
-		now.Fields = total.Fields
-		*total = now
+		current.Forwarded += total.Forwarded
+		current.InDoubt += total.InDoubt
+		current.Fields = total.Fields
+		*total = current
 	})
 }

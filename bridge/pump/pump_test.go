@@ -289,7 +289,7 @@ func TestBlockedDestinationRequeuesBeforeConsumerTimeout(t *testing.T) {
 func TestParksNearDeliveryLimit(t *testing.T) {
 	for version, parks := range map[string]bool{"4.1.8": true, "4.3.6": false} {
 		withFixture(t, version, func(*Config) {}, func(r *fixture) {
-			r.deliverContent(message("a", mq.Field{Key: "x-delivery-count", Value: int64(failuresMax)}), true)
+			r.deliverContent(message("a", mq.Field{Key: "x-delivery-count", Value: int64(deliveryCountMax)}), true)
 			r.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "no exchange 'x'"})
 			<-time.After(time.Minute)
 			r.expectSourceEvents("cancel", "requeue ..1", "close")

@@ -14,15 +14,15 @@ import (
 
 // source is the state of the consuming channel.
 type source struct {
-	ch            *client.Channel
-	requesting    bool // a request awaits its response
-	transactional bool // acknowledgements take effect at a commit
-	unpaused      bool // the pump is not paused
-	consuming     bool
-	established   bool  // the pump has consumed, or has been paused from the start
-	failures      int64 // the delivery count of the first message
-	notStream     bool  // see checkReadable
-	holdErr       error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
+	ch                 *client.Channel
+	requestInFlight    bool // a request awaits its response
+	transactional      bool // acknowledgements take effect at a commit
+	active             bool // the pump is not paused
+	consuming          bool
+	established        bool  // the pump has consumed, or has been paused from the start
+	firstDeliveryCount int64 // the delivery count of the first message
+	notStream          bool  // see checkReadable
+	holdErr            error // why a message and all later ones stay at the source; ends the run once the earlier ones are forwarded
 
 	stopReadAhead func() // see readAheadIfStuck; nil unless the connection reads ahead
 
@@ -40,22 +40,22 @@ func sourceError(err error) error {
 	return fmt.Errorf("%w: %w", ErrSource, err)
 }
 
-// subscribe starts or cancels the consumer.
-func (p *pump) subscribe() {
+// updateConsumer starts or cancels the consumer.
+func (p *pump) updateConsumer() {
 	s := &p.source
-	s.established = s.established || s.consuming || !s.unpaused
+	s.established = s.established || s.consuming || !s.active
 	switch {
 	case p.Poll:
-		p.get()
-	case s.requesting || s.unpaused == s.consuming:
+		p.getMessage()
+	case s.requestInFlight || s.active == s.consuming:
 	case s.consuming:
 		p.cancelConsumer()
-	case p.unsettled() == 0: // a new consumer gets a full prefetch, so wait until the former one's deliveries are settled
-		p.startCall(&s.requesting, p.consume, func() { s.consuming, s.established = true, true })
+	case p.unsettledCount() == 0: // a new consumer gets a full prefetch, so wait until the former one's deliveries are settled
+		p.startCall(&s.requestInFlight, p.startConsumer, func() { s.consuming, s.established = true, true })
 	}
 }
 
-func (p *pump) consume(ctx context.Context) error {
+func (p *pump) startConsumer(ctx context.Context) error {
 	if p.BeforeConsume != nil {
 		if err := p.BeforeConsume(ctx); err != nil {
 			return sourceError(err)
@@ -71,18 +71,18 @@ func (p *pump) consume(ctx context.Context) error {
 
 func (p *pump) cancelConsumer() {
 	s := &p.source
-	p.startCall(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
+	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.ch.Cancel(ctx)) }, func() { s.consuming = false })
 }
 
-// receive moves the deliveries from the channel's inbox to the tracker. The connection bounds their size.
-func (p *pump) receive() {
+// receiveDeliveries moves the deliveries from the channel's inbox to the tracker. The connection bounds their size.
+func (p *pump) receiveDeliveries() {
 	deliveries := p.source.ch.Deliveries.Take(math.MaxInt)
 	if len(deliveries) == 0 {
 		return
 	}
-	p.backlog.changed = true
+	p.backlog.sawDeliveries = true
 	if first := &deliveries[0]; first.Tag == 1 && first.Redelivered {
-		p.source.failures, _ = format.Headers(first.Content).Int("x-delivery-count")
+		p.source.firstDeliveryCount, _ = format.Headers(first.Content).Int("x-delivery-count")
 	}
 	if deliveries[0].Tag == 1 {
 		p.warnOfForeignStream(deliveries[0].Content)
@@ -91,29 +91,29 @@ func (p *pump) receive() {
 	var m Message
 	for i := range deliveries {
 		d, e := &deliveries[i], &entries[i]
-		e.tag, e.received, e.repeated = d.Tag, now, d.Redelivered
+		e.tag, e.receivedAt, e.maybeDuplicate = d.Tag, now, d.Redelivered
 		m = Message{Content: d.Content, Redelivered: d.Redelivered}
 		check := p.checkReadable
 		if d.Lease.Spooled() != nil { // a message with a spooled body cannot be a stream's placeholder, which has no body
 			check = nil
 		}
 		switch {
-		case !p.admit() || p.mustHold(d.Content, check):
-			p.track(e)
+		case !p.admitDelivery() || p.mustHold(d.Content, check):
+			p.trackUnacked(e)
 		case p.Transform != nil && !p.Transform(&m):
-			e.released = !m.Hold
-			p.track(e)
+			e.ackable = !m.Hold
+			p.trackUnacked(e)
 		default:
-			publishing := p.publishingFor(&m)
+			publishing := p.preparePublishing(&m)
 			if p.mustHold(publishing.Content, p.Check) {
-				p.track(e)
+				p.trackUnacked(e)
 				break
 			}
 			e.publishing, e.lease, d.Lease = publishing, d.Lease, client.Lease{}
 			e.publishing.Spooled = e.lease.Spooled()
 			e.lease.Grow(len(publishing.Content) - len(d.Content))
-			p.identify(&e.publishing, d)
-			p.add(e)
+			p.assignNumberAndKey(&e.publishing, d)
+			p.enqueue(e)
 		}
 		d.Lease.Release()
 		*d = client.Delivery{}
@@ -126,7 +126,7 @@ func (p *pump) receive() {
 // source repeats deliveries.
 func (p *pump) readAheadIfStuck() {
 	s := &p.source
-	stuck := s.requesting && len(p.waiting) > 0 && p.inFlight+len(p.refused) == 0 && p.awaitsCommit()
+	stuck := s.requestInFlight && len(p.waiting) > 0 && p.inFlight+len(p.nacked) == 0 && p.awaitsCommit()
 	if stuck && s.stopReadAhead == nil {
 		s.stopReadAhead = p.ends.Source.ReadAhead()
 	} else if !stuck {
@@ -149,31 +149,31 @@ func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
 	return p.source.holdErr != nil
 }
 
-// acknowledge acknowledges the deliveries that are marked as released.
-func (p *pump) acknowledge() {
+// sendAcks acknowledges the deliveries that are marked as released.
+func (p *pump) sendAcks() {
 	s := &p.source
-	if s.transactional && s.requesting {
+	if s.transactional && s.requestInFlight {
 		p.extendPrefix()
 		return
 	}
 	// While a message is being retried, also acknowledge the confirmed messages behind it. A failure would
 	// otherwise duplicate them.
-	n := p.ackReleased(p.destination.backoff > 0)
+	n := p.ackDeliveries(p.destination.backoff > 0)
 	if n > 0 {
-		p.commit(n)
+		p.commitAcks(n)
 	}
 }
 
-// ackReleased acknowledges the leading run of released deliveries with one frame. If all is set and
+// ackDeliveries acknowledges the leading run of released deliveries with one frame. If all is set and
 // deduplication is off, it also acknowledges the released deliveries that follow an unreleased one. It
 // returns the number of acknowledged deliveries.
-func (p *pump) ackReleased(all bool) (n int) {
+func (p *pump) ackDeliveries(outOfOrder bool) (n int) {
 	n, last := p.takePrefix()
 	if n > 0 {
 		p.source.ch.Ack(last, true)
 	}
-	if all && !p.dedup.enabled {
-		for _, tag := range p.takeReleased() {
+	if outOfOrder && !p.dedup.enabled {
+		for _, tag := range p.takeAckable() {
 			p.source.ch.Ack(tag, false)
 			n++
 		}
@@ -181,13 +181,13 @@ func (p *pump) ackReleased(all bool) (n int) {
 	return n
 }
 
-// commit counts n acknowledgements as settled, after a commit if the channel needs one.
-func (p *pump) commit(n int) {
+// commitAcks counts n acknowledgements as settled, after a commit if the channel needs one.
+func (p *pump) commitAcks(n int) {
 	s := &p.source
-	settled := func() { p.count.settled += int64(n) }
+	countSettled := func() { p.count.settled += int64(n) }
 	if !s.transactional {
-		settled()
+		countSettled()
 		return
 	}
-	p.startCall(&s.requesting, func(ctx context.Context) error { return sourceError(s.ch.Commit(ctx)) }, settled)
+	p.startCall(&s.requestInFlight, func(ctx context.Context) error { return sourceError(s.ch.Commit(ctx)) }, countSettled)
 }

@@ -25,14 +25,14 @@ func (p *pump) stop() {
 	ctx, cancel := context.WithTimeout(p.callCtx, stopWait)
 	defer cancel()
 	released := p.releaseSource(ctx)
-	p.await(ctx, &p.count.saving)
-	p.count.due = true
-	p.checkpoint()
-	p.await(ctx, &p.count.saving)
+	p.awaitCall(ctx, &p.count.checkpointRunning)
+	p.count.checkpointDue = true
+	p.checkpointIfDue()
+	p.awaitCall(ctx, &p.count.checkpointRunning)
 	if released {
 		_ = p.source.ch.Close(ctx) // the response proves that the source has processed the settlements
 	}
-	p.report()
+	p.reportProgress()
 }
 
 // awaitConfirms waits for the confirms or nacks of the published messages.
@@ -40,16 +40,16 @@ func (p *pump) awaitConfirms() {
 	d := &p.destination
 	timeout := time.NewTimer(stopWait)
 	defer timeout.Stop()
-	for over := false; ; {
-		if _ = p.confirm(); over || p.inFlight == 0 || d.returned {
+	for giveUp := false; ; {
+		if _ = p.processConfirms(); giveUp || p.inFlight == 0 || d.sawReturn {
 			return
 		}
 		select {
 		case <-d.ch.Confirms.Ready():
 		case <-d.ch.Done():
-			over = true
+			giveUp = true
 		case <-timeout.C:
-			over = true
+			giveUp = true
 		}
 	}
 }
@@ -62,28 +62,28 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 		return false
 	}
 	if !s.transactional {
-		p.commit(p.ackReleased(true))
+		p.commitAcks(p.ackDeliveries(true))
 	}
-	if !p.await(ctx, &s.requesting) {
+	if !p.awaitCall(ctx, &s.requestInFlight) {
 		return false
 	}
 	if s.consuming && p.Buffer {
 		// Lock the buffer first. Without its consumer, the queue looks empty and unused until the requeue has
 		// arrived.
-		p.startCall(&s.requesting, p.lockBuffer, p.cancelConsumer)
+		p.startCall(&s.requestInFlight, p.lockBuffer, p.cancelConsumer)
 	} else if s.consuming {
 		p.cancelConsumer()
 	}
-	if !p.await(ctx, &s.requesting) || s.consuming {
+	if !p.awaitCall(ctx, &s.requestInFlight) || s.consuming {
 		return false
 	}
 	p.discardDeliveries()
-	acked := p.ackReleased(true)
+	acked := p.ackDeliveries(true)
 	if n := len(p.unacked); n > 0 {
 		s.ch.Requeue(p.unacked[n-1].tag, true)
 	}
-	p.commit(acked)
-	return p.await(ctx, &s.requesting)
+	p.commitAcks(acked)
+	return p.awaitCall(ctx, &s.requestInFlight)
 }
 
 // lockBuffer takes the lock of the source queue. It ignores a refusal caused by permissions or a queue limit:
@@ -95,8 +95,8 @@ func (p *pump) lockBuffer(ctx context.Context) error {
 	return nil
 }
 
-// await waits for a call to finish, and reports whether it did before ctx ended.
-func (p *pump) await(ctx context.Context, busy *bool) bool {
+// awaitCall waits for a call to finish, and reports whether it did before ctx ended.
+func (p *pump) awaitCall(ctx context.Context, busy *bool) bool {
 	for *busy {
 		select {
 		case result := <-p.results:
@@ -117,7 +117,7 @@ func (p *pump) discardDeliveries() {
 		deliveries[i].Lease.Release()
 	}
 	if len(deliveries) > 0 {
-		p.track(&entry{tag: deliveries[len(deliveries)-1].Tag})
+		p.trackUnacked(&entry{tag: deliveries[len(deliveries)-1].Tag})
 	}
 }
 
@@ -125,22 +125,22 @@ func (p *pump) discardDeliveries() {
 // delivery. By default they drop a message after 20.
 var nackCountingVersions = []string{"4.0.", "4.1.", "4.2."}
 
-// failuresMax is the delivery count at which a link stops retrying if its source is one of
+// deliveryCountMax is the delivery count at which a link stops retrying if its source is one of
 // nackCountingVersions.
-const failuresMax = 10
+const deliveryCountMax = 10
 
 // nearDeliveryLimit reports whether this run has failed to forward a message that the source would
 // drop after some more attempts.
 func (p *pump) nearDeliveryLimit() bool {
-	if p.destination.hasAccepted || p.pending() == 0 || p.source.failures < failuresMax || p.ends.Source.Err() != nil {
+	if p.destination.hasAccepted || p.pendingCount() == 0 || p.source.firstDeliveryCount < deliveryCountMax || p.ends.Source.Err() != nil {
 		return false
 	}
 	version, _ := p.ends.Source.Server().String("version")
 	return slices.ContainsFunc(nackCountingVersions, func(prefix string) bool { return strings.HasPrefix(version, prefix) })
 }
 
-// park keeps the link from reconnecting until an operator restarts it.
-func (p *pump) park(ctx context.Context, cause error) error {
+// blockUntilRestart keeps the link from reconnecting until an operator restarts it.
+func (p *pump) blockUntilRestart(ctx context.Context, cause error) error {
 	reason := fmt.Sprintf("stopped before the source's delivery limit drops messages; fix the cause and restart the link: %v", cause)
 	p.host.Report(func(progress *bridge.Progress) { progress.Blocked = reason })
 	<-ctx.Done()

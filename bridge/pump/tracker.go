@@ -10,12 +10,12 @@ import (
 
 // entry is one delivery.
 type entry struct {
-	tag        uint64
-	received   time.Time
-	publishing client.Publishing
-	lease      client.Lease // the memory that the message holds while it is pending
-	repeated   bool         // the destination may already have a copy
-	released   bool         // it may be acknowledged
+	tag            uint64
+	receivedAt     time.Time
+	publishing     client.Publishing
+	lease          client.Lease // the memory that the message holds while it is pending
+	maybeDuplicate bool         // the destination may already have a copy
+	ackable        bool         // it may be acknowledged
 }
 
 func (e *entry) dropContent() {
@@ -28,7 +28,7 @@ func (e *entry) dropContent() {
 type tracker struct {
 	waiting []*entry // not yet published, by tag
 	sent    []*entry // by publish sequence number; nil once confirmed or nacked
-	refused []*entry // nacked
+	nacked  []*entry // nacked
 	unacked []*entry // ordered by tag; excludes the prefix
 
 	// The prefix is the leading run of released deliveries. Only their count and their last tag are kept
@@ -40,33 +40,33 @@ type tracker struct {
 	inFlight int    // the number of non-nil entries in sent
 }
 
-// add appends a message that is to be published.
-func (l *tracker) add(e *entry) {
+// enqueue appends a message that is to be published.
+func (l *tracker) enqueue(e *entry) {
 	l.waiting = append(l.waiting, e)
-	l.track(e)
+	l.trackUnacked(e)
 }
 
-// track appends a delivery to unacked only. Callers other than add use it for deliveries that are not to be
+// trackUnacked appends a delivery to unacked only. Callers other than add use it for deliveries that are not to be
 // published.
-func (l *tracker) track(e *entry) { l.unacked = append(l.unacked, e) }
+func (l *tracker) trackUnacked(e *entry) { l.unacked = append(l.unacked, e) }
 
-func (l *tracker) pending() int { return len(l.waiting) + l.inFlight + len(l.refused) }
+func (l *tracker) pendingCount() int { return len(l.waiting) + l.inFlight + len(l.nacked) }
 
-// unsettled returns the number of deliveries that have not been acknowledged.
-func (l *tracker) unsettled() int { return l.prefixCount + len(l.unacked) }
+// unsettledCount returns the number of deliveries that have not been acknowledged.
+func (l *tracker) unsettledCount() int { return l.prefixCount + len(l.unacked) }
 
 // dropContents frees the pending messages, which can then no longer be published.
 func (l *tracker) dropContents() {
-	for _, e := range slices.Concat(l.refused, l.sent, l.waiting) {
+	for _, e := range slices.Concat(l.nacked, l.sent, l.waiting) {
 		if e != nil {
 			e.dropContent()
 		}
 	}
 }
 
-// oldest returns the pending message with the lowest tag, or nil.
-func (l *tracker) oldest() (first *entry) {
-	for _, list := range [...][]*entry{l.refused, l.sent, l.waiting} {
+// oldestPending returns the pending message with the lowest tag, or nil.
+func (l *tracker) oldestPending() (first *entry) {
+	for _, list := range [...][]*entry{l.nacked, l.sent, l.waiting} {
 		if len(list) > 0 && (first == nil || list[0].tag < first.tag) {
 			first = list[0]
 		}
@@ -74,8 +74,8 @@ func (l *tracker) oldest() (first *entry) {
 	return first
 }
 
-// send returns up to n waiting messages, which the caller must publish in order.
-func (l *tracker) send(n int) []*entry {
+// takeBatch returns up to n waiting messages, which the caller must publish in order.
+func (l *tracker) takeBatch(n int) []*entry {
 	n = min(n, len(l.waiting))
 	batch := l.waiting[:n:n]
 	l.waiting, l.sent, l.inFlight = l.waiting[n:], append(l.sent, batch...), l.inFlight+n
@@ -99,16 +99,16 @@ func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, in
 		}
 		l.inFlight--
 		if nacked {
-			e.repeated = true // a nack does not prove that no queue has the message
-			l.refused = append(l.refused, e)
+			e.maybeDuplicate = true // a nack does not prove that no queue has the message
+			l.nacked = append(l.nacked, e)
 			continue
 		}
 		accepted++
-		if e.repeated && e.publishing.Key == [16]byte{} {
+		if e.maybeDuplicate && e.publishing.Key == [16]byte{} {
 			inDoubt++
 		}
 		e.dropContent()
-		e.released = true
+		e.ackable = true
 	}
 	clear(l.sent[from:end])
 	for len(l.sent) > 0 && l.sent[0] == nil {
@@ -117,15 +117,15 @@ func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, in
 	return accepted, inDoubt
 }
 
-// retry puts the refused messages back in front of the waiting ones.
-func (l *tracker) retry() {
-	slices.SortFunc(l.refused, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
-	l.waiting, l.refused = append(l.refused, l.waiting...), nil
+// requeueNacked puts the refused messages back in front of the waiting ones.
+func (l *tracker) requeueNacked() {
+	slices.SortFunc(l.nacked, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
+	l.waiting, l.nacked = append(l.nacked, l.waiting...), nil
 }
 
 // extendPrefix moves the released deliveries at the front of unacked into the prefix.
 func (l *tracker) extendPrefix() {
-	for len(l.unacked) > 0 && l.unacked[0].released {
+	for len(l.unacked) > 0 && l.unacked[0].ackable {
 		l.prefixCount, l.prefixTag = l.prefixCount+1, l.unacked[0].tag
 		l.unacked[0], l.unacked = nil, l.unacked[1:]
 	}
@@ -138,13 +138,13 @@ func (l *tracker) takePrefix() (n int, last uint64) {
 	return n, l.prefixTag
 }
 
-// takeReleased removes all released deliveries, and returns their tags.
-func (l *tracker) takeReleased() (tags []uint64) {
+// takeAckable removes all released deliveries, and returns their tags.
+func (l *tracker) takeAckable() (tags []uint64) {
 	l.unacked = slices.DeleteFunc(l.unacked, func(e *entry) bool {
-		if e.released {
+		if e.ackable {
 			tags = append(tags, e.tag)
 		}
-		return e.released
+		return e.ackable
 	})
 	return tags
 }

@@ -53,7 +53,7 @@ func (b *buffer) uris() []uri.URI {
 	return uris
 }
 
-func (b *buffer) bind() mq.Op {
+func (b *buffer) bindOp() mq.Op {
 	return mq.QueueBind{Queue: b.Queue, Exchange: b.Binding.Exchange, RoutingKey: b.Binding.Key}
 }
 
@@ -100,9 +100,9 @@ func BufferName(cluster, vhost, name string) string {
 	return fmt.Sprintf("%s%.50s %x", BufferPrefix, name, sum[:8])
 }
 
-// bind records, declares and binds the buffer of the definition, if it has one. It does so before
+// bindBuffer records, declares and binds the buffer of the definition, if it has one. It does so before
 // the shovel connects to its destination, which may be down.
-func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
+func (s *shovel) bindBuffer(ctx context.Context, h bridge.Host, st *state) error {
 	b := s.buffer(h)
 	if b == nil {
 		return s.recordBuffer(ctx, h, st, nil)
@@ -121,7 +121,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 			return fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 		}
 	}
-	if b.DedupKey != "" && !st.filledUnderKey(b) {
+	if b.DedupKey != "" && !st.wasFilledWithDedupKey(b) {
 		if _, err := pump.Change(ctx, c, mq.QueueDeclare{Name: b.Queue, Passive: true}); err == nil {
 			b.DedupKey = "" // see forwardUnkeyed
 		} else if !pump.IsAbsent(err) {
@@ -132,7 +132,7 @@ func (s *shovel) bind(ctx context.Context, h bridge.Host, st *state) error {
 		return err
 	}
 	if _, err = pump.EnsureQueue(ctx, c, b.Queue, s.source.queueArgs); err == nil {
-		_, err = pump.Change(ctx, c, b.bind())
+		_, err = pump.Change(ctx, c, b.bindOp())
 	}
 	if err != nil {
 		return fmt.Errorf("cannot bind a queue to src-exchange: %w", err)
@@ -151,10 +151,10 @@ func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *
 	return st.save(ctx, h)
 }
 
-// keepBound binds the buffer again periodically until ctx ends, because a peer does not announce the deletion
+// rebindPeriodically binds the buffer again periodically until ctx ends, because a peer does not announce the deletion
 // of an exchange. It uses a separate connection, because the pump stops reading from its own while the
 // destination is slow.
-func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
+func (s *shovel) rebindPeriodically(ctx context.Context, h bridge.Host, b *buffer) {
 	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // permits an orderly close
 	defer cancel()
 	for pump.Sleep(ctx, rebindInterval) {
@@ -162,7 +162,7 @@ func (s *shovel) keepBound(ctx context.Context, h bridge.Host, b *buffer) {
 		c, _, err := h.Dial(connCtx, s.source.uris)
 		abort()
 		if err == nil {
-			repeatOp(ctx, c, b.bind())
+			repeatOp(ctx, c, b.bindOp())
 			c.Close()
 		}
 	}
@@ -181,10 +181,10 @@ func repeatOp(ctx context.Context, c *client.Conn, op mq.Op) {
 	}
 }
 
-// checkUnused returns the number of messages in the buffer. It fails while a former connection consumes from
+// countIfUnused returns the number of messages in the buffer. It fails while a former connection consumes from
 // the buffer, because the count excludes that connection's messages until the source has requeued them.
-func checkUnused(ctx context.Context, c *client.Conn, inspection mq.QueueDeclare) (messages int64, _ error) {
-	reply, err := pump.Change(ctx, c, inspection)
+func countIfUnused(ctx context.Context, c *client.Conn, declare mq.QueueDeclare) (messages int64, _ error) {
+	reply, err := pump.Change(ctx, c, declare)
 	if err != nil {
 		return 0, fmt.Errorf("cannot inspect the queue of src-exchange: %w", err)
 	}

@@ -29,8 +29,8 @@ const (
 
 // The values of definition.deleteAfter that are not counts.
 const (
-	never       = -1
-	queueLength = -2
+	deleteNever            = -1
+	deleteAfterQueueLength = -2
 )
 
 // definition is a parsed parameter.
@@ -67,8 +67,8 @@ type end struct {
 	amqp10Address string
 }
 
-// address returns the keys that name the end's queue or exchange.
-func (e *end) address() (t mq.Table) {
+// addressFields returns the keys that name the end's queue or exchange.
+func (e *end) addressFields() (t mq.Table) {
 	add := func(key string, value *string, present bool) {
 		if present {
 			t = append(t, mq.Field{Key: e.prefix + key, Value: *value})
@@ -81,7 +81,7 @@ func (e *end) address() (t mq.Table) {
 	return t
 }
 
-func parse(value []byte) (*definition, error) {
+func parseDefinition(value []byte) (*definition, error) {
 	o, isObject := jsonkey.Decode(value)
 	if !isObject {
 		return nil, errors.New("a shovel's definition must be a JSON object")
@@ -118,7 +118,7 @@ func parseEnd(o jsonkey.Object, prefix string) end {
 		return e
 	}
 	e.queue, e.exchange, e.key = o.Name(prefix+"queue"), o.Text(prefix+"exchange"), o.Text(prefix+"exchange-key")
-	e.queueArgs, e.predeclared = table(o, prefix+"queue-args"), o.Boolean(prefix+"predeclared", false)
+	e.queueArgs, e.predeclared = parseTable(o, prefix+"queue-args"), o.Boolean(prefix+"predeclared", false)
 	if e.queue != "" {
 		if e.exchange != nil {
 			o.Fail(prefix+"exchange", "set either this key or %squeue", prefix)
@@ -143,16 +143,16 @@ func (d *definition) parseSource(o jsonkey.Object) {
 		d.consumerName = *name
 	}
 	d.originalCluster = o.Name("original-cluster-id")
-	d.consumerArgs = table(o, "src-consumer-args")
+	d.consumerArgs = parseTable(o, "src-consumer-args")
 	if seconds, ok := o.Integer("src-delete-after-duration", 1, secondsMax); ok {
 		d.lifetime = max(time.Duration(seconds)*time.Second, lifetimeMin)
 	}
 
 	key := o.OrLegacy("src-delete-after", "delete-after")
-	d.deleteAfter = never
+	d.deleteAfter = deleteNever
 	if _, isWord := o.Unread()[key].(string); isWord {
 		if word, _ := o.Take(key); word == "queue-length" {
-			d.deleteAfter = queueLength
+			d.deleteAfter = deleteAfterQueueLength
 		} else if word != "never" {
 			o.Fail(key, "must be never, queue-length or a number")
 		}
@@ -213,8 +213,8 @@ func parseProperties(o jsonkey.Object) (p format.Properties) {
 	return p
 }
 
-// table returns a nested object as a field table.
-func table(o jsonkey.Object, key string) mq.Table {
+// parseTable returns a nested object as a field table.
+func parseTable(o jsonkey.Object, key string) mq.Table {
 	t, _ := api.TableValue(o.Nested(key).Unread()).(mq.Table)
 	if err := fieldtable.CheckLimits(t); err != nil {
 		o.Fail(key, "%v", err)

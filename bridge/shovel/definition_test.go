@@ -67,14 +67,14 @@ func TestCheckErrorNamesKeyAndOmitsPassword(t *testing.T) {
 }
 
 func TestLegacyKeys(t *testing.T) {
-	d, err := parse(definitionWith(t, `"prefetch-count": 7, "delete-after": 3, "src-delete-after": "queue-length", "add-forward-headers": true,
+	d, err := parseDefinition(definitionWith(t, `"prefetch-count": 7, "delete-after": 3, "src-delete-after": "queue-length", "add-forward-headers": true,
 		"add-timestamp-header": true, "publish-properties": {"priority": 4}, "ack-mode": "no-ack", "reconnect-delay": 0.5,
 		"src-delete-after-duration": 5, "dest-queue-args": [], "src-consumer-args": {"x-priority": 2}, "src-protocol": "local"`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := []any{d.prefetch, d.deleteAfter, d.forwardHeaders, d.timestampHeader, d.properties.Priority, d.ackMode, d.reconnectDelay, d.lifetime, d.consumerArgs}
-	want := []any{uint16(7), int64(queueLength), true, true, uint8(4), pump.NoAck, time.Second / 2, time.Minute, mq.Table{{Key: "x-priority", Value: int64(2)}}}
+	want := []any{uint16(7), int64(deleteAfterQueueLength), true, true, uint8(4), pump.NoAck, time.Second / 2, time.Minute, mq.Table{{Key: "x-priority", Value: int64(2)}}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -32,7 +32,7 @@ const loopTrials = 64
 // loopCheck returns the pump's Check. It is nil unless the source is an exchange or a stream in the destination's vhost.
 func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) (func(mq.Content) error, error) {
 	vhost, queue := ends.SourceURI.VHost(), cmp.Or(s.source.queue, s.bufferName(h))
-	if !ends.SourceURI.IsLocal() || ends.DestinationURI.VHost() != vhost || s.deleteAfter != never || cmp.Or(s.destination.queue, queue) != queue {
+	if !ends.SourceURI.IsLocal() || ends.DestinationURI.VHost() != vhost || s.deleteAfter != deleteNever || cmp.Or(s.destination.queue, queue) != queue {
 		return nil, nil
 	}
 	view, _ := h.View()
@@ -46,7 +46,7 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	return func(c mq.Content) error {
 		view, _ := h.View()
 		for range loopTrials {
-			if !reaches(router, view, c, view.Queue(vhost, queue)) {
+			if !routesToQueue(router, view, c, view.Queue(vhost, queue)) {
 				return nil
 			}
 		}
@@ -54,9 +54,9 @@ func (s *shovel) loopCheck(ctx context.Context, h bridge.Host, ends *pump.Ends) 
 	}, nil
 }
 
-// reaches reports whether a message is routed to q without passing a deduplication window, which would end a
+// routesToQueue reports whether a message is routed to q without passing a deduplication window, which would end a
 // loop.
-func reaches(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue) bool {
+func routesToQueue(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue) bool {
 	if q == nil {
 		return false
 	}
@@ -64,8 +64,8 @@ func reaches(router *route.Router, view *meta.View, c mq.Content, q *meta.Queue)
 	if x == nil {
 		return false
 	}
-	to, _, err := router.Route(view, x, c, format.RoutingKeys(c, format.Headers(c)))
-	return err == nil && slices.ContainsFunc(to.Targets, func(t route.Target) bool { return len(t.Windows) == 0 && slices.Contains(t.Queues, q.ID) })
+	routes, _, err := router.Route(view, x, c, format.RoutingKeys(c, format.Headers(c)))
+	return err == nil && slices.ContainsFunc(routes.Targets, func(t route.Target) bool { return len(t.Windows) == 0 && slices.Contains(t.Queues, q.ID) })
 }
 
 // destinationIsLocal reports whether the destination is known to be this cluster.

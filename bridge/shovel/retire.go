@@ -49,13 +49,13 @@ func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	}
 }
 
-// retireAll retires the former buffers. It skips those that have failed before, unless retryFailed is set.
-func (s *shovel) retireAll(ctx context.Context, h bridge.Host, st *state, retryFailed bool) error {
+// retireFormerBuffers retires the former buffers. It skips those that have failed before, unless retryFailed is set.
+func (s *shovel) retireFormerBuffers(ctx context.Context, h bridge.Host, st *state, retryFailed bool) error {
 	for _, b := range slices.Clone(st.Former) {
 		if !b.Failed.IsZero() && !retryFailed {
 			continue
 		}
-		err := s.retire(ctx, h, b, st.Buffer)
+		err := s.retireBuffer(ctx, h, b, st.Buffer)
 		if _, ok := errors.AsType[forwardError](err); ok || ctx.Err() != nil {
 			return cmp.Or(ctx.Err(), err)
 		}
@@ -104,32 +104,32 @@ func (s *shovel) awaitFormerBroker(ctx context.Context, h bridge.Host, former []
 	return false
 }
 
-// retire retires a former buffer. If the current source is the same queue, it only removes the former
+// retireBuffer retires a former buffer. If the current source is the same queue, it only removes the former
 // binding.
-func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) error {
+func (s *shovel) retireBuffer(ctx context.Context, h bridge.Host, b, current *buffer) error {
 	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || current != nil && b.Queue == current.Queue
 	sameBinding := current != nil && b.Binding == current.Binding
-	shared := sameName && s.sharesAddress(b)
-	if shared && sameBinding {
+	sameQueue := sameName && s.sharesAddress(b)
+	if sameQueue && sameBinding {
 		return nil
 	}
 	var messages int64
 	err := withConn(ctx, h, uris, func(c *client.Conn) error {
-		err := lock(ctx, h, c, b.Queue)
-		if err == nil && sameName && !shared {
+		err := lockBuffer(ctx, h, c, b.Queue)
+		if err == nil && sameName && !sameQueue {
 			// Addresses cannot show whether two URIs lead to the same broker. Check whether the lock is
 			// visible through the current source's URIs.
 			err = withConn(ctx, h, s.source.uris, func(other *client.Conn) (err error) {
-				shared, err = pump.IsLocked(ctx, other, b.Queue)
+				sameQueue, err = pump.IsLocked(ctx, other, b.Queue)
 				return err
 			})
-		} else if pump.HasCode(err, mq.AccessRefused) && (shared || !sameName) {
+		} else if pump.HasCode(err, mq.AccessRefused) && (sameQueue || !sameName) {
 			err = nil // the user may still be allowed to unbind
 		}
-		if err != nil || shared && sameBinding {
+		if err != nil || sameQueue && sameBinding {
 			return err
 		}
-		if err = b.unbind(ctx, c); err == nil && !shared {
+		if err = b.unbind(ctx, c); err == nil && !sameQueue {
 			messages, err = s.backlogOf(ctx, h, c, b)
 		}
 		return err
@@ -137,11 +137,11 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 	if pump.IsAbsent(err) {
 		return nil
 	}
-	if err != nil || shared {
+	if err != nil || sameQueue {
 		return err
 	}
 	if messages > 0 {
-		switch err := s.drain(ctx, h, uris, b, messages); {
+		switch err := s.drainBuffer(ctx, h, uris, b, messages); {
 		case errors.Is(err, pump.ErrSource) && isPermanent(err):
 			return err // a backlog that the user may not read must not block the current source
 		case !errors.Is(err, bridge.ErrFinished):
@@ -149,10 +149,10 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 		}
 	}
 	return withConn(ctx, h, uris, func(c *client.Conn) error {
-		err := deleteEmpty(ctx, h, c, b.Queue)
+		err := lockAndDeleteIfEmpty(ctx, h, c, b.Queue)
 		if errors.Is(err, pump.ErrUnconditional) && c.Extended() { // the buffer is a stream, which may have gained messages since they were counted
-			if remaining, failure := s.backlogOf(ctx, h, c, b); failure != nil || remaining > 0 {
-				return cmp.Or(failure, pump.ErrNotEmpty)
+			if remaining, countErr := s.backlogOf(ctx, h, c, b); countErr != nil || remaining > 0 {
+				return cmp.Or(countErr, pump.ErrNotEmpty)
 			}
 		}
 		return err
@@ -162,11 +162,11 @@ func (s *shovel) retire(ctx context.Context, h bridge.Host, b, current *buffer) 
 // backlogOf returns the number of messages in a former buffer that the shovel has yet to forward.
 func (s *shovel) backlogOf(ctx context.Context, h bridge.Host, c *client.Conn, b *buffer) (int64, error) {
 	reader := pump.Config{ID: s.id, Queue: b.Queue, Buffer: true, OriginalCluster: s.originalCluster}
-	return checkUnused(ctx, c, reader.Inspection(h, c))
+	return countIfUnused(ctx, c, reader.Inspection(h, c))
 }
 
-// drain forwards the messages of a former buffer. They do not count towards src-delete-after.
-func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, b *buffer, messages int64) error {
+// drainBuffer forwards the messages of a former buffer. They do not count towards src-delete-after.
+func (s *shovel) drainBuffer(ctx context.Context, h bridge.Host, uris []uri.URI, b *buffer, messages int64) error {
 	ends, err := s.connect(ctx, h, uris)
 	if err != nil {
 		return err
@@ -184,13 +184,13 @@ func (s *shovel) drain(ctx context.Context, h bridge.Host, uris []uri.URI, b *bu
 // urisOf returns the URIs of a former buffer. It adds the current source's URIs that have the same address,
 // because the former password may no longer be valid.
 func (s *shovel) urisOf(b *buffer) []uri.URI {
-	return append(b.uris(), s.urisAt(b)...)
+	return append(b.uris(), s.matchingSourceURIs(b)...)
 }
 
-func (s *shovel) sharesAddress(b *buffer) bool { return len(s.urisAt(b)) > 0 }
+func (s *shovel) sharesAddress(b *buffer) bool { return len(s.matchingSourceURIs(b)) > 0 }
 
-// urisAt returns the current source's URIs that match the address and vhost of one of b's URIs.
-func (s *shovel) urisAt(b *buffer) []uri.URI {
+// matchingSourceURIs returns the current source's URIs that match the address and vhost of one of b's URIs.
+func (s *shovel) matchingSourceURIs(b *buffer) []uri.URI {
 	former := b.uris()
 	return slices.DeleteFunc(slices.Clone(s.source.uris), func(u uri.URI) bool {
 		return !slices.ContainsFunc(former, func(f uri.URI) bool { return f.Address() == u.Address() && f.VHost() == u.VHost() })
@@ -207,17 +207,17 @@ func withConn(ctx context.Context, h bridge.Host, uris []uri.URI, f func(*client
 	return f(c)
 }
 
-// lock takes the lock of a buffer, and then confirms that this node still hosts the link. A later host does
+// lockBuffer takes the lock of a buffer, and then confirms that this node still hosts the link. A later host does
 // not bind the buffer before c has closed.
-func lock(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+func lockBuffer(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
 	if err := pump.Lock(ctx, c, queue); err != nil {
 		return err
 	}
 	return h.Save(ctx, h.State())
 }
 
-func deleteEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
-	if err := lock(ctx, h, c, queue); err != nil {
+func lockAndDeleteIfEmpty(ctx context.Context, h bridge.Host, c *client.Conn, queue string) error {
+	if err := lockBuffer(ctx, h, c, queue); err != nil {
 		return err
 	}
 	return pump.DeleteEmpty(ctx, c, queue)
@@ -240,14 +240,14 @@ func Former(record *meta.Link) *bridge.Link {
 	if err != nil || len(st.Former) == 0 {
 		return nil
 	}
-	return &bridge.Link{User: st.User, Remove: func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, st.Former) }}
+	return &bridge.Link{User: st.User, Remove: func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, st.Former) }}
 }
 
-// remove unbinds the buffers of a deleted shovel, and deletes those that are empty.
-func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures error) {
+// removeBuffers unbinds the buffers of a deleted shovel, and deletes those that are empty.
+func removeBuffers(ctx context.Context, h bridge.Host, buffers []*buffer) (errs error) {
 	for _, b := range slices.Backward(buffers) { // the latest buffer's broker is the likeliest to respond
 		err := withConn(ctx, h, b.uris(), func(c *client.Conn) error {
-			lockErr := lock(ctx, h, c, b.Queue)
+			lockErr := lockBuffer(ctx, h, c, b.Queue)
 			if lockErr != nil && !pump.HasCode(lockErr, mq.AccessRefused) {
 				return lockErr
 			}
@@ -259,8 +259,8 @@ func remove(ctx context.Context, h bridge.Host, buffers []*buffer) (failures err
 		if isPermanent(err) || errors.Is(err, pump.ErrNotEmpty) {
 			b.logAbandoned(h, err)
 		} else if err != nil {
-			failures = errors.Join(failures, fmt.Errorf("the queue %q at %v: %w", b.Queue, b.uris(), err))
+			errs = errors.Join(errs, fmt.Errorf("the queue %q at %v: %w", b.Queue, b.uris(), err))
 		}
 	}
-	return failures
+	return errs
 }

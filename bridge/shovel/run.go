@@ -24,7 +24,7 @@ type shovel struct {
 
 // run implements bridge.Link.Run.
 func (s *shovel) run(ctx context.Context, h bridge.Host) error {
-	st, err := s.load(ctx, h)
+	st, err := s.loadState(ctx, h)
 	if err != nil {
 		return err
 	}
@@ -45,10 +45,10 @@ func (s *shovel) run(ctx context.Context, h bridge.Host) error {
 
 // forward binds the buffer, retires former buffers, and then forwards the messages of the source.
 func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
-	if err := s.bind(ctx, h, st); err != nil {
+	if err := s.bindBuffer(ctx, h, st); err != nil {
 		return err
 	}
-	if err := s.pinStartEarly(ctx, h, st); err != nil {
+	if err := s.storeStartOffsetEarly(ctx, h, st); err != nil {
 		return err
 	}
 	var helpers sync.WaitGroup
@@ -56,10 +56,10 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if b := st.Buffer; b != nil {
-		helpers.Go(func() { s.keepBound(ctx, h, b) })
+		helpers.Go(func() { s.rebindPeriodically(ctx, h, b) })
 	}
 	for retryFailed := false; ; retryFailed = true {
-		if err := s.retireAll(ctx, h, st, retryFailed); err != nil {
+		if err := s.retireFormerBuffers(ctx, h, st, retryFailed); err != nil {
 			return err
 		}
 		readCtx, interrupt := context.WithCancelCause(ctx)
@@ -71,7 +71,7 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 			})
 		}
 		err := s.pumpSource(readCtx, h, st, len(st.Former) > 0)
-		if err == errKeyed || err == errStream {
+		if err == errUnkeyedForwarded || err == errSourceIsStream {
 			err = s.pumpSource(readCtx, h, st, false)
 		}
 		interrupt(nil)
@@ -92,10 +92,10 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 		return err
 	}
 	defer ends.Close()
-	if err := s.source.declare(ctx, ends.Source); err != nil {
+	if err := s.source.ensureQueue(ctx, ends.Source); err != nil {
 		return err
 	}
-	if err := s.pinStart(ctx, h, st, ends.Source); err != nil {
+	if err := s.storeStartOffset(ctx, h, st, ends.Source); err != nil {
 		return err
 	}
 	cfg := s.pumpConfig(h, ends)
@@ -108,19 +108,19 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 	}
 	if st.Buffer == nil {
 		// Messages may expire or go to other consumers, so the count alone might never be reached.
-		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == queueLength
+		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == deleteAfterQueueLength
 		cfg.Resumed = st.Started == s.sourceHash()
 	} else {
 		// UntilEmpty stays unset. A buffer has no other consumers, and it looks empty while its messages
 		// await a retry.
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
 	}
-	if cfg.Buffer && s.deleteAfter != never {
-		if _, err := checkUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source)); err != nil {
+	if cfg.Buffer && s.deleteAfter != deleteNever {
+		if _, err := countIfUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source)); err != nil {
 			return err
 		}
 	}
-	if st.Remaining == queueLength {
+	if st.Remaining == deleteAfterQueueLength {
 		reply, err := pump.Change(ctx, ends.Source, cfg.Inspection(h, ends.Source))
 		if err != nil {
 			return fmt.Errorf("cannot read the length of the source queue: %w", err)
@@ -145,31 +145,31 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 	}
 	err = pump.Run(ctx, h, ends, cfg)
 	if cfg.Poll && errors.Is(err, pump.ErrSource) && pump.HasCode(err, mq.NotImplemented) {
-		return errStream
+		return errSourceIsStream
 	}
 	return err
 }
 
-// errStream ends pumpSource if the source rejects basic.get. Such a source is a stream, which cannot be
+// errSourceIsStream ends pumpSource if the source rejects basic.get. Such a source is a stream, which cannot be
 // auto-delete.
-var errStream = errors.New("src-queue is a stream")
+var errSourceIsStream = errors.New("src-queue is a stream")
 
-// errKeyed ends pumpSource once the dedup-key applies to the buffer.
-var errKeyed = errors.New("the messages that precede dedup-key have been forwarded")
+// errUnkeyedForwarded ends pumpSource once the dedup-key applies to the buffer.
+var errUnkeyedForwarded = errors.New("the messages that precede dedup-key have been forwarded")
 
 // forwardUnkeyed forwards the messages that entered the buffer before dedup-key was set. It does not
 // deduplicate them, because the key's values need not be unique among those messages.
 func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, ends *pump.Ends, cfg pump.Config) error {
-	backlog, err := checkUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source))
+	backlog, err := countIfUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source))
 	if err != nil {
 		return err
 	}
 	if backlog > 0 {
 		if cfg.Limit == 0 {
 			cfg.Limit, cfg.Checkpoint = backlog, nil
-		} else if later := cfg.Limit - backlog; later > 0 {
+		} else if afterBacklog := cfg.Limit - backlog; afterBacklog > 0 {
 			store := cfg.Checkpoint
-			cfg.Limit, cfg.Checkpoint = backlog, func(ctx context.Context, remaining int64) error { return store(ctx, remaining+later) }
+			cfg.Limit, cfg.Checkpoint = backlog, func(ctx context.Context, remaining int64) error { return store(ctx, remaining+afterBacklog) }
 		}
 		cfg.DedupKey, cfg.UntilEmpty = "", true
 		if err := pump.Run(ctx, h, ends, cfg); !errors.Is(err, bridge.ErrFinished) || st.Remaining == 0 {
@@ -177,7 +177,7 @@ func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, e
 		}
 	}
 	st.Buffer.DedupKey = s.dedupKey
-	return cmp.Or(st.save(ctx, h), errKeyed)
+	return cmp.Or(st.save(ctx, h), errUnkeyedForwarded)
 }
 
 // connect connects to a source and to the destination, and declares the destination's queue.
@@ -189,7 +189,7 @@ func (s *shovel) connect(ctx context.Context, h bridge.Host, source []uri.URI) (
 	h.Report(func(p *bridge.Progress) {
 		p.Fields = map[string]string{"src_uri": ends.SourceURI.String(), "dest_uri": ends.DestinationURI.String()}
 	})
-	if err := s.destination.declare(ctx, ends.Destination); err != nil {
+	if err := s.destination.ensureQueue(ctx, ends.Destination); err != nil {
 		ends.Close()
 		return nil, err
 	}
@@ -204,8 +204,8 @@ func (s *shovel) pumpConfig(h bridge.Host, ends *pump.Ends) pump.Config {
 	}
 }
 
-// declare declares the end's queue if it is missing.
-func (e *end) declare(ctx context.Context, c *client.Conn) error {
+// ensureQueue declares the end's queue if it is missing.
+func (e *end) ensureQueue(ctx context.Context, c *client.Conn) error {
 	if e.queue == "" || e.predeclared {
 		return nil
 	}

@@ -20,7 +20,7 @@ var errAMQP10 = errors.New("AMQP 1.0 is not supported: set src-protocol and dest
 // Check validates the value of a parameter, and returns the URIs and permissions that the shovel needs. An
 // error names the invalid key.
 func Check(_, _ string, value []byte) (bridge.Needs, error) {
-	d, err := parse(value)
+	d, err := parseDefinition(value)
 	if err != nil {
 		return bridge.Needs{}, err
 	}
@@ -66,7 +66,7 @@ func Links(v *meta.View) (links []bridge.Link) {
 
 func newLink(p *meta.Parameter) bridge.Link {
 	link := bridge.Link{ID: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, Definition: p.Value, User: p.User}
-	d, err := parse([]byte(p.Value))
+	d, err := parseDefinition([]byte(p.Value))
 	if err != nil {
 		link.Run = failingRun(fmt.Errorf("the definition is invalid: %w", err))
 		return link
@@ -83,7 +83,7 @@ func newLink(p *meta.Parameter) bridge.Link {
 	if d.source.exchange != nil {
 		// Remove is used only if the link's record names no buffer, which is the case below
 		// meta.LevelRefusals. Otherwise Former provides the clean-up.
-		link.Remove = func(ctx context.Context, h bridge.Host) error { return remove(ctx, h, []*buffer{s.buffer(h)}) }
+		link.Remove = func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{&d.destination, &d.source} {
 		if u := e.uris[0]; e.queue != "" && u.IsLocal() && u.VHost() == p.VHost {
@@ -101,7 +101,7 @@ func failingRun(err error) func(context.Context, bridge.Host) error {
 func (e *end) describe(fields map[string]string) {
 	name := strings.NewReplacer("-", "_").Replace
 	fields[name(e.prefix+"protocol")], fields[name(e.prefix+"uri")] = e.protocol, e.uris[0].String()
-	for _, f := range e.address() {
+	for _, f := range e.addressFields() {
 		fields[name(f.Key)] = f.Value.(string)
 	}
 }

@@ -30,31 +30,31 @@ func (s *shovel) sourceHash() string {
 	return fmt.Sprintf("%.16x", sha256.Sum256(text))
 }
 
-func (s *shovel) needsStart(h bridge.Host, st *state) bool {
+func (s *shovel) needsStartOffset(h bridge.Host, st *state) bool {
 	view, _ := h.View()
 	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
-// pinStartEarly pins the start offset before the shovel connects to its destination, which may be down.
-func (s *shovel) pinStartEarly(ctx context.Context, h bridge.Host, st *state) error {
-	if !s.needsStart(h, st) {
+// storeStartOffsetEarly pins the start offset before the shovel connects to its destination, which may be down.
+func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *state) error {
+	if !s.needsStartOffset(h, st) {
 		return nil
 	}
 	c, _, err := h.Dial(ctx, s.source.uris)
 	switch {
 	case err == nil:
 		defer c.Close()
-		return s.pinStart(ctx, h, st, c)
+		return s.storeStartOffset(ctx, h, st, c)
 	case len(st.Former) > 0:
 		return nil // do not delay the former buffers' backlog for this source
 	}
 	return fmt.Errorf("cannot connect to the source: %w", err)
 }
 
-// pinStart makes the source store the shovel's start offset, and records that in st. If the source refuses,
+// storeStartOffset makes the source store the shovel's start offset, and records that in st. If the source refuses,
 // nothing is recorded, and the consumer later stores the offset or reports the error.
-func (s *shovel) pinStart(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
-	if !s.needsStart(h, st) {
+func (s *shovel) storeStartOffset(ctx context.Context, h bridge.Host, st *state, source *client.Conn) error {
+	if !s.needsStartOffset(h, st) {
 		return nil
 	}
 	view, _ := h.View()
@@ -74,7 +74,7 @@ func (s *shovel) readerConfig() *pump.Config {
 // stream already has one. If the stream is newer than the shovel, the start is its first message. It does
 // nothing for an invalid definition.
 func StoreStart(ctx context.Context, view *meta.View, source *client.Conn, p meta.Parameter, streamIsNewer bool) error {
-	d, err := parse([]byte(p.Value))
+	d, err := parseDefinition([]byte(p.Value))
 	if err != nil {
 		return nil
 	}

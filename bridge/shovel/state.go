@@ -19,7 +19,7 @@ type state struct {
 	// Terms is a hash of the settings from which Remaining and Deadline were computed. Both are reset when
 	// those settings change.
 	Terms     string    `json:"terms"`
-	Remaining int64     `json:"remaining"` // a count, or one of the constants never and queueLength
+	Remaining int64     `json:"remaining"` // a count, or one of the constants never and deleteAfterQueueLength
 	Deadline  time.Time `json:"deadline,omitzero"`
 	// Started is the sourceHash of the latest src-queue that has stored the shovel's start offset. It is set
 	// from meta.LevelStreams on.
@@ -62,9 +62,9 @@ func (st *state) setBuffer(b *buffer) {
 	}
 }
 
-// filledUnderKey reports whether the state shows that all messages in b's queue arrived while b's DedupKey
+// wasFilledWithDedupKey reports whether the state shows that all messages in b's queue arrived while b's DedupKey
 // was set.
-func (st *state) filledUnderKey(b *buffer) (found bool) {
+func (st *state) wasFilledWithDedupKey(b *buffer) (found bool) {
 	if b.equal(st.Buffer) {
 		return b.DedupKey == st.Buffer.DedupKey
 	}
@@ -78,8 +78,8 @@ func (st *state) filledUnderKey(b *buffer) (found bool) {
 	return found
 }
 
-// load returns the shovel's state. It stores a new deadline at once, so that no failure postpones it.
-func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
+// loadState returns the shovel's state. It stores a new deadline at once, so that no failure postpones it.
+func (s *shovel) loadState(ctx context.Context, h bridge.Host) (*state, error) {
 	stored := h.State()
 	st, err := decodeState(stored)
 	if err != nil {
@@ -97,11 +97,11 @@ func (s *shovel) load(ctx context.Context, h bridge.Host) (*state, error) {
 	if st.Terms == "" {
 		s.inheritBuffer(h, st)
 	}
-	terms := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.address(), s.deleteAfter, s.lifetime)))
-	if st.Terms == terms {
+	limitsHash := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.addressFields(), s.deleteAfter, s.lifetime)))
+	if st.Terms == limitsHash {
 		return st, nil
 	}
-	st.Terms, st.Remaining, st.Deadline = terms, s.deleteAfter, time.Time{}
+	st.Terms, st.Remaining, st.Deadline = limitsHash, s.deleteAfter, time.Time{}
 	if s.lifetime > 0 {
 		st.Deadline = time.Now().Add(s.lifetime)
 	} else if len(stored) == 0 {

@@ -18,7 +18,7 @@ func (s *shovel) transform(cluster string, ends *pump.Ends) func(*pump.Message) 
 		{Key: "shovel-vhost", Value: s.id.VHost},
 		{Key: "src-uri", Value: ends.SourceURI.String()},
 		{Key: "dest-uri", Value: ends.DestinationURI.String()},
-	}, s.source.address(), s.destination.address())
+	}, s.source.addressFields(), s.destination.addressFields())
 	return func(m *pump.Message) bool {
 		if s.properties.Present != 0 {
 			m.Content = format.WithOverrides(m.Content, s.properties)

@@ -32,8 +32,8 @@ type TLS struct {
 	Depth                                  *int   // maximum number of intermediate certificates
 }
 
-// setters maps each query parameter to the function that applies it. All except credentials are RabbitMQ's.
-var setters = map[string]func(o *Options, value string) error{
+// optionSetters maps each query parameter to the function that applies it. All except credentials are RabbitMQ's.
+var optionSetters = map[string]func(o *Options, value string) error{
 	"credentials": func(o *Options, v string) error { o.Credentials = v; return nil },
 	"cacertfile":  func(o *Options, v string) error { o.TLS.CAFile = v; return nil },
 	"certfile":    func(o *Options, v string) error { o.TLS.CertFile = v; return nil },
@@ -41,11 +41,11 @@ var setters = map[string]func(o *Options, value string) error{
 	"password":    func(o *Options, v string) error { o.TLS.KeyPassword = v; return nil },
 	"auth_mechanism": func(o *Options, v string) error {
 		o.Mechanisms = append(o.Mechanisms, strings.ToUpper(v))
-		return oneOf(strings.ToLower(v), "plain", "amqplain", "external")
+		return checkOneOf(strings.ToLower(v), "plain", "amqplain", "external")
 	},
 	"verify": func(o *Options, v string) error {
 		o.TLS.SkipVerify = v == "verify_none"
-		return oneOf(v, "verify_peer", "verify_none")
+		return checkOneOf(v, "verify_peer", "verify_none")
 	},
 	"server_name_indication": func(o *Options, v string) error {
 		if o.TLS.NoServerName = v == "disable"; !o.TLS.NoServerName {
@@ -55,20 +55,20 @@ var setters = map[string]func(o *Options, value string) error{
 	},
 	// This is a server option, but RabbitMQ's guides put it into URIs. It is ignored, because a client always
 	// requires the server's certificate.
-	"fail_if_no_peer_cert": func(_ *Options, v string) error { return oneOf(v, "true", "false") },
+	"fail_if_no_peer_cert": func(_ *Options, v string) error { return checkOneOf(v, "true", "false") },
 
-	"depth":              number(8, func(o *Options, n uint64) { o.TLS.Depth = new(int(n)) }),
-	"channel_max":        number(16, func(o *Options, n uint64) { o.ChannelMax = uint16(n) }),
-	"frame_max":          number(32, func(o *Options, n uint64) { o.FrameMax = uint32(n) }),
-	"connection_timeout": number(32, func(o *Options, n uint64) { o.ConnectTimeout = time.Duration(n) * time.Millisecond }),
-	"heartbeat": number(16, func(o *Options, n uint64) {
+	"depth":              numberSetter(8, func(o *Options, n uint64) { o.TLS.Depth = new(int(n)) }),
+	"channel_max":        numberSetter(16, func(o *Options, n uint64) { o.ChannelMax = uint16(n) }),
+	"frame_max":          numberSetter(32, func(o *Options, n uint64) { o.FrameMax = uint32(n) }),
+	"connection_timeout": numberSetter(32, func(o *Options, n uint64) { o.ConnectTimeout = time.Duration(n) * time.Millisecond }),
+	"heartbeat": numberSetter(16, func(o *Options, n uint64) {
 		if o.Heartbeat = time.Duration(n) * time.Second; n == 0 {
 			o.Heartbeat = -1
 		}
 	}),
 }
 
-func number(bits int, set func(*Options, uint64)) func(*Options, string) error {
+func numberSetter(bits int, set func(*Options, uint64)) func(*Options, string) error {
 	return func(o *Options, v string) error {
 		n, err := strconv.ParseUint(v, 10, bits)
 		if err != nil {
@@ -79,7 +79,7 @@ func number(bits int, set func(*Options, uint64)) func(*Options, string) error {
 	}
 }
 
-func oneOf(v string, allowed ...string) error {
+func checkOneOf(v string, allowed ...string) error {
 	if !slices.Contains(allowed, v) {
 		return fmt.Errorf("must be one of %s", strings.Join(allowed, ", "))
 	}
@@ -94,9 +94,9 @@ func parseOptions(u *url.URL) (Options, error) {
 		return o, errSyntax
 	}
 	for _, key := range slices.Sorted(maps.Keys(query)) {
-		set := setters[key]
+		set := optionSetters[key]
 		if set == nil {
-			return o, fmt.Errorf("the URI has the unknown query parameter %q; known are %s", key, strings.Join(slices.Sorted(maps.Keys(setters)), ", "))
+			return o, fmt.Errorf("the URI has the unknown query parameter %q; known are %s", key, strings.Join(slices.Sorted(maps.Keys(optionSetters)), ", "))
 		}
 		for _, value := range query[key] {
 			if err := set(&o, value); err != nil {

@@ -13,11 +13,11 @@ import (
 
 // URI is the address of a broker and a vhost, with a login and connection options.
 type URI struct {
-	secure     bool
-	host, port string
-	vhost      *string // nil if the URI names none
-	fallback   string  // the vhost if the URI names none
-	path       string  // the vhost as it was written
+	secure       bool
+	host, port   string
+	vhost        *string // nil if the URI names none
+	defaultVHost string  // the vhost if the URI names none
+	path         string  // the vhost as it was written
 	// options is a function because fmt prints the unexported fields of a struct without calling
 	// their String methods, and must not reach the passwords.
 	options func() Options
@@ -124,7 +124,7 @@ func (u URI) Options() Options {
 // WithDefaultVHost returns a copy of u that uses vhost if u names no vhost. The result of String does not
 // change.
 func (u URI) WithDefaultVHost(vhost string) URI {
-	u.fallback = vhost
+	u.defaultVHost = vhost
 	return u
 }
 
@@ -132,7 +132,7 @@ func (u URI) WithDefaultVHost(vhost string) URI {
 // "/".
 func (u URI) VHost() string {
 	if u.vhost == nil {
-		return cmp.Or(u.fallback, "/")
+		return cmp.Or(u.defaultVHost, "/")
 	}
 	return *u.vhost
 }

@@ -69,39 +69,39 @@ func (b Broker) regexpText(text string) string {
 
 // compile prepares a policy to match queue types and names as it does on the broker.
 func (b Broker) compile(p *meta.Policy) error {
-	if all, pattern := p.Definition, p.Pattern; b != Warren {
-		defer func() { p.Definition, p.Pattern = all, pattern }()
+	if definition, pattern := p.Definition, p.Pattern; b != Warren {
+		defer func() { p.Definition, p.Pattern = definition, pattern }()
 		p.Pattern = b.regexpText(pattern)
-		p.Definition = slices.DeleteFunc(slices.Clone(all), func(f mq.Field) bool { return slices.Contains(anyTypeKeys, f.Key) })
+		p.Definition = slices.DeleteFunc(slices.Clone(definition), func(f mq.Field) bool { return slices.Contains(anyTypeKeys, f.Key) })
 	}
 	return p.Compile()
 }
 
 // QueueType returns the only queue type, apart from streams, that supports all keys of a policy. It returns
 // "" if the keys do not restrict the type. For queues of other types, RabbitMQ skips the policy and uses the
-// next matching one. streamsToo is true if streams support the keys as well.
-func (b Broker) QueueType(p meta.Policy) (only string, streamsToo bool) {
+// next matching one. allowsStreams is true if streams support the keys as well.
+func (b Broker) QueueType(p meta.Policy) (onlyType string, allowsStreams bool) {
 	if b == Warren {
 		return "", false
 	}
 	for _, f := range p.Definition {
-		if kind := b.queueTypeForKey(f.Key); only == "" {
-			only = kind
-		} else if kind != "" && kind != only {
-			only = NoType
+		if kind := b.queueTypeForKey(f.Key); onlyType == "" {
+			onlyType = kind
+		} else if kind != "" && kind != onlyType {
+			onlyType = NoType
 		}
 	}
-	if _, locates := p.Definition.Get("queue-leader-locator"); !locates || !b.isBefore4() {
-		return only, false
+	if _, hasLocator := p.Definition.Get("queue-leader-locator"); !hasLocator || !b.isBefore4() {
+		return onlyType, false
 	}
 	p.ApplyTo, p.Pattern = meta.ApplyToAll, ""
 	_ = b.compile(&p) // the empty pattern is valid
 	switch {
 	case !p.AppliesToKind(meta.ApplyToQuorum):
-	case only == "":
+	case onlyType == "":
 		return meta.ApplyToQuorum, p.AppliesToKind(meta.ApplyToStreams)
-	case only == meta.ApplyToClassic:
-		only = NoType
+	case onlyType == meta.ApplyToClassic:
+		onlyType = NoType
 	}
-	return only, false
+	return onlyType, false
 }

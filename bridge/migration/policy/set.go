@@ -28,8 +28,8 @@ func (t Target) String() string {
 
 // Set has the policies and operator policies of a broker. It is immutable.
 type Set struct {
-	broker Broker
-	ranked map[scope][]*rule // by descending priority, and then by name
+	broker       Broker
+	rulesByScope map[scope][]*rule // by descending priority, and then by name
 }
 
 // scope identifies a group of policies that compete for a target.
@@ -46,7 +46,7 @@ type rule struct {
 
 // NewSet returns a set that contains the given policies of broker b.
 func NewSet(b Broker, all ...meta.Policy) Set {
-	return Set{broker: b, ranked: map[scope][]*rule{}}.With(all...)
+	return Set{broker: b, rulesByScope: map[scope][]*rule{}}.With(all...)
 }
 
 // FromView returns the policies of this cluster.
@@ -62,22 +62,22 @@ func FromView(v *meta.View) Set {
 
 // With returns a copy of s with the given policies added. Each replaces an existing policy of the same name.
 func (s Set) With(changed ...meta.Policy) Set {
-	s.ranked = maps.Clone(s.ranked)
+	s.rulesByScope = maps.Clone(s.rulesByScope)
 	byScope := map[scope]map[string]*rule{}
 	for _, p := range changed {
-		at, r := scope{p.VHost, p.Operator}, &rule{Policy: p}
+		key, r := scope{p.VHost, p.Operator}, &rule{Policy: p}
 		r.onlyType, _ = s.broker.QueueType(p)
 		r.patternUnsupported = s.broker.compile(&r.Policy) != nil
-		if byScope[at] == nil {
-			byScope[at] = map[string]*rule{}
-			for _, old := range s.ranked[at] {
-				byScope[at][old.Name] = old
+		if byScope[key] == nil {
+			byScope[key] = map[string]*rule{}
+			for _, old := range s.rulesByScope[key] {
+				byScope[key][old.Name] = old
 			}
 		}
-		byScope[at][p.Name] = r
+		byScope[key][p.Name] = r
 	}
-	for at, rules := range byScope {
-		s.ranked[at] = slices.SortedFunc(maps.Values(rules), func(a, b *rule) int {
+	for key, rules := range byScope {
+		s.rulesByScope[key] = slices.SortedFunc(maps.Values(rules), func(a, b *rule) int {
 			return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 		})
 	}
@@ -93,25 +93,25 @@ func (r *rule) mayMatch(b Broker, t Target) bool {
 
 // MatchingTargets returns the targets that a policy may match.
 func (b Broker) MatchingTargets(p meta.Policy, all []Target) []Target {
-	r := NewSet(b, p).ranked[scope{p.VHost, p.Operator}][0]
+	r := NewSet(b, p).rulesByScope[scope{p.VHost, p.Operator}][0]
 	return slices.DeleteFunc(slices.Clone(all), func(t Target) bool { return t.VHost != p.VHost || !r.mayMatch(b, t) })
 }
 
 // candidates returns the policies that may apply to a target. A nil element means that possibly no policy
 // applies. Among policies of equal priority, Warren chooses by name, and RabbitMQ's choice is undefined.
 func (s Set) candidates(t Target, operator bool) (all []*meta.Policy) {
-	var certain *rule
-	for _, r := range s.ranked[scope{t.VHost, operator}] {
-		if certain != nil && (s.broker == Warren || r.Priority < certain.Priority) {
+	var definiteMatch *rule
+	for _, r := range s.rulesByScope[scope{t.VHost, operator}] {
+		if definiteMatch != nil && (s.broker == Warren || r.Priority < definiteMatch.Priority) {
 			break
 		}
 		if r.mayMatch(s.broker, t) {
 			if all = append(all, &r.Policy); !r.patternUnsupported {
-				certain = r
+				definiteMatch = r
 			}
 		}
 	}
-	if certain == nil {
+	if definiteMatch == nil {
 		all = append(all, nil)
 	}
 	return all

@@ -53,7 +53,7 @@ func (s Settings) value(key string) any {
 // limit returns the value of a limit, or a negative number if there is none.
 func (s Settings) limit(key string) int64 {
 	value := s.value(key)
-	if age, is := value.(string); is {
+	if age, isString := value.(string); isString {
 		ms, _ := queuearg.ParseAge(age)
 		return ms
 	}
@@ -71,8 +71,8 @@ func (s Settings) limit(key string) int64 {
 func (s Settings) dropsHead() bool {
 	overflow := s.value("overflow")
 	if s.broker != Warren && s.kind == meta.ApplyToQuorum {
-		if byPolicy, sets := s.Definition().Get("overflow"); sets {
-			overflow = byPolicy
+		if policyValue, ok := s.Definition().Get("overflow"); ok {
+			overflow = policyValue
 		}
 	}
 	refuses := overflow == "reject-publish" || overflow == "reject-publish-dlx" && (s.broker == Warren || s.kind != meta.ApplyToQuorum)
@@ -107,7 +107,7 @@ func (s Settings) stricterKeys(other Settings) (keys []string) {
 func (s Settings) policyName(key string) string {
 	p := cmp.Or(s.policy, s.operator)
 	if s.operator != nil {
-		if _, sets := s.operator.Definition.Get(key); sets {
+		if _, ok := s.operator.Definition.Get(key); ok {
 			p = s.operator
 		}
 	}

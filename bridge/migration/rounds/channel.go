@@ -48,19 +48,19 @@ func Open(ctx context.Context, conn *client.Conn) (Channel, error) {
 	// never pause. The prefetch count limits the deliveries, and those that exceed the connection's memory
 	// window are spooled to disk.
 	conn.ReadAhead()
-	return &connection{ch, conn}, nil
+	return &connChannel{ch, conn}, nil
 }
 
-type connection struct {
+type connChannel struct {
 	*client.Channel
 	conn *client.Conn
 }
 
-func (c *connection) Extended() bool { return c.conn.Extended() }
+func (c *connChannel) Extended() bool { return c.conn.Extended() }
 
-func (c *connection) Share() int { return c.conn.Share() }
+func (c *connChannel) Share() int { return c.conn.Share() }
 
-func (c *connection) Receive(ctx context.Context, wait time.Duration) ([]client.Delivery, []client.Confirm, error) {
+func (c *connChannel) Receive(ctx context.Context, wait time.Duration) ([]client.Delivery, []client.Confirm, error) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	var err error
@@ -76,7 +76,7 @@ func (c *connection) Receive(ctx context.Context, wait time.Duration) ([]client.
 	return c.Deliveries.Take(math.MaxInt), c.Confirms.Take(math.MaxInt), err
 }
 
-func (c *connection) Disconnect() {
+func (c *connChannel) Disconnect() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	_ = c.Close(ctx) // a failure is harmless: the next session may just have to retry

@@ -41,22 +41,22 @@ func (s *session) receiveRound(ctx context.Context, draining bool) error {
 		if err := s.cancelConsumer(ctx); err != nil || len(s.held) > 0 {
 			return err
 		}
-		return s.receive(ctx, tick)
+		return s.receiveDeliveries(ctx, pollInterval)
 	}
 	if len(s.held) == 0 {
 		if err := s.startConsumer(ctx); err != nil {
 			return err
 		}
-		if err := s.receive(ctx, tick); err != nil || len(s.held) == 0 {
+		if err := s.receiveDeliveries(ctx, pollInterval); err != nil || len(s.held) == 0 {
 			return err
 		}
 	}
 	if c.consuming && len(s.held) < c.prefetch {
-		if err := pause(ctx, linger); err != nil {
+		if err := sleep(ctx, linger); err != nil {
 			return err
 		}
 	}
-	if err := s.receive(ctx, 0); err != nil || !c.consuming {
+	if err := s.receiveDeliveries(ctx, 0); err != nil || !c.consuming {
 		return err
 	}
 	// RabbitMQ fixes the prefetch count of a consumer, so a new count needs a new consumer.
@@ -103,7 +103,7 @@ func (s *session) cancelConsumer(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.receive(ctx, 0)
+	return s.receiveDeliveries(ctx, 0)
 }
 
 // releaseHeld requeues the held messages. RabbitMQ 4.3 counts a closed channel as a failed delivery, but not a
@@ -120,7 +120,7 @@ func (s *session) releaseHeld(ctx context.Context) error {
 	return s.ledger.Commit(ctx)
 }
 
-func (s *session) receive(ctx context.Context, wait time.Duration) error {
+func (s *session) receiveDeliveries(ctx context.Context, wait time.Duration) error {
 	if s.direction == Inward {
 		return s.ledger.receive(ctx, wait)
 	}
@@ -139,20 +139,20 @@ func (s *session) receive(ctx context.Context, wait time.Duration) error {
 func (s *session) measureBacklog(ctx context.Context) error {
 	c := &s.consumer
 	elapsed := time.Since(c.measuredAt)
-	if idle := c.backlog == 0 && c.movedAtMeasurement == s.moved && s.lastRefusal == nil; elapsed < measureInterval || idle && elapsed < refreshInterval {
+	if idle := c.backlog == 0 && c.movedAtMeasurement == s.movedCount && s.lastRefusal == nil; elapsed < measureInterval || idle && elapsed < refreshInterval {
 		return nil
 	}
-	found, err := s.queueCounts(ctx, s.source())
+	counts, err := s.queueCounts(ctx, s.source())
 	if err != nil {
 		return err
 	}
-	rate := float64(c.backlog-int64(found.Messages)) / elapsed.Seconds()
+	rate := float64(c.backlog-int64(counts.Messages)) / elapsed.Seconds()
 	if c.drainRate > 0 {
 		rate = (rate + c.drainRate) / 2
 	}
-	if found.Messages == 0 {
+	if counts.Messages == 0 {
 		rate = 0
 	}
-	c.backlog, c.drainRate, c.measuredAt, c.movedAtMeasurement = int64(found.Messages), max(rate, 0), time.Now(), s.moved
+	c.backlog, c.drainRate, c.measuredAt, c.movedAtMeasurement = int64(counts.Messages), max(rate, 0), time.Now(), s.movedCount
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 var errRefused = errors.New("the queue in this cluster refuses messages; it may be full")
 
 func (s *session) prepareInward(ctx context.Context) error {
-	s.ledger.transactional, s.ledger.onMigrated = true, s.holdDelivery
+	s.ledger.transactional, s.ledger.onQueueDelivery = true, s.holdDelivery
 	if err := s.ledger.SelectTx(ctx); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (s *session) moveInward(ctx context.Context, round []*message) error {
 	if refusal != nil && !errors.Is(refusal, errRefused) {
 		s.closeLocal()
 	}
-	s.acknowledge(round)
+	s.ackAccepted(round)
 	if s.lastRoundAcks > 0 {
 		if err := withStepTimeout(ctx, write); err != nil {
 			return err
@@ -102,7 +102,7 @@ func (s *session) publishLocally(ctx context.Context, round []*message) (err err
 		}
 	}
 	for complete := false; !complete; {
-		_, confirms, err := s.local.Receive(ctx, tick)
+		_, confirms, err := s.local.Receive(ctx, pollInterval)
 		// A basic.return does not identify its message, but it arrives before that message's confirm.
 		if slices.ContainsFunc(confirms, func(c client.Confirm) bool { return c.Outcome == mq.Unroutable }) {
 			return errors.New("the queue does not exist in this cluster")
@@ -125,14 +125,14 @@ func (s *session) publishLastDeliveries(ctx context.Context) {
 		return
 	}
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
-	last := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
-	if len(last) > 0 {
-		last, _ = s.admissiblePrefix(ctx, last) // the caller reports the session's error instead
+	atLimit := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
+	if len(atLimit) > 0 {
+		atLimit, _ = s.admissiblePrefix(ctx, atLimit) // the caller reports the session's error instead
 	}
-	assignKeys(last)
-	if len(last) > 0 {
+	assignKeys(atLimit)
+	if len(atLimit) > 0 {
 		_ = withStepTimeout(ctx, func(ctx context.Context) error { // the error is ignored, because no further attempt is possible
-			return errors.Join(s.publishLocally(ctx, last), s.Record(ctx, len(last))) // in doubt, because RabbitMQ may also dead-letter them
+			return errors.Join(s.publishLocally(ctx, atLimit), s.Record(ctx, len(atLimit))) // in doubt, because RabbitMQ may also dead-letter them
 		})
 	}
 }

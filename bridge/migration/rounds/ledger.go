@@ -24,7 +24,7 @@ const (
 	pairedHeader = "paired"
 )
 
-var errFenced = errors.New("RabbitMQ has not closed the link's previous connection yet")
+var errLedgerInUse = errors.New("RabbitMQ has not closed the link's previous connection yet")
 
 // ledger is a link's queue at RabbitMQ, with the link's channel. The queue holds the latest manifest. In the
 // outward direction it also holds a receipt for each message published since that manifest. A receipt is a
@@ -34,14 +34,14 @@ type ledger struct {
 	Channel
 	name          string
 	transactional bool
-	// onMigrated, if set, receives the deliveries from the migrated queue, which share the channel.
-	onMigrated func(client.Delivery)
-	confirms   []client.Confirm
+	// onQueueDelivery, if set, receives the deliveries from the migrated queue, which share the channel.
+	onQueueDelivery func(client.Delivery)
+	confirms        []client.Confirm
 
-	tags              []uint64   // delivery tags of the messages received from the ledger
-	latest            mq.Content // the latest manifest
-	latestIndex       int        // the index of that manifest in tags
-	manifestsReceived int        // since open or the latest write
+	tags                []uint64   // delivery tags of the messages received from the ledger
+	latestManifest      mq.Content // the latest manifest
+	latestManifestIndex int        // the index of that manifest in tags
+	manifestsReceived   int        // since open or the latest write
 }
 
 // DeclareLedger returns the declaration of a ledger.
@@ -60,39 +60,39 @@ func DeclareLedger(name string) mq.QueueDeclare {
 // open locks the ledger, which must exist, and returns its latest manifest, or nil, and the number of
 // receipts after it. startedBefore is true if an earlier session has written a manifest.
 func (l *ledger) open(ctx context.Context, startedBefore bool) (m *manifest, receipts int, err error) {
-	found, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
+	counts, err := l.Change(ctx, mq.QueueDeclare{Name: l.name, Passive: true})
 	if err != nil {
 		return nil, 0, err
 	}
-	if found.Consumers > 0 {
-		return nil, 0, errFenced
+	if counts.Consumers > 0 {
+		return nil, 0, errLedgerInUse
 	}
 	if err := l.Consume(ctx, Prefix+"ledger", mq.ConsumeSpec{Queue: l.name, Exclusive: true}); err != nil {
 		return nil, 0, err
 	}
-	if err := l.await(ctx, func() bool { return len(l.tags) >= int(found.Messages) }); err != nil {
+	if err := l.receiveUntil(ctx, func() bool { return len(l.tags) >= int(counts.Messages) }); err != nil {
 		return nil, 0, err
 	}
 	// A Warren broker ends the previous consumer shortly before it requeues that consumer's messages.
-	until := time.Now().Add(manifestWait)
-	if err := l.await(ctx, func() bool { return !startedBefore || l.latest != nil || time.Now().After(until) }); err != nil {
+	deadline := time.Now().Add(manifestWait)
+	if err := l.receiveUntil(ctx, func() bool { return !startedBefore || l.latestManifest != nil || time.Now().After(deadline) }); err != nil {
 		return nil, 0, err
 	}
-	if len(l.tags) > int(found.Messages) { // the previous consumer's messages were still being requeued, and may be out of order
-		return nil, 0, errFenced
+	if len(l.tags) > int(counts.Messages) { // the previous consumer's messages were still being requeued, and may be out of order
+		return nil, 0, errLedgerInUse
 	}
-	if l.manifestsReceived = 0; l.latest == nil {
+	if l.manifestsReceived = 0; l.latestManifest == nil {
 		return nil, 0, nil
 	}
-	if m, err = parseManifest(l.latest.Body()); err != nil {
+	if m, err = parseManifest(l.latestManifest.Body()); err != nil {
 		return nil, 0, err
 	}
-	p, err := format.Decode(l.latest)
+	p, err := format.Decode(l.latestManifest)
 	if length, ok := p.Headers.Int(lengthHeader); ok {
-		m.length = &length
+		m.queueLength = &length
 	}
 	_, m.unreliable = p.Headers.Get(pairedHeader)
-	return m, len(l.tags) - l.latestIndex - 1, err
+	return m, len(l.tags) - l.latestManifestIndex - 1, err
 }
 
 // write replaces the ledger's contents. On a transactional channel it does so in one step with the
@@ -109,11 +109,11 @@ func (l *ledger) write(ctx context.Context, m manifest) error {
 	} else if err := l.clear(ctx); err != nil {
 		return err
 	}
-	if err := l.await(ctx, func() bool { return l.manifestsReceived >= len(copies) }); err != nil {
+	if err := l.receiveUntil(ctx, func() bool { return l.manifestsReceived >= len(copies) }); err != nil {
 		return err
 	}
-	if l.manifestsReceived > len(copies) || !bytes.Equal(l.latest.Body(), copies[0].Body()) {
-		return errFenced
+	if l.manifestsReceived > len(copies) || !bytes.Equal(l.latestManifest.Body(), copies[0].Body()) {
+		return errLedgerInUse
 	}
 	l.manifestsReceived = 0
 	l.ackOldest(len(l.tags) - len(copies))
@@ -131,8 +131,8 @@ func (l *ledger) messagesOf(m manifest) []mq.Content {
 		return []mq.Content{message(persistent, nil)}
 	}
 	var headers mq.Table
-	if m.length != nil {
-		headers = mq.Table{{Key: lengthHeader, Value: *m.length}}
+	if m.queueLength != nil {
+		headers = mq.Table{{Key: lengthHeader, Value: *m.queueLength}}
 	}
 	return []mq.Content{message(persistent, mq.Table{{Key: pairedHeader, Value: true}}), message(transient, headers)}
 }
@@ -148,12 +148,12 @@ func (l *ledger) ackOldest(n int) {
 	for _, tag := range l.tags[:n] {
 		l.Ack(tag, false)
 	}
-	l.tags, l.latestIndex = l.tags[n:], 0
+	l.tags, l.latestManifestIndex = l.tags[n:], 0
 }
 
-func (l *ledger) await(ctx context.Context, done func() bool) error {
+func (l *ledger) receiveUntil(ctx context.Context, done func() bool) error {
 	for !done() {
-		if err := l.receive(ctx, tick); err != nil {
+		if err := l.receive(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -166,14 +166,14 @@ func (l *ledger) receive(ctx context.Context, wait time.Duration) error {
 	for _, d := range deliveries {
 		switch {
 		case len(d.Content.Exchange()) == 0 && string(d.Content.RoutingKey()) == l.name:
-			content, failure := d.Load()
-			if failure != nil {
-				return failure
+			content, loadErr := d.Load()
+			if loadErr != nil {
+				return loadErr
 			}
-			l.latest, l.latestIndex = content, len(l.tags)
+			l.latestManifest, l.latestManifestIndex = content, len(l.tags)
 			l.manifestsReceived++
-		case l.onMigrated != nil:
-			l.onMigrated(d)
+		case l.onQueueDelivery != nil:
+			l.onQueueDelivery(d)
 			continue
 		}
 		d.Lease.Release()

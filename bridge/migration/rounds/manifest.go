@@ -21,14 +21,14 @@ type entry struct {
 // manifest is the state of a link, as a message in its ledger.
 type manifest struct {
 	header
-	// open lists the messages that have not been acknowledged at the source. In the outward direction,
+	// unacked lists the messages that have not been acknowledged at the source. In the outward direction,
 	// RabbitMQ has already accepted them.
-	open []entry
+	unacked []entry
 	// sending are the messages that are published to RabbitMQ after this manifest, in their order.
 	sending []entry
-	// length is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
+	// queueLength is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
 	// the queue had consumers.
-	length *int64
+	queueLength *int64
 	// unreliable is set if there is evidence of a restart of the ledger's or the queue's process. It is not
 	// stored.
 	unreliable bool
@@ -50,9 +50,9 @@ type header struct {
 }
 
 func (m manifest) encode() []byte {
-	m.Version, m.Open, m.Sending = manifestVersion, uint32(len(m.open)), uint32(len(m.sending))
+	m.Version, m.Open, m.Sending = manifestVersion, uint32(len(m.unacked)), uint32(len(m.sending))
 	var b []byte
-	for _, part := range []any{m.header, m.open, m.sending} {
+	for _, part := range []any{m.header, m.unacked, m.sending} {
 		b, _ = binary.Append(b, binary.BigEndian, part) // all parts have a fixed size
 	}
 	return b
@@ -68,30 +68,30 @@ func parseManifest(b []byte) (*manifest, error) {
 	}
 	all := make([]entry, count)
 	_, err = binary.Decode(b[n:], binary.BigEndian, all)
-	m.open, m.sending = all[:m.Open:m.Open], all[m.Open:]
+	m.unacked, m.sending = all[:m.Open:m.Open], all[m.Open:]
 	return m, err
 }
 
-// recover interprets m after an interruption. It returns the entries that can be trusted, and the number of
+// trustedEntries interprets m after an interruption. It returns the entries that can be trusted, and the number of
 // other messages that may arrive twice. receipts is the number of receipts that follow m in the ledger.
 // identities is true if the broker gives each message a unique identity.
 //
 // The ledger and the migrated queue change atomically only if they are on one node, and that node has kept
 // running. Trusting a wrong entry would lose a message, so in case of doubt recover risks a duplicate
 // instead.
-func (m *manifest) recover(receipts int, now Health, identities bool) (certain []entry, inDoubt int) {
-	ledgerReliable := !m.unreliable && !m.Relayed && !now.Relayed && now.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
+func (m *manifest) trustedEntries(receipts int, health Health, hasIdentities bool) (trusted []entry, inDoubt int) {
+	ledgerReliable := !m.unreliable && !m.Relayed && !health.Relayed && health.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
-	case m.Direction == Inward && (ledgerReliable || identities):
-		return m.open, 0
+	case m.Direction == Inward && (ledgerReliable || hasIdentities):
+		return m.unacked, 0
 	case m.Direction == Inward:
-		return nil, len(m.open) + int(m.Recent)
-	case !ledgerReliable || m.Refusing || m.Leader != now.Leader:
-		return m.open, len(m.sending) // a receipt does not prove that the queue accepted its message
+		return nil, len(m.unacked) + int(m.Recent)
+	case !ledgerReliable || m.Refusing || m.Leader != health.Leader:
+		return m.unacked, len(m.sending) // a receipt does not prove that the queue accepted its message
 	}
 	sent := min(receipts, len(m.sending))
 	if m.Expiring {
 		inDoubt = len(m.sending) - sent
 	}
-	return append(m.open, m.sending[:sent]...), inDoubt
+	return append(m.unacked, m.sending[:sent]...), inDoubt
 }

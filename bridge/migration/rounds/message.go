@@ -26,7 +26,7 @@ type message struct {
 	content     mq.Content // lacks the body if that is spooled
 	lease       client.Lease
 	failures    int64 // deliveries that the source has counted towards its limit
-	received    time.Time
+	receivedAt  time.Time
 
 	inManifest bool   // manifests include its entry in manifest.open
 	number     uint64 // client.Publishing.Number of an inward message; 0 before its first publish
@@ -35,14 +35,14 @@ type message struct {
 }
 
 func newMessage(d client.Delivery) *message {
-	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, lease: d.Lease, received: time.Now()}
+	m := &message{entry: entry{ID: d.Identity}, tag: d.Tag, content: d.Content, lease: d.Lease, receivedAt: time.Now()}
 	if m.hasIdentity = m.ID != [16]byte{}; m.hasIdentity {
 		m.content = format.WithoutCounts(m.content) // RabbitMQ would pass the delivery counts on as if it had set them
 		return m
 	}
 	p, _ := format.Decode(d.Content) // malformed properties are left for the destination to refuse
 	if d.Redelivered {               // in a first delivery, the headers are the publisher's
-		m.failures = failuresIn(p.Headers)
+		m.failures = failedDeliveryCount(p.Headers)
 	}
 	p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool {
 		added := f.Key == deliveryCount || f.Key == acquiredCount
@@ -69,10 +69,10 @@ func newMessage(d client.Delivery) *message {
 // size returns the length of the complete content.
 func (m *message) size() int { return len(m.content) + m.lease.Spooled().Len() }
 
-// failuresIn returns an upper bound on the failed deliveries of a redelivered message. RabbitMQ 4.3 passes on
+// failedDeliveryCount returns an upper bound on the failed deliveries of a redelivered message. RabbitMQ 4.3 passes on
 // a publisher's x-delivery-count until a delivery fails, so that header may be too high. It always sets
 // x-acquired-count, the number of all deliveries.
-func failuresIn(headers mq.Table) int64 {
+func failedDeliveryCount(headers mq.Table) int64 {
 	failures, _ := headers.Int(deliveryCount)
 	if acquired, ok := headers.Int(acquiredCount); ok {
 		return min(failures, acquired)
@@ -100,4 +100,4 @@ func allAccepted(round []*message) bool {
 	return !slices.ContainsFunc(round, func(m *message) bool { return !m.accepted })
 }
 
-func (m *message) expires() bool { return format.TTL(m.content) >= 0 }
+func (m *message) hasTTL() bool { return format.TTL(m.content) >= 0 }

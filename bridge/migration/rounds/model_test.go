@@ -367,7 +367,7 @@ func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (delive
 	}
 	confirms, ch.confirms, ch.unstable = ch.confirms, nil, nil
 	if len(deliveries)+len(confirms) == 0 && wait > 0 {
-		err = pause(ctx, wait)
+		err = sleep(ctx, wait)
 	}
 	return deliveries, confirms, err
 }

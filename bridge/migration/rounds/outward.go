@@ -24,15 +24,15 @@ const receiptKey = Prefix + "receipt._._._._._._._._._._._._._"
 // receipts. A queue process that restarts, or that is cut off, loses unconfirmed messages while the ledger
 // keeps their receipts.
 func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int) error {
-	if m == nil || m.length == nil || receipts == 0 {
+	if m == nil || m.queueLength == nil || receipts == 0 {
 		return nil
 	}
-	for until := time.Now().Add(growthWait); time.Now().Before(until); {
-		found, err := s.queueCounts(ctx, s.ledger.Channel)
-		if err != nil || found.Consumers > 0 || int64(found.Messages) >= *m.length+int64(receipts) {
+	for deadline := time.Now().Add(growthWait); time.Now().Before(deadline); {
+		counts, err := s.queueCounts(ctx, s.ledger.Channel)
+		if err != nil || counts.Consumers > 0 || int64(counts.Messages) >= *m.queueLength+int64(receipts) {
 			return err
 		}
-		if err := pause(ctx, tick); err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
@@ -40,22 +40,22 @@ func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int)
 	return nil
 }
 
-// recordLength reads the length of RabbitMQ's queue into s.length, for the next manifest.
-func (s *session) recordLength(ctx context.Context) error {
-	if s.length = nil; s.ledger.Extended() { // not needed: a Warren node retries a publish until the queue has it
+// readQueueLength reads the length of RabbitMQ's queue into s.length, for the next manifest.
+func (s *session) readQueueLength(ctx context.Context) error {
+	if s.queueLength = nil; s.ledger.Extended() { // not needed: a Warren node retries a publish until the queue has it
 		return nil
 	}
-	found, err := s.queueCounts(ctx, s.ledger.Channel)
-	if found.Consumers == 0 {
-		s.length = new(int64(found.Messages))
+	counts, err := s.queueCounts(ctx, s.ledger.Channel)
+	if counts.Consumers == 0 {
+		s.queueLength = new(int64(counts.Messages))
 	}
 	return err
 }
 
-// binding returns the operation that binds a queue to the link's exchange. Its arguments mark the federation
+// bindOp returns the operation that binds a queue to the link's exchange. Its arguments mark the federation
 // hop limit as used up, so federation does not propagate it to an upstream. Messages from an upstream would
 // reach the queue and count as receipts.
-func (s *session) binding(queue, key string) mq.Op {
+func (s *session) bindOp(queue, key string) mq.Op {
 	return mq.QueueBind{Queue: queue, Exchange: s.Exchange, RoutingKey: key, Args: mq.Table{
 		{Key: format.BoundFrom, Value: []any{mq.Table{{Key: "hops", Value: int16(1)}}}},
 	}}
@@ -72,7 +72,7 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 	}
 	for _, op := range []mq.Op{
 		mq.ExchangeDeclare{Name: s.Exchange, Type: "topic", Durable: true},
-		s.binding(s.Ledger, receiptKey),
+		s.bindOp(s.Ledger, receiptKey),
 		mq.QueueDeclare{Name: s.Queue, Passive: true},
 	} {
 		if _, err := s.ledger.Change(ctx, op); err != nil {
@@ -114,7 +114,7 @@ func (s *session) moveOutward(ctx context.Context, round []*message) error {
 				return err
 			}
 		}
-		s.acknowledge(round)
+		s.ackAccepted(round)
 		if err := s.local.Commit(ctx); err != nil {
 			return err
 		}
@@ -130,10 +130,10 @@ func (s *session) publishToRemote(ctx context.Context, sending []*message) (err 
 	}
 	// Every message is routed to the ledger, so the mandatory flag cannot reveal that the queue was deleted.
 	// Binding the queue again does.
-	if _, err := s.ledger.Change(ctx, s.binding(s.Queue, "#")); err != nil {
+	if _, err := s.ledger.Change(ctx, s.bindOp(s.Queue, "#")); err != nil {
 		return err
 	}
-	if err := s.recordLength(ctx); err != nil {
+	if err := s.readQueueLength(ctx); err != nil {
 		return err
 	}
 	if err := s.writeManifest(ctx, sending); err != nil {
@@ -149,7 +149,7 @@ func (s *session) publishToRemote(ctx context.Context, sending []*message) (err 
 			return err
 		}
 	}
-	return s.ledger.await(ctx, func() bool {
+	return s.ledger.receiveUntil(ctx, func() bool {
 		confirms := s.ledger.confirms
 		s.ledger.confirms = nil
 		return applyConfirms(sending, confirms)
@@ -159,14 +159,14 @@ func (s *session) publishToRemote(ctx context.Context, sending []*message) (err 
 // replaceReceipts replaces the receipts with a manifest that lists the confirmed messages. Receipts alone
 // would mislead the next session, because a refused message has a receipt too.
 func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
-	refused := 0
+	refusedCount := 0
 	for _, m := range sent {
 		if m.inManifest = m.accepted; !m.accepted {
-			refused++
+			refusedCount++
 		}
 	}
-	if err := s.writeManifest(ctx, nil); err != nil || refused == 0 || s.remoteRules.Bounded || s.lastRefusal != nil {
+	if err := s.writeManifest(ctx, nil); err != nil || refusedCount == 0 || s.remoteRules.Bounded || s.lastRefusal != nil {
 		return err
 	}
-	return s.Record(ctx, refused) // a queue that fails may have stored a message that it refused
+	return s.Record(ctx, refusedCount) // a queue that fails may have stored a message that it refused
 }

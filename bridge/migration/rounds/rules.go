@@ -85,7 +85,7 @@ func (s *session) admissiblePrefix(ctx context.Context, round []*message) (_ []*
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
 	if refusal = destination.checkSource(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
-		length, bytes, refusal = s.capacity(ctx, destination, length)
+		length, bytes, refusal = s.destinationCapacity(ctx, destination, length)
 	}
 	for i, m := range round {
 		if m.accepted { // RabbitMQ accepted it in an earlier session
@@ -113,15 +113,15 @@ func (s *session) admissiblePrefix(ctx context.Context, round []*message) (_ []*
 	return round, nil
 }
 
-// capacity returns how many messages and bytes the destination can accept. AMQP reveals only a queue's
+// destinationCapacity returns how many messages and bytes the destination can accept. AMQP reveals only a queue's
 // length, so its bytes are known only while it is empty.
-func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
-	var found mq.Reply
+func (s *session) destinationCapacity(ctx context.Context, limits Rules, wanted int64) (length, bytes int64, err error) {
+	var counts mq.Reply
 	err = withStepTimeout(ctx, func(ctx context.Context) (err error) {
 		if s.direction == Outward {
-			found, err = s.queueCounts(ctx, s.ledger.Channel)
+			counts, err = s.queueCounts(ctx, s.ledger.Channel)
 		} else if err = s.openDestination(ctx); err == nil {
-			found, err = s.queueCounts(ctx, s.local)
+			counts, err = s.queueCounts(ctx, s.local)
 		}
 		return err
 	})
@@ -129,14 +129,14 @@ func (s *session) capacity(ctx context.Context, limits Rules, wanted int64) (len
 		s.closeLocal()
 	}
 	if length, bytes = wanted, -1; limits.Length >= 0 {
-		length = limits.Length - int64(found.Messages)
+		length = limits.Length - int64(counts.Messages)
 		// An interrupted round can be published again only while the queue has room for at least one message.
 		// The message that fills the queue therefore gets a round of its own.
 		if s.direction == Inward && length > 1 {
 			length--
 		}
 	}
-	if found.Messages == 0 {
+	if counts.Messages == 0 {
 		bytes = limits.Bytes
 	}
 	return length, bytes, err

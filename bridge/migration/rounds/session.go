@@ -18,8 +18,8 @@ const (
 	// recoveredMax limits the number of manifest entries that a session takes over from earlier sessions.
 	recoveredMax = 8 * roundMax
 
-	// tick is the longest wait between two checks of the wanted direction.
-	tick = 500 * time.Millisecond
+	// pollInterval is the longest wait between two checks of the wanted direction.
+	pollInterval = 500 * time.Millisecond
 	// stepTimeout limits each exchange with a broker.
 	stepTimeout = 30 * time.Second
 	// stopGrace is the time to complete a round after the context has ended.
@@ -57,12 +57,12 @@ type session struct {
 	redeliveryWaited time.Duration // time spent waiting for the next of those redeliveries
 	sawFirstDelivery bool          // the source has delivered a message that is not a redelivery
 	// held lists the deliveries that have not been acknowledged at the source, oldest first.
-	held          []*message
-	lastNumber    uint64 // the latest message.number that was assigned
-	moved         uint64
-	lastRoundAcks int // messages acknowledged in the latest round; stored as header.Recent
-	writtenAt     time.Time
-	length        *int64 // the length of RabbitMQ's queue before the current round; see manifest.length
+	held              []*message
+	lastNumber        uint64 // the latest message.number that was assigned
+	movedCount        uint64
+	lastRoundAcks     int // messages acknowledged in the latest round; stored as header.Recent
+	manifestWrittenAt time.Time
+	queueLength       *int64 // the length of RabbitMQ's queue before the current round; see manifest.length
 	// lastRefusal is why the destination did not accept the whole latest round, or nil. refusedSince is when
 	// the consecutive refusals began.
 	lastRefusal  error
@@ -76,7 +76,7 @@ type session struct {
 // in that round's direction. Run returns nil once cfg.Wanted returns another direction and the session holds
 // no message.
 func Run(ctx context.Context, cfg Config) error {
-	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })()
 
@@ -87,18 +87,18 @@ func Run(ctx context.Context, cfg Config) error {
 	defer remote.Disconnect()
 	s := &session{Config: cfg, ledger: ledger{Channel: remote, name: cfg.Ledger}}
 	defer s.closeLocal()
-	if err := withStepTimeout(ctx, s.begin); err != nil {
+	if err := withStepTimeout(ctx, s.initialize); err != nil {
 		return err
 	}
 	for ctx.Err() == nil {
-		if done, err := s.runRound(work); err != nil {
-			s.publishLastDeliveries(work)
+		if done, err := s.runRound(workCtx); err != nil {
+			s.publishLastDeliveries(workCtx)
 			return err
 		} else if done {
-			return withStepTimeout(work, s.releaseHeld)
+			return withStepTimeout(workCtx, s.releaseHeld)
 		}
 	}
-	return errors.Join(ctx.Err(), withStepTimeout(work, s.releaseHeld))
+	return errors.Join(ctx.Err(), withStepTimeout(workCtx, s.releaseHeld))
 }
 
 func withStepTimeout(ctx context.Context, do func(context.Context) error) error {
@@ -107,8 +107,8 @@ func withStepTimeout(ctx context.Context, do func(context.Context) error) error 
 	return do(ctx)
 }
 
-// begin reads the ledger, chooses the direction and prepares both ends.
-func (s *session) begin(ctx context.Context) error {
+// initialize reads the ledger, chooses the direction and prepares both ends.
+func (s *session) initialize(ctx context.Context) error {
 	if s.ledger.Extended() {
 		if err := s.ledger.RequestIdentities(ctx); err != nil {
 			return err
@@ -159,7 +159,7 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 	}
 	s.remoteQueueNacked = last.Refusing
 	last.Refusing = last.Refusing || s.remoteRules.Bounded // a length limit may have been set on the queue after the manifest was written
-	s.recovered, inDoubt = last.recover(receipts, s.health, s.ledger.Extended())
+	s.recovered, inDoubt = last.trustedEntries(receipts, s.health, s.ledger.Extended())
 	// If there are too many entries, drop the oldest. They are the most likely to belong to rounds that the
 	// source has acknowledged.
 	dropped := max(0, len(s.recovered)-recoveredMax)
@@ -173,7 +173,7 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 		s.direction = last.Direction
 	}
 	if s.direction == last.Direction {
-		s.moved = last.Moved
+		s.movedCount = last.Moved
 	}
 	return inDoubt
 }
@@ -182,7 +182,7 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 func (s *session) runRound(ctx context.Context) (done bool, err error) {
 	// Add at most one tick to redeliveryWaited, because the link receives no messages during a slow exchange
 	// with a broker.
-	defer func(began time.Time) { s.redeliveryWaited += min(time.Since(began), tick) }(time.Now())
+	defer func(start time.Time) { s.redeliveryWaited += min(time.Since(start), pollInterval) }(time.Now())
 	directionChanged := s.Wanted() != s.direction
 	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.doPeriodicWork(ctx, directionChanged) }); err != nil {
 		return false, err
@@ -247,12 +247,12 @@ func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) err
 		s.recovered = nil
 		return s.writeManifest(ctx, nil)
 	}
-	if time.Since(s.writtenAt) < refreshInterval {
+	if time.Since(s.manifestWrittenAt) < refreshInterval {
 		return s.measureBacklog(ctx)
 	}
 	if s.health.Alarm {
-		if now, err := s.Inspect(ctx); err == nil {
-			s.health = now
+		if health, err := s.Inspect(ctx); err == nil {
+			s.health = health
 		}
 	}
 	s.lastRoundAcks = 0
@@ -313,8 +313,8 @@ func (s *session) nextRound() []*message {
 	return slices.Clone(s.held[:n])
 }
 
-// acknowledge adds the messages that the destination has accepted to the source's transaction.
-func (s *session) acknowledge(round []*message) {
+// ackAccepted adds the messages that the destination has accepted to the source's transaction.
+func (s *session) ackAccepted(round []*message) {
 	s.lastRoundAcks = 0
 	for _, m := range round {
 		if m.accepted {
@@ -325,32 +325,32 @@ func (s *session) acknowledge(round []*message) {
 		}
 	}
 	s.held = slices.DeleteFunc(s.held, func(m *message) bool { return m.accepted && slices.Contains(round, m) })
-	s.moved += uint64(s.lastRoundAcks)
+	s.movedCount += uint64(s.lastRoundAcks)
 }
 
 // writeManifest records in the ledger the unacknowledged messages, and the messages that are about to be sent
 // to RabbitMQ.
 func (s *session) writeManifest(ctx context.Context, sending []*message) error {
-	s.writtenAt = time.Now()
+	s.manifestWrittenAt = time.Now()
 	if s.health.Alarm {
 		// During an alarm, a publish would block the connection, so only clear the ledger. The next session
 		// then finds no manifest, and counts one round as in doubt.
 		return s.ledger.clear(ctx)
 	}
-	m := manifest{open: slices.Clone(s.recovered), header: header{
+	m := manifest{unacked: slices.Clone(s.recovered), header: header{
 		Direction: s.direction, Refusing: s.remoteRules.Bounded || s.remoteQueueNacked, Relayed: s.health.Relayed, Leader: s.health.Leader,
-		WrittenMs: s.writtenAt.UnixMilli(), Moved: s.moved, Recent: uint32(s.lastRoundAcks),
+		WrittenMs: s.manifestWrittenAt.UnixMilli(), Moved: s.movedCount, Recent: uint32(s.lastRoundAcks),
 	}}
 	for _, held := range s.held {
 		if held.inManifest {
-			m.open = append(m.open, held.entry)
+			m.unacked = append(m.unacked, held.entry)
 		}
 	}
 	if len(sending) > 0 {
-		m.length = s.length
+		m.queueLength = s.queueLength
 	}
 	for _, next := range sending {
-		m.sending, m.Expiring = append(m.sending, next.entry), m.Expiring || next.expires()
+		m.sending, m.Expiring = append(m.sending, next.entry), m.Expiring || next.hasTTL()
 	}
 	return s.ledger.write(ctx, m)
 }
@@ -375,7 +375,7 @@ func (s *session) backOff(ctx context.Context, directionChanged bool) error {
 	case waited > refusalWait && s.direction == Inward && s.remoteRules.Deliveries >= 0 && s.held[0].failures+1 >= s.remoteRules.Deliveries:
 		return errors.Join(ErrDeliveryLimit, s.lastRefusal, withStepTimeout(ctx, s.releaseHeld))
 	default:
-		return pause(ctx, min(waited+linger, tick))
+		return sleep(ctx, min(waited+linger, pollInterval))
 	}
 }
 
@@ -415,12 +415,12 @@ func (s *session) closeLocal() {
 
 func (s *session) reportProgress(forwarded int) {
 	p := Progress{
-		Direction: s.direction, Moved: s.moved, Forwarded: forwarded, Pending: len(s.held),
+		Direction: s.direction, Moved: s.movedCount, Forwarded: forwarded, Pending: len(s.held),
 		Backlog: s.consumer.backlog, Rate: s.consumer.drainRate,
 		ExactlyOnce: !s.health.Alarm && !s.health.Relayed && (s.direction == Inward || !s.remoteRules.Bounded),
 	}
 	if len(s.held) > 0 {
-		p.Oldest = s.held[0].received
+		p.Oldest = s.held[0].receivedAt
 	}
 	if reason := cmp.Or(s.lastRefusal, s.consumeErr); reason != nil {
 		p.Blocked = reason.Error()
@@ -428,7 +428,7 @@ func (s *session) reportProgress(forwarded int) {
 	s.Report(p)
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

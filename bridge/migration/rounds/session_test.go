@@ -410,7 +410,7 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFilledModel(Outward)
-		stale := manifest{header: header{Direction: Outward}, open: make([]entry, recoveredMax)}
+		stale := manifest{header: header{Direction: Outward}, unacked: make([]entry, recoveredMax)}
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
 		w.onStep = func() {
 			if w.faults == nil && len(w.rabbit.ready) > 0 {
@@ -543,7 +543,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 			}
 			w.onStep = func() {
 				if w.steps%roundMax == 0 {
-					time.Sleep(tick)
+					time.Sleep(pollInterval)
 				}
 			}
 			w.move(t, then)
