@@ -36,8 +36,8 @@ func Links(v *meta.View) (all []bridge.Link) {
 	return all
 }
 
-// Former returns a link whose purpose is to remove the resources listed in the record of a deleted link. It
-// returns nil if there is no such link.
+// CleanupLink returns a link whose purpose is to remove the resources listed in the record of a deleted link.
+// It returns nil if there is no such link.
 func Former(record *meta.Link) *bridge.Link {
 	if record.ID.Kind == string(bridge.Shovel) {
 		return shovel.Former(record)

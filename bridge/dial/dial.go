@@ -44,7 +44,7 @@ type Dialer struct {
 	serial atomic.Uint64 // the last client.Config.Serial; a link uses one Dialer throughout an epoch
 }
 
-// As identifies the link that connects.
+// Identity identifies the link that connects.
 type As struct {
 	User string // see bridge.Link.User
 	Name string // the connection name that the broker displays

@@ -24,7 +24,7 @@ type bindings struct {
 	localExchange *meta.Exchange // as of the last update
 	sentByID      map[string]*sentBinding
 
-	hasBindings  atomic.Bool   // sent is not empty
+	hasBindings  atomic.Bool   // sentByID is not empty
 	sawMaskedBCC atomic.Bool   // a message has arrived with BCC keys, which the upstream masks by the bindings
 	bindingsLost chan struct{} // closed when a message shows that the upstream has lost the link's bindings
 }

@@ -17,7 +17,7 @@ type controlConn struct {
 	primary      *pump.Ends
 	secondary    *pump.Ends // has no destination
 	cancel       context.CancelFunc
-	dialFailedAt time.Time // the end of the last failed dial
+	dialFailedAt time.Time
 }
 
 // chooseEnds returns the connections to use for the next requests. It falls back to the primary ones if the

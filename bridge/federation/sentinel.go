@@ -34,7 +34,7 @@ func declareSentinel(ctx context.Context, c *client.Conn, queue, exchange string
 	return err == nil, err
 }
 
-// checkExchanges fails if the relay or the sentinel is gone. If the link has no sentinel, check also sends all
+// checkExchanges fails if the relay or the sentinel is gone. If the link has no sentinel, it also sends all
 // bindings again.
 func (l *exchangeLink) checkExchanges(ctx context.Context, c *client.Conn, bs *bindings) error {
 	if !bs.hasSentinel {

@@ -126,8 +126,8 @@ func (o Object) Boolean(key string, fallback bool) bool {
 	return b
 }
 
-// Number returns the key's value, which must be between least and most, and reports whether it is present and
-// valid.
+// Number returns the key's value, which must be between minValue and maxValue, and reports whether it is
+// present and valid.
 func (o Object) Number(key string, minValue, maxValue int64) (float64, bool) {
 	v, ok := o.Take(key)
 	if !ok {
@@ -142,7 +142,7 @@ func (o Object) Number(key string, minValue, maxValue int64) (float64, bool) {
 	return n, true
 }
 
-// Integer is Number for a whole number.
+// Integer is like Number, but also records an error if the value has a fractional part.
 func (o Object) Integer(key string, minValue, maxValue int64) (int64, bool) {
 	n, ok := o.Number(key, minValue, maxValue)
 	if n != math.Trunc(n) {

@@ -35,7 +35,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 		}
 		conn.Close()
 	}
-	if lastErr != nil { // The address that failed may be that of the right node, so report the failure. If the queues are on different nodes, however, no node is right, and a relayed connection is the only option.
+	if lastErr != nil { // The address that failed may be that of the right node, so report the error unless no single node hosts both queues.
 		if shared, err := l.placement(ctx).areOnSameNode(l.key.name, l.ledgerName()); shared || err != nil {
 			return nil, false, lastErr
 		}
@@ -87,8 +87,8 @@ func (l queueLink) placement(ctx context.Context) placement {
 }
 
 // isOnConnNode reports whether the classic queues are on the node of the connection that change uses. A load
-// balancer may hide which node that is, so isOnConnNode declares an exclusive probe queue, which RabbitMQ always
-// places on the connection's node.
+// balancer may hide which node that is, so it declares an exclusive probe queue, which RabbitMQ always places
+// on the connection's node.
 func (p placement) isOnConnNode(change func(mq.Op) error) (bool, error) {
 	probe := rounds.Prefix + "probe." + rand.Text()
 	if err := change(mq.QueueDeclare{Name: probe, Exclusive: true, Args: mq.Table{{Key: "x-queue-type", Value: "classic"}}}); err != nil {

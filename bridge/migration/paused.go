@@ -157,8 +157,8 @@ func (l pausedLink) setRunningOp(running bool) meta.Op {
 }
 
 // hasFixedStart reports whether the shovel will forward all messages that reach its stream from now on,
-// however late it starts. stored is true if storeStartOffset has succeeded. That proves nothing for a malformed
-// shovel, for which storeStartOffset does nothing.
+// however late it starts. startStored is true if storeStartOffset has succeeded. That proves nothing for a
+// malformed shovel, for which storeStartOffset does nothing.
 func (l pausedLink) hasFixedStart(v *meta.View, startStored bool) bool {
 	_, checkErr := shovel.Check("", "", []byte(l.parameter().Value))
 	return l.sourceQueue().isStream(v) && (l.hasNewerSource(v) || startStored && checkErr == nil)

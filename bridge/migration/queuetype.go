@@ -22,8 +22,8 @@ const (
 	neverMatches = "a^"
 )
 
-// findQueueOfOtherType returns a classic or quorum queue among all to which Warren may apply p although its
-// kind differs from only.
+// findQueueOfOtherType returns a classic or quorum queue among targets to which Warren may apply p although
+// its kind differs from onlyType.
 func findQueueOfOtherType(p meta.Policy, onlyType string, targets []policy.Target) (_ policy.Target, ok bool) {
 	if onlyType != "" {
 		for _, t := range policy.Warren.MatchingTargets(p, targets) {

@@ -167,8 +167,8 @@ func (s *Service) Back(ctx context.Context, selection api.MigrationSelection) (r
 	return result, err
 }
 
-// setSide gives the selected queues the Side and Returning values of to, and returns notes for the operator.
-// broker is the display name of that side.
+// setSide gives the selected queues the Side and Returning values of target, and returns notes for the
+// operator. broker is the display name of that side.
 func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selection api.MigrationSelection, target queueRecord, broker string) ([]string, error) {
 	selected := slices.DeleteFunc(recordsOf(v), func(r queueRecord) bool {
 		return selection.VHost != "" && r.stored.VHost != selection.VHost || len(selection.Queues) > 0 && !slices.Contains(selection.Queues, r.Queue)

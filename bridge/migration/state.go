@@ -35,7 +35,7 @@ type state struct {
 	Source api.MigrationSource `json:"source"`
 	// OwnUsers existed only in this cluster at the start. They are not exported to RabbitMQ.
 	OwnUsers []string `json:"own_users,omitempty"`
-	// Stop, if set, asks all links to stop gracefully. Each link reports the value once it has stopped.
+	// StopToken, if set, asks all links to stop gracefully. Each link reports the value once it has stopped.
 	Stop string `json:"stop,omitempty"`
 	// Finished is set once the links have stopped permanently and the paused links are being started.
 	Finished bool `json:"finished,omitempty"`
@@ -87,7 +87,7 @@ type queueRecord struct {
 	// Returning keeps Side at RabbitMQ after "warren migrate back", until the queue's consumers have moved
 	// there.
 	Returning bool `json:"returning,omitempty"`
-	// Lacks names, for each broker, a part of the queue's dead-letter route that the broker lacked at the
+	// RouteGaps names, for each broker, a part of the queue's dead-letter route that the broker lacked at the
 	// last poll.
 	Lacks routeGaps `json:"lacks,omitzero"`
 	// Shovel names a RabbitMQ shovel that read the queue at the last poll, and that needs each message's

@@ -19,8 +19,8 @@ type backlog struct {
 	ch             *client.Channel // used only by the goroutine that polls
 	polling        bool
 	hasPolled      bool
-	forbidden      bool  // the user may not inspect the queue
-	ticksSincePoll int   // ticks since the last poll
+	forbidden      bool // the user may not inspect the queue
+	ticksSincePoll int
 	sawDeliveries  bool  // messages have arrived since the last poll
 	messages       int64 // -1 if unknown
 	// drained is set if two consecutive polls found the queue empty, no message arrived between them, and the

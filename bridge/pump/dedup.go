@@ -38,7 +38,7 @@ type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty if the source provides message identities
 
-	fenceRound     uint32 // see mq.Evidence; 0 if the destination does not support it
+	fenceRound     uint32 // counts the confirmations of the host (see retryNacked); 0 if the destination does not support mq.Evidence
 	checksums      bool   // send checksums; set only if every node that may host the link later sends them too
 	confirmingHost bool   // a call of Host.Confirm is running
 
@@ -142,10 +142,10 @@ func dedupValue(c mq.Content, name string) (value any, ok bool) {
 }
 
 // retryNacked publishes the nacked messages again. A nack does not reveal whether the queue is full or has
-// fenced off the link. After several nacks, the pump therefore confirms that this node still hosts the link,
-// and increments the round. That lets it pass a fence set by a host that was lost when the cluster was
-// restored from a backup. The pump publishes nothing during the confirmation, because all nacks must precede
-// it.
+// fenced off the link, that is, has seen a later epoch. After several nacks, the pump therefore confirms that
+// this node still hosts the link, and increments fenceRound. That lets it pass a fence set by a host that was
+// lost when the cluster was restored from a backup. The pump publishes nothing during the confirmation,
+// because all nacks must precede it.
 func (p *pump) retryNacked() {
 	if p.dedup.fenceRound == 0 || p.destination.backoff < hostConfirmBackoff {
 		p.requeueNacked()

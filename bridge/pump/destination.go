@@ -31,7 +31,7 @@ type destination struct {
 	sawReturn   bool // a message was returned as unroutable, so later confirms do not prove delivery
 	hasAccepted bool // the destination has accepted a message in this run
 
-	unreportedAccepted, unreportedInDoubt uint64 // messages accepted since the last report
+	unreportedAccepted, unreportedInDoubt uint64 // counted since the last report
 }
 
 func destinationError(err error) error {

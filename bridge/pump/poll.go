@@ -35,9 +35,9 @@ func (p *pump) getMessage() {
 	})
 }
 
-// IsAutoDelete reports whether an existing queue is auto-delete, and whether the broker refused the
-// declaration guess. AMQP reveals the flag only by refusing a declaration that differs: brokers compare
-// durable, auto-delete and the arguments, in that order. If the user may not declare the queue, it counts as
+// IsAutoDelete reports whether an existing queue is auto-delete, and whether the broker refused the given
+// declaration. AMQP reveals the flag only by refusing a declaration that differs: brokers compare durable,
+// auto-delete and the arguments, in that order. If the user may not declare the queue, it counts as
 // auto-delete, because consuming from it could then destroy it.
 func IsAutoDelete(ctx context.Context, c *client.Conn, declaration mq.QueueDeclare) (autoDelete, refused bool, _ error) {
 	differsIn := func(err error, property string) bool {

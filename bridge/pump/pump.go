@@ -64,7 +64,6 @@ func Run(ctx context.Context, h bridge.Host, ends *Ends, cfg Config) error {
 	return err
 }
 
-// openChannels sets up the channels.
 func (p *pump) openChannels(ctx context.Context) (err error) {
 	p.source.active, p.destination.window, p.backlog.messages = p.Active == nil, 1, -1
 	if p.destination.ch, err = p.ends.Destination.Channel(ctx); err == nil {

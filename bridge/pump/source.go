@@ -15,7 +15,7 @@ import (
 // source is the state of the consuming channel.
 type source struct {
 	ch                 *client.Channel
-	requestInFlight    bool // a request awaits its response
+	requestInFlight    bool
 	transactional      bool // acknowledgements take effect at a commit
 	active             bool // the pump is not paused
 	consuming          bool
@@ -149,7 +149,7 @@ func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
 	return p.source.holdErr != nil
 }
 
-// sendAcks acknowledges the deliveries that are marked as released.
+// sendAcks acknowledges the deliveries that are marked as ackable.
 func (p *pump) sendAcks() {
 	s := &p.source
 	if s.transactional && s.requestInFlight {
@@ -164,9 +164,9 @@ func (p *pump) sendAcks() {
 	}
 }
 
-// ackDeliveries acknowledges the leading run of released deliveries with one frame. If all is set and
-// deduplication is off, it also acknowledges the released deliveries that follow an unreleased one. It
-// returns the number of acknowledged deliveries.
+// ackDeliveries acknowledges the leading run of ackable deliveries with one frame. If outOfOrder is set and
+// deduplication is off, it also acknowledges the ackable deliveries behind that run. It returns the number of
+// acknowledged deliveries.
 func (p *pump) ackDeliveries(outOfOrder bool) (n int) {
 	n, last := p.takePrefix()
 	if n > 0 {

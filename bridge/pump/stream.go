@@ -38,7 +38,7 @@ func (c *Config) consumerArgs(view *meta.View, source *client.Conn) mq.Table {
 	tracking, hasTrackingArg := args.Get(mq.StreamTrackingArg)
 	tracksByTag := tracking == true || tracking == "true"
 	if tracksByTag && !c.Buffer {
-		name = cmp.Or(c.Tag, name) // Tag is empty when the arguments are for Inspection
+		name = cmp.Or(c.Tag, name) // Tag is empty when the arguments are for PassiveDeclare
 	}
 	if c.Buffer || c.Resumed && (tracksByTag || !hasTrackingArg) { // a vhost's default queue type can make a buffer a stream
 		args = slices.DeleteFunc(args, func(f mq.Field) bool {
@@ -58,8 +58,8 @@ func (c *Config) streamStart() (start any, ok bool) {
 	return c.Args.Get(mq.StreamOffsetHeader)
 }
 
-// Inspection returns the passive declaration of the source queue. If that queue is a Warren stream, the reply
-// counts only the messages that the link has yet to forward.
+// PassiveDeclare returns the passive declaration of the source queue. If that queue is a Warren stream, the
+// reply counts only the messages that the link has yet to forward.
 func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
 	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
 	if source.Extended() {

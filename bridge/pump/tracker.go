@@ -15,7 +15,7 @@ type entry struct {
 	publishing     client.Publishing
 	lease          client.Lease // the memory that the message holds while it is pending
 	maybeDuplicate bool         // the destination may already have a copy
-	ackable        bool         // it may be acknowledged
+	ackable        bool         // it may be acknowledged at the source
 }
 
 func (e *entry) dropContent() {
@@ -24,15 +24,15 @@ func (e *entry) dropContent() {
 }
 
 // tracker follows each delivery along two independent paths: to the destination's confirm, and to the
-// acknowledgement at the source. A pending message is in exactly one of waiting, sent and refused.
+// acknowledgement at the source. A pending message is in exactly one of waiting, sent and nacked.
 type tracker struct {
 	waiting []*entry // not yet published, by tag
 	sent    []*entry // by publish sequence number; nil once confirmed or nacked
-	nacked  []*entry // nacked
+	nacked  []*entry // awaiting a retry
 	unacked []*entry // ordered by tag; excludes the prefix
 
-	// The prefix is the leading run of released deliveries. Only their count and their last tag are kept
-	// while they await a commit.
+	// The prefix is the leading run of ackable deliveries. Only their count and their last tag are kept while
+	// they await a commit.
 	prefixCount int
 	prefixTag   uint64
 
@@ -46,8 +46,8 @@ func (l *tracker) enqueue(e *entry) {
 	l.trackUnacked(e)
 }
 
-// trackUnacked appends a delivery to unacked only. Callers other than add use it for deliveries that are not to be
-// published.
+// trackUnacked appends a delivery to unacked only. Callers other than enqueue use it for deliveries that are
+// not to be published.
 func (l *tracker) trackUnacked(e *entry) { l.unacked = append(l.unacked, e) }
 
 func (l *tracker) pendingCount() int { return len(l.waiting) + l.inFlight + len(l.nacked) }
@@ -117,13 +117,13 @@ func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, in
 	return accepted, inDoubt
 }
 
-// requeueNacked puts the refused messages back in front of the waiting ones.
+// requeueNacked puts the nacked messages back in front of the waiting ones.
 func (l *tracker) requeueNacked() {
 	slices.SortFunc(l.nacked, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
 	l.waiting, l.nacked = append(l.nacked, l.waiting...), nil
 }
 
-// extendPrefix moves the released deliveries at the front of unacked into the prefix.
+// extendPrefix moves the ackable deliveries at the front of unacked into the prefix.
 func (l *tracker) extendPrefix() {
 	for len(l.unacked) > 0 && l.unacked[0].ackable {
 		l.prefixCount, l.prefixTag = l.prefixCount+1, l.unacked[0].tag
@@ -131,14 +131,14 @@ func (l *tracker) extendPrefix() {
 	}
 }
 
-// takePrefix removes the released deliveries at the front. It returns their number and last tag.
+// takePrefix removes the ackable deliveries at the front. It returns their number and last tag.
 func (l *tracker) takePrefix() (n int, last uint64) {
 	l.extendPrefix()
 	n, l.prefixCount = l.prefixCount, 0
 	return n, l.prefixTag
 }
 
-// takeAckable removes all released deliveries, and returns their tags.
+// takeAckable removes all ackable deliveries, and returns their tags.
 func (l *tracker) takeAckable() (tags []uint64) {
 	l.unacked = slices.DeleteFunc(l.unacked, func(e *entry) bool {
 		if e.ackable {

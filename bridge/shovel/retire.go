@@ -34,7 +34,8 @@ const (
 // again.
 var errRetire = errors.New("a former queue can be retired")
 
-// forwardError is a failure to forward a buffer's messages. Unlike other errors from retire, it ends the run.
+// forwardError is a failure to forward a buffer's messages. Unlike other errors from retireBuffer, it ends
+// the run.
 type forwardError struct{ error }
 
 // inheritBuffer adopts the buffer that a deleted shovel of the same name has left, as a former buffer to
@@ -234,7 +235,7 @@ func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
 	return err
 }
 
-// Former returns the link that cleans up after a deleted shovel, or nil if its record names no buffer.
+// CleanupLink returns the link that cleans up after a deleted shovel, or nil if its record names no buffer.
 func Former(record *meta.Link) *bridge.Link {
 	st, err := decodeState([]byte(record.State))
 	if err != nil || len(st.Former) == 0 {

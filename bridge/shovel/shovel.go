@@ -82,7 +82,7 @@ func newLink(p *meta.Parameter) bridge.Link {
 	link.Run, link.ReconnectDelay = s.run, d.reconnectDelay
 	if d.source.exchange != nil {
 		// Remove is used only if the link's record names no buffer, which is the case below
-		// meta.LevelRefusals. Otherwise Former provides the clean-up.
+		// meta.LevelRefusals. Otherwise CleanupLink provides the clean-up.
 		link.Remove = func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, []*buffer{s.buffer(h)}) }
 	}
 	for _, e := range []*end{&d.destination, &d.source} {

@@ -35,7 +35,8 @@ func (s *shovel) needsStartOffset(h bridge.Host, st *state) bool {
 	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
-// storeStartOffsetEarly pins the start offset before the shovel connects to its destination, which may be down.
+// storeStartOffsetEarly stores the start offset before the shovel connects to its destination, which may be
+// down.
 func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *state) error {
 	if !s.needsStartOffset(h, st) {
 		return nil

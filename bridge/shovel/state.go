@@ -16,13 +16,13 @@ import (
 
 // state is what a shovel keeps across restarts and failovers. It is stored in the metadata as JSON.
 type state struct {
-	// Terms is a hash of the settings from which Remaining and Deadline were computed. Both are reset when
-	// those settings change.
+	// LimitsHash is a hash of the settings from which Remaining and Deadline were computed. Both are reset
+	// when those settings change.
 	Terms     string    `json:"terms"`
-	Remaining int64     `json:"remaining"` // a count, or one of the constants never and deleteAfterQueueLength
+	Remaining int64     `json:"remaining"` // a count, deleteNever or deleteAfterQueueLength
 	Deadline  time.Time `json:"deadline,omitzero"`
-	// Started is the sourceHash of the latest src-queue that has stored the shovel's start offset. It is set
-	// from meta.LevelStreams on.
+	// StartedSourceHash is the sourceHash of the latest src-queue that has stored the shovel's start offset.
+	// It is set from meta.LevelStreams on.
 	Started string `json:"started,omitempty"`
 
 	Buffer *buffer   `json:"buffer,omitempty"` // the buffer of the latest definition that has reached its source
@@ -51,7 +51,7 @@ func decodeState(stored []byte) (*state, error) {
 	return st, nil
 }
 
-// setBuffer makes b the current buffer, and moves the previous one to Former.
+// setBuffer makes b the current buffer, and moves the previous one to FormerBuffers.
 func (st *state) setBuffer(b *buffer) {
 	if st.Buffer != nil {
 		st.Former = append(st.Former, st.Buffer)

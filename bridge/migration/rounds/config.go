@@ -27,7 +27,7 @@ type Config struct {
 	Queue string
 	// Ledger names the link's queue at RabbitMQ, and Exchange the exchange that routes to Ledger and Queue.
 	Ledger, Exchange string
-	// Remote connects to RabbitMQ, and Local to this cluster.
+	// OpenRemote connects to RabbitMQ, and OpenLocal to this cluster.
 	Remote, Local func(context.Context) (Channel, error)
 	// Window and Epoch are the arguments of Channel.Deduplicate.
 	Window, Epoch uint64
@@ -37,13 +37,13 @@ type Config struct {
 	// AllowsUserID reports whether RabbitMQ accepts a user_id from the link.
 	AllowsUserID func(userID string) bool
 
-	// Wanted returns the direction in which the link should currently move messages.
+	// WantedDirection returns the direction in which the link should currently move messages.
 	Wanted func() Direction
-	// Inspect queries RabbitMQ's management API.
+	// QueryHealth queries RabbitMQ's management API.
 	Inspect func(context.Context) (Health, error)
-	// StartedBefore is true if an earlier session of this link has called Record, on any node.
+	// StartedBefore is true if an earlier session of this link has called RecordInDoubt, on any node.
 	StartedBefore bool
-	// Record durably adds to the number of messages that may have arrived twice.
+	// RecordInDoubt durably adds to the number of messages that may have arrived twice.
 	Record func(ctx context.Context, inDoubt int) error
 	// Report receives the link's progress.
 	Report func(Progress)

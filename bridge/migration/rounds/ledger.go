@@ -38,10 +38,10 @@ type ledger struct {
 	onQueueDelivery func(client.Delivery)
 	confirms        []client.Confirm
 
-	tags                []uint64   // delivery tags of the messages received from the ledger
-	latestManifest      mq.Content // the latest manifest
-	latestManifestIndex int        // the index of that manifest in tags
-	manifestsReceived   int        // since open or the latest write
+	tags                []uint64 // delivery tags of the messages received from the ledger
+	latestManifest      mq.Content
+	latestManifestIndex int // the index of latestManifest in tags
+	manifestsReceived   int // since open or the latest write
 }
 
 // DeclareLedger returns the declaration of a ledger.

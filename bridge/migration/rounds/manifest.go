@@ -72,12 +72,12 @@ func parseManifest(b []byte) (*manifest, error) {
 	return m, err
 }
 
-// trustedEntries interprets m after an interruption. It returns the entries that can be trusted, and the number of
-// other messages that may arrive twice. receipts is the number of receipts that follow m in the ledger.
-// identities is true if the broker gives each message a unique identity.
+// trustedEntries interprets m after an interruption. It returns the entries that can be trusted, and the
+// number of other messages that may arrive twice. receipts is the number of receipts that follow m in the
+// ledger. hasIdentities is true if the broker gives each message a unique identity.
 //
 // The ledger and the migrated queue change atomically only if they are on one node, and that node has kept
-// running. Trusting a wrong entry would lose a message, so in case of doubt recover risks a duplicate
+// running. Trusting a wrong entry would lose a message, so in case of doubt the method risks a duplicate
 // instead.
 func (m *manifest) trustedEntries(receipts int, health Health, hasIdentities bool) (trusted []entry, inDoubt int) {
 	ledgerReliable := !m.unreliable && !m.Relayed && !health.Relayed && health.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin

@@ -28,7 +28,7 @@ type message struct {
 	failures    int64 // deliveries that the source has counted towards its limit
 	receivedAt  time.Time
 
-	inManifest bool   // manifests include its entry in manifest.open
+	inManifest bool   // manifests include its entry in manifest.unacked
 	number     uint64 // client.Publishing.Number of an inward message; 0 before its first publish
 	seq        uint64 // sequence number of the publish that awaits its confirm, or 0
 	accepted   bool   // the destination has accepted it

@@ -40,7 +40,7 @@ func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int)
 	return nil
 }
 
-// readQueueLength reads the length of RabbitMQ's queue into s.length, for the next manifest.
+// readQueueLength reads the length of RabbitMQ's queue into s.queueLength, for the next manifest.
 func (s *session) readQueueLength(ctx context.Context) error {
 	if s.queueLength = nil; s.ledger.Extended() { // not needed: a Warren node retries a publish until the queue has it
 		return nil

@@ -15,16 +15,16 @@ const rulesMaxAge = 5 * time.Second
 
 // Rules describes how a queue may discard messages. A negative number means no limit.
 type Rules struct {
-	// Length and Bytes are the limits beyond which the queue drops or dead-letters messages.
+	// MaxLength and MaxBytes are the limits beyond which the queue drops or dead-letters messages.
 	Length, Bytes int64
 	// Bounded is set if RabbitMQ's queue may refuse messages when it is full.
 	Bounded bool
-	// CountsProperties is set if Bytes covers the properties of messages as well as their bodies.
+	// CountsProperties is set if MaxBytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64
-	// DeadLetters describes the route of the queue's dead letters; "" if it has none.
+	// DeadLetterRoute describes the route of the queue's dead letters; "" if it has none.
 	DeadLetters string
-	// Deliveries is the delivery limit, if a link's lost connection counts towards it.
+	// DeliveryLimit is the queue's delivery limit, if a link's lost connection counts towards it.
 	Deliveries int64
 	// DelayMs is the longest that a message waits before it is delivered again.
 	DelayMs int64

@@ -60,9 +60,9 @@ type session struct {
 	held              []*message
 	lastNumber        uint64 // the latest message.number that was assigned
 	movedCount        uint64
-	lastRoundAcks     int // messages acknowledged in the latest round; stored as header.Recent
+	lastRoundAcks     int // messages acknowledged in the latest round; stored in the manifest
 	manifestWrittenAt time.Time
-	queueLength       *int64 // the length of RabbitMQ's queue before the current round; see manifest.length
+	queueLength       *int64 // the length of RabbitMQ's queue before the current round; see manifest.queueLength
 	// lastRefusal is why the destination did not accept the whole latest round, or nil. refusedSince is when
 	// the consecutive refusals began.
 	lastRefusal  error
@@ -73,8 +73,8 @@ type session struct {
 }
 
 // Run moves messages in one direction. If an earlier session left a round incomplete, Run first completes it,
-// in that round's direction. Run returns nil once cfg.Wanted returns another direction and the session holds
-// no message.
+// in that round's direction. Run returns nil once cfg.WantedDirection returns another direction and the
+// session holds no message.
 func Run(ctx context.Context, cfg Config) error {
 	workCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -180,8 +180,8 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 
 // runRound receives messages and moves one round. It reports whether the session is complete.
 func (s *session) runRound(ctx context.Context) (done bool, err error) {
-	// Add at most one tick to redeliveryWaited, because the link receives no messages during a slow exchange
-	// with a broker.
+	// Add at most one pollInterval to redeliveryWaited, because the link receives no messages during a slow
+	// exchange with a broker.
 	defer func(start time.Time) { s.redeliveryWaited += min(time.Since(start), pollInterval) }(time.Now())
 	directionChanged := s.Wanted() != s.direction
 	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.doPeriodicWork(ctx, directionChanged) }); err != nil {
