@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	user = 999
-	// paths lists the fixed data paths. It repeats those of volumes.roots in cmd/warren/container.
-	paths = `/var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
+	nodeUID = 999
+	// dataPaths lists the fixed data paths. It repeats those of volumes.roots in cmd/warren/container.
+	dataPaths = `/var/lib/warren /var/lib/rabbitmq /var/lib/rabbitmq/mnesia
 		/bitnami /bitnami/rabbitmq /bitnami/rabbitmq/mnesia /opt/bitnami/rabbitmq/.rabbitmq/mnesia`
 )
 
 func main() {
-	if len(os.Args) > 1 || os.Getuid() != user {
+	if len(os.Args) > 1 || os.Getuid() != nodeUID {
 		println("only user 999 may run this program, and without arguments")
 		os.Exit(2)
 	}
-	for path := range strings.FieldsSeq(paths) {
+	for path := range strings.FieldsSeq(dataPaths) {
 		if err := chownMount(path); err != nil && !errors.Is(err, syscall.ENOENT) {
 			println(path + ": " + err.Error())
 		}
@@ -64,7 +64,7 @@ func chownMount(path string) error {
 			return errors.New("not empty")
 		}
 	}
-	if err := syscall.Fchown(fd, user, -1); err != nil {
+	if err := syscall.Fchown(fd, nodeUID, -1); err != nil {
 		return os.NewSyscallError("chown", err)
 	}
 	_, err = os.Stdout.WriteString(path + "\n")

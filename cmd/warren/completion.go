@@ -32,19 +32,19 @@ func completionCommand(root *cobra.Command) *cobra.Command {
 		"powershell": selectGenerator(root.GenPowerShellCompletionWithDesc, root.GenPowerShellCompletion),
 	} {
 		sub := &cobra.Command{Use: shell, Short: "Print the script for " + shell, Args: cobra.NoArgs, ValidArgsFunction: cobra.NoFileCompletions}
-		plain := sub.Flags().Bool("no-descriptions", false, "complete names without showing their descriptions")
-		sub.RunE = func(c *cobra.Command, _ []string) error { return write(c.OutOrStdout(), !*plain) }
+		noDescriptions := sub.Flags().Bool("no-descriptions", false, "complete names without showing their descriptions")
+		sub.RunE = func(c *cobra.Command, _ []string) error { return write(c.OutOrStdout(), !*noDescriptions) }
 		c.AddCommand(sub)
 	}
 	return c
 }
 
 // selectGenerator combines Cobra's two generators for a shell: with and without descriptions.
-func selectGenerator(described, plain func(io.Writer) error) func(io.Writer, bool) error {
+func selectGenerator(withDescriptions, withoutDescriptions func(io.Writer) error) func(io.Writer, bool) error {
 	return func(out io.Writer, descriptions bool) error {
 		if descriptions {
-			return described(out)
+			return withDescriptions(out)
 		}
-		return plain(out)
+		return withoutDescriptions(out)
 	}
 }

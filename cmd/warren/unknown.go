@@ -25,8 +25,8 @@ func rejectUnknown(c *cobra.Command) {
 		if len(args) == 0 {
 			return c.Help()
 		}
-		if meant := suggestCommand(c, args[0]); meant != "" {
-			return fmt.Errorf("unknown command %q. Did you mean %q?", args[0], c.CommandPath()+" "+meant)
+		if suggestion := suggestCommand(c, args[0]); suggestion != "" {
+			return fmt.Errorf("unknown command %q. Did you mean %q?", args[0], c.CommandPath()+" "+suggestion)
 		}
 		return fmt.Errorf("unknown command %q. Run \"%s --help\" for a list of commands", args[0], c.CommandPath())
 	}
@@ -39,10 +39,10 @@ func rejectUnknown(c *cobra.Command) {
 // root, the candidates include the commands of ctl.
 func suggestCommand(c *cobra.Command, word string) string {
 	word = strings.ReplaceAll(strings.ToLower(word), "-", "_")
-	best, fewest := "", min(2, (len(word)+1)/2)+1
+	best, bestDistance := "", min(2, (len(word)+1)/2)+1
 	consider := func(name, line string) {
-		if edits := typo.Edits(word, name); edits < fewest {
-			best, fewest = line, edits
+		if edits := typo.Edits(word, name); edits < bestDistance {
+			best, bestDistance = line, edits
 		}
 	}
 	for _, sub := range c.Commands() {
@@ -59,8 +59,8 @@ func suggestCommand(c *cobra.Command, word string) string {
 	if compat.Instead(word) != "" {
 		return "ctl " + word
 	}
-	for _, known := range slices.Concat(command.All(), diagnostics.All(), compat.All()) {
-		consider(known.Name, "ctl "+known.Name)
+	for _, candidate := range slices.Concat(command.All(), diagnostics.All(), compat.All()) {
+		consider(candidate.Name, "ctl "+candidate.Name)
 	}
 	return best
 }

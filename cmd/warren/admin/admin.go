@@ -39,37 +39,37 @@ func Command() *cobra.Command {
 }
 
 func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
-	l, err := parse(args, os.Getenv)
+	l, err := parseCommandLine(args, os.Getenv)
 	if err != nil {
 		return err
 	}
 	if l.options["help"] != "" {
-		_, err := io.WriteString(out, help())
+		_, err := io.WriteString(out, helpText())
 		return err
 	}
-	body, err := l.body(in)
+	body, err := l.requestBody(in)
 	if err != nil {
 		return err
 	}
-	response, err := l.send(ctx, body)
+	response, err := l.sendRequest(ctx, body)
 	if err != nil {
 		return err
 	}
-	return l.show(out, response)
+	return l.printResult(out, response)
 }
 
-// send makes the request, and returns the body of a successful response.
-func (l *commandLine) send(ctx context.Context, body []byte) ([]byte, error) {
-	hc, err := l.client()
+// sendRequest makes the request, and returns the body of a successful response.
+func (l *commandLine) sendRequest(ctx context.Context, body []byte) ([]byte, error) {
+	hc, err := l.httpClient()
 	if err != nil {
 		return nil, err
 	}
 	defer hc.CloseIdleConnections()
-	method, path, err := l.route()
+	method, path, err := l.methodAndPath()
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, method, l.base()+"/api/"+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, l.baseURL()+"/api/"+path, bytes.NewReader(body))
 	if err != nil { // err is not returned, because it could quote a password
 		return nil, errors.New("the host, port or base URI is malformed")
 	}
@@ -93,8 +93,8 @@ func (l *commandLine) send(ctx context.Context, body []byte) ([]byte, error) {
 	return nil, fmt.Errorf("%s /api/%s: %s: %v", method, path, resp.Status, failure.Reason)
 }
 
-// base returns the URL without the /api suffix.
-func (l *commandLine) base() string {
+// baseURL returns the URL without the /api suffix.
+func (l *commandLine) baseURL() string {
 	scheme, port := "http://", "15672"
 	if l.options["ssl"] != "" {
 		scheme, port = "https://", "15671"
@@ -104,7 +104,7 @@ func (l *commandLine) base() string {
 	return strings.TrimSuffix(strings.TrimRight(strings.TrimRight(root, "/")+"/"+strings.Trim(l.options["path-prefix"], "/"), "/"), "/api")
 }
 
-func (l *commandLine) client() (*http.Client, error) {
+func (l *commandLine) httpClient() (*http.Client, error) {
 	timeout, err := time.ParseDuration(cmp.Or(l.options["timeout"], "120") + "s")
 	if err != nil {
 		return nil, errors.New("--timeout takes a number of seconds")

@@ -83,7 +83,7 @@ func (c command) hasField(field string) bool {
 	})
 }
 
-func help() string {
+func helpText() string {
 	text := `This is Warren's replacement for rabbitmqadmin. It supports only the commands below.
 
 Usage: rabbitmqadmin [OPTION ...] COMMAND [FIELD=VALUE ...]
@@ -103,17 +103,17 @@ Commands:
 	return text + list("Options that take a value", valueOptions) + list("Options without a value", switches) + "\n--format is one of: " + strings.ReplaceAll(formats, " ", ", ") + ".\n"
 }
 
-var placeholder = regexp.MustCompile(`\{\w+\}`)
+var placeholderPattern = regexp.MustCompile(`\{\w+\}`)
 
-// route returns the command's HTTP method, and its path with the placeholders filled in. It rejects an empty
+// methodAndPath returns the command's HTTP method, and its path with the placeholders filled in. It rejects an empty
 // name, because the path would then refer to another resource.
-func (l *commandLine) route() (method, path string, err error) {
+func (l *commandLine) methodAndPath() (method, path string, err error) {
 	method, path, _ = strings.Cut(l.command.route, " ")
 	if l.options["vhost"] == "" {
 		path = strings.TrimSuffix(path, "/{scope}")
 	}
-	path = placeholder.ReplaceAllStringFunc(path, func(found string) string {
-		name := strings.Trim(found, "{}")
+	path = placeholderPattern.ReplaceAllStringFunc(path, func(match string) string {
+		name := strings.Trim(match, "{}")
 		value := l.fields[name]
 		switch {
 		case name == "scope":
@@ -132,8 +132,8 @@ func (l *commandLine) route() (method, path string, err error) {
 	return method, path, err
 }
 
-// body returns the JSON of the fields that are not in the path, or the file to import.
-func (l *commandLine) body(in io.Reader) ([]byte, error) {
+// requestBody returns the JSON of the fields that are not in the path, or the file to import.
+func (l *commandLine) requestBody(in io.Reader) ([]byte, error) {
 	switch {
 	case strings.HasPrefix(l.command.route, "GET"), strings.HasPrefix(l.command.route, "DELETE"):
 		return nil, nil
@@ -182,12 +182,12 @@ func parseField(name, text string) (value any, err error) {
 		return value, nil
 	case "arguments", "properties", "definition":
 		var object map[string]any
-		if decode([]byte(text), &object) != nil || object == nil {
+		if decodeJSON([]byte(text), &object) != nil || object == nil {
 			return nil, fmt.Errorf("%s is not a JSON object", name)
 		}
 		return object, nil
 	case "priority", "count", "value", "reconnect_delay", "prefetch_count", "max_hops", "ttl", "message_ttl":
-		if decode([]byte(text), &value) != nil {
+		if decodeJSON([]byte(text), &value) != nil {
 			return nil, fmt.Errorf("%s is not a JSON value", name)
 		}
 		return value, nil

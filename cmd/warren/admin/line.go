@@ -38,26 +38,26 @@ func canonicalName(name string) string {
 
 func containsWord(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
 
-// split separates options from positional words. Every option except a switch takes a value.
-func split(args []string) (options []option, words []string, err error) {
+// splitArgs separates options from positional words. Every option except a switch takes a value.
+func splitArgs(args []string) (options []option, words []string, err error) {
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		if len(arg) < 2 || arg[0] != '-' {
 			words = append(words, arg)
 			continue
 		}
-		name, value, attached := arg[1:2], arg[2:], len(arg) > 2
+		name, value, hasValue := arg[1:2], arg[2:], len(arg) > 2
 		if name == "-" {
-			name, value, attached = strings.Cut(arg[2:], "=")
+			name, value, hasValue = strings.Cut(arg[2:], "=")
 		}
 		switch isSwitch := containsWord(switches+" tracing predeclared-source predeclared-destination", canonicalName(name)); {
-		case isSwitch && attached:
+		case isSwitch && hasValue:
 			return nil, nil, fmt.Errorf("the option %s takes no value", name)
 		case isSwitch:
 			value = "true"
-		case !attached && i+1 == len(args):
+		case !hasValue && i+1 == len(args):
 			return nil, nil, fmt.Errorf("the option %s is unknown or needs a value. %s", name, seeHelp)
-		case !attached:
+		case !hasValue:
 			i++
 			value = args[i]
 		}
@@ -66,8 +66,8 @@ func split(args []string) (options []option, words []string, err error) {
 	return options, words, nil
 }
 
-func parse(args []string, getenv func(string) string) (*commandLine, error) {
-	options, words, err := split(args)
+func parseCommandLine(args []string, getenv func(string) string) (*commandLine, error) {
+	options, words, err := splitArgs(args)
 	if err != nil {
 		return nil, err
 	}

@@ -34,14 +34,14 @@ func (c command) declaresLink() bool {
 
 // linkValue returns the parameter that the fields describe.
 func linkValue(fields map[string]any) map[string]any {
-	irregular := map[string]string{
+	specialKeys := map[string]string{
 		"ackmode": "ack-mode", "predeclared_source": "src-predeclared", "predeclared_destination": "dest-predeclared",
 		"queue_name": "queue", "exchange_name": "exchange", "ttl": "expires",
 	}
-	regular := strings.NewReplacer("source_", "src-", "destination_", "dest-", "_routing_", "-", "_", "-")
+	keyReplacer := strings.NewReplacer("source_", "src-", "destination_", "dest-", "_routing_", "-", "_", "-")
 	value := map[string]any{}
 	for name, v := range fields {
-		value[cmp.Or(irregular[name], regular.Replace(name))] = v
+		value[cmp.Or(specialKeys[name], keyReplacer.Replace(name))] = v
 	}
 	return value
 }

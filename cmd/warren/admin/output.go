@@ -15,8 +15,8 @@ import (
 
 const formats = "table tsv bash raw_json pretty_json"
 
-// decode reads JSON and keeps the text of its numbers.
-func decode(text []byte, into any) error {
+// decodeJSON reads JSON and keeps the text of its numbers.
+func decodeJSON(text []byte, into any) error {
 	if !json.Valid(text) {
 		return errors.New("invalid JSON")
 	}
@@ -25,12 +25,12 @@ func decode(text []byte, into any) error {
 	return d.Decode(into)
 }
 
-// show prints the result of a successful request.
-func (l *commandLine) show(out io.Writer, response []byte) error {
+// printResult prints the result of a successful request.
+func (l *commandLine) printResult(out io.Writer, response []byte) error {
 	text := l.command.output
 	switch {
 	case l.command.fields == "" || l.command.hasName("get"):
-		return l.showRows(out, response)
+		return l.printRows(out, response)
 	case l.command.hasName("export") && l.fields["file"] == "-":
 		_, err := out.Write(response)
 		return err
@@ -40,7 +40,7 @@ func (l *commandLine) show(out io.Writer, response []byte) error {
 		}
 	case l.command.hasName("publish"):
 		var result struct{ Routed bool }
-		if err := decode(response, &result); err != nil {
+		if err := decodeJSON(response, &result); err != nil {
 			return err
 		}
 		if !result.Routed {
@@ -54,9 +54,9 @@ func (l *commandLine) show(out io.Writer, response []byte) error {
 	return err
 }
 
-func (l *commandLine) showRows(out io.Writer, response []byte) error {
+func (l *commandLine) printRows(out io.Writer, response []byte) error {
 	var value any
-	if err := decode(response, &value); err != nil {
+	if err := decodeJSON(response, &value); err != nil {
 		return fmt.Errorf("read the response: %w", err)
 	}
 	items, isList := value.([]any)
@@ -74,7 +74,7 @@ func (l *commandLine) showRows(out io.Writer, response []byte) error {
 	for _, item := range items {
 		var row []string
 		for _, column := range columns {
-			row = append(row, cell(item, column))
+			row = append(row, cellText(item, column))
 		}
 		rows, lines = append(rows, row), append(lines, strings.Join(row, "\t"))
 	}
@@ -95,14 +95,14 @@ func (l *commandLine) showRows(out io.Writer, response []byte) error {
 	case format == "tsv" && !quiet:
 		lines = append([]string{strings.Join(columns, "\t")}, lines...)
 	case format != "tsv" && l.options["non-interactive"] == "":
-		lines = table(rows)
+		lines = formatTable(rows)
 	}
 	_, err := fmt.Fprintln(out, safetext.Message(strings.Join(lines, "\n")))
 	return err
 }
 
-// cell is the text of a column such as name or queue_totals.messages.
-func cell(value any, column string) string {
+// cellText is the text of a column such as name or queue_totals.messages.
+func cellText(value any, column string) string {
 	for name := range strings.SplitSeq(column, ".") {
 		object, _ := value.(map[string]any)
 		value = object[name]
@@ -125,22 +125,22 @@ func cell(value any, column string) string {
 	return strings.TrimPrefix(string(text), "{}")
 }
 
-// table draws rows in a frame. The first row is the heading.
-func table(rows [][]string) []string {
-	rule, lines := "+", make([]string, len(rows))
+// formatTable draws rows in a frame. The first row is the heading.
+func formatTable(rows [][]string) []string {
+	border, lines := "+", make([]string, len(rows))
 	for column := range rows[0] {
 		width := 0
 		for _, row := range rows {
 			width = max(width, utf8.RuneCountInString(row[column]))
 		}
-		rule += strings.Repeat("-", width+2) + "+"
+		border += strings.Repeat("-", width+2) + "+"
 		for i, row := range rows {
 			lines[i] += fmt.Sprintf("| %-*s ", width, row[column])
 		}
 	}
-	framed := []string{rule, lines[0] + "|", rule}
+	framed := []string{border, lines[0] + "|", border}
 	for _, line := range lines[1:] {
 		framed = append(framed, line+"|")
 	}
-	return append(framed, rule)
+	return append(framed, border)
 }

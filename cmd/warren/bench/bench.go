@@ -42,21 +42,21 @@ const benchExamples = `  # Test the broker on localhost:5672.
 
 // options holds the flags of `bench`.
 type options struct {
-	urls       string
-	publishers int
-	consumers  int
-	queues     int
-	prefix     string
-	sizeBytes  int
-	window     int // maximum unconfirmed messages per publisher; 0 disables confirms
-	prefetch   int
-	rate       float64 // messages per second of all publishers; 0 is no limit
-	time       time.Duration
-	durable    bool
-	autoAck    bool
-	keep       bool
-	json       bool
-	local      int // size of a temporary local cluster; 0 for none
+	urls          string
+	publishers    int
+	consumers     int
+	queues        int
+	prefix        string
+	sizeBytes     int
+	confirmWindow int // maximum unconfirmed messages per publisher; 0 disables confirms
+	prefetch      int
+	rate          float64 // messages per second of all publishers; 0 is no limit
+	duration      time.Duration
+	durable       bool
+	autoAck       bool
+	keepQueues    bool
+	json          bool
+	localNodes    int // size of a temporary local cluster; 0 for none
 }
 
 // Command is `warren bench`.
@@ -69,11 +69,11 @@ func Command() *cobra.Command {
 		Example: benchExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := o.check(); err != nil {
+			if err := o.validate(); err != nil {
 				return err
 			}
 			out := c.OutOrStdout()
-			if o.local > 0 {
+			if o.localNodes > 0 {
 				return benchLocal(c.Context(), o, out)
 			}
 			return bench(c.Context(), o, out, isTerminal(out))
@@ -82,19 +82,19 @@ func Command() *cobra.Command {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringVar(&o.urls, "url", "amqp://guest:guest@127.0.0.1:5672/", "comma-separated AMQP `URLs` of the nodes")
-	f.DurationVar(&o.time, "time", 10*time.Second, "`duration` of publishing")
+	f.DurationVar(&o.duration, "time", 10*time.Second, "`duration` of publishing")
 	f.IntVar(&o.publishers, "publishers", 1, "`number` of publishers")
 	f.IntVar(&o.consumers, "consumers", 1, "`number` of consumers")
 	f.IntVar(&o.queues, "queues", 1, "`number` of queues")
 	f.IntVar(&o.sizeBytes, "size", 1024, "message body size in `bytes`")
-	f.IntVar(&o.window, "confirm-window", 256, "maximum unconfirmed `messages` per publisher; 0 disables confirms")
+	f.IntVar(&o.confirmWindow, "confirm-window", 256, "maximum unconfirmed `messages` per publisher; 0 disables confirms")
 	f.IntVar(&o.prefetch, "prefetch", 256, "maximum unacknowledged `messages` per consumer; 0 means unlimited")
 	f.Float64Var(&o.rate, "rate", 0, "total publish rate in `messages` per second (default unlimited)")
 	f.BoolVar(&o.durable, "durable", true, "use durable queues and persistent messages")
 	f.BoolVar(&o.autoAck, "auto-ack", false, "consume without acknowledgements")
 	f.StringVar(&o.prefix, "queue-prefix", "warren-bench", "`prefix` of the queue names")
-	f.IntVar(&o.local, "local", 0, "test a temporary local cluster of `N` nodes instead of --url")
-	f.BoolVar(&o.keep, "keep", false, "keep the queues after the test")
+	f.IntVar(&o.localNodes, "local", 0, "test a temporary local cluster of `N` nodes instead of --url")
+	f.BoolVar(&o.keepQueues, "keep", false, "keep the queues after the test")
 	f.BoolVar(&o.json, "json", false, "print only the final report, as JSON")
 	return c
 }
@@ -106,7 +106,7 @@ const (
 	benchSizeMax    = 512 << 20
 )
 
-func (o *options) check() error {
+func (o *options) validate() error {
 	for i, address := range api.ParseList(o.urls) {
 		// The parser's error would quote the password, or a part of it.
 		if _, err := amqp091.ParseURI(address); err != nil {
@@ -122,27 +122,27 @@ func (o *options) check() error {
 		return fmt.Errorf("--queues %d: must be between 1 and %d", o.queues, benchClientsMax)
 	case o.sizeBytes < stampBytes || o.sizeBytes > benchSizeMax:
 		return fmt.Errorf("--size %d: must be between %d and %d, because each body contains a sequence number and a timestamp", o.sizeBytes, stampBytes, benchSizeMax)
-	case o.window < 0 || o.window > benchWindowMax:
-		return fmt.Errorf("--confirm-window %d: must be between 0 and %d", o.window, benchWindowMax)
+	case o.confirmWindow < 0 || o.confirmWindow > benchWindowMax:
+		return fmt.Errorf("--confirm-window %d: must be between 0 and %d", o.confirmWindow, benchWindowMax)
 	case o.prefetch < 0 || o.prefetch > 65535:
 		return fmt.Errorf("--prefetch %d: must be between 0 and 65535", o.prefetch)
 	case o.rate < 0:
 		return fmt.Errorf("--rate %v: must not be negative", o.rate)
-	case o.time <= 0:
-		return fmt.Errorf("--time %v: must be positive", o.time)
+	case o.duration <= 0:
+		return fmt.Errorf("--time %v: must be positive", o.duration)
 	}
 	return nil
 }
 
-// progress returns the writer for progress output.
-func (o *options) progress(out io.Writer) io.Writer {
+// progressWriter returns the writer for progress output.
+func (o *options) progressWriter(out io.Writer) io.Writer {
 	if o.json {
 		return io.Discard
 	}
 	return out
 }
 
-func (o *options) queue(i int) string { return fmt.Sprintf("%s-%d", o.prefix, i) }
+func (o *options) queueName(i int) string { return fmt.Sprintf("%s-%d", o.prefix, i) }
 
 // isTerminal reports whether out is a terminal, where a line can be overwritten.
 func isTerminal(out io.Writer) bool {
@@ -167,7 +167,7 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	if err := declareQueues(urls[0], o); err != nil {
 		return err
 	}
-	run := newRun(o, urls)
+	run := newBenchRun(o, urls)
 	defer run.close()
 	if err := run.startConsumers(); err != nil {
 		return err
@@ -176,31 +176,31 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	if err != nil {
 		return err
 	}
-	begin := time.Now()
-	printed := make(chan struct{})
-	printing, donePrinting := context.WithCancel(context.WithoutCancel(ctx))
+	start := time.Now()
+	printDone := make(chan struct{})
+	printCtx, stopPrinting := context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
-		defer close(printed)
-		printLive(printing, run, begin, o.progress(out), terminal)
+		defer close(printDone)
+		printLive(printCtx, run, start, o.progressWriter(out), terminal)
 	}()
-	err = run.publish(ctx, publishers, begin)
-	publishTime := time.Since(begin)
+	err = run.publish(ctx, publishers, start)
+	publishTime := time.Since(start)
 	if err == nil && o.consumers > 0 {
 		run.drain(ctx)
 	}
-	total := time.Since(begin)
-	donePrinting()
-	<-printed
+	total := time.Since(start)
+	stopPrinting()
+	<-printDone
 	run.close()
 	if o.json {
 		err = errors.Join(err, printJSON(out, run, publishTime, total))
 	} else {
 		printResult(out, run, publishTime, total)
 	}
-	if !o.keep {
+	if !o.keepQueues {
 		err = errors.Join(err, deleteQueues(urls[0], o))
 	}
-	if lost := run.counters.lost(); err == nil && o.consumers > 0 && ctx.Err() == nil && lost > 0 {
+	if lost := run.counters.lostCount(); err == nil && o.consumers > 0 && ctx.Err() == nil && lost > 0 {
 		err = fmt.Errorf("%d messages were lost", lost)
 	}
 	return err
@@ -210,11 +210,11 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 func declareQueues(url string, o options) error {
 	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {
-			if _, err := ch.QueueDeclare(o.queue(i), o.durable, false, false, false, nil); err != nil {
-				return fmt.Errorf("declare %s: %w", o.queue(i), err)
+			if _, err := ch.QueueDeclare(o.queueName(i), o.durable, false, false, false, nil); err != nil {
+				return fmt.Errorf("declare %s: %w", o.queueName(i), err)
 			}
-			if _, err := ch.QueuePurge(o.queue(i), false); err != nil {
-				return fmt.Errorf("purge %s: %w", o.queue(i), err)
+			if _, err := ch.QueuePurge(o.queueName(i), false); err != nil {
+				return fmt.Errorf("purge %s: %w", o.queueName(i), err)
 			}
 		}
 		return nil
@@ -224,8 +224,8 @@ func declareQueues(url string, o options) error {
 func deleteQueues(url string, o options) error {
 	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {
-			if _, err := ch.QueueDelete(o.queue(i), false, false, false); err != nil {
-				return fmt.Errorf("delete %s: %w", o.queue(i), err)
+			if _, err := ch.QueueDelete(o.queueName(i), false, false, false); err != nil {
+				return fmt.Errorf("delete %s: %w", o.queueName(i), err)
 			}
 		}
 		return nil
@@ -255,25 +255,25 @@ func dial(url, name string) (*amqp091.Connection, error) {
 	return conn, nil
 }
 
-// run holds the connections and measurements of one load test.
-type run struct {
+// benchRun holds the connections and measurements of one load test.
+type benchRun struct {
 	options
-	urls      []string
-	counters  *counters
-	confirm   histogram // publish to confirm
-	endToEnd  histogram // publish to delivery
-	consumers sync.WaitGroup
+	urls            []string
+	counters        *counters
+	confirmLatency  histogram // publish to confirm
+	endToEndLatency histogram // publish to delivery
+	consumerWG      sync.WaitGroup
 
 	mu    sync.Mutex
 	conns []*amqp091.Connection
 }
 
-func newRun(o options, urls []string) *run {
-	return &run{options: o, urls: urls, counters: newCounters(o.publishers)}
+func newBenchRun(o options, urls []string) *benchRun {
+	return &benchRun{options: o, urls: urls, counters: newCounters(o.publishers)}
 }
 
 // connect opens the i-th connection, which is closed with the run.
-func (r *run) connect(i int, name string) (*amqp091.Channel, error) {
+func (r *benchRun) connect(i int, name string) (*amqp091.Channel, error) {
 	conn, err := dial(r.urls[i%len(r.urls)], name)
 	if err != nil {
 		return nil, err
@@ -289,7 +289,7 @@ func (r *run) connect(i int, name string) (*amqp091.Channel, error) {
 }
 
 // close closes all connections and waits for the consumers. It is idempotent.
-func (r *run) close() {
+func (r *benchRun) close() {
 	r.mu.Lock()
 	conns := r.conns
 	r.conns = nil
@@ -297,24 +297,24 @@ func (r *run) close() {
 	for _, c := range conns {
 		c.Close() // the broker may have closed it already
 	}
-	r.consumers.Wait()
+	r.consumerWG.Wait()
 }
 
 // drain waits until every confirmed message (without confirms, every sent message) has been consumed, or
 // until deliveries stop.
-func (r *run) drain(ctx context.Context) {
+func (r *benchRun) drain(ctx context.Context) {
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
-	begin, last, lastProgress := time.Now(), r.counters.consumed.Load(), time.Now()
-	for r.counters.lost() > 0 {
+	start, lastConsumed, lastProgress := time.Now(), r.counters.consumed.Load(), time.Now()
+	for r.counters.lostCount() > 0 {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			if n := r.counters.consumed.Load(); n != last {
-				last, lastProgress = n, now
+			if n := r.counters.consumed.Load(); n != lastConsumed {
+				lastConsumed, lastProgress = n, now
 			}
-			if now.Sub(lastProgress) > drainIdleTimeout || now.Sub(begin) > drainTimeout {
+			if now.Sub(lastProgress) > drainIdleTimeout || now.Sub(start) > drainTimeout {
 				return
 			}
 		}

@@ -18,35 +18,35 @@ func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
 		tl.recordSent(0)
 		tl.recordConfirm(0, n, n != 50) // 50 was rejected
 	}
-	if got := tl.lost(); got != 199 {
+	if got := tl.lostCount(); got != 199 {
 		t.Errorf("none consumed: lost %d, want 199", got)
 	}
 	for n := range uint64(199) {
 		tl.recordConsumed(0, n)
 	}
-	if got := tl.lost(); got != 1 { // message 199 is lost
+	if got := tl.lostCount(); got != 1 { // message 199 is lost
 		t.Errorf("all but one consumed: lost %d, want 1", got)
 	}
 	tl.recordConsumed(0, 199)
 	tl.recordConsumed(0, 7)
 	tl.recordSent(1) // without confirms, it counts as lost until it is consumed
-	if got := tl.lost(); got != 1 {
+	if got := tl.lostCount(); got != 1 {
 		t.Errorf("unconfirmed one: lost %d, want 1", got)
 	}
 	tl.recordConsumed(1, 0)
 	tl.recordConsumed(2, 0)
 	tl.recordConsumed(0, math.MaxUint64)
-	if tl.lost() != 0 || tl.duplicates.Load() != 1 || tl.foreign.Load() != 2 {
-		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", tl.lost(), tl.duplicates.Load(), tl.foreign.Load())
+	if tl.lostCount() != 0 || tl.duplicates.Load() != 1 || tl.foreignDeliveries.Load() != 2 {
+		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", tl.lostCount(), tl.duplicates.Load(), tl.foreignDeliveries.Load())
 	}
 }
 
 func TestUnlimitedRateExcludesWindowWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRun(options{publishers: 1, window: 1}, nil)
-		w := newWindow(r.window)
+		r := newBenchRun(options{publishers: 1, confirmWindow: 1}, nil)
+		w := newWindow(r.confirmWindow)
 		for number := range uint64(2) {
-			due, ok := r.awaitTurn(t.Context(), w, 0, number)
+			due, ok := r.awaitSendTime(t.Context(), w, 0, number)
 			if want := time.Duration(number) * time.Second; !ok || due != want {
 				t.Errorf("message %d was due after %v (%t), want %v", number, due, ok, want)
 			}
@@ -62,12 +62,12 @@ func TestHistogramPrecision(t *testing.T) {
 		if i >= histogramBuckets {
 			t.Fatalf("%d: bucket %d of %d", v, i, histogramBuckets)
 		}
-		top := bucketTop(i)
+		top := bucketUpperBound(i)
 		if top < v || float64(top-v) > float64(v)/32 {
 			t.Errorf("%d is in the bucket up to %d", v, top)
 		}
-		if i > 0 && bucketTop(i-1) >= v {
-			t.Errorf("%d is in bucket %d, but %d reaches to %d", v, i, i-1, bucketTop(i-1))
+		if i > 0 && bucketUpperBound(i-1) >= v {
+			t.Errorf("%d is in bucket %d, but %d reaches to %d", v, i, i-1, bucketUpperBound(i-1))
 		}
 	}
 	if got := h.percentiles(0.5); got[0] != 0 {
@@ -115,14 +115,14 @@ func TestProgressBar(t *testing.T) {
 }
 
 func TestJSONResult(t *testing.T) {
-	r := newRun(options{publishers: 1, consumers: 1, window: 1}, nil)
+	r := newBenchRun(options{publishers: 1, consumers: 1, confirmWindow: 1}, nil)
 	for n := range uint64(3) {
 		r.counters.recordSent(0)
 		r.counters.recordConfirm(0, n, n != 2)
-		r.confirm.add(2 * time.Millisecond)
+		r.confirmLatency.add(2 * time.Millisecond)
 	}
 	r.counters.recordConsumed(0, 0)
-	r.endToEnd.add(1500 * time.Microsecond)
+	r.endToEndLatency.add(1500 * time.Microsecond)
 	var out bytes.Buffer
 	if err := printJSON(&out, r, time.Second, 1250*time.Millisecond); err != nil {
 		t.Fatal(err)
@@ -142,7 +142,7 @@ func TestJSONResult(t *testing.T) {
 
 func TestJSONOmitsUnmeasuredLatencies(t *testing.T) {
 	var out bytes.Buffer
-	if err := printJSON(&out, newRun(options{publishers: 1}, nil), time.Second, time.Second); err != nil {
+	if err := printJSON(&out, newBenchRun(options{publishers: 1}, nil), time.Second, time.Second); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Contains(out.String(), "_ms") {

@@ -17,7 +17,7 @@ const stampBytes = 20
 
 // startConsumers starts the consumers. Queues are assigned round-robin to consumers, or consumers to queues
 // if there are fewer queues.
-func (r *run) startConsumers() error {
+func (r *benchRun) startConsumers() error {
 	for i := range r.options.consumers {
 		ch, err := r.connect(r.publishers+i, fmt.Sprintf("warren bench consumer %d", i))
 		if err != nil {
@@ -27,11 +27,11 @@ func (r *run) startConsumers() error {
 			return fmt.Errorf("set prefetch: %w", err)
 		}
 		for q := i % r.queues; q < r.queues; q += r.options.consumers {
-			deliveries, err := ch.Consume(r.queue(q), fmt.Sprintf("%d-%d", i, q), r.autoAck, false, false, false, nil)
+			deliveries, err := ch.Consume(r.queueName(q), fmt.Sprintf("%d-%d", i, q), r.autoAck, false, false, false, nil)
 			if err != nil {
-				return fmt.Errorf("consume from %s: %w", r.queue(q), err)
+				return fmt.Errorf("consume from %s: %w", r.queueName(q), err)
 			}
-			r.consumers.Go(func() { r.consume(deliveries) })
+			r.consumerWG.Go(func() { r.consume(deliveries) })
 		}
 	}
 	return nil
@@ -42,7 +42,7 @@ const ackFlushInterval = 5 * time.Millisecond
 
 // consume reads deliveries until the channel closes. A consumer that is alone on its channel acknowledges in
 // batches.
-func (r *run) consume(deliveries <-chan amqp091.Delivery) {
+func (r *benchRun) consume(deliveries <-chan amqp091.Delivery) {
 	batch := 1
 	if r.queues <= r.options.consumers {
 		batch = 64
@@ -74,69 +74,69 @@ func (r *run) consume(deliveries <-chan amqp091.Delivery) {
 	}
 }
 
-func (r *run) recordDelivery(body []byte) {
+func (r *benchRun) recordDelivery(body []byte) {
 	if len(body) < stampBytes {
-		r.counters.foreign.Add(1)
+		r.counters.foreignDeliveries.Add(1)
 		return
 	}
 	due := time.Duration(binary.BigEndian.Uint64(body[12:]))
-	r.endToEnd.add(r.counters.sinceStart() - due)
+	r.endToEndLatency.add(r.counters.sinceStart() - due)
 	r.counters.recordConsumed(int(binary.BigEndian.Uint32(body)), binary.BigEndian.Uint64(body[4:]))
 }
 
 // publisher is a connected publisher. window is nil without confirms.
 type publisher struct {
 	channel *amqp091.Channel
-	window  *window
+	window  *unconfirmedWindow
 }
 
-// eachPublisher calls do concurrently with the number of each publisher.
-func (r *run) eachPublisher(do func(id int) error) error {
+// forEachPublisher calls do concurrently with the number of each publisher.
+func (r *benchRun) forEachPublisher(do func(id int) error) error {
 	errs := make([]error, r.publishers)
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for id := range r.publishers {
-		all.Go(func() { errs[id] = do(id) })
+		wg.Go(func() { errs[id] = do(id) })
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
 // connectPublishers runs before the clock starts, so that slow logins do not count as latency.
-func (r *run) connectPublishers() ([]publisher, error) {
-	all := make([]publisher, r.publishers)
-	err := r.eachPublisher(func(id int) (err error) {
-		p := &all[id]
-		if p.channel, err = r.connect(id, fmt.Sprintf("warren bench publisher %d", id)); err == nil && r.window > 0 {
+func (r *benchRun) connectPublishers() ([]publisher, error) {
+	publishers := make([]publisher, r.publishers)
+	err := r.forEachPublisher(func(id int) (err error) {
+		p := &publishers[id]
+		if p.channel, err = r.connect(id, fmt.Sprintf("warren bench publisher %d", id)); err == nil && r.confirmWindow > 0 {
 			p.window, err = openWindow(p.channel, r, id)
 		}
 		return err
 	})
-	return all, err
+	return publishers, err
 }
 
 // publish runs the publishers until the time is up.
-func (r *run) publish(ctx context.Context, all []publisher, begin time.Time) error {
-	ctx, cancel := context.WithDeadline(ctx, begin.Add(r.time))
+func (r *benchRun) publish(ctx context.Context, publishers []publisher, begin time.Time) error {
+	ctx, cancel := context.WithDeadline(ctx, begin.Add(r.duration))
 	defer cancel()
-	return r.eachPublisher(func(id int) error { return r.runPublisher(ctx, all[id], id, begin.Sub(r.counters.begin)) })
+	return r.forEachPublisher(func(id int) error { return r.runPublisher(ctx, publishers[id], id, begin.Sub(r.counters.start)) })
 }
 
 // runPublisher publishes until ctx ends, and waits for the last confirm. start is when the first message is due.
-func (r *run) runPublisher(ctx context.Context, p publisher, id int, start time.Duration) error {
+func (r *benchRun) runPublisher(ctx context.Context, p publisher, id int, start time.Duration) error {
 	ch, w := p.channel, p.window
 	msg := amqp091.Publishing{Body: make([]byte, r.sizeBytes), DeliveryMode: amqp091.Transient}
 	if r.durable {
 		msg.DeliveryMode = amqp091.Persistent
 	}
-	for number := uint64(0); ctx.Err() == nil; number++ {
-		due, ok := r.awaitTurn(ctx, w, start, number)
+	for seq := uint64(0); ctx.Err() == nil; seq++ {
+		due, ok := r.awaitSendTime(ctx, w, start, seq)
 		if !ok {
 			break
 		}
 		binary.BigEndian.PutUint32(msg.Body, uint32(id))
-		binary.BigEndian.PutUint64(msg.Body[4:], number)
+		binary.BigEndian.PutUint64(msg.Body[4:], seq)
 		binary.BigEndian.PutUint64(msg.Body[12:], uint64(due))
-		queue := r.queue((id + int(number)*r.publishers) % r.queues)
+		queue := r.queueName((id + int(seq)*r.publishers) % r.queues)
 		if err := ch.PublishWithContext(context.WithoutCancel(ctx), "", queue, false, false, msg); err != nil {
 			return fmt.Errorf("publish: %w", err)
 		}
@@ -145,16 +145,16 @@ func (r *run) runPublisher(ctx context.Context, p publisher, id int, start time.
 	if w == nil {
 		return nil
 	}
-	return w.wait()
+	return w.awaitConfirms()
 }
 
-// awaitTurn waits until a publisher may send a message and returns its scheduled send time. With a rate limit
+// awaitSendTime waits until a publisher may send a message and returns its scheduled send time. With a rate limit
 // that time follows from the rate; otherwise it is when a slot in w becomes free. w is nil without confirms.
 // ok is false if ctx ended first.
-func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, number uint64) (due time.Duration, ok bool) {
-	pace := r.rate / float64(r.publishers) // 0 is no limit
-	if pace > 0 {
-		due = start + time.Duration(float64(number)/pace*float64(time.Second))
+func (r *benchRun) awaitSendTime(ctx context.Context, w *unconfirmedWindow, start time.Duration, seq uint64) (due time.Duration, ok bool) {
+	publisherRate := r.rate / float64(r.publishers) // 0 is no limit
+	if publisherRate > 0 {
+		due = start + time.Duration(float64(seq)/publisherRate*float64(time.Second))
 		if !r.awaitDue(ctx, due) {
 			return 0, false
 		}
@@ -162,7 +162,7 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 	if w != nil && !w.acquire(ctx) {
 		return 0, false
 	}
-	if pace == 0 {
+	if publisherRate == 0 {
 		due = r.counters.sinceStart()
 	}
 	if w != nil {
@@ -172,7 +172,7 @@ func (r *run) awaitTurn(ctx context.Context, w *window, start time.Duration, num
 }
 
 // awaitDue waits until a message is due. It returns false if ctx ends first.
-func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
+func (r *benchRun) awaitDue(ctx context.Context, due time.Duration) bool {
 	wait := due - r.counters.sinceStart()
 	if wait <= 0 {
 		return true
@@ -190,15 +190,15 @@ func (r *run) awaitDue(ctx context.Context, due time.Duration) bool {
 // confirmTimeout is how long after the last publish the confirms may take.
 const confirmTimeout = 30 * time.Second
 
-// window tracks the unconfirmed messages of one publisher.
-type window struct {
+// unconfirmedWindow tracks the unconfirmed messages of one publisher.
+type unconfirmedWindow struct {
 	slots     chan struct{}      // one per unconfirmed message; the publisher blocks when it is full
 	sendTimes chan time.Duration // scheduled send times, oldest first
 	done      chan struct{}      // closed when the confirm channel closes
 }
 
-func newWindow(messages int) *window {
-	return &window{
+func newWindow(messages int) *unconfirmedWindow {
+	return &unconfirmedWindow{
 		slots:     make(chan struct{}, messages),
 		sendTimes: make(chan time.Duration, messages+1), // one extra for a publish that finds the connection closed
 		done:      make(chan struct{}),
@@ -206,16 +206,16 @@ func newWindow(messages int) *window {
 }
 
 // openWindow puts ch in confirm mode. The client library delivers one confirm per message, in order.
-func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
+func openWindow(ch *amqp091.Channel, r *benchRun, id int) (*unconfirmedWindow, error) {
 	if err := ch.Confirm(false); err != nil {
 		return nil, fmt.Errorf("select confirm mode: %w", err)
 	}
-	w := newWindow(r.window)
-	confirms := ch.NotifyPublish(make(chan amqp091.Confirmation, r.window))
+	w := newWindow(r.confirmWindow)
+	confirms := ch.NotifyPublish(make(chan amqp091.Confirmation, r.confirmWindow))
 	go func() {
 		defer close(w.done)
 		for c := range confirms {
-			r.confirm.add(r.counters.sinceStart() - <-w.sendTimes)
+			r.confirmLatency.add(r.counters.sinceStart() - <-w.sendTimes)
 			<-w.slots
 			r.counters.recordConfirm(id, c.DeliveryTag-1, c.Ack)
 		}
@@ -224,7 +224,7 @@ func openWindow(ch *amqp091.Channel, r *run, id int) (*window, error) {
 }
 
 // acquire takes a slot in the window. It returns false if ctx ends first.
-func (w *window) acquire(ctx context.Context) bool {
+func (w *unconfirmedWindow) acquire(ctx context.Context) bool {
 	select {
 	case w.slots <- struct{}{}:
 		return true
@@ -235,8 +235,8 @@ func (w *window) acquire(ctx context.Context) bool {
 	}
 }
 
-// wait returns when every message has its confirm.
-func (w *window) wait() error {
+// awaitConfirms returns when every message has its confirm.
+func (w *unconfirmedWindow) awaitConfirms() error {
 	timeout := time.NewTimer(confirmTimeout)
 	defer timeout.Stop()
 	tick := time.NewTicker(drainPoll)

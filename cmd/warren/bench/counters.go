@@ -10,29 +10,29 @@ import (
 // counters counts sent, confirmed and consumed messages, and records in a bitset which of each publisher's
 // messages were consumed.
 type counters struct {
-	begin        time.Time // the run's clock counts from here
-	published    atomic.Uint64
-	confirms     atomic.Uint64
-	nacked       atomic.Uint64
-	consumed     atomic.Uint64
-	duplicates   atomic.Uint64
-	perPublisher []publisherCounters
-	foreign      atomic.Uint64 // deliveries that no publisher of this run sent
+	start             time.Time // the run's clock counts from here
+	published         atomic.Uint64
+	confirmed         atomic.Uint64
+	nacked            atomic.Uint64
+	consumed          atomic.Uint64
+	duplicates        atomic.Uint64
+	perPublisher      []publisherCounters
+	foreignDeliveries atomic.Uint64 // deliveries that no publisher of this run sent
 }
 
 type publisherCounters struct {
-	mu        sync.Mutex
-	sent      uint64
-	consumed  bitset // by sequence number
-	confirmed bitset // by sequence number
-	confirms  bool   // the publisher uses confirms, so only confirmed messages can be lost
+	mu           sync.Mutex
+	sent         uint64
+	consumed     bitset // by sequence number
+	confirmed    bitset // by sequence number
+	usesConfirms bool   // the publisher uses confirms, so only confirmed messages can be lost
 }
 
 func newCounters(publishers int) *counters {
-	return &counters{begin: time.Now(), perPublisher: make([]publisherCounters, publishers)}
+	return &counters{start: time.Now(), perPublisher: make([]publisherCounters, publishers)}
 }
 
-func (t *counters) sinceStart() time.Duration { return time.Since(t.begin) }
+func (t *counters) sinceStart() time.Duration { return time.Since(t.start) }
 
 func (t *counters) recordSent(publisher int) {
 	t.published.Add(1)
@@ -42,32 +42,32 @@ func (t *counters) recordSent(publisher int) {
 	p.mu.Unlock()
 }
 
-func (t *counters) recordConfirm(publisher int, number uint64, ack bool) {
+func (t *counters) recordConfirm(publisher int, seq uint64, ack bool) {
 	p := &t.perPublisher[publisher]
 	p.mu.Lock()
-	p.confirms = true
+	p.usesConfirms = true
 	if ack {
-		p.confirmed.set(number)
+		p.confirmed.set(seq)
 	}
 	p.mu.Unlock()
 	if !ack {
 		t.nacked.Add(1)
 		return
 	}
-	t.confirms.Add(1)
+	t.confirmed.Add(1)
 }
 
-// numberMax limits the size of the bitsets if a body comes from another application.
-const numberMax = 1 << 34
+// seqMax limits the size of the bitsets if a body comes from another application.
+const seqMax = 1 << 34
 
-func (t *counters) recordConsumed(publisher int, number uint64) {
-	if publisher >= len(t.perPublisher) || number > numberMax {
-		t.foreign.Add(1)
+func (t *counters) recordConsumed(publisher int, seq uint64) {
+	if publisher >= len(t.perPublisher) || seq > seqMax {
+		t.foreignDeliveries.Add(1)
 		return
 	}
 	p := &t.perPublisher[publisher]
 	p.mu.Lock()
-	duplicate := p.consumed.set(number)
+	duplicate := p.consumed.set(seq)
 	p.mu.Unlock()
 	if duplicate {
 		t.duplicates.Add(1)
@@ -75,14 +75,14 @@ func (t *counters) recordConsumed(publisher int, number uint64) {
 	t.consumed.Add(1)
 }
 
-// lost returns the number of messages that were confirmed, or sent by a publisher without confirms, and have
+// lostCount returns the number of messages that were confirmed, or sent by a publisher without confirms, and have
 // not been consumed.
-func (t *counters) lost() uint64 {
+func (t *counters) lostCount() uint64 {
 	var n uint64
 	for i := range t.perPublisher {
 		p := &t.perPublisher[i]
 		p.mu.Lock()
-		if p.confirms {
+		if p.usesConfirms {
 			n += p.confirmed.countNotIn(&p.consumed)
 		} else {
 			n += p.sent - min(p.sent, p.consumed.count)
@@ -99,17 +99,17 @@ type bitset struct {
 }
 
 // set adds n and reports whether it was already present.
-func (b *bitset) set(n uint64) (was bool) {
+func (b *bitset) set(n uint64) (wasPresent bool) {
 	word, bit := n/64, uint64(1)<<(n%64)
 	for uint64(len(b.words)) <= word {
 		b.words = append(b.words, 0)
 	}
-	was = b.words[word]&bit != 0
-	if !was {
+	wasPresent = b.words[word]&bit != 0
+	if !wasPresent {
 		b.words[word] |= bit
 		b.count++
 	}
-	return was
+	return wasPresent
 }
 
 // countNotIn returns the number of elements of b that are not in other.
@@ -126,8 +126,8 @@ func (b *bitset) countNotIn(other *bitset) (n uint64) {
 // histogram counts durations in buckets whose width is at most 1/32 of their value. It is safe for concurrent
 // use.
 type histogram struct {
-	buckets [histogramBuckets]atomic.Uint64
-	highest atomic.Int64 // ns
+	buckets  [histogramBuckets]atomic.Uint64
+	maxNanos atomic.Int64 // ns
 }
 
 const (
@@ -139,8 +139,8 @@ func (h *histogram) add(d time.Duration) {
 	d = max(d, 0)
 	h.buckets[bucketOf(uint64(d))].Add(1)
 	for {
-		old := h.highest.Load()
-		if int64(d) <= old || h.highest.CompareAndSwap(old, int64(d)) {
+		old := h.maxNanos.Load()
+		if int64(d) <= old || h.maxNanos.CompareAndSwap(old, int64(d)) {
 			return
 		}
 	}
@@ -154,31 +154,31 @@ func bucketOf(v uint64) int {
 	return exponent<<histogramPrecisionBits + int(v>>(exponent-1))&(1<<histogramPrecisionBits-1)
 }
 
-// bucketTop is the highest value of a bucket.
-func bucketTop(i int) uint64 {
-	exponent, fine := i>>histogramPrecisionBits, uint64(i&(1<<histogramPrecisionBits-1))
+// bucketUpperBound is the highest value of a bucket.
+func bucketUpperBound(i int) uint64 {
+	exponent, mantissa := i>>histogramPrecisionBits, uint64(i&(1<<histogramPrecisionBits-1))
 	if exponent == 0 {
-		return fine
+		return mantissa
 	}
-	return (1<<histogramPrecisionBits+fine+1)<<(exponent-1) - 1
+	return (1<<histogramPrecisionBits+mantissa+1)<<(exponent-1) - 1
 }
 
 // percentiles returns the values at the given quantiles (ascending, 0 to 1), or zeros if the histogram is
 // empty.
 func (h *histogram) percentiles(quantiles ...float64) []time.Duration {
 	var counts [histogramBuckets]uint64
-	var all uint64
+	var total uint64
 	for i := range h.buckets {
 		counts[i] = h.buckets[i].Load()
-		all += counts[i]
+		total += counts[i]
 	}
 	out := make([]time.Duration, len(quantiles))
-	var below uint64
+	var cumulative uint64
 	next := 0
-	for i := 0; i < len(counts) && next < len(quantiles) && all > 0; i++ {
-		below += counts[i]
-		for next < len(quantiles) && float64(below) >= quantiles[next]*float64(all) {
-			out[next] = min(time.Duration(bucketTop(i)), time.Duration(h.highest.Load()))
+	for i := 0; i < len(counts) && next < len(quantiles) && total > 0; i++ {
+		cumulative += counts[i]
+		for next < len(quantiles) && float64(cumulative) >= quantiles[next]*float64(total) {
+			out[next] = min(time.Duration(bucketUpperBound(i)), time.Duration(h.maxNanos.Load()))
 			next++
 		}
 	}

@@ -30,23 +30,23 @@ type percentiles struct {
 }
 
 // printJSON prints the result as JSON.
-func printJSON(out io.Writer, r *run, published, total time.Duration) error {
+func printJSON(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) error {
 	t := r.counters
 	res := result{
-		Published: t.published.Load(), Confirmed: t.confirms.Load(), Consumed: t.consumed.Load(),
+		Published: t.published.Load(), Confirmed: t.confirmed.Load(), Consumed: t.consumed.Load(),
 		Duplicates: t.duplicates.Load(), Rejected: t.nacked.Load(),
-		PublishSeconds: published.Seconds(), Seconds: total.Seconds(),
+		PublishSeconds: publishTime.Seconds(), Seconds: totalTime.Seconds(),
 	}
-	if r.window > 0 {
-		res.ConfirmMs = r.confirm.milliseconds()
+	if r.confirmWindow > 0 {
+		res.ConfirmMs = r.confirmLatency.percentilesMs()
 	}
 	if r.options.consumers > 0 {
-		res.Lost, res.EndToEndMs = t.lost(), r.endToEnd.milliseconds()
+		res.Lost, res.EndToEndMs = t.lostCount(), r.endToEndLatency.percentilesMs()
 	}
 	return json.NewEncoder(out).Encode(res)
 }
 
-func (h *histogram) milliseconds() *percentiles {
+func (h *histogram) percentilesMs() *percentiles {
 	var ms [5]float64
 	for i, d := range h.percentiles(reportedQuantiles...) {
 		ms[i] = float64(d) / float64(time.Millisecond)

@@ -30,7 +30,7 @@ func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	plan, err := planLocal(o.local, dir)
+	plan, err := planLocal(o.localNodes, dir)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop(io.Discard)) }()
-	if err := c.AwaitReady(ctx, o.progress(out)); err != nil || ctx.Err() != nil {
+	if err := c.AwaitReady(ctx, o.progressWriter(out)); err != nil || ctx.Err() != nil {
 		return err
 	}
 	var urls []string
@@ -52,15 +52,15 @@ func benchLocal(ctx context.Context, o options, out io.Writer) (err error) {
 
 // planLocal plans a cluster on the first free range of ports.
 func planLocal(nodes int, dir string) ([]local.Node, error) {
-	var last error
+	var lastErr error
 	for base := localBaseFirst; base <= localBaseLast; base += localBaseStep {
 		plan, err := local.Plan(local.Options{Nodes: nodes, DataDir: dir, BasePort: base, LogLevel: "warning"})
 		if err != nil {
 			return nil, fmt.Errorf("--local: %w", err)
 		}
-		if last = local.CheckPorts(plan); last == nil {
+		if lastErr = local.CheckPorts(plan); lastErr == nil {
 			return plan, nil
 		}
 	}
-	return nil, last
+	return nil, lastErr
 }

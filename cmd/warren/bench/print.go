@@ -10,7 +10,7 @@ import (
 
 // printLive prints the rates every second until ctx ends. On a terminal each line overwrites the previous
 // one.
-func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, terminal bool) {
+func printLive(ctx context.Context, r *benchRun, begin time.Time, out io.Writer, terminal bool) {
 	tick := time.NewTicker(benchTick)
 	defer tick.Stop()
 	var published, confirmed, consumed uint64
@@ -23,12 +23,12 @@ func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, term
 			}
 			return
 		case now := <-tick.C:
-			p, c, d := r.counters.published.Load(), r.counters.confirms.Load(), r.counters.consumed.Load()
+			p, c, d := r.counters.published.Load(), r.counters.confirmed.Load(), r.counters.consumed.Load()
 			s := now.Sub(last).Seconds()
 			line := fmt.Sprintf("%4.0fs  published %8.0f/s  confirmed %8.0f/s  consumed %8.0f/s", now.Sub(begin).Seconds(),
 				float64(p-published)/s, float64(c-confirmed)/s, float64(d-consumed)/s)
 			if terminal {
-				line = "\r" + line + "  " + progressBar(now.Sub(begin), r.time) + "\x1b[K"
+				line = "\r" + line + "  " + progressBar(now.Sub(begin), r.duration) + "\x1b[K"
 			} else {
 				line += "\n"
 			}
@@ -39,13 +39,13 @@ func printLive(ctx context.Context, r *run, begin time.Time, out io.Writer, term
 }
 
 // progressBar renders the progress of publishing.
-func progressBar(done, all time.Duration) string {
+func progressBar(elapsed, total time.Duration) string {
 	const width = 20
-	full := int(min(1, float64(done)/float64(all)) * width)
+	filled := int(min(1, float64(elapsed)/float64(total)) * width)
 	b := make([]byte, 0, width+2)
 	b = append(b, '[')
 	for i := range width {
-		if i < full {
+		if i < filled {
 			b = append(b, '#')
 		} else {
 			b = append(b, '.')
@@ -58,36 +58,36 @@ func progressBar(done, all time.Duration) string {
 var reportedQuantiles = []float64{0.5, 0.95, 0.99, 0.999, 1}
 
 // printResult prints the final report.
-func printResult(out io.Writer, r *run, published, total time.Duration) {
+func printResult(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) {
 	t := r.counters
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	rate := func(what string, n uint64, in time.Duration) {
-		fmt.Fprintf(w, "%s\t%d\t%.0f/s\t%.1f MB/s\n", what, n, float64(n)/in.Seconds(), float64(n)*float64(r.sizeBytes)/1e6/in.Seconds())
+	printRate := func(label string, n uint64, elapsed time.Duration) {
+		fmt.Fprintf(w, "%s\t%d\t%.0f/s\t%.1f MB/s\n", label, n, float64(n)/elapsed.Seconds(), float64(n)*float64(r.sizeBytes)/1e6/elapsed.Seconds())
 	}
-	rate("published", t.published.Load(), published)
-	if r.window > 0 {
-		rate("confirmed", t.confirms.Load(), published)
+	printRate("published", t.published.Load(), publishTime)
+	if r.confirmWindow > 0 {
+		printRate("confirmed", t.confirmed.Load(), publishTime)
 	}
 	if r.options.consumers > 0 {
-		rate("consumed", t.consumed.Load(), total)
+		printRate("consumed", t.consumed.Load(), totalTime)
 	}
 	fmt.Fprintln(w, "\nlatency\tp50\tp95\tp99\tp99.9\tmax")
-	row := func(what string, h *histogram) {
-		fmt.Fprint(w, what)
+	printLatency := func(label string, h *histogram) {
+		fmt.Fprint(w, label)
 		for _, d := range h.percentiles(reportedQuantiles...) {
 			fmt.Fprintf(w, "\t%s", shortDuration(d))
 		}
 		fmt.Fprintln(w)
 	}
-	if r.window > 0 {
-		row("confirm", &r.confirm)
+	if r.confirmWindow > 0 {
+		printLatency("confirm", &r.confirmLatency)
 	}
 	if r.options.consumers > 0 {
-		row("end-to-end", &r.endToEnd)
+		printLatency("end-to-end", &r.endToEndLatency)
 	}
 	w.Flush()
 	if r.options.consumers > 0 {
-		fmt.Fprintf(out, "\nlost %d, duplicates %d, nacked %d\n", t.lost(), t.duplicates.Load(), t.nacked.Load())
+		fmt.Fprintf(out, "\nlost %d, duplicates %d, nacked %d\n", t.lostCount(), t.duplicates.Load(), t.nacked.Load())
 	}
 }
 

@@ -46,11 +46,11 @@ func (r *configReader) applyLegacyListener() error {
 		return nil
 	}
 	for _, suffix := range slices.Sorted(maps.Keys(legacy)) {
-		_, newer := r.values[prefix+suffix]
-		if _, listen := r.values[prefix+"listen"]; newer || listen && (suffix == "port" || suffix == "ip") {
+		_, hasNewKey := r.values[prefix+suffix]
+		if _, hasListenKey := r.values[prefix+"listen"]; hasNewKey || hasListenKey && (suffix == "port" || suffix == "ip") {
 			continue
 		}
-		if err := r.apply(prefix+suffix, legacy[suffix]); err != nil {
+		if err := r.applyKey(prefix+suffix, legacy[suffix]); err != nil {
 			return fmt.Errorf("%s*, read as %w", legacyPrefix, err)
 		}
 	}
@@ -98,12 +98,12 @@ func isAnyHost(host string) bool { return host == "" || net.ParseIP(host).IsUnsp
 // there without a login would bypass that restriction.
 func (r *configReader) metricsPortsRestricted() bool {
 	c := r.cfg
-	var open []string // the metrics ports that accept any client
+	var openListeners []string // the metrics ports that accept any client
 	if c.MetricsListen != "" {
-		open = append(open, c.MetricsListen)
+		openListeners = append(openListeners, c.MetricsListen)
 	}
 	if c.MetricsTLS.Listen != "" && !c.MetricsTLS.Require {
-		open = append(open, c.MetricsTLS.Listen)
+		openListeners = append(openListeners, c.MetricsTLS.Listen)
 	}
 	listener := r.values[metricsListenerKey]
 	listenerHost, _, _ := net.SplitHostPort(listener) // a port alone has no host
@@ -112,7 +112,7 @@ func (r *configReader) metricsPortsRestricted() bool {
 	}
 	for _, management := range api.ParseList(c.HTTPListen + "," + c.HTTPTLS.Listen) {
 		host, _, _ := net.SplitHostPort(management)
-		if !slices.ContainsFunc(open, func(metrics string) bool {
+		if !slices.ContainsFunc(openListeners, func(metrics string) bool {
 			h, _, _ := net.SplitHostPort(metrics)
 			return isAnyHost(h) || h == host || net.ParseIP(host).IsLoopback()
 		}) {

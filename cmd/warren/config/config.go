@@ -100,7 +100,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if err := applyCookie(&cfg, getenv); err != nil {
 		return cfg, err
 	}
-	r.formation().apply(&cfg, localHost(getenv))
+	r.readFormation().setJoinAddresses(&cfg, localHost(getenv))
 	applyTLSDefaults(&cfg, &defaults)
 	r.finalizeLog()
 	r.adviseNodeName()

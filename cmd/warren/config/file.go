@@ -21,27 +21,27 @@ const configFileBytesMax = 1 << 20
 
 // configReader reads configuration files, one after the other, into a Config.
 type configReader struct {
-	cfg    *node.Config
-	table  *settings.Reader // writes to cfg
-	getenv func(string) string
-	flags  *pflag.FlagSet
-	values map[string]string // the last value of each key
-	parsed map[string]string // like values, but filled when a file is parsed
+	cfg       *node.Config
+	table     *settings.Reader // writes to cfg
+	getenv    func(string) string
+	flags     *pflag.FlagSet
+	values    map[string]string // the last value of each key
+	rawValues map[string]string // like values, but filled when a file is parsed
 
-	tlsVersions []string           // the default TLS versions of Erlang's ssl application
-	needsSecret bool               // RabbitMQ's inter-node traffic was encrypted, so a cluster secret is required
-	refusals    map[string][]error // errors in Erlang parameters, by the key prefix of their protocol
+	tlsVersions    []string           // the default TLS versions of Erlang's ssl application
+	needsSecret    bool               // RabbitMQ's inter-node traffic was encrypted, so a cluster secret is required
+	protocolErrors map[string][]error // errors in Erlang parameters, by the key prefix of their protocol
 }
 
-func newConfigReader(to *node.Config, getenv func(string) string) *configReader {
+func newConfigReader(cfg *node.Config, getenv func(string) string) *configReader {
 	return &configReader{
-		cfg: to, table: settings.NewReader(to), getenv: getenv, flags: &pflag.FlagSet{},
-		values: map[string]string{}, parsed: map[string]string{}, refusals: map[string][]error{},
+		cfg: cfg, table: settings.NewReader(cfg), getenv: getenv, flags: &pflag.FlagSet{},
+		values: map[string]string{}, rawValues: map[string]string{}, protocolErrors: map[string][]error{},
 	}
 }
 
-// apply reads one key. It tries the restrictions, the table of keys and the ignored keys, in that order.
-func (r *configReader) apply(key, value string) error {
+// applyKey reads one key. It tries the restrictions, the table of keys and the ignored keys, in that order.
+func (r *configReader) applyKey(key, value string) error {
 	r.values[settings.UnescapeDots(key)] = value
 	if key == "vm_memory_high_watermark.relative" && r.cfg.MemoryHighWatermarkBytes > 0 {
 		r.cfg.Advice = append(r.cfg.Advice, "vm_memory_high_watermark.relative is ignored because vm_memory_high_watermark.absolute is set")
@@ -56,9 +56,9 @@ func (r *configReader) apply(key, value string) error {
 		r.cfg.Ignore(key)
 		adviseOfConsequence(r.cfg, key, value)
 	case unknown && closedFamily.MatchString(key):
-		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearest(key, r.familyKeys(key)))
+		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearestKey(key, r.familyKeys(key)))
 	case unknown:
-		return fmt.Errorf("unknown key %q; the nearest known one is %q", key, nearest(key, append(r.effectiveKeys(), ignoredKeys...)))
+		return fmt.Errorf("unknown key %q; the nearest known one is %q", key, nearestKey(key, append(r.effectiveKeys(), ignoredKeys...)))
 	case err != nil:
 		return fmt.Errorf("%s: %w", key, err)
 	}
@@ -72,15 +72,15 @@ var closedFamily = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ss
 // familyKeys returns the documented keys that have the same family prefix as key. Their placeholders are
 // replaced by the corresponding parts of key.
 func (r *configReader) familyKeys(key string) (all []string) {
-	given := strings.Split(key, ".")
+	keyParts := strings.Split(key, ".")
 	for _, row := range r.table.Rows {
 		if row.Text == "" || !strings.HasPrefix(row.Key, closedFamily.FindString(key)) {
 			continue
 		}
 		parts := strings.Split(row.Key, ".")
 		for i, part := range parts {
-			if isPlaceholder := strings.ContainsFunc(part, unicode.IsUpper); isPlaceholder && i < len(given) {
-				parts[i] = given[i]
+			if isPlaceholder := strings.ContainsFunc(part, unicode.IsUpper); isPlaceholder && i < len(keyParts) {
+				parts[i] = keyParts[i]
 			} else if part == "N" {
 				parts[i] = "1"
 			}
@@ -103,10 +103,10 @@ func (r *configReader) effectiveKeys() (all []string) {
 	return all
 }
 
-// nearest returns the key with the smallest edit distance. It skips patterns.
-func nearest(key string, all []string) string {
-	all = slices.DeleteFunc(all, func(known string) bool { return strings.Contains(known, "*") })
-	return slices.MinFunc(all, func(a, b string) int { return cmp.Compare(typo.Edits(key, a), typo.Edits(key, b)) })
+// nearestKey returns the key with the smallest edit distance. It skips patterns.
+func nearestKey(key string, candidates []string) string {
+	candidates = slices.DeleteFunc(candidates, func(known string) bool { return strings.Contains(known, "*") })
+	return slices.MinFunc(candidates, func(a, b string) int { return cmp.Compare(typo.Edits(key, a), typo.Edits(key, b)) })
 }
 
 // applyEnv reads the environment variables that the settings table names, and skips empty ones. It does not

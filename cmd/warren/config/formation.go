@@ -16,27 +16,27 @@ import (
 
 // formation holds the cluster_formation.* keys, which describe peer discovery.
 type formation struct {
-	backend string
-	nodes   []string // in the order of the file
-	dns     string
-	size    int // target_cluster_size_hint; 0 if unset
+	backend     string
+	nodes       []string // in the order of the file
+	dnsHostname string
+	targetSize  int // target_cluster_size_hint; 0 if unset
 }
 
-// formation returns the values of the cluster_formation.* keys.
-func (r *configReader) formation() *formation {
+// readFormation returns the values of the cluster_formation.* keys.
+func (r *configReader) readFormation() *formation {
 	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
 	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
-	return &formation{backend: backend, nodes: r.table.List(settings.FormationNodes), dns: r.values["cluster_formation.dns.hostname"], size: size}
+	return &formation{backend: backend, nodes: r.table.List(settings.FormationNodes), dnsHostname: r.values["cluster_formation.dns.hostname"], targetSize: size}
 }
 
-// apply sets the join addresses from the discovery settings, unless c already has some. RabbitMQ's keys name
+// setJoinAddresses sets the join addresses from the discovery settings, unless c already has some. RabbitMQ's keys name
 // only hosts, so the port is that of this node's cluster address.
-func (f *formation) apply(c *node.Config, host host) {
+func (f *formation) setJoinAddresses(c *node.Config, host hostNames) {
 	if len(c.Join) > 0 {
 		return
 	}
 	var hosts []string
-	size, singleNode := f.size, f.size == 1
+	size, singleNode := f.targetSize, f.targetSize == 1
 	usesNodeList := slices.Contains([]string{"", "classic_config", "classic", "config"}, f.backend)
 	if !usesNodeList && len(f.nodes) > 0 {
 		c.Advice = append(c.Advice, fmt.Sprintf("cluster_formation.classic_config is ignored because the peer discovery backend is %s", f.backend))
@@ -44,8 +44,8 @@ func (f *formation) apply(c *node.Config, host host) {
 	switch {
 	case usesNodeList:
 		for _, peer := range f.nodes {
-			_, name, named := strings.Cut(peer, "@")
-			if !named {
+			_, name, hasNodeName := strings.Cut(peer, "@")
+			if !hasNodeName {
 				name = peer
 			}
 			if slices.Contains(hosts, name) {
@@ -56,7 +56,7 @@ func (f *formation) apply(c *node.Config, host host) {
 		}
 		size, singleNode = max(size, len(f.nodes)), len(f.nodes) == 1 && host.hasName(hosts[0])
 	case f.backend == "dns":
-		if hosts = api.ParseList(f.dns); len(hosts) == 0 {
+		if hosts = api.ParseList(f.dnsHostname); len(hosts) == 0 {
 			c.Advice = append(c.Advice, "the dns peer discovery backend needs cluster_formation.dns.hostname")
 		}
 	case f.backend == "k8s" || f.backend == "kubernetes":
@@ -88,14 +88,14 @@ func (f *formation) apply(c *node.Config, host host) {
 	}
 }
 
-// host holds the names of this machine.
-type host struct{ short, long string }
+// hostNames holds the names of this machine.
+type hostNames struct{ short, long string }
 
 // localHost returns the names of this machine. A StatefulSet pod has its fully qualified name in /etc/hosts;
 // RabbitMQ's charts and operator also set it in RABBITMQ_NODENAME.
-func localHost(getenv func(string) string) host {
+func localHost(getenv func(string) string) hostNames {
 	short, _ := os.Hostname() // on error the name is empty, and matches no peer
-	h := host{short: short, long: short}
+	h := hostNames{short: short, long: short}
 	if _, name, ok := strings.Cut(getenv("RABBITMQ_NODENAME"), "@"); ok && strings.HasPrefix(name, short+".") {
 		h.long = name
 		return h
@@ -115,6 +115,6 @@ func longName(hosts, short string) string {
 	return short
 }
 
-func (h host) hasName(name string) bool {
+func (h hostNames) hasName(name string) bool {
 	return name == h.short || name == h.long || name == "localhost" || strings.HasPrefix(name, h.short+".")
 }

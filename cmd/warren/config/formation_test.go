@@ -41,7 +41,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		if err := r.read("f", tt.text); err != nil {
 			t.Fatal(err)
 		}
-		r.formation().apply(&c, host{"web-1", "web-1.nodes.prod"})
+		r.readFormation().setJoinAddresses(&c, hostNames{"web-1", "web-1.nodes.prod"})
 		if got := strings.Join(c.Join, " "); got != tt.join || c.BootstrapExpect != tt.expect {
 			t.Errorf("%s: joins %q and expects %d, want %q and %d", tt.what, got, c.BootstrapExpect, tt.join, tt.expect)
 		}
@@ -55,9 +55,9 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 }
 
 func TestFirstPodBootstrapsSingleNodeCluster(t *testing.T) {
-	f := formation{backend: "k8s", size: 1}
+	f := formation{backend: "k8s", targetSize: 1}
 	c := node.Default()
-	f.apply(&c, host{"web-0", "web-0.nodes.prod"})
+	f.setJoinAddresses(&c, hostNames{"web-0", "web-0.nodes.prod"})
 	if len(c.Join) > 0 || c.BootstrapExpect != 1 {
 		t.Errorf("joins %q and expects %d", c.Join, c.BootstrapExpect)
 	}
@@ -76,7 +76,7 @@ func TestFullyQualifiedHostName(t *testing.T) {
 		t.Skip(err)
 	}
 	h := localHost(func(string) string { return "rabbit@" + short + ".nodes.prod" })
-	if h != (host{short, short + ".nodes.prod"}) {
+	if h != (hostNames{short, short + ".nodes.prod"}) {
 		t.Errorf("got %+v", h)
 	}
 }

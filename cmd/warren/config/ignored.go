@@ -82,7 +82,7 @@ auth_http.ssl_options.hostname_verification auth_http.ssl_options.fail_if_no_pee
 auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_peer_cert
 `)
 
-func isIgnoredKey(key string) bool { return matches(ignoredKeys, key) }
+func isIgnoredKey(key string) bool { return matchesAnyPattern(ignoredKeys, key) }
 
 // consequences lists ignored keys whose lack of effect a user would notice.
 func consequences() []struct{ keys, values, text string } {
@@ -117,8 +117,8 @@ func consequences() []struct{ keys, values, text string } {
 // adviseOfConsequence adds advice for an ignored key if its value would have had a visible effect.
 func adviseOfConsequence(c *node.Config, key, value string) {
 	for _, row := range consequences() {
-		noticed := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
-		if advice := key + " has no effect: " + row.text; noticed && matches(strings.Fields(row.keys), key) && !slices.Contains(c.Advice, advice) {
+		isNoticeable := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
+		if advice := key + " has no effect: " + row.text; isNoticeable && matchesAnyPattern(strings.Fields(row.keys), key) && !slices.Contains(c.Advice, advice) {
 			c.Advice = append(c.Advice, advice)
 		}
 	}
@@ -128,9 +128,9 @@ func adviseOfConsequence(c *node.Config, key, value string) {
 // releases accepted have keys under these prefixes that RabbitMQ 4.3 does not know.
 var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
-// typosIgnored matches the keys in openFamilies whose misspellings earlier releases accepted, unless the
+// typoTolerantKeys matches the keys in openFamilies whose misspellings earlier releases accepted, unless the
 // misspelled key contained a word that suggests access control.
-var typosIgnored = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
+var typoTolerantKeys = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
 
 // isToleratedKey reports whether an unknown key is in openFamilies, and does not look like an attempt to
 // restrict access.
@@ -142,7 +142,7 @@ func (r *configReader) isToleratedKey(key, value string) bool {
 		}
 		var known []string
 		for _, k := range r.effectiveKeys() {
-			if rest, ok := strings.CutPrefix(k, family); ok && !typosIgnored.MatchString(rest) {
+			if rest, ok := strings.CutPrefix(k, family); ok && !typoTolerantKeys.MatchString(rest) {
 				known = append(known, rest)
 			}
 		}
@@ -152,14 +152,14 @@ func (r *configReader) isToleratedKey(key, value string) bool {
 	return false
 }
 
-// matches reports whether key matches one of the patterns.
-func matches(patterns []string, key string) bool {
+// matchesAnyPattern reports whether key matches one of the patterns.
+func matchesAnyPattern(patterns []string, key string) bool {
 	parts := strings.Split(key, ".")
-	return slices.ContainsFunc(patterns, func(known string) bool { return matchParts(strings.Split(known, "."), parts) })
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return matchParts(strings.Split(pattern, "."), parts) })
 }
 
-func matchParts(known, parts []string) bool {
-	for i, part := range known {
+func matchParts(pattern, parts []string) bool {
+	for i, part := range pattern {
 		switch {
 		case i >= len(parts):
 			return false
@@ -169,5 +169,5 @@ func matchParts(known, parts []string) bool {
 			return false
 		}
 	}
-	return len(known) == len(parts)
+	return len(pattern) == len(parts)
 }

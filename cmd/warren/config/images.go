@@ -41,7 +41,7 @@ func (r *configReader) hasKeyWithPrefix(prefixes ...string) bool {
 	return false
 }
 
-// fileValue returns the value that the files set for key, either directly or as part of a listener's address.
+// fileValuePattern returns the value that the files set for key, either directly or as part of a listener's address.
 func (r *configReader) fileValue(key string) (value string, ok bool) {
 	if value, ok = r.values[key]; ok {
 		return value, true
@@ -56,7 +56,7 @@ func (r *configReader) fileValue(key string) (value string, ok bool) {
 // applyImageVariables applies all image variables except those of the default user.
 func (r *configReader) applyImageVariables() error {
 	var all []entry
-	for _, family := range []func() ([]entry, error){r.imageDefinitions, r.imageListeners, r.imageLDAP} {
+	for _, family := range []func() ([]entry, error){r.imageDefinitionsEntries, r.imageListenerEntries, r.imageLDAPEntries} {
 		entries, err := family()
 		if err != nil {
 			return err
@@ -68,7 +68,7 @@ func (r *configReader) applyImageVariables() error {
 			r.cfg.Ignore(name)
 		}
 	}
-	all = append(all, r.imageNumbers()...)
+	all = append(all, r.imageNumericEntries()...)
 	all = slices.DeleteFunc(all, func(e entry) bool {
 		value, ok := r.fileValue(e.key)
 		if ok && e.value != "" && value != e.value {
@@ -76,38 +76,38 @@ func (r *configReader) applyImageVariables() error {
 		}
 		return ok || e.value == ""
 	})
-	return r.applyAll(all)
+	return r.applyEntries(all)
 }
 
-// imageNumbers returns the entries for ports and for memory and disk limits. A variable is ignored if a file
+// imageNumericEntries returns the entries for ports and for memory and disk limits. A variable is ignored if a file
 // sets a key of its family or if its value is invalid: Kubernetes sets variables that end in _PORT to the URL
 // of a service.
-func (r *configReader) imageNumbers() (all []entry) {
+func (r *configReader) imageNumericEntries() (all []entry) {
 	const memory = "vm_memory_high_watermark."
-	port := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
-	fraction := func(v string) bool { n, err := settings.ParseFloat(v); return err == nil && n <= 1 }
-	multiple := func(v string) bool { _, err := settings.ParseFloat(v); return err == nil }
-	bytes := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !fraction(v) }
+	isPort := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
+	isFraction := func(v string) bool { n, err := settings.ParseFloat(v); return err == nil && n <= 1 }
+	isNumber := func(v string) bool { _, err := settings.ParseFloat(v); return err == nil }
+	isSize := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !isFraction(v) }
 	applied := map[string]bool{}
 	for _, v := range []struct {
 		name, key, families string
 		valid               func(string) bool
 	}{
-		{"RABBITMQ_NODE_PORT", "listeners.tcp.default", "listeners.tcp", port},
-		{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default", "listeners.tcp", port},
-		{"RABBITMQ_MANAGEMENT_PORT_NUMBER", "management.tcp.port", "management.tcp.port management.tcp.listen management.ssl. management.listener.", port},
-		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "relative", memory, fraction},
-		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "absolute", memory, bytes},
-		{"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "disk_free_limit.absolute", "disk_free_limit.", bytes},
-		{"RABBITMQ_DISK_FREE_RELATIVE_LIMIT", "disk_free_limit.relative", "disk_free_limit.", multiple},
+		{"RABBITMQ_NODE_PORT", "listeners.tcp.default", "listeners.tcp", isPort},
+		{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default", "listeners.tcp", isPort},
+		{"RABBITMQ_MANAGEMENT_PORT_NUMBER", "management.tcp.port", "management.tcp.port management.tcp.listen management.ssl. management.listener.", isPort},
+		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "relative", memory, isFraction},
+		{"RABBITMQ_VM_MEMORY_HIGH_WATERMARK", memory + "absolute", memory, isSize},
+		{"RABBITMQ_DISK_FREE_ABSOLUTE_LIMIT", "disk_free_limit.absolute", "disk_free_limit.", isSize},
+		{"RABBITMQ_DISK_FREE_RELATIVE_LIMIT", "disk_free_limit.relative", "disk_free_limit.", isNumber},
 	} {
 		value := r.getenv(v.name)
 		if value == "" || applied[v.name] {
 			continue
 		}
 		// Do not open a plaintext port in addition to a TLS port.
-		secure := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
-		if applied[v.name] = v.valid(value) && !secure && !r.hasKeyWithPrefix(strings.Fields(v.families)...); applied[v.name] {
+		hasTLSPort := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
+		if applied[v.name] = v.valid(value) && !hasTLSPort && !r.hasKeyWithPrefix(strings.Fields(v.families)...); applied[v.name] {
 			all = append(all, entry{v.key, value, v.name})
 		}
 	}
@@ -119,13 +119,13 @@ func (r *configReader) imageNumbers() (all []entry) {
 	return all
 }
 
-func (r *configReader) imageDefinitions() ([]entry, error) {
+func (r *configReader) imageDefinitionsEntries() ([]entry, error) {
 	const name = "RABBITMQ_DEFINITIONS_FILE"
-	on, err := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS")
+	enabled, err := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS")
 	switch {
 	case err != nil || r.cfg.LoadDefinitions != "":
 		return nil, err
-	case on:
+	case enabled:
 		return []entry{{"load_definitions", cmp.Or(r.getenv(name), "/app/load_definition.json"), name}}, nil
 	case r.getenv(name) != "":
 		r.cfg.Advice = append(r.cfg.Advice, name+" has no effect without RABBITMQ_LOAD_DEFINITIONS=yes")
@@ -133,8 +133,8 @@ func (r *configReader) imageDefinitions() ([]entry, error) {
 	return nil, nil
 }
 
-func (r *configReader) imageListeners() ([]entry, error) {
-	amqp, err := r.imageTLS("RABBITMQ_SSL_", "ssl_options.")
+func (r *configReader) imageListenerEntries() ([]entry, error) {
+	amqp, err := r.imageTLSEntries("RABBITMQ_SSL_", "ssl_options.")
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (r *configReader) imageListeners() ([]entry, error) {
 		const name = "RABBITMQ_NODE_SSL_PORT_NUMBER"
 		amqp = append(amqp, entry{"listeners.ssl.default", cmp.Or(r.getenv(name), "5671"), name})
 	}
-	http, err := r.imageTLS("RABBITMQ_MANAGEMENT_SSL_", "management.ssl.")
+	http, err := r.imageTLSEntries("RABBITMQ_MANAGEMENT_SSL_", "management.ssl.")
 	const ip, port = "RABBITMQ_MANAGEMENT_BIND_IP", "RABBITMQ_MANAGEMENT_SSL_PORT_NUMBER"
 	if http != nil || r.cfg.HTTPTLS.Listen != "" {
 		http = append(http, entry{"management.ssl.port", r.getenv(port), port}, entry{"management.ssl.ip", r.getenv(ip), ip})
@@ -153,10 +153,10 @@ func (r *configReader) imageListeners() ([]entry, error) {
 	return append(amqp, http...), err
 }
 
-// imageTLS returns the TLS entries of a listener from the variables that begin with variablePrefix. It
+// imageTLSEntries returns the TLS entries of a listener from the variables that begin with variablePrefix. It
 // returns none unless a variable or a file gives the listener a certificate, because Bitnami's chart sets the
 // other TLS variables even if TLS is off.
-func (r *configReader) imageTLS(variablePrefix, keyPrefix string) (all []entry, err error) {
+func (r *configReader) imageTLSEntries(variablePrefix, keyPrefix string) (all []entry, err error) {
 	configured := r.hasKeyWithPrefix(keyPrefix)
 	for option := range strings.FieldsSeq("cacertfile certfile keyfile password depth verify fail_if_no_peer_cert") {
 		name := variablePrefix + strings.ToUpper(option)
@@ -166,11 +166,11 @@ func (r *configReader) imageTLS(variablePrefix, keyPrefix string) (all []entry, 
 			configured = configured || value != ""
 		}
 		if option == "fail_if_no_peer_cert" && value != "" {
-			on, err := r.boolVariable(name)
+			enabled, err := r.boolVariable(name)
 			if err != nil {
 				return nil, err
 			}
-			value = strconv.FormatBool(on)
+			value = strconv.FormatBool(enabled)
 		}
 		if value != "" {
 			all = append(all, entry{keyPrefix + option, value, name})
@@ -187,10 +187,10 @@ func (r *configReader) imageTLS(variablePrefix, keyPrefix string) (all []entry, 
 	return nil, nil
 }
 
-func (r *configReader) imageLDAP() ([]entry, error) {
+func (r *configReader) imageLDAPEntries() ([]entry, error) {
 	const name = "RABBITMQ_ENABLE_LDAP"
-	on, err := r.boolVariable(name)
-	if !on || r.hasKeyWithPrefix("auth_backends.") {
+	enabled, err := r.boolVariable(name)
+	if !enabled || r.hasKeyWithPrefix("auth_backends.") {
 		return nil, err
 	}
 	secure, err := r.boolVariable("RABBITMQ_LDAP_TLS")
@@ -248,7 +248,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 				"set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS to choose another name")
 		}
 	}
-	if on, _ := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS"); on && password != "" {
+	if enabled, _ := r.boolVariable("RABBITMQ_LOAD_DEFINITIONS"); enabled && password != "" {
 		files, err := preload.Read(c.LoadDefinitions) // the node reports any error when it starts
 		c.KeepDefaultUser = c.KeepDefaultUser || err == nil && len(files.Names().Defined) == 0
 	}

@@ -174,11 +174,11 @@ func readText(c *node.Config, path, text string) error {
 
 // read parses and applies the text of a file.
 func (r *configReader) read(path, text string) error {
-	entries, err := r.parse(path, normalize(text))
+	entries, err := r.parseDottedFile(path, normalizeLineEnds(text))
 	if err != nil {
 		return err
 	}
-	return r.applyAll(entries)
+	return r.applyEntries(entries)
 }
 
 func TestSettingStringRoundTrip(t *testing.T) {

@@ -28,27 +28,27 @@ func (r *configReader) readConfig(path string) error {
 		return fmt.Errorf("cannot read configuration: %w", err)
 	}
 	r.cfg.Advice = append(r.cfg.Advice, s.advice...)
-	if r.cfg.ConfigFiles = s.dotted; s.erlang != "" {
-		r.cfg.ConfigFiles = append(r.cfg.ConfigFiles, s.erlang)
+	if r.cfg.ConfigFiles = s.dottedFiles; s.erlangFile != "" {
+		r.cfg.ConfigFiles = append(r.cfg.ConfigFiles, s.erlangFile)
 	}
-	defaults, all, err := r.readDotted(s.dotted)
+	defaults, entries, err := r.readDottedFiles(s.dottedFiles)
 	if err != nil {
 		return err
 	}
-	if all, err = r.prependArguments(all); err != nil {
+	if entries, err = r.prependArguments(entries); err != nil {
 		return err
 	}
-	if all, err = r.overlayErlang(all, s.erlang); err != nil {
+	if entries, err = r.overlayErlang(entries, s.erlangFile); err != nil {
 		return err
 	}
-	enabled, err := r.readPlugins(s.plugins)
+	enabled, err := r.readPlugins(s.pluginsFile)
 	if err != nil {
 		return err
 	}
-	if all, err = r.selectProtocols(all, enabled); err != nil {
+	if entries, err = r.selectProtocols(entries, enabled); err != nil {
 		return err
 	}
-	if err := r.applyAll(append(defaults, all...)); err != nil {
+	if err := r.applyEntries(append(defaults, entries...)); err != nil {
 		return err
 	}
 	return errors.Join(r.table.SetTLSVersions(r.tlsVersions), r.applyPlugins(enabled))
@@ -87,20 +87,20 @@ func (r *configReader) readPlugins(path string) (l pluginList, err error) {
 // applyPlugins sets the keys that the enabled plugins imply, and warns of the plugins that Warren does not
 // support.
 func (r *configReader) applyPlugins(l pluginList) error {
-	var on []entry
+	var implied []entry
 	for _, name := range l.names {
 		if p, builtIn := plugins.Find(name); !builtIn {
 			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the plugin %s in %s is not supported: %s", name, l.origin, plugins.Consequence(name)))
 		} else if p.Key != "" && r.values[p.Key] == "" {
-			on = append(on, entry{p.Key, p.Value, l.origin})
+			implied = append(implied, entry{p.Key, p.Value, l.origin})
 		}
 	}
-	return r.applyAll(on)
+	return r.applyEntries(implied)
 }
 
-func (r *configReader) applyAll(all []entry) error {
-	for _, e := range all {
-		if err := r.apply(e.key, e.value); err != nil {
+func (r *configReader) applyEntries(entries []entry) error {
+	for _, e := range entries {
+		if err := r.applyKey(e.key, e.value); err != nil {
 			return fmt.Errorf("%s: %w", e.origin, err)
 		}
 	}
@@ -117,22 +117,22 @@ func readFile(path string) (string, error) {
 	if err != nil {
 		text = string(b) // another encoding, most likely in comments: use the bytes unchanged
 	}
-	return normalize(text), nil
+	return normalizeLineEnds(text), nil
 }
 
-func normalize(text string) string {
+func normalizeLineEnds(text string) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// readDotted reads files of dotted keys. The image's line that allows remote logins for guest is returned
+// readDottedFiles reads files of dotted keys. The image's line that allows remote logins for guest is returned
 // separately: it is a default and must not override the operator's loopback_users.
-func (r *configReader) readDotted(paths []string) (defaults, all []entry, err error) {
+func (r *configReader) readDottedFiles(paths []string) (defaults, all []entry, err error) {
 	for _, path := range paths {
 		text, err := readFile(path)
 		if err != nil {
 			return nil, nil, err
 		}
-		entries, err := r.parse(path, text)
+		entries, err := r.parseDottedFile(path, text)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -149,7 +149,7 @@ func (r *configReader) readDotted(paths []string) (defaults, all []entry, err er
 
 // prependArguments puts the settings from the Erlang runtime's arguments before the entries from files. It
 // omits an argument if a file sets the same parameter.
-func (r *configReader) prependArguments(files []entry) (all []entry, err error) {
+func (r *configReader) prependArguments(fileEntries []entry) (all []entry, err error) {
 	for _, name := range argumentVariables {
 		if strings.HasPrefix(name, "ERL_") && !strings.Contains(r.getenv(name), "-rabbit") {
 			continue // it is for other Erlang programs
@@ -160,14 +160,14 @@ func (r *configReader) prependArguments(files []entry) (all []entry, err error) 
 		}
 		r.needsSecret = r.needsSecret || arguments.SecureDistribution
 		for _, s := range arguments.Settings {
-			if at := slices.IndexFunc(files, func(e entry) bool { return s.Covers(e.key) }); at >= 0 {
-				r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s is ignored: %s overrides it, as in RabbitMQ", s.Name, name, files[at].origin))
+			if i := slices.IndexFunc(fileEntries, func(e entry) bool { return s.Covers(e.key) }); i >= 0 {
+				r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s is ignored: %s overrides it, as in RabbitMQ", s.Name, name, fileEntries[i].origin))
 			} else {
-				all = r.overlay(all, &s, name)
+				all = r.overlaySetting(all, &s, name)
 			}
 		}
 	}
-	return append(all, files...), nil
+	return append(all, fileEntries...), nil
 }
 
 // overlayErlang adds the settings of a file of Erlang terms, if there is one.
@@ -184,7 +184,7 @@ func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) 
 		return nil, fmt.Errorf("%s:%w", path, err)
 	}
 	for _, s := range parameters {
-		all = r.overlay(all, &s, fmt.Sprintf("%s:%d", path, s.Line))
+		all = r.overlaySetting(all, &s, fmt.Sprintf("%s:%d", path, s.Line))
 	}
 	return all, nil
 }
@@ -192,11 +192,11 @@ func (r *configReader) overlayErlang(all []entry, path string) ([]entry, error) 
 // warrenOnlyKeys look like parts of an Erlang parameter, but RabbitMQ lacks them, so no parameter replaces them.
 var warrenOnlyKeys = strings.Fields(`*.*.listen ssl_options.certificates.** *.ssl.certificates.** definitions.keep_default_user`)
 
-// overlay removes from all the entries that set the same Erlang parameter as s, and appends the entries of s.
-func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) []entry {
+// overlaySetting removes from all the entries that set the same Erlang parameter as s, and appends the entries of s.
+func (r *configReader) overlaySetting(all []entry, s *classic.Setting, origin string) []entry {
 	var replaced []string
 	all = slices.DeleteFunc(all, func(e entry) bool {
-		covered := s.Covers(e.key) && !matches(warrenOnlyKeys, e.key)
+		covered := s.Covers(e.key) && !matchesAnyPattern(warrenOnlyKeys, e.key)
 		if covered {
 			replaced = append(replaced, e.key)
 		}
@@ -212,7 +212,7 @@ func (r *configReader) overlay(all []entry, s *classic.Setting, origin string) [
 		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s in %s has no effect: static shovels do not run; declare them as dynamic shovels in the file of load_definitions", s.Name, origin))
 	}
 	if s.Refusal != nil {
-		r.refusals[s.Protocol] = append(r.refusals[s.Protocol], fmt.Errorf("%s: %w", origin, s.Refusal))
+		r.protocolErrors[s.Protocol] = append(r.protocolErrors[s.Protocol], fmt.Errorf("%s: %w", origin, s.Refusal))
 	}
 	if s.TLSVersions != nil {
 		r.tlsVersions = s.TLSVersions

@@ -12,7 +12,7 @@ import (
 // protocol is a family of keys that belongs to a plugin with ports of its own.
 type protocol struct {
 	plugin, prefix string
-	ports          string // patterns of the keys that open a port
+	portKeys       string // patterns of the keys that open a port
 	// defaultPort is the entry that enabling the plugin implies, unless a file has a key that begins with
 	// replacedBy.
 	defaultPort entry
@@ -22,15 +22,15 @@ type protocol struct {
 
 var protocols = []protocol{
 	{
-		plugin: plugins.WebSTOMP, prefix: "web_stomp.", ports: "web_stomp.port web_stomp.*.port web_stomp.*.ip web_stomp.*.listen web_stomp.*.listener",
+		plugin: plugins.WebSTOMP, prefix: "web_stomp.", portKeys: "web_stomp.port web_stomp.*.port web_stomp.*.ip web_stomp.*.listen web_stomp.*.listener",
 		defaultPort: entry{key: "web_stomp.tcp.port", value: "15674"}, replacedBy: "web_stomp.tcp.listen",
 	},
 	{
-		plugin: plugins.STOMP, prefix: "stomp.", ports: "stomp.listeners.*.**", servedBy: "web_stomp.",
+		plugin: plugins.STOMP, prefix: "stomp.", portKeys: "stomp.listeners.*.**", servedBy: "web_stomp.",
 		defaultPort: entry{key: "stomp.listeners.tcp.default", value: "61613"}, replacedBy: "stomp.listeners.tcp",
 	},
 	{
-		plugin: plugins.Stream, prefix: "stream.", ports: "stream.listeners.*.**",
+		plugin: plugins.Stream, prefix: "stream.", portKeys: "stream.listeners.*.**",
 		defaultPort: entry{key: "stream.listeners.tcp.default", value: "5552"}, replacedBy: "stream.listeners.tcp",
 	},
 }
@@ -44,7 +44,7 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 	all = r.closeWebSTOMP(all)
 	served := map[string]bool{}
 	for _, p := range protocols {
-		opensPort := func(e entry) bool { return matches(strings.Fields(p.ports), e.key) && e.value != "none" }
+		opensPort := func(e entry) bool { return matchesAnyPattern(strings.Fields(p.portKeys), e.key) && e.value != "none" }
 		switch listed := plugins.Enables(enabled.names, p.plugin); {
 		case listed && !slices.ContainsFunc(all, func(e entry) bool { return strings.HasPrefix(e.key, p.replacedBy) }):
 			all = slices.Insert(all, 0, entry{p.defaultPort.key, p.defaultPort.value, enabled.origin})
@@ -54,7 +54,7 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 		}
 		if served[p.prefix] = slices.ContainsFunc(all, opensPort) || served[p.servedBy] || r.hasFlagOrVariable(p.prefix); !served[p.prefix] {
 			all = r.ignoreEntries(all, func(e entry) bool { return strings.HasPrefix(e.key, p.prefix) })
-		} else if err := errors.Join(r.refusals[p.prefix]...); err != nil {
+		} else if err := errors.Join(r.protocolErrors[p.prefix]...); err != nil {
 			return nil, err
 		}
 	}
@@ -76,9 +76,9 @@ func (r *configReader) closeWebSTOMP(all []entry) []entry {
 }
 
 // ignoreEntries removes some entries, and reports their keys as unused.
-func (r *configReader) ignoreEntries(all []entry, ignored func(entry) bool) (kept []entry) {
+func (r *configReader) ignoreEntries(all []entry, shouldIgnore func(entry) bool) (kept []entry) {
 	for _, e := range all {
-		if ignored(e) {
+		if shouldIgnore(e) {
 			r.cfg.Ignore(e.key)
 		} else {
 			kept = append(kept, e)

@@ -72,7 +72,7 @@ func checkRestriction(key, value string) (known bool, err error) {
 		return true, nil
 	}
 	for _, r := range restrictions() {
-		if !matches(strings.Fields(r.keys), key) {
+		if !matchesAnyPattern(strings.Fields(r.keys), key) {
 			continue
 		}
 		if slices.Contains(strings.Fields(r.allowed), value) {

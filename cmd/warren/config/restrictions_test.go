@@ -51,7 +51,7 @@ func classifyKey(key string) string {
 	if strings.HasPrefix(key, legacyPrefix+"ssl_opts.") {
 		r.values[legacyPrefix+"ssl"] = "true"
 	}
-	err := r.apply(key, "1")
+	err := r.applyKey(key, "1")
 	if err == nil {
 		err = r.applyLegacyListener()
 	}

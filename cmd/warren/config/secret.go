@@ -28,8 +28,8 @@ func applyCookie(c *node.Config, getenv func(string) string) error {
 		}
 	}
 	args := strings.Fields(getenv("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"))
-	if at := slices.Index(args, "-setcookie"); at >= 0 && at+1 < len(args) {
-		c.Secret = []byte(strings.Trim(args[at+1], `'"`))
+	if i := slices.Index(args, "-setcookie"); i >= 0 && i+1 < len(args) {
+		c.Secret = []byte(strings.Trim(args[i+1], `'"`))
 	}
 	c.SecretIsCookie = len(c.Secret) > 0
 	return nil

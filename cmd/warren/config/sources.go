@@ -18,73 +18,73 @@ const imageConfig = "/etc/rabbitmq/rabbitmq.conf"
 
 // sources are the files of a configuration.
 type sources struct {
-	dotted  []string // in the order in which they are read
-	erlang  string   // read last; empty if there is none
-	plugins string   // enabled_plugins; empty if there is none
-	advice  []string
+	dottedFiles []string // in the order in which they are read
+	erlangFile  string   // read last; empty if there is none
+	pluginsFile string   // enabled_plugins; empty if there is none
+	advice      []string
 }
 
 // findSources finds the files as RabbitMQ does. path comes from --config or WARREN_CONFIG, and
 // may be empty. Its directory takes the place of RabbitMQ's /etc/rabbitmq.
 func findSources(path string, getenv func(string) string) (s sources, err error) {
-	main := path
-	if named := getenv("RABBITMQ_CONFIG_FILE"); named != "" {
+	mainPath := path
+	if envPath := getenv("RABBITMQ_CONFIG_FILE"); envPath != "" {
 		switch {
-		case named == path || named+".conf" == path:
+		case envPath == path || envPath+".conf" == path:
 		case path == "" || filepath.Base(path) == "rabbitmq.conf" && path == getenv("WARREN_CONFIG"): // as the image sets it
-			main = named
-		case named+".config" != path:
-			s.advice = append(s.advice, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, named))
+			mainPath = envPath
+		case envPath+".config" != path:
+			s.advice = append(s.advice, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, envPath))
 		}
 	}
-	additional, err := additionalFiles(cmp.Or(path, main), getenv("RABBITMQ_CONFIG_FILES"))
+	additional, err := additionalFiles(cmp.Or(path, mainPath), getenv("RABBITMQ_CONFIG_FILES"))
 	if err != nil {
 		return s, err
 	}
-	advanced, err := advancedFile(getenv, main, path)
+	advanced, err := advancedFile(getenv, mainPath, path)
 	if err != nil {
 		return s, err
 	}
-	if isDir(main) {
-		if _, err := os.ReadDir(main); err != nil {
+	if isDir(mainPath) {
+		if _, err := os.ReadDir(mainPath); err != nil {
 			return s, err
 		}
 	}
-	if s.plugins, err = findUniqueFile("enabled_plugins", "RABBITMQ_ENABLED_PLUGINS_FILE", getenv, main, path); err != nil {
+	if s.pluginsFile, err = findUniqueFile("enabled_plugins", "RABBITMQ_ENABLED_PLUGINS_FILE", getenv, mainPath, path); err != nil {
 		return s, err
 	}
-	s.findMain(main)
-	if main != "" && s.dotted == nil && s.erlang == "" {
-		optional := isDir(main) || main == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(main))
+	s.findMainFile(mainPath)
+	if mainPath != "" && s.dottedFiles == nil && s.erlangFile == "" {
+		optional := isDir(mainPath) || mainPath == path && slices.Contains([]string{"rabbitmq.conf", "warren.conf"}, filepath.Base(mainPath))
 		switch {
 		case optional && (len(additional) > 0 || advanced != ""): // a container may have only the additional or advanced files mounted
-		case main == imageConfig && main == getenv("WARREN_CONFIG") && isDir(filepath.Dir(main)): // a mount hides the image's conf.d
-		case isDir(main):
-			return s, fmt.Errorf("there is no .conf file in %s", main)
+		case mainPath == imageConfig && mainPath == getenv("WARREN_CONFIG") && isDir(filepath.Dir(mainPath)): // a mount hides the image's conf.d
+		case isDir(mainPath):
+			return s, fmt.Errorf("there is no .conf file in %s", mainPath)
 		default:
-			s.dotted = []string{main} // the file is missing; reading it later reports the error
+			s.dottedFiles = []string{mainPath} // the file is missing; reading it later reports the error
 		}
 	}
-	if main != path && exists(path) {
-		s.dotted = append(s.displacedFiles([]string{path}, s.dotted, "RABBITMQ_CONFIG_FILE"), s.dotted...)
+	if mainPath != path && exists(path) {
+		s.dottedFiles = append(s.displacedFiles([]string{path}, s.dottedFiles, "RABBITMQ_CONFIG_FILE"), s.dottedFiles...)
 	}
 	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the error is ignored, because the variable may replace an unreadable conf.d
 		additional = append(s.displacedFiles(defaults, additional, "RABBITMQ_CONFIG_FILES"), additional...)
 	}
-	s.dotted = append(s.dotted, slices.DeleteFunc(additional, func(file string) bool { return slices.Contains(s.dotted, file) })...)
-	s.adviseUnreadFiles(main)
-	if s.erlang == "" {
-		s.erlang = advanced
-	} else if advanced != "" && advanced != s.erlang {
-		s.advice = append(s.advice, fmt.Sprintf("%s is ignored because %s exists, as in RabbitMQ: merge the two files", advanced, s.erlang))
+	s.dottedFiles = append(s.dottedFiles, slices.DeleteFunc(additional, func(file string) bool { return slices.Contains(s.dottedFiles, file) })...)
+	s.adviseUnreadFiles(mainPath)
+	if s.erlangFile == "" {
+		s.erlangFile = advanced
+	} else if advanced != "" && advanced != s.erlangFile {
+		s.advice = append(s.advice, fmt.Sprintf("%s is ignored because %s exists, as in RabbitMQ: merge the two files", advanced, s.erlangFile))
 	}
 	return s, nil
 }
 
 // adviseUnreadFiles warns of the files in a conf.d directory next to the main file that are not read.
-func (s *sources) adviseUnreadFiles(main string) {
-	for _, file := range filesIn(findBeside(main, "conf.d"), ".conf") {
-		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dotted, file) {
+func (s *sources) adviseUnreadFiles(mainPath string) {
+	for _, file := range filesIn(findBeside(mainPath, "conf.d"), ".conf") {
+		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dottedFiles, file) {
 			s.advice = append(s.advice, file+" is not read: set RABBITMQ_CONFIG_FILES to its directory")
 		}
 	}
@@ -93,9 +93,9 @@ func (s *sources) adviseUnreadFiles(main string) {
 // displacedFiles returns the default files that are not among those named by a variable. RabbitMQ would skip
 // them. They are read here because they may hold the cluster secret or a restriction. The image's defaults
 // file is skipped, because the operator did not write it.
-func (s *sources) displacedFiles(defaults, named []string, variable string) (files []string) {
+func (s *sources) displacedFiles(defaults, envFiles []string, variable string) (files []string) {
 	for _, file := range defaults {
-		if filepath.Base(file) != imageDefaults && !slices.Contains(named, file) {
+		if filepath.Base(file) != imageDefaults && !slices.Contains(envFiles, file) {
 			files = append(files, file)
 			s.advice = append(s.advice, fmt.Sprintf("%s is read before the files in %s, unlike in RabbitMQ: remove it if you do not need it", file, variable))
 		}
@@ -103,36 +103,36 @@ func (s *sources) displacedFiles(defaults, named []string, variable string) (fil
 	return files
 }
 
-// findMain finds the main file in either format, or the files of a directory.
-func (s *sources) findMain(main string) {
-	dotted, classic := main, ""
+// findMainFile finds the main file in either format, or the files of a directory.
+func (s *sources) findMainFile(mainPath string) {
+	dotted, classic := mainPath, ""
 	switch {
-	case main == "":
+	case mainPath == "":
 		return
-	case isDir(main):
-		s.dotted, dotted, classic = filesIn(main, ".conf"), "", filepath.Join(main, "rabbitmq.config")
-	case filepath.Base(main) == "rabbitmq.conf":
-		classic = main + "ig"
-	case !exists(main): // RabbitMQ adds the extension
-		dotted, classic = main+".conf", main+".config"
-	case isErlang(main):
-		dotted, classic = "", main
+	case isDir(mainPath):
+		s.dottedFiles, dotted, classic = filesIn(mainPath, ".conf"), "", filepath.Join(mainPath, "rabbitmq.config")
+	case filepath.Base(mainPath) == "rabbitmq.conf":
+		classic = mainPath + "ig"
+	case !exists(mainPath): // RabbitMQ adds the extension
+		dotted, classic = mainPath+".conf", mainPath+".config"
+	case isErlangFile(mainPath):
+		dotted, classic = "", mainPath
 	}
 	if exists(dotted) {
-		s.dotted = []string{dotted}
+		s.dottedFiles = []string{dotted}
 	}
 	if !exists(classic) {
 		return
 	}
 	// RabbitMQ would skip the dotted file. It is read here, because it may hold the keys that only Warren has.
-	if s.erlang = classic; len(s.dotted) > 0 {
-		s.advice = append(s.advice, fmt.Sprintf("%s is read after %s, and overrides it: keep only one of the two files", classic, s.dotted[0]))
+	if s.erlangFile = classic; len(s.dottedFiles) > 0 {
+		s.advice = append(s.advice, fmt.Sprintf("%s is read after %s, and overrides it: keep only one of the two files", classic, s.dottedFiles[0]))
 	}
 }
 
-// isErlang reports whether a file is in the classic format, by its first character: no dotted key
+// isErlangFile reports whether a file is in the classic format, by its first character: no dotted key
 // begins with a bracket or a percent sign.
-func isErlang(path string) bool {
+func isErlangFile(path string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 		return filepath.Ext(path) == ".config"
 	}
@@ -143,21 +143,21 @@ func isErlang(path string) bool {
 
 // additionalFiles returns the files selected by named, the directory or pattern in RABBITMQ_CONFIG_FILES. If
 // named is empty, it returns the files in the conf.d directory next to main.
-func additionalFiles(main, named string) ([]string, error) {
-	dir, extension := named, ""
+func additionalFiles(mainPath, envPattern string) ([]string, error) {
+	dir, extension := envPattern, ""
 	switch {
-	case named != "" && !isDir(named):
-		if _, err := os.ReadDir(filepath.Dir(named)); err != nil {
+	case envPattern != "" && !isDir(envPattern):
+		if _, err := os.ReadDir(filepath.Dir(envPattern)); err != nil {
 			return nil, fmt.Errorf("RABBITMQ_CONFIG_FILES: %w", err)
 		}
-		found, err := filepath.Glob(named)
-		if err != nil || len(found) == 0 && !strings.ContainsAny(filepath.Base(named), "*?[") {
-			return nil, fmt.Errorf("RABBITMQ_CONFIG_FILES: %s is not a directory, a file or a pattern such as conf.d/*.conf", named)
+		found, err := filepath.Glob(envPattern)
+		if err != nil || len(found) == 0 && !strings.ContainsAny(filepath.Base(envPattern), "*?[") {
+			return nil, fmt.Errorf("RABBITMQ_CONFIG_FILES: %s is not a directory, a file or a pattern such as conf.d/*.conf", envPattern)
 		}
 		return slices.DeleteFunc(found, isDir), nil
-	case named != "":
-	case slices.Contains([]string{"rabbitmq.conf", "warren.conf", "rabbitmq.config", "rabbitmq"}, filepath.Base(main)):
-		dir, extension = filepath.Join(filepath.Dir(main), "conf.d"), ".conf"
+	case envPattern != "":
+	case slices.Contains([]string{"rabbitmq.conf", "warren.conf", "rabbitmq.config", "rabbitmq"}, filepath.Base(mainPath)):
+		dir, extension = filepath.Join(filepath.Dir(mainPath), "conf.d"), ".conf"
 	default:
 		return nil, nil
 	}
@@ -169,9 +169,9 @@ func additionalFiles(main, named string) ([]string, error) {
 
 // advancedFile returns the file that RABBITMQ_ADVANCED_CONFIG_FILE names, or else an advanced.config next to
 // one of the given paths.
-func advancedFile(getenv func(string) string, beside ...string) (string, error) {
+func advancedFile(getenv func(string) string, siblings ...string) (string, error) {
 	const variable = "RABBITMQ_ADVANCED_CONFIG_FILE"
-	file, err := findUniqueFile("advanced.config", variable, getenv, beside...)
+	file, err := findUniqueFile("advanced.config", variable, getenv, siblings...)
 	switch {
 	case err != nil || file == "" || exists(file):
 		return file, err
@@ -183,11 +183,11 @@ func advancedFile(getenv func(string) string, beside ...string) (string, error) 
 
 // findUniqueFile returns the file that variable names, or else the file called name next to one of the given paths.
 // Two such files are an error, since either may hold a restriction.
-func findUniqueFile(name, variable string, getenv func(string) string, beside ...string) (found string, err error) {
-	if named := getenv(variable); named != "" {
-		return named, nil
+func findUniqueFile(name, variable string, getenv func(string) string, siblings ...string) (found string, err error) {
+	if envPath := getenv(variable); envPath != "" {
+		return envPath, nil
 	}
-	for _, path := range beside {
+	for _, path := range siblings {
 		file := findBeside(path, name)
 		if file != "" && found != "" && filepath.Clean(file) != filepath.Clean(found) {
 			return "", fmt.Errorf("%s and %s both exist: remove one, or select one with %s", found, file, variable)

@@ -14,20 +14,20 @@ import (
 // nestingMax bounds includes, and values that refer to other keys.
 const nestingMax = 8
 
-// parse reads the dotted `key = value` form of RabbitMQ's configuration files.
+// parseDottedFile reads the dotted `key = value` form of RabbitMQ's configuration files.
 // docs/operate/configuration.md describes the syntax.
-func (r *configReader) parse(path, text string) ([]entry, error) {
-	lines, err := r.split(path, text, nestingMax)
+func (r *configReader) parseDottedFile(path, text string) ([]entry, error) {
+	lines, err := r.splitSettings(path, text, nestingMax)
 	if err != nil {
 		return nil, err
 	}
 	for _, l := range lines {
-		r.parsed[l.key] = l.value
+		r.rawValues[l.key] = l.value
 	}
 	var all []entry
 	for _, l := range lines {
 		if !l.literal {
-			if l.value, err = r.expand(l.key, l.value, nestingMax); err != nil {
+			if l.value, err = r.expandReferences(l.key, l.value, nestingMax); err != nil {
 				return nil, fmt.Errorf("%s: %w", l.origin, err)
 			}
 		}
@@ -44,28 +44,28 @@ type line struct {
 }
 
 var (
-	include   = regexp.MustCompile(`^\s*include\s+([^=#\s][^=#]*?)\s*(#.*)?$`)
-	fileValue = regexp.MustCompile(`^\$\(<\s*(.+?)\s*\)$`)
-	reference = regexp.MustCompile(`\$\( *[A-Za-z_][\w.]* *\)`)
+	includePattern   = regexp.MustCompile(`^\s*include\s+([^=#\s][^=#]*?)\s*(#.*)?$`)
+	fileValuePattern = regexp.MustCompile(`^\$\(<\s*(.+?)\s*\)$`)
+	referencePattern = regexp.MustCompile(`\$\( *[A-Za-z_][\w.]* *\)`)
 )
 
-// split returns the settings of a file and of the files that it includes.
-func (r *configReader) split(path, text string, depth int) (all []line, err error) {
+// splitSettings returns the settings of a file and of the files that it includes.
+func (r *configReader) splitSettings(path, text string, depth int) (all []line, err error) {
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		origin := fmt.Sprintf("%s:%d", path, i+1)
-		if found := include.FindStringSubmatch(lines[i]); found != nil {
-			included, err := r.include(resolvePath(path, found[1]), depth)
+		if match := includePattern.FindStringSubmatch(lines[i]); match != nil {
+			included, err := r.readIncludes(resolvePath(path, match[1]), depth)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", origin, err)
 			}
 			all = append(all, included...)
 			continue
 		}
-		l, more, err := parseLines(lines[i:])
-		i += more
-		if found := fileValue.FindStringSubmatch(l.value); found != nil {
-			l.value, err = readValue(resolvePath(path, found[1]))
+		l, extraLines, err := parseLines(lines[i:])
+		i += extraLines
+		if match := fileValuePattern.FindStringSubmatch(l.value); match != nil {
+			l.value, err = readValue(resolvePath(path, match[1]))
 			l.literal = true
 		}
 		if err != nil {
@@ -100,9 +100,9 @@ func resolvePath(file, path string) string {
 	return filepath.Join(filepath.Dir(file), path)
 }
 
-// include reads the files that match a pattern. A name without a wildcard must exist: the file may
+// readIncludes reads the files that match a pattern. A name without a wildcard must exist: the file may
 // hold a restriction.
-func (r *configReader) include(pattern string, depth int) (all []line, err error) {
+func (r *configReader) readIncludes(pattern string, depth int) (all []line, err error) {
 	if depth == 0 {
 		return nil, errors.New("the include directives form a cycle or are nested too deeply")
 	}
@@ -121,7 +121,7 @@ func (r *configReader) include(pattern string, depth int) (all []line, err error
 		if err != nil {
 			return nil, err
 		}
-		lines, err := r.split(path, text, depth-1)
+		lines, err := r.splitSettings(path, text, depth-1)
 		if err != nil {
 			return nil, err
 		}
@@ -130,16 +130,16 @@ func (r *configReader) include(pattern string, depth int) (all []line, err error
 	return all, nil
 }
 
-// expand replaces $(NAME) in the value of a key by the value of another key, or by a variable of the
+// expandReferences replaces $(NAME) in the value of a key by the value of another key, or by a variable of the
 // environment.
-func (r *configReader) expand(key, value string, depth int) (out string, err error) {
+func (r *configReader) expandReferences(key, value string, depth int) (out string, err error) {
 	if depth == 0 {
 		return "", errors.New("the $(NAME) references form a cycle or are nested too deeply")
 	}
-	out = reference.ReplaceAllStringFunc(value, func(found string) string {
-		name := strings.Trim(found, "$( )")
-		if other, ok := r.parsed[name]; ok && name != key && err == nil {
-			other, err = r.expand(name, other, depth-1)
+	out = referencePattern.ReplaceAllStringFunc(value, func(match string) string {
+		name := strings.Trim(match, "$( )")
+		if other, ok := r.rawValues[name]; ok && name != key && err == nil {
+			other, err = r.expandReferences(name, other, depth-1)
 			return other
 		}
 		v := r.getenv(name)
@@ -153,34 +153,34 @@ func (r *configReader) expand(key, value string, depth int) (out string, err err
 
 // parseLines parses the first line, and the following lines if the value is multi-line. more is the number of
 // extra lines consumed.
-func parseLines(lines []string) (l line, more int, err error) {
+func parseLines(lines []string) (l line, extraLines int, err error) {
 	const quotes = "'''"
-	key, begin, _ := strings.Cut(lines[0], "=")
+	key, valueStart, _ := strings.Cut(lines[0], "=")
 	l.key = strings.TrimSpace(key)
-	begin, ok := strings.CutPrefix(strings.TrimSpace(begin), quotes)
+	valueStart, ok := strings.CutPrefix(strings.TrimSpace(valueStart), quotes)
 	if !ok || strings.HasPrefix(l.key, "#") {
 		l, err = parseLine(lines[0])
 		return l, 0, err
 	}
-	value, _, ended := strings.Cut(begin, quotes)
+	value, _, ended := strings.Cut(valueStart, quotes)
 	for !ended {
-		if more++; more == len(lines) {
+		if extraLines++; extraLines == len(lines) {
 			return line{}, 0, fmt.Errorf("the value of %s has no closing %s", l.key, quotes)
 		}
 		var next string
-		next, _, ended = strings.Cut(lines[more], quotes)
+		next, _, ended = strings.Cut(lines[extraLines], quotes)
 		value += "\n" + next
 	}
 	l.value = strings.TrimSpace(value)
-	return l, more, nil
+	return l, extraLines, nil
 }
 
 var (
-	comment = regexp.MustCompile(`(^|\s)#.*`)
-	// notText matches a number, an address or a keyword before a #.
-	notText = regexp.MustCompile(`^([0-9:][0-9.:]*[A-Za-z]{0,3}|true|false|none|infinity|debug|info|warning|error|verify_peer|verify_none)#`)
-	// textKey matches the keys whose values are free text even if they match notText.
-	textKey = regexp.MustCompile(`(pass|password|secret|user|vhost|name|pattern|regexp|configure|write|read|_id)$`)
+	commentPattern = regexp.MustCompile(`(^|\s)#.*`)
+	// nonTextValuePattern matches a number, an address or a keyword before a #.
+	nonTextValuePattern = regexp.MustCompile(`^([0-9:][0-9.:]*[A-Za-z]{0,3}|true|false|none|infinity|debug|info|warning|error|verify_peer|verify_none)#`)
+	// textKeyPattern matches the keys whose values are free text even if they match nonTextValuePattern.
+	textKeyPattern = regexp.MustCompile(`(pass|password|secret|user|vhost|name|pattern|regexp|configure|write|read|_id)$`)
 )
 
 // parseLine parses one line. The key is empty for a blank line or a comment. RabbitMQ ends every unquoted
@@ -203,10 +203,10 @@ func parseLine(text string) (l line, err error) {
 		}
 		return l, nil
 	}
-	if found := notText.FindStringSubmatch(value); found != nil && !textKey.MatchString(l.key) {
-		value = found[1]
+	if match := nonTextValuePattern.FindStringSubmatch(value); match != nil && !textKeyPattern.MatchString(l.key) {
+		value = match[1]
 	}
-	l.value = strings.TrimSpace(comment.ReplaceAllString(value, ""))
+	l.value = strings.TrimSpace(commentPattern.ReplaceAllString(value, ""))
 	l.hasHash = strings.Contains(l.value, "#")
 	return l, nil
 }

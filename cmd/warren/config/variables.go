@@ -63,26 +63,26 @@ var (
 
 // readEnvFile reads the assignments of rabbitmq-env.conf, which RabbitMQ runs as a shell script. Any
 // other statement is refused, because it might set a variable that restricts access.
-func readEnvFile(path string, getenv func(string) string, to map[string]string) (unused []string, err error) {
+func readEnvFile(path string, getenv func(string) string, vars map[string]string) (unused []string, err error) {
 	text, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}
-	assigned, computed := map[string]string{}, map[string]bool{}
-	lookup := func(name string) (string, bool) { return cmp.Or(assigned[name], getenv(name)), !computed[name] }
+	assigned, needsShell := map[string]string{}, map[string]bool{}
+	lookup := func(name string) (string, bool) { return cmp.Or(assigned[name], getenv(name)), !needsShell[name] }
 	for rest := text; rest != ""; {
 		origin := fmt.Sprintf("%s:%d", path, 1+strings.Count(text[:len(text)-len(rest)], "\n"))
-		found := shellStatement.FindStringSubmatch(rest)
-		if found == nil {
+		match := shellStatement.FindStringSubmatch(rest)
+		if match == nil {
 			return nil, errors.New(origin + ": shell commands are not supported: use only lines of the form NAME=value")
 		}
-		rest = rest[len(found[0]):]
-		name := found[1]
+		rest = rest[len(match[0]):]
+		name := match[1]
 		if name == "" {
 			continue
 		}
-		value, known := unquoteShell(found[2], lookup)
-		assigned[name], computed[name] = value, !known
+		value, known := unquoteShell(match[2], lookup)
+		assigned[name], needsShell[name] = value, !known
 		if short := strings.TrimPrefix(name, "RABBITMQ_"); !slices.Contains(envFileVariables, short) {
 			unused = append(unused, name+" in "+origin)
 		} else if !known {
@@ -91,7 +91,7 @@ func readEnvFile(path string, getenv func(string) string, to map[string]string) 
 	}
 	for _, short := range envFileVariables {
 		name := "RABBITMQ_" + short
-		to[name] = cmp.Or(assigned[name], getenv(name), assigned[short])
+		vars[name] = cmp.Or(assigned[name], getenv(name), assigned[short])
 	}
 	return unused, nil
 }
@@ -107,17 +107,17 @@ func unquoteShell(word string, lookup func(string) (string, bool)) (value string
 		if quoted {
 			part = part[1 : len(part)-1]
 		}
-		return shellExpansion.ReplaceAllStringFunc(part, func(found string) string {
+		return shellExpansion.ReplaceAllStringFunc(part, func(match string) string {
 			switch {
-			case found == "\\\n":
+			case match == "\\\n":
 				return ""
-			case found[0] == '\\' && quoted && !strings.Contains("$`\"\\", found[1:]):
-				return found
-			case found[0] == '\\':
-				return found[1:]
+			case match[0] == '\\' && quoted && !strings.Contains("$`\"\\", match[1:]):
+				return match
+			case match[0] == '\\':
+				return match[1:]
 			}
-			v, ok := lookup(strings.Trim(found, "${}"))
-			known = known && ok && len(found) > 1
+			v, ok := lookup(strings.Trim(match, "${}"))
+			known = known && ok && len(match) > 1
 			return v
 		})
 	})

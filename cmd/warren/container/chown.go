@@ -29,14 +29,14 @@ func chownVolume(c *cobra.Command) {
 	if !errors.Is(checkWritable(dir), os.ErrPermission) {
 		return
 	}
-	var changed, refused strings.Builder
-	if err := (&exec.Cmd{Path: ownVolumeProgram, Env: []string{}, Stdout: &changed, Stderr: &refused}).Run(); err != nil && refused.Len() == 0 {
-		refused.WriteString(err.Error())
+	var changedDirs, refusals strings.Builder
+	if err := (&exec.Cmd{Path: ownVolumeProgram, Env: []string{}, Stdout: &changedDirs, Stderr: &refusals}).Run(); err != nil && refusals.Len() == 0 {
+		refusals.WriteString(err.Error())
 	}
-	for mounted := range strings.FieldsSeq(changed.String()) {
-		consoleLogger(c).Info("changed the owner of an empty mounted directory from root to the node's user", "dir", mounted, "user", os.Getuid())
+	for mountDir := range strings.FieldsSeq(changedDirs.String()) {
+		consoleLogger(c).Info("changed the owner of an empty mounted directory from root to the node's user", "dir", mountDir, "user", os.Getuid())
 	}
-	for reason := range strings.Lines(refused.String()) {
+	for reason := range strings.Lines(refusals.String()) {
 		consoleLogger(c).Warn("cannot change the owner of a mounted directory", "reason", strings.TrimSpace(reason))
 	}
 }

@@ -39,7 +39,7 @@ func Client(c *cobra.Command) *cobra.Command {
 
 // Server makes the server command c choose its data directory when it runs in the image.
 func Server(c *cobra.Command) *cobra.Command {
-	c.PreRunE = func(c *cobra.Command, _ []string) error { return prepare(c, false) }
+	c.PreRunE = func(c *cobra.Command, _ []string) error { return prepareDataDir(c, false) }
 	return c
 }
 
@@ -61,7 +61,7 @@ func RabbitMQServer(c *cobra.Command, args []string) *cobra.Command {
 		if len(rest) < len(args) {
 			return detach(rest)
 		}
-		if err := prepare(c, true); err != nil {
+		if err := prepareDataDir(c, true); err != nil {
 			return err
 		}
 		if !isCheckOnly(c) {
@@ -94,16 +94,16 @@ func explicitDataDir(c *cobra.Command) string {
 	return os.Getenv(dataVariable)
 }
 
-// prepare chooses and creates the data directory, unless the operator has named one.
-func prepare(c *cobra.Command, dropRoot bool) error {
+// prepareDataDir chooses and creates the data directory, unless the operator has named one.
+func prepareDataDir(c *cobra.Command, dropRoot bool) error {
 	if !inImage() {
 		return nil
 	}
 	reapOrphans()
 	v, log := currentVolumes(), consoleLogger(c)
 	dir := explicitDataDir(c)
-	named := dir != ""
-	if !named {
+	isExplicit := dir != ""
+	if !isExplicit {
 		var err error
 		if dir, err = v.serverDir(); err != nil {
 			return err
@@ -115,12 +115,12 @@ func prepare(c *cobra.Command, dropRoot bool) error {
 	if isCheckOnly(c) {
 		return nil
 	}
-	for _, rabbitDir := range v.rabbitMQData() {
+	for _, rabbitDir := range v.rabbitMQDataDirs() {
 		log.Warn("found a RabbitMQ data directory, which Warren neither reads nor changes: its queues, users and messages are not available. "+
 			"To migrate, start the RabbitMQ image on this volume, run `rabbitmqctl export_definitions FILE` there and "+
 			"`rabbitmqctl import_definitions FILE` here. To move the messages, see docs/start/from-rabbitmq.md", "dir", rabbitDir)
 	}
-	if named {
+	if isExplicit {
 		return nil
 	}
 	if dropRoot {
@@ -128,12 +128,12 @@ func prepare(c *cobra.Command, dropRoot bool) error {
 			log.Warn("cannot drop privileges; the node runs as root", "reason", err)
 		}
 	}
-	if err := v.create(dir); err != nil {
+	if err := v.createDataDir(dir); err != nil {
 		return err
 	}
 	log.Info("using data directory", "dir", dir)
-	if better := v.newNodeDir(); better != dir && !v.durable(dir) && v.durable(better) {
-		log.Warn("the data directory is outside the mounted volume and may be deleted with the container; stop the node and move the directory", "from", dir, "to", better)
+	if preferredDir := v.newNodeDir(); preferredDir != dir && !v.isDurable(dir) && v.isDurable(preferredDir) {
+		log.Warn("the data directory is outside the mounted volume and may be deleted with the container; stop the node and move the directory", "from", dir, "to", preferredDir)
 	}
 	return nil
 }

@@ -27,8 +27,8 @@ var (
 func parseMounts(text string) mounts {
 	all := mounts{}
 	for line := range strings.Lines(text) {
-		own, system, _ := strings.Cut(line, " - ")
-		f := strings.Fields(own)
+		mountFields, fsFields, _ := strings.Cut(line, " - ")
+		f := strings.Fields(mountFields)
 		if len(f) < 6 {
 			continue
 		}
@@ -38,14 +38,14 @@ func parseMounts(text string) mounts {
 		})
 		all[point] = mount{
 			readOnly:  slices.Contains(strings.Split(f[5], ","), "ro"),
-			temporary: strings.HasPrefix(system, "tmpfs ") && f[3] == "/" || temporarySource.MatchString(f[3]),
+			temporary: strings.HasPrefix(fsFields, "tmpfs ") && f[3] == "/" || temporarySource.MatchString(f[3]),
 		}
 	}
 	return all
 }
 
-// containing returns the mount that contains dir, excluding the container's root file system.
-func (all mounts) containing(dir string) (m mount, found bool) {
+// findContaining returns the mount that contains dir, excluding the container's root file system.
+func (all mounts) findContaining(dir string) (m mount, found bool) {
 	for ; dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if m, found = all[dir]; found {
 			break

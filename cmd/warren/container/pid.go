@@ -12,10 +12,10 @@ import (
 // pidFile returns the path of the file that scripts pass to `rabbitmqctl wait`, or "" if there is none.
 // RabbitMQ's default path is used only in the image, and only if no volume holds RabbitMQ's own data.
 func pidFile() string {
-	if named := os.Getenv("RABBITMQ_PID_FILE"); named != "" || !inImage() {
-		return named
+	if envPath := os.Getenv("RABBITMQ_PID_FILE"); envPath != "" || !inImage() {
+		return envPath
 	}
-	if len(currentVolumes().rabbitMQData()) > 0 {
+	if len(currentVolumes().rabbitMQDataDirs()) > 0 {
 		return ""
 	}
 	name := cmp.Or(os.Getenv("RABBITMQ_NODENAME"), "rabbit")
@@ -26,7 +26,7 @@ func pidFile() string {
 		}
 		name += "@" + host
 	}
-	base := cmp.Or(os.Getenv("RABBITMQ_MNESIA_BASE"), mnesia)
+	base := cmp.Or(os.Getenv("RABBITMQ_MNESIA_BASE"), mnesiaDir)
 	return cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), filepath.Join(base, name)) + ".pid"
 }
 

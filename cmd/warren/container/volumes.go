@@ -13,8 +13,8 @@ const (
 	// defaultVolume is the image's only declared volume. A mount at a RabbitMQ path therefore always comes
 	// from the operator, while a mount here may be an anonymous volume.
 	defaultVolume = "/var/lib/warren"
-	rabbitMQ      = "/var/lib/rabbitmq"
-	mnesia        = rabbitMQ + "/mnesia"
+	rabbitMQDir   = "/var/lib/rabbitmq"
+	mnesiaDir     = rabbitMQDir + "/mnesia"
 	// subdirName is the data directory's name in a volume that was meant for RabbitMQ.
 	subdirName = "warren"
 	// locationFile records the data directory if it is not defaultVolume.
@@ -66,8 +66,8 @@ func (v *volumes) nodeDirectories(base string) (dirs []string) {
 // cmd/own-volume has a copy of the fixed ones.
 func (v *volumes) roots() []string {
 	all := slices.Concat(
-		[]string{v.pathVariable("RABBITMQ_MNESIA_DIR"), v.pathVariable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesia),
-		[]string{mnesia, rabbitMQ, "/bitnami/rabbitmq/mnesia", "/bitnami/rabbitmq", "/bitnami", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia", defaultVolume})
+		[]string{v.pathVariable("RABBITMQ_MNESIA_DIR"), v.pathVariable("RABBITMQ_MNESIA_BASE")}, v.nodeDirectories(mnesiaDir),
+		[]string{mnesiaDir, rabbitMQDir, "/bitnami/rabbitmq/mnesia", "/bitnami/rabbitmq", "/bitnami", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia", defaultVolume})
 	return slices.DeleteFunc(all, func(dir string) bool { return dir == "" })
 }
 
@@ -78,7 +78,7 @@ func (v *volumes) rabbitMQCandidates() (dirs []string) {
 		_, mounted := v.mounts[root]
 		switch {
 		case root == defaultVolume:
-		case mounted || root == v.pathVariable("RABBITMQ_MNESIA_BASE") && root != mnesia:
+		case mounted || root == v.pathVariable("RABBITMQ_MNESIA_BASE") && root != mnesiaDir:
 			dirs = append(dirs, path.Join(root, subdirName))
 		case root == v.pathVariable("RABBITMQ_MNESIA_DIR"): // use a sibling, because the directory itself belongs to RabbitMQ
 			dirs = append(dirs, root+"-"+subdirName)
@@ -87,15 +87,15 @@ func (v *volumes) rabbitMQCandidates() (dirs []string) {
 	return dirs
 }
 
-func (v *volumes) writable(dir string) bool {
-	m, mounted := v.mounts.containing(dir)
+func (v *volumes) isWritable(dir string) bool {
+	m, mounted := v.mounts.findContaining(dir)
 	return mounted && !m.readOnly
 }
 
-// durable reports whether a directory is in a writable mount that is not known to be temporary.
-func (v *volumes) durable(dir string) bool {
-	m, _ := v.mounts.containing(dir)
-	return v.writable(dir) && !m.temporary
+// isDurable reports whether a directory is in a writable mount that is not known to be temporary.
+func (v *volumes) isDurable(dir string) bool {
+	m, _ := v.mounts.findContaining(dir)
+	return v.isWritable(dir) && !m.temporary
 }
 
 // newNodeDir returns the directory for a node that has no data yet. RabbitMQ's mounts take precedence,
@@ -106,10 +106,10 @@ func (v *volumes) newNodeDir() string {
 		fallback = path.Join(defaultVolume, subdirName)
 	}
 	candidates := v.rabbitMQCandidates()
-	if i := slices.IndexFunc(candidates, v.durable); i >= 0 {
+	if i := slices.IndexFunc(candidates, v.isDurable); i >= 0 {
 		return candidates[i]
 	}
-	if i := slices.IndexFunc(candidates, v.writable); i >= 0 && !v.writable(defaultVolume) {
+	if i := slices.IndexFunc(candidates, v.isWritable); i >= 0 && !v.isWritable(defaultVolume) {
 		return candidates[i]
 	}
 	return fallback
@@ -121,9 +121,9 @@ func (v *volumes) recordedDir() string {
 	return strings.TrimSpace(string(text))
 }
 
-// candidates returns all directories that may hold a node's data, even if its volume has since been mounted
+// candidateDirs returns all directories that may hold a node's data, even if its volume has since been mounted
 // at a different root.
-func (v *volumes) candidates() (dirs []string) {
+func (v *volumes) candidateDirs() (dirs []string) {
 	for _, root := range append(v.roots(), defaultVolume+"/mnesia") {
 		dirs = append(dirs, root, path.Join(root, subdirName))
 	}
@@ -137,14 +137,14 @@ func (v *volumes) candidates() (dirs []string) {
 // once, under a writable path if it has one.
 func (v *volumes) dirsWithData() (dirs []string) {
 	var seen []os.FileInfo
-	for _, dir := range v.candidates() {
+	for _, dir := range v.candidateDirs() {
 		info, err := os.Stat(v.root + dir)
 		if err != nil || !exists(v.root+dir+"/node.json") && !exists(v.root+dir+"/groups") {
 			continue
 		}
 		if i := slices.IndexFunc(seen, func(s os.FileInfo) bool { return os.SameFile(s, info) }); i < 0 {
 			seen, dirs = append(seen, info), append(dirs, dir)
-		} else if !v.writable(dirs[i]) {
+		} else if !v.isWritable(dirs[i]) {
 			dirs[i] = dir
 		}
 	}
@@ -160,16 +160,16 @@ func (v *volumes) serverDir() (string, error) {
 	case len(found) > 1:
 		return "", fmt.Errorf("found more than one data directory, in %s: set %s to the correct one, or unmount the other volume", strings.Join(found, " and in "), dataVariable)
 	}
-	for _, dir := range v.candidates() {
+	for _, dir := range v.candidateDirs() {
 		_, mounted := v.mounts[dir]
 		if (mounted || path.Base(dir) == subdirName && exists(v.root+dir)) && isForbidden(v.root+dir+"/node.json") {
 			return "", v.permissionError("read", dir)
 		}
 	}
 	dir := v.newNodeDir()
-	if before := v.recordedDir(); before != "" && before != dir {
+	if recorded := v.recordedDir(); recorded != "" && recorded != dir {
 		return "", fmt.Errorf("this node had its data in %s, but the data is missing: mount that volume again. To start without the data, delete %s or set %s",
-			before, locationFile, dataVariable)
+			recorded, locationFile, dataVariable)
 	}
 	return dir, nil
 }
@@ -183,8 +183,8 @@ func (v *volumes) clientDir() string {
 	return append(found, v.newNodeDir())[0]
 }
 
-// create makes the data directory, checks that it is writable, and records where it is.
-func (v *volumes) create(dir string) error {
+// createDataDir makes the data directory, checks that it is writable, and records where it is.
+func (v *volumes) createDataDir(dir string) error {
 	err := os.MkdirAll(v.root+dir, 0o750)
 	if err == nil {
 		err = checkWritable(v.root + dir)
@@ -195,7 +195,7 @@ func (v *volumes) create(dir string) error {
 	case errors.Is(err, os.ErrPermission):
 		return v.permissionError("write to", dir)
 	case err != nil:
-		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, defaultVolume, rabbitMQ)
+		return fmt.Errorf("data directory %s: %w: mount a writable volume at %s or %s", dir, err, defaultVolume, rabbitMQDir)
 	}
 	// Errors are ignored. The record keeps a node from starting empty in defaultVolume by mistake, and that
 	// cannot happen if defaultVolume is read-only.
@@ -217,8 +217,8 @@ func (v *volumes) permissionError(verb, dir string) error {
 		os.Geteuid(), verb, dir, cause)
 }
 
-// rabbitMQData lists the directories of RabbitMQ's nodes that are not empty.
-func (v *volumes) rabbitMQData() (dirs []string) {
+// rabbitMQDataDirs lists the directories of RabbitMQ's nodes that are not empty.
+func (v *volumes) rabbitMQDataDirs() (dirs []string) {
 	for _, root := range append(v.roots(), defaultVolume+"/mnesia") {
 		if exists(v.root + root + "/msg_stores") {
 			dirs = append(dirs, root)
@@ -237,5 +237,5 @@ func (v *volumes) rabbitMQData() (dirs []string) {
 // mayOwnParent reports whether the directory above the data directory is a volume for the broker
 // that holds none of RabbitMQ's data.
 func (v *volumes) mayOwnParent(dir string) bool {
-	return slices.Contains(v.roots(), path.Dir(dir)) && len(v.rabbitMQData()) == 0
+	return slices.Contains(v.roots(), path.Dir(dir)) && len(v.rabbitMQDataDirs()) == 0
 }

@@ -57,26 +57,26 @@ func TestDataDirSelection(t *testing.T) {
 	for name, c := range map[string]struct{ mounts, files, env, want string }{
 		"no mount":                                    {want: defaultVolume},
 		"an anonymous volume":                         {mounts: anonymousVolume(defaultVolume), want: defaultVolume},
-		"RabbitMQ's path":                             {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), want: rabbitMQ + "/warren"},
-		"an unrecognised volume":                      {mounts: bindMount(defaultVolume) + bindMount(rabbitMQ), want: rabbitMQ + "/warren"},
-		"mnesia":                                      {mounts: anonymousVolume(defaultVolume) + bindMount(mnesia), want: mnesia + "/warren"},
-		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQ) + bindMount(mnesia), want: mnesia + "/warren"},
-		"one node's directory":                        {mounts: bindMount(mnesia + "/rabbit@a"), want: mnesia + "/rabbit@a/warren"},
+		"RabbitMQ's path":                             {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), want: rabbitMQDir + "/warren"},
+		"an unrecognised volume":                      {mounts: bindMount(defaultVolume) + bindMount(rabbitMQDir), want: rabbitMQDir + "/warren"},
+		"mnesia":                                      {mounts: anonymousVolume(defaultVolume) + bindMount(mnesiaDir), want: mnesiaDir + "/warren"},
+		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQDir) + bindMount(mnesiaDir), want: mnesiaDir + "/warren"},
+		"one node's directory":                        {mounts: bindMount(mnesiaDir + "/rabbit@a"), want: mnesiaDir + "/rabbit@a/warren"},
 		"Bitnami's path":                              {mounts: bindMount("/bitnami"), want: "/bitnami/warren"},
-		"only the cookie":                             {mounts: mountinfoLine("/c", rabbitMQ+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
-		"an emptyDir beside a volume":                 {mounts: bindMount(defaultVolume) + emptyDir(rabbitMQ), want: defaultVolume},
-		"a tmpfs beside a volume":                     {mounts: bindMount(defaultVolume) + mountinfoLine("/", rabbitMQ, "rw", "tmpfs"), want: defaultVolume},
-		"only an emptyDir":                            {mounts: emptyDir(rabbitMQ), want: rabbitMQ + "/warren"},
-		"a read-only mount":                           {mounts: bindMount(defaultVolume) + mountinfoLine("/old", rabbitMQ, "ro", "ext4"), want: defaultVolume},
+		"only the cookie":                             {mounts: mountinfoLine("/c", rabbitMQDir+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
+		"an emptyDir beside a volume":                 {mounts: bindMount(defaultVolume) + emptyDir(rabbitMQDir), want: defaultVolume},
+		"a tmpfs beside a volume":                     {mounts: bindMount(defaultVolume) + mountinfoLine("/", rabbitMQDir, "rw", "tmpfs"), want: defaultVolume},
+		"only an emptyDir":                            {mounts: emptyDir(rabbitMQDir), want: rabbitMQDir + "/warren"},
+		"a read-only mount":                           {mounts: bindMount(defaultVolume) + mountinfoLine("/old", rabbitMQDir, "ro", "ext4"), want: defaultVolume},
 		"a base in a mount":                           {mounts: bindMount(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
 		"a node's directory in a mount":               {mounts: bindMount("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
 		"a base outside every mount":                  {mounts: anonymousVolume(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
 		"RabbitMQ's data in the default volume":       {mounts: bindMount(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
-		"data in the default volume":                  {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: defaultVolume + "/node.json", want: defaultVolume},
-		"data without node.json":                      {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: defaultVolume + "/groups/0", want: defaultVolume},
-		"default volume moved to RabbitMQ's path":     {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQ), files: rabbitMQ + "/node.json", want: rabbitMQ},
+		"data in the default volume":                  {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: defaultVolume + "/node.json", want: defaultVolume},
+		"data without node.json":                      {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: defaultVolume + "/groups/0", want: defaultVolume},
+		"default volume moved to RabbitMQ's path":     {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: rabbitMQDir + "/node.json", want: rabbitMQDir},
 		"RabbitMQ's volume moved to the default path": {mounts: bindMount(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
-		"the parent of mnesia":                        {mounts: bindMount(rabbitMQ), files: mnesia + "/warren/node.json", want: mnesia + "/warren"},
+		"the parent of mnesia":                        {mounts: bindMount(rabbitMQDir), files: mnesiaDir + "/warren/node.json", want: mnesiaDir + "/warren"},
 	} {
 		v := containerWith(t, c.mounts, c.files, c.env)
 		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {
@@ -86,8 +86,8 @@ func TestDataDirSelection(t *testing.T) {
 }
 
 func TestMultipleDataDirsRejected(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQ), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQ+"/warren/node.json")
-	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), rabbitMQ+"/warren and in "+defaultVolume) {
+	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQDir+"/warren/node.json")
+	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), rabbitMQDir+"/warren and in "+defaultVolume) {
 		t.Errorf("got %v, want both directories named", err)
 	}
 	if got := v.clientDir(); got != defaultVolume {
@@ -97,37 +97,37 @@ func TestMultipleDataDirsRejected(t *testing.T) {
 
 func TestSameVolumeAtTwoPaths(t *testing.T) {
 	v := containerWith(t, bindMount(defaultVolume), defaultVolume+"/node.json")
-	must(t, os.Symlink("warren", v.root+rabbitMQ))
+	must(t, os.Symlink("warren", v.root+rabbitMQDir))
 	if got, err := v.serverDir(); got != defaultVolume || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
 
 func TestMissingVolumeRejected(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQ), "")
-	must(t, v.create(rabbitMQ+"/warren"))
+	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), "")
+	must(t, v.createDataDir(rabbitMQDir+"/warren"))
 	if _, err := v.serverDir(); err != nil {
 		t.Errorf("with an emptied volume: %v", err)
 	}
-	delete(v.mounts, rabbitMQ)
-	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), "had its data in "+rabbitMQ+"/warren") {
+	delete(v.mounts, rabbitMQDir)
+	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), "had its data in "+rabbitMQDir+"/warren") {
 		t.Errorf("without the volume: %v", err)
 	}
 }
 
 func TestClientUsesRecordedDataDir(t *testing.T) {
 	v := containerWith(t, bindMount(defaultVolume)+bindMount("/data"), "/data/warren/node.json")
-	must(t, v.create("/data/warren"))
+	must(t, v.createDataDir("/data/warren"))
 	if got := v.clientDir(); got != "/data/warren" {
 		t.Errorf("got %s", got)
 	}
 }
 
 func TestRabbitMQDataDetection(t *testing.T) {
-	v := containerWith(t, bindMount(rabbitMQ)+bindMount("/data"),
-		mnesia+"/rabbit@a/msg_stores/x "+mnesia+"/rabbit@a-plugins-expand/x "+mnesia+"/rabbit@b.pid "+mnesia+"/rabbit@c/warren/node.json "+
-			mnesia+"/rabbit@d-warren/node.json /data/msg_stores/x", "RABBITMQ_MNESIA_DIR=/data")
-	if got, want := v.rabbitMQData(), []string{"/data", mnesia + "/rabbit@a"}; !slices.Equal(got, want) {
+	v := containerWith(t, bindMount(rabbitMQDir)+bindMount("/data"),
+		mnesiaDir+"/rabbit@a/msg_stores/x "+mnesiaDir+"/rabbit@a-plugins-expand/x "+mnesiaDir+"/rabbit@b.pid "+mnesiaDir+"/rabbit@c/warren/node.json "+
+			mnesiaDir+"/rabbit@d-warren/node.json /data/msg_stores/x", "RABBITMQ_MNESIA_DIR=/data")
+	if got, want := v.rabbitMQDataDirs(), []string{"/data", mnesiaDir + "/rabbit@a"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

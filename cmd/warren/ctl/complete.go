@@ -52,9 +52,9 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	r := parser{flags: allFlags()}
 	r.flags.ParseErrorsAllowlist.UnknownFlags = true
 	_ = r.flags.Parse(words) // an invalid line is completed as far as it was read
-	r.command = find(r.flags.Arg(0))
+	r.command = findCommand(r.flags.Arg(0))
 
-	var all []string
+	var candidates []string
 	placeholder := ""
 	switch args := r.flags.Args(); {
 	case option != "":
@@ -65,18 +65,18 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 		}
 	case strings.HasPrefix(partial, "-"):
 		for _, o := range optionsOf(r.command) {
-			all = append(all, cobra.CompletionWithDesc("--"+o.Name, o.Help))
+			candidates = append(candidates, cobra.CompletionWithDesc("--"+o.Name, o.Help))
 		}
 	case len(args) == 0 || len(args) == 1 && args[0] == "help":
 		for _, c := range Commands() {
-			all = append(all, cobra.CompletionWithDesc(c.Name, c.Help))
+			candidates = append(candidates, cobra.CompletionWithDesc(c.Name, c.Help))
 		}
-		all = append(all, cobra.CompletionWithDesc("help", "Show help for a command"))
+		candidates = append(candidates, cobra.CompletionWithDesc("help", "Show help for a command"))
 	case r.command == nil:
 	case r.command.TakesColumns():
 		for _, t := range slices.Concat(r.command.Columns, r.command.Optional) {
 			if !slices.Contains(args, t.Name) {
-				all = append(all, cobra.CompletionWithDesc(t.Name, t.Help))
+				candidates = append(candidates, cobra.CompletionWithDesc(t.Name, t.Help))
 			}
 		}
 	default:
@@ -88,8 +88,8 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	case "<directory>":
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	all = append(all, r.values(ctx, placeholder)...)
-	return slices.DeleteFunc(all, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
+	candidates = append(candidates, r.placeholderValues(ctx, placeholder)...)
+	return slices.DeleteFunc(candidates, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
 }
 
 // needsValue reports whether a word is an option that takes the next word as its value.
@@ -103,30 +103,30 @@ func needsValue(word string) (needs bool) {
 }
 
 // placeholderAt returns the word of a command's usage line that stands for an argument, or "".
-func placeholderAt(c *command.Command, at int) string {
+func placeholderAt(c *command.Command, index int) string {
 	form, _, _ := strings.Cut(c.Args, " | ")
 	form, repeats := strings.CutSuffix(strings.NewReplacer("[", "", "]", "").Replace(form), " ...")
 	words := strings.Fields(form)
 	if repeats {
-		at = min(at, len(words)-1)
+		index = min(index, len(words)-1)
 	}
-	if at < len(words) {
-		return words[at]
+	if index < len(words) {
+		return words[index]
 	}
 	return ""
 }
 
-// values returns the words that may replace a placeholder.
-func (r *parser) values(ctx context.Context, placeholder string) []string {
+// placeholderValues returns the words that may replace a placeholder.
+func (r *parser) placeholderValues(ctx context.Context, placeholder string) []string {
 	switch placeholder {
 	case "<queue>":
-		return r.lookUp(ctx, "list_queues", "name")
+		return r.lookUpNames(ctx, "list_queues", "name")
 	case "<exchange>":
-		return r.lookUp(ctx, "list_exchanges", "name")
+		return r.lookUpNames(ctx, "list_exchanges", "name")
 	case "<vhost>":
-		return r.lookUp(ctx, "list_vhosts", "name")
+		return r.lookUpNames(ctx, "list_vhosts", "name")
 	case "<username>":
-		return r.lookUp(ctx, "list_users", "user")
+		return r.lookUpNames(ctx, "list_users", "user")
 	}
 	if placeholder == "" || strings.Contains(placeholder, "<") {
 		return nil
@@ -138,15 +138,15 @@ func (r *parser) values(ctx context.Context, placeholder string) []string {
 // clients choose the names of queues.
 var plainName = regexp.MustCompile(`^[\pL\pN_/][\pL\pN_/.:@+-]*$`)
 
-// lookUp returns a column of a list from a local node. It never contacts another machine or sends a password.
-func (r *parser) lookUp(ctx context.Context, list, column string) (names []string) {
+// lookUpNames returns a column of a list from a local node. It never contacts another machine or sends a password.
+func (r *parser) lookUpNames(ctx context.Context, list, column string) (names []string) {
 	l := command.Line{Nodes: r.nodes()}
 	l.Nodes.User, l.Nodes.Password = "", ""
 	if nodes, err := l.Nodes.Find(); err != nil || nodes[0].Secret == "" {
 		return nil
 	}
 	var columns []string
-	if find(list).TakesColumns() {
+	if findCommand(list).TakesColumns() {
 		columns = []string{column}
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)

@@ -45,16 +45,16 @@ func Command(name string) *cobra.Command {
 			return run(c.Context(), c.CommandPath(), args, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
-	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = help(c.CommandPath(), "", c.OutOrStdout()) }) // cobra's help function cannot return an error
+	c.SetHelpFunc(func(c *cobra.Command, _ []string) { _ = printHelp(c.CommandPath(), "", c.OutOrStdout()) }) // cobra's help function cannot return an error
 	return c
 }
 
 // Restore returns `warren restore`, a top-level alias of `warren ctl restore`.
 func Restore() *cobra.Command {
 	c := Command("restore")
-	c.Short, c.ValidArgsFunction = find("restore").Help, completer("restore")
+	c.Short, c.ValidArgsFunction = findCommand("restore").Help, completer("restore")
 	c.SetHelpFunc(func(c *cobra.Command, _ []string) {
-		_ = help(c.Parent().CommandPath()+" ctl", "restore", c.OutOrStdout())
+		_ = printHelp(c.Parent().CommandPath()+" ctl", "restore", c.OutOrStdout())
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return run(c.Context(), c.Parent().CommandPath()+" ctl", append([]string{"restore"}, args...), c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
@@ -66,18 +66,18 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	flags := allFlags()
 	if err := flags.Parse(words); err != nil {
 		if errors.Is(err, pflag.ErrHelp) {
-			return help(path, "", out)
+			return printHelp(path, "", out)
 		}
 		return parseFailure(path, words, err)
 	}
 	args := flags.Args()
 	wantsHelp, _ := flags.GetBool("help")
 	if len(args) == 0 && wantsHelp {
-		return help(path, "", out)
+		return printHelp(path, "", out)
 	}
 	if len(args) == 0 {
 		var text strings.Builder
-		if err := help(path, "", &text); err != nil {
+		if err := printHelp(path, "", &text); err != nil {
 			return err
 		}
 		return &client.Error{Exit: api.ExitUsage, Text: text.String()}
@@ -87,7 +87,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		if name == "help" && len(args) > 0 {
 			name = args[0]
 		}
-		return help(path, name, out)
+		return printHelp(path, name, out)
 	}
 	if name == "shrink" && path == "rabbitmq-queues" { // rabbitmq-queues shrink keeps the node in the cluster
 		return client.Fail(api.ExitUnavailable, "%s", compat.InsteadOfQueuesShrink)
@@ -95,12 +95,12 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	if name == "autocomplete" {
 		return autocomplete(strings.Join(args, " "), out)
 	}
-	c := find(name)
+	c := findCommand(name)
 	if c == nil {
-		return cmp.Or(unavailableError(name), usage(path, nil, "Command '%s' not found.%s", name, suggest(name, commandNames())))
+		return cmp.Or(unavailableError(name), newUsageError(path, nil, "Command '%s' not found.%s", name, suggestName(name, commandNames())))
 	}
 	r := parser{path: path, command: c, flags: flags, args: args}
-	if err := r.check(ctx, in); err != nil {
+	if err := r.validate(ctx, in); err != nil {
 		return err
 	}
 	timeout, err := r.timeout()
@@ -109,7 +109,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	l := r.line(in, out)
+	l := r.buildLine(in, out)
 	var warned sync.Map // the report command runs many commands that give the same warning
 	l.Warn = func(text string) {
 		if _, repeated := warned.LoadOrStore(text, true); !repeated {
@@ -129,12 +129,12 @@ type parser struct {
 
 func (r *parser) option(name string) string { return r.flags.Lookup(name).Value.String() }
 
-func (r *parser) usage(format string, args ...any) error {
-	return usage(r.path, r.command, "Error (argument validation): "+format, args...)
+func (r *parser) usageError(format string, args ...any) error {
+	return newUsageError(r.path, r.command, "Error (argument validation): "+format, args...)
 }
 
-// line builds the command.Line. It is called after check.
-func (r *parser) line(in io.Reader, out io.Writer) *command.Line {
+// buildLine builds the command.Line. It is called after check.
+func (r *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
 	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
 	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })
 	if !l.Switch("table-headers") {
@@ -171,14 +171,14 @@ func (r *parser) resolveUserOption(l *command.Line) {
 // DefaultDataDir returns warren-data, the default of `warren up` and `warren server`, or the system service's
 // directory if only that exists.
 func DefaultDataDir() string {
-	const here = "warren-data"
-	if exists(here) {
-		return here
+	const localDir = "warren-data"
+	if exists(localDir) {
+		return localDir
 	}
 	if dir := service.DataDir(); exists(dir) {
 		return dir
 	}
-	return here
+	return localDir
 }
 
 func exists(path string) bool {
@@ -186,31 +186,31 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// check rejects a command line that rabbitmqctl would also reject.
-func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
-	all := generalFlags()
+// validate rejects a command line that rabbitmqctl would also reject.
+func (r *parser) validate(ctx context.Context, in io.Reader) (err error) {
+	general := generalFlags()
 	r.flags.Visit(func(f *pflag.Flag) {
-		if err == nil && all.Lookup(f.Name) == nil && !r.command.Has(f.Name) {
-			err = r.usage("Invalid options for this command:\n--%s%s", f.Name, suggestOption(f.Name, r.command))
+		if err == nil && general.Lookup(f.Name) == nil && !r.command.Has(f.Name) {
+			err = r.usageError("Invalid options for this command:\n--%s%s", f.Name, suggestOption(f.Name, r.command))
 		}
 	})
 	if err != nil {
 		return err
 	}
 	for _, o := range r.command.Options {
-		given := r.option(o.Name)
-		if _, err := strconv.ParseInt(given, 10, 64); o.Integer && given != "" && err != nil {
-			return r.usage("Invalid options for this command:\n--%s : %s", o.Name, given)
+		value := r.option(o.Name)
+		if _, err := strconv.ParseInt(value, 10, 64); o.Integer && value != "" && err != nil {
+			return r.usageError("Invalid options for this command:\n--%s : %s", o.Name, value)
 		}
-		if valid := strings.Fields(o.OneOf); len(valid) > 0 && r.flags.Changed(o.Name) && !slices.Contains(valid, given) {
-			return r.usage("--%s must be %s, not '%s'", o.Name, strings.Join(valid, " or "), given)
+		if valid := strings.Fields(o.OneOf); len(valid) > 0 && r.flags.Changed(o.Name) && !slices.Contains(valid, value) {
+			return r.usageError("--%s must be %s, not '%s'", o.Name, strings.Join(valid, " or "), value)
 		}
 	}
-	switch form := r.option("formatter"); {
-	case r.command.Formatter != "" && r.flags.Changed("formatter") && form != r.command.Formatter:
-		return r.usage("Only %s formatter is supported", r.command.Formatter)
-	case r.command.Formatter == "" && !slices.Contains(strings.Split(formatters, "|"), form):
-		return r.usage("there is no formatter '%s'. Use one of: %s", form, strings.ReplaceAll(formatters, "|", ", "))
+	switch formatter := r.option("formatter"); {
+	case r.command.Formatter != "" && r.flags.Changed("formatter") && formatter != r.command.Formatter:
+		return r.usageError("Only %s formatter is supported", r.command.Formatter)
+	case r.command.Formatter == "" && !slices.Contains(strings.Split(formatters, "|"), formatter):
+		return r.usageError("there is no formatter '%s'. Use one of: %s", formatter, strings.ReplaceAll(formatters, "|", ", "))
 	}
 	if r.command.Password == len(r.args)+1 {
 		password, err := ReadPassword(ctx, in)
@@ -219,11 +219,11 @@ func (r *parser) check(ctx context.Context, in io.Reader) (err error) {
 		}
 		r.args = append(r.args, password)
 	}
-	switch takes := r.command.NumArgs; {
-	case len(r.args) < takes.Min:
-		return r.usage("not enough arguments.")
-	case takes.Max >= 0 && len(r.args) > takes.Max:
-		return r.usage("too many arguments.")
+	switch numArgs := r.command.NumArgs; {
+	case len(r.args) < numArgs.Min:
+		return r.usageError("not enough arguments.")
+	case numArgs.Max >= 0 && len(r.args) > numArgs.Max:
+		return r.usageError("too many arguments.")
 	}
 	return r.checkColumns()
 }
@@ -237,7 +237,7 @@ func (r *parser) checkColumns() error {
 	known := slices.Concat(r.command.ColumnNames(), r.command.Empty)
 	unknown := slices.DeleteFunc(slices.Clone(r.args), func(a string) bool { return slices.Contains(known, a) })
 	if len(unknown) > 0 {
-		return r.usage("Info key(s) %s are not supported%s", strings.Join(unknown, ","), suggest(unknown[0], known))
+		return r.usageError("Info key(s) %s are not supported%s", strings.Join(unknown, ","), suggestName(unknown[0], known))
 	}
 	if len(r.args) == 0 {
 		r.args = command.Names(r.command.Columns)
@@ -246,15 +246,15 @@ func (r *parser) checkColumns() error {
 }
 
 func (r *parser) timeout() (time.Duration, error) {
-	switch given := r.option("timeout"); given {
+	switch value := r.option("timeout"); value {
 	case "":
 		return time.Duration(cmp.Or(r.command.Seconds, timeoutSeconds)) * time.Second, nil
 	case "infinity", "-1":
 		return 24 * time.Hour, nil
 	default:
-		n, err := strconv.ParseUint(given, 10, 31)
+		n, err := strconv.ParseUint(value, 10, 31)
 		if err != nil || n == 0 {
-			return 0, r.usage("Invalid options for this command:\n--timeout : %s", given)
+			return 0, r.usageError("Invalid options for this command:\n--timeout : %s", value)
 		}
 		return time.Duration(n) * time.Second, nil
 	}

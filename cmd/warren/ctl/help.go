@@ -80,7 +80,7 @@ func GeneralOptions() Section {
 	s := Section{Title: "General options"}
 	generalFlags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {
-			s.Terms = append(s.Terms, command.Term{Name: optionSyntax(f.Name, f.Shorthand, valueOf(f)), Help: f.Usage})
+			s.Terms = append(s.Terms, command.Term{Name: optionSyntax(f.Name, f.Shorthand, valuePlaceholder(f)), Help: f.Usage})
 		}
 	})
 	return s
@@ -106,10 +106,10 @@ func usageLine(prefix string, c *command.Command) string {
 	return strings.TrimSpace(strings.Join(append(words, c.Args), " "))
 }
 
-// help prints the help of a command, or the list of all commands if name is not one.
-func help(path, name string, out io.Writer) error {
+// printHelp prints the help of a command, or the list of all commands if name is not one.
+func printHelp(path, name string, out io.Writer) error {
 	var b strings.Builder
-	c, advice, hint := find(name), compat.Instead(name), suggest(name, commandNames())
+	c, advice, hint := findCommand(name), compat.Instead(name), suggestName(name, commandNames())
 	switch {
 	case c != nil:
 		writeCommand(&b, path, c)
@@ -144,7 +144,7 @@ func writeCommand(b *strings.Builder, path string, c *command.Command) {
 	p := Describe(path, c)
 	fmt.Fprintf(b, "%s.\n\nUsage:\n\n  %s\n", c.Help, p.Usage)
 	for _, paragraph := range p.Details {
-		fmt.Fprintf(b, "\n%s\n", wrap(paragraph, 0))
+		fmt.Fprintf(b, "\n%s\n", wrapText(paragraph, 0))
 	}
 	for _, s := range p.Sections {
 		writeSection(b, s)
@@ -169,12 +169,12 @@ func writeSection(b *strings.Builder, s Section) {
 			fmt.Fprintf(b, "  %s\n", name)
 			name = ""
 		}
-		fmt.Fprintf(b, "  %-*s  %s\n", width, name, wrap(t.Help, width+4))
+		fmt.Fprintf(b, "  %-*s  %s\n", width, name, wrapText(t.Help, width+4))
 	}
 }
 
-// wrap breaks a text that starts at column indent into lines with that indent.
-func wrap(text string, indent int) string {
+// wrapText breaks a text that starts at column indent into lines with that indent.
+func wrapText(text string, indent int) string {
 	var lines []string
 	for _, word := range strings.Fields(text) {
 		if last := len(lines) - 1; last >= 0 && indent+len(lines[last])+1+len(word) <= lineWidth {

@@ -48,7 +48,7 @@ func TestExamplesParse(t *testing.T) {
 				input = "secret\n"
 			}
 			r := parser{command: &c, flags: flags, args: flags.Args()[1:]}
-			if err := r.check(t.Context(), strings.NewReader(input)); err != nil {
+			if err := r.validate(t.Context(), strings.NewReader(input)); err != nil {
 				t.Errorf("%s: %v", example, err)
 			}
 		}

@@ -20,11 +20,11 @@ const passwordBytesMax = 4 << 10 // limit for a password on standard input
 // disables echo.
 func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		typed := promptPassword(ctx, int(f.Fd()))
-		if typed == "" {
+		password := promptPassword(ctx, int(f.Fd()))
+		if password == "" {
 			return "", client.Fail(api.ExitData, "Password is not provided via argument or stdin")
 		}
-		return typed, nil
+		return password, nil
 	}
 	line, err := bufio.NewReader(io.LimitReader(in, passwordBytesMax)).ReadString('\n')
 	if line == "" && err != nil {
@@ -36,7 +36,7 @@ func ReadPassword(ctx context.Context, in io.Reader) (string, error) {
 // promptPassword prompts at a terminal and returns the input, or "" if there is none. Ctrl-C cancels ctx
 // instead of killing the process, so that echo can be restored.
 func promptPassword(ctx context.Context, terminal int) string {
-	before, err := term.GetState(terminal)
+	savedState, err := term.GetState(terminal)
 	if err != nil {
 		return ""
 	}
@@ -44,14 +44,14 @@ func promptPassword(ctx context.Context, terminal int) string {
 	defer fmt.Fprintln(os.Stderr)
 	input := make(chan string, 1)
 	go func() { // without input, runs until the process exits
-		typed, _ := term.ReadPassword(terminal) // empty on error
-		input <- string(typed)
+		password, _ := term.ReadPassword(terminal) // empty on error
+		input <- string(password)
 	}()
 	select {
-	case typed := <-input:
-		return typed
+	case password := <-input:
+		return password
 	case <-ctx.Done():
-		_ = term.Restore(terminal, before) // fails only if the terminal is gone
+		_ = term.Restore(terminal, savedState) // fails only if the terminal is gone
 		return ""
 	}
 }

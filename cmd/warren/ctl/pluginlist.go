@@ -14,9 +14,9 @@ import (
 
 // The states of a plugin, as RabbitMQ's JSON has them.
 const (
-	explicit   = "enabled"
-	implicit   = "implicit"
-	notEnabled = "not_enabled"
+	stateExplicit   = "enabled"
+	stateImplicit   = "implicit"
+	stateNotEnabled = "not_enabled"
 )
 
 // listedPlugin is a row of `rabbitmq-plugins list`.
@@ -30,60 +30,60 @@ type listedPlugin struct {
 	Description    string   `json:"description,omitempty"`
 }
 
-func (t *pluginTool) state(name string) string {
+func (t *pluginTool) pluginState(name string) string {
 	switch {
 	case slices.Contains(t.enabled, name):
-		return explicit
+		return stateExplicit
 	case plugins.Enables(t.enabled, name):
-		return implicit
+		return stateImplicit
 	}
-	return notEnabled
+	return stateNotEnabled
 }
 
 func (t *pluginTool) wantsJSON() bool { return t.flags.Lookup("formatter").Value.String() == "json" }
 
-// list prints the built-in plugins whose names match pattern. It contacts no node: a plugin is shown as
+// listPlugins prints the built-in plugins whose names match pattern. It contacts no node: a plugin is shown as
 // running if a node with this list of enabled plugins would provide its feature.
-func (t *pluginTool) list(pattern string) error {
-	matching, err := regexp.Compile(pattern)
+func (t *pluginTool) listPlugins(pattern string) error {
+	re, err := regexp.Compile(pattern)
 	if err != nil {
 		return client.Fail(api.ExitUsage, "%v", err)
 	}
 	rows := []listedPlugin{}
 	for _, p := range plugins.BuiltIn() {
-		row := listedPlugin{Enabled: t.state(p.Name), Name: p.Name, Version: api.RabbitMQVersion}
-		if row.Running = p.AlwaysRuns() || row.Enabled != notEnabled; row.Running {
+		row := listedPlugin{Enabled: t.pluginState(p.Name), Name: p.Name, Version: api.RabbitMQVersion}
+		if row.Running = p.AlwaysRuns() || row.Enabled != stateNotEnabled; row.Running {
 			row.RunningVersion = row.Version
 		}
-		if t.has("verbose") {
+		if t.hasFlag("verbose") {
 			row.Dependencies, row.Description = p.Needs, p.Description
 		}
-		hidden := t.has("enabled") && row.Enabled != explicit
-		if t.has("implicitly-enabled") {
-			hidden = row.Enabled == notEnabled
+		hidden := t.hasFlag("enabled") && row.Enabled != stateExplicit
+		if t.hasFlag("implicitly-enabled") {
+			hidden = row.Enabled == stateNotEnabled
 		}
-		if !hidden && matching.MatchString(p.Name) {
+		if !hidden && re.MatchString(p.Name) {
 			rows = append(rows, row)
 		}
 	}
 	if t.wantsJSON() {
 		return json.NewEncoder(t.out).Encode(map[string]any{"status": "running", "format": "normal", "plugins": rows})
 	}
-	t.print(rows)
+	t.printPlugins(rows)
 	return nil
 }
 
-func (t *pluginTool) print(rows []listedPlugin) {
+func (t *pluginTool) printPlugins(rows []listedPlugin) {
 	width := 0
 	for _, row := range rows {
 		width = max(width, len(row.Name))
 	}
 	for _, row := range rows {
-		mark := map[string]string{explicit: "E", implicit: "e", notEnabled: " "}[row.Enabled] + map[bool]string{true: "*", false: " "}[row.Running]
+		mark := map[string]string{stateExplicit: "E", stateImplicit: "e", stateNotEnabled: " "}[row.Enabled] + map[bool]string{true: "*", false: " "}[row.Running]
 		switch {
-		case t.has("minimal"):
+		case t.hasFlag("minimal"):
 			fmt.Fprintln(t.out, row.Name)
-		case t.has("verbose"):
+		case t.hasFlag("verbose"):
 			fmt.Fprintf(t.out, "[%s] %s\n     Version:     \t%s\n     Dependencies:\t[%s]\n     Description: \t%s\n",
 				mark, row.Name, row.Version, strings.Join(row.Dependencies, ","), row.Description)
 		default:
@@ -92,7 +92,7 @@ func (t *pluginTool) print(rows []listedPlugin) {
 	}
 }
 
-func (t *pluginTool) directories() error {
+func (t *pluginTool) printDirectories() error {
 	if t.wantsJSON() {
 		return json.NewEncoder(t.out).Encode(map[string]string{"plugins_dir": "", "plugins_expand_dir": "", "enabled_plugins_file": t.file})
 	}

@@ -64,11 +64,11 @@ type pluginTool struct {
 	variable    string   // the environment variable that replaces the file, if any
 }
 
-func (t *pluginTool) has(flag string) bool { return t.flags.Lookup(flag).Value.String() == "true" }
+func (t *pluginTool) hasFlag(flag string) bool { return t.flags.Lookup(flag).Value.String() == "true" }
 
 // infof prints an informational line unless --quiet or --silent is set.
 func (t *pluginTool) infof(format string, args ...any) {
-	if !t.has("quiet") && !t.has("silent") {
+	if !t.hasFlag("quiet") && !t.hasFlag("silent") {
 		fmt.Fprintf(t.out, format+"\n", args...)
 	}
 }
@@ -76,31 +76,31 @@ func (t *pluginTool) infof(format string, args ...any) {
 func (t *pluginTool) run() error {
 	verb := t.flags.Arg(0)
 	switch {
-	case verb == "help" || t.has("help"):
+	case verb == "help" || t.hasFlag("help"):
 		_, err := fmt.Fprintln(t.out, pluginsHelp)
 		return err
 	case verb == "":
 		return client.Fail(api.ExitUsage, "%s", pluginsUsage)
-	case t.has("online") && t.has("offline"):
+	case t.hasFlag("online") && t.hasFlag("offline"):
 		return client.Fail(api.ExitUsage, "--online and --offline cannot be combined")
 	}
-	named := t.flags.Args()[1:]
-	if len(named) == 0 && (verb == "is_enabled" || (verb == "enable" || verb == "disable") && !t.has("all")) {
+	names := t.flags.Args()[1:]
+	if len(names) == 0 && (verb == "is_enabled" || (verb == "enable" || verb == "disable") && !t.hasFlag("all")) {
 		return client.Fail(api.ExitUsage, "%s needs the name of a plugin", verb)
 	}
 	t.file = cmp.Or(t.flags.Lookup("enabled-plugins-file").Value.String(), pluginsFile())
-	if err := t.read(); err != nil && verb != "set" && verb != "directories" {
+	if err := t.readEnabled(); err != nil && verb != "set" && verb != "directories" {
 		return client.Fail(api.ExitSoftware, "%s: %v; run 'rabbitmq-plugins set' to rewrite the file", t.file, err)
 	}
 	switch verb {
 	case "list":
-		return t.list(t.flags.Arg(1))
+		return t.listPlugins(t.flags.Arg(1))
 	case "enable", "disable", "set":
-		return t.change(verb, named)
+		return t.changeEnabled(verb, names)
 	case "is_enabled":
-		return t.isEnabled(named)
+		return t.checkEnabled(names)
 	case "directories":
-		return t.directories()
+		return t.printDirectories()
 	}
 	return client.Fail(api.ExitUsage, "Command '%s' not found.\n%s", verb, pluginsUsage)
 }
@@ -123,7 +123,7 @@ func pluginsFile() string {
 	return append(paths, filepath.Join("/etc/warren", plugins.FileName))[0] // the package's directory
 }
 
-func (t *pluginTool) read() error {
+func (t *pluginTool) readEnabled() error {
 	info, err := os.Stat(t.file)
 	missing := errors.Is(err, os.ErrNotExist) || err == nil && info.IsDir() // Docker mounts a missing file as a directory
 	if t.enabled, t.variable = plugins.FromEnvironment(os.Getenv, !missing); t.variable != "" {
@@ -144,24 +144,24 @@ func (t *pluginTool) read() error {
 	return err
 }
 
-// change carries out enable, disable or set.
-func (t *pluginTool) change(verb string, named []string) error {
-	if t.has("all") && verb == "disable" {
-		named = t.enabled
-	} else if t.has("all") {
-		named = append(named, plugins.Default()...)
+// changeEnabled carries out enable, disable or set.
+func (t *pluginTool) changeEnabled(verb string, names []string) error {
+	if t.hasFlag("all") && verb == "disable" {
+		names = t.enabled
+	} else if t.hasFlag("all") {
+		names = append(names, plugins.Default()...)
 	}
-	next := slices.DeleteFunc(slices.Clone(t.enabled), func(name string) bool { return verb == "set" || slices.Contains(named, name) })
+	next := slices.DeleteFunc(slices.Clone(t.enabled), func(name string) bool { return verb == "set" || slices.Contains(names, name) })
 	if verb != "disable" {
-		if err := t.checkNames(named); err != nil {
+		if err := t.checkNames(names); err != nil {
 			return err
 		}
-		next = append(next, named...)
+		next = append(next, names...)
 	}
-	if err := t.write(slices.Compact(slices.Sorted(slices.Values(next))), verb == "set"); err != nil {
+	if err := t.writeEnabled(slices.Compact(slices.Sorted(slices.Values(next))), verb == "set"); err != nil {
 		return err
 	}
-	for _, name := range named {
+	for _, name := range names {
 		switch p, builtIn := plugins.Find(name); {
 		case !builtIn:
 		case p.Listens:
@@ -179,16 +179,16 @@ func (t *pluginTool) change(verb string, named []string) error {
 
 // checkNames rejects plugins that are not built in. With --offline it only warns, as RabbitMQ does for a
 // missing plugin, so that an image can still be built. The node warns again when it starts.
-func (t *pluginTool) checkNames(named []string) error {
-	if err := plugins.Check(named); err != nil {
+func (t *pluginTool) checkNames(names []string) error {
+	if err := plugins.Check(names); err != nil {
 		return client.Fail(api.ExitSoftware, "%v", err)
 	}
-	for _, name := range named {
+	for _, name := range names {
 		if _, builtIn := plugins.Find(name); builtIn {
 			continue
 		}
 		unsupported := fmt.Sprintf("%s is not a part of Warren: %s", name, plugins.Consequence(name))
-		if !t.has("offline") {
+		if !t.hasFlag("offline") {
 			return client.Fail(api.ExitSoftware, "%s", unsupported)
 		}
 		fmt.Fprintln(t.stderr, "Warning:", unsupported)
@@ -196,10 +196,10 @@ func (t *pluginTool) checkNames(named []string) error {
 	return nil
 }
 
-// write replaces the list. A failure is only a warning if a node behaves the same with both lists.
+// writeEnabled replaces the list. A failure is only a warning if a node behaves the same with both lists.
 // The file is written in place, because containers often have it as a mount of its own.
-func (t *pluginTool) write(next []string, always bool) error {
-	if !always && slices.Equal(next, slices.Compact(slices.Sorted(slices.Values(t.enabled)))) {
+func (t *pluginTool) writeEnabled(next []string, force bool) error {
+	if !force && slices.Equal(next, slices.Compact(slices.Sorted(slices.Values(t.enabled)))) {
 		return nil
 	}
 	var err error
@@ -221,15 +221,15 @@ func (t *pluginTool) write(next []string, always bool) error {
 	return nil
 }
 
-func (t *pluginTool) isEnabled(named []string) error {
-	missing := slices.DeleteFunc(slices.Clone(named), func(name string) bool {
+func (t *pluginTool) checkEnabled(names []string) error {
+	missing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		_, builtIn := plugins.Find(name)
-		return builtIn && t.state(name) != notEnabled
+		return builtIn && t.pluginState(name) != stateNotEnabled
 	})
 	if len(missing) > 0 {
 		return client.Fail(api.ExitUnavailable, "Plugin %s is not enabled", strings.Join(missing, ", "))
 	}
-	for _, name := range named {
+	for _, name := range names {
 		t.infof("Plugin %s is enabled", name)
 	}
 	return nil

@@ -24,11 +24,11 @@ func commandNames() (names []string) {
 	return names
 }
 
-// find returns the command with the given name, or nil.
-func find(name string) *command.Command {
+// findCommand returns the command with the given name, or nil.
+func findCommand(name string) *command.Command {
 	all := Commands()
-	if at := slices.IndexFunc(all, func(c command.Command) bool { return c.Name == name }); at >= 0 {
-		return &all[at]
+	if i := slices.IndexFunc(all, func(c command.Command) bool { return c.Name == name }); i >= 0 {
+		return &all[i]
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ const (
 	valueAnnotation = "value"
 )
 
-func valueOf(f *pflag.Flag) string {
+func valuePlaceholder(f *pflag.Flag) string {
 	if value := f.Annotations[valueAnnotation]; len(value) > 0 {
 		return value[0]
 	}
@@ -51,18 +51,18 @@ func generalFlags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("ctl", pflag.ContinueOnError)
 	f.Usage = func() {}
 	f.SortFlags = false
-	text := func(name, letter, value, defaultValue, help string) {
+	addString := func(name, letter, value, defaultValue, help string) {
 		f.StringP(name, letter, defaultValue, help)
 		f.Lookup(name).Annotations = map[string][]string{valueAnnotation: {value}}
 	}
-	text("node", "n", "<node>", os.Getenv("WARREN_NODE"), "Name of a local node, or HOST:PORT of any node's HTTP API (WARREN_NODE). "+
+	addString("node", "n", "<node>", os.Getenv("WARREN_NODE"), "Name of a local node, or HOST:PORT of any node's HTTP API (WARREN_NODE). "+
 		"For TLS, use https://HOST:PORT. On Linux, set SSL_CERT_FILE to trust a private CA")
-	text("data-dir", "", "<directory>", os.Getenv("WARREN_DATA_DIR"), "Data directory of a local node, or the directory that contains it (WARREN_DATA_DIR; default warren-data)")
-	text("user", "", "<name>", os.Getenv("WARREN_USER"), "User to log in as; required if the node's data directory is not readable (WARREN_USER)")
-	text("password", "", "<password>", os.Getenv("WARREN_PASSWORD"), "Password for --user (WARREN_PASSWORD)")
-	text("vhost", "p", "<vhost>", "/", "Vhost that the command applies to (default /)")
-	text("timeout", "t", "<seconds>", "", fmt.Sprintf("Time limit, or infinity (default %d for most commands)", timeoutSeconds))
-	text("formatter", "", formatters, "table", "Output format (default table)")
+	addString("data-dir", "", "<directory>", os.Getenv("WARREN_DATA_DIR"), "Data directory of a local node, or the directory that contains it (WARREN_DATA_DIR; default warren-data)")
+	addString("user", "", "<name>", os.Getenv("WARREN_USER"), "User to log in as; required if the node's data directory is not readable (WARREN_USER)")
+	addString("password", "", "<password>", os.Getenv("WARREN_PASSWORD"), "Password for --user (WARREN_PASSWORD)")
+	addString("vhost", "p", "<vhost>", "/", "Vhost that the command applies to (default /)")
+	addString("timeout", "t", "<seconds>", "", fmt.Sprintf("Time limit, or infinity (default %d for most commands)", timeoutSeconds))
+	addString("formatter", "", formatters, "table", "Output format (default table)")
 	f.BoolP("quiet", "q", false, "Omit informational messages")
 	f.BoolP("silent", "s", false, "Omit informational messages and table headers")
 	f.Bool("no-table-headers", false, "Omit table headers")
@@ -105,7 +105,7 @@ func optionsOf(c *command.Command) (all []command.Option) {
 	}
 	generalFlags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && (c == nil || !c.Has(f.Name)) {
-			all = append(all, command.Option{Name: f.Name, Letter: f.Shorthand, Value: valueOf(f), Help: f.Usage})
+			all = append(all, command.Option{Name: f.Name, Letter: f.Shorthand, Value: valuePlaceholder(f), Help: f.Usage})
 		}
 	})
 	return all

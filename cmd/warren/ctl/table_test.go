@@ -59,7 +59,7 @@ func TestRabbitMQCommandsSupportedOrExplained(t *testing.T) {
 		}
 		tool, name := fields[0], fields[1]
 		if fields[2] == "works" {
-			if find(name) == nil && name != "help" && name != "autocomplete" || unavailableError(name) != nil {
+			if findCommand(name) == nil && name != "help" && name != "autocomplete" || unavailableError(name) != nil {
 				t.Errorf("%s %s does not work", tool, name)
 			}
 			continue

@@ -13,8 +13,8 @@ import (
 	"warren/management/command"
 )
 
-// usage returns a usage error. c is nil if the command is unknown.
-func usage(path string, c *command.Command, format string, args ...any) error {
+// newUsageError returns a usage error. c is nil if the command is unknown.
+func newUsageError(path string, c *command.Command, format string, args ...any) error {
 	prefix := path + " [--node <node>] [--quiet]"
 	text := fmt.Sprintf("%s <command> [<command options>]\n\nRun '%s help' to list the commands.", prefix, path)
 	if c != nil {
@@ -39,14 +39,14 @@ func parseFailure(path string, words []string, err error) error {
 			return err
 		}
 		if c == nil {
-			c = find(word)
+			c = findCommand(word)
 		}
 	}
 	hint := ""
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
 		hint = suggestOption(unknown.GetSpecifiedName(), c)
 	}
-	return usage(path, c, "Error (argument validation): %v%s", err, hint)
+	return newUsageError(path, c, "Error (argument validation): %v%s", err, hint)
 }
 
 func suggestOption(name string, c *command.Command) string {
@@ -54,11 +54,11 @@ func suggestOption(name string, c *command.Command) string {
 	for _, o := range optionsOf(c) {
 		known = append(known, "--"+o.Name)
 	}
-	return suggest("--"+name, known)
+	return suggestName("--"+name, known)
 }
 
-// suggest returns a line that proposes the known name nearest to an unknown one, or "".
-func suggest(unknown string, known []string) string {
+// suggestName returns a line that proposes the known name nearest to an unknown one, or "".
+func suggestName(unknown string, known []string) string {
 	if nearest := typo.Nearest(unknown, known); nearest != "" {
 		return "\nDid you mean '" + nearest + "'?"
 	}

@@ -39,7 +39,7 @@ const (
 	exitCACert      = 77
 )
 
-func fail(exit int, format string, args ...any) error {
+func exitError(exit int, format string, args ...any) error {
 	return &client.Error{Exit: exit, Text: fmt.Sprintf("curl: (%d) %s", exit, fmt.Sprintf(format, args...))}
 }
 
@@ -55,15 +55,15 @@ func Command() *cobra.Command {
 				args = append(args, o.url)
 			}
 			if len(args) != 1 {
-				return fail(exitUsage, "give exactly one URL")
+				return exitError(exitUsage, "give exactly one URL")
 			}
 			o.url = args[0]
 			return o.run(c.Context(), c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
-	o.addTo(c.Flags())
+	o.addFlags(c.Flags())
 	c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return fail(exitUsage, "%v. This curl is a part of Warren: `curl --help` lists its options", err)
+		return exitError(exitUsage, "%v. This curl is a part of Warren: `curl --help` lists its options", err)
 	})
 	return c
 }
@@ -74,30 +74,30 @@ var writeOutField = regexp.MustCompile(`%\{[^}]*\}`)
 func (o *options) run(ctx context.Context, in io.Reader, out, trace io.Writer) error {
 	for _, field := range writeOutField.FindAllString(o.writeOut, -1) {
 		if field != "%{http_code}" && field != "%{response_code}" {
-			return fail(exitUsage, "this curl is a part of Warren, and --write-out has %%{http_code} but not %s", field)
+			return exitError(exitUsage, "this curl is a part of Warren, and --write-out has %%{http_code} but not %s", field)
 		}
 	}
-	body, err := o.body(in)
+	body, err := o.requestBody(in)
 	if err != nil {
 		return err
 	}
-	hc, err := o.client()
+	hc, err := o.httpClient()
 	if err != nil {
 		return err
 	}
 	defer hc.CloseIdleConnections()
-	status, err := o.attempt(ctx, hc, body, out, trace, o.retries <= 0)
+	status, err := o.sendAttempt(ctx, hc, body, out, trace, o.retries <= 0)
 	for n := 1; errors.Is(err, errRetry); n++ {
-		pause := time.Second << min(n-1, 9)
+		delay := time.Second << min(n-1, 9)
 		if o.retryDelay > 0 {
-			pause = seconds(o.retryDelay)
+			delay = seconds(o.retryDelay)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
-		status, err = o.attempt(ctx, hc, body, out, trace, n == o.retries)
+		status, err = o.sendAttempt(ctx, hc, body, out, trace, n == o.retries)
 	}
 	text := writeOutField.ReplaceAllLiteralString(o.writeOut, fmt.Sprintf("%03d", status))
 	fmt.Fprint(out, strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", "%%", "%").Replace(text))
@@ -107,28 +107,28 @@ func (o *options) run(ctx context.Context, in io.Reader, out, trace io.Writer) e
 // errRetry marks a failed attempt that --retry covers.
 var errRetry = errors.New("try again")
 
-func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out, trace io.Writer, last bool) (status int, err error) {
-	req, err := o.request(ctx, body)
+func (o *options) sendAttempt(ctx context.Context, hc *http.Client, body []byte, out, trace io.Writer, isLast bool) (status int, err error) {
+	req, err := o.newRequest(ctx, body)
 	if err != nil {
 		return 0, err
 	}
 	resp, err := hc.Do(req)
 	if err != nil {
-		exit := exitFor(err)
-		if !last && (o.retryAll || exit == exitTimeout || exit == exitResolve || exit == exitConnect && o.retryRefused) {
+		exit := exitCodeFor(err)
+		if !isLast && (o.retryAll || exit == exitTimeout || exit == exitResolve || exit == exitConnect && o.retryRefused) {
 			return 0, errRetry
 		}
-		return 0, fail(exit, "%v", err)
+		return 0, exitError(exit, "%v", err)
 	}
 	defer resp.Body.Close()
 	status = resp.StatusCode
 	failed := status >= 400 && (o.fail || o.failWithBody)
-	if !last && (transient(status) || failed && o.retryAll) {
+	if !isLast && (isTransientStatus(status) || failed && o.retryAll) {
 		return status, errRetry
 	}
 	head, err := httputil.DumpResponse(resp, false)
 	if err != nil {
-		return status, fail(exitReceive, "%v", err)
+		return status, exitError(exitReceive, "%v", err)
 	}
 	if o.verbose {
 		fmt.Fprintf(trace, "> %s %s\n", req.Method, req.URL.RequestURI())
@@ -144,27 +144,27 @@ func (o *options) attempt(ctx context.Context, hc *http.Client, body []byte, out
 		content = http.NoBody
 	}
 	if head != nil || !failed || o.failWithBody {
-		if err := o.write(out, head, content); err != nil {
+		if err := o.writeResponse(out, head, content); err != nil {
 			return status, err
 		}
 	}
 	if failed {
-		return status, fail(exitHTTP, "The requested URL returned error: %d", status)
+		return status, exitError(exitHTTP, "The requested URL returned error: %d", status)
 	}
 	return status, nil
 }
 
-func transient(status int) bool {
+func isTransientStatus(status int) bool {
 	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests ||
 		status == http.StatusInternalServerError || status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout
 }
 
-// write copies a response to standard output, or to the file of --output.
-func (o *options) write(out io.Writer, head []byte, content io.Reader) error {
+// writeResponse copies a response to standard output, or to the file of --output.
+func (o *options) writeResponse(out io.Writer, head []byte, content io.Reader) error {
 	if o.output != "" && o.output != "-" {
 		f, err := os.Create(o.output)
 		if err != nil {
-			return fail(exitWrite, "%v", err)
+			return exitError(exitWrite, "%v", err)
 		}
 		defer f.Close()
 		out = f
@@ -174,29 +174,29 @@ func (o *options) write(out io.Writer, head []byte, content io.Reader) error {
 		_, err = io.Copy(out, content)
 	}
 	if err != nil {
-		return fail(exitFor(err), "%v", err)
+		return exitError(exitCodeFor(err), "%v", err)
 	}
 	return nil
 }
 
-func exitFor(err error) int {
+func exitCodeFor(err error) int {
 	var (
-		file        *os.PathError
-		name        *net.DNSError
-		network     net.Error
-		operation   *net.OpError
-		certificate *tls.CertificateVerificationError
+		pathErr *os.PathError
+		dnsErr  *net.DNSError
+		netErr  net.Error
+		opErr   *net.OpError
+		certErr *tls.CertificateVerificationError
 	)
 	switch {
-	case errors.As(err, &file):
+	case errors.As(err, &pathErr):
 		return exitWrite
-	case errors.As(err, &name):
+	case errors.As(err, &dnsErr):
 		return exitResolve
-	case errors.As(err, &network) && network.Timeout():
+	case errors.As(err, &netErr) && netErr.Timeout():
 		return exitTimeout
-	case errors.As(err, &operation) && operation.Op == "dial":
+	case errors.As(err, &opErr) && opErr.Op == "dial":
 		return exitConnect
-	case errors.As(err, &certificate):
+	case errors.As(err, &certErr):
 		return exitCertificate
 	}
 	return exitReceive

@@ -31,7 +31,7 @@ type options struct {
 // dataArg is the value of one of the --data options, with that option's name.
 type dataArg struct{ option, value string }
 
-func (o *options) addTo(f *pflag.FlagSet) {
+func (o *options) addFlags(f *pflag.FlagSet) {
 	f.SortFlags = false
 	f.StringVar(&o.url, "url", "", "the `URL`")
 	f.StringVarP(&o.method, "request", "X", "", "the `method`")
@@ -71,19 +71,19 @@ func (o *options) addTo(f *pflag.FlagSet) {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// body joins the --data options.
-func (o *options) body(in io.Reader) ([]byte, error) {
+// requestBody joins the --data options.
+func (o *options) requestBody(in io.Reader) ([]byte, error) {
 	var parts [][]byte
 	for _, d := range o.data {
 		part, err := []byte(d.value), error(nil)
-		if file, named := strings.CutPrefix(d.value, "@"); named && d.option != "data-raw" {
+		if file, isFile := strings.CutPrefix(d.value, "@"); isFile && d.option != "data-raw" {
 			if file == "-" {
 				part, err = io.ReadAll(in)
 			} else {
 				part, err = os.ReadFile(file)
 			}
 			if err != nil {
-				return nil, fail(exitRead, "%v", err)
+				return nil, exitError(exitRead, "%v", err)
 			}
 			if d.option == "data" {
 				part = []byte(strings.NewReplacer("\r", "", "\n", "").Replace(string(part)))
@@ -94,7 +94,7 @@ func (o *options) body(in io.Reader) ([]byte, error) {
 	return bytes.Join(parts, []byte("&")), nil
 }
 
-func (o *options) request(ctx context.Context, body []byte) (*http.Request, error) {
+func (o *options) newRequest(ctx context.Context, body []byte) (*http.Request, error) {
 	method, url := http.MethodGet, o.url
 	if o.head {
 		method = http.MethodHead
@@ -107,17 +107,17 @@ func (o *options) request(ctx context.Context, body []byte) (*http.Request, erro
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(o.method, method), url, bytes.NewReader(body))
 	switch {
 	case err != nil: // err is not shown, because it would quote a password
-		return nil, fail(exitURL, "the URL or the method is malformed")
+		return nil, exitError(exitURL, "the URL or the method is malformed")
 	case req.URL.Scheme != "http" && req.URL.Scheme != "https":
-		return nil, fail(exitProtocol, "this curl is a part of Warren, and supports only http and https")
+		return nil, exitError(exitProtocol, "this curl is a part of Warren, and supports only http and https")
 	}
-	given := http.Header{}
+	userHeaders := http.Header{}
 	for _, h := range o.headers {
 		name, value, ok := strings.Cut(h, ":")
 		if !ok {
-			return nil, fail(exitUsage, "a header has the form 'Name: value'")
+			return nil, exitError(exitUsage, "a header has the form 'Name: value'")
 		}
-		given.Add(name, strings.TrimSpace(value))
+		userHeaders.Add(name, strings.TrimSpace(value))
 	}
 	req.Header.Set("Accept", "*/*")
 	if o.data != nil {
@@ -126,30 +126,30 @@ func (o *options) request(ctx context.Context, body []byte) (*http.Request, erro
 	if user, password, _ := strings.Cut(o.user, ":"); o.user != "" {
 		req.SetBasicAuth(user, password)
 	}
-	for name, values := range given {
+	for name, values := range userHeaders {
 		if req.Header[name] = values; values[0] == "" {
 			req.Header.Del(name)
 		}
 	}
-	req.Host = cmp.Or(given.Get("Host"), req.Host)
+	req.Host = cmp.Or(userHeaders.Get("Host"), req.Host)
 	return req, nil
 }
 
-func (o *options) client() (*http.Client, error) {
+func (o *options) httpClient() (*http.Client, error) {
 	tlsConfig := &tls.Config{InsecureSkipVerify: o.insecure}
 	if o.caFile != "" {
 		text, err := os.ReadFile(o.caFile)
 		if err != nil {
-			return nil, fail(exitCACert, "%v", err)
+			return nil, exitError(exitCACert, "%v", err)
 		}
 		if tlsConfig.RootCAs = x509.NewCertPool(); !tlsConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fail(exitCACert, "%s holds no certificate", o.caFile)
+			return nil, exitError(exitCACert, "%s holds no certificate", o.caFile)
 		}
 	}
 	if o.certificate != "" {
 		pair, err := tls.LoadX509KeyPair(o.certificate, cmp.Or(o.key, o.certificate))
 		if err != nil {
-			return nil, fail(exitClientCert, "%v", err)
+			return nil, exitError(exitClientCert, "%v", err)
 		}
 		tlsConfig.Certificates = []tls.Certificate{pair}
 	}

@@ -36,7 +36,7 @@ type Cluster struct {
 func Start(nodes []Node, exe string, out io.Writer) (*Cluster, error) {
 	c := &Cluster{exited: make(chan *Process, len(nodes))}
 	for _, n := range nodes {
-		p, err := start(n, exe, c.exited)
+		p, err := startProcess(n, exe, c.exited)
 		if err != nil {
 			return nil, errors.Join(err, c.Stop(out))
 		}
@@ -54,7 +54,7 @@ func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 	defer tick.Stop()
 	lastReport := time.Now()
 	for len(waiting) > 0 {
-		reason := probe(ctx, waiting[0])
+		reason := probeReadiness(ctx, waiting[0])
 		if reason == "" {
 			waiting = waiting[1:]
 			continue
@@ -75,8 +75,8 @@ func (c *Cluster) AwaitReady(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// probe returns the reason why a node is not ready, or "" if it is.
-func probe(ctx context.Context, n *Process) string {
+// probeReadiness returns the reason why a node is not ready, or "" if it is.
+func probeReadiness(ctx context.Context, n *Process) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL()+"/readyz", nil)
@@ -101,14 +101,14 @@ func probe(ctx context.Context, n *Process) string {
 
 // Watch reports nodes that exit until ctx ends, and then stops the remaining nodes.
 func (c *Cluster) Watch(ctx context.Context, out io.Writer) error {
-	left := len(c.Nodes)
+	running := len(c.Nodes)
 	for {
 		select {
 		case n := <-c.exited:
 			n.exited = true
-			left--
+			running--
 			fmt.Fprintf(out, "%s %s. Its log is %s. Restart it with:\n  %s\n", n.Name, n.exitDescription(), n.logPath, n.commandLine())
-			if left == 0 {
+			if running == 0 {
 				return errors.New("all nodes have exited")
 			}
 		case <-ctx.Done():
@@ -123,38 +123,38 @@ func (c *Cluster) Stop(out io.Writer) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
-	begin := time.Now()
-	left := 0
+	stopStart := time.Now()
+	running := 0
 	for _, n := range c.Nodes {
 		if !n.exited {
-			left++
+			running++
 			n.stop()
 		}
 	}
 	timeout := time.NewTimer(stopTimeout)
 	defer timeout.Stop()
-	var killed error
-	kill := func(why string) {
-		killed = fmt.Errorf("killed the remaining nodes: %s", why)
+	var killErr error
+	kill := func(reason string) {
+		killErr = fmt.Errorf("killed the remaining nodes: %s", reason)
 		for _, n := range c.Nodes {
 			if !n.exited {
 				n.kill()
 			}
 		}
 	}
-	for left > 0 {
+	for running > 0 {
 		select {
 		case n := <-c.exited:
 			n.exited = true
-			left--
+			running--
 			fmt.Fprintf(out, "%s %s\n", n.Name, n.exitDescription())
 		case <-signals:
-			if time.Since(begin) > signalDebounce {
+			if time.Since(stopStart) > signalDebounce {
 				kill("received a second signal")
 			}
 		case <-timeout.C:
 			kill(fmt.Sprintf("they did not stop within %v", stopTimeout))
 		}
 	}
-	return killed
+	return killErr
 }

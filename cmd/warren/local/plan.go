@@ -48,7 +48,7 @@ type Node struct {
 	args     []string // the node's command-line arguments
 }
 
-func (o Options) check() error {
+func (o Options) validate() error {
 	if o.Nodes < 1 || o.Nodes > nodesMax {
 		return fmt.Errorf("--nodes %d: must be between 1 and %d", o.Nodes, nodesMax)
 	}
@@ -66,35 +66,35 @@ func (o Options) check() error {
 
 // Plan assigns ports and data directories to the nodes.
 func Plan(o Options) ([]Node, error) {
-	if err := o.check(); err != nil {
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	plan := make([]Node, o.Nodes)
 	var join []string
 	ipv6 := hasIPv6()
 	for i := range plan {
-		at := func(offset int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(o.BasePort+offset+i)) }
+		addressAt := func(offset int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(o.BasePort+offset+i)) }
 		name := fmt.Sprintf("node%d", i+1)
 		plan[i] = Node{
 			Name:    name,
 			DataDir: filepath.Join(o.DataDir, name),
-			AMQP:    at(0),
-			http:    at(listener.HTTPPortOffset),
-			cluster: at(listener.ClusterPortOffset),
+			AMQP:    addressAt(0),
+			http:    addressAt(listener.HTTPPortOffset),
+			cluster: addressAt(listener.ClusterPortOffset),
 		}
 		if o.Nodes <= listener.MetricsPortOffset-listener.HTTPPortOffset { // otherwise they would collide with other nodes' HTTP ports
-			plan[i].metrics = at(listener.MetricsPortOffset)
+			plan[i].metrics = addressAt(listener.MetricsPortOffset)
 		}
 		if o.TLS != nil { // the TLS ports count down from the base port: 5671, 5670 and so on
-			below := func(offset int) string { return at(offset - 2*i - 1) }
-			plan[i].AMQPS, plan[i].HTTPS = below(0), below(listener.HTTPPortOffset)
+			tlsAddressAt := func(offset int) string { return addressAt(offset - 2*i - 1) }
+			plan[i].AMQPS, plan[i].HTTPS = tlsAddressAt(0), tlsAddressAt(listener.HTTPPortOffset)
 		}
 		if o.STOMPPort != 0 {
 			offset := o.STOMPPort - o.BasePort
-			plan[i].STOMP, plan[i].WebSTOMP = at(offset), at(offset+webSTOMPOffset)
+			plan[i].STOMP, plan[i].WebSTOMP = addressAt(offset), addressAt(offset+webSTOMPOffset)
 		}
 		if o.StreamPort != 0 {
-			plan[i].Stream = at(o.StreamPort - o.BasePort)
+			plan[i].Stream = addressAt(o.StreamPort - o.BasePort)
 		}
 		if ipv6 {
 			plan[i].amqp6 = net.JoinHostPort("::1", strconv.Itoa(o.BasePort+i))
@@ -146,7 +146,7 @@ func CheckDataDirs(plan []Node) error {
 // CheckPorts returns an error if one of the planned ports is in use.
 func CheckPorts(plan []Node) error {
 	for _, p := range plan {
-		for _, l := range []struct{ what, addr string }{
+		for _, l := range []struct{ protocol, addr string }{
 			{"AMQP", p.AMQP}, {"AMQP", p.amqp6}, {"HTTP", p.http}, {"cluster", p.cluster}, {"AMQP over TLS", p.AMQPS}, {"HTTP over TLS", p.HTTPS},
 			{"STOMP", p.STOMP}, {"Web STOMP", p.WebSTOMP}, {"streams", p.Stream},
 		} {
@@ -155,7 +155,7 @@ func CheckPorts(plan []Node) error {
 			}
 			ln, err := net.Listen("tcp", l.addr)
 			if err != nil {
-				return portError(l.what, p.Name, l.addr, err)
+				return portError(l.protocol, p.Name, l.addr, err)
 			}
 			ln.Close()
 		}
@@ -168,16 +168,16 @@ func CheckPorts(plan []Node) error {
 	return nil
 }
 
-func portError(what, name, addr string, err error) error {
+func portError(protocol, name, addr string, err error) error {
 	_, port, _ := net.SplitHostPort(addr)
 	if listener.PortTaken(err) {
 		flag := "--base-port"
-		if strings.HasSuffix(what, "STOMP") {
+		if strings.HasSuffix(protocol, "STOMP") {
 			flag = "--stomp=PORT"
-		} else if what == "streams" {
+		} else if protocol == "streams" {
 			flag = "--streams=PORT"
 		}
-		return fmt.Errorf("port %s (%s of %s) is in use: stop the process that uses it or choose a different %s", port, what, name, flag)
+		return fmt.Errorf("port %s (%s of %s) is in use: stop the process that uses it or choose a different %s", port, protocol, name, flag)
 	}
-	return fmt.Errorf("port %s (%s of %s): %w", port, what, name, err)
+	return fmt.Errorf("port %s (%s of %s): %w", port, protocol, name, err)
 }

@@ -14,7 +14,7 @@ func TestPlanRejectsInvalidOptions(t *testing.T) {
 }
 
 func TestCommandLineShellQuoting(t *testing.T) {
-	n, err := start(Node{Name: "n", DataDir: t.TempDir(), args: []string{"it's", "plain", "$HOME x"}}, "true", make(chan *Process, 1))
+	n, err := startProcess(Node{Name: "n", DataDir: t.TempDir(), args: []string{"it's", "plain", "$HOME x"}}, "true", make(chan *Process, 1))
 	if err != nil {
 		t.Fatal(err)
 	}

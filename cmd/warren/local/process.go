@@ -21,8 +21,8 @@ type Process struct {
 	exited  bool  // owned by the receiver of Cluster.exited
 }
 
-// start starts a node. When its process exits, it is sent to exited, which must have capacity for every node.
-func start(p Node, exe string, exited chan<- *Process) (*Process, error) {
+// startProcess starts a node. When its process exits, it is sent to exited, which must have capacity for every node.
+func startProcess(p Node, exe string, exited chan<- *Process) (*Process, error) {
 	if err := os.MkdirAll(p.DataDir, 0o750); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}

@@ -55,9 +55,9 @@ continues after this command returns. RabbitMQ needs its management plugin.`,
 	f.StringVar(&o.nodes.Password, "password", "", "`password` for --user (WARREN_PASSWORD)")
 	f.BoolVar(&o.json, "json", false, "print the node's response as JSON")
 	for _, sub := range []*cobra.Command{
-		o.sourceCommand("plan", "Show the backlog, disk space, clients and obstacles, and change nothing", o.plan),
-		o.sourceCommand("start", "Import RabbitMQ's definitions and link its durable queues", o.start),
-		{Use: "status", Short: "Show each queue's side, backlog, time left and possible duplicates", Args: cobra.NoArgs, RunE: o.status},
+		o.sourceCommand("plan", "Show the backlog, disk space, clients and obstacles, and change nothing", o.runPlan),
+		o.sourceCommand("start", "Import RabbitMQ's definitions and link its durable queues", o.runStart),
+		{Use: "status", Short: "Show each queue's side, backlog, time left and possible duplicates", Args: cobra.NoArgs, RunE: o.runStatus},
 		o.selectionCommand("switch", "Carry the messages of the named queues, or of all, to Warren"),
 		o.selectionCommand("back", "Create new definitions in RabbitMQ, and carry the messages of the named queues, or of all, there"),
 		o.plainCommand("finish", "End the migration once RabbitMQ has no clients or messages, and start shovels and federation"),
@@ -129,8 +129,8 @@ func (o *options) plainCommand(name, short string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return o.runAction(c, name, struct{}{}) }}
 }
 
-func (o *options) plan(c *cobra.Command, source api.MigrationSource) error {
-	plan, err := request(o, c, "plan", source, printPlan)
+func (o *options) runPlan(c *cobra.Command, source api.MigrationSource) error {
+	plan, err := sendRequest(o, c, "plan", source, printPlan)
 	for _, obstacle := range plan.Obstacles {
 		if obstacle.Blocking {
 			return client.Fail(api.ExitUnavailable, "the migration cannot start until the blocking obstacles are removed")
@@ -139,17 +139,17 @@ func (o *options) plan(c *cobra.Command, source api.MigrationSource) error {
 	return err
 }
 
-func (o *options) start(c *cobra.Command, source api.MigrationSource) error {
+func (o *options) runStart(c *cobra.Command, source api.MigrationSource) error {
 	return o.runAction(c, "start", source)
 }
 
-func (o *options) status(c *cobra.Command, _ []string) error {
-	_, err := request(o, c, "", nil, printStatus)
+func (o *options) runStatus(c *cobra.Command, _ []string) error {
+	_, err := sendRequest(o, c, "", nil, printStatus)
 	return err
 }
 
 func (o *options) runAction(c *cobra.Command, action string, body any) error {
-	_, err := request(o, c, action, body, func(w io.Writer, result api.MigrationResult) {
+	_, err := sendRequest(o, c, action, body, func(w io.Writer, result api.MigrationResult) {
 		for _, note := range result.Notes {
 			fmt.Fprintln(w, note)
 		}
@@ -157,8 +157,8 @@ func (o *options) runAction(c *cobra.Command, action string, body any) error {
 	return err
 }
 
-// request sends an action to a node, or requests the status if action is empty, and prints the response.
-func request[Result any](o *options, c *cobra.Command, action string, body any, show func(io.Writer, Result)) (result Result, err error) {
+// sendRequest sends an action to a node, or requests the status if action is empty, and prints the response.
+func sendRequest[Result any](o *options, c *cobra.Command, action string, body any, show func(io.Writer, Result)) (result Result, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), requestTimeout)
 	defer cancel()
 	nodes := client.Nodes{

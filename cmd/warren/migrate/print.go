@@ -15,8 +15,8 @@ func printPlan(w io.Writer, p api.MigrationPlan) {
 	fmt.Fprintf(w, "Source: %s, nodes: %d, AMQP: %s\n", p.Product, p.Nodes, strings.Join(p.AMQP, " "))
 	var updates []string
 	for _, change := range p.Changes {
-		if what, ok := strings.CutPrefix(change, "Update: "); ok {
-			updates = append(updates, what)
+		if update, ok := strings.CutPrefix(change, "Update: "); ok {
+			updates = append(updates, update)
 		}
 	}
 	fmt.Fprintf(w, "Definitions: %d to create, %d to overwrite\n", len(p.Changes)-len(updates), len(updates))
@@ -45,13 +45,13 @@ func printPlan(w io.Writer, p api.MigrationPlan) {
 
 func printStatus(w io.Writer, s api.MigrationStatus) {
 	var rows [][]any
-	problems, onWarren, complete := s.Problems, 0, true
+	problems, onWarren, allBacklogsKnown := s.Problems, 0, true
 	for _, q := range s.Queues {
 		rows = append(rows, []any{
-			q.VHost, q.Name, q.Side, q.State, formatCount(q.Backlog), q.Moved, timeLeft(q.SecondsLeft),
+			q.VHost, q.Name, q.Side, q.State, formatCount(q.Backlog), q.Moved, formatTimeLeft(q.SecondsLeft),
 			formatCount(int64(q.RabbitMQConsumers)), q.WarrenConsumers, q.InDoubt,
 		})
-		if complete = complete && q.Backlog >= 0; q.Side == api.SideWarren {
+		if allBacklogsKnown = allBacklogsKnown && q.Backlog >= 0; q.Side == api.SideWarren {
 			onWarren++
 		}
 		if q.Reason != "" {
@@ -60,12 +60,12 @@ func printStatus(w io.Writer, s api.MigrationStatus) {
 	}
 	fmt.Fprintf(w, "Source: %s\n", strings.Join(s.Source, " "))
 	fmt.Fprintf(w, "Queues on Warren's side: %d of %d\n", onWarren, len(s.Queues))
-	if total := s.Moved + uint64(s.Backlog); complete && total > 0 {
+	if total := s.Moved + uint64(s.Backlog); allBacklogsKnown && total > 0 {
 		fmt.Fprintf(w, "Messages: %d moved, %d left (%d%% done)\n", s.Moved, s.Backlog, 100*s.Moved/total)
-	} else if !complete {
+	} else if !allBacklogsKnown {
 		fmt.Fprintf(w, "Messages: at least %d moved, at least %d left\n", s.Moved, s.Backlog)
 	}
-	fmt.Fprintf(w, "Time left: %s\nPossible duplicates: %d\n", timeLeft(s.SecondsLeft), s.InDoubt)
+	fmt.Fprintf(w, "Time left: %s\nPossible duplicates: %d\n", formatTimeLeft(s.SecondsLeft), s.InDoubt)
 	printTable(w, "Queues", "VHOST\tQUEUE\tSIDE\tLINK\tBACKLOG\tMOVED\tTIME LEFT\tRABBITMQ CONSUMERS\tWARREN CONSUMERS\tDUPLICATES", rows)
 	printClients(w, s.Clients)
 	printList(w, "Paused until finish", s.PausedLinks)
@@ -118,7 +118,7 @@ func formatCount(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-func timeLeft(seconds int64) string {
+func formatTimeLeft(seconds int64) string {
 	if seconds < 0 {
 		return "unknown"
 	}

@@ -40,9 +40,9 @@ const examples = `  # One survivor: review the plan, then apply it.
   warren recover --data-dir /var/lib/warren --with b.json --accept-loss`
 
 type options struct {
-	dir, report string
-	with        []string
-	accept      bool
+	dir, reportPath string
+	peerReports     []string
+	acceptLoss      bool
 }
 
 // Command is `warren recover`.
@@ -60,9 +60,9 @@ func Command() *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&o.dir, "data-dir", "", "data `directory` of the stopped node (required)")
-	f.StringVar(&o.report, "report", "", "write a report on this node's replicas to this `file`, and exit")
-	f.StringArrayVar(&o.with, "with", nil, "report `file` of another survivor; repeat the flag for each survivor")
-	f.BoolVar(&o.accept, "accept-loss", false, "apply the plan and accept the possible data loss")
+	f.StringVar(&o.reportPath, "report", "", "write a report on this node's replicas to this `file`, and exit")
+	f.StringArrayVar(&o.peerReports, "with", nil, "report `file` of another survivor; repeat the flag for each survivor")
+	f.BoolVar(&o.acceptLoss, "accept-loss", false, "apply the plan and accept the possible data loss")
 	if err := c.MarkFlagRequired("data-dir"); err != nil {
 		panic(err)
 	}
@@ -92,20 +92,20 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 		return err
 	}
 	if p == nil { // otherwise an interrupted recovery is resumed
-		if o.report != "" {
+		if o.reportPath != "" {
 			b, err := json.MarshalIndent(localReport, "", "  ")
 			if err != nil {
 				return err
 			}
-			return os.WriteFile(o.report, append(b, '\n'), 0o640)
+			return os.WriteFile(o.reportPath, append(b, '\n'), 0o640)
 		}
-		if p, err = makePlan(localReport, o.with); err != nil {
+		if p, err = makePlan(localReport, o.peerReports); err != nil {
 			return err
 		}
 		if err := printPlan(out, p); err != nil {
 			return err
 		}
-		if !o.accept {
+		if !o.acceptLoss {
 			_, err := fmt.Fprintln(out, "\nNothing was changed. To apply this plan, add --accept-loss.")
 			return err
 		}
@@ -135,14 +135,14 @@ func makePlan(localReport recovery.Report, reportPaths []string) (*recovery.Plan
 
 // printPlan prints the survivors, and each group's source replica and possible data loss.
 func printPlan(out io.Writer, p *recovery.Plan) error {
-	names := func(ids []string) string {
+	joinNames := func(ids []string) string {
 		var all []string
 		for _, id := range ids {
 			all = append(all, nameOf(p, id))
 		}
 		return strings.Join(all, ", ")
 	}
-	fmt.Fprintf(out, "Survivors: %s\nLost nodes, to be removed from the cluster: %s\n\n", names(p.Survivors), names(p.Lost))
+	fmt.Fprintf(out, "Survivors: %s\nLost nodes, to be removed from the cluster: %s\n\n", joinNames(p.Survivors), joinNames(p.Lost))
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "GROUP\tQUEUES\tRECOVERED FROM\tPOSSIBLE DATA LOSS")
 	for _, g := range p.Groups {

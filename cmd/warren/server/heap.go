@@ -29,19 +29,19 @@ const (
 
 // heapStats is a sample of the runtime's heap and CPU metrics.
 type heapStats struct {
-	allocated   uint64  // bytes since the start
-	live        uint64  // bytes that the last collection found in use
-	reclaimable uint64  // bytes that the heap holds beyond the live objects
-	gc, all     float64 // CPU seconds since the start, of the collector and of the process
+	allocated       uint64  // bytes since the start
+	live            uint64  // bytes that the last collection found in use
+	reclaimable     uint64  // bytes that the heap holds beyond the live objects
+	gcCPU, totalCPU float64 // CPU seconds since the start, of the collector and of the process
 }
 
 // gcPacer holds the headroom: the bytes of garbage allowed between collections.
 type gcPacer struct{ headroom float64 }
 
-// adjust changes the headroom according to the collector's CPU share between two samples.
-func (p *gcPacer) adjust(before, now *heapStats) {
-	if busy := now.all - before.all; busy > 0 {
-		switch share := (now.gc - before.gc) / busy; {
+// adjustHeadroom changes the headroom according to the collector's CPU share between two samples.
+func (p *gcPacer) adjustHeadroom(prev, cur *heapStats) {
+	if busy := cur.totalCPU - prev.totalCPU; busy > 0 {
+		switch share := (cur.gcCPU - prev.gcCPU) / busy; {
 		case share > gcShareHigh:
 			p.headroom *= 1.5
 		case share < gcShareLow:
@@ -50,8 +50,8 @@ func (p *gcPacer) adjust(before, now *heapStats) {
 	}
 }
 
-// percent clamps the headroom and returns it as a GOGC percentage of the live heap.
-func (p *gcPacer) percent(liveBytes uint64) int {
+// gcPercent clamps the headroom and returns it as a GOGC percentage of the live heap.
+func (p *gcPacer) gcPercent(liveBytes uint64) int {
 	live := float64(max(liveBytes, initialHeap))
 	p.headroom = min(max(p.headroom, headroomMin, live*headroomRatioMin), max(headroomBase, live-headroomBase))
 	return int(100 * p.headroom / live)
@@ -63,20 +63,20 @@ func paceCollector(ctx context.Context) {
 	tick := time.NewTicker(paceInterval)
 	defer tick.Stop()
 	collected := notifyGC()
-	before, p, percent := readHeap(), gcPacer{}, 0
+	prev, p, percent := readHeap(), gcPacer{}, 0
 	for {
-		now := readHeap()
+		cur := readHeap()
 		// SetGCPercent stops the world, so skip small changes.
-		if want := p.percent(now.live); want < percent*9/10 || want > percent*11/10 {
+		if want := p.gcPercent(cur.live); want < percent*9/10 || want > percent*11/10 {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
 		select {
 		case <-collected:
 		case <-tick.C:
-			now = readHeap()
-			p.adjust(&before, &now)
-			before = now
+			cur = readHeap()
+			p.adjustHeadroom(&prev, &cur)
+			prev = cur
 		case <-ctx.Done():
 			return
 		}
@@ -113,27 +113,27 @@ const (
 func trimHeap(ctx context.Context) {
 	tick := time.NewTicker(trimInterval)
 	defer tick.Stop()
-	before := readHeap()
+	prev := readHeap()
 	for first := true; ; first = false {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
-		now := readHeap()
-		if now.shouldTrim(before) || first && now.isIdle(before) {
+		cur := readHeap()
+		if cur.shouldTrim(prev) || first && cur.isIdle(prev) {
 			debug.FreeOSMemory()
 		}
-		before = now
+		prev = cur
 	}
 }
 
-func (h heapStats) shouldTrim(before heapStats) bool {
-	return h.isIdle(before) && h.reclaimable >= trimMinBytes
+func (h heapStats) shouldTrim(prev heapStats) bool {
+	return h.isIdle(prev) && h.reclaimable >= trimMinBytes
 }
 
-func (h heapStats) isIdle(before heapStats) bool {
-	return h.allocated-before.allocated <= trimIdleBytes
+func (h heapStats) isIdle(prev heapStats) bool {
+	return h.allocated-prev.allocated <= trimIdleBytes
 }
 
 func readHeap() heapStats {
@@ -145,5 +145,5 @@ func readHeap() heapStats {
 	metrics.Read(s)
 	n := func(i int) uint64 { return s[i].Value.Uint64() }
 	retained, gc := n(2)+n(3), s[4].Value.Float64()-s[5].Value.Float64() // idle-time marking is free
-	return heapStats{allocated: n(0), live: n(1), reclaimable: retained - min(retained, n(1)), gc: gc, all: processorTime().Seconds()}
+	return heapStats{allocated: n(0), live: n(1), reclaimable: retained - min(retained, n(1)), gcCPU: gc, totalCPU: processorTime().Seconds()}
 }

@@ -28,11 +28,11 @@ func TestHeadroomFollowsGCLoad(t *testing.T) {
 	p, now := gcPacer{}, heapStats{live: live}
 	second := func(share float64) int {
 		before := now
-		now.gc, now.all = now.gc+share, now.all+1
-		p.adjust(&before, &now)
-		return p.percent(now.live)
+		now.gcCPU, now.totalCPU = now.gcCPU+share, now.totalCPU+1
+		p.adjustHeadroom(&before, &now)
+		return p.gcPercent(now.live)
 	}
-	p.percent(live)
+	p.gcPercent(live)
 	idle := second(0)
 	if want := 100 * headroomMin / live; idle != want {
 		t.Errorf("idle GOGC = %d %%, want %d %%", idle, want)
@@ -59,7 +59,7 @@ func TestHeadroomFollowsGCLoad(t *testing.T) {
 
 // Before the first collection, Go applies the percentage to initialHeap.
 func TestFirstCollectionUsesMinimumHeadroom(t *testing.T) {
-	if first := initialHeap / 100 * new(gcPacer).percent(0); first > headroomMin {
+	if first := initialHeap / 100 * new(gcPacer).gcPercent(0); first > headroomMin {
 		t.Errorf("first collection after %d bytes, want %d", first, headroomMin)
 	}
 }

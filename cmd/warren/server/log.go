@@ -85,8 +85,8 @@ type output struct {
 }
 
 // setDestinations replaces the destinations. It returns o, or nil if there are none.
-func (o *output) setDestinations(file *logging.File, console io.Writer, shown bool) io.Writer {
-	if !shown {
+func (o *output) setDestinations(file *logging.File, console io.Writer, consoleEnabled bool) io.Writer {
+	if !consoleEnabled {
 		console = nil
 	}
 	o.mu.Lock()

@@ -31,7 +31,7 @@ func (m *memoryLimiter) setTarget(bytes uint64) {
 	m.mu.Lock()
 	m.target = bytes
 	m.mu.Unlock()
-	m.update()
+	m.updateLimit()
 }
 
 // run updates the limit after each collection, until ctx ends.
@@ -39,14 +39,14 @@ func (m *memoryLimiter) run(ctx context.Context) {
 	for collected := notifyGC(); ; {
 		select {
 		case <-collected:
-			m.update()
+			m.updateLimit()
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (m *memoryLimiter) update() {
+func (m *memoryLimiter) updateLimit() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	limit := int64(math.MaxInt64)

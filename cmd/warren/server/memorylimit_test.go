@@ -40,7 +40,7 @@ func TestLiveHeapAboveTargetDoesNotCollectContinuously(t *testing.T) {
 
 	runtime.KeepAlive(live)
 	runtime.GC()
-	limiter.update()
+	limiter.updateLimit()
 	if got := debug.SetMemoryLimit(-1); got != liveBytes/2 {
 		t.Errorf("limit after the heap has shrunk = %d, want the target %d", got, liveBytes/2)
 	}

@@ -24,23 +24,23 @@ const (
 
 // procsTuner decides how many processors a node uses.
 type procsTuner struct {
-	single   bool
-	lowSince time.Time // zero unless the load is low
+	singleProcessor bool
+	lowSince        time.Time // zero unless the load is low
 }
 
-// next records a load sample and reports whether one processor is enough.
-func (p *procsTuner) next(load float64, now time.Time) (useOne bool) {
+// recordLoad records a load sample and reports whether one processor is enough.
+func (p *procsTuner) recordLoad(load float64, now time.Time) (useOne bool) {
 	switch {
 	case load > loadHigh:
-		p.single, p.lowSince = false, time.Time{}
+		p.singleProcessor, p.lowSince = false, time.Time{}
 	case load > loadLow:
 		p.lowSince = time.Time{}
 	case p.lowSince.IsZero():
 		p.lowSince = now
 	case now.Sub(p.lowSince) >= lowLoadDelay:
-		p.single = true
+		p.singleProcessor = true
 	}
-	return p.single
+	return p.singleProcessor
 }
 
 // tuneGOMAXPROCS adjusts GOMAXPROCS to the load until ctx ends.
@@ -49,7 +49,7 @@ func tuneGOMAXPROCS(ctx context.Context) {
 		return
 	}
 	p, usingOne := procsTuner{}, false
-	before, at := processorTime(), time.Now()
+	prevCPU, prevTime := processorTime(), time.Now()
 	timer := time.NewTimer(busySampleInterval)
 	defer timer.Stop()
 	for {
@@ -58,10 +58,10 @@ func tuneGOMAXPROCS(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		used, now := processorTime(), time.Now()
-		load := (used - before).Seconds() / now.Sub(at).Seconds()
-		before, at = used, now
-		if want := p.next(load, now); want != usingOne {
+		cpu, now := processorTime(), time.Now()
+		load := (cpu - prevCPU).Seconds() / now.Sub(prevTime).Seconds()
+		prevCPU, prevTime = cpu, now
+		if want := p.recordLoad(load, now); want != usingOne {
 			if usingOne = want; usingOne {
 				runtime.GOMAXPROCS(1)
 			} else {

@@ -18,7 +18,7 @@ func TestLowLoadUsesOneProcessor(t *testing.T) {
 		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {
 		now = now.Add(step.after)
-		if one := p.next(step.load, now); one != step.one {
+		if one := p.recordLoad(step.load, now); one != step.one {
 			t.Errorf("step %d: single processor = %v", i, one)
 		}
 	}

@@ -34,13 +34,13 @@ func handleSIGHUP(ctx context.Context, stop, reload func()) {
 	}
 }
 
-// reloader returns a function that loads the configuration and applies it to the logs and the node. An
+// newReloadFunc returns a function that loads the configuration and applies it to the logs and the node. An
 // invalid configuration changes nothing.
-func reloader(load func() (node.Config, error), to *outputs, apply func(node.Config), log *slog.Logger) func() {
+func newReloadFunc(load func() (node.Config, error), logOutputs *outputs, apply func(node.Config), log *slog.Logger) func() {
 	return func() {
 		cfg, err := load()
 		if err == nil {
-			err = to.open(&cfg)
+			err = logOutputs.open(&cfg)
 		}
 		if err != nil {
 			log.Error("configuration reload failed; the previous configuration stays in effect", "err", err)

@@ -128,10 +128,10 @@ func serve(ctx context.Context, c *cobra.Command) error {
 	cfg.LogLevelVar.Set(cfg.LogLevel)
 	log := slog.New(out.handler)
 	notifier := newSystemdNotifier(ctx, log)
-	cfg.Served = notifier.ready
+	cfg.Served = notifier.notifyReady
 	cfg.Begun = func(apply func(node.Config)) {
-		reload := reloader(load, out, apply, log)
-		go handleSIGHUP(ctx, stop, func() { notifier.reloading(reload) }) // ends with the node
+		reload := newReloadFunc(load, out, apply, log)
+		go handleSIGHUP(ctx, stop, func() { notifier.runReload(reload) }) // ends with the node
 	}
 	return node.Run(ctx, cfg, log)
 }

@@ -30,7 +30,7 @@ func (s *systemdNotifier) notify(state string) {
 	}
 }
 
-func (s *systemdNotifier) ready() {
+func (s *systemdNotifier) notifyReady() {
 	s.notify(daemon.SdNotifyReady)
 	s.readySent.Store(true)
 	timeout, err := daemon.SdWatchdogEnabled(false)
@@ -44,8 +44,8 @@ func (s *systemdNotifier) ready() {
 	}()
 }
 
-// reloading calls reload between the RELOADING and READY notifications.
-func (s *systemdNotifier) reloading(reload func()) {
+// runReload calls reload between the RELOADING and READY notifications.
+func (s *systemdNotifier) runReload(reload func()) {
 	if !s.readySent.Load() { // still starting, so READY would be premature
 		reload()
 		return

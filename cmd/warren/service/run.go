@@ -63,10 +63,10 @@ func (c *privateService) Uninstall() error {
 
 // windowsService adapts a node to the Windows service manager.
 type windowsService struct {
-	run   func(context.Context) error
-	ctx   context.Context
-	stop  context.CancelFunc
-	ended chan error
+	run    func(context.Context) error
+	ctx    context.Context
+	stop   context.CancelFunc
+	runErr chan error
 }
 
 // Run calls run with a context that ends with ctx or, if the Windows service manager started this process,
@@ -75,7 +75,7 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 	if runtime.GOOS != "windows" || host.Interactive() {
 		return run(ctx)
 	}
-	n := &windowsService{run: run, ended: make(chan error, 1)}
+	n := &windowsService{run: run, runErr: make(chan error, 1)}
 	n.ctx, n.stop = context.WithCancel(ctx)
 	s, err := host.New(n, serviceConfig("", nil))
 	if err != nil {
@@ -90,11 +90,11 @@ func (n *windowsService) Start(s host.Service) error {
 	go func() {
 		err := n.run(n.ctx)
 		if n.ctx.Err() != nil {
-			n.ended <- err
+			n.runErr <- err
 			return
 		}
-		if events, openErr := s.SystemLogger(nil); openErr == nil { // the error may be in no log file
-			_ = events.Errorf("the node exited: %v", err)
+		if eventLog, openErr := s.SystemLogger(nil); openErr == nil { // the error may be in no log file
+			_ = eventLog.Errorf("the node exited: %v", err)
 		}
 		os.Exit(1)
 	}()
@@ -104,5 +104,5 @@ func (n *windowsService) Start(s host.Service) error {
 // Stop shuts the node down gracefully and waits for it to exit.
 func (n *windowsService) Stop(host.Service) error {
 	n.stop()
-	return <-n.ended
+	return <-n.runErr
 }

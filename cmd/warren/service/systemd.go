@@ -26,7 +26,7 @@ type systemd struct {
 	args    []string // the program's arguments
 }
 
-func (s *systemd) unit() string { return filepath.Join(s.root, "/etc/systemd/system", unitName) }
+func (s *systemd) unitPath() string { return filepath.Join(s.root, "/etc/systemd/system", unitName) }
 
 // checkNotPackaged returns an error if a package installed the service.
 func (s *systemd) checkNotPackaged() error {
@@ -43,7 +43,7 @@ func (s *systemd) Install() error {
 	if err := s.checkNotPackaged(); err != nil {
 		return err
 	}
-	if _, err := os.Stat(s.unit()); err == nil {
+	if _, err := os.Stat(s.unitPath()); err == nil {
 		return errors.New("the warren service is already installed: run `warren service remove` first, which keeps the data")
 	}
 	text, err := unitText(s.program, s.args)
@@ -54,7 +54,7 @@ func (s *systemd) Install() error {
 	if err != nil {
 		return err
 	}
-	data, configuration := filepath.Join(s.root, s.argument("--data-dir")), filepath.Join(s.root, s.argument("--config"))
+	data, configuration := filepath.Join(s.root, s.flagValue("--data-dir")), filepath.Join(s.root, s.flagValue("--config"))
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		return err
 	}
@@ -64,26 +64,26 @@ func (s *systemd) Install() error {
 	if err := os.Chown(configuration, -1, gid); err != nil { // the file may contain passwords, so it is readable only through the group
 		return err
 	}
-	if err := os.WriteFile(s.unit(), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(s.unitPath(), []byte(text), 0o644); err != nil {
 		return err
 	}
 	return errors.Join(systemctl("daemon-reload"), systemctl("enable", unitName))
 }
 
-func (s *systemd) argument(name string) string { return s.args[slices.Index(s.args, name)+1] }
+func (s *systemd) flagValue(name string) string { return s.args[slices.Index(s.args, name)+1] }
 
 // Uninstall stops the node and removes the unit.
 func (s *systemd) Uninstall() error {
 	if err := s.checkNotPackaged(); err != nil {
 		return err
 	}
-	if _, err := os.Stat(s.unit()); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(s.unitPath()); errors.Is(err, fs.ErrNotExist) {
 		return host.ErrNotInstalled
 	}
 	if err := systemctl("disable", "--now", unitName); err != nil {
 		return err
 	}
-	if err := os.Remove(s.unit()); err != nil {
+	if err := os.Remove(s.unitPath()); err != nil {
 		return err
 	}
 	return systemctl("daemon-reload")

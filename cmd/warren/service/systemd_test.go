@@ -84,7 +84,7 @@ func TestServiceLifecycleKeepsData(t *testing.T) {
 		if got := calls(); got != step.want {
 			t.Errorf("systemctl calls = %q, want %q", got, step.want)
 		}
-		b, err := os.ReadFile(s.unit())
+		b, err := os.ReadFile(s.unitPath())
 		if removed := strings.HasPrefix(step.want, "disable"); removed != errors.Is(err, os.ErrNotExist) || !removed && !strings.Contains(string(b), "ExecStart=/usr/local/bin/warren server") {
 			t.Errorf("after %s the unit is %q, %v", step.want, b, err)
 		}

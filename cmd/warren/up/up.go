@@ -62,7 +62,7 @@ const upExamples = `  # Run three nodes.
 // Command is `warren up`.
 func Command() *cobra.Command {
 	var o local.Options
-	var secure, withDemo bool
+	var withTLS, withDemo bool
 	c := &cobra.Command{
 		Use:     "up",
 		Short:   "Run a local cluster for development",
@@ -74,7 +74,7 @@ func Command() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("cannot locate the warren executable: %w", err)
 			}
-			if secure {
+			if withTLS {
 				if o.TLS, err = local.NewTLS(o.DataDir); err != nil {
 					return err
 				}
@@ -88,7 +88,7 @@ func Command() *cobra.Command {
 	c.Flags().IntVar(&o.BasePort, "base-port", 5672, "AMQP `port` of the first node")
 	c.Flags().StringVar(&o.LogLevel, "log-level", "info", "log `level` of the nodes: debug, info, warning, error or none")
 	c.Flags().BoolVar(&withDemo, "demo", false, "also run a sample application in the vhost \"demo\"")
-	c.Flags().BoolVar(&secure, "tls", false, "also listen with TLS, using certificates that are generated at each start")
+	c.Flags().BoolVar(&withTLS, "tls", false, "also listen with TLS, using certificates that are generated at each start")
 	c.Flags().IntVar(&o.STOMPPort, "stomp", 0, "also serve STOMP, from this `port` upwards, and STOMP over WebSocket")
 	c.Flags().Lookup("stomp").NoOptDefVal = "61613"
 	c.Flags().IntVar(&o.StreamPort, "streams", 0, "also serve the stream protocol, from this `port` upwards")
@@ -154,13 +154,13 @@ func printDemo(out io.Writer, first *local.Process, shop demo.Cluster) {
 	fmt.Fprintf(out, "\nThe demo shop is running. Open this address, and log in as %s:\n\n  %s/#/?vhost=%s\n\n", login, first.URL(), demo.VHost)
 }
 
-func printNodes(out io.Writer, nodes []*local.Process, secure *local.TLS) {
+func printNodes(out io.Writer, nodes []*local.Process, tlsFiles *local.TLS) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nNODE\tAMQP\tWEB UI\tPID\tDATA")
 	for _, n := range nodes {
 		fmt.Fprintf(w, "%s\tamqp://%s\t%s\t%d\t%s\n", n.Name, n.AMQP, n.URL(), n.Pid(), n.DataDir)
 	}
-	if secure != nil {
+	if tlsFiles != nil {
 		fmt.Fprintln(w, "\nTLS\t\t\t\t")
 		for _, n := range nodes {
 			fmt.Fprintf(w, "%s\tamqps://%s\thttps://%s\t\t\n", n.Name, n.AMQPS, n.HTTPS)
@@ -179,10 +179,10 @@ func printNodes(out io.Writer, nodes []*local.Process, secure *local.TLS) {
 		}
 	}
 	w.Flush()
-	if secure != nil {
+	if tlsFiles != nil {
 		fmt.Fprintf(out, "\nCA certificate:      %s\nClient certificate:  %s\nClient key:          %s\n"+
 			"The client certificate authenticates the user guest (EXTERNAL mechanism).\n",
-			secure.CA, secure.Client.CertFile, secure.Client.KeyFile)
+			tlsFiles.CA, tlsFiles.Client.CertFile, tlsFiles.Client.KeyFile)
 	}
 	fmt.Fprintln(out, "\nThe cluster is ready. Any node serves any queue. Ctrl-C stops all nodes.")
 }

@@ -18,7 +18,7 @@ type rule struct {
 	convert converter
 }
 
-func (a *application) rule(name string) (rule, bool) {
+func (a *application) findRule(name string) (rule, bool) {
 	if matchesName(a.scalars, name) {
 		return rule{a.prefix + name, scalar}, true
 	}
@@ -39,22 +39,22 @@ const ignoredApplications = `amqp_client amqp10_client aten cowboy credentials_o
 // applications returns the applications whose parameters can restrict access.
 func applications() map[string]application {
 	return map[string]application{
-		"rabbit":              rabbit(),
-		"rabbitmq_management": management(),
+		"rabbit":              rabbitApplication(),
+		"rabbitmq_management": managementApplication(),
 		"rabbitmq_prometheus": {
 			rules: map[string]rule{
-				"tcp_config": {"prometheus.tcp", optionalListener}, "ssl_config": {"prometheus.ssl", httpListener()},
+				"tcp_config": {"prometheus.tcp", convertOptionalListener}, "ssl_config": {"prometheus.ssl", httpListener()},
 				"return_per_object_metrics": {"prometheus.return_per_object_metrics", scalar},
-				"authentication":            {"prometheus.authentication", options(nil)}, "path": {"prometheus.path", scalar},
+				"authentication":            {"prometheus.authentication", optionList(nil)}, "path": {"prometheus.path", scalar},
 			},
 			ignored: "filter_aggregated_queue_metrics_pattern",
 		},
 		"rabbitmq_management_agent":    {ignored: "rates_mode sample_retention_policies disable_metrics_collector force_fine_statistics filter_aggregated_queue_metrics_pattern"},
-		"rabbitmq_web_dispatch":        {ignored: "access_log_dir", rules: map[string]rule{"auth_backends": {"http_dispatch.auth_backends", numbered(backend)}}},
+		"rabbitmq_web_dispatch":        {ignored: "access_log_dir", rules: map[string]rule{"auth_backends": {"http_dispatch.auth_backends", numberedList(convertBackend)}}},
 		"rabbitmq_auth_mechanism_ssl":  {rules: map[string]rule{"name_from": {"ssl_cert_login_from", scalar}}},
 		"rabbitmq_event_exchange":      {prefix: "event_exchange.", scalars: "vhost", ignored: "protocol"},
-		"rabbitmq_auth_backend_ldap":   ldap(),
-		"rabbitmq_auth_backend_oauth2": oauth(),
+		"rabbitmq_auth_backend_ldap":   ldapApplication(),
+		"rabbitmq_auth_backend_oauth2": oauthApplication(),
 		"rabbitmq_auth_backend_http": {
 			prefix:  "auth_http.",
 			scalars: "http_method user_path vhost_path resource_path topic_path request_timeout connection_timeout authorization_failure_disclosure",
@@ -63,15 +63,15 @@ func applications() map[string]application {
 		},
 		"rabbitmq_auth_backend_cache": {
 			prefix: "auth_cache.", scalars: "cache_ttl cache_refusals", ignored: "cache_module cache_module_args",
-			rules: map[string]rule{"cached_backend": {"auth_cache.cached_backend", backend}},
+			rules: map[string]rule{"cached_backend": {"auth_cache.cached_backend", convertBackend}},
 		},
 		"rabbitmq_stomp": {
 			prefix: "stomp.", optional: true,
 			scalars: `default_vhost default_topic_exchange default_nack_requeue implicit_connect ssl_cert_login proxy_protocol hide_server_info
 				max_frame_size max_frame_size_unauthenticated login_timeout`,
 			rules: map[string]rule{
-				"tcp_listeners": {"stomp.listeners.tcp", orNone(numbered(listener))}, "ssl_listeners": {"stomp.listeners.ssl", orNone(numbered(listener))},
-				"default_user": {"stomp.default_user stomp.default_pass", stompUser}, "tcp_listen_options": {"stomp.tcp_listen_options", socketOptions},
+				"tcp_listeners": {"stomp.listeners.tcp", orNone(numberedList(convertListener))}, "ssl_listeners": {"stomp.listeners.ssl", orNone(numberedList(convertListener))},
+				"default_user": {"stomp.default_user stomp.default_pass", convertSTOMPUser}, "tcp_listen_options": {"stomp.tcp_listen_options", convertSocketOptions},
 			},
 			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sups trailing_lf",
 		},
@@ -80,66 +80,66 @@ func applications() map[string]application {
 			scalars: `advertised_host advertised_port advertised_tls_host advertised_tls_port frame_max initial_frame_max heartbeat proxy_protocol
 				max_connections max_super_stream_partitions max_uncompressed_sub_entry_batch_size`,
 			rules: map[string]rule{
-				"tcp_listeners": {"stream.listeners.tcp", orNone(numbered(listener))}, "ssl_listeners": {"stream.listeners.ssl", orNone(numbered(listener))},
-				"tcp_listen_options": {"stream.tcp_listen_options", socketOptions},
+				"tcp_listeners": {"stream.listeners.tcp", orNone(numberedList(convertListener))}, "ssl_listeners": {"stream.listeners.ssl", orNone(numberedList(convertListener))},
+				"tcp_listen_options": {"stream.tcp_listen_options", convertSocketOptions},
 			},
 			ignored: "num_tcp_acceptors num_ssl_acceptors initial_credits credits_required_for_unblocking connection_negotiation_step_timeout ssl_cert_login",
 		},
 		"rabbitmq_web_stomp": {
 			prefix: "web_stomp.", optional: true, scalars: "port ws_path ws_frame use_http_auth proxy_protocol max_connections",
 			rules: map[string]rule{
-				"tcp_config": {"web_stomp.tcp", optionalListener}, "ssl_config": {"web_stomp.ssl", optionalListener},
-				"allow_origins": {"web_stomp.allow_origins", orNone(numbered(scalar))}, "strict_transport_security": {"web_stomp.hsts.policy", scalar},
+				"tcp_config": {"web_stomp.tcp", convertOptionalListener}, "ssl_config": {"web_stomp.ssl", convertOptionalListener},
+				"allow_origins": {"web_stomp.allow_origins", orNone(numberedList(scalar))}, "strict_transport_security": {"web_stomp.hsts.policy", scalar},
 			},
 			ignored: "num_tcp_acceptors num_ssl_acceptors num_conns_sup cowboy_opts cowboy_ws_opts sockjs_opts use_file_handle_cache",
 		},
 		"ssl": {
-			rules:   map[string]rule{"versions": {"ssl.versions", tlsVersions}, "protocol_version": {"ssl.versions", tlsVersions}},
+			rules:   map[string]rule{"versions": {"ssl.versions", convertTLSVersions}, "protocol_version": {"ssl.versions", convertTLSVersions}},
 			ignored: "session_* server_session_* client_session_* bypass_pem_cache ssl_pem_cache_clean alert_timeout",
 		},
 		"kernel": {
-			rules: map[string]rule{"inet_dist_use_interface": {"distribution.listener.interface", ipAddress}},
+			rules: map[string]rule{"inet_dist_use_interface": {"distribution.listener.interface", convertIPAddress}},
 			ignored: `inet_dist_listen_min inet_dist_listen_max inet_dist_listen_options inet_dist_connect_options inet_default_connect_options
 				inet_default_listen_options inetrc net_* logger* error_logger* shell_* prevent_overlapping_partitions`,
 		},
 	}
 }
 
-func rabbit() application {
+func rabbitApplication() application {
 	return application{
 		scalars: `cluster_name default_user default_pass default_vhost default_queue_type anonymous_login_user anonymous_login_pass
 			frame_max initial_frame_max channel_max channel_max_per_node connection_max consumer_max_per_channel channel_tx_message_max ranch_connection_max
 			cluster_queue_limit cluster_exchange_limit vhost_max heartbeat handshake_timeout max_message_size proxy_protocol password_hashing_module
 			ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index prevent_startup_if_node_was_reset`,
 		rules: map[string]rule{
-			"tcp_listeners":        {"listeners.tcp", orNone(numbered(listener))},
-			"ssl_listeners":        {"listeners.ssl", orNone(numbered(listener))},
+			"tcp_listeners":        {"listeners.tcp", orNone(numberedList(convertListener))},
+			"ssl_listeners":        {"listeners.ssl", orNone(numberedList(convertListener))},
 			"ssl_options":          {"ssl_options", tlsOptions(nil)},
-			"auth_mechanisms":      {"auth_mechanisms", numbered(scalar)},
-			"auth_backends":        {"auth_backends", numbered(backend)},
-			"loopback_users":       {"loopback_users", loopbackUsers},
-			"tcp_listen_options":   {"tcp_listen_options", socketOptions},
-			"credential_validator": {"credential_validator", options(nil)},
+			"auth_mechanisms":      {"auth_mechanisms", numberedList(scalar)},
+			"auth_backends":        {"auth_backends", numberedList(convertBackend)},
+			"loopback_users":       {"loopback_users", convertLoopbackUsers},
+			"tcp_listen_options":   {"tcp_listen_options", convertSocketOptions},
+			"credential_validator": {"credential_validator", optionList(nil)},
 			"default_user_tags":    {"default_user_tags", nameSet(Entry{"default_user_tags.administrator", "false"})},
-			"default_permissions":  {"default_permissions", permissions},
-			"default_users":        {"default_users", named(options(fields{"tags": joined(",")}))},
-			"default_limits":       {"default_limits", options(fields{"vhosts": named(options(nil))})},
-			"default_policies":     {"default_policies", options(fields{"operator": named(options(nil))})},
-			"load_definitions":     {"load_definitions", optional},
-			"definitions": {"definitions", options(fields{
-				"local_path": renamed("local.path", scalar), "url": renamed("https.url", scalar),
-				"hashing_algorithm ssl_options": unused,
+			"default_permissions":  {"default_permissions", convertPermissions},
+			"default_users":        {"default_users", namedValues(optionList(converterMap{"tags": joinedList(",")}))},
+			"default_limits":       {"default_limits", optionList(converterMap{"vhosts": namedValues(optionList(nil))})},
+			"default_policies":     {"default_policies", optionList(converterMap{"operator": namedValues(optionList(nil))})},
+			"load_definitions":     {"load_definitions", optionalScalar},
+			"definitions": {"definitions", optionList(converterMap{
+				"local_path": withKeyName("local.path", scalar), "url": withKeyName("https.url", scalar),
+				"hashing_algorithm ssl_options": markUnused,
 			})},
-			"total_memory_available_override_value": {"total_memory_available_override_value", optional},
-			"consumer_timeout":                      {"consumer_timeout", unlimited("0")},
-			"vm_memory_high_watermark":              {"vm_memory_high_watermark", limit("relative")},
-			"disk_free_limit":                       {"disk_free_limit", limit("absolute")},
-			"cluster_nodes":                         {"cluster_formation.classic_config.nodes", clusterNodes},
-			"cluster_formation": {"cluster_formation.peer_discovery_backend cluster_formation.dns", renamed("", knownOptions(fields{
+			"total_memory_available_override_value": {"total_memory_available_override_value", optionalScalar},
+			"consumer_timeout":                      {"consumer_timeout", scalarOrUnlimited("0")},
+			"vm_memory_high_watermark":              {"vm_memory_high_watermark", resourceLimit("relative")},
+			"disk_free_limit":                       {"disk_free_limit", resourceLimit("absolute")},
+			"cluster_nodes":                         {"cluster_formation.classic_config.nodes", convertClusterNodes},
+			"cluster_formation": {"cluster_formation.peer_discovery_backend cluster_formation.dns", withKeyName("", knownOptions(converterMap{
 				"peer_discovery_backend": scalar, "target_cluster_size_hint": scalar,
-				"peer_discovery_dns": renamed("dns", knownOptions(fields{"hostname": scalar})),
+				"peer_discovery_dns": withKeyName("dns", knownOptions(converterMap{"hostname": scalar})),
 			}))},
-			"log":                           {"log.level", renamed("", logOutputs())},
+			"log":                           {"log.level", withKeyName("", logOutputs())},
 			"product_name":                  {"product.name", scalar},
 			"product_version":               {"product.version", scalar},
 			"classic_queues_enabled":        {"queue_types.classic.enabled", scalar},
@@ -161,44 +161,44 @@ func rabbit() application {
 	}
 }
 
-func management() application {
+func managementApplication() application {
 	return application{
 		prefix: "management.",
 		scalars: `path_prefix login_session_timeout disable_basic_auth require_auth_for_api_reference enable_uaa uaa_client_id uaa_client_secret uaa_location
 			oauth_enabled oauth_disable_basic_auth oauth_provider_url oauth_client_id oauth_client_secret oauth_scopes
 			oauth_response_type oauth_metadata_url oauth_initiated_logon_type`,
 		rules: map[string]rule{
-			"load_definitions":                    {"management.load_definitions", optional},
-			"listener":                            {"management.listener", options(fields{"ip": ipAddress, "ssl_opts": tlsOptions(nil), "cowboy_opts": renamed("server", serverOptions())})},
+			"load_definitions":                    {"management.load_definitions", optionalScalar},
+			"listener":                            {"management.listener", optionList(converterMap{"ip": convertIPAddress, "ssl_opts": tlsOptions(nil), "cowboy_opts": withKeyName("server", serverOptions())})},
 			"tcp_config":                          {"management.tcp", httpListener()},
 			"ssl_config":                          {"management.ssl", httpListener()},
-			"restrictions":                        {"management.restrictions", named(options(nil))},
-			"headers":                             {"management.headers", options(nil)},
+			"restrictions":                        {"management.restrictions", namedValues(optionList(nil))},
+			"headers":                             {"management.headers", optionList(nil)},
 			"content_security_policy":             {"management.csp.policy", scalar},
 			"strict_transport_security":           {"management.hsts.policy", scalar},
 			"hide_http_allow_header":              {"management.http.hide_allow_header", scalar},
 			"require_definition_json_extension":   {"management.definitions.require_json_extension", scalar},
 			"max_http_body_size":                  {"management.http.max_body_size", scalar},
-			"cors_allow_origins":                  {"management.cors.allow_origins", orNone(numbered(scalar))},
-			"cors_max_age":                        {"management.cors.max_age", optional},
-			"oauth_authorization_endpoint_params": {"management.oauth_authorization_endpoint_params", escaped(scalar)},
-			"oauth_token_endpoint_params":         {"management.oauth_token_endpoint_params", escaped(scalar)},
+			"cors_allow_origins":                  {"management.cors.allow_origins", orNone(numberedList(scalar))},
+			"cors_max_age":                        {"management.cors.max_age", optionalScalar},
+			"oauth_authorization_endpoint_params": {"management.oauth_authorization_endpoint_params", escapedNamedValues(scalar)},
+			"oauth_token_endpoint_params":         {"management.oauth_token_endpoint_params", escapedNamedValues(scalar)},
 		},
 		ignored: `http_log_dir management_db_cache_multiplier process_stats_gc_timeout stats_event_max_backlog delegate_count rates_mode
 			sample_retention_policies disable_management_stats enable_queue_totals credential_encryption_secret oauth_resource_servers redirect_old_port`,
 	}
 }
 
-func ldap() application {
+func ldapApplication() application {
 	return application{
 		prefix: "auth_ldap.",
 		scalars: `port timeout idle_timeout log use_ssl use_starttls user_dn_pattern user_bind_pattern
 			dn_lookup_attribute dn_lookup_base group_lookup_base`,
 		rules: map[string]rule{
-			"servers":               {"auth_ldap.servers", orNone(numbered(scalar))},
+			"servers":               {"auth_ldap.servers", orNone(numberedList(scalar))},
 			"pool_size":             {"auth_ldap.connection_pool_size", scalar},
-			"dn_lookup_bind":        {"auth_ldap.dn_lookup_bind", ldapBind},
-			"other_bind":            {"auth_ldap.other_bind", ldapBind},
+			"dn_lookup_bind":        {"auth_ldap.dn_lookup_bind", convertLDAPBind},
+			"other_bind":            {"auth_ldap.other_bind", convertLDAPBind},
 			"ssl_options":           {"auth_ldap.ssl_options", tlsOptions(nil)},
 			"vhost_access_query":    {"auth_ldap.queries.vhost_access", verbatim},
 			"resource_access_query": {"auth_ldap.queries.resource_access", verbatim},
@@ -209,21 +209,21 @@ func ldap() application {
 	}
 }
 
-func oauth() application {
+func oauthApplication() application {
 	const prefix = "auth_oauth2."
 	// These options are the same at the top level, and for each resource server or provider.
-	shared := fields{
-		"extra_scopes_source":       renamed("additional_scopes_key", joined(" ")),
-		"scope_aliases":             indexed("alias", aliasScopes),
-		"preferred_username_claims": numbered(scalar),
-		"algorithms":                numbered(scalar),
-		"signing_keys":              escaped(signingKey),
-		"discovery_endpoint_params": escaped(scalar),
-		"https":                     options(nil),
+	sharedOptions := converterMap{
+		"extra_scopes_source":       withKeyName("additional_scopes_key", joinedList(" ")),
+		"scope_aliases":             indexedValues("alias", convertAliasScopes),
+		"preferred_username_claims": numberedList(scalar),
+		"algorithms":                numberedList(scalar),
+		"signing_keys":              escapedNamedValues(convertSigningKey),
+		"discovery_endpoint_params": escapedNamedValues(scalar),
+		"https":                     optionList(nil),
 	}
-	keys := fields{"signing_keys": shared["signing_keys"], "algorithms": shared["algorithms"]}
+	keyConfigOptions := converterMap{"signing_keys": sharedOptions["signing_keys"], "algorithms": sharedOptions["algorithms"]}
 	for name := range strings.FieldsSeq("peer_verification verify cacertfile depth hostname_verification crl_check fail_if_no_peer_cert") {
-		keys[name] = renamed("https."+name, scalar)
+		keyConfigOptions[name] = withKeyName("https."+name, scalar)
 	}
 	return application{
 		prefix: prefix,
@@ -232,15 +232,15 @@ func oauth() application {
 		rules: map[string]rule{
 			"key_config": {
 				"auth_oauth2.default_key auth_oauth2.signing_keys auth_oauth2.jwks_url auth_oauth2.https auth_oauth2.algorithms",
-				renamed("", options(keys)),
+				withKeyName("", optionList(keyConfigOptions)),
 			},
-			"algorithms":                {prefix + "algorithms", numbered(scalar)},
-			"extra_scopes_source":       {prefix + "additional_scopes_key", joined(" ")},
-			"scope_aliases":             {prefix + "scope_aliases", shared["scope_aliases"]},
-			"preferred_username_claims": {prefix + "preferred_username_claims", numbered(scalar)},
-			"discovery_endpoint_params": {prefix + "discovery_endpoint_params", escaped(scalar)},
-			"resource_servers":          {prefix + "resource_servers", indexed("id", options(shared))},
-			"oauth_providers":           {prefix + "oauth_providers", named(options(shared))},
+			"algorithms":                {prefix + "algorithms", numberedList(scalar)},
+			"extra_scopes_source":       {prefix + "additional_scopes_key", joinedList(" ")},
+			"scope_aliases":             {prefix + "scope_aliases", sharedOptions["scope_aliases"]},
+			"preferred_username_claims": {prefix + "preferred_username_claims", numberedList(scalar)},
+			"discovery_endpoint_params": {prefix + "discovery_endpoint_params", escapedNamedValues(scalar)},
+			"resource_servers":          {prefix + "resource_servers", indexedValues("id", optionList(sharedOptions))},
+			"oauth_providers":           {prefix + "oauth_providers", namedValues(optionList(sharedOptions))},
 		},
 	}
 }

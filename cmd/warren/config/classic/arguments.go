@@ -17,8 +17,8 @@ type Arguments struct {
 	SecureDistribution bool
 }
 
-// flag matches the beginning of a flag.
-var flag = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
+// flagPattern matches the beginning of a flag.
+var flagPattern = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
 
 // ignoredFlags lists the flags that only tune the Erlang runtime. All flags that begin with a plus sign are
 // ignored too.
@@ -31,20 +31,20 @@ func ParseArguments(text string) (a Arguments, err error) {
 	if len(text) > 1 && strings.Contains(`"'`, text[:1]) && text[0] == text[len(text)-1] { // Compose keeps the quotes in NAME="value"
 		text = text[1 : len(text)-1]
 	}
-	flags := flag.FindAllStringIndex(text, -1)
+	flags := flagPattern.FindAllStringIndex(text, -1)
 	if text != "" && (len(flags) == 0 || flags[0][0] > 0) {
 		return a, errors.New("the arguments must begin with a flag, such as -rabbit")
 	}
-	for i, at := range flags {
+	for i, span := range flags {
 		end := len(text)
 		if i+1 < len(flags) {
 			end = flags[i+1][0]
 		}
-		name, isInit := strings.CutPrefix(strings.TrimSpace(text[at[0]:at[1]]), "-")
-		switch values := text[at[1]:end]; {
+		name, hasDashPrefix := strings.CutPrefix(strings.TrimSpace(text[span[0]:span[1]]), "-")
+		switch values := text[span[1]:end]; {
 		case name == "proto_dist":
 			a.SecureDistribution = strings.Contains(values, "tls")
-		case !isInit || matchesName(ignoredFlags, name):
+		case !hasDashPrefix || matchesName(ignoredFlags, name):
 		case matchesName(ignoredApplications, name) || name == "setcookie":
 			a.Settings = append(a.Settings, Setting{Name: name, Unused: []string{"-" + name}})
 		default:
@@ -59,7 +59,7 @@ func ParseArguments(text string) (a Arguments, err error) {
 // parseApplication reads the parameters and values that follow the name of an application.
 func (a *Arguments) parseApplication(name, values string) error {
 	if _, known := applications()[name]; !known {
-		return fmt.Errorf("-%s: %w", name, errUnknown)
+		return fmt.Errorf("-%s: %w", name, errUnknownSetting)
 	}
 	terms, err := erlang.ParseAll(values)
 	if err == nil && len(terms)%2 != 0 { // Erlang skips a word without a value
@@ -74,7 +74,7 @@ func (a *Arguments) parseApplication(name, values string) error {
 		return fmt.Errorf("-%s: %w: the flag must be followed by pairs of a parameter and an Erlang term", name, err)
 	}
 	for i := 0; i < len(terms); i += 2 {
-		s, err := translate(name, terms[i].Text, &terms[i+1])
+		s, err := translateParameter(name, terms[i].Text, &terms[i+1])
 		if err != nil {
 			return err
 		}

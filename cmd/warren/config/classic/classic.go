@@ -39,7 +39,7 @@ type Setting struct {
 // Covers reports whether a dotted key sets the same parameter as s, or a part of it. RabbitMQ does not merge
 // a dotted key with an Erlang parameter: one replaces the other.
 func (s *Setting) Covers(key string) bool {
-	return slices.ContainsFunc(s.keys, func(own string) bool { return key == own || strings.HasPrefix(key, own+".") })
+	return slices.ContainsFunc(s.keys, func(settingKey string) bool { return key == settingKey || strings.HasPrefix(key, settingKey+".") })
 }
 
 // ParseFile translates an advanced.config or a rabbitmq.config. An error begins with the number of
@@ -63,7 +63,7 @@ func ParseFile(text string) (all []Setting, err error) {
 			if !isPair(&p) || p.Parts[0].Kind != erlang.Atom {
 				return nil, fmt.Errorf("%d: expected an entry of the form {parameter, value}", p.Line)
 			}
-			s, err := translate(app.Parts[0].Text, p.Parts[0].Text, &p.Parts[1])
+			s, err := translateParameter(app.Parts[0].Text, p.Parts[0].Text, &p.Parts[1])
 			if err != nil {
 				return nil, fmt.Errorf("%d: %w", p.Line, err)
 			}
@@ -74,25 +74,25 @@ func ParseFile(text string) (all []Setting, err error) {
 	return all, nil
 }
 
-// errUnknown is the error for an unknown setting that may restrict access.
-var errUnknown = errors.New("this setting is unknown and may restrict access: correct it, or remove it if the node may run without it")
+// errUnknownSetting is the error for an unknown setting that may restrict access.
+var errUnknownSetting = errors.New("this setting is unknown and may restrict access: correct it, or remove it if the node may run without it")
 
-// translate translates one parameter.
-func translate(app, name string, value *erlang.Term) (Setting, error) {
+// translateParameter translates one parameter.
+func translateParameter(app, name string, value *erlang.Term) (Setting, error) {
 	s := Setting{Name: app + "." + name}
 	a, known := applications()[app]
-	r, translated := a.rule(name)
+	r, hasRule := a.findRule(name)
 	var err error
 	switch {
-	case translated && isEncrypted(value):
+	case hasRule && isEncrypted(value):
 		err = errors.New("encrypted values are not supported: decrypt the value with RabbitMQ's rabbitmqctl decode, put it in an environment variable, and set the key to $(NAME) in rabbitmq.conf")
-	case translated:
+	case hasRule:
 		s.keys = strings.Fields(r.keys)
 		err = r.convert(&s, s.keys[0], value)
 	case known && matchesName(a.ignored, name), !known && matchesName(ignoredApplications, app), !mayRestrict(app, name, value):
 		s.Unused = []string{s.Name}
 	default:
-		err = errUnknown
+		err = errUnknownSetting
 	}
 	if err == nil {
 		return s, nil
@@ -119,8 +119,8 @@ func mayRestrict(app, name string, value *erlang.Term) bool {
 // matchesName reports whether name is in a space-separated list. An entry that ends in a star is a prefix.
 func matchesName(names, name string) bool {
 	return slices.ContainsFunc(strings.Fields(names), func(known string) bool {
-		prefix, open := strings.CutSuffix(known, "*")
-		return name == known || open && strings.HasPrefix(name, prefix)
+		prefix, isPrefix := strings.CutSuffix(known, "*")
+		return name == known || isPrefix && strings.HasPrefix(name, prefix)
 	})
 }
 

@@ -25,16 +25,16 @@ func scalar(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// optional is like scalar, but none and undefined leave the parameter unset.
-func optional(s *Setting, key string, t *erlang.Term) error {
+// optionalScalar is like scalar, but none and undefined leave the parameter unset.
+func optionalScalar(s *Setting, key string, t *erlang.Term) error {
 	if t.Is("none") || t.Is("undefined") {
 		return nil
 	}
 	return scalar(s, key, t)
 }
 
-// unlimited is like scalar, but translates undefined, infinity and false to value.
-func unlimited(value string) converter {
+// scalarOrUnlimited is like scalar, but translates undefined, infinity and false to value.
+func scalarOrUnlimited(value string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Is("undefined") || t.Is("infinity") || t.Is("false") {
 			s.add(key, value)
@@ -50,30 +50,30 @@ func verbatim(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// unused records a part of a setting that has no effect.
-func unused(s *Setting, key string, _ *erlang.Term) error {
+// markUnused records a part of a setting that has no effect.
+func markUnused(s *Setting, key string, _ *erlang.Term) error {
 	s.Unused = append(s.Unused, key)
 	return nil
 }
 
-// unsupported rejects a setting with the given advice.
-func unsupported(advice string) converter {
+// rejectWith rejects a setting with the given advice.
+func rejectWith(advice string) converter {
 	return func(*Setting, string, *erlang.Term) error {
 		return errors.New("this setting is not supported: " + advice)
 	}
 }
 
-// renamed returns a converter that calls f with the last part of the key replaced by name. If name is empty,
+// withKeyName returns a converter that calls f with the last part of the key replaced by name. If name is empty,
 // that part is dropped.
-func renamed(name string, f converter) converter {
+func withKeyName(name string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return f(s, strings.TrimSuffix(key[:strings.LastIndex(key, ".")+1]+name, "."), t)
 	}
 }
 
-// numbered converts a list to key.1, key.2 and so on. It rejects an empty list, because the more permissive
+// numberedList converts a list to key.1, key.2 and so on. It rejects an empty list, because the more permissive
 // default would then apply.
-func numbered(element converter) converter {
+func numberedList(element converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List || len(t.Parts) == 0 {
 			return errors.New("the value must be a non-empty list")
@@ -98,8 +98,8 @@ func orNone(f converter) converter {
 	}
 }
 
-// joined converts a scalar or a list of scalars to a single value.
-func joined(separator string) converter {
+// joinedList converts a scalar or a list of scalars to a single value.
+func joinedList(separator string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
 			return scalar(s, key, t)
@@ -137,7 +137,7 @@ func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error)
 		} else if p.Kind != erlang.Atom {
 			return fmt.Errorf("the element on line %d is not of the form {name, value}", p.Line)
 		}
-		if first, again := seen[name]; again && first != value.String() {
+		if first, isDuplicate := seen[name]; isDuplicate && first != value.String() {
 			return fmt.Errorf("%s has two different values: remove one", name)
 		}
 		seen[name] = value.String()
@@ -148,18 +148,18 @@ func forEachPair(t *erlang.Term, do func(name string, value *erlang.Term) error)
 	return nil
 }
 
-// fields maps option names to converters. A key may hold several space-separated names.
-type fields map[string]converter
+// converterMap maps option names to converters. A key may hold several space-separated names.
+type converterMap map[string]converter
 
-// options returns a converter that maps named options to key.name. Options that are not in special are
+// optionList returns a converter that maps named options to key.name. Options that are not in special are
 // converted as scalars. Unknown names are rejected later, when the dotted keys are read.
-func options(special fields) converter {
+func optionList(special converterMap) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {
 			f := scalar
-			for names, own := range special {
+			for names, override := range special {
 				if matchesName(names, name) {
-					f = own
+					f = override
 				}
 			}
 			return f(s, key+"."+strings.ReplaceAll(name, "-", "_"), value)
@@ -167,15 +167,15 @@ func options(special fields) converter {
 	}
 }
 
-// named converts values with user-defined names.
-func named(f converter) converter {
+// namedValues converts values with user-defined names.
+func namedValues(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
 	}
 }
 
-// escaped is like named, but escapes each dot in a name with a backslash.
-func escaped(f converter) converter {
+// escapedNamedValues is like named, but escapes each dot in a name with a backslash.
+func escapedNamedValues(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {
 			return f(s, key+"."+strings.ReplaceAll(name, ".", `\.`), value)
@@ -208,7 +208,7 @@ func hostOf(t *erlang.Term) (string, error) {
 	return ip.String(), nil
 }
 
-func ipAddress(s *Setting, key string, t *erlang.Term) error {
+func convertIPAddress(s *Setting, key string, t *erlang.Term) error {
 	host, err := hostOf(t)
 	s.add(key, host)
 	return err

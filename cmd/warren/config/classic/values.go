@@ -12,8 +12,8 @@ import (
 
 // Converters for individual parameters.
 
-// listener converts Port, {Host, Port} or {Host, Port, Family}.
-func listener(s *Setting, key string, t *erlang.Term) error {
+// convertListener converts Port, {Host, Port} or {Host, Port, Family}.
+func convertListener(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind == erlang.Number {
 		return scalar(s, key, t)
 	}
@@ -28,21 +28,21 @@ func listener(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// loopbackUsers converts a list of names, or none, which the dotted key also accepts.
-func loopbackUsers(s *Setting, key string, t *erlang.Term) error {
+// convertLoopbackUsers converts a list of names, or none, which the dotted key also accepts.
+func convertLoopbackUsers(s *Setting, key string, t *erlang.Term) error {
 	if t.Is("none") {
 		t = &erlang.Term{Kind: erlang.List}
 	}
 	return nameSet(Entry{key, "none"})(s, key, t)
 }
 
-// socketOptions converts the options of AMQP sockets.
-func socketOptions(s *Setting, key string, t *erlang.Term) error {
-	t, err := withoutRaw(s, key, t)
+// convertSocketOptions converts the options of AMQP sockets.
+func convertSocketOptions(s *Setting, key string, t *erlang.Term) error {
+	t, err := removeRawOptions(s, key, t)
 	if err != nil {
 		return err
 	}
-	return options(fields{"linger": linger, "binary packet reuseaddr active inet inet6": unused})(s, key, t)
+	return optionList(converterMap{"linger": convertLinger, "binary packet reuseaddr active inet inet6": markUnused})(s, key, t)
 }
 
 // tuningOptions lists the Linux socket options, as level/number, that do not restrict access: buffers,
@@ -50,8 +50,8 @@ func socketOptions(s *Setting, key string, t *erlang.Term) error {
 // signature.
 const tuningOptions = "0/1 1/2 1/7 1/8 1/9 1/12 1/13 1/15 6/1 6/2 6/3 6/4 6/5 6/6 6/7 6/8 6/9 6/10 6/12 6/13 6/18 6/23 6/25"
 
-// withoutRaw removes {raw, Level, Option, Value} from a list of socket options.
-func withoutRaw(s *Setting, key string, t *erlang.Term) (*erlang.Term, error) {
+// removeRawOptions removes {raw, Level, Option, Value} from a list of socket options.
+func removeRawOptions(s *Setting, key string, t *erlang.Term) (*erlang.Term, error) {
 	rest := *t
 	rest.Parts = nil
 	for _, p := range t.Parts {
@@ -61,22 +61,22 @@ func withoutRaw(s *Setting, key string, t *erlang.Term) (*erlang.Term, error) {
 		}
 		option := p.Parts[1].Text + "/" + p.Parts[2].Text
 		if !matchesName(tuningOptions, option) {
-			return nil, fmt.Errorf("the raw option on line %d: %w", p.Line, errUnknown)
+			return nil, fmt.Errorf("the raw option on line %d: %w", p.Line, errUnknownSetting)
 		}
 		s.Unused = append(s.Unused, key+".raw "+option)
 	}
 	return &rest, nil
 }
 
-func linger(s *Setting, key string, t *erlang.Term) error {
+func convertLinger(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return errors.New("the value must have the form {true, 0}")
 	}
 	return errors.Join(scalar(s, key+".on", &t.Parts[0]), scalar(s, key+".timeout", &t.Parts[1]))
 }
 
-// backend converts Module, {Authn, Authz} or {Authn, [Authz]}.
-func backend(s *Setting, key string, t *erlang.Term) error {
+// convertBackend converts Module, {Authn, Authz} or {Authn, [Authz]}.
+func convertBackend(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return scalar(s, key, t)
 	}
@@ -92,10 +92,10 @@ func backend(s *Setting, key string, t *erlang.Term) error {
 
 // nameSet returns a converter that maps a list of names to key.name = true. It first adds the entry remove,
 // which clears the default.
-func nameSet(remove Entry) converter {
+func nameSet(clearDefault Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
-		s.add(remove.Key, remove.Value)
+		s.add(clearDefault.Key, clearDefault.Value)
 		for _, name := range names {
 			s.add(key+"."+name, "true")
 		}
@@ -103,7 +103,7 @@ func nameSet(remove Entry) converter {
 	}
 }
 
-func permissions(s *Setting, key string, t *erlang.Term) error {
+func convertPermissions(s *Setting, key string, t *erlang.Term) error {
 	patterns, err := textsOf(t)
 	if err != nil || len(patterns) != 3 {
 		return errors.New("the value must be a list of three patterns: configure, write and read")
@@ -114,9 +114,9 @@ func permissions(s *Setting, key string, t *erlang.Term) error {
 	return nil
 }
 
-// limit converts {absolute, Size}, {relative, Fraction}, {mem_relative, Fraction}, or a bare value of
+// resourceLimit converts {absolute, Size}, {relative, Fraction}, {mem_relative, Fraction}, or a bare value of
 // defaultKind.
-func limit(defaultKind string) converter {
+func resourceLimit(defaultKind string) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if isPair(t) {
 			return scalar(s, key+"."+strings.TrimPrefix(t.Parts[0].Text, "mem_"), &t.Parts[1])
@@ -125,8 +125,8 @@ func limit(defaultKind string) converter {
 	}
 }
 
-// clusterNodes converts {Nodes, disc} or Nodes.
-func clusterNodes(s *Setting, key string, t *erlang.Term) error {
+// convertClusterNodes converts {Nodes, disc} or Nodes.
+func convertClusterNodes(s *Setting, key string, t *erlang.Term) error {
 	if isPair(t) {
 		t = &t.Parts[0]
 	}
@@ -139,19 +139,19 @@ func clusterNodes(s *Setting, key string, t *erlang.Term) error {
 
 // knownOptions is like options, but marks options without a converter as unused. It is for parameters that
 // cannot affect access.
-func knownOptions(known fields) converter {
+func knownOptions(known converterMap) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {
 			if f, ok := known[name]; ok {
 				return f(s, key+"."+name, value)
 			}
-			return unused(s, key+"."+name, value)
+			return markUnused(s, key+"."+name, value)
 		})
 	}
 }
 
-// cipher converts a name, {Exchange, Cipher, MAC} with an optional PRF, or the equivalent map.
-func cipher(s *Setting, key string, t *erlang.Term) error {
+// convertCipher converts a name, {Exchange, Cipher, MAC} with an optional PRF, or the equivalent map.
+func convertCipher(s *Setting, key string, t *erlang.Term) error {
 	var suite [4]string
 	switch {
 	case t.Kind == erlang.Tuple && (len(t.Parts) == 3 || len(t.Parts) == 4):
@@ -160,8 +160,8 @@ func cipher(s *Setting, key string, t *erlang.Term) error {
 		}
 	case t.Kind == erlang.Map:
 		for _, p := range t.Parts {
-			if at, ok := map[string]int{"key_exchange": 0, "cipher": 1, "mac": 2, "prf": 3}[p.Parts[0].Text]; ok {
-				suite[at] = p.Parts[1].Text
+			if i, ok := map[string]int{"key_exchange": 0, "cipher": 1, "mac": 2, "prf": 3}[p.Parts[0].Text]; ok {
+				suite[i] = p.Parts[1].Text
 			}
 		}
 	default:
@@ -179,52 +179,52 @@ func cipher(s *Setting, key string, t *erlang.Term) error {
 }
 
 // tlsOptions converts the options of Erlang's ssl module and a listener's additional options.
-func tlsOptions(more fields) converter {
-	all := fields{
-		"versions": numbered(scalar), "ciphers": numbered(cipher), "ip": ipAddress,
-		"server_name_indication": renamed("sni", func(s *Setting, key string, t *erlang.Term) error {
+func tlsOptions(extra converterMap) converter {
+	all := converterMap{
+		"versions": numberedList(scalar), "ciphers": numberedList(convertCipher), "ip": convertIPAddress,
+		"server_name_indication": withKeyName("sni", func(s *Setting, key string, t *erlang.Term) error {
 			if t.Is("disable") {
 				t = &erlang.Term{Text: "none"}
 			}
 			return scalar(s, key, t)
 		}),
-		"verify_fun partial_chain":          unsupported("Warren cannot run Erlang code; put the trusted CA certificates in cacertfile"),
-		"cacerts cert key certs_keys":       unsupported("set cacertfile, certfile and keyfile to PEM files"),
-		"sni_hosts sni_fun":                 unsupported("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
-		"hibernate_after session_tickets":   unused,
-		"handshake_timeout crl_cache":       unused, // crl_check is refused
-		"cowboy_opts":                       unused, // listed separately, so that more can override it
-		"protocol_options":                  unused,
-		"num_acceptors compress keep_alive": unused,
+		"verify_fun partial_chain":          rejectWith("Warren cannot run Erlang code; put the trusted CA certificates in cacertfile"),
+		"cacerts cert key certs_keys":       rejectWith("set cacertfile, certfile and keyfile to PEM files"),
+		"sni_hosts sni_fun":                 rejectWith("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
+		"hibernate_after session_tickets":   markUnused,
+		"handshake_timeout crl_cache":       markUnused, // crl_check is refused
+		"cowboy_opts":                       markUnused, // listed separately, so that more can override it
+		"protocol_options":                  markUnused,
+		"num_acceptors compress keep_alive": markUnused,
 	}
-	for name, f := range more {
+	for name, f := range extra {
 		all[name] = f
 	}
-	return options(all)
+	return optionList(all)
 }
 
 // httpListener converts the options of an HTTP listener. TLS options may be inline or in ssl_opts.
 func httpListener() converter {
-	return tlsOptions(fields{"ssl_opts": renamed("", tlsOptions(nil)), "cowboy_opts": renamed("", serverOptions())})
+	return tlsOptions(converterMap{"ssl_opts": withKeyName("", tlsOptions(nil)), "cowboy_opts": withKeyName("", serverOptions())})
 }
 
 // serverOptions converts the options of RabbitMQ's HTTP server. Options without a dotted key are unused.
 func serverOptions() converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		if t.Kind != erlang.List {
-			return unused(s, key, t)
+			return markUnused(s, key, t)
 		}
 		return forEachPair(t, func(name string, value *erlang.Term) error {
 			if matchesName("compress idle_timeout inactivity_timeout request_timeout max_keepalive", name) {
 				return scalar(s, key+"."+name, value)
 			}
-			return unused(s, key+"."+name, value)
+			return markUnused(s, key+"."+name, value)
 		})
 	}
 }
 
-// optionalListener is httpListener for a listener that an empty list turns off.
-func optionalListener(s *Setting, key string, t *erlang.Term) error {
+// convertOptionalListener is httpListener for a listener that an empty list turns off.
+func convertOptionalListener(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind == erlang.List && len(t.Parts) == 0 {
 		s.add(key+".listener", "none")
 		return nil
@@ -232,8 +232,8 @@ func optionalListener(s *Setting, key string, t *erlang.Term) error {
 	return httpListener()(s, key, t)
 }
 
-// tlsVersions converts the default versions of the ssl application.
-func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
+// convertTLSVersions converts the default versions of the ssl application.
+func convertTLSVersions(s *Setting, _ string, t *erlang.Term) (err error) {
 	if t.Kind == erlang.Atom {
 		t = &erlang.Term{Kind: erlang.List, Parts: []erlang.Term{*t}}
 	}
@@ -243,18 +243,18 @@ func tlsVersions(s *Setting, _ string, t *erlang.Term) (err error) {
 	return err
 }
 
-// ldapBind converts as_user, anon or {DN, Password}.
-func ldapBind(s *Setting, key string, t *erlang.Term) error {
+// convertLDAPBind converts as_user, anon or {DN, Password}.
+func convertLDAPBind(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) {
 		return scalar(s, key, t)
 	}
 	return errors.Join(scalar(s, key+".user_dn", &t.Parts[0]), scalar(s, key+".password", &t.Parts[1]))
 }
 
-// stompUser converts [{login, Name}, {passcode, Password}]. Both are required: if one is missing, RabbitMQ
+// convertSTOMPUser converts [{login, Name}, {passcode, Password}]. Both are required: if one is missing, RabbitMQ
 // has no default login, whereas a missing key would select guest.
-func stompUser(s *Setting, key string, t *erlang.Term) error {
-	err := options(fields{"login": renamed("", scalar), "passcode": func(s *Setting, _ string, t *erlang.Term) error {
+func convertSTOMPUser(s *Setting, key string, t *erlang.Term) error {
+	err := optionList(converterMap{"login": withKeyName("", scalar), "passcode": func(s *Setting, _ string, t *erlang.Term) error {
 		return scalar(s, "stomp.default_pass", t)
 	}})(s, key, t)
 	if err == nil && len(s.Entries) != 2 {
@@ -263,17 +263,17 @@ func stompUser(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// signingKey converts {pem_file, Path}.
-func signingKey(s *Setting, key string, t *erlang.Term) error {
+// convertSigningKey converts {pem_file, Path}.
+func convertSigningKey(s *Setting, key string, t *erlang.Term) error {
 	if !isPair(t) || !t.Parts[0].Is("pem_file") {
 		return errors.New(`save the public key in a PEM file, and refer to it as {pem_file, "PATH"}`)
 	}
 	return scalar(s, key, &t.Parts[1])
 }
 
-// indexed is like named, for names that cannot appear in a key. Each entry is numbered, and its name is
+// indexedValues is like named, for names that cannot appear in a key. Each entry is numbered, and its name is
 // stored in the option nameKey.
-func indexed(nameKey string, f converter) converter {
+func indexedValues(nameKey string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		n := 0
 		return forEachPair(t, func(name string, value *erlang.Term) error {
@@ -285,15 +285,15 @@ func indexed(nameKey string, f converter) converter {
 	}
 }
 
-func aliasScopes(s *Setting, key string, t *erlang.Term) error {
-	return joined(" ")(s, key+".scope", t)
+func convertAliasScopes(s *Setting, key string, t *erlang.Term) error {
+	return joinedList(" ")(s, key+".scope", t)
 }
 
 // logOutputs converts the levels of log outputs and categories.
 func logOutputs() converter {
-	level := knownOptions(fields{"level": scalar})
-	return knownOptions(fields{
+	level := knownOptions(converterMap{"level": scalar})
+	return knownOptions(converterMap{
 		"console": level, "file": level,
-		"categories": renamed("", knownOptions(fields{"default": level, "connection": level, "channel": level, "queue": level})),
+		"categories": withKeyName("", knownOptions(converterMap{"default": level, "connection": level, "channel": level, "queue": level})),
 	})
 }

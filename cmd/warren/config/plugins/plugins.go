@@ -89,8 +89,8 @@ func BuiltIn() []Plugin {
 // Find returns the built-in plugin with the given name.
 func Find(name string) (Plugin, bool) {
 	all := BuiltIn()
-	if at := slices.IndexFunc(all, func(p Plugin) bool { return p.Name == name }); at >= 0 {
-		return all[at], true
+	if i := slices.IndexFunc(all, func(p Plugin) bool { return p.Name == name }); i >= 0 {
+		return all[i], true
 	}
 	return Plugin{}, false
 }
@@ -107,7 +107,7 @@ func Default() (names []string) {
 
 // Consequence describes the missing feature of a plugin that is not built in.
 func Consequence(name string) string {
-	for _, lacking := range [][2]string{
+	for _, row := range [][2]string{
 		{"amqp1_0", "AMQP 1.0 clients cannot connect"},
 		{"mqtt web_mqtt", "MQTT clients cannot connect"},
 		{"web_amqp", "AMQP 1.0 clients cannot connect; web_amqp.tcp.port opens a WebSocket port for AMQP 0-9-1"},
@@ -119,8 +119,8 @@ func Consequence(name string) string {
 		{"top", "there are no Erlang processes to list"},
 		{"auth_backend_internal_loopback", "use the internal backend with loopback_users"},
 	} {
-		if slices.ContainsFunc(strings.Fields(lacking[0]), func(p string) bool { return strings.HasPrefix(name, "rabbitmq_"+p) }) {
-			return lacking[1]
+		if slices.ContainsFunc(strings.Fields(row[0]), func(p string) bool { return strings.HasPrefix(name, "rabbitmq_"+p) }) {
+			return row[1]
 		}
 	}
 	return "Warren cannot load Erlang plugins"

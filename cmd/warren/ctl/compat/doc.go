@@ -14,4 +14,4 @@ func All() []command.Command {
 	return slices.Concat(featureCommands(), mirroringCommands(), evalCommands(), noopCommands())
 }
 
-func argCount(least, most int) command.Count { return command.Count{Min: least, Max: most} }
+func argCount(minArgs, maxArgs int) command.Count { return command.Count{Min: minArgs, Max: maxArgs} }

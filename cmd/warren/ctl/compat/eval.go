@@ -29,7 +29,7 @@ func evalCommands() []command.Command {
 				"For any other expression, the exit code is 69.",
 			Examples: []string{"eval 'rabbit:is_running().'"},
 			NumArgs:  argCount(1, 1),
-			Local:    func(ctx context.Context, l *command.Line) error { return eval(ctx, l, l.Args[0]) },
+			Local:    func(ctx context.Context, l *command.Line) error { return runEval(ctx, l, l.Args[0]) },
 		},
 		{
 			Name: "eval_file", Group: command.GroupCompat, Args: "<path>",
@@ -41,13 +41,13 @@ func evalCommands() []command.Command {
 				if err != nil {
 					return client.Fail(api.ExitData, "%v", err)
 				}
-				return eval(ctx, l, string(b))
+				return runEval(ctx, l, string(b))
 			},
 		},
 	}
 }
 
-func eval(ctx context.Context, l *command.Line, expression string) error {
+func runEval(ctx context.Context, l *command.Line, expression string) error {
 	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
@@ -104,40 +104,40 @@ func knownCalls(s *command.NodeStatus) map[string]string {
 	return calls
 }
 
-// token matches what evaluate replaces: a call with at most one argument, or an operator.
-var token = regexp.MustCompile(`[a-z][\w:]*\(\s*(\w*|node\(\))\s*\)|=:=|=/=|/=|==|=`)
+// tokenPattern matches what evaluate replaces: a call with at most one argument, or an operator.
+var tokenPattern = regexp.MustCompile(`[a-z][\w:]*\(\s*(\w*|node\(\))\s*\)|=:=|=/=|/=|==|=`)
 
-// unsupported matches variables, and the quotes and comments that could hide a token.
-var unsupported = regexp.MustCompile(`["'%]|\b[A-Z_]`)
+// unsupportedPattern matches variables, and the quotes and comments that could hide a token.
+var unsupportedPattern = regexp.MustCompile(`["'%]|\b[A-Z_]`)
 
 // evaluate returns the value of the last of a sequence of expressions. An expression is a term, which
 // may contain known calls, or a comparison or match of two such terms.
 func evaluate(expression string, calls map[string]string) (string, error) {
-	unknown := client.Fail(api.ExitUnavailable, "Warren does not run on Erlang, and evaluates only a few calls, such as node(), rabbit:is_running() and "+
+	errUnsupported := client.Fail(api.ExitUnavailable, "Warren does not run on Erlang, and evaluates only a few calls, such as node(), rabbit:is_running() and "+
 		"rabbit_nodes:list_running(). Use 'help' to find a command for this, or the HTTP API.")
-	if unsupported.MatchString(expression) {
-		return "", unknown
+	if unsupportedPattern.MatchString(expression) {
+		return "", errUnsupported
 	}
 	// Calls and operators become quoted atoms, so that the sequence reads as a list of terms.
-	terms := token.ReplaceAllStringFunc(strings.TrimSuffix(strings.TrimSpace(expression), "."), func(found string) string {
-		if strings.HasSuffix(found, ")") {
-			return "'" + strings.Join(strings.Fields(found), "") + "'"
+	terms := tokenPattern.ReplaceAllStringFunc(strings.TrimSuffix(strings.TrimSpace(expression), "."), func(match string) string {
+		if strings.HasSuffix(match, ")") {
+			return "'" + strings.Join(strings.Fields(match), "") + "'"
 		}
-		return ",'" + found + "',"
+		return ",'" + match + "',"
 	})
 	sequence, err := erlang.Parse("[" + terms + "]")
 	if err != nil || len(sequence.Parts) == 0 {
-		return "", unknown
+		return "", errUnsupported
 	}
 	values, ok := valuesOf(sequence.Parts, calls)
 	if !ok {
-		return "", unknown
+		return "", errUnsupported
 	}
 	last := ""
 	for len(values) > 0 {
 		last, values = values[0], values[1:]
 		if isOperator(last) {
-			return "", unknown
+			return "", errUnsupported
 		}
 		if len(values) < 2 || !isOperator(values[0]) {
 			continue

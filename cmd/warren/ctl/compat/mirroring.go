@@ -54,9 +54,9 @@ const (
 
 // mirroringPolicy is a policy with keys for mirroring.
 type mirroringPolicy struct {
-	kind   policyKind
-	row    api.Row
-	others map[string]json.RawMessage // its other keys
+	kind      policyKind
+	row       api.Row
+	otherKeys map[string]json.RawMessage // its other keys
 }
 
 func (m *mirroringPolicy) text(column string) string { return fmt.Sprint(m.row[column]) }
@@ -71,12 +71,12 @@ func mirroringPolicies(ctx context.Context, l *command.Line, kinds ...policyKind
 			}
 			for _, row := range rows {
 				m := mirroringPolicy{kind: kind, row: row}
-				if err := json.Unmarshal([]byte(m.text("definition")), &m.others); err != nil {
+				if err := json.Unmarshal([]byte(m.text("definition")), &m.otherKeys); err != nil {
 					return nil, fmt.Errorf("read the policy %s: %w", output.Cell(row["name"]), err)
 				}
-				keys := len(m.others)
-				maps.DeleteFunc(m.others, func(key string, _ json.RawMessage) bool { return strings.HasPrefix(key, "ha-") })
-				if len(m.others) < keys {
+				keyCount := len(m.otherKeys)
+				maps.DeleteFunc(m.otherKeys, func(key string, _ json.RawMessage) bool { return strings.HasPrefix(key, "ha-") })
+				if len(m.otherKeys) < keyCount {
 					all = append(all, m)
 				}
 			}
@@ -119,8 +119,8 @@ func removeMirroring(ctx context.Context, l *command.Line) error {
 	}
 	for _, m := range all {
 		req := api.Request{Verb: "clear_" + string(m.kind) + "policy", VHost: m.text("vhost"), Args: []string{m.text("name")}}
-		if len(m.others) > 0 {
-			definition, err := json.Marshal(m.others)
+		if len(m.otherKeys) > 0 {
+			definition, err := json.Marshal(m.otherKeys)
 			if err != nil {
 				return err
 			}

@@ -14,13 +14,13 @@ import (
 // because a failing hook would stop a rollout.
 func noopCommands() []command.Command {
 	const noMirrors = "Warren has no mirrored queues. Use check_if_node_is_quorum_critical instead."
-	const vhostsRun = "every ready node serves all vhosts."
+	const allVHostsServed = "every ready node serves all vhosts."
 	return []command.Command{
-		noopCommand("check_if_node_is_mirror_sync_critical", noMirrors, nodeResponds),
-		noopCommand("await_online_synchronized_mirror", noMirrors, nodeResponds),
-		noopCommand("reconcile_vhosts", vhostsRun, nodeResponds),
-		noopCommand("restart_vhost", vhostsRun, vhostExists),
-		noopCommand("activate_free_disk_space_monitoring", "a node always monitors its free disk space.", nodeResponds),
+		noopCommand("check_if_node_is_mirror_sync_critical", noMirrors, checkNodeResponds),
+		noopCommand("await_online_synchronized_mirror", noMirrors, checkNodeResponds),
+		noopCommand("reconcile_vhosts", allVHostsServed, checkNodeResponds),
+		noopCommand("restart_vhost", allVHostsServed, checkVHostExists),
+		noopCommand("activate_free_disk_space_monitoring", "a node always monitors its free disk space.", checkNodeResponds),
 		noopCommand("force_boot", "a node always starts without waiting for its peers. A node serves clients once a majority of the nodes is up. "+
 			"If the majority is lost permanently, use 'warren recover'.", nil),
 		{
@@ -41,7 +41,7 @@ func noopCommands() []command.Command {
 			Examples: []string{"grow rabbit@d all"},
 			NumArgs:  argCount(2, 2),
 			Options:  command.PatternOptions(),
-			Local:    grow,
+			Local:    runGrow,
 		},
 		{
 			Name: "list_channel_interceptors", Group: command.GroupCompat,
@@ -49,7 +49,7 @@ func noopCommands() []command.Command {
 			Columns: []command.Term{{Name: "name", Help: "Interceptor name"}},
 			Banner:  func(*command.Line) string { return "Listing channel interceptors, of which Warren has none ..." },
 			Local: func(ctx context.Context, l *command.Line) error {
-				err := nodeResponds(ctx, l)
+				err := checkNodeResponds(ctx, l)
 				if err == nil {
 					l.ShowRows(nil)
 				}
@@ -61,8 +61,8 @@ func noopCommands() []command.Command {
 
 // noopCommand returns a command that only prints why it does nothing. It fails if precondition is not nil and
 // fails.
-func noopCommand(name, why string, precondition func(context.Context, *command.Line) error) command.Command {
-	reason, details, _ := strings.Cut(why, ". ")
+func noopCommand(name, explanation string, precondition func(context.Context, *command.Line) error) command.Command {
+	reason, details, _ := strings.Cut(explanation, ". ")
 	reason = strings.TrimSuffix(reason, ".")
 	return command.Command{Name: name, Group: command.GroupCompat, Help: "Do nothing: " + reason, Details: details, Local: func(ctx context.Context, l *command.Line) error {
 		if precondition != nil {
@@ -70,14 +70,14 @@ func noopCommand(name, why string, precondition func(context.Context, *command.L
 				return err
 			}
 		}
-		l.Print.Summaryf("Nothing to do: %s", why)
+		l.Print.Summaryf("Nothing to do: %s", explanation)
 		return nil
 	}}
 }
 
-func nodeResponds(ctx context.Context, l *command.Line) error { return l.Nodes.Alive(ctx) }
+func checkNodeResponds(ctx context.Context, l *command.Line) error { return l.Nodes.Alive(ctx) }
 
-func vhostExists(ctx context.Context, l *command.Line) error {
+func checkVHostExists(ctx context.Context, l *command.Line) error {
 	all, err := l.VHosts(ctx)
 	if vhost := l.Options["vhost"]; err == nil && !slices.Contains(all, vhost) {
 		return client.Fail(api.ExitData, "Virtual host '%s' does not exist", vhost)
@@ -106,7 +106,7 @@ func joinCluster(ctx context.Context, l *command.Line) error {
 	return nil
 }
 
-func grow(ctx context.Context, l *command.Line) error {
+func runGrow(ctx context.Context, l *command.Line) error {
 	if strategy := l.Args[1]; strategy != "all" && strategy != "even" {
 		return client.Fail(api.ExitUsage, "strategy '%s' is not recognised. Use all or even", strategy)
 	}

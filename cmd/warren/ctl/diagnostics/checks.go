@@ -19,22 +19,22 @@ func readinessChecks() []command.Command {
 			Name: "check_running", Group: command.GroupChecks,
 			Help:    "Check that the node is ready to serve clients",
 			Details: "The check fails if, for example, the node cannot reach a majority or its replicas lag behind.",
-			Local:   whenReady(runningFormat),
+			Local:   readinessCheck(runningFormat),
 		},
 		{
 			Name: "node_health_check", Group: command.GroupChecks,
 			Help:  "Same as check_running",
-			Local: whenReady("Health check passed on node %s"),
+			Local: readinessCheck("Health check passed on node %s"),
 		},
 		{
 			Name: "check_virtual_hosts", Group: command.GroupChecks,
 			Help:  "Same as check_running: a ready node serves all vhosts",
-			Local: whenReady("Node %s reported all vhosts as running"),
+			Local: readinessCheck("Node %s reported all vhosts as running"),
 		},
 		{
 			Name: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", Group: command.GroupChecks,
 			Help:  "Same as check_running: a ready node's replicas have caught up",
-			Local: whenReady("Node %s reported no queues with promotable replicas"),
+			Local: readinessCheck("Node %s reported no queues with promotable replicas"),
 		},
 	}
 }
@@ -46,13 +46,13 @@ func stateCommands() []command.Command {
 			Name: "is_running", Group: command.GroupDiagnostics,
 			Help:    "Print whether the node is ready to serve clients",
 			Details: "As in RabbitMQ, the exit code is 0 whenever the node responds. In probes, use check_running.",
-			Local:   withStatus(isRunning),
+			Local:   withStatus(showIsRunning),
 		},
 		{
 			Name: "is_booting", Group: command.GroupDiagnostics,
 			Help:    "Print whether the node is still starting",
 			Details: "As in RabbitMQ, the exit code is 0 whenever the node responds. In probes, use check_running.",
-			Local:   withStatus(isBooting),
+			Local:   withStatus(showIsBooting),
 		},
 		{
 			Name: "alarms", Group: command.GroupDiagnostics,
@@ -90,15 +90,15 @@ func clusterChecks() []command.Command {
 			Name: "has_reached_target_cluster_size", Group: command.GroupChecks,
 			Help:    "Check that all members are up",
 			Details: "The check also fails if the number of running nodes is below the cluster.bootstrap_expect setting.",
-			Local:   checkSize,
+			Local:   checkClusterSize,
 		},
 	}
 }
 
 const runningFormat = "Warren on node %s is fully booted and running"
 
-// whenReady is a check that passes if the node is ready. The format gets the node's name.
-func whenReady(format string) func(context.Context, *command.Line) error {
+// readinessCheck is a check that passes if the node is ready. The format gets the node's name.
+func readinessCheck(format string) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		if s.NotReady != "" {
 			return client.Fail(api.ExitUnavailable, "%s does not serve clients: %s", s.Node, s.NotReady)
@@ -108,11 +108,11 @@ func whenReady(format string) func(context.Context, *command.Line) error {
 	})
 }
 
-func showBool(l *command.Line, is bool, text string) {
-	l.Print.Show(output.Result{Text: text + "\n", JSON: api.Row{"result": is, "message": text}})
+func showBool(l *command.Line, result bool, text string) {
+	l.Print.Show(output.Result{Text: text + "\n", JSON: api.Row{"result": result, "message": text}})
 }
 
-func isRunning(l *command.Line, s *command.NodeStatus) error {
+func showIsRunning(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf(runningFormat, s.Node)
 	if s.NotReady != "" {
 		text = fmt.Sprintf("Warren on node %s is not running or has not fully booted yet: %s", s.Node, s.NotReady)
@@ -121,7 +121,7 @@ func isRunning(l *command.Line, s *command.NodeStatus) error {
 	return nil
 }
 
-func isBooting(l *command.Line, s *command.NodeStatus) error {
+func showIsBooting(l *command.Line, s *command.NodeStatus) error {
 	text := fmt.Sprintf("Warren on node %s is fully booted (check with is_running), stopped or has not started booting yet", s.Node)
 	booting := s.NotReady != "" && s.NotReady != api.AppStopped
 	if booting {
@@ -160,11 +160,11 @@ func showAlarms(l *command.Line, s *command.NodeStatus) error {
 	return nil
 }
 
-func checkAlarms(local bool) func(context.Context, *command.Line) error {
+func checkAlarms(localOnly bool) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		var alarms []string
 		for _, m := range s.Members {
-			if m.Alarm != "" && (!local || m.ID == s.NodeID) {
+			if m.Alarm != "" && (!localOnly || m.ID == s.NodeID) {
 				alarms = append(alarms, m.Name+": "+m.Alarm)
 			}
 		}
@@ -192,12 +192,12 @@ func checkMetadata(withData bool) func(context.Context, *command.Line) error {
 	}
 }
 
-func checkSize(ctx context.Context, l *command.Line) error {
+func checkClusterSize(ctx context.Context, l *command.Line) error {
 	s, err := l.FetchNodeStatus(ctx)
 	if err != nil {
 		return err
 	}
-	text, err := setting(ctx, l, "cluster.bootstrap_expect")
+	text, err := fetchSetting(ctx, l, "cluster.bootstrap_expect")
 	if err != nil {
 		return err
 	}

@@ -28,14 +28,14 @@ func listenerCommands() []command.Command {
 			Name: "check_port_connectivity", Group: command.GroupChecks,
 			Help:    "Check that all of the node's ports accept TCP connections",
 			Options: []command.Option{{Name: "address", Value: "<ip>", Help: "Connect to this IP address instead of each listener's address"}},
-			Local:   withListeners(checkPorts),
+			Local:   withListeners(checkPortConnectivity),
 		},
 		{
 			Name: "check_port_listener", Group: command.GroupChecks, Args: "<port>",
 			Help:     "Check that the node listens on a port",
 			Examples: []string{"check_port_listener 5672"},
 			NumArgs:  oneArgument(),
-			Local:    withListeners(checkPort),
+			Local:    withListeners(checkPortListener),
 		},
 		{
 			Name: "check_protocol_listener", Group: command.GroupChecks, Args: "<protocol>",
@@ -43,7 +43,7 @@ func listenerCommands() []command.Command {
 			Details:  "<protocol> is a name such as amqp, amqps, http or prometheus.",
 			Examples: []string{"check_protocol_listener amqps"},
 			NumArgs:  oneArgument(),
-			Local:    withListeners(checkProtocol),
+			Local:    withListeners(checkProtocolListener),
 		},
 		{
 			Name: "certificates", Group: command.GroupDiagnostics,
@@ -84,20 +84,20 @@ func withListeners(do func(*command.Line, *command.NodeStatus) error) func(conte
 }
 
 func showListeners(l *command.Line, s *command.NodeStatus) error {
-	a := output.Result{Columns: []string{"interface", "port", "protocol", "purpose"}}
+	result := output.Result{Columns: []string{"interface", "port", "protocol", "purpose"}}
 	for _, x := range s.Listeners {
-		a.Text += fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s\n", x.Interface, x.Port, x.Protocol, x.Purpose)
-		a.Rows = append(a.Rows, api.Row{"node": s.Node, "interface": x.Interface, "port": x.Port, "protocol": x.Protocol, "purpose": x.Purpose})
+		result.Text += fmt.Sprintf("Interface: %s, port: %d, protocol: %s, purpose: %s\n", x.Interface, x.Port, x.Protocol, x.Purpose)
+		result.Rows = append(result.Rows, api.Row{"node": s.Node, "interface": x.Interface, "port": x.Port, "protocol": x.Protocol, "purpose": x.Purpose})
 	}
-	a.JSON = api.Row{"result": "ok", "node": s.Node, "listeners": a.Rows}
-	l.Print.Show(a)
+	result.JSON = api.Row{"result": "ok", "node": s.Node, "listeners": result.Rows}
+	l.Print.Show(result)
 	return nil
 }
 
 // dialTimeout is how long a port may take to accept a connection.
 const dialTimeout = 5 * time.Second
 
-func checkPorts(l *command.Line, s *command.NodeStatus) error {
+func checkPortConnectivity(l *command.Line, s *command.NodeStatus) error {
 	for _, x := range s.Listeners {
 		host := strings.Trim(x.Interface, "[]")
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
@@ -113,7 +113,7 @@ func checkPorts(l *command.Line, s *command.NodeStatus) error {
 	return nil
 }
 
-func checkPort(l *command.Line, s *command.NodeStatus) error {
+func checkPortListener(l *command.Line, s *command.NodeStatus) error {
 	if !slices.ContainsFunc(s.Listeners, func(x command.Listener) bool { return strconv.Itoa(x.Port) == l.Args[0] }) {
 		return client.Fail(api.ExitUnavailable, "No listener for port %s is active on node %s", l.Args[0], s.Node)
 	}
@@ -121,7 +121,7 @@ func checkPort(l *command.Line, s *command.NodeStatus) error {
 	return nil
 }
 
-func checkProtocol(l *command.Line, s *command.NodeStatus) error {
+func checkProtocolListener(l *command.Line, s *command.NodeStatus) error {
 	wanted := api.Protocol(l.Args[0])
 	var found []string
 	for _, x := range s.Listeners {
@@ -136,8 +136,8 @@ func checkProtocol(l *command.Line, s *command.NodeStatus) error {
 	return nil
 }
 
-// certificates returns a row for each listener certificate for which wanted returns true.
-func certificates(s *command.NodeStatus, wanted func(api.Certificate) bool) (rows []api.Row, err error) {
+// certificateRows returns a row for each listener certificate for which wanted returns true.
+func certificateRows(s *command.NodeStatus, wanted func(api.Certificate) bool) (rows []api.Row, err error) {
 	for _, x := range s.Listeners {
 		if tls := x.Protocol == "amqp/ssl" || strings.HasPrefix(x.Protocol, "https"); tls && len(x.Certificates) == 0 {
 			return nil, client.Fail(api.ExitUnavailable, "%s does not report the certificates of port %d: upgrade it, or use /api/health/checks/certificate-expiration", s.Node, x.Port)
@@ -154,7 +154,7 @@ func certificates(s *command.NodeStatus, wanted func(api.Certificate) bool) (row
 }
 
 func showCertificates(l *command.Line, s *command.NodeStatus) error {
-	rows, err := certificates(s, func(api.Certificate) bool { return true })
+	rows, err := certificateRows(s, func(api.Certificate) bool { return true })
 	if err == nil {
 		l.ShowRows(rows)
 	}
@@ -171,8 +171,8 @@ func checkCertificates(l *command.Line, s *command.NodeStatus) error {
 	if err != nil || within < 0 {
 		return client.Fail(api.ExitUsage, "--within must be a non-negative number of %s", unit)
 	}
-	until := time.Now().Unix() + within*hours*3600
-	rows, err := certificates(s, func(c api.Certificate) bool { return c.Ends.Unix() < until })
+	cutoff := time.Now().Unix() + within*hours*3600
+	rows, err := certificateRows(s, func(c api.Certificate) bool { return c.Ends.Unix() < cutoff })
 	if err != nil {
 		return err
 	}

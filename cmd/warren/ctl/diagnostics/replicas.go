@@ -58,11 +58,11 @@ func quorumStatus(ctx context.Context, l *command.Line) error {
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(queues, func(q api.Row) bool { return q["name"] == l.Args[0] })
-	if at < 0 {
+	i := slices.IndexFunc(queues, func(q api.Row) bool { return q["name"] == l.Args[0] })
+	if i < 0 {
 		return client.Fail(api.ExitData, "Queue '%s' does not exist in vhost '%s'", l.Args[0], l.Options["vhost"])
 	}
-	group := output.Cell(queues[at]["group"])
+	group := output.Cell(queues[i]["group"])
 	if group == "" {
 		return client.Fail(api.ExitUnavailable, "Queue '%s' is in the memory of one node, and has no replicas", l.Args[0])
 	}
@@ -74,8 +74,8 @@ func quorumStatus(ctx context.Context, l *command.Line) error {
 }
 
 func findGroup(s *command.NodeStatus, id string) *api.Group {
-	if at := slices.IndexFunc(s.Groups, func(g api.Group) bool { return strconv.FormatUint(g.ID, 10) == id }); at >= 0 {
-		return &s.Groups[at]
+	if i := slices.IndexFunc(s.Groups, func(g api.Group) bool { return strconv.FormatUint(g.ID, 10) == id }); i >= 0 {
+		return &s.Groups[i]
 	}
 	return nil
 }

@@ -72,8 +72,8 @@ func memoryBreakdown(ctx context.Context, l *command.Line) error {
 	return nil
 }
 
-// setting returns the value that a key of the configuration has on the node, or "".
-func setting(ctx context.Context, l *command.Line, key string) (string, error) {
+// fetchSetting returns the value that a key of the configuration has on the node, or "".
+func fetchSetting(ctx context.Context, l *command.Line, key string) (string, error) {
 	rows, err := l.List(ctx, "environment", l.Options["vhost"])
 	for _, r := range rows {
 		if r["key"] == key {
@@ -84,7 +84,7 @@ func setting(ctx context.Context, l *command.Line, key string) (string, error) {
 }
 
 func logLocation(ctx context.Context, l *command.Line) error {
-	path, err := setting(ctx, l, "log.file")
+	path, err := fetchSetting(ctx, l, "log.file")
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func (c Cluster) setUp(ctx context.Context) error {
 	}
 	defer disconnect(conn)
 	defer context.AfterFunc(ctx, func() { disconnect(conn) })()
-	if err := declare(conn); err != nil {
+	if err := declareTopology(conn); err != nil {
 		return fmt.Errorf("set up the demo: %w. To start afresh, run \"warren ctl delete_vhost %s\" or choose a different --data-dir", err, VHost)
 	}
 	return nil

@@ -51,7 +51,7 @@ var products = []item{
 	{"SCA-310", "Coffee scale", 4200},
 }
 
-func oneOf[T any](all []T) T { return all[rand.IntN(len(all))] }
+func randomElement[T any](all []T) T { return all[rand.IntN(len(all))] }
 
 // serialBits is the number of low bits of an ID that hold a serial number. The other bits hold the time,
 // which makes IDs too large for a float64, like those of many real applications.
@@ -74,7 +74,7 @@ func orderEvents() func() event {
 	var serial uint64
 	return func() event {
 		serial++
-		c := oneOf(customers)
+		c := randomElement(customers)
 		o := order{ID: newID(serial), Status: "created", Customer: c.name, Address: c.address}
 		for _, i := range rand.Perm(len(products))[:1+rand.IntN(3)] {
 			o.Items = append(o.Items, products[i])
@@ -88,13 +88,13 @@ func orderEvents() func() event {
 }
 
 func clickEvent() event {
-	key := oneOf([]string{"product.viewed", "product.viewed", "product.viewed", "cart.added", "cart.removed"})
-	body := map[string]any{"session_id": newID(rand.Uint64()), "sku": oneOf(products).SKU}
-	return event{clicks, key, body, amqp.Table{"device": oneOf([]string{"phone", "desktop", "tablet"})}}
+	key := randomElement([]string{"product.viewed", "product.viewed", "product.viewed", "cart.added", "cart.removed"})
+	body := map[string]any{"session_id": newID(rand.Uint64()), "sku": randomElement(products).SKU}
+	return event{clicks, key, body, amqp.Table{"device": randomElement([]string{"phone", "desktop", "tablet"})}}
 }
 
 func priceEvent() event {
-	p := oneOf(products)
+	p := randomElement(products)
 	p.PriceCents += 10 * (rand.IntN(11) - 5)
 	return event{catalog, "price.changed", p, nil}
 }

@@ -35,14 +35,14 @@ type task func(ctx context.Context, ch channel)
 func (s service) run(ctx context.Context, c Cluster, node int) {
 	delay := retryMin
 	for first := true; ctx.Err() == nil; first, node = false, node+1 {
-		began := time.Now()
+		start := time.Now()
 		if conn, err := c.dial(s.name, node); err == nil {
 			s.serve(ctx, conn, !first)
 		}
-		if time.Since(began) > retryMax {
+		if time.Since(start) > retryMax {
 			delay = retryMin
 		}
-		pause(ctx, delay)
+		sleep(ctx, delay)
 		delay = min(2*delay, retryMax)
 	}
 }
@@ -50,18 +50,18 @@ func (s service) run(ctx context.Context, c Cluster, node int) {
 // serve runs the tasks until one of them ends, and then closes conn.
 func (s service) serve(ctx context.Context, conn *amqp.Connection, redeclare bool) {
 	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	defer running.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
-	running.Go(func() { // closing the connection also ends calls that wait for a node
+	wg.Go(func() { // closing the connection also ends calls that wait for a node
 		<-ctx.Done()
 		disconnect(conn)
 	})
-	if redeclare && declare(conn) != nil { // a user may have deleted a queue
+	if redeclare && declareTopology(conn) != nil { // a user may have deleted a queue
 		return
 	}
 	for _, t := range s.tasks {
-		running.Go(func() {
+		wg.Go(func() {
 			defer cancel()
 			if ch, err := conn.Channel(); err == nil {
 				t(ctx, channel{ch, s.name})
@@ -83,7 +83,7 @@ func (c Cluster) dial(name string, node int) (*amqp.Connection, error) {
 // disconnect closes a connection, which may have failed already.
 func disconnect(conn *amqp.Connection) { _ = conn.CloseDeadline(time.Now().Add(closeTimeout)) }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):
@@ -169,7 +169,7 @@ func consumer(queue string, prefetch int, handle func(*amqp.Delivery) outcome) t
 		}
 		for d := range deliveries {
 			o := handle(&d)
-			pause(ctx, o.duration)
+			sleep(ctx, o.duration)
 			if ctx.Err() != nil || ch.send(ctx, o.publish) != nil {
 				return
 			}

@@ -31,28 +31,28 @@ const (
 )
 
 // services returns the clients of a shop that opened at the given time.
-func services(opened time.Time) []service {
+func services(start time.Time) []service {
 	rate := func(mean float64, period time.Duration) func() float64 {
-		return func() float64 { return mean * wave(time.Since(opened), period) }
+		return func() float64 { return mean * loadFactor(time.Since(start), period) }
 	}
-	quick := func(*amqp.Delivery) outcome { return outcome{} }
-	mail := func(*amqp.Delivery) outcome { return outcome{duration: mailerPace(time.Since(opened))} }
+	ackAtOnce := func(*amqp.Delivery) outcome { return outcome{} }
+	mail := func(*amqp.Delivery) outcome { return outcome{duration: mailerPace(time.Since(start))} }
 	return []service{
 		{"storefront", []task{publisher(rate(orderRate, 170*time.Second), orderEvents())}},
-		{"payment-worker", []task{consumer("payments", 10, withOrder(pay)), consumer("fraud-checks", 10, quick)}},
+		{"payment-worker", []task{consumer("payments", 10, withOrder(pay)), consumer("fraud-checks", 10, ackAtOnce)}},
 		{"mailer", []task{consumer("emails", 5, mail)}},
-		{"warehouse", []task{consumer("inventory", 20, quick), consumer("shipping.eu", 10, withOrder(ship)), consumer("shipping.us", 10, withOrder(ship))}},
+		{"warehouse", []task{consumer("inventory", 20, ackAtOnce), consumer("shipping.eu", 10, withOrder(ship)), consumer("shipping.us", 10, withOrder(ship))}},
 		{"sms-gateway", []task{consumer("sms", 1, withOrder(sendSMS))}},
-		{"billing", []task{consumer("invoices", 20, quick)}},
+		{"billing", []task{consumer("invoices", 20, ackAtOnce)}},
 		{"catalog-service", []task{publisher(rate(priceRate, 260*time.Second), priceEvent)}},
-		{"search-indexer", []task{consumer("search-index", 50, quick), consumer("price-cache", 50, quick)}},
+		{"search-indexer", []task{consumer("search-index", 50, ackAtOnce), consumer("price-cache", 50, ackAtOnce)}},
 		{"click-tracker", []task{publisher(rate(clickRate, 110*time.Second), clickEvent)}},
-		{"analytics-collector", []task{consumer("analytics", 100, quick)}},
+		{"analytics-collector", []task{consumer("analytics", 100, ackAtOnce)}},
 	}
 }
 
-// wave varies between 0.7 and 1.3. The ratio of its two periods is irrational, so it does not repeat.
-func wave(elapsed, period time.Duration) float64 {
+// loadFactor varies between 0.7 and 1.3. The ratio of its two periods is irrational, so it does not repeat.
+func loadFactor(elapsed, period time.Duration) float64 {
 	x := 2 * math.Pi * elapsed.Seconds() / period.Seconds()
 	return 1 + 0.22*math.Sin(x) + 0.08*math.Sin(x*math.E)
 }
@@ -76,12 +76,12 @@ func withOrder(handle func(o order, retried bool) outcome) func(*amqp.Delivery) 
 }
 
 func pay(o order, retried bool) outcome {
-	const takes = 40 * time.Millisecond
+	const duration = 40 * time.Millisecond
 	if o.serial()%cardTimeoutEvery == 2 && !retried {
-		return outcome{duration: takes, reject: true}
+		return outcome{duration: duration, reject: true}
 	}
 	o.Status = "paid"
-	return outcome{duration: takes, publish: []event{o.event()}}
+	return outcome{duration: duration, publish: []event{o.event()}}
 }
 
 func ship(o order, _ bool) outcome { return outcome{reject: o.Address.Postcode == ""} }

@@ -64,8 +64,8 @@ func policies() []api.Request {
 	}
 }
 
-// declare creates the exchanges, queues and bindings that are missing.
-func declare(conn *amqp.Connection) error {
+// declareTopology creates the exchanges, queues and bindings that are missing.
+func declareTopology(conn *amqp.Connection) error {
 	ch, err := conn.Channel()
 	if err != nil {
 		return err
