@@ -101,7 +101,7 @@ func (l *commandLine) printRows(out io.Writer, response []byte) error {
 	return err
 }
 
-// cellText is the text of a column such as name or queue_totals.messages.
+// cellText returns the text of a column such as name or queue_totals.messages.
 func cellText(value any, column string) string {
 	for name := range strings.SplitSeq(column, ".") {
 		object, _ := value.(map[string]any)

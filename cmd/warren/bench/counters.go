@@ -127,7 +127,7 @@ func (b *bitset) countNotIn(other *bitset) (n uint64) {
 // use.
 type histogram struct {
 	buckets  [histogramBuckets]atomic.Uint64
-	maxNanos atomic.Int64 // ns
+	maxNanos atomic.Int64
 }
 
 const (
@@ -154,7 +154,7 @@ func bucketOf(v uint64) int {
 	return exponent<<histogramPrecisionBits + int(v>>(exponent-1))&(1<<histogramPrecisionBits-1)
 }
 
-// bucketUpperBound is the highest value of a bucket.
+// bucketUpperBound returns the highest value of a bucket.
 func bucketUpperBound(i int) uint64 {
 	exponent, mantissa := i>>histogramPrecisionBits, uint64(i&(1<<histogramPrecisionBits-1))
 	if exponent == 0 {

@@ -75,7 +75,7 @@ func (r *configReader) closeWebSTOMP(all []entry) []entry {
 	})
 }
 
-// ignoreEntries removes some entries, and reports their keys as unused.
+// ignoreEntries removes the entries that shouldIgnore selects, and reports their keys as unused.
 func (r *configReader) ignoreEntries(all []entry, shouldIgnore func(entry) bool) (kept []entry) {
 	for _, e := range all {
 		if shouldIgnore(e) {

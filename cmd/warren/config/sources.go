@@ -141,8 +141,8 @@ func isErlangFile(path string) bool {
 	return strings.HasPrefix(text, "[") || strings.HasPrefix(text, "%") || text == "" && filepath.Ext(path) == ".config"
 }
 
-// additionalFiles returns the files selected by named, the directory or pattern in RABBITMQ_CONFIG_FILES. If
-// named is empty, it returns the files in the conf.d directory next to main.
+// additionalFiles returns the files selected by envPattern, the directory or pattern in
+// RABBITMQ_CONFIG_FILES. If that is empty, it returns the files in the conf.d directory next to mainPath.
 func additionalFiles(mainPath, envPattern string) ([]string, error) {
 	dir, extension := envPattern, ""
 	switch {

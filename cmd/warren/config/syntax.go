@@ -151,8 +151,8 @@ func (r *configReader) expandReferences(key, value string, depth int) (out strin
 	return out, err
 }
 
-// parseLines parses the first line, and the following lines if the value is multi-line. more is the number of
-// extra lines consumed.
+// parseLines parses the first line, and the following lines if the value is multi-line. It also returns the
+// number of extra lines consumed.
 func parseLines(lines []string) (l line, extraLines int, err error) {
 	const quotes = "'''"
 	key, valueStart, _ := strings.Cut(lines[0], "=")

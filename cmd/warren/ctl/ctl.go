@@ -133,7 +133,7 @@ func (r *parser) usageError(format string, args ...any) error {
 	return newUsageError(r.path, r.command, "Error (argument validation): "+format, args...)
 }
 
-// buildLine builds the command.Line. It is called after check.
+// buildLine builds the command.Line. It is called after validate.
 func (r *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
 	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
 	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })

@@ -77,7 +77,6 @@ func ParseFile(text string) (all []Setting, err error) {
 // errUnknownSetting is the error for an unknown setting that may restrict access.
 var errUnknownSetting = errors.New("this setting is unknown and may restrict access: correct it, or remove it if the node may run without it")
 
-// translateParameter translates one parameter.
 func translateParameter(app, name string, value *erlang.Term) (Setting, error) {
 	s := Setting{Name: app + "." + name}
 	a, known := applications()[app]

@@ -167,14 +167,14 @@ func optionList(special converterMap) converter {
 	}
 }
 
-// namedValues converts values with user-defined names.
+// namedValues returns a converter that applies f to each value with a user-defined name, under key.name.
 func namedValues(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error { return f(s, key+"."+name, value) })
 	}
 }
 
-// escapedNamedValues is like named, but escapes each dot in a name with a backslash.
+// escapedNamedValues is like namedValues, but escapes each dot in a name with a backslash.
 func escapedNamedValues(f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		return forEachPair(t, func(name string, value *erlang.Term) error {

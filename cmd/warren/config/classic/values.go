@@ -90,8 +90,8 @@ func convertBackend(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
 }
 
-// nameSet returns a converter that maps a list of names to key.name = true. It first adds the entry remove,
-// which clears the default.
+// nameSet returns a converter that maps a list of names to key.name = true. It first adds the entry
+// clearDefault.
 func nameSet(clearDefault Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)
@@ -137,7 +137,7 @@ func convertClusterNodes(s *Setting, key string, t *erlang.Term) error {
 	return err
 }
 
-// knownOptions is like options, but marks options without a converter as unused. It is for parameters that
+// knownOptions is like optionList, but marks options without a converter as unused. It is for parameters that
 // cannot affect access.
 func knownOptions(known converterMap) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
@@ -193,7 +193,7 @@ func tlsOptions(extra converterMap) converter {
 		"sni_hosts sni_fun":                 rejectWith("all clients of a listener get the same checks; add more certificates with ssl_options.certificates.NAME.certfile"),
 		"hibernate_after session_tickets":   markUnused,
 		"handshake_timeout crl_cache":       markUnused, // crl_check is refused
-		"cowboy_opts":                       markUnused, // listed separately, so that more can override it
+		"cowboy_opts":                       markUnused, // listed separately, so that extra can override it
 		"protocol_options":                  markUnused,
 		"num_acceptors compress keep_alive": markUnused,
 	}
@@ -223,7 +223,7 @@ func serverOptions() converter {
 	}
 }
 
-// convertOptionalListener is httpListener for a listener that an empty list turns off.
+// convertOptionalListener converts the options of an HTTP listener. An empty list turns the listener off.
 func convertOptionalListener(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind == erlang.List && len(t.Parts) == 0 {
 		s.add(key+".listener", "none")
@@ -271,8 +271,8 @@ func convertSigningKey(s *Setting, key string, t *erlang.Term) error {
 	return scalar(s, key, &t.Parts[1])
 }
 
-// indexedValues is like named, for names that cannot appear in a key. Each entry is numbered, and its name is
-// stored in the option nameKey.
+// indexedValues is like namedValues, for names that cannot appear in a key. Each entry is numbered, and its
+// name is stored in the option nameKey.
 func indexedValues(nameKey string, f converter) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		n := 0

@@ -56,7 +56,7 @@ const (
 type mirroringPolicy struct {
 	kind      policyKind
 	row       api.Row
-	otherKeys map[string]json.RawMessage // its other keys
+	otherKeys map[string]json.RawMessage // the keys that do not begin with ha-
 }
 
 func (m *mirroringPolicy) text(column string) string { return fmt.Sprint(m.row[column]) }

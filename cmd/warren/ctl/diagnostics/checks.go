@@ -97,7 +97,7 @@ func clusterChecks() []command.Command {
 
 const runningFormat = "Warren on node %s is fully booted and running"
 
-// readinessCheck is a check that passes if the node is ready. The format gets the node's name.
+// readinessCheck returns a check that passes if the node is ready. format receives the node's name.
 func readinessCheck(format string) func(context.Context, *command.Line) error {
 	return withStatus(func(l *command.Line, s *command.NodeStatus) error {
 		if s.NotReady != "" {

@@ -30,7 +30,7 @@ const (
 	mailerFastPace = 30 * time.Millisecond
 )
 
-// services returns the clients of a shop that opened at the given time.
+// services returns the clients of a shop that opened at start.
 func services(start time.Time) []service {
 	rate := func(mean float64, period time.Duration) func() float64 {
 		return func() float64 { return mean * loadFactor(time.Since(start), period) }
