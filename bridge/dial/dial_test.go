@@ -21,32 +21,32 @@ import (
 	"warren/mq"
 )
 
-// recorder is a broker that accepts every login and records logins and sessions.
-type recorder struct {
+// recordingBroker is a broker that accepts every login and records logins and sessions.
+type recordingBroker struct {
 	frontend.Broker
-	logins chan mq.Credentials
-	opened chan mq.User
+	logins       chan mq.Credentials
+	sessionUsers chan mq.User
 }
 
-func newRecorder() recorder {
-	return recorder{frontendtest.New(), make(chan mq.Credentials, 4), make(chan mq.User, 4)}
+func newRecordingBroker() recordingBroker {
+	return recordingBroker{frontendtest.New(), make(chan mq.Credentials, 4), make(chan mq.User, 4)}
 }
 
-func (r recorder) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
+func (r recordingBroker) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	r.logins <- c
 	return mq.User{Name: c.User}, nil
 }
 
-func (r recorder) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	r.opened <- u
+func (r recordingBroker) Open(ctx context.Context, u mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
+	r.sessionUsers <- u
 	return r.Broker.Open(ctx, u, vhost, forced)
 }
 
-func dialer(r Rules) *Dialer { return &Dialer{Rules: func() Rules { return r }} }
+func newDialer(r Rules) *Dialer { return &Dialer{Rules: func() Rules { return r }} }
 
 func tryDial(t *testing.T, d *Dialer, user string, texts ...any) error {
 	t.Helper()
-	c, _, err := d.Dial(t.Context(), uris(t, texts...), As{User: user})
+	c, _, err := d.Dial(t.Context(), mustParseURIs(t, texts...), As{User: user})
 	if err == nil {
 		t.Cleanup(c.Close)
 	}
@@ -54,16 +54,16 @@ func tryDial(t *testing.T, d *Dialer, user string, texts ...any) error {
 }
 
 func TestResolvedAddressChecked(t *testing.T) {
-	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
-	named := "amqp://" + strings.Replace(s.Addr, "127.0.0.1", "localhost", 1)
-	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, "10.0.0.0/8")}), "", named), "does not allow")
-	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, "127.0.0.1")}), "", named), "")
+	s := amqptest.Serve(t, newRecordingBroker(), amqptest.Config{})
+	uriByName := "amqp://" + strings.Replace(s.Addr, "127.0.0.1", "localhost", 1)
+	wantError(t, tryDial(t, newDialer(Rules{AllowedHosts: mustParseHosts(t, "10.0.0.0/8")}), "", uriByName), "does not allow")
+	wantError(t, tryDial(t, newDialer(Rules{AllowedHosts: mustParseHosts(t, "127.0.0.1")}), "", uriByName), "")
 }
 
 func TestRestrictedLinkNeedsListedLoopback(t *testing.T) {
-	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
-	wantError(t, tryDial(t, dialer(Rules{}), "alice", "amqp://"+s.Addr), "only an administrator's link")
-	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "alice", "amqp://"+s.Addr), "")
+	s := amqptest.Serve(t, newRecordingBroker(), amqptest.Config{})
+	wantError(t, tryDial(t, newDialer(Rules{}), "alice", "amqp://"+s.Addr), "only an administrator's link")
+	wantError(t, tryDial(t, newDialer(Rules{AllowedHosts: mustParseHosts(t, s.Addr)}), "alice", "amqp://"+s.Addr), "")
 }
 
 // silentNetwork never completes a connection.
@@ -76,7 +76,7 @@ func (silentNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 
 func TestDialContextTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := dialer(Rules{})
+		d := newDialer(Rules{})
 		d.Network = silentNetwork{}
 		_, err := d.DialContext(context.Background(), "tcp", "192.0.2.1:15672")
 		wantError(t, err, "deadline exceeded")
@@ -84,17 +84,17 @@ func TestDialContextTimeout(t *testing.T) {
 }
 
 func TestDialTriesAllURIs(t *testing.T) {
-	s := amqptest.Serve(t, newRecorder(), amqptest.Config{})
-	wantError(t, tryDial(t, dialer(Rules{AllowedHosts: hosts(t, s.Addr)}), "", "amqp://127.0.0.2", "amqp://127.0.0.3", "amqp://"+s.Addr), "")
+	s := amqptest.Serve(t, newRecordingBroker(), amqptest.Config{})
+	wantError(t, tryDial(t, newDialer(Rules{AllowedHosts: mustParseHosts(t, s.Addr)}), "", "amqp://127.0.0.2", "amqp://127.0.0.3", "amqp://"+s.Addr), "")
 }
 
 func TestNamedCredentialsFromFile(t *testing.T) {
-	broker, file := newRecorder(), filepath.Join(t.TempDir(), "password")
+	broker, file := newRecordingBroker(), filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("s3cret\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s := amqptest.Serve(t, broker, amqptest.Config{})
-	d := dialer(Rules{Credentials: map[string]Credentials{"old": {User: "bob", PasswordFile: file, Hosts: hosts(t, s.Addr)}}})
+	d := newDialer(Rules{Credentials: map[string]Credentials{"old": {User: "bob", PasswordFile: file, Hosts: mustParseHosts(t, s.Addr)}}})
 	if err := tryDial(t, d, "", "amqp://"+s.Addr+"?credentials=old&auth_mechanism=amqplain"); err != nil {
 		t.Fatal(err)
 	}
@@ -108,8 +108,8 @@ func TestTLSVerifiesServerName(t *testing.T) {
 	defer web.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(web.Certificate())
-	s := amqptest.Serve(t, newRecorder(), amqptest.Config{}, func(ln net.Listener) net.Listener { return tls.NewListener(ln, web.TLS) })
-	d := dialer(Rules{})
+	s := amqptest.Serve(t, newRecordingBroker(), amqptest.Config{}, func(ln net.Listener) net.Listener { return tls.NewListener(ln, web.TLS) })
+	d := newDialer(Rules{})
 	d.TLS = func(o uri.TLS) (*tls.Config, error) {
 		return &tls.Config{RootCAs: roots, ServerName: o.ServerName}, nil
 	}
@@ -121,7 +121,7 @@ func TestTLSVerifiesServerName(t *testing.T) {
 func localDialer(t *testing.T, b frontend.Broker, mechanism string) *Dialer {
 	mechanisms := []string{mechanism}
 	server := frontend.New(b, frontend.Config{Mechanisms: mechanisms, Entrance: frontend.AcceptLimits{PerAddress: 1}}, slog.New(slog.DiscardHandler))
-	d := dialer(Rules{})
+	d := newDialer(Rules{})
 	d.Serve = func(nc net.Conn) {
 		server.ServeConn(t.Context(), nc, amqp.New(func() amqp.Config { return amqp.Config{Mechanisms: mechanisms} }))
 	}
@@ -129,20 +129,20 @@ func localDialer(t *testing.T, b frontend.Broker, mechanism string) *Dialer {
 }
 
 func TestLocalEndRunsAsLinkUser(t *testing.T) {
-	broker := newRecorder()
+	broker := newRecordingBroker()
 	d := localDialer(t, broker, frontend.External)
 	for user, want := range map[string]string{"alice": "alice", "": UnrestrictedUser} {
 		if err := tryDial(t, d, user, "amqp://"); err != nil {
 			t.Fatal(err)
 		}
-		if got := <-broker.opened; got.Name != want || (got.Rights != nil) != (user == "") {
+		if got := <-broker.sessionUsers; got.Name != want || (got.Rights != nil) != (user == "") {
 			t.Errorf("the link of %q runs as %+v", user, got)
 		}
 	}
 }
 
 func TestRestrictedLocalLoginNotLoopback(t *testing.T) {
-	broker := newRecorder()
+	broker := newRecordingBroker()
 	if err := tryDial(t, localDialer(t, broker, "PLAIN"), "alice", "amqp://guest:guest@"); err != nil {
 		t.Fatal(err)
 	}
@@ -156,10 +156,10 @@ func TestUnspecifiedAddressWithZoneRejected(t *testing.T) {
 	if err != nil {
 		t.Skip("the machine has no IPv6")
 	}
-	amqptest.Serve(t, newRecorder(), amqptest.Config{}, func(unused net.Listener) net.Listener {
+	amqptest.Serve(t, newRecordingBroker(), amqptest.Config{}, func(unused net.Listener) net.Listener {
 		unused.Close()
 		return ln
 	})
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	wantError(t, tryDial(t, dialer(Rules{}), "alice", "amqp://[::%25lo]:"+port), "only an administrator's link")
+	wantError(t, tryDial(t, newDialer(Rules{}), "alice", "amqp://[::%25lo]:"+port), "only an administrator's link")
 }

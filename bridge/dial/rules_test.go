@@ -7,7 +7,7 @@ import (
 	"warren/bridge/uri"
 )
 
-func hosts(t *testing.T, text string) Hosts {
+func mustParseHosts(t *testing.T, text string) Hosts {
 	t.Helper()
 	h, err := ParseHosts(text)
 	if err != nil || h.String() != text {
@@ -16,7 +16,7 @@ func hosts(t *testing.T, text string) Hosts {
 	return h
 }
 
-func uris(t *testing.T, texts ...any) []uri.URI {
+func mustParseURIs(t *testing.T, texts ...any) []uri.URI {
 	t.Helper()
 	all, err := uri.ParseList(texts)
 	if err != nil {
@@ -55,14 +55,14 @@ func TestCheck(t *testing.T) {
 		{"a,b", "amqp://a?credentials=new", "not configured"},
 	} {
 		t.Run(c.allowed+" "+c.uri, func(t *testing.T) {
-			r := Rules{AllowedHosts: hosts(t, c.allowed), FilesDir: "/links", Credentials: map[string]Credentials{"old": {Hosts: hosts(t, "a")}}}
-			wantError(t, r.Check(uris(t, c.uri)[0]), c.want)
+			r := Rules{AllowedHosts: mustParseHosts(t, c.allowed), FilesDir: "/links", Credentials: map[string]Credentials{"old": {Hosts: mustParseHosts(t, "a")}}}
+			wantError(t, r.Check(mustParseURIs(t, c.uri)[0]), c.want)
 		})
 	}
 }
 
 func TestTLSFileRequiresFilesDir(t *testing.T) {
-	wantError(t, Rules{}.Check(uris(t, "amqps://a?cacertfile=/ca.pem")[0]), "set links.files_dir")
+	wantError(t, Rules{}.Check(mustParseURIs(t, "amqps://a?cacertfile=/ca.pem")[0]), "set links.files_dir")
 }
 
 func TestParseHostsRejectsInvalid(t *testing.T) {

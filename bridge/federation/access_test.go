@@ -14,14 +14,14 @@ import (
 func addPolicymaker(c *linktest.Cluster, name, queues string) *linktest.Cluster {
 	c.Do(http.MethodPut, "/api/users/"+name, object{"password": name, "tags": "policymaker"}, nil)
 	c.Do(http.MethodPut, "/api/permissions/%2F/"+name, object{"configure": queues, "write": "amq.default", "read": queues}, nil)
-	as := *c
-	as.User = name
-	return &as
+	userClient := *c
+	userClient.User = name
+	return &userClient
 }
 
 func TestUpstreamDoesNotInheritSetPermissions(t *testing.T) {
-	linktest.Run(t, []int{1}, func(t *testing.T, all []*linktest.Cluster) {
-		c := all[0]
+	linktest.Run(t, []int{1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c := clusters[0]
 		bob, eve := addPolicymaker(c, "bob", ".*"), addPolicymaker(c, "eve", "^q$")
 		c.DeclareQueue("q", nil)
 		c.DeclareQueue("payroll", nil)
@@ -41,8 +41,8 @@ func TestUpstreamDoesNotInheritSetPermissions(t *testing.T) {
 }
 
 func TestLinkNotInheritedByRecreatedUser(t *testing.T) {
-	linktest.Run(t, []int{1}, func(t *testing.T, all []*linktest.Cluster) {
-		c := all[0]
+	linktest.Run(t, []int{1}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c := clusters[0]
 		c.DeclareQueue("q", nil)
 		c.DeclareQueue("payroll", nil)
 		c.Publish("", "payroll", "secret")

@@ -15,7 +15,7 @@ import (
 func TestRedeliveryWithDifferentBCCDeduplicated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		down.DeclareQueue("audit", nil)
 		down.Bind("audit", "blind", "x")
 		federate(down, up, object{})
@@ -40,7 +40,7 @@ func TestBlockedLinkKeepsBCCAcrossRebind(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 10
 		up, down := c[0], c[1]
-		subscribe(down, "to.*")
+		bindOutQueue(down, "to.*")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
@@ -55,7 +55,7 @@ func TestBlockedLinkKeepsBCCAcrossRebind(t *testing.T) {
 		<-time.After(2 * time.Second)
 		down.Bind("out", "to.secret", "x")
 		down.With(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "to.*", "x", nil) })
-		awaitRelayed(up, "to.secret")
+		awaitRelayBindings(up, "to.secret")
 		down.Do(http.MethodDelete, "/api/policies/%2F/full", nil, nil)
 		expectEachOnce(t, down, count)
 	})

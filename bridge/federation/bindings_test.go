@@ -61,10 +61,10 @@ func TestBindingPropagationHops(t *testing.T) {
 		{[]any{entry("far", 9), entry("up", 9)}, 0},
 		{[]any{"malformed"}, 0},
 	} {
-		args, travels := newBindings().upstreamArgs(&meta.Binding{Args: mq.Table{{Key: "colour", Value: "red"}, {Key: boundFrom, Value: c.path}}})
-		own := fmt.Sprintf("[{cluster-name down} {vhost shop} {exchange shop:x B} {hops %d}]", c.hops)
-		want := fmt.Sprint(mq.Table{{Key: "colour", Value: "red"}, {Key: boundFrom, Value: append([]any{own}, c.path...)}})
-		if travels != (c.hops > 0) || travels && fmt.Sprint(args) != want {
+		args, propagates := newBindings().upstreamArgs(&meta.Binding{Args: mq.Table{{Key: "colour", Value: "red"}, {Key: boundFrom, Value: c.path}}})
+		localEntry := fmt.Sprintf("[{cluster-name down} {vhost shop} {exchange shop:x B} {hops %d}]", c.hops)
+		want := fmt.Sprint(mq.Table{{Key: "colour", Value: "red"}, {Key: boundFrom, Value: append([]any{localEntry}, c.path...)}})
+		if propagates != (c.hops > 0) || propagates && fmt.Sprint(args) != want {
 			t.Errorf("%v: got %v, want %d hops", c.path, args, c.hops)
 		}
 	}

@@ -24,8 +24,8 @@ const (
 	messageBytes    = 256 << 10
 )
 
-// backlog returns distinct messages.
-func backlog() (bodies []string) {
+// backlogBodies returns distinct messages.
+func backlogBodies() (bodies []string) {
 	for _, number := range linktest.Numbered(backlogMessages) {
 		bodies = append(bodies, number+strings.Repeat(".", messageBytes))
 	}
@@ -51,7 +51,7 @@ func testLinksUnderAlarm(t *testing.T, address func(name string) (exchange, key 
 		cfg.Network = meteredNetwork{cfg.Network.(*network.Host), meter.bytes, meter.dials}
 	}
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
-		up, down, bodies := c[0], c[1], backlog()
+		up, down, bodies := c[0], c[1], backlogBodies()
 		receivers := map[string]func() []amqp091.Delivery{}
 		for i := range blockedLinks {
 			name := fmt.Sprint("f", i)

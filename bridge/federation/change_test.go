@@ -19,7 +19,7 @@ import (
 func TestUpstreamAddressChangeKeepsBacklog(t *testing.T) {
 	linktest.Run(t, []int{2, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		down.SetParameter("federation-upstream", "old", object{"uri": up.URIs()[0]})
 		down.SetParameter("federation-upstream", "new", object{"uri": up.URIs()[1]})
 		down.SetPolicy("federate", "^x$", "all", object{"federation-upstream": "old"})
@@ -35,13 +35,13 @@ func TestUpstreamAddressChangeKeepsBacklog(t *testing.T) {
 
 func TestUpstreamClusterChangeDeletesQueue(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		former, next, down := c[0], c[1], c[2]
-		subscribe(down, "k")
-		federate(down, former, object{})
+		oldUpstream, newUpstream, down := c[0], c[1], c[2]
+		bindOutQueue(down, "k")
+		federate(down, oldUpstream, object{})
 		down.AwaitFederation(1)
-		down.SetParameter("federation-upstream", "next", object{"uri": next.URIs()})
+		down.SetParameter("federation-upstream", "next", object{"uri": newUpstream.URIs()})
 		down.ClearParameter("federation-upstream", "up")
-		former.AwaitReady("federation: x -> "+clusterName(down), -1)
+		oldUpstream.AwaitReady("federation: x -> "+clusterName(down), -1)
 	})
 }
 
@@ -49,7 +49,7 @@ func TestUpstreamClusterChangeDeletesQueue(t *testing.T) {
 func TestTwoLinksToSameUpstreamLoseNothing(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		down.Impair(up.Cluster, network.Impairment{Latency: 50 * time.Millisecond})
@@ -75,7 +75,7 @@ func TestTwoLinksToSameUpstreamLoseNothing(t *testing.T) {
 func TestLinkRunsAfterQueueArgumentsChange(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		federate(down, up, object{"expires": 3600000, "message-ttl": 3600000, "queue-type": "quorum"})
@@ -89,7 +89,7 @@ func TestLinkRunsAfterQueueArgumentsChange(t *testing.T) {
 // upstream's link starts without saved state.
 func TestRenamedUpstreamKeepsCompleteRelay(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		const key, refused = "a.longer.key", "#.#.#"
+		const key, invalidKey = "a.longer.key", "#.#.#"
 		up, down := c[0], c[1]
 		up.DeclareExchange("x", "topic")
 		down.DeclareExchange("x", "direct")
@@ -97,7 +97,7 @@ func TestRenamedUpstreamKeepsCompleteRelay(t *testing.T) {
 		down.Bind("out", key, "x")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
-		down.Bind("out", refused, "x")
+		down.Bind("out", invalidKey, "x")
 		<-time.After(2 * time.Second)
 		down.SetParameter("federation-upstream", "renamed", object{"uri": up.URIs()})
 		down.ClearParameter("federation-upstream", "up")
@@ -124,17 +124,17 @@ func (n slowNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 
 // A new link is defined, and starts to run, while the removal of the former link is still connecting.
 func TestSlowRemovalKeepsSuccessorQueue(t *testing.T) {
-	var slow atomic.Value
-	configure := func(_ int, cfg *node.Config) { cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slow} }
+	var slowAddress atomic.Value
+	configure := func(_ int, cfg *node.Config) { cfg.Network = slowNetwork{cfg.Network.(*network.Host), &slowAddress} }
 	linktest.RunWith(t, []int{2, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		down.SetParameter("federation-upstream", "old", object{"uri": up.URIs()[0]})
 		down.SetParameter("federation-upstream", "new", object{"uri": up.URIs()[1]})
 		down.SetPolicy("old", "^x$", "all", object{"federation-upstream": "old"})
 		down.AwaitFederation(1)
 		down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
-		slow.Store(cluster.AMQPAddress(up.Node(0)))
+		slowAddress.Store(cluster.AMQPAddress(up.Node(0)))
 		down.Do(http.MethodDelete, "/api/policies/%2F/old", nil, nil)
 		<-time.After(time.Second)
 		down.SetPolicy("new", "^x$", "all", object{"federation-upstream": "new"})

@@ -27,8 +27,8 @@ func federate(down, up *linktest.Cluster, settings object) {
 	down.SetPolicy("federate", "^[xq]$", "all", object{"federation-upstream-set": "all"})
 }
 
-// subscribe binds the queue "out" to the topic exchange x.
-func subscribe(c *linktest.Cluster, key string) {
+// bindOutQueue binds the queue "out" to the topic exchange x.
+func bindOutQueue(c *linktest.Cluster, key string) {
 	c.DeclareExchange("x", "topic")
 	c.DeclareQueue("out", nil)
 	c.Bind("out", key, "x")
@@ -40,8 +40,8 @@ func clusterName(c *linktest.Cluster) string {
 	return conn.Properties["cluster_name"].(string)
 }
 
-// awaitRelayed waits until the keys of the bindings from x to relays are the given ones.
-func awaitRelayed(c *linktest.Cluster, want ...string) {
+// awaitRelayBindings waits until the keys of the bindings from x to relays are the given ones.
+func awaitRelayBindings(c *linktest.Cluster, want ...string) {
 	c.Await(fmt.Sprintf("the bindings %q", want), func() bool {
 		var bindings []object
 		c.Do(http.MethodGet, "/api/exchanges/%2F/x/bindings/source", nil, &bindings)
@@ -61,7 +61,7 @@ func hasExchange(c *linktest.Cluster, name string) bool {
 	return status == http.StatusOK
 }
 
-func hops(d amqp091.Delivery) []any {
+func receivedFrom(d amqp091.Delivery) []any {
 	entries, _ := d.Headers["x-received-from"].([]any)
 	return entries
 }
@@ -70,12 +70,12 @@ func TestExchangeLinkLifecycle(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		queue := "federation: x -> " + clusterName(down)
-		subscribe(down, "a")
+		bindOutQueue(down, "a")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		down.Bind("out", "b", "x")
 		down.With(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "a", "x", nil) })
-		awaitRelayed(up, "b")
+		awaitRelayBindings(up, "b")
 
 		up.Publish("x", "a", "unwanted")
 		up.With(func(ch *amqp091.Channel) error {
@@ -83,13 +83,13 @@ func TestExchangeLinkLifecycle(t *testing.T) {
 		})
 		got := down.Drain("out", 1)
 		want := []any{amqp091.Table{"uri": strings.Replace(up.URIs()[0], "guest:guest@", "", 1), "exchange": "x", "redelivered": false, "cluster-name": clusterName(up), "vhost": "/"}}
-		if d := got[0]; len(got) != 1 || d.Exchange != "x" || d.RoutingKey != "b" || d.UserId != "" || fmt.Sprint(hops(d)) != fmt.Sprint(want) {
+		if d := got[0]; len(got) != 1 || d.Exchange != "x" || d.RoutingKey != "b" || d.UserId != "" || fmt.Sprint(receivedFrom(d)) != fmt.Sprint(want) {
 			t.Errorf("got %+v, want one message from %v", got, want)
 		}
 
 		up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
 		up.DeclareExchange("x", "topic")
-		awaitRelayed(up, "b")
+		awaitRelayBindings(up, "b")
 
 		down.Do(http.MethodDelete, "/api/policies/%2F/federate", nil, nil)
 		up.Await("the link's resources to be deleted", func() bool {
@@ -101,7 +101,7 @@ func TestExchangeLinkLifecycle(t *testing.T) {
 func TestUpstreamRenameKeepsBacklog(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "#")
+		bindOutQueue(down, "#")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		down.SetPolicy("federate", "^x$", "all", object{"federation-upstream": "up"})
@@ -118,36 +118,36 @@ func TestUpstreamRenameKeepsBacklog(t *testing.T) {
 // All three clusters have the default name, and max-hops would let a message travel around the ring twice.
 func TestRingDeliversOncePerCluster(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		connect := func(maxHops int, relayed ...[]string) {
+		federateRing := func(maxHops int, relayKeys ...[]string) {
 			for i := range c {
 				federate(c[i], c[(i+2)%3], object{"max-hops": maxHops})
 			}
 			<-time.After(10 * time.Second)
 			for i := range c {
-				awaitRelayed(c[i], relayed[i]...)
+				awaitRelayBindings(c[i], relayKeys[i]...)
 			}
 		}
-		expect := func(counts ...int) {
+		expectCounts := func(counts ...int) {
 			t.Helper()
 			<-time.After(5 * time.Second)
 			for i, want := range counts {
-				if got := c[i].Drain("out", want); len(got) != want || want > 0 && len(hops(got[0])) != i {
+				if got := c[i].Drain("out", want); len(got) != want || want > 0 && len(receivedFrom(got[0])) != i {
 					t.Errorf("cluster %d has %+v, want %d messages", i, got, want)
 				}
 			}
 		}
-		subscribe(c[0], "#")
-		subscribe(c[1], "*")
-		subscribe(c[2], "far.#")
-		connect(5, []string{"*", "far.#"}, []string{"#", "far.#"}, []string{"#", "*"})
+		bindOutQueue(c[0], "#")
+		bindOutQueue(c[1], "*")
+		bindOutQueue(c[2], "far.#")
+		federateRing(5, []string{"*", "far.#"}, []string{"#", "far.#"}, []string{"#", "*"})
 		c[0].Publish("x", "far", "for all")
-		expect(1, 1, 1)
+		expectCounts(1, 1, 1)
 		c[0].Publish("x", "far.away", "passes the second cluster")
-		expect(1, 0, 1)
+		expectCounts(1, 0, 1)
 
-		connect(1, []string{"*"}, []string{"far.#"}, []string{"#"})
+		federateRing(1, []string{"*"}, []string{"far.#"}, []string{"#"})
 		c[0].Publish("x", "far", "one hop")
-		expect(1, 1, 0)
+		expectCounts(1, 1, 0)
 	})
 }
 
@@ -187,7 +187,7 @@ func TestExchangeLinkFailoverExactlyOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 3}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		queue := "federation: x -> " + clusterName(down)
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		count := publishWhile(t, up, 100*time.Millisecond, func() {
@@ -209,7 +209,7 @@ func TestExchangeLinkFailoverExactlyOnce(t *testing.T) {
 // The upstream refuses the first binding, so every run stops while its relay is incomplete.
 func TestOldRelayKeptUntilNewIsComplete(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
-		const key, refused = "a.longer.key", "#.#.#"
+		const key, invalidKey = "a.longer.key", "#.#.#"
 		up, down := c[0], c[1]
 		up.DeclareExchange("x", "topic")
 		down.DeclareExchange("x", "direct")
@@ -217,15 +217,15 @@ func TestOldRelayKeptUntilNewIsComplete(t *testing.T) {
 		down.Bind("out", key, "x")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
-		down.Bind("out", refused, "x")
+		down.Bind("out", invalidKey, "x")
 		down.AwaitFederation(0)
 		for range 10 {
 			<-time.After(time.Second)
 			up.Publish("x", key, "m")
 		}
-		down.With(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", refused, "x", nil) })
+		down.With(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", invalidKey, "x", nil) })
 		expectEachOnce(t, down, 10)
-		awaitRelayed(up, key)
+		awaitRelayBindings(up, key)
 	})
 }
 

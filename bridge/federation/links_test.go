@@ -35,11 +35,11 @@ func (m *metadata) apply(ops ...meta.Op) {
 	}
 }
 
-func parameter(component, name, value, user string) meta.Op {
+func setParameterOp(component, name, value, user string) meta.Op {
 	return meta.ParameterSet{Parameter: meta.Parameter{VHost: "shop", Component: component, Name: name, Value: value, User: user}}
 }
 
-func policy(pattern, key, value string) meta.Op {
+func setPolicyOp(pattern, key, value string) meta.Op {
 	return meta.PolicySet{Policy: meta.Policy{VHost: "shop", Name: "p", Pattern: pattern, ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: key, Value: value}}}}
 }
 
@@ -93,8 +93,8 @@ func TestCheckListsLocalVHosts(t *testing.T) {
 
 func TestPoliciesSelectUpstreams(t *testing.T) {
 	m := newMetadata(t, declareExchange("x"),
-		parameter(UpstreamComponent, "east", `{"uri": "amqp://e"}`, ""), parameter(UpstreamComponent, "west", `{"uri": "amqp://w"}`, "ann"),
-		parameter(SetComponent, "some", `[{"upstream": "east"}, {"upstream": "east"}, {"upstream": "east", "exchange": "y"}, {"upstream": "gone"}]`, "bob"))
+		setParameterOp(UpstreamComponent, "east", `{"uri": "amqp://e"}`, ""), setParameterOp(UpstreamComponent, "west", `{"uri": "amqp://w"}`, "ann"),
+		setParameterOp(SetComponent, "some", `[{"upstream": "east"}, {"upstream": "east"}, {"upstream": "east", "exchange": "y"}, {"upstream": "gone"}]`, "bob"))
 	for _, c := range [][3]string{
 		{"federation-upstream", "west", "west x ann;"},
 		{"federation-upstream", "gone", ""},
@@ -103,7 +103,7 @@ func TestPoliciesSelectUpstreams(t *testing.T) {
 		{"federation-upstream-set", "gone", ""},
 		{"federation-upstream-pattern", "^e", "east x ;"},
 	} {
-		m.apply(policy("^x$", c[0], c[1]))
+		m.apply(setPolicyOp("^x$", c[0], c[1]))
 		got := ""
 		for _, l := range Links(m.View) {
 			got += fmt.Sprintf("%s %s %s;", l.Fields["upstream"], l.Fields["upstream_exchange"], l.User)
@@ -117,8 +117,8 @@ func TestPoliciesSelectUpstreams(t *testing.T) {
 func TestInternalObjectsAreNotFederated(t *testing.T) {
 	m := newMetadata(t, declareExchange("x"), meta.ExchangeDeclare{VHost: "shop", Name: "relay", Type: "fanout", Internal: true},
 		declareQueue("q"), declareQueue("amq.gen-1"), declareQueue("federation: x -> c", internalPurpose),
-		parameter(UpstreamComponent, "u", `{"uri": "amqp://u:s3cret@h", "reconnect-delay": 0, "resource-cleanup-mode": "never"}`, ""),
-		policy(`^(?!amq\.[^g])`, "federation-upstream", "u"))
+		setParameterOp(UpstreamComponent, "u", `{"uri": "amqp://u:s3cret@h", "reconnect-delay": 0, "resource-cleanup-mode": "never"}`, ""),
+		setPolicyOp(`^(?!amq\.[^g])`, "federation-upstream", "u"))
 	var names []string
 	for _, l := range Links(m.View) {
 		names = append(names, l.ID.Name)

@@ -17,7 +17,7 @@ import (
 
 var slowLink = network.Impairment{Latency: 50 * time.Millisecond}
 
-func loginAs(c *linktest.Cluster, login string) string {
+func uriWithLogin(c *linktest.Cluster, login string) string {
 	return strings.Replace(c.URIs()[0], "guest:guest", login, 1)
 }
 
@@ -26,7 +26,7 @@ func clearPolicy(c *linktest.Cluster, name string) {
 }
 
 func TestLinkRemovalKeepsBacklog(t *testing.T) {
-	for name, end := range map[string]func(up, down *linktest.Cluster){
+	for name, removeLink := range map[string]func(up, down *linktest.Cluster){
 		"upstream exchange changed": func(up, down *linktest.Cluster) { federate(down, up, object{"exchange": "y"}) },
 		"policy deleted":            func(_, down *linktest.Cluster) { clearPolicy(down, "federate") },
 		"upstream deleted": func(up, down *linktest.Cluster) {
@@ -37,13 +37,13 @@ func TestLinkRemovalKeepsBacklog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 				up, down := c[0], c[1]
-				subscribe(down, "k")
+				bindOutQueue(down, "k")
 				federate(down, up, object{})
 				down.AwaitFederation(1)
 				down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
 				up.Publish("x", "k", linktest.Numbered(10)...)
 				<-time.After(time.Second)
-				end(up, down)
+				removeLink(up, down)
 				<-time.After(20 * time.Second)
 				if left, arrived := up.Ready("federation: x -> "+clusterName(down)), down.Ready("out"); left+arrived != 10 {
 					t.Errorf("%d messages are left and %d arrived, want 10 in all", left, arrived)
@@ -58,7 +58,7 @@ func TestLinkRemovalKeepsBacklog(t *testing.T) {
 func TestRemovalUsesCurrentCleanupMode(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		repair := down.Cut(up)
@@ -113,7 +113,7 @@ func TestAutoDeleteUpstreamKeptWithoutConfigureAccess(t *testing.T) {
 		up.Publish("", "q", linktest.Numbered(30)...)
 		up.Do(http.MethodPut, "/api/users/link", object{"password": "p", "tags": ""}, nil)
 		up.Do(http.MethodPut, "/api/permissions/%2F/link", object{"configure": "", "write": "", "read": ".*"}, nil)
-		down.SetParameter("federation-upstream", "up", object{"uri": loginAs(up, "link:p"), "prefetch-count": 2})
+		down.SetParameter("federation-upstream", "up", object{"uri": uriWithLogin(up, "link:p"), "prefetch-count": 2})
 		down.SetPolicy("federate", "^q$", "all", object{"federation-upstream": "up"})
 		down.Impair(up.Cluster, slowLink)
 		deliveries := consume(t, down, 0)
@@ -183,7 +183,7 @@ func TestPausedLinkPreventsUpstreamExpiry(t *testing.T) {
 func TestBCCMatchForwarded(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "to.*")
+		bindOutQueue(down, "to.*")
 		federate(down, up, object{"resource-cleanup-mode": "never"})
 		down.AwaitFederation(1)
 		publish := func(key string) {
@@ -213,7 +213,7 @@ func TestHistoryExchangeNotReplayed(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		up.DeclareExchange("x", "x-recent-history")
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
 		up.Publish("x", "k", linktest.Numbered(3)...)
@@ -232,11 +232,11 @@ func TestRecreatedUpstreamExchangeRebound(t *testing.T) {
 				up, down := c[0], c[1]
 				keys := linktest.Numbered(120)
 				for _, key := range keys {
-					subscribe(down, key)
+					bindOutQueue(down, key)
 				}
 				up.Do(http.MethodPut, "/api/users/link", object{"password": "p", "tags": ""}, nil)
 				up.Do(http.MethodPut, "/api/permissions/%2F/link", object{"configure": ".*", "write": write, "read": ".*"}, nil)
-				down.SetParameter("federation-upstream", "up", object{"uri": loginAs(up, "link:p"), "bind-nowait": true})
+				down.SetParameter("federation-upstream", "up", object{"uri": uriWithLogin(up, "link:p"), "bind-nowait": true})
 				down.SetPolicy("federate", "^x$", "all", object{"federation-upstream": "up"})
 				down.AwaitFederation(1)
 				up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
@@ -260,28 +260,28 @@ func TestBindNowaitAvoidsRoundTrips(t *testing.T) {
 		const count = 100
 		up, down := c[0], c[1]
 		for _, key := range linktest.Numbered(count) {
-			subscribe(down, key)
+			bindOutQueue(down, key)
 		}
 		down.Impair(up.Cluster, slowLink)
-		begun := time.Now()
+		start := time.Now()
 		federate(down, up, object{"bind-nowait": true})
 		down.AwaitFederation(1)
-		if took := time.Since(begun); took > count*2*slowLink.Latency {
-			t.Errorf("the link started in %v", took)
+		if elapsed := time.Since(start); elapsed > count*2*slowLink.Latency {
+			t.Errorf("the link started in %v", elapsed)
 		}
 	})
 }
 
 // The message reaches x by its routing key, and matches the link's binding by a BCC key.
 func TestBCCMatchThroughExchangeBinding(t *testing.T) {
-	for name, meanwhile := range map[string]func(*amqp091.Channel) error{
+	for name, afterPublish := range map[string]func(*amqp091.Channel) error{
 		"route exists":  func(*amqp091.Channel) error { return nil },
 		"route deleted": func(ch *amqp091.Channel) error { return ch.ExchangeDelete("entry", false, false) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 				up, down := c[0], c[1]
-				subscribe(down, "to.*")
+				bindOutQueue(down, "to.*")
 				federate(down, up, object{})
 				down.AwaitFederation(1)
 				up.DeclareExchange("entry", "direct")
@@ -290,7 +290,7 @@ func TestBCCMatchThroughExchangeBinding(t *testing.T) {
 				up.With(func(ch *amqp091.Channel) error {
 					m := amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"to.secret"}}}
 					return errors.Join(ch.ExchangeBind("x", "k", "entry", false, nil),
-						ch.Tx(), ch.Publish("entry", "k", false, false, m), ch.TxCommit(), meanwhile(ch))
+						ch.Tx(), ch.Publish("entry", "k", false, false, m), ch.TxCommit(), afterPublish(ch))
 				})
 				repair()
 				expectEachOnce(t, down, 1)
@@ -303,7 +303,7 @@ func TestBacklogKeepsBCCAfterExchangeDeletion(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 20
 		up, down := c[0], c[1]
-		subscribe(down, "to.*")
+		bindOutQueue(down, "to.*")
 		federate(down, up, object{"prefetch-count": 2})
 		down.AwaitFederation(1)
 		down.Impair(up.Cluster, slowLink)
@@ -341,7 +341,7 @@ func TestAutoDeleteQueueCreatedDuringPauseSurvives(t *testing.T) {
 func TestRemovalWithMaximumQueueName(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "k")
+		bindOutQueue(down, "k")
 		suffix := " -> " + clusterName(down) + ":x"
 		remote := strings.Repeat("y", 253-len("federation: ")-len(suffix))
 		federate(down, up, object{"exchange": remote})
@@ -367,7 +367,7 @@ func publishBCC(c *linktest.Cluster, count int) {
 func TestLostBindingsDetectedDespiteNewBinding(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		subscribe(down, "to.*")
+		bindOutQueue(down, "to.*")
 		federate(down, up, object{"prefetch-count": 1})
 		down.AwaitFederation(1)
 		down.SetPolicy("full", "^out$", "queues", object{"max-length": 1, "overflow": "reject-publish"})
@@ -375,7 +375,7 @@ func TestLostBindingsDetectedDespiteNewBinding(t *testing.T) {
 		<-time.After(100 * time.Millisecond)
 		up.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
 		up.DeclareExchange("x", "topic")
-		subscribe(down, "new")
+		bindOutQueue(down, "new")
 		<-time.After(100 * time.Millisecond)
 		clearPolicy(down, "full")
 		expectEachOnce(t, down, 10)

@@ -55,7 +55,7 @@ func runBlocked(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
 		down.DeclareQueue("full", amqp091.Table{"x-max-length": 0, "x-overflow": "reject-publish"})
-		subscribe(down, "a")
+		bindOutQueue(down, "a")
 		down.Bind("full", "k", "x")
 		federate(down, up, object{})
 		down.AwaitFederation(1)
@@ -73,7 +73,7 @@ func TestBlockedLinkUpdatesBindingsWithoutReadAhead(t *testing.T) {
 		congest()
 		<-time.After(6 * time.Second) // includes a check of the sentinel
 		down.Bind("out", "b", "x")
-		awaitRelayed(up, "a", "b", "k")
+		awaitRelayBindings(up, "a", "b", "k")
 		if n := meter.bytes.Load() >> 20; n >= congestingMiB {
 			t.Errorf("the link has read %d MiB", n)
 		}
@@ -90,7 +90,7 @@ func TestBlockedLinkLimitsRedials(t *testing.T) {
 			<-time.After(50 * time.Millisecond)
 		}
 		down.Bind("out", "b", "x")
-		awaitRelayed(up, "a", "b", "k")
+		awaitRelayBindings(up, "a", "b", "k")
 		if n := meter.dials.Load() - before; n > 2 {
 			t.Errorf("the link has dialled %d times", n)
 		}

@@ -84,13 +84,13 @@ func TestMutuallyFederatedQueuesDoNotBounce(t *testing.T) {
 		c[1].Publish("", "q", linktest.Numbered(10)...)
 		<-time.After(5 * time.Second)
 		for _, d := range receive(t, deliveries, 10) {
-			if len(hops(d)) > 0 {
-				t.Fatalf("message %s was forwarded, hops: %v", d.Body, hops(d))
+			if len(receivedFrom(d)) > 0 {
+				t.Fatalf("message %s was forwarded, hops: %v", d.Body, receivedFrom(d))
 			}
 		}
 		c[0].Publish("", "q", linktest.Numbered(10)...)
 		for _, d := range receive(t, deliveries, 10) {
-			if h := hops(d); len(h) != 1 || h[0].(amqp091.Table)["visit-count"] != int64(1) {
+			if h := receivedFrom(d); len(h) != 1 || h[0].(amqp091.Table)["visit-count"] != int64(1) {
 				t.Fatalf("message %s was forwarded, hops: %v", d.Body, h)
 			}
 		}
@@ -147,20 +147,20 @@ func TestQueueLinkRecordsOriginalAddress(t *testing.T) {
 func TestShovelBufferNotFederated(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, down := c[0], c[1]
-		forward := func(c *linktest.Cluster, uri, state string) {
+		setShovel := func(c *linktest.Cluster, uri, state string) {
 			c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "x", "src-exchange-key": "#", "dest-uri": uri, "dest-queue": "out"})
 			c.AwaitShovel("s", state)
 		}
 		up.DeclareExchange("x", "topic")
 		down.DeclareExchange("x", "topic")
-		forward(up, "amqp:///missing", "terminated")
-		forward(down, "amqp://", "running")
+		setShovel(up, "amqp:///missing", "terminated")
+		setShovel(down, "amqp://", "running")
 		federate(down, up, object{})
 		down.SetPolicy("federate", `^(?!amq\.)`, "all", object{"federation-upstream-set": "all"})
-		awaitRelayed(up, "#")
+		awaitRelayBindings(up, "#")
 		up.Publish("x", "k", linktest.Numbered(10)...)
 		<-time.After(10 * time.Second)
-		forward(up, "amqp://", "running")
+		setShovel(up, "amqp://", "running")
 		<-time.After(10 * time.Second)
 		if a, b := up.Ready("out"), down.Ready("out"); a != 10 || b != 10 {
 			t.Errorf("of 10 messages, the upstream's shovel has forwarded %d, and the downstream's %d", a, b)

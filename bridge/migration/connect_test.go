@@ -16,7 +16,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 		queue      location
 		locator    string // the node that RabbitMQ chooses for a new queue
 		inUse      bool   // a ledger with a manifest is on that node
-		direct     bool
+		wantDirect bool
 		wantLedger bool
 	}{
 		{location{"classic", "a"}, "a", false, true, true},
@@ -57,8 +57,8 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 			}
 			return nil
 		})
-		if _, ledger := queues["ledger"]; err != nil || direct != c.direct || ledger != c.wantLedger {
-			t.Errorf("%+v: got direct %v, ledger %v, error %v", c, direct, ledger, err)
+		if _, hasLedger := queues["ledger"]; err != nil || direct != c.wantDirect || hasLedger != c.wantLedger {
+			t.Errorf("%+v: got direct %v, ledger %v, error %v", c, direct, hasLedger, err)
 		}
 	}
 }
@@ -66,11 +66,11 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 // failingAPI fails each request whose URL contains lost.
 type failingAPI struct {
 	fixedAPI
-	lost string
+	failPattern string
 }
 
 func (a failingAPI) RoundTrip(r *http.Request) (*http.Response, error) {
-	if strings.Contains(r.URL.String(), a.lost) {
+	if strings.Contains(r.URL.String(), a.failPattern) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	return a.fixedAPI.RoundTrip(r)
@@ -84,20 +84,20 @@ func TestLostRequestIsNotLeaderChange(t *testing.T) {
 		"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
 		status:            `[{"Term":3}]`,
 	}
-	leader := func(lost string) (uint64, error) {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: failingAPI{paths, lost}}}
+	fetchLeader := func(failPattern string) (uint64, error) {
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://a", "http://b"}}, &http.Client{Transport: failingAPI{paths, failPattern}}}
 		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		return h.Leader, err
 	}
-	before, _ := leader("//b")
-	if after, err := leader("//a"); err != nil || after != before {
+	before, _ := fetchLeader("//b")
+	if after, err := fetchLeader("//a"); err != nil || after != before {
 		t.Errorf("through the second node: got the leader %d and the error %v, want %d", after, err, before)
 	}
-	if after, err := leader(status); err == nil && after != before {
+	if after, err := fetchLeader(status); err == nil && after != before {
 		t.Errorf("a failed request changed the leader from %d to %d", before, after)
 	}
 	delete(paths, status)
-	if _, err := leader("//b"); err != nil {
+	if _, err := fetchLeader("//b"); err != nil {
 		t.Errorf("a version without the route, with one node down: %v", err)
 	}
 }
@@ -120,7 +120,7 @@ func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 // A proxy reports a lost connection to RabbitMQ as an HTTP error status.
 func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 	const path = "/api/queues/quorum/v/q/status"
-	leader := func(status int) (uint64, error) {
+	fetchLeader := func(status int) (uint64, error) {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 			"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
@@ -129,9 +129,9 @@ func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 		h, err := remote.health(t.Context(), product{"RabbitMQ", "4.3.6"}, objectKey{"v", "q"})
 		return h.Leader, err
 	}
-	before, _ := leader(http.StatusOK)
+	before, _ := fetchLeader(http.StatusOK)
 	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
-		if after, err := leader(status); err == nil && after != before {
+		if after, err := fetchLeader(status); err == nil && after != before {
 			t.Errorf("status %d changed the leader from %d to %d", status, before, after)
 		}
 	}
@@ -150,7 +150,7 @@ func TestHealthSkipsTermWhileNodeDown(t *testing.T) {
 // A session writes the leader value from its start into each manifest, even long after a stopped node has
 // returned.
 func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
-	leader := func(running string) uint64 {
+	fetchLeader := func(running string) uint64 {
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/queues/v/q":               `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 			"/api/nodes":                    `[{"running":true,"uptime":3600000},{"running":` + running + `,"uptime":3600000}]`,
@@ -162,7 +162,7 @@ func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 		}
 		return h.Leader
 	}
-	if before, after := leader("false"), leader("true"); before != after {
+	if before, after := fetchLeader("false"), fetchLeader("true"); before != after {
 		t.Errorf("the node's return changed the leader from %d to %d", before, after)
 	}
 }

@@ -30,10 +30,10 @@ func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 	n := &crashingNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	poll := func(source string) error {
-		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
+		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],"parameters":[{"vhost":"/","component":"shovel","name":"s",
 			"value":{"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"out",` + source + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
 		}
 		return err
 	}
@@ -54,7 +54,7 @@ type fullNode struct {
 
 func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
 	for _, op := range ops {
-		if _, is := op.(meta.VHostPut); is && !n.hasCapacity {
+		if _, ok := op.(meta.VHostPut); ok && !n.hasCapacity {
 			return 0, errors.New("too many vhosts")
 		}
 	}
@@ -64,15 +64,15 @@ func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error
 func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 	n := &fullNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
-	theirs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
+	remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
 		"value":{"src-uri":"amqp:///new","src-exchange":"amq.fanout","dest-uri":"amqp:///new","dest-queue":"out"}}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, n.hasCapacity = range []bool{false, true} {
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
-		if err != nil || (len(o.problems) == 0) != n.hasCapacity {
-			t.Fatalf("with capacity %v: problems %q, error %v", n.hasCapacity, o.problems, err)
+		result, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
+		if err != nil || (len(result.problems) == 0) != n.hasCapacity {
+			t.Fatalf("with capacity %v: problems %q, error %v", n.hasCapacity, result.problems, err)
 		}
 	}
 	if n.View().Parameter("new", shovel.Component, "s") == nil {
@@ -84,7 +84,7 @@ func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
 type policyRejectingNode struct{ *managementtest.Node }
 
 func (policyRejectingNode) CheckChange(op meta.Op) error {
-	if _, is := op.(meta.PolicySet); is {
+	if _, ok := op.(meta.PolicySet); ok {
 		return errors.New("unsupported")
 	}
 	return nil
@@ -92,8 +92,8 @@ func (policyRejectingNode) CheckChange(op meta.Op) error {
 
 func TestPollReportsMissingRoutes(t *testing.T) {
 	for _, c := range []struct {
-		section, problem string
-		incomplete       bool
+		section, wantProblem string
+		wantIncomplete       bool
 	}{
 		{`"exchanges":[{"vhost":"/","name":"x","type":"x-jms-topic"}]`, "exchange 'x'", false},
 		{`"bindings":[{"vhost":"/","source":"amq.fanout","destination":"q","destination_type":"queue"}]`, "'q' does not exist", false},
@@ -101,14 +101,14 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 	} {
 		n := policyRejectingNode{&managementtest.Node{}}
 		n.AllowLinks()
-		theirs, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
+		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],` + c.section + `}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
-		problems := strings.Join(o.problems, "\n")
-		if err != nil || !strings.Contains(problems, c.problem) || o.isIncomplete() != c.incomplete {
-			t.Errorf("%s: got %+v, error %v", c.section, o, err)
+		result, err := (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
+		problems := strings.Join(result.problems, "\n")
+		if err != nil || !strings.Contains(problems, c.wantProblem) || result.isIncomplete() != c.wantIncomplete {
+			t.Errorf("%s: got %+v, error %v", c.section, result, err)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 // stoppingNode, if stops is set, rejects all changes after the next policy change.
 type stoppingNode struct {
 	*managementtest.Node
-	stops, stopped bool
+	stopAfterPolicy, stopped bool
 }
 
 func (n *stoppingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
@@ -124,8 +124,8 @@ func (n *stoppingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, e
 		return 0, errors.New("crashed")
 	}
 	for _, op := range ops {
-		if _, is := op.(meta.PolicySet); is {
-			n.stopped = n.stops
+		if _, ok := op.(meta.PolicySet); ok {
+			n.stopped = n.stopAfterPolicy
 		}
 	}
 	return n.Node.AdministerAll(ctx, ops)
@@ -135,12 +135,12 @@ func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
 	n := &stoppingNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	for _, limit := range []string{"1000", "1", "1000"} {
-		n.stops, n.stopped = limit == "1", false
-		theirs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
+		n.stopAfterPolicy, n.stopped = limit == "1", false
+		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
 		if err == nil {
-			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, theirs.defs)
+			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
 		}
-		if n.stopped != n.stops || err != nil && !n.stops {
+		if n.stopped != n.stopAfterPolicy || err != nil && !n.stopAfterPolicy {
 			t.Fatalf("the import of the limit %s: error %v", limit, err)
 		}
 	}

@@ -26,10 +26,10 @@ func (a fixedAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
-	const keyed = `,"x-dead-letter-routing-key":"a.b"`
+	const withRoutingKey = `,"x-dead-letter-routing-key":"a.b"`
 	for _, c := range []struct {
-		kind, args, key, conditions, to string
-		drains                          bool
+		exchangeType, args, bindingKey, bindingArgs, destination string
+		wantConsumable                                           bool
 	}{
 		{"fanout", ``, "", ``, "queue dead", true},
 		{"fanout", ``, "", ``, "queue orders", false},
@@ -52,11 +52,11 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 		{"fanout", ``, "", ``, "exchange bound", true},
 		{"fanout", ``, "", ``, "exchange unbound", false},
 		{"fanout", ``, "", ``, "exchange dlx", false},
-		{"direct", keyed, "a.b", ``, "queue dead", true},
-		{"direct", keyed, "a.c", ``, "queue dead", false},
+		{"direct", withRoutingKey, "a.b", ``, "queue dead", true},
+		{"direct", withRoutingKey, "a.c", ``, "queue dead", false},
 		{"direct", ``, "orders", ``, "queue dead", false},
-		{"topic", keyed, "*.b", ``, "queue dead", true},
-		{"topic", keyed, "*", ``, "queue dead", false},
+		{"topic", withRoutingKey, "*.b", ``, "queue dead", true},
+		{"topic", withRoutingKey, "*", ``, "queue dead", false},
 		{"topic", ``, "#", ``, "queue dead", true},
 		{"topic", ``, "a.#", ``, "queue dead", false},
 		{"headers", ``, "", `"x-match":"all"`, "queue dead", true},
@@ -64,7 +64,7 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 		{"headers", ``, "", `"colour":"red"`, "queue dead", false},
 		{"x-local-random", ``, "", ``, "queue dead", false},
 	} {
-		toKind, to, _ := strings.Cut(c.to, " ")
+		toKind, to, _ := strings.Cut(c.destination, " ")
 		orders := `{"vhost":"v","name":"orders","type":"quorum","durable":true,"arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
 		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
 			"/api/queues/v/orders":     orders,
@@ -89,9 +89,9 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 			"/api/operator-policies/v": `[]`,
 			"/api/policies/v": `[{"vhost":"v","name":"a","pattern":"capped|tied","definition":{"max-length":1}},
 				{"vhost":"v","name":"b","pattern":"tied","definition":{"queue-version":2}}]`,
-			"/api/exchanges/v/dlx": `{"type":"` + c.kind + `"}`,
+			"/api/exchanges/v/dlx": `{"type":"` + c.exchangeType + `"}`,
 			"/api/exchanges/v/dlx/bindings/source": fmt.Sprintf(`[{"destination_type":%q,"destination":%q,"routing_key":%q,"arguments":{%s}}]`,
-				toKind, to, c.key, c.conditions),
+				toKind, to, c.bindingKey, c.bindingArgs),
 			"/api/exchanges/v/bound":                   `{"type":"fanout"}`,
 			"/api/exchanges/v/bound/bindings/source":   `[{"destination_type":"queue","destination":"dead"}]`,
 			"/api/exchanges/v/unbound":                 `{"type":"fanout"}`,
@@ -103,14 +103,14 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 		}
 		p := product{"RabbitMQ", "4.3.6"}
 		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
-		if err != nil || (rules.ConsumeObstacle == nil) != c.drains {
+		if err != nil || (rules.ConsumeObstacle == nil) != c.wantConsumable {
 			t.Errorf("%+v: got the obstacle %v and the error %v", c, rules.ConsumeObstacle, err)
 		}
 	}
 }
 
 func TestRouteComparisonNormalizesArguments(t *testing.T) {
-	with := func(arguments string) routing {
+	routingWith := func(arguments string) routing {
 		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
 			"queues":[{"vhost":"v","name":"q","arguments":{"x-dead-letter-exchange":"amq.match"}}],
 			"bindings":[{"vhost":"v","source":"amq.match","destination":"q","destination_type":"queue","arguments":` + arguments + `}]}`))
@@ -120,14 +120,14 @@ func TestRouteComparisonNormalizesArguments(t *testing.T) {
 		return inv.routing()
 	}
 	for pair, want := range map[[2]string]int{{`{"n":1.0e3}`, `{"n":1000.0}`}: 0, {`[]`, `{}`}: 0, {`{"n":1}`, `{"n":2}`}: 1} {
-		if got := with(pair[0]).atRiskQueues(with(pair[1])); len(got) != want {
+		if got := routingWith(pair[0]).atRiskQueues(routingWith(pair[1])); len(got) != want {
 			t.Errorf("%s: got %v", pair, got)
 		}
 	}
 }
 
 func TestRouteComparisonIgnoresRelayLetter(t *testing.T) {
-	with := func(letter string) routing {
+	routingWith := func(letter string) routing {
 		const queue = "federation: amq.fanout -> west"
 		inv, err := parseDefinitions([]byte(`{"vhosts":[{"name":"v"}],
 			"queues":[{"vhost":"v","name":"q","arguments":{"x-dead-letter-exchange":"amq.fanout"}},{"vhost":"v","name":"` + queue + `"}],
@@ -138,13 +138,13 @@ func TestRouteComparisonIgnoresRelayLetter(t *testing.T) {
 		}
 		return inv.routing()
 	}
-	if got := with(" B").atRiskQueues(with(" A")); len(got) != 0 {
+	if got := routingWith(" B").atRiskQueues(routingWith(" A")); len(got) != 0 {
 		t.Errorf("got %v", got)
 	}
 }
 
 func TestShovelNotRunLocallyIsMissingRoute(t *testing.T) {
-	with := func(product, settings, boundQueue string) routing {
+	routingWith := func(product, settings, boundQueue string) routing {
 		var shovel, binding string
 		if settings != "" {
 			shovel = `{"vhost":"/","component":"shovel","name":"s","value":{"src-exchange":"amq.fanout","dest-uri":"amqp://west",` + settings + `}}`
@@ -164,16 +164,16 @@ func TestShovelNotRunLocallyIsMissingRoute(t *testing.T) {
 	const amqp10 = local + `,"dest-protocol":"amqp10"`
 	for name, c := range map[string]struct {
 		rabbitMQ, warren routing
-		atRisk           int
+		wantAtRisk       int
 	}{
-		"runs on both":         {with("RabbitMQ", local, "amq.gen-1"), with("Warren", local, shovel.BufferName("", "/", "s")), 0},
-		"reads another broker": {with("RabbitMQ", host, ""), with("Warren", "", ""), 0},
-		"names its own host":   {with("RabbitMQ", host, "amq.gen-1"), with("Warren", "", ""), 1},
-		"local protocol":       {with("RabbitMQ", host+`,"src-protocol":"local"`, "local.shovel.src.exchange.s"), with("Warren", "", ""), 1},
-		"deletes itself":       {with("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), with("Warren", "", ""), 1},
-		"AMQP 1.0":             {with("RabbitMQ", amqp10, "amq.gen-1"), with("Warren", amqp10, ""), 1},
+		"runs on both":         {routingWith("RabbitMQ", local, "amq.gen-1"), routingWith("Warren", local, shovel.BufferName("", "/", "s")), 0},
+		"reads another broker": {routingWith("RabbitMQ", host, ""), routingWith("Warren", "", ""), 0},
+		"names its own host":   {routingWith("RabbitMQ", host, "amq.gen-1"), routingWith("Warren", "", ""), 1},
+		"local protocol":       {routingWith("RabbitMQ", host+`,"src-protocol":"local"`, "local.shovel.src.exchange.s"), routingWith("Warren", "", ""), 1},
+		"deletes itself":       {routingWith("RabbitMQ", local+`,"src-delete-after":9`, "amq.gen-1"), routingWith("Warren", "", ""), 1},
+		"AMQP 1.0":             {routingWith("RabbitMQ", amqp10, "amq.gen-1"), routingWith("Warren", amqp10, ""), 1},
 	} {
-		if got := c.rabbitMQ.atRiskQueues(c.warren); len(got) != c.atRisk {
+		if got := c.rabbitMQ.atRiskQueues(c.warren); len(got) != c.wantAtRisk {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

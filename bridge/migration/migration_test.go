@@ -20,52 +20,52 @@ const password = "s3cr3t/@#word"
 
 func TestMain(m *testing.M) { linktest.Main(m) }
 
-// pair is a migration between two simulated clusters. old stands in for RabbitMQ, and new runs the migration.
-type pair struct {
-	t        *testing.T
-	old, new *linktest.Cluster
-	source   api.MigrationSource
+// brokerPair is a migration between two simulated clusters. old stands in for RabbitMQ, and new runs the migration.
+type brokerPair struct {
+	t              *testing.T
+	rabbit, warren *linktest.Cluster
+	source         api.MigrationSource
 }
 
-func newPair(t *testing.T, c []*linktest.Cluster) pair {
-	p := pair{t, c[0], c[1], api.MigrationSource{URLs: []string{c[0].URL()}, User: "mover", Password: password}}
-	p.old.Do(http.MethodPut, "/api/users/mover", linktest.Object{"password": password, "tags": "administrator"}, nil)
-	p.permit(".*")
-	p.old.DeclareQueue("orders", nil)
+func newBrokerPair(t *testing.T, c []*linktest.Cluster) brokerPair {
+	p := brokerPair{t, c[0], c[1], api.MigrationSource{URLs: []string{c[0].URL()}, User: "mover", Password: password}}
+	p.rabbit.Do(http.MethodPut, "/api/users/mover", linktest.Object{"password": password, "tags": "administrator"}, nil)
+	p.setPermissions(".*")
+	p.rabbit.DeclareQueue("orders", nil)
 	return p
 }
 
-func run(t *testing.T, test func(pair)) {
-	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) { test(newPair(t, c)) })
+func withBrokers(t *testing.T, test func(brokerPair)) {
+	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) { test(newBrokerPair(t, c)) })
 }
 
-func (p pair) permit(pattern string) {
-	p.old.Do(http.MethodPut, "/api/permissions/%2F/mover", linktest.Object{"configure": pattern, "write": pattern, "read": pattern}, nil)
+func (p brokerPair) setPermissions(pattern string) {
+	p.rabbit.Do(http.MethodPut, "/api/permissions/%2F/mover", linktest.Object{"configure": pattern, "write": pattern, "read": pattern}, nil)
 }
 
-func (p pair) do(action string, body any) string {
+func (p brokerPair) migrate(action string, body any) string {
 	p.t.Helper()
 	var result api.MigrationResult
-	p.new.Do(http.MethodPost, api.MigrationPath+"/"+action, body, &result)
+	p.warren.Do(http.MethodPost, api.MigrationPath+"/"+action, body, &result)
 	return strings.Join(result.Notes, "\n")
 }
 
-func (p pair) expectRefusal(action string, body any, reason string) {
+func (p brokerPair) expectRefusal(action string, body any, reason string) {
 	p.t.Helper()
-	status, response := p.new.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
+	status, response := p.warren.Request(http.MethodPost, api.MigrationPath+"/"+action, body)
 	if status < 400 || !strings.Contains(string(response), reason) || strings.Contains(string(response), password[:6]) {
 		p.t.Fatalf("%s: status %d, %s; want a refusal with %q and without the password", action, status, response, reason)
 	}
 }
 
-func (p pair) status() (status api.MigrationStatus) {
-	p.new.Do(http.MethodGet, api.MigrationPath, nil, &status)
+func (p brokerPair) status() (status api.MigrationStatus) {
+	p.warren.Do(http.MethodGet, api.MigrationPath, nil, &status)
 	return status
 }
 
-func (p pair) awaitSide(queue, side string) {
+func (p brokerPair) awaitSide(queue, side string) {
 	p.t.Helper()
-	p.new.Await(queue+" on the side "+side, func() bool {
+	p.warren.Await(queue+" on the side "+side, func() bool {
 		return slices.ContainsFunc(p.status().Queues, func(q api.MigrationQueue) bool {
 			return q.Name == queue && q.Side == side && q.State == api.LinkRunning
 		})
@@ -77,7 +77,7 @@ func exists(c *linktest.Cluster, path string) bool {
 	return status == http.StatusOK
 }
 
-func (p pair) consume(c *linktest.Cluster, queue string) (*amqp.Connection, <-chan amqp.Delivery) {
+func (p brokerPair) consume(c *linktest.Cluster, queue string) (*amqp.Connection, <-chan amqp.Delivery) {
 	conn := c.Connect()
 	ch, err := conn.Channel()
 	if err != nil {
@@ -91,16 +91,16 @@ func (p pair) consume(c *linktest.Cluster, queue string) (*amqp.Connection, <-ch
 }
 
 func TestPlanReportsObstaclesWithoutChanges(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.Publish("", "orders", linktest.Numbered(5)...)
-		p.old.DeclareQueue("fragile", amqp.Table{"x-expires": 60_000})
-		p.old.Do(http.MethodPut, "/api/queues/%2F/passing", linktest.Object{"durable": true, "auto_delete": true}, nil)
-		p.permit("^orders$")
-		conn, _ := p.consume(p.old, "fragile")
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.Publish("", "orders", linktest.Numbered(5)...)
+		p.rabbit.DeclareQueue("fragile", amqp.Table{"x-expires": 60_000})
+		p.rabbit.Do(http.MethodPut, "/api/queues/%2F/passing", linktest.Object{"durable": true, "auto_delete": true}, nil)
+		p.setPermissions("^orders$")
+		conn, _ := p.consume(p.rabbit, "fragile")
 		defer conn.Close()
 		var plan api.MigrationPlan
-		p.new.Await("the backlog in the plan", func() bool {
-			p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		p.warren.Await("the backlog in the plan", func() bool {
+			p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 			return len(plan.Queues) == 2 && plan.Queues[1].Messages == 5
 		})
 		for _, want := range []string{"{true queue 'fragile'", "{false queue 'passing'", "{true the user 'mover' lacks permissions"} {
@@ -112,53 +112,53 @@ func TestPlanReportsObstaclesWithoutChanges(t *testing.T) {
 			t.Errorf("the plan lacks the disk space or the client: %+v", plan)
 		}
 		p.expectRefusal("start", p.source, "raise expires")
-		if exists(p.new, "/api/queues/%2F/orders") || exists(p.new, api.MigrationPath) {
+		if exists(p.warren, "/api/queues/%2F/orders") || exists(p.warren, api.MigrationPath) {
 			t.Error("the plan or the refused start changed the cluster")
 		}
 	})
 }
 
 func TestInvalidSourceRejected(t *testing.T) {
-	run(t, func(p pair) {
-		with := func(change func(*api.MigrationSource)) api.MigrationSource {
+	withBrokers(t, func(p brokerPair) {
+		sourceWith := func(change func(*api.MigrationSource)) api.MigrationSource {
 			source := p.source
 			change(&source)
 			return source
 		}
-		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.URLs = []string{"http://mover:" + password + "@host"} }), "urls:")
-		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.AMQP = []string{"amqp://mover:" + password + "@host"} }), "amqp:")
-		p.expectRefusal("plan", with(func(s *api.MigrationSource) { s.Password += "x" }), "check the password")
-		p.new.DeclareQueue("own", nil)
-		p.expectRefusal("start", api.MigrationSource{URLs: []string{p.new.URL()}, User: "guest", Password: "guest"}, "the source is this cluster")
+		p.expectRefusal("plan", sourceWith(func(s *api.MigrationSource) { s.URLs = []string{"http://mover:" + password + "@host"} }), "urls:")
+		p.expectRefusal("plan", sourceWith(func(s *api.MigrationSource) { s.AMQP = []string{"amqp://mover:" + password + "@host"} }), "amqp:")
+		p.expectRefusal("plan", sourceWith(func(s *api.MigrationSource) { s.Password += "x" }), "check the password")
+		p.warren.DeclareQueue("own", nil)
+		p.expectRefusal("start", api.MigrationSource{URLs: []string{p.warren.URL()}, User: "guest", Password: "guest"}, "the source is this cluster")
 	})
 }
 
 func TestManagementAPIRespectsAllowedHosts(t *testing.T) {
 	linktest.RunWith(t, []int{1, 1}, func(_ int, cfg *node.Config) { cfg.Links.AllowedHosts = dial.Hosts{} }, func(t *testing.T, c []*linktest.Cluster) {
-		p := newPair(t, c)
+		p := newBrokerPair(t, c)
 		p.expectRefusal("plan", p.source, "links.allowed_hosts")
 	})
 }
 
 func TestSideFollowsConsumersExceptAfterBack(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.DeclareExchange("shop", "fanout")
-		p.old.Bind("orders", "", "shop")
-		p.do("start", p.source)
-		p.new.Publish("shop", "first", "0")
-		p.old.AwaitReady("orders", 1)
-		p.old.Publish("shop", "second", "1")
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.DeclareExchange("shop", "fanout")
+		p.rabbit.Bind("orders", "", "shop")
+		p.migrate("start", p.source)
+		p.warren.Publish("shop", "first", "0")
+		p.rabbit.AwaitReady("orders", 1)
+		p.rabbit.Publish("shop", "second", "1")
 
-		conn, deliveries := p.consume(p.new, "orders")
+		conn, deliveries := p.consume(p.warren, "orders")
 		p.awaitSide("orders", api.SideWarren)
 		if first, second := <-deliveries, <-deliveries; first.RoutingKey != "first" || second.RoutingKey != "second" || second.Exchange != "shop" {
 			t.Errorf("got %+v and %+v", first, second)
 		}
 
-		p.new.DeclareQueue("later", nil)
-		p.new.Publish("", "later", "2")
-		p.do("back", api.MigrationSelection{})
-		p.old.AwaitReady("later", 1)
+		p.warren.DeclareQueue("later", nil)
+		p.warren.Publish("", "later", "2")
+		p.migrate("back", api.MigrationSelection{})
+		p.rabbit.AwaitReady("later", 1)
 		<-time.After(10 * time.Second)
 		if q := p.status().Queues[1]; q.Side != api.SideRabbitMQ || q.WarrenConsumers != 1 || q.RabbitMQConsumers != 0 {
 			t.Errorf("after back: %+v", q)
@@ -169,54 +169,54 @@ func TestSideFollowsConsumersExceptAfterBack(t *testing.T) {
 }
 
 func TestDefinitionsImportedOnceAcrossRestarts(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": ""}, nil)
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
-		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
-		for _, c := range []*linktest.Cluster{p.new, p.old} {
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": ""}, nil)
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
+		p.rabbit.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
+		for _, c := range []*linktest.Cluster{p.warren, p.rabbit} {
 			c.Kill(c.Node(0))()
 			<-time.After(10 * time.Second)
 		}
-		p.old.DeclareQueue("later", nil)
-		p.old.Publish("", "orders", "0")
+		p.rabbit.DeclareQueue("later", nil)
+		p.rabbit.Publish("", "orders", "0")
 		p.awaitSide("later", api.SideRabbitMQ)
-		p.new.AwaitReady("orders", 1)
-		if exists(p.new, "/api/users/leaver") {
+		p.warren.AwaitReady("orders", 1)
+		if exists(p.warren, "/api/users/leaver") {
 			t.Error("a deleted user was imported again")
 		}
-		p.new.Await("the status to report the problem", func() bool { return strings.Contains(fmt.Sprint(p.status().Problems), "user 'leaver'") })
+		p.warren.Await("the status to report the problem", func() bool { return strings.Contains(fmt.Sprint(p.status().Problems), "user 'leaver'") })
 	})
 }
 
 func TestFinishRequiresIdleSourceAndStartsShovels(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"})
-		p.old.AwaitShovel("s", "running")
-		p.old.Publish("", "orders", linktest.Numbered(3)...)
-		p.do("start", p.source)
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"})
+		p.rabbit.AwaitShovel("s", "running")
+		p.rabbit.Publish("", "orders", linktest.Numbered(3)...)
+		p.migrate("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
-		if paused := p.status().PausedLinks; len(paused) != 1 || len(p.new.Shovels()) > 0 {
-			t.Errorf("paused: %v, running: %v", paused, p.new.Shovels())
+		if paused := p.status().PausedLinks; len(paused) != 1 || len(p.warren.Shovels()) > 0 {
+			t.Errorf("paused: %v, running: %v", paused, p.warren.Shovels())
 		}
 		for _, path := range []string{api.MigrationPath, "/api/definitions", "/api/parameters", "/api/warren/links", "/api/warren/changes"} {
-			if status, text := p.new.Request(http.MethodGet, path, nil); status != http.StatusOK || strings.Contains(string(text), password[:6]) {
+			if status, text := p.warren.Request(http.MethodGet, path, nil); status != http.StatusOK || strings.Contains(string(text), password[:6]) {
 				t.Errorf("%s: status %d, %s", path, status, text)
 			}
 		}
-		p.old.ClearParameter("shovel", "s")
+		p.rabbit.ClearParameter("shovel", "s")
 		p.expectRefusal("finish", nil, "has 3 messages")
-		p.do("switch", api.MigrationSelection{})
-		p.new.AwaitReady("orders", 3)
-		conn := p.old.Connect()
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.AwaitReady("orders", 3)
+		conn := p.rabbit.Connect()
 		p.expectRefusal("finish", nil, "the client")
 		conn.Close()
 
-		p.do("finish", nil)
-		p.new.AwaitShovel("s", "running")
-		p.old.Await("the removal of the ledgers", func() bool {
-			_, text := p.old.Request(http.MethodGet, "/api/definitions", nil)
+		p.migrate("finish", nil)
+		p.warren.AwaitShovel("s", "running")
+		p.rabbit.Await("the removal of the ledgers", func() bool {
+			_, text := p.rabbit.Request(http.MethodGet, "/api/definitions", nil)
 			return !strings.Contains(string(text), "warren.migration.")
 		})
 		p.expectRefusal("finish", nil, "no migration is running")
@@ -224,19 +224,19 @@ func TestFinishRequiresIdleSourceAndStartsShovels(t *testing.T) {
 }
 
 func TestOnlyAbandonWorksWithoutSource(t *testing.T) {
-	run(t, func(p pair) {
-		p.do("start", p.source)
+	withBrokers(t, func(p brokerPair) {
+		p.migrate("start", p.source)
 		p.awaitSide("orders", api.SideRabbitMQ)
-		p.old.Kill(p.old.Node(0))
-		p.new.Publish("", "orders", "0")
+		p.rabbit.Kill(p.rabbit.Node(0))
+		p.warren.Publish("", "orders", "0")
 		p.expectRefusal("finish", nil, "/api/definitions")
 		if problems := p.status().Problems; len(problems) == 0 {
 			t.Error("the status reports no problem")
 		}
-		if notes := p.do("abandon", nil); !strings.Contains(notes, "could not stop in order") || exists(p.new, api.MigrationPath) {
+		if notes := p.migrate("abandon", nil); !strings.Contains(notes, "could not stop in order") || exists(p.warren, api.MigrationPath) {
 			t.Errorf("abandon: %s", notes)
 		}
-		p.new.AwaitReady("orders", 1)
+		p.warren.AwaitReady("orders", 1)
 	})
 }
 
@@ -253,73 +253,73 @@ func TestMigrationRequiresAdministrator(t *testing.T) {
 }
 
 func TestBackDoesNotRestoreDeletedDefinitions(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": "administrator"}, nil)
-		p.old.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
-		p.old.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 1})
-		p.old.DeclareQueue("drained", nil)
-		p.old.Bind("orders", "key", "amq.direct")
-		p.old.Bind("drained", "key", "amq.direct")
-		p.do("start", p.source)
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.Do(http.MethodPut, "/api/users/leaver", linktest.Object{"password": "x", "tags": "administrator"}, nil)
+		p.rabbit.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		p.rabbit.SetPolicy("short", "^orders$", "queues", linktest.Object{"max-length": 1})
+		p.rabbit.DeclareQueue("drained", nil)
+		p.rabbit.Bind("orders", "key", "amq.direct")
+		p.rabbit.Bind("drained", "key", "amq.direct")
+		p.migrate("start", p.source)
 		deleted := []string{"/api/users/leaver", "/api/policies/%2F/short", "/api/bindings/%2F/e/amq.direct/q/orders/key"}
 		for _, path := range append(deleted, "/api/queues/%2F/drained") {
-			p.old.Do(http.MethodDelete, path, nil, nil)
+			p.rabbit.Do(http.MethodDelete, path, nil, nil)
 		}
 		<-time.After(10 * time.Second)
 
-		p.do("back", api.MigrationSelection{})
+		p.migrate("back", api.MigrationSelection{})
 		for _, path := range deleted {
-			if exists(p.old, path) {
+			if exists(p.rabbit, path) {
 				t.Errorf("%s was restored", path)
 			}
 		}
-		if !exists(p.old, "/api/bindings/%2F/e/amq.direct/q/drained/key") {
+		if !exists(p.rabbit, "/api/bindings/%2F/e/amq.direct/q/drained/key") {
 			t.Error("a queue that this cluster still has was not restored with its binding")
 		}
 	})
 }
 
 func TestFinishWaitsForDelayedRetries(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": 60_000})
-		p.old.Publish("", "retried", "0")
-		p.old.With(func(ch *amqp.Channel) error {
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.DeclareQueue("retried", amqp.Table{"x-queue-type": "quorum", "x-delayed-retry-type": "all", "x-delayed-retry-min": 60_000})
+		p.rabbit.Publish("", "retried", "0")
+		p.rabbit.With(func(ch *amqp.Channel) error {
 			d, _, err := ch.Get("retried", false)
 			if err != nil {
 				return err
 			}
 			return d.Reject(true)
 		})
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
 		<-time.After(10 * time.Second)
 		p.expectRefusal("finish", nil, "1 message awaiting")
 		<-time.After(time.Minute)
-		p.new.AwaitReady("retried", 1)
-		p.do("finish", nil)
+		p.warren.AwaitReady("retried", 1)
+		p.migrate("finish", nil)
 	})
 }
 
 func TestStateVHostCannotBeDeleted(t *testing.T) {
-	run(t, func(p pair) {
-		p.do("start", p.source)
-		if status, text := p.new.Request(http.MethodDelete, "/api/vhosts/%2F", nil); status/100 != 4 || !strings.Contains(string(text), "warren migrate") {
+	withBrokers(t, func(p brokerPair) {
+		p.migrate("start", p.source)
+		if status, text := p.warren.Request(http.MethodDelete, "/api/vhosts/%2F", nil); status/100 != 4 || !strings.Contains(string(text), "warren migrate") {
 			t.Fatalf("status %d, %s; want a refusal", status, text)
 		}
-		p.do("abandon", nil)
-		p.new.Do(http.MethodDelete, "/api/vhosts/%2F", nil, nil)
+		p.migrate("abandon", nil)
+		p.warren.Do(http.MethodDelete, "/api/vhosts/%2F", nil, nil)
 	})
 }
 
 func TestPlanWarnsOfPoliciesOnLedger(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetPolicy("wide", ".*", "all", linktest.Object{"expires": 60_000})
-		p.old.SetPolicy("narrow", "^orders$", "queues", linktest.Object{"max-length": 5})
-		p.old.SetPolicy("quorum", ".*", "quorum_queues", linktest.Object{"max-length": 5})
-		p.old.SetPolicy("harmless", ".*", "queues", linktest.Object{"dead-letter-exchange": "x"})
-		p.old.Do(http.MethodPut, "/api/operator-policies/%2F/cap", linktest.Object{"pattern": "", "apply-to": "queues", "definition": linktest.Object{"max-length": 5}}, nil)
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetPolicy("wide", ".*", "all", linktest.Object{"expires": 60_000})
+		p.rabbit.SetPolicy("narrow", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.rabbit.SetPolicy("quorum", ".*", "quorum_queues", linktest.Object{"max-length": 5})
+		p.rabbit.SetPolicy("harmless", ".*", "queues", linktest.Object{"dead-letter-exchange": "x"})
+		p.rabbit.Do(http.MethodPut, "/api/operator-policies/%2F/cap", linktest.Object{"pattern": "", "apply-to": "queues", "definition": linktest.Object{"max-length": 5}}, nil)
 		var plan api.MigrationPlan
-		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 		for name, want := range map[string]bool{"wide": true, "cap": true, "narrow": false, "quorum": false, "harmless": false} {
 			if strings.Contains(fmt.Sprint(plan.Obstacles), "policy '"+name+"'") != want {
 				t.Errorf("a warning for the policy '%s': want %v, got %v", name, want, plan.Obstacles)
@@ -329,38 +329,38 @@ func TestPlanWarnsOfPoliciesOnLedger(t *testing.T) {
 }
 
 func TestBindingImportedAfterFailedQueueImport(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-queues"
-		p.do("start", p.source)
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
-		p.old.DeclareQueue("audit", nil)
-		p.old.Bind("audit", "", "amq.fanout")
-		p.new.Await("the status to report the failed import", func() bool { return len(p.status().Problems) > 0 })
-		p.new.Do(http.MethodDelete, limit, nil, nil)
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-queues"
+		p.migrate("start", p.source)
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 1}, nil)
+		p.rabbit.DeclareQueue("audit", nil)
+		p.rabbit.Bind("audit", "", "amq.fanout")
+		p.warren.Await("the status to report the failed import", func() bool { return len(p.status().Problems) > 0 })
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
 		p.awaitSide("audit", api.SideRabbitMQ)
-		p.new.Publish("amq.fanout", "", "routed")
-		p.old.AwaitReady("audit", 1)
+		p.warren.Publish("amq.fanout", "", "routed")
+		p.rabbit.AwaitReady("audit", 1)
 	})
 }
 
 func TestMessagesOverBudgetMoveBothWays(t *testing.T) {
-	run(t, func(p pair) {
-		watermark := func(fraction string) {
-			p.new.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_vm_memory_high_watermark", Args: []string{fraction}, VHost: "/"}, nil)
+	withBrokers(t, func(p brokerPair) {
+		setWatermark := func(fraction string) {
+			p.warren.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_vm_memory_high_watermark", Args: []string{fraction}, VHost: "/"}, nil)
 		}
 		bodies := []string{strings.Repeat("0123456", 600_000), "small", strings.Repeat("abc", 20_000)}
-		p.do("start", p.source)
-		p.old.Publish("", "orders", bodies...)
-		watermark("0") // gives the smallest budget, and blocks the link
-		p.do("switch", api.MigrationSelection{Queues: []string{"orders"}})
-		p.old.Await("the first delivery", func() bool { return p.old.Ready("orders") < len(bodies) })
+		p.migrate("start", p.source)
+		p.rabbit.Publish("", "orders", bodies...)
+		setWatermark("0") // gives the smallest budget, and blocks the link
+		p.migrate("switch", api.MigrationSelection{Queues: []string{"orders"}})
+		p.rabbit.Await("the first delivery", func() bool { return p.rabbit.Ready("orders") < len(bodies) })
 		<-time.After(time.Second)
-		watermark("1")
-		p.new.AwaitReady("orders", len(bodies))
+		setWatermark("1")
+		p.warren.AwaitReady("orders", len(bodies))
 
-		watermark("0")
-		p.do("back", api.MigrationSelection{})
-		if got := linktest.Bodies(p.old.Drain("orders", len(bodies))); !slices.Equal(got, bodies) {
+		setWatermark("0")
+		p.migrate("back", api.MigrationSelection{})
+		if got := linktest.Bodies(p.rabbit.Drain("orders", len(bodies))); !slices.Equal(got, bodies) {
 			t.Errorf("%d messages returned, and differ from those that left", len(got))
 		}
 	})

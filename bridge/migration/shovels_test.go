@@ -33,25 +33,25 @@ func deleteShovelQueues(c *linktest.Cluster) {
 func TestExchangeOrStreamShovelRunsOnBothBrokers(t *testing.T) {
 	for key, source := range map[string]string{"src-exchange": "amq.fanout", "src-queue": "events"} {
 		t.Run(key, func(t *testing.T) {
-			run(t, func(p pair) {
-				p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-				p.old.Bind("events", "", "amq.fanout")
-				p.old.SetParameter("shovel", "s", linktest.Object{
+			withBrokers(t, func(p brokerPair) {
+				p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.rabbit.Bind("events", "", "amq.fanout")
+				p.rabbit.SetParameter("shovel", "s", linktest.Object{
 					"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders", "reconnect-delay": 0,
 				})
-				p.old.AwaitShovel("s", "running")
-				deleteShovelQueues(p.old)
-				p.do("start", p.source)
-				p.do("switch", api.MigrationSelection{})
+				p.rabbit.AwaitShovel("s", "running")
+				deleteShovelQueues(p.rabbit)
+				p.migrate("start", p.source)
+				p.migrate("switch", api.MigrationSelection{})
 				p.awaitSide("orders", api.SideWarren)
 				<-time.After(time.Second)
-				p.new.Publish("amq.fanout", "", "during")
-				p.old.ClearParameter("shovel", "s")
+				p.warren.Publish("amq.fanout", "", "during")
+				p.rabbit.ClearParameter("shovel", "s")
 				<-time.After(10 * time.Second)
-				p.do("finish", nil)
-				p.new.AwaitShovel("s", "running")
-				p.new.Publish("amq.fanout", "", "after")
-				if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"during", "after"}) {
+				p.migrate("finish", nil)
+				p.warren.AwaitShovel("s", "running")
+				p.warren.Publish("amq.fanout", "", "after")
+				if got := linktest.Bodies(p.warren.Drain("orders", 2)); !slices.Equal(got, []string{"during", "after"}) {
 					t.Errorf("got %q", got)
 				}
 			})
@@ -60,65 +60,65 @@ func TestExchangeOrStreamShovelRunsOnBothBrokers(t *testing.T) {
 }
 
 func TestBackKeepsShovelBacklog(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		forwardTo := func(uri string) {
-			p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": uri, "dest-queue": "out"})
+			p.warren.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": uri, "dest-queue": "out"})
 		}
-		p.do("start", p.source)
+		p.migrate("start", p.source)
 		forwardTo("amqp:///missing")
-		p.new.AwaitShovel("s", "terminated")
-		p.new.Publish("amq.fanout", "", "backlog")
-		p.do("back", api.MigrationSelection{})
+		p.warren.AwaitShovel("s", "terminated")
+		p.warren.Publish("amq.fanout", "", "backlog")
+		p.migrate("back", api.MigrationSelection{})
 		<-time.After(10 * time.Second)
 		forwardTo("amqp://")
-		p.new.AwaitReady("out", 1)
+		p.warren.AwaitReady("out", 1)
 	})
 }
 
 func TestPausedShovelStartsWhenSourceIsStream(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", linktest.Object{
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
 		})
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.new.Await("the stream to be imported", func() bool { return exists(p.new, "/api/queues/%2F/events") })
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.warren.Await("the stream to be imported", func() bool { return exists(p.warren, "/api/queues/%2F/events") })
 		<-time.After(time.Second)
-		p.new.Publish("", "events", "during")
-		p.new.AwaitReady("orders", 1)
+		p.warren.Publish("", "events", "during")
+		p.warren.AwaitReady("orders", 1)
 	})
 }
 
 func TestShovelEditedToQueueIsPaused(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		readFrom := func(key, source string) {
-			p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders"})
+			p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders"})
 		}
 		readFrom("src-exchange", "amq.fanout")
-		p.old.AwaitShovel("s", "running")
-		deleteShovelQueues(p.old)
-		p.do("start", p.source)
-		p.new.AwaitShovel("s", "running")
-		p.old.DeclareQueue("in", nil)
-		p.old.Bind("in", "", "amq.fanout")
+		p.rabbit.AwaitShovel("s", "running")
+		deleteShovelQueues(p.rabbit)
+		p.migrate("start", p.source)
+		p.warren.AwaitShovel("s", "running")
+		p.rabbit.DeclareQueue("in", nil)
+		p.rabbit.Bind("in", "", "amq.fanout")
 		readFrom("src-queue", "in")
 		<-time.After(time.Minute)
-		p.new.Publish("amq.fanout", "", "once")
+		p.warren.Publish("amq.fanout", "", "once")
 		<-time.After(10 * time.Second)
-		p.old.Publish("", "orders", "last")
-		if got := linktest.Bodies(p.old.Drain("orders", 2)); !slices.Equal(got, []string{"once", "last"}) {
+		p.rabbit.Publish("", "orders", "last")
+		if got := linktest.Bodies(p.rabbit.Drain("orders", 2)); !slices.Equal(got, []string{"once", "last"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestPausedShovelKeepsLocalShovelOfSameName(t *testing.T) {
-	run(t, func(p pair) {
-		p.new.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.do("start", p.source)
-		if !exists(p.new, shovelPath) {
+	withBrokers(t, func(p brokerPair) {
+		p.warren.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "out"})
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.migrate("start", p.source)
+		if !exists(p.warren, shovelPath) {
 			t.Error("the shovel was deleted")
 		}
 	})
@@ -137,20 +137,20 @@ const shovelPath = "/api/parameters/shovel/%2F/s"
 func TestStreamNewerThanShovelReadFromStart(t *testing.T) {
 	for name, onBoth := range map[string]bool{"on both brokers": true, "on Warren only": false} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(p pair) {
-				p.old.SetParameter("shovel", "s", linktest.Object{
+			withBrokers(t, func(p brokerPair) {
+				p.rabbit.SetParameter("shovel", "s", linktest.Object{
 					"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
 				})
-				p.do("start", p.source)
-				p.do("switch", api.MigrationSelection{})
+				p.migrate("start", p.source)
+				p.migrate("switch", api.MigrationSelection{})
 				if onBoth {
-					p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+					p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 				}
-				p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-				p.new.Publish("", "events", "first")
-				p.new.AwaitShovel("s", "running")
-				p.new.Publish("", "events", "second")
-				if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
+				p.warren.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.warren.Publish("", "events", "first")
+				p.warren.AwaitShovel("s", "running")
+				p.warren.Publish("", "events", "second")
+				if got := linktest.Bodies(p.warren.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
 					t.Errorf("got %q", got)
 				}
 			})
@@ -159,46 +159,46 @@ func TestStreamNewerThanShovelReadFromStart(t *testing.T) {
 }
 
 func TestShovelNewerThanStreamSkipsHistory(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Publish("", "events", "history")
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "new")
-		if got := linktest.Bodies(p.new.Drain("orders", 1)); !slices.Equal(got, []string{"new"}) {
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Publish("", "events", "history")
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "new")
+		if got := linktest.Bodies(p.warren.Drain("orders", 1)); !slices.Equal(got, []string{"new"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestShovelEditedToTemporaryEndsOnBothBrokers(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", exchangeShovel(nil))
-		p.old.AwaitShovel("s", "running")
-		deleteShovelQueues(p.old)
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.AwaitShovel("s", "running")
-		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-delete-after": 1}))
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", exchangeShovel(nil))
+		p.rabbit.AwaitShovel("s", "running")
+		deleteShovelQueues(p.rabbit)
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.AwaitShovel("s", "running")
+		p.rabbit.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-delete-after": 1}))
 		<-time.After(10 * time.Second)
-		p.new.Publish("amq.fanout", "", "last")
-		p.new.AwaitReady("orders", 1)
+		p.warren.Publish("amq.fanout", "", "last")
+		p.warren.AwaitReady("orders", 1)
 		<-time.After(10 * time.Second)
-		if exists(p.new, shovelPath) {
+		if exists(p.warren, shovelPath) {
 			t.Error("the shovel still exists")
 		}
 	})
 }
 
 func TestPausedShovelEditedToTemporaryNeverStarts(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders"}
-		p.old.SetParameter("shovel", "s", definition)
-		p.do("start", p.source)
+		p.rabbit.SetParameter("shovel", "s", definition)
+		p.migrate("start", p.source)
 		definition["src-delete-after"] = 1
-		p.old.SetParameter("shovel", "s", definition)
+		p.rabbit.SetParameter("shovel", "s", definition)
 		<-time.After(10 * time.Second)
 		if paused := p.status().PausedLinks; len(paused) > 0 {
 			t.Errorf("finish would start %q", paused)
@@ -207,116 +207,116 @@ func TestPausedShovelEditedToTemporaryNeverStarts(t *testing.T) {
 }
 
 func TestUnimportedShovelEditKeepsLocalShovel(t *testing.T) {
-	run(t, func(p pair) {
-		p.new.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
+	withBrokers(t, func(p brokerPair) {
+		p.warren.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "orders", "src-delete-after": 1}
-		p.old.SetParameter("shovel", "s", definition)
-		p.do("start", p.source)
+		p.rabbit.SetParameter("shovel", "s", definition)
+		p.migrate("start", p.source)
 		definition["src-delete-after"] = "never"
-		p.old.SetParameter("shovel", "s", definition)
-		p.new.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
-		if !exists(p.new, shovelPath) {
+		p.rabbit.SetParameter("shovel", "s", definition)
+		p.warren.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		if !exists(p.warren, shovelPath) {
 			t.Error("the shovel was deleted")
 		}
 	})
 }
 
 func TestFinishReadsNewerStreamFromStart(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", linktest.Object{
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
 		})
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.old.ClearParameter("shovel", "s")
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.rabbit.ClearParameter("shovel", "s")
 		<-time.After(10 * time.Second)
-		p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.new.Publish("", "events", "first")
-		p.do("finish", nil)
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "second")
-		if got := linktest.Bodies(p.new.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
+		p.warren.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.warren.Publish("", "events", "first")
+		p.migrate("finish", nil)
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "second")
+		if got := linktest.Bodies(p.warren.Drain("orders", 2)); !slices.Equal(got, []string{"first", "second"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestNewStreamReadFromStartAfterFailedImport(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-connections"
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil)
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.new.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
-		p.new.Do(http.MethodDelete, limit, nil, nil)
-		p.new.Publish("", "events", "first")
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "second")
-		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-connections"
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 0}, nil)
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.warren.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
+		p.warren.Publish("", "events", "first")
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "second")
+		if got := linktest.Bodies(p.warren.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestEditedPausedShovelReadsNewStreamFromStart(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		definition := linktest.Object{"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders"}
-		p.old.SetParameter("shovel", "s", definition)
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
+		p.rabbit.SetParameter("shovel", "s", definition)
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
 		definition["src-prefetch-count"] = 10
-		p.old.SetParameter("shovel", "s", definition)
-		p.new.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.new.Publish("", "events", "first")
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "second")
-		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+		p.rabbit.SetParameter("shovel", "s", definition)
+		p.warren.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.warren.Publish("", "events", "first")
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "second")
+		if got := linktest.Bodies(p.warren.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestStreamReadFromStartAfterFailedShovelStart(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-connections"
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil)
-		if notes := p.do("start", p.source); !strings.Contains(notes, "could not be started") {
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-connections"
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 0}, nil)
+		if notes := p.migrate("start", p.source); !strings.Contains(notes, "could not be started") {
 			t.Fatalf("the shovel started: %s", notes)
 		}
-		p.do("switch", api.MigrationSelection{})
-		p.new.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
-		p.new.Do(http.MethodDelete, limit, nil, nil)
-		p.new.Publish("", "events", "first")
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "second")
-		if got := linktest.Bodies(p.new.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Await("the status to report the failed start", func() bool { return strings.Contains(strings.Join(p.status().Problems, "\n"), "could not be started") })
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
+		p.warren.Publish("", "events", "first")
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "second")
+		if got := linktest.Bodies(p.warren.Drain("orders", 1)); len(got) == 0 || got[0] != "first" {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestShovelWaitsForFailedStreamImport(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-queues"
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-queues"
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 1}, nil)
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
 		<-time.After(10 * time.Second)
-		repair := p.new.Cut(p.old) // the shovel retries before the import does
-		p.new.Do(http.MethodDelete, limit, nil, nil)
+		repair := p.warren.Cut(p.rabbit) // the shovel retries before the import does
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
 		<-time.After(10 * time.Second)
 		repair()
-		p.new.AwaitShovel("s", "running")
-		p.new.Publish("", "events", "first")
-		p.new.AwaitReady("orders", 1)
+		p.warren.AwaitShovel("s", "running")
+		p.warren.Publish("", "events", "first")
+		p.warren.AwaitReady("orders", 1)
 		var events struct{ Type string }
-		p.new.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events)
+		p.warren.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events)
 		if events.Type != "stream" {
 			t.Errorf("the source is a %s queue, so the shovel takes its messages from the stream's other readers", events.Type)
 		}
@@ -324,54 +324,54 @@ func TestShovelWaitsForFailedStreamImport(t *testing.T) {
 }
 
 func TestFinishWaitsForPausedShovelStream(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-queues"
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 1}, nil)
-		p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.new.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
-		p.old.ClearParameter("shovel", "s")
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-queues"
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 1}, nil)
+		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+		p.warren.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		p.rabbit.ClearParameter("shovel", "s")
 		<-time.After(10 * time.Second)
 		p.expectRefusal("finish", nil, "queue limit")
-		p.new.Do(http.MethodDelete, limit, nil, nil)
-		p.do("finish", nil)
-		p.new.Publish("", "events", "first")
-		p.new.AwaitReady("orders", 1)
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
+		p.migrate("finish", nil)
+		p.warren.Publish("", "events", "first")
+		p.warren.AwaitReady("orders", 1)
 	})
 }
 
 func TestQueueReplacedByStreamLosesLink(t *testing.T) {
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
-			run(t, func(p pair) {
-				p.old.DeclareQueue("events", nil)
-				p.do("start", p.source)
+			withBrokers(t, func(p brokerPair) {
+				p.rabbit.DeclareQueue("events", nil)
+				p.migrate("start", p.source)
 				if side == api.SideWarren {
-					p.do("switch", api.MigrationSelection{})
+					p.migrate("switch", api.MigrationSelection{})
 				}
 				p.awaitSide("events", side)
-				for _, c := range []*linktest.Cluster{p.old, p.new} {
+				for _, c := range []*linktest.Cluster{p.rabbit, p.warren} {
 					c.Do(http.MethodDelete, "/api/queues/%2F/events", nil, nil)
 					c.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 				}
-				p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-				p.new.AwaitShovel("s", "running")
+				p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
+				p.warren.AwaitShovel("s", "running")
 				<-time.After(10 * time.Second)
-				p.old.Publish("", "events", "old")
-				p.new.Publish("", "events", "new")
+				p.rabbit.Publish("", "events", "old")
+				p.warren.Publish("", "events", "new")
 				<-time.After(10 * time.Second)
-				if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 2 {
+				if n := p.rabbit.Ready("orders") + p.warren.Ready("orders"); n != 2 {
 					t.Errorf("2 messages became %d", n)
 				}
 				if queues := p.status().Queues; len(queues) != 1 {
 					t.Errorf("the stream has a link: %+v", queues)
 				}
-				p.old.ClearParameter("shovel", "s")
-				p.do("switch", api.MigrationSelection{})
+				p.rabbit.ClearParameter("shovel", "s")
+				p.migrate("switch", api.MigrationSelection{})
 				<-time.After(10 * time.Second)
-				p.do("finish", nil)
+				p.migrate("finish", nil)
 			})
 		})
 	}
@@ -380,26 +380,26 @@ func TestQueueReplacedByStreamLosesLink(t *testing.T) {
 func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 	for key, destination := range map[string]string{"dest-exchange": "amq.fanout", "dest-queue": "audit"} {
 		t.Run(key, func(t *testing.T) {
-			run(t, func(p pair) {
-				const limit = "/api/vhost-limits/%2F/max-queues"
-				p.old.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
-				p.do("start", p.source)
-				p.new.Do(http.MethodPut, limit, linktest.Object{"value": 2}, nil)
-				p.old.DeclareQueue("audit", amqp.Table{"x-queue-type": "stream"})
-				p.old.Bind("audit", "", "amq.fanout")
-				p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", key: destination})
+			withBrokers(t, func(p brokerPair) {
+				const limitPath = "/api/vhost-limits/%2F/max-queues"
+				p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
+				p.migrate("start", p.source)
+				p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 2}, nil)
+				p.rabbit.DeclareQueue("audit", amqp.Table{"x-queue-type": "stream"})
+				p.rabbit.Bind("audit", "", "amq.fanout")
+				p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", key: destination})
 				<-time.After(10 * time.Second)
-				p.new.Publish("", "events", "first")
+				p.warren.Publish("", "events", "first")
 				p.expectRefusal("finish", nil, "queue 'audit'")
-				repair := p.new.Cut(p.old) // the shovel retries before the import does
-				p.new.Do(http.MethodDelete, limit, nil, nil)
+				repair := p.warren.Cut(p.rabbit) // the shovel retries before the import does
+				p.warren.Do(http.MethodDelete, limitPath, nil, nil)
 				<-time.After(10 * time.Second)
 				repair()
-				p.new.Await("the destination queue to be imported", func() bool { return exists(p.new, "/api/queues/%2F/audit") })
+				p.warren.Await("the destination queue to be imported", func() bool { return exists(p.warren, "/api/queues/%2F/audit") })
 				<-time.After(10 * time.Second)
 				var audit struct{ Type string }
-				p.new.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
-				if n := p.new.Ready("audit"); audit.Type != "stream" || n != 1 {
+				p.warren.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
+				if n := p.warren.Ready("audit"); audit.Type != "stream" || n != 1 {
 					t.Errorf("the destination is a %s queue with %d messages", audit.Type, n)
 				}
 			})
@@ -408,12 +408,12 @@ func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 }
 
 func TestPlanReportsAMQP10Shovel(t *testing.T) {
-	run(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", linktest.Object{
+	withBrokers(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{
 			"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-protocol": "amqp10", "dest-uri": "amqp://far", "dest-address": "a",
 		})
 		var plan api.MigrationPlan
-		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 		if text := fmt.Sprint(plan.Obstacles); !strings.Contains(text, "uses AMQP 1.0") || strings.Contains(text, "also runs on Warren") {
 			t.Errorf("the obstacles are %s", text)
 		}
@@ -425,24 +425,24 @@ func TestLocalProtocolShovelQueueNotLinked(t *testing.T) {
 	const queue = "local.shovel.src.exchange.s"
 	for _, side := range []string{api.SideRabbitMQ, api.SideWarren} {
 		t.Run(side, func(t *testing.T) {
-			run(t, func(p pair) {
-				p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-protocol": "local", "reconnect-delay": 0}))
-				p.old.AwaitShovel("s", "running")
-				deleteShovelQueues(p.old)
-				p.old.DeclareQueue(queue, nil)
-				p.old.Bind(queue, "", "amq.fanout")
-				p.do("start", p.source)
-				p.new.AwaitShovel("s", "running")
+			withBrokers(t, func(p brokerPair) {
+				p.rabbit.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"src-protocol": "local", "reconnect-delay": 0}))
+				p.rabbit.AwaitShovel("s", "running")
+				deleteShovelQueues(p.rabbit)
+				p.rabbit.DeclareQueue(queue, nil)
+				p.rabbit.Bind(queue, "", "amq.fanout")
+				p.migrate("start", p.source)
+				p.warren.AwaitShovel("s", "running")
 				if side == api.SideWarren {
-					p.do("switch", api.MigrationSelection{})
+					p.migrate("switch", api.MigrationSelection{})
 				}
-				p.old.Publish("amq.fanout", "", "old")
-				p.new.Publish("amq.fanout", "", "new")
+				p.rabbit.Publish("amq.fanout", "", "old")
+				p.warren.Publish("amq.fanout", "", "new")
 				<-time.After(10 * time.Second)
-				if n := p.old.Ready(queue); n != 1 {
+				if n := p.rabbit.Ready(queue); n != 1 {
 					t.Errorf("RabbitMQ's shovel would forward %d messages, want only the one that was published there", n)
 				}
-				if n := p.old.Ready("orders") + p.new.Ready("orders"); n != 1 {
+				if n := p.rabbit.Ready("orders") + p.warren.Ready("orders"); n != 1 {
 					t.Errorf("Warren's shovel has forwarded %d messages, want 1", n)
 				}
 			})
@@ -453,24 +453,24 @@ func TestLocalProtocolShovelQueueNotLinked(t *testing.T) {
 // RabbitMQ's shovel reads an exchange through a server-named queue. A common policy pattern exempts that
 // queue, but not the buffer of Warren's shovel.
 func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
-	runFromVersion3(t, func(p pair) {
-		p.old.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
-		p.old.AwaitShovel("s", "terminated")
-		deleteShovelQueues(p.old)
-		p.old.SetPolicy("limit", `^(?!amq\.)`, "queues", linktest.Object{"max-length": 5})
-		if status, response := p.new.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status >= 400 {
+	withRabbitMQ3(t, func(p brokerPair) {
+		p.rabbit.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
+		p.rabbit.AwaitShovel("s", "terminated")
+		deleteShovelQueues(p.rabbit)
+		p.rabbit.SetPolicy("limit", `^(?!amq\.)`, "queues", linktest.Object{"max-length": 5})
+		if status, response := p.warren.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status >= 400 {
 			if !strings.Contains(string(response), "the max-length of queue 'shovel: s ") {
 				t.Fatalf("status %d, %s", status, response)
 			}
-			p.old.SetPolicy("limit", `^(?!amq\.|shovel: )`, "queues", linktest.Object{"max-length": 5})
-			p.do("start", p.source)
+			p.rabbit.SetPolicy("limit", `^(?!amq\.|shovel: )`, "queues", linktest.Object{"max-length": 5})
+			p.migrate("start", p.source)
 		}
-		p.new.AwaitShovel("s", "terminated")
-		p.new.Publish("amq.fanout", "", linktest.Numbered(20)...)
-		p.new.SetPolicy("limit", "^orders$", "queues", linktest.Object{"max-length": 5})
-		p.new.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
+		p.warren.AwaitShovel("s", "terminated")
+		p.warren.Publish("amq.fanout", "", linktest.Numbered(20)...)
+		p.warren.SetPolicy("limit", "^orders$", "queues", linktest.Object{"max-length": 5})
+		p.warren.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-queue": "out"}))
 		<-time.After(10 * time.Second)
-		if n := p.new.Ready("out"); n != 20 {
+		if n := p.warren.Ready("out"); n != 20 {
 			t.Errorf("the shovel has forwarded %d of 20 messages", n)
 		}
 	})
@@ -478,41 +478,41 @@ func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
 
 func TestFederationDownstreamGetsWarrenPublishes(t *testing.T) {
 	const queue, relay = "federation: amq.fanout -> west", "federation: amq.fanout -> west B"
-	runFromVersion3(t, func(p pair) {
-		p.old.DeclareQueue(queue, amqp.Table{"x-internal-purpose": "federation"})
-		p.old.With(func(ch *amqp.Channel) error {
+	withRabbitMQ3(t, func(p brokerPair) {
+		p.rabbit.DeclareQueue(queue, amqp.Table{"x-internal-purpose": "federation"})
+		p.rabbit.With(func(ch *amqp.Channel) error {
 			args := amqp.Table{"x-internal-purpose": "federation", "x-max-hops": 1, "x-downstream-name": "west"}
 			return errors.Join(ch.ExchangeDeclare(relay, "x-federation-upstream", true, true, true, false, args),
 				ch.ExchangeBind(relay, "", "amq.fanout", false, nil), ch.QueueBind(queue, "", relay, false, nil))
 		})
-		p.do("start", p.source)
-		p.old.Publish("amq.fanout", "", "old")
-		p.new.Publish("amq.fanout", "", "moved")
+		p.migrate("start", p.source)
+		p.rabbit.Publish("amq.fanout", "", "old")
+		p.warren.Publish("amq.fanout", "", "moved")
 		<-time.After(10 * time.Second)
-		if n := p.old.Ready(queue); n != 2 {
+		if n := p.rabbit.Ready(queue); n != 2 {
 			t.Errorf("the downstream gets %d of 2 messages", n)
 		}
 	})
 }
 
 // addVHost creates the vhost "b" at the source, with the queue "orders".
-func (p pair) addVHost() {
-	p.old.Do(http.MethodPut, "/api/vhosts/b", linktest.Object{}, nil)
+func (p brokerPair) addVHost() {
+	p.rabbit.Do(http.MethodPut, "/api/vhosts/b", linktest.Object{}, nil)
 	for _, user := range []string{"mover", "guest"} {
-		p.old.Do(http.MethodPut, "/api/permissions/b/"+user, linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		p.rabbit.Do(http.MethodPut, "/api/permissions/b/"+user, linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
 	}
-	p.old.Do(http.MethodPut, "/api/queues/b/orders", linktest.Object{"durable": true}, nil)
+	p.rabbit.Do(http.MethodPut, "/api/queues/b/orders", linktest.Object{"durable": true}, nil)
 }
 
 // federateVHost federates the exchanges of one vhost at the source with those of another. Both vhost names
 // must be URL-escaped.
-func (p pair) federateVHost(down, up, pattern string) {
+func (p brokerPair) federateVHost(down, up, pattern string) {
 	p.federate(down, "exchanges", pattern, linktest.Object{"uri": "amqp:///" + up})
 }
 
-func (p pair) federate(vhost, applyTo, pattern string, upstream linktest.Object) {
-	p.old.Do(http.MethodPut, "/api/parameters/federation-upstream/"+vhost+"/up", linktest.Object{"value": upstream}, nil)
-	p.old.Do(http.MethodPut, "/api/policies/"+vhost+"/federate", linktest.Object{
+func (p brokerPair) federate(vhost, applyTo, pattern string, upstream linktest.Object) {
+	p.rabbit.Do(http.MethodPut, "/api/parameters/federation-upstream/"+vhost+"/up", linktest.Object{"value": upstream}, nil)
+	p.rabbit.Do(http.MethodPut, "/api/policies/"+vhost+"/federate", linktest.Object{
 		"pattern": pattern, "apply-to": applyTo, "definition": linktest.Object{"federation-upstream-set": "all"},
 	}, nil)
 }
@@ -528,37 +528,37 @@ func takeOrders(c *linktest.Cluster) (bodies []string) {
 }
 
 func TestShovelKeepingExchangeLosesNothing(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
-		p.old.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": "amqp:///b"})
-		p.old.AwaitShovel("s", "running")
-		p.do("start", p.source)
-		p.old.Publish("", "orders", "old")
-		p.new.Publish("", "orders", "moved")
+		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": "amqp:///b"})
+		p.rabbit.AwaitShovel("s", "running")
+		p.migrate("start", p.source)
+		p.rabbit.Publish("", "orders", "old")
+		p.warren.Publish("", "orders", "moved")
 		<-time.After(10 * time.Second)
-		p.do("switch", api.MigrationSelection{})
-		p.old.ClearParameter("shovel", "s")
+		p.migrate("switch", api.MigrationSelection{})
+		p.rabbit.ClearParameter("shovel", "s")
 		<-time.After(10 * time.Second)
-		p.do("finish", nil)
+		p.migrate("finish", nil)
 		<-time.After(10 * time.Second)
-		if got := takeOrders(p.new); !slices.Equal(got, []string{"old", "moved"}) {
+		if got := takeOrders(p.warren); !slices.Equal(got, []string{"old", "moved"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestFederationDoesNotCopyMovedMessage(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
 		p.federateVHost("b", "%2F", `^(?!amq\.)`)
-		p.do("start", p.source)
-		p.new.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
+		p.migrate("start", p.source)
+		p.warren.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
 			"routing_key": "orders", "payload": "own", "payload_encoding": "string", "properties": linktest.Object{},
 		}, nil)
 		<-time.After(10 * time.Second)
-		p.new.Publish("", "orders", "foreign")
+		p.warren.Publish("", "orders", "foreign")
 		<-time.After(10 * time.Second)
-		if got := takeOrders(p.old); !slices.Equal(got, []string{"own"}) {
+		if got := takeOrders(p.rabbit); !slices.Equal(got, []string{"own"}) {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -566,11 +566,11 @@ func TestFederationDoesNotCopyMovedMessage(t *testing.T) {
 
 // Each link has an exchange, for which federation declares a queue in the other vhost.
 func TestFederatedLinkExchangesAddNoLinks(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
 		p.federateVHost("b", "%2F", `^(?!amq\.)`)
 		p.federateVHost("%2F", "b", `^(?!amq\.)`)
-		p.do("start", p.source)
+		p.migrate("start", p.source)
 		<-time.After(6 * time.Second)
 		if n := len(p.status().Queues); n != 2 {
 			t.Errorf("%d queues have a link, want 2", n)
@@ -580,41 +580,41 @@ func TestFederatedLinkExchangesAddNoLinks(t *testing.T) {
 
 // The name of a federation link's queue contains the name of the downstream cluster.
 func TestVHostFederationResumesUnderOldClusterName(t *testing.T) {
-	runFromVersion3(t, func(p pair) {
+	withRabbitMQ3(t, func(p brokerPair) {
 		p.addVHost()
-		p.old.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
-		p.old.Do(http.MethodPost, "/api/bindings/b/e/amq.fanout/q/orders", linktest.Object{}, nil)
+		p.rabbit.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
+		p.rabbit.Do(http.MethodPost, "/api/bindings/b/e/amq.fanout/q/orders", linktest.Object{}, nil)
 		p.federateVHost("b", "%2F", `^amq\.fanout$`)
 		<-time.After(5 * time.Second)
 		var plan api.MigrationPlan
-		p.new.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
+		p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 		if !strings.Contains(fmt.Sprint(plan.Obstacles), "cluster name") {
 			t.Errorf("the plan does not mention the cluster name: %v", plan.Obstacles)
 		}
-		p.do("start", p.source)
-		p.do("switch", api.MigrationSelection{})
+		p.migrate("start", p.source)
+		p.migrate("switch", api.MigrationSelection{})
 		<-time.After(5 * time.Second)
-		p.new.Publish("amq.fanout", "", "during")
-		p.old.Do(http.MethodDelete, "/api/parameters/federation-upstream/b/up", nil, nil)
-		p.new.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
+		p.warren.Publish("amq.fanout", "", "during")
+		p.rabbit.Do(http.MethodDelete, "/api/parameters/federation-upstream/b/up", nil, nil)
+		p.warren.Do(http.MethodPut, "/api/cluster-name", linktest.Object{"name": "east"}, nil)
 		<-time.After(10 * time.Second)
-		p.do("finish", nil)
-		p.new.Publish("amq.fanout", "", "after")
+		p.migrate("finish", nil)
+		p.warren.Publish("amq.fanout", "", "after")
 		<-time.After(10 * time.Second)
-		if got := takeOrders(p.new); !slices.Equal(got, []string{"during", "after"}) {
+		if got := takeOrders(p.warren); !slices.Equal(got, []string{"during", "after"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestLedgerNotFilledByQueueFederation(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
 		p.federate("b", "queues", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "queue": "orders"})
-		p.old.Publish("", "orders", linktest.Numbered(3)...)
-		p.do("start", p.source)
+		p.rabbit.Publish("", "orders", linktest.Numbered(3)...)
+		p.migrate("start", p.source)
 		<-time.After(2 * time.Minute)
-		if n := p.old.Ready("orders") + p.new.Ready("orders") + len(takeOrders(p.old)) + len(takeOrders(p.new)); n != 3 {
+		if n := p.rabbit.Ready("orders") + p.warren.Ready("orders") + len(takeOrders(p.rabbit)) + len(takeOrders(p.warren)); n != 3 {
 			t.Errorf("%d of 3 messages are left", n)
 		}
 	})
@@ -622,49 +622,49 @@ func TestLedgerNotFilledByQueueFederation(t *testing.T) {
 
 // Queues of the same name have ledgers of the same name.
 func TestLedgerNotConsumedByFederation(t *testing.T) {
-	run(t, func(p pair) {
-		const limit = "/api/vhost-limits/%2F/max-connections"
+	withBrokers(t, func(p brokerPair) {
+		const limitPath = "/api/vhost-limits/%2F/max-connections"
 		p.addVHost()
 		p.federate("b", "queues", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F"})
-		p.do("start", p.source)
+		p.migrate("start", p.source)
 		<-time.After(time.Minute)
-		p.new.Do(http.MethodPut, limit, linktest.Object{"value": 0}, nil) // delays one link
-		p.new.Reset(p.old)
+		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 0}, nil) // delays one link
+		p.warren.Reset(p.rabbit)
 		<-time.After(time.Minute)
-		p.new.Do(http.MethodDelete, limit, nil, nil)
-		p.new.Publish("", "orders", "moved")
+		p.warren.Do(http.MethodDelete, limitPath, nil, nil)
+		p.warren.Publish("", "orders", "moved")
 		<-time.After(time.Minute)
-		if status := p.status(); p.old.Ready("orders") != 1 || status.Queues[0].InDoubt+status.Queues[1].InDoubt > 0 {
+		if status := p.status(); p.rabbit.Ready("orders") != 1 || status.Queues[0].InDoubt+status.Queues[1].InDoubt > 0 {
 			t.Errorf("the message has not moved, or a manifest is lost: %+v", status.Queues)
 		}
 	})
 }
 
 func TestLinkExchangeNotFederated(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
-		p.old.Do(http.MethodPut, "/api/exchanges/b/events", linktest.Object{"type": "fanout", "durable": true}, nil)
-		p.old.Do(http.MethodPost, "/api/bindings/b/e/events/q/orders", linktest.Object{}, nil)
+		p.rabbit.Do(http.MethodPut, "/api/exchanges/b/events", linktest.Object{"type": "fanout", "durable": true}, nil)
+		p.rabbit.Do(http.MethodPost, "/api/bindings/b/e/events/q/orders", linktest.Object{}, nil)
 		p.federate("b", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "exchange": "amq.fanout"})
-		p.do("start", p.source)
-		p.new.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
+		p.migrate("start", p.source)
+		p.warren.Do(http.MethodPost, "/api/exchanges/b/amq.default/publish", linktest.Object{
 			"routing_key": "orders", "payload": "moved", "payload_encoding": "string", "properties": linktest.Object{},
 		}, nil)
 		<-time.After(10 * time.Second)
-		p.old.Publish("amq.fanout", "", "federated")
+		p.rabbit.Publish("amq.fanout", "", "federated")
 		<-time.After(10 * time.Second)
-		if got := takeOrders(p.old); !slices.Equal(got, []string{"moved", "federated"}) {
+		if got := takeOrders(p.rabbit); !slices.Equal(got, []string{"moved", "federated"}) {
 			t.Errorf("got %q", got)
 		}
 	})
 }
 
 func TestNamedExchangeFederationAddsNoLinks(t *testing.T) {
-	run(t, func(p pair) {
+	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
 		p.federate("b", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///%2F", "exchange": "amq.fanout"})
 		p.federate("%2F", "exchanges", `^(?!amq\.)`, linktest.Object{"uri": "amqp:///b", "exchange": "amq.fanout"})
-		p.do("start", p.source)
+		p.migrate("start", p.source)
 		<-time.After(6 * time.Second)
 		if n := len(p.status().Queues); n != 2 {
 			t.Errorf("%d queues have a link, want 2", n)

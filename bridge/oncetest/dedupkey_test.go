@@ -39,8 +39,8 @@ func (c plainConn) Read(p []byte) (int, error) {
 }
 
 func TestDedupKeysScopedToDefinition(t *testing.T) {
-	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
 		host, east, west := c[0], c[1], c[2]
 		for _, step := range []struct {
 			edit     string
@@ -71,22 +71,22 @@ func TestDedupKeysScopedToDefinition(t *testing.T) {
 
 // The destination takes a message whose confirmation is lost, and the shovel is then edited.
 func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
-	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
-		set := func(key, value string) {
+		setShovel := func(key, value string) {
 			host.SetParameter("shovel", "s", linktest.Object{
 				"src-uri": source.URIs(), key: value, "dest-uri": "amqp://", "dest-queue": "out", "dedup-key": "message-id",
 			})
 		}
-		set("src-exchange", "amq.fanout")
+		setShovel("src-exchange", "amq.fanout")
 		host.AwaitShovel("s", "running")
 		repair := host.Stall(source)
 		source.With(func(ch *amqp091.Channel) error {
 			return ch.Publish("amq.fanout", "", false, false, amqp091.Publishing{MessageId: "1", Body: []byte("a")})
 		})
 		host.AwaitReady("out", 1)
-		set("src-queue", "in")
+		setShovel("src-queue", "in")
 		<-time.After(10 * time.Second)
 		host.Reset(source)
 		repair()
@@ -100,21 +100,21 @@ func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
 // The values of a dedup-key are unique only in the source for which it was set.
 func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 	type object = linktest.Object
-	keyed := func(key, value string) object { return object{key: value, "dedup-key": "message-id"} }
+	withDedupKey := func(key, value string) object { return object{key: value, "dedup-key": "message-id"} }
 	for name, c := range map[string]struct {
 		first, second object
 		exchange      string // of the second message; if empty, both are in the backlog
 	}{
-		"another exchange":                  {keyed("src-exchange", "amq.fanout"), keyed("src-exchange", "amq.direct"), "amq.direct"},
-		"an added key":                      {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-exchange", "amq.fanout"), ""},
-		"an added key and another exchange": {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-exchange", "amq.direct"), ""},
-		"a backlog without keys":            {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, keyed("src-queue", "in"), ""},
+		"another exchange":                  {withDedupKey("src-exchange", "amq.fanout"), withDedupKey("src-exchange", "amq.direct"), "amq.direct"},
+		"an added key":                      {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, withDedupKey("src-exchange", "amq.fanout"), ""},
+		"an added key and another exchange": {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, withDedupKey("src-exchange", "amq.direct"), ""},
+		"a backlog without keys":            {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, withDedupKey("src-queue", "in"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-			linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, clusters []*linktest.Cluster) {
+			usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+			linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, clusters []*linktest.Cluster) {
 				host, source := clusters[0], clusters[1]
-				set := func(keys object) {
+				setShovel := func(keys object) {
 					definition := object{"src-uri": source.URIs(), "dest-uri": "amqp://", "dest-queue": "out"}
 					maps.Copy(definition, keys)
 					host.SetParameter("shovel", "s", definition)
@@ -126,12 +126,12 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 					})
 					<-time.After(time.Second)
 				}
-				set(c.first)
+				setShovel(c.first)
 				publish("amq.fanout", "a")
 				if c.exchange == "" {
 					publish("amq.fanout", "b")
 				}
-				set(c.second)
+				setShovel(c.second)
 				if c.exchange != "" {
 					publish(c.exchange, "b")
 				}
@@ -144,8 +144,8 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 }
 
 func TestAddedDedupKeyAppliesAfterBacklog(t *testing.T) {
-	plain := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1}, plain, func(t *testing.T, c []*linktest.Cluster) {
+	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
 		definition := linktest.Object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"}
 		setAndPublish := func(id string, bodies ...string) {

@@ -15,7 +15,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func next[T any](t *testing.T, ch *client.Channel, ready <-chan struct{}, take func(int) []T) (item T, _ error) {
+func awaitNext[T any](t *testing.T, ch *client.Channel, ready <-chan struct{}, take func(int) []T) (item T, _ error) {
 	t.Helper()
 	for {
 		select {
@@ -40,7 +40,7 @@ func peek(t *testing.T, c *linktest.Cluster) client.Delivery {
 	check(t, err)
 	check(t, ch.RequestIdentities(t.Context()))
 	check(t, ch.Consume(t.Context(), "", mq.ConsumeSpec{Queue: "in", Prefetch: 1}))
-	d, err := next(t, ch, ch.Deliveries.Ready(), ch.Deliveries.Take)
+	d, err := awaitNext(t, ch, ch.Deliveries.Ready(), ch.Deliveries.Take)
 	check(t, err)
 	return d
 }
@@ -57,7 +57,7 @@ func newPublisher(t *testing.T, c *linktest.Cluster, user string, epoch uint64) 
 		if _, err := ch.Publish(t.Context(), p); err != nil {
 			return 0, err
 		}
-		confirm, err := next(t, ch, ch.Confirms.Ready(), ch.Confirms.Take)
+		confirm, err := awaitNext(t, ch, ch.Confirms.Ready(), ch.Confirms.Take)
 		return confirm.Outcome, err
 	}
 }
@@ -67,7 +67,7 @@ func addUser(c *linktest.Cluster, name, write string) {
 	c.Do("PUT", "/api/permissions/%2F/"+name, linktest.Object{"configure": "", "read": "", "write": write}, nil)
 }
 
-func content(exchange, key string, headers ...mq.Field) mq.Content {
+func newContent(exchange, key string, headers ...mq.Field) mq.Content {
 	return format.Encode(exchange, key, format.Properties{Present: format.HasHeaders, Headers: headers}, []byte("body"))
 }
 
@@ -127,7 +127,7 @@ func TestFullQueueConfirmsDuplicate(t *testing.T) {
 			key  byte
 			want mq.Outcome
 		}{{1, mq.Confirmed}, {2, mq.Rejected}, {1, mq.Confirmed}, {2, mq.Rejected}} {
-			if got, err := publish(client.Publishing{Content: content("", "out"), Key: [16]byte{step.key}}); got != step.want {
+			if got, err := publish(client.Publishing{Content: newContent("", "out"), Key: [16]byte{step.key}}); got != step.want {
 				t.Errorf("publish %d has the outcome %d, want %d: %v", i, got, step.want, err)
 			}
 		}
@@ -138,7 +138,7 @@ func TestDedupWindowsIsolatedPerUser(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", nil)
 		addUser(c[0], "other", ".*")
-		m := client.Publishing{Content: content("", "out"), Key: [16]byte{1}}
+		m := client.Publishing{Content: newContent("", "out"), Key: [16]byte{1}}
 		_, err := newPublisher(t, c[0], "other", 2)(m)
 		check(t, err)
 		if got, err := newPublisher(t, c[0], "guest", 1)(m); got != mq.Confirmed || c[0].Ready("out") != 2 {
@@ -154,9 +154,9 @@ func TestDirectPublishKeepsAddress(t *testing.T) {
 		c[0].Bind("bound", "key", "amq.direct")
 		publish := newPublisher(t, c[0], "guest", 1)
 		for _, p := range []client.Publishing{
-			{Content: content("amq.direct", "key")}, // the route cached for this message must not apply to the next one
-			{Content: content("amq.direct", "key"), Queue: "out"},
-			{Content: content("missing", "key", mq.Field{Key: "CC", Value: []any{"bound"}}), Queue: "out"},
+			{Content: newContent("amq.direct", "key")}, // the route cached for this message must not apply to the next one
+			{Content: newContent("amq.direct", "key"), Queue: "out"},
+			{Content: newContent("missing", "key", mq.Field{Key: "CC", Value: []any{"bound"}}), Queue: "out"},
 		} {
 			_, err := publish(p)
 			check(t, err)
@@ -165,7 +165,7 @@ func TestDirectPublishKeepsAddress(t *testing.T) {
 		if len(got) != 2 || got[0].Exchange != "amq.direct" || got[0].RoutingKey != "key" || len(got[0].Headers) > 0 || c[0].Ready("bound") != 1 {
 			t.Errorf("the queue had %+v, and the bound one %d messages", got, c[0].Ready("bound"))
 		}
-		if outcome, err := publish(client.Publishing{Content: content("", "out"), Queue: "missing", Mandatory: true}); outcome != mq.Unroutable {
+		if outcome, err := publish(client.Publishing{Content: newContent("", "out"), Queue: "missing", Mandatory: true}); outcome != mq.Unroutable {
 			t.Errorf("a message for a missing queue has the outcome %d: %v", outcome, err)
 		}
 	})
@@ -174,10 +174,10 @@ func TestDirectPublishKeepsAddress(t *testing.T) {
 func TestDirectPublishNeedsBothWritePermissions(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("out", nil)
-		for write, refused := range map[string]bool{"^amq.default$": true, "^orders$": true, "^(amq.default|orders)$": false} {
+		for write, wantRefused := range map[string]bool{"^amq.default$": true, "^orders$": true, "^(amq.default|orders)$": false} {
 			addUser(c[0], "link", write)
-			_, err := newPublisher(t, c[0], "link", 1)(client.Publishing{Content: content("orders", "key"), Queue: "out"})
-			if pump.HasCode(err, mq.AccessRefused) != refused || !refused && err != nil {
+			_, err := newPublisher(t, c[0], "link", 1)(client.Publishing{Content: newContent("orders", "key"), Queue: "out"})
+			if pump.HasCode(err, mq.AccessRefused) != wantRefused || !wantRefused && err != nil {
 				t.Errorf("with write access to %s: %v", write, err)
 			}
 		}

@@ -46,20 +46,20 @@ func (v *faultyConn) Read(p []byte) (int, error) {
 }
 
 func (v *faultyConn) Write(p []byte) (int, error) {
-	if v.delays(p) {
+	if v.bufferIfHolding(p) {
 		return len(p), nil
 	}
 	return v.Conn.Write(p)
 }
 
 func (v *faultyConn) Close() error {
-	if v.delays(nil) {
+	if v.bufferIfHolding(nil) {
 		return nil
 	}
 	return v.Conn.Close()
 }
 
-func (v *faultyConn) delays(p []byte) bool {
+func (v *faultyConn) bufferIfHolding(p []byte) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.holding {
@@ -68,7 +68,7 @@ func (v *faultyConn) delays(p []byte) bool {
 	return v.holding
 }
 
-func (v *faultyConn) hold() {
+func (v *faultyConn) holdWrites() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.holding = true
@@ -83,8 +83,8 @@ func (v *faultyConn) deliverHeld(t *testing.T) {
 	check(t, err)
 }
 
-// release sends the delayed bytes, and ends the delay.
-func (v *faultyConn) release(t *testing.T) {
+// releaseWrites sends the delayed bytes, and ends the delay.
+func (v *faultyConn) releaseWrites(t *testing.T) {
 	v.deliverHeld(t)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -134,8 +134,8 @@ func (r *fixture) publish(count int) {
 	r.src.Publish("", "in", r.published[first:]...)
 }
 
-// forward publishes messages, and waits until the destination has as many as were published.
-func (r *fixture) forward(count int) {
+// publishAndAwait publishes messages, and waits until the destination has as many as were published.
+func (r *fixture) publishAndAwait(count int) {
 	r.t.Helper()
 	r.publish(count)
 	r.dst.Await("the messages to arrive", func() bool { return r.dst.Ready("out") >= len(r.published) })
@@ -166,8 +166,8 @@ func fetchQueueInfo(c *linktest.Cluster, queue string) (q queueInfo) {
 	return q
 }
 
-// run is one run of a pump. It also serves as the pump's bridge.Host.
-type run struct {
+// pumpRun is one run of a pump. It also serves as the pump's bridge.Host.
+type pumpRun struct {
 	bridge.Host
 	fixture             *fixture
 	view                *meta.View
@@ -176,47 +176,49 @@ type run struct {
 	stop                func() // waits for the pump to end
 }
 
-func (r *run) Epoch() uint64                       { return r.epoch }
-func (r *run) View() (*meta.View, <-chan struct{}) { return r.view, nil }
-func (r *run) Report(func(*bridge.Progress))       {}
+func (r *pumpRun) Epoch() uint64                       { return r.epoch }
+func (r *pumpRun) View() (*meta.View, <-chan struct{}) { return r.view, nil }
+func (r *pumpRun) Report(func(*bridge.Progress))       {}
 
-func (r *run) Confirm(context.Context) error {
+func (r *pumpRun) Confirm(context.Context) error {
 	if r.epoch < r.fixture.epoch.Load() {
 		return errors.New("the link has another host")
 	}
 	return nil
 }
 
-func (r *fixture) start(epoch uint64) *run { return r.startWith(epoch, pump.Config{ToQueue: "out"}) }
+func (r *fixture) startPump(epoch uint64) *pumpRun {
+	return r.startPumpWith(epoch, pump.Config{ToQueue: "out"})
+}
 
-func (r *fixture) startWith(epoch uint64, cfg pump.Config) *run {
+func (r *fixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
 	cfg.Queue, cfg.Prefetch = "in", prefetch
 	r.runs++
 	r.epoch.Store(max(r.epoch.Load(), epoch))
 	state := meta.New()
 	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(r.level)}))
 	check(r.t, err)
-	x, ends := &run{fixture: r, view: state.View(), epoch: epoch}, &pump.Ends{}
+	x, ends := &pumpRun{fixture: r, view: state.View(), epoch: epoch}, &pump.Ends{}
 	ends.Source, x.source = connect(r.t, r.src, "guest", r.runs)
 	ends.Destination, x.destination = connect(r.t, r.dst, "guest", r.runs)
 	ctx, cancel := context.WithCancel(r.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		r.t.Logf("the run of epoch %d ended: %v", epoch, pump.Run(ctx, x, ends, cfg))
 		ends.Close()
 	})
 	x.stop = func() {
 		cancel()
-		running.Wait()
+		wg.Wait()
 	}
 	r.t.Cleanup(x.stop)
 	return x
 }
 
-// startWarm starts a run and forwards enough messages for the pump to use its whole prefetch.
-func (r *fixture) startWarm(epoch uint64) *run {
-	x := r.start(epoch)
-	r.forward(2 * prefetch)
+// startWarmPump starts a run and forwards enough messages for the pump to use its whole prefetch.
+func (r *fixture) startWarmPump(epoch uint64) *pumpRun {
+	x := r.startPump(epoch)
+	r.publishAndAwait(2 * prefetch)
 	r.awaitSettled()
 	return x
 }

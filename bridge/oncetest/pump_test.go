@@ -19,14 +19,14 @@ const manyWindows = 20 * prefetch
 
 func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		first := r.startWarm(1)
+		first := r.startWarmPump(1)
 		first.destination.dropReads.Store(true)
-		first.source.hold()
-		r.forward(prefetch)
+		first.source.holdWrites()
+		r.publishAndAwait(prefetch)
 		first.stop()
 
-		r.start(1)
-		r.forward(manyWindows)
+		r.startPump(1)
+		r.publishAndAwait(manyWindows)
 		first.source.Conn.Close() // only now does the source redeliver them
 		r.checkExactlyOnce()
 	})
@@ -36,14 +36,14 @@ func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 	for _, epoch := range []uint64{1, 2} {
 		t.Run(fmt.Sprint("next epoch ", epoch), func(t *testing.T) {
 			withFixture(t, 1, func(r *fixture) {
-				first := r.startWarm(1)
-				first.destination.hold()
+				first := r.startWarmPump(1)
+				first.destination.holdWrites()
 				r.publish(prefetch)
 				r.src.AwaitReady("in", 0)
 				first.stop()
 
-				r.start(epoch)
-				r.forward(manyWindows)
+				r.startPump(epoch)
+				r.publishAndAwait(manyWindows)
 				first.destination.deliverHeld(r.t)
 				<-time.After(time.Second) // a refusal has no effect to wait for
 				r.checkExactlyOnce()
@@ -54,12 +54,12 @@ func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 
 func TestStaleHostLosesNothing(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		r.startWarm(2)
-		former := r.start(1)
+		r.startWarmPump(2)
+		staleRun := r.startPump(1)
 		r.publish(manyWindows)
 		r.src.AwaitReady("in", 0)
 		r.dst.AwaitReady("out", len(r.published)-prefetch)
-		former.stop()
+		staleRun.stop()
 		r.checkExactlyOnce()
 	})
 }
@@ -69,7 +69,7 @@ func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 		r.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 3, "x-overflow": "reject-publish"})
 		r.dst.Bind("small", "", "amq.fanout")
 		r.dst.Bind("out", "", "amq.fanout")
-		r.startWith(1, pump.Config{Transform: func(m *pump.Message) bool {
+		r.startPumpWith(1, pump.Config{Transform: func(m *pump.Message) bool {
 			m.Content = format.WithAddress(m.Content, "amq.fanout", "")
 			return true
 		}})
@@ -95,7 +95,7 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 			r.src.Via++
 		}
 		isolated := make(chan struct{})
-		first := r.startWith(1, pump.Config{ToQueue: "out", Transform: func(*pump.Message) bool {
+		first := r.startPumpWith(1, pump.Config{ToQueue: "out", Transform: func(*pump.Message) bool {
 			<-isolated
 			return true
 		}})
@@ -106,7 +106,7 @@ func TestExactlyOnceWhenSourceLosesAcks(t *testing.T) {
 		first.stop()
 		check(t, r.src.Heal())
 
-		r.start(2)
+		r.startPump(2)
 		r.checkExactlyOnce()
 	})
 }
@@ -118,11 +118,11 @@ func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 		r.src.Do("PUT", "/api/policies/%2F/p", linktest.Object{"pattern": "^in$", "definition": linktest.Object{
 			"consumer-timeout": 1000, "delayed-retry-type": "all", "delayed-retry-min": 10000,
 		}}, nil)
-		slow := make(chan struct{})
-		time.AfterFunc(3*time.Second, func() { close(slow) })
+		unblock := make(chan struct{})
+		time.AfterFunc(3*time.Second, func() { close(unblock) })
 		r.publish(manyWindows)
-		r.startWith(1, pump.Config{ToQueue: "out", Transform: func(*pump.Message) bool {
-			<-slow
+		r.startPumpWith(1, pump.Config{ToQueue: "out", Transform: func(*pump.Message) bool {
+			<-unblock
 			return true
 		}})
 		r.checkExactlyOnce()
@@ -133,18 +133,18 @@ func TestConsumerTimeoutCausesNoDuplicates(t *testing.T) {
 // former host's keys.
 func TestStaleHostDoesNotDuplicateSuccessorMessage(t *testing.T) {
 	withFixture(t, 1, func(r *fixture) {
-		former := r.startWarm(1)
-		successor := r.start(2)
+		staleRun := r.startWarmPump(1)
+		successor := r.startPump(2)
 		<-time.After(time.Second)
-		successor.destination.hold()
+		successor.destination.holdWrites()
 		r.publish(2) // one for each host
 		r.dst.AwaitReady("out", len(r.published)-1)
 		successor.source.Conn.Close()
 		<-time.After(time.Second)
 		successor.destination.deliverHeld(r.t)
 		<-time.After(time.Second)
-		former.stop()
-		r.start(2)
+		staleRun.stop()
+		r.startPump(2)
 		r.checkExactlyOnce()
 	})
 }

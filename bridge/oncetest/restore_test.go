@@ -36,7 +36,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 				restore := cluster.Copy(r.src.Cluster)
 				check(r.t, r.src.Heal())
 				r.publishIdentical("old")
-				first := r.start(1)
+				first := r.startPump(1)
 				r.awaitSettled()
 				first.stop()
 
@@ -48,7 +48,7 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 					r.src.AwaitReady("in", prefetch)
 				}
 				r.runs = 0 // a restored host reuses its epoch and its connection serial numbers
-				r.start(1)
+				r.startPump(1)
 				r.awaitSettled()
 				if got := r.dst.Ready("out"); got != 2*prefetch {
 					r.t.Errorf("%d messages arrived, want %d", got, 2*prefetch)
@@ -70,29 +70,29 @@ func TestShovelResumesAfterRestore(t *testing.T) {
 			r.src.Kill(r.src.Node(0))()
 		}
 		check(r.t, r.src.Heal())
-		r.forward(prefetch)
+		r.publishAndAwait(prefetch)
 		r.awaitSettled()
 
 		restore()
 		check(r.t, r.src.Heal())
-		r.forward(prefetch)
+		r.publishAndAwait(prefetch)
 		r.checkExactlyOnce()
 	})
 }
 
 // A host below meta.LevelRefusals sends no checksums, so its successor must find keys without one.
 func TestInDoubtMessagesArriveOnceAcrossUpgrade(t *testing.T) {
-	for _, next := range []int{11, 12} {
-		t.Run(fmt.Sprint("level ", next), func(t *testing.T) {
+	for _, nextLevel := range []int{11, 12} {
+		t.Run(fmt.Sprint("level ", nextLevel), func(t *testing.T) {
 			withFixture(t, 1, func(r *fixture) {
 				r.level = 11
-				first := r.startWarm(1)
+				first := r.startWarmPump(1)
 				first.destination.dropReads.Store(true)
-				r.forward(prefetch)
+				r.publishAndAwait(prefetch)
 				first.stop()
 
-				r.level = next
-				r.start(2)
+				r.level = nextLevel
+				r.startPump(2)
 				r.checkExactlyOnce()
 			})
 		})

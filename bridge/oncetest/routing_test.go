@@ -26,7 +26,7 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 			r.dst.DeclareQueue(queue, nil)
 			r.dst.Bind(queue, "", "x")
 		}
-		first := r.startWith(1, toExchange)
+		first := r.startPumpWith(1, toExchange)
 		r.publish(2 * prefetch)
 		r.awaitSettled()
 		first.destination.dropReads.Store(true)
@@ -34,7 +34,7 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 		<-time.After(time.Second)
 		first.stop()
 
-		r.startWith(1, toExchange)
+		r.startPumpWith(1, toExchange)
 		r.awaitSettled()
 		var got []string
 		for _, queue := range queues {
@@ -56,7 +56,7 @@ func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
 		r.dst.Bind("small", "", "x")
 		r.dst.DeclareQueue("dead", nil)
 		r.dst.Bind("dead", "", "amq.fanout")
-		r.startWith(1, toExchange)
+		r.startPumpWith(1, toExchange)
 		r.publish(2)
 		<-time.After(time.Second)
 		got := linktest.Bodies(r.dst.Drain("small", 1))

@@ -23,23 +23,23 @@ func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 				shovel["src-queue"], shovel["dest-queue"], shovel["reconnect-delay"] = "in", "out", 1
 				host.SetParameter("shovel", "s", shovel)
 				for _, victim := range []struct {
-					in   *linktest.Cluster
-					name func() string
+					cluster  *linktest.Cluster
+					nodeName func() string
 				}{
 					{host, func() string { return host.AwaitShovel("s", "running")["node"].(string) }},
 					{r.src, func() string { return fetchQueueInfo(r.src, "in").Node }},
 					{r.dst, func() string { return fetchQueueInfo(r.dst, "out").Node }},
 				} {
-					r.forward(2 * prefetch)
+					r.publishAndAwait(2 * prefetch)
 					r.awaitSettled()
-					node := victim.in.NodeNamed(victim.name())
+					node := victim.cluster.NodeNamed(victim.nodeName())
 					repair := r.dst.Stall(r.src)
-					r.forward(prefetch)
-					restart := victim.in.Kill(node)
+					r.publishAndAwait(prefetch)
+					restart := victim.cluster.Kill(node)
 					r.src.Reset(r.dst)
 					repair()
 					restart()
-					check(r.t, victim.in.Heal())
+					check(r.t, victim.cluster.Heal())
 				}
 				r.checkExactlyOnce()
 			})

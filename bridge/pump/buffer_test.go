@@ -21,11 +21,11 @@ func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p, c := newPeer(t, "4.3.0")
 			defer c.Close()
-			p.locked(func() { p.notFound = text })
+			p.withLock(func() { p.notFoundText = text })
 			if err := DeleteEmpty(t.Context(), c, "q"); (err == nil) != absent {
 				t.Errorf("%s: got %v", text, err)
 			}
-			p.locked(func() {
+			p.withLock(func() {
 				if !absent && slices.Contains(p.events, "delete") {
 					t.Errorf("%s: the queue was deleted", text)
 				}
@@ -38,7 +38,7 @@ func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, "4.3.0")
 		defer c.Close()
-		p.locked(func() { p.length, p.unused = 1, true })
+		p.withLock(func() { p.queueLength, p.noConsumers = 1, true })
 		if err := DeleteEmpty(t.Context(), c, "q"); !errors.Is(err, ErrNotEmpty) || slices.Contains(p.takeEvents(), "delete") {
 			t.Errorf("got %v, want the queue to be kept", err)
 		}
@@ -51,7 +51,7 @@ func TestDeleteEmptyKeepsRabbitMQStream(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			p, c := newPeer(t, "4.3.0")
 			defer c.Close()
-			p.locked(func() { p.stream, p.unused = stream, true })
+			p.withLock(func() { p.isStream, p.noConsumers = stream, true })
 			err := DeleteEmpty(t.Context(), c, "q")
 			if deleted := slices.Contains(p.takeEvents(), "delete"); !errors.Is(err, want) || deleted == stream {
 				t.Errorf("stream %v: got %v, deleted %v", stream, err, deleted)

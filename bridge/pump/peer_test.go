@@ -26,41 +26,41 @@ type peer struct {
 	out chan []byte
 	nc  net.Conn
 
-	mu        sync.Mutex
-	events    []string
-	published []mq.Content
-	written   int    // bytes that the pump has read
-	length    uint32 // the length of the queue
-	unused    bool   // the queue has no consumer
-	stream    bool   // the queue refuses basic.get
-	notFound  string // the text with which a passive declaration is refused
+	mu           sync.Mutex
+	events       []string
+	published    []mq.Content
+	bytesSent    int    // bytes that the pump has read
+	queueLength  uint32 // the length of the queue
+	noConsumers  bool   // the queue has no consumer
+	isStream     bool   // the queue refuses basic.get
+	notFoundText string // the text with which a passive declaration is refused
 }
 
 func newPeer(t *testing.T, version string, properties ...mq.Field) (*peer, *client.Conn) {
-	near, far := net.Pipe()
-	p := &peer{out: make(chan []byte, 1000), nc: far}
+	clientEnd, serverEnd := net.Pipe()
+	p := &peer{out: make(chan []byte, 1000), nc: serverEnd}
 	p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN", ServerProperties: append(mq.Table{{Key: "version", Value: version}}, properties...)})
-	go p.read()
+	go p.readLoop()
 	go func() {
 		for {
 			select {
 			case frames := <-p.out:
-				n, _ := far.Write(frames)
-				p.locked(func() { p.written += n })
+				n, _ := serverEnd.Write(frames)
+				p.withLock(func() { p.bytesSent += n })
 			case <-t.Context().Done():
 				return
 			}
 		}
 	}()
-	t.Cleanup(func() { far.Close() })
-	c, err := client.Open(t.Context(), near, client.Config{Heartbeat: -1})
+	t.Cleanup(func() { serverEnd.Close() })
+	c, err := client.Open(t.Context(), clientEnd, client.Config{Heartbeat: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p, c
 }
 
-func (p *peer) locked(do func()) {
+func (p *peer) withLock(do func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	do()
@@ -73,7 +73,7 @@ func (p *peer) sendContent(m wire.Method, c mq.Content) {
 	p.out <- wire.AppendBody(frames, 1, c.Body(), wire.FrameMaxDefault)
 }
 
-func (p *peer) read() {
+func (p *peer) readLoop() {
 	if _, err := io.ReadFull(p.nc, make([]byte, len(wire.ProtocolHeader))); err != nil {
 		return
 	}
@@ -83,7 +83,7 @@ func (p *peer) read() {
 		if err != nil {
 			return
 		}
-		p.locked(func() {
+		p.withLock(func() {
 			switch f.Type {
 			case wire.FrameHeader:
 				_, _, properties, _ := wire.ParseHeader(f.Payload)
@@ -108,7 +108,7 @@ func (p *peer) read() {
 }
 
 func (p *peer) handle(m wire.Method) wire.Method {
-	settlement := func(verb string, tag uint64, multiple bool) {
+	recordSettlement := func(verb string, tag uint64, multiple bool) {
 		p.events = append(p.events, verb+map[bool]string{false: " ", true: " .."}[multiple]+fmt.Sprint(tag))
 	}
 	switch m := m.(type) {
@@ -133,15 +133,15 @@ func (p *peer) handle(m wire.Method) wire.Method {
 	case *wire.BasicQos:
 		return &wire.BasicQosOk{}
 	case *wire.QueueDeclare:
-		if m.Passive && p.notFound != "" {
-			return &wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - " + p.notFound}
+		if m.Passive && p.notFoundText != "" {
+			return &wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - " + p.notFoundText}
 		}
-		if p.unused {
-			return &wire.QueueDeclareOk{MessageCount: p.length}
+		if p.noConsumers {
+			return &wire.QueueDeclareOk{MessageCount: p.queueLength}
 		}
-		return &wire.QueueDeclareOk{MessageCount: p.length, ConsumerCount: 1}
+		return &wire.QueueDeclareOk{MessageCount: p.queueLength, ConsumerCount: 1}
 	case *wire.BasicGet:
-		if p.stream {
+		if p.isStream {
 			return &wire.ChannelClose{ReplyCode: mq.NotImplemented, ReplyText: "NOT_IMPLEMENTED - basic.get not supported by stream queues"}
 		}
 		return &wire.BasicGetEmpty{}
@@ -158,9 +158,9 @@ func (p *peer) handle(m wire.Method) wire.Method {
 		p.events = append(p.events, "close")
 		return &wire.ChannelCloseOk{}
 	case *wire.BasicAck:
-		settlement("ack", m.DeliveryTag, m.Multiple)
+		recordSettlement("ack", m.DeliveryTag, m.Multiple)
 	case *wire.BasicNack:
-		settlement(map[bool]string{false: "discard", true: "requeue"}[m.Requeue], m.DeliveryTag, m.Multiple)
+		recordSettlement(map[bool]string{false: "discard", true: "requeue"}[m.Requeue], m.DeliveryTag, m.Multiple)
 	}
 	return nil
 }
@@ -174,8 +174,8 @@ type fixture struct {
 	cancel              context.CancelFunc
 	result              chan error
 
-	mu       sync.Mutex
-	reported bridge.Progress
+	mu           sync.Mutex
+	lastProgress bridge.Progress
 }
 
 func (*fixture) View() (*meta.View, <-chan struct{}) { return new(meta.View), nil }
@@ -185,7 +185,7 @@ func (*fixture) Epoch() uint64 { return 1 }
 func (r *fixture) Report(update func(*bridge.Progress)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	update(&r.reported)
+	update(&r.lastProgress)
 }
 
 // withFixture runs a test in a synctest bubble. The configuration is built inside it, because it may contain
@@ -198,10 +198,10 @@ func withFixture(t *testing.T, version string, configure func(*Config), test fun
 		r.destination, ends.Destination = newPeer(t, version, properties...)
 		var cfg Config
 		configure(&cfg)
-		var running sync.WaitGroup
-		running.Go(func() { r.result <- Run(ctx, r, ends, cfg) })
+		var wg sync.WaitGroup
+		wg.Go(func() { r.result <- Run(ctx, r, ends, cfg) })
 		defer ends.Close()
-		defer running.Wait()
+		defer wg.Wait()
 		defer cancel()
 		if cfg.Active == nil {
 			r.expectSourceEvents("consume")
@@ -210,11 +210,11 @@ func withFixture(t *testing.T, version string, configure func(*Config), test fun
 	})
 }
 
-func run(t *testing.T, cfg Config, test func(r *fixture)) {
+func withPump(t *testing.T, cfg Config, test func(r *fixture)) {
 	withFixture(t, "4.3.0", func(c *Config) { *c = cfg }, test)
 }
 
-func message(body string, headers ...mq.Field) mq.Content {
+func newContent(body string, headers ...mq.Field) mq.Content {
 	return format.Encode("x", "k", format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
 }
 
@@ -226,7 +226,7 @@ func (r *fixture) deliverContent(c mq.Content, redelivered bool) {
 // deliver delivers one message for each letter.
 func (r *fixture) deliver(bodies string) {
 	for _, body := range bodies {
-		r.deliverContent(message(string(body)), false)
+		r.deliverContent(newContent(string(body)), false)
 	}
 	synctest.Wait()
 }
@@ -251,13 +251,13 @@ func (r *fixture) warmUp() {
 
 func (p *peer) takeEvents() (events []string) {
 	synctest.Wait()
-	p.locked(func() { events, p.events = p.events, nil })
+	p.withLock(func() { events, p.events = p.events, nil })
 	return events
 }
 
 func (p *peer) takePublished() (all []mq.Content) {
 	synctest.Wait()
-	p.locked(func() { all, p.published = p.published, nil })
+	p.withLock(func() { all, p.published = p.published, nil })
 	return all
 }
 
@@ -285,7 +285,7 @@ func (r *fixture) progress() bridge.Progress {
 	synctest.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.reported
+	return r.lastProgress
 }
 
 // expectError waits for Run to return an error that contains text.

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestAcksOnlyConfirmedPrefix(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abcd")
 		r.expectPublished("abcd")
@@ -39,7 +39,7 @@ func TestAcksOnlyConfirmedPrefix(t *testing.T) {
 
 func TestWeakAckModesAckEarlyAfterFirstConfirm(t *testing.T) {
 	for _, mode := range []AckMode{OnPublish, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *fixture) {
+		withPump(t, Config{AckMode: mode}, func(r *fixture) {
 			r.deliver("a")
 			r.expectSourceEvents()
 			r.confirm(1)
@@ -51,11 +51,11 @@ func TestWeakAckModesAckEarlyAfterFirstConfirm(t *testing.T) {
 }
 
 func TestReturnedMessageStopsPump(t *testing.T) {
-	run(t, Config{ToQueue: "out"}, func(r *fixture) {
+	withPump(t, Config{ToQueue: "out"}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abc")
 		r.confirm(4)
-		r.destination.sendContent(&wire.BasicReturn{ReplyCode: mq.NoRoute, RoutingKey: []byte("out")}, message("b"))
+		r.destination.sendContent(&wire.BasicReturn{ReplyCode: mq.NoRoute, RoutingKey: []byte("out")}, newContent("b"))
 		r.confirm(6)
 		r.expectError(`the queue "out" does not exist`)
 		r.expectSourceEvents("ack ..4", "cancel", "requeue ..6", "close")
@@ -63,8 +63,8 @@ func TestReturnedMessageStopsPump(t *testing.T) {
 }
 
 func TestToQueueIsMandatoryAndDropsCC(t *testing.T) {
-	run(t, Config{ToQueue: "out"}, func(r *fixture) {
-		r.deliverContent(message("a", mq.Field{Key: "CC", Value: []any{"other"}}), false)
+	withPump(t, Config{ToQueue: "out"}, func(r *fixture) {
+		r.deliverContent(newContent("a", mq.Field{Key: "CC", Value: []any{"other"}}), false)
 		c := r.destination.takePublished()[0]
 		headers := format.Headers(c)
 		if len(c.Exchange()) != 0 || string(c.RoutingKey()) != "out" || len(headers) != 1 || headers[0].Key != "x-original-cc" {
@@ -77,7 +77,7 @@ func TestToQueueIsMandatoryAndDropsCC(t *testing.T) {
 }
 
 func TestNackRetriedInOrderWithBackoff(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abc")
 		r.expectPublished("abc")
@@ -108,7 +108,7 @@ func TestNackRetriedInOrderWithBackoff(t *testing.T) {
 
 func TestRejectedMessageRequeuedInEveryMode(t *testing.T) {
 	for _, mode := range []AckMode{OnConfirm, OnPublish, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *fixture) {
+		withPump(t, Config{AckMode: mode}, func(r *fixture) {
 			r.deliver("abc")
 			r.respond(&wire.ChannelClose{ReplyCode: mq.PreconditionFailed, ReplyText: "message size is too large"})
 			r.expectError("the destination refused a message: PRECONDITION_FAILED - message size is too large")
@@ -119,7 +119,7 @@ func TestRejectedMessageRequeuedInEveryMode(t *testing.T) {
 }
 
 func TestStopWaitsForConfirms(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("abcdef")
 		r.cancel()
@@ -132,7 +132,7 @@ func TestStopWaitsForConfirms(t *testing.T) {
 }
 
 func TestStopAcksConfirmsAfterGap(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.deliver("ab")
 		r.respond(&wire.BasicAck{DeliveryTag: 5})
@@ -143,14 +143,14 @@ func TestStopAcksConfirmsAfterGap(t *testing.T) {
 }
 
 func TestLostSourceEndsRun(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.source.nc.Close()
 		r.expectError("source: the server closed the connection")
 	})
 }
 
 func TestSkippedMessageAckedInOrder(t *testing.T) {
-	run(t, Config{Transform: func(m *Message) bool { return string(m.Content.Body()) != "b" }}, func(r *fixture) {
+	withPump(t, Config{Transform: func(m *Message) bool { return string(m.Content.Body()) != "b" }}, func(r *fixture) {
 		r.deliver("ab")
 		r.expectSourceEvents()
 		r.confirm(1)
@@ -183,7 +183,7 @@ func TestPauseCancelsConsumerAndForwardsReceived(t *testing.T) {
 func TestLimitRequeuesSurplus(t *testing.T) {
 	var remaining atomic.Int64
 	checkpoint := func(_ context.Context, n int64) error { remaining.Store(n); return nil }
-	run(t, Config{Limit: 3, Checkpoint: checkpoint}, func(r *fixture) {
+	withPump(t, Config{Limit: 3, Checkpoint: checkpoint}, func(r *fixture) {
 		r.deliver("abcd")
 		r.confirm(1)
 		<-time.After(tickInterval)
@@ -201,8 +201,8 @@ func TestLimitRequeuesSurplus(t *testing.T) {
 }
 
 func TestSlowCheckpointThrottlesPump(t *testing.T) {
-	never := func(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() }
-	run(t, Config{Prefetch: 1, Limit: 10, Checkpoint: never}, func(r *fixture) {
+	blockForever := func(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() }
+	withPump(t, Config{Prefetch: 1, Limit: 10, Checkpoint: blockForever}, func(r *fixture) {
 		for i, body := range "abcd" {
 			r.deliver(string(body))
 			r.confirm(uint64(i + 1))
@@ -212,20 +212,20 @@ func TestSlowCheckpointThrottlesPump(t *testing.T) {
 }
 
 func TestUntilEmptyFinishesBeforeLimit(t *testing.T) {
-	run(t, Config{Limit: 5, UntilEmpty: true}, func(r *fixture) {
-		r.source.locked(func() { r.source.length = 4 })
+	withPump(t, Config{Limit: 5, UntilEmpty: true}, func(r *fixture) {
+		r.source.withLock(func() { r.source.queueLength = 4 })
 		<-time.After(time.Minute)
 		if p := r.progress(); p.Backlog != 4 || len(r.result) > 0 {
 			t.Fatalf("with a backlog: %+v", p)
 		}
-		r.source.locked(func() { r.source.length = 0 })
+		r.source.withLock(func() { r.source.queueLength = 0 })
 		r.expectError(bridge.ErrFinished.Error())
 	})
 }
 
 func TestRedeliveriesAreInDoubt(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
-		r.deliverContent(message("a"), true)
+	withPump(t, Config{}, func(r *fixture) {
+		r.deliverContent(newContent("a"), true)
 		r.confirm(1)
 		r.deliver("b")
 		r.confirm(2)
@@ -236,17 +236,17 @@ func TestRedeliveriesAreInDoubt(t *testing.T) {
 }
 
 func TestMemoryBoundedWithoutConfirms(t *testing.T) {
-	large := message(strings.Repeat("x", 1<<20))
+	large := newContent(strings.Repeat("x", 1<<20))
 	for _, mode := range []AckMode{OnConfirm, NoAck} {
-		run(t, Config{AckMode: mode}, func(r *fixture) {
+		withPump(t, Config{AckMode: mode}, func(r *fixture) {
 			r.warmUp()
 			for range 28 {
 				r.deliverContent(large, false)
 			}
 			<-time.After(time.Minute) // backlog polls must not make the pump read more deliveries
-			r.source.locked(func() {
-				if r.source.written > 25<<20 {
-					t.Errorf("%v: the pump has read %d bytes", mode, r.source.written)
+			r.source.withLock(func() {
+				if r.source.bytesSent > 25<<20 {
+					t.Errorf("%v: the pump has read %d bytes", mode, r.source.bytesSent)
 				}
 			})
 		})
@@ -260,7 +260,7 @@ func TestCommitResponseReadBehindDeliveries(t *testing.T) {
 		r.confirm(1)
 		r.expectSourceEvents("ack ..1", "commit")
 		r.deliver("bc") // exceeds the prefetch, as after a change of the source's leader
-		large := message(strings.Repeat("x", 1<<20))
+		large := newContent(strings.Repeat("x", 1<<20))
 		for range 24 {
 			r.deliverContent(large, false)
 		}
@@ -272,7 +272,7 @@ func TestCommitResponseReadBehindDeliveries(t *testing.T) {
 }
 
 func TestBlockedDestinationRequeuesBeforeConsumerTimeout(t *testing.T) {
-	run(t, Config{}, func(r *fixture) {
+	withPump(t, Config{}, func(r *fixture) {
 		r.warmUp()
 		r.destination.send(0, &wire.ConnectionBlocked{Reason: "low on disk"})
 		r.progress()
@@ -286,15 +286,15 @@ func TestBlockedDestinationRequeuesBeforeConsumerTimeout(t *testing.T) {
 	})
 }
 
-func TestParksNearDeliveryLimit(t *testing.T) {
-	for version, parks := range map[string]bool{"4.1.8": true, "4.3.6": false} {
+func TestStopsRetryingNearDeliveryLimit(t *testing.T) {
+	for version, wantBlocked := range map[string]bool{"4.1.8": true, "4.3.6": false} {
 		withFixture(t, version, func(*Config) {}, func(r *fixture) {
-			r.deliverContent(message("a", mq.Field{Key: "x-delivery-count", Value: int64(deliveryCountMax)}), true)
+			r.deliverContent(newContent("a", mq.Field{Key: "x-delivery-count", Value: int64(deliveryCountMax)}), true)
 			r.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "no exchange 'x'"})
 			<-time.After(time.Minute)
 			r.expectSourceEvents("cancel", "requeue ..1", "close")
-			if parked := len(r.result) == 0 && strings.Contains(r.progress().Blocked, "no exchange 'x'"); parked != parks {
-				t.Errorf("%s: parked is %t", version, parked)
+			if blocked := len(r.result) == 0 && strings.Contains(r.progress().Blocked, "no exchange 'x'"); blocked != wantBlocked {
+				t.Errorf("%s: parked is %t", version, blocked)
 			}
 		})
 	}

@@ -16,8 +16,8 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// buffers returns the names of the queues that shovels have declared.
-func buffers(c *linktest.Cluster) (names []string) {
+// bufferNames returns the names of the queues that shovels have declared.
+func bufferNames(c *linktest.Cluster) (names []string) {
 	var queues []struct{ Name string }
 	c.Do(http.MethodGet, "/api/queues", nil, &queues)
 	for _, q := range queues {
@@ -29,13 +29,13 @@ func buffers(c *linktest.Cluster) (names []string) {
 }
 
 func awaitNoBuffer(c *linktest.Cluster) {
-	c.Await("the shovel's queue to be deleted", func() bool { return len(buffers(c)) == 0 })
+	c.Await("the shovel's queue to be deleted", func() bool { return len(bufferNames(c)) == 0 })
 }
 
 // startBufferingFrom creates a shovel from amq.direct with the key "old", whose destination is down.
 func startBufferingFrom(c *linktest.Cluster, source any) {
 	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": "old", "dest-uri": "amqp:///missing"})
-	awaitReason(c, "cannot connect to the destination")
+	awaitTerminationReason(c, "cannot connect to the destination")
 }
 
 func forwardFrom(c *linktest.Cluster, source any, key string) {
@@ -43,30 +43,30 @@ func forwardFrom(c *linktest.Cluster, source any, key string) {
 }
 
 func TestEditToQueueForwardsBacklog(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		startBufferingFrom(c, "amqp://")
 		c.Publish("amq.direct", "old", "backlog")
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "new")
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
-		expect(t, c.Drain("out", 2), "backlog", "new")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
+		expectBodies(t, c.Drain("out", 2), "backlog", "new")
 		awaitNoBuffer(c)
 	})
 }
 
 func TestURIEditForwardsBacklogWhenOldBrokerReturns(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
-		c, former := clusters[0], clusters[1]
-		startBufferingFrom(c, former.URIs())
-		former.Publish("amq.direct", "old", "backlog")
-		repair := c.Cut(former)
+		c, oldSource := clusters[0], clusters[1]
+		startBufferingFrom(c, oldSource.URIs())
+		oldSource.Publish("amq.direct", "old", "backlog")
+		repair := c.Cut(oldSource)
 		forwardFrom(c, "amqp://", "old")
 		c.AwaitShovel("s", "running")
 		c.Publish("amq.direct", "old", "new")
-		expect(t, c.Drain("out", 1), "new")
+		expectBodies(t, c.Drain("out", 1), "new")
 		repair()
-		expect(t, c.Drain("out", 1), "backlog")
-		awaitNoBuffer(former)
+		expectBodies(t, c.Drain("out", 1), "backlog")
+		awaitNoBuffer(oldSource)
 	})
 }
 
@@ -85,14 +85,14 @@ func TestEditToOtherSourceAddressKeepsBinding(t *testing.T) {
 }
 
 func TestFinishedShovelUnbindsAndKeepsBacklog(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		queue := startBufferingShovel(c)
 		c.Publish("amq.fanout", "", "a", "b", "c")
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out", "src-delete-after": 1}))
-		awaitDeletion(c)
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout", "dest-queue": "out", "src-delete-after": 1}))
+		awaitShovelDeleted(c)
 		<-time.After(10 * time.Second)
 		c.Publish("amq.fanout", "", "unbound")
-		expect(t, c.Drain(queue, 2), "b", "c")
+		expectBodies(t, c.Drain(queue, 2), "b", "c")
 		if !strings.Contains(c.Log(), queue) {
 			t.Error("the log does not name the queue")
 		}
@@ -100,16 +100,16 @@ func TestFinishedShovelUnbindsAndKeepsBacklog(t *testing.T) {
 }
 
 func TestRebindsToRecreatedExchange(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareExchange("x", "fanout")
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "x", "dest-queue": "out"}))
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "x", "dest-queue": "out"}))
 		c.AwaitShovel("s", "running")
 		c.With(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
 		<-time.After(5 * time.Second)
 		c.DeclareExchange("x", "fanout")
 		<-time.After(3 * time.Second)
 		c.Publish("x", "", "a")
-		expect(t, c.Drain("out", 1), "a")
+		expectBodies(t, c.Drain("out", 1), "a")
 	})
 }
 
@@ -124,7 +124,7 @@ func TestRecreatedShovelDropsOldBinding(t *testing.T) {
 		c.AwaitShovel("s", "running")
 		source.Publish("amq.direct", "old", "unbound")
 		source.Publish("amq.direct", "new", "bound")
-		expect(t, c.Drain("out", 1), "bound")
+		expectBodies(t, c.Drain("out", 1), "bound")
 	})
 }
 
@@ -146,7 +146,7 @@ func TestRestoredShovelFindsRemoteBuffer(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored.Do(http.MethodPost, "/api/definitions", json.RawMessage(links), nil)
-		expect(t, restored.Drain("out", 1), "backlog")
+		expectBodies(t, restored.Drain("out", 1), "backlog")
 	})
 }
 

@@ -26,43 +26,43 @@ func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
 		}
 	}
 	linktest.RunWith(t, []int{1, 1, 1}, smallHost, func(t *testing.T, c []*linktest.Cluster) {
-		host, near, far := c[0], c[1], c[2]
-		start := func(name string, to *linktest.Cluster, ackMode string) {
+		host, sourceBroker, stalledBroker := c[0], c[1], c[2]
+		startShovel := func(name string, to *linktest.Cluster, ackMode string) {
 			host.SetParameter("shovel", name, object{
-				"src-uri": near.URIs(), "src-queue": name, "dest-uri": to.URIs(), "dest-queue": name + "-out", "ack-mode": ackMode,
+				"src-uri": sourceBroker.URIs(), "src-queue": name, "dest-uri": to.URIs(), "dest-queue": name + "-out", "ack-mode": ackMode,
 			})
 			host.AwaitShovel(name, "running")
 		}
-		messages := func(sizes ...int) (bodies []string) {
+		bodiesOfSizes := func(sizes ...int) (bodies []string) {
 			for i, size := range sizes {
 				bodies = append(bodies, fmt.Sprint(i)+strings.Repeat("0123456", size/7))
 			}
 			return bodies
 		}
-		stalled := []string{"on-confirm", "on-publish", "no-ack"}
-		for _, mode := range stalled {
-			start(mode, far, mode)
+		stalledShovels := []string{"on-confirm", "on-publish", "no-ack"}
+		for _, mode := range stalledShovels {
+			startShovel(mode, stalledBroker, mode)
 		}
-		start("healthy", near, "on-confirm")
+		startShovel("healthy", sourceBroker, "on-confirm")
 
 		limit := int(linksAccount(host).Limit)
-		repair, held := host.Stall(far), messages(limit/2, limit/3, limit/8, limit/32, 10)
-		for _, name := range stalled {
-			near.Publish("", name, held...)
+		repair, stalledBodies := host.Stall(stalledBroker), bodiesOfSizes(limit/2, limit/3, limit/8, limit/32, 10)
+		for _, name := range stalledShovels {
+			sourceBroker.Publish("", name, stalledBodies...)
 		}
 		<-time.After(time.Second)
 		if used := int(linksAccount(host).Used); used < limit*3/4 || used > limit*11/10 {
 			t.Errorf("the stalled shovels use %d of %d bytes", used, limit)
 		}
-		passing := messages(0, limit+1, 100, limit/2, 5000)
-		near.Publish("", "healthy", passing...)
-		if !slices.Equal(linktest.Bodies(near.Drain("healthy-out", len(passing))), passing) {
+		healthyBodies := bodiesOfSizes(0, limit+1, 100, limit/2, 5000)
+		sourceBroker.Publish("", "healthy", healthyBodies...)
+		if !slices.Equal(linktest.Bodies(sourceBroker.Drain("healthy-out", len(healthyBodies))), healthyBodies) {
 			t.Error("the healthy shovel did not forward each message once and in order")
 		}
 
 		repair()
-		for _, name := range stalled {
-			if !slices.Equal(linktest.Bodies(far.Drain(name+"-out", len(held))), held) {
+		for _, name := range stalledShovels {
+			if !slices.Equal(linktest.Bodies(stalledBroker.Drain(name+"-out", len(stalledBodies))), stalledBodies) {
 				t.Errorf("%s did not forward each message once and in order", name)
 			}
 		}

@@ -18,36 +18,36 @@ func TestMain(m *testing.M) { linktest.Main(m) }
 
 type object = linktest.Object
 
-// local returns the definition of a shovel within one cluster.
-func local(keys object) object {
+// localShovel returns the definition of a shovel within one cluster.
+func localShovel(keys object) object {
 	keys["src-uri"], keys["dest-uri"] = "amqp://", "amqp://"
 	return keys
 }
 
-func onNode(t *testing.T, test func(t *testing.T, c *linktest.Cluster)) {
+func withSingleNode(t *testing.T, test func(t *testing.T, c *linktest.Cluster)) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) { test(t, c[0]) })
 }
 
-func expect(t *testing.T, got []amqp091.Delivery, want ...string) {
+func expectBodies(t *testing.T, got []amqp091.Delivery, want ...string) {
 	t.Helper()
 	if bodies := linktest.Bodies(got); !slices.Equal(bodies, want) {
 		t.Errorf("got %q, want %q", bodies, want)
 	}
 }
 
-func awaitDeletion(c *linktest.Cluster) {
+func awaitShovelDeleted(c *linktest.Cluster) {
 	c.Await("the shovel to delete itself", func() bool {
 		status, _ := c.Request(http.MethodGet, "/api/parameters/shovel/%2F/s", nil)
 		return status == http.StatusNotFound
 	})
 }
 
-func awaitReason(c *linktest.Cluster, text string) {
+func awaitTerminationReason(c *linktest.Cluster, text string) {
 	c.Await("the reason "+text, func() bool { return strings.Contains(fmt.Sprint(c.AwaitShovel("s", "terminated")["reason"]), text) })
 }
 
 func TestMessageTransform(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		for _, queue := range []string{"in", "out", "copy"} {
 			c.DeclareQueue(queue, nil)
 			c.Bind(queue, queue, "amq.direct")
@@ -55,7 +55,7 @@ func TestMessageTransform(t *testing.T) {
 		c.With(func(ch *amqp091.Channel) error {
 			return ch.Publish("amq.direct", "in", false, false, amqp091.Publishing{UserId: "guest", Headers: amqp091.Table{"CC": []any{"copy"}}})
 		})
-		c.SetParameter("shovel", "s", local(object{
+		c.SetParameter("shovel", "s", localShovel(object{
 			"src-queue": "in", "dest-exchange-key": "out", "dest-publish-properties": object{"app_id": "app"},
 			"dest-add-forward-headers": true, "dest-add-timestamp-header": true,
 		}))
@@ -83,39 +83,39 @@ func TestRejectedMessageStaysInSource(t *testing.T) {
 		c[0].Publish("", "in", "a", "b", large, "c")
 		c[0].SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": c[1].URIs(), "dest-queue": "out", "reconnect-delay": 1})
 		<-time.After(5 * time.Second)
-		awaitReason(c[0], "the destination refused a message: PRECONDITION_FAILED - message size 101")
+		awaitTerminationReason(c[0], "the destination refused a message: PRECONDITION_FAILED - message size 101")
 		c[0].ClearParameter("shovel", "s")
-		expect(t, c[0].Drain("in", 2), large, "c")
-		expect(t, c[1].Drain("out", 2), "a", "b")
+		expectBodies(t, c[0].Drain("in", 2), large, "c")
+		expectBodies(t, c[1].Drain("out", 2), "a", "b")
 	})
 }
 
 func TestDeletedDestinationQueueLosesNothing(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
 		c.AwaitShovel("s", "running")
 		c.Do(http.MethodDelete, "/api/queues/%2F/out", nil, nil)
 		c.Publish("", "in", linktest.Numbered(20)...)
-		awaitReason(c, `the queue "out" does not exist`)
-		expect(t, c.Drain("out", 20), linktest.Numbered(20)...)
+		awaitTerminationReason(c, `the queue "out" does not exist`)
+		expectBodies(t, c.Drain("out", 20), linktest.Numbered(20)...)
 	})
 }
 
 func TestExchangeSourceBufferLifecycle(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		set := func(key, destination string) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+		setShovel := func(key, destination string) {
 			c.SetParameter("shovel", "s", object{
 				"src-uri": "amqp://", "src-exchange": "amq.direct", "src-exchange-key": key, "dest-uri": destination, "dest-queue": "out",
 			})
 		}
-		set("old", "amqp:///missing")
-		awaitReason(c, "cannot connect to the destination")
+		setShovel("old", "amqp:///missing")
+		awaitTerminationReason(c, "cannot connect to the destination")
 		c.Publish("amq.direct", "old", "backlog")
-		set("new", "amqp://")
+		setShovel("new", "amqp://")
 		c.AwaitShovel("s", "running")
 		c.Publish("amq.direct", "old", "unbound")
 		c.Publish("amq.direct", "new", "bound")
-		expect(t, c.Drain("out", 2), "backlog", "bound")
+		expectBodies(t, c.Drain("out", 2), "backlog", "bound")
 
 		c.ClearParameter("shovel", "s")
 		c.Await("the shovel's queue to be deleted", func() bool {
@@ -127,23 +127,23 @@ func TestExchangeSourceBufferLifecycle(t *testing.T) {
 }
 
 func TestQueueLengthCountsOnlyInitialMessages(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "a", "b", "c")
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "in", "src-delete-after": "queue-length"}))
-		awaitDeletion(c)
-		expect(t, c.Drain("in", 3), "a", "b", "c")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "in", "src-delete-after": "queue-length"}))
+		awaitShovelDeleted(c)
+		expectBodies(t, c.Drain("in", 3), "a", "b", "c")
 	})
 }
 
 func TestDeadlineSurvivesRestarts(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		start := time.Now()
-		c.SetParameter("shovel", "s", local(object{"src-queue": "missing", "src-predeclared": true, "src-delete-after-duration": 60}))
-		awaitReason(c, "no queue 'missing'")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "missing", "src-predeclared": true, "src-delete-after-duration": 60}))
+		awaitTerminationReason(c, "no queue 'missing'")
 		<-time.After(59*time.Second - time.Since(start))
 		c.Do(http.MethodGet, "/api/parameters/shovel/%2F/s", nil, nil)
-		awaitDeletion(c)
+		awaitShovelDeleted(c)
 	})
 }
 
@@ -152,7 +152,7 @@ func TestRemainingCountSurvivesFailover(t *testing.T) {
 		c, bodies := clusters[0], linktest.Numbered(15)
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", bodies[:6]...)
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out", "src-delete-after": 10}))
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out", "src-delete-after": 10}))
 		c.AwaitReady("out", 6)
 		<-time.After(2 * time.Second) // the count is stored once a second
 		host := c.NodeNamed(c.AwaitShovel("s", "running")["node"].(string))
@@ -161,8 +161,8 @@ func TestRemainingCountSurvivesFailover(t *testing.T) {
 		}
 		c.Kill(host)
 		c.Publish("", "in", bodies[6:]...)
-		awaitDeletion(c)
-		expect(t, c.Drain("out", 10), bodies[:10]...)
-		expect(t, c.Drain("in", 5), bodies[10:]...)
+		awaitShovelDeleted(c)
+		expectBodies(t, c.Drain("out", 10), bodies[:10]...)
+		expectBodies(t, c.Drain("in", 5), bodies[10:]...)
 	})
 }

@@ -8,40 +8,40 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func limitQueues(c *linktest.Cluster, most int) {
-	c.Do(http.MethodPut, "/api/vhost-limits/%2F/max-queues", object{"value": most}, nil)
+func limitQueues(c *linktest.Cluster, maxQueues int) {
+	c.Do(http.MethodPut, "/api/vhost-limits/%2F/max-queues", object{"value": maxQueues}, nil)
 }
 
 func TestBacklogForwardedWhenQueueLimitAllowsLock(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		limitQueues(c, 3)
 		c.DeclareQueue("in", nil)
 		c.DeclareQueue("out", nil)
 		startBufferingFrom(c, "amqp://")
 		c.Publish("amq.direct", "old", "backlog")
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
 		c.AwaitShovel("s", "running")
 		limitQueues(c, 4)
-		expect(t, c.Drain("out", 1), "backlog")
+		expectBodies(t, c.Drain("out", 1), "backlog")
 	})
 }
 
 // RabbitMQ counts a closed channel towards the delivery limit, but not a nack.
 func TestPumpRequeuesAtTheQueueLimit(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		limitQueues(c, 1)
 		c.DeclareQueue("buffer", nil)
 		c.Publish("", "buffer", "a")
-		source, late := connect(t, c, basicNack)
-		destination, _ := connect(t, c, basicNack)
+		source, delayed := connectWithDelay(t, c, basicNack)
+		destination, _ := connectWithDelay(t, c, basicNack)
 		_ = pump.Run(t.Context(), fixedConnHost{}, &pump.Ends{Source: source, Destination: destination},
 			pump.Config{Queue: "buffer", Buffer: true, ToQueue: "missing", AtLeastOnce: true})
-		late.deliver(t) // fails if the pump has sent no nack
+		delayed.flushDelayed(t) // fails if the pump has sent no nack
 	})
 }
 
 func TestUnreadableBacklogDoesNotBlockSource(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/users/former", object{"password": "p", "tags": ""}, nil)
 		c.Do(http.MethodPut, "/api/permissions/%2F/former", object{"configure": ".*", "write": ".*", "read": "^amq"}, nil)
 		startBufferingFrom(c, "amqp://former:p@/%2F")
@@ -49,6 +49,6 @@ func TestUnreadableBacklogDoesNotBlockSource(t *testing.T) {
 		c.DeclareQueue("in", nil)
 		c.Publish("", "in", "new")
 		c.SetParameter("shovel", "s", object{"src-uri": c.URIs(), "src-queue": "in", "dest-uri": "amqp://", "dest-queue": "out"})
-		expect(t, c.Drain("out", 1), "new")
+		expectBodies(t, c.Drain("out", 1), "new")
 	})
 }

@@ -23,23 +23,23 @@ func TestSelfLoopDetected(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Run(t, []int{1, 1}, func(t *testing.T, clusters []*linktest.Cluster) {
-				c, sameName := clusters[0], clusters[1]
-				for _, each := range clusters {
-					each.Do(http.MethodPut, "/api/cluster-name", object{"name": "same"}, nil)
-					each.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
-					each.Bind("in", "", "amq.fanout")
+				c, sameNameCluster := clusters[0], clusters[1]
+				for _, cluster := range clusters {
+					cluster.Do(http.MethodPut, "/api/cluster-name", object{"name": "same"}, nil)
+					cluster.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
+					cluster.Bind("in", "", "amq.fanout")
 				}
-				keys["src-uri"], keys["dest-uri"] = "amqp://", sameName.URIs()
+				keys["src-uri"], keys["dest-uri"] = "amqp://", sameNameCluster.URIs()
 				c.SetParameter("shovel", "s", keys)
 				c.AwaitShovel("s", "running")
 				c.Publish("amq.fanout", "", "copied")
-				sameName.AwaitReady("in", 1)
+				sameNameCluster.AwaitReady("in", 1)
 
 				keys["dest-uri"] = c.URIs()
 				c.SetParameter("shovel", "s", keys)
 				c.Await("the edit to take effect", func() bool { return strings.Contains(fmt.Sprint(c.Shovels()[0]["dest_uri"]), hostOf(c)) })
 				c.Publish("amq.fanout", "", "looped")
-				awaitReason(c, "its own source")
+				awaitTerminationReason(c, "its own source")
 			})
 		})
 	}
@@ -51,7 +51,7 @@ func TestRepublishWithOtherKeyIsNotLoop(t *testing.T) {
 		"stream":   {"src-queue": "in", "dest-exchange": "amq.direct"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onNode(t, func(t *testing.T, c *linktest.Cluster) {
+			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 				c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 				c.DeclareQueue("out", nil)
 				c.Bind("in", "in", "amq.direct")
@@ -60,7 +60,7 @@ func TestRepublishWithOtherKeyIsNotLoop(t *testing.T) {
 				c.SetParameter("shovel", "s", keys)
 				c.AwaitShovel("s", "running")
 				c.Publish("amq.direct", "in", "a")
-				expect(t, c.Drain("out", 1), "a")
+				expectBodies(t, c.Drain("out", 1), "a")
 			})
 		})
 	}
@@ -89,7 +89,7 @@ func declareRoutes(c *linktest.Cluster) {
 }
 
 func TestLoopDetectedOnAnyRoute(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.Publish("", "in", "a")
 		for name, keys := range map[string]object{
@@ -99,7 +99,7 @@ func TestLoopDetectedOnAnyRoute(t *testing.T) {
 			"name":    {"dest-queue": "in"},
 		} {
 			keys["src-queue"], keys["src-consumer-args"] = "in", object{"x-stream-offset": "first"}
-			c.SetParameter("shovel", name, local(keys))
+			c.SetParameter("shovel", name, localShovel(keys))
 			c.Await("the termination of "+name, func() bool {
 				if n := c.Ready("in"); n > 1 {
 					t.Fatalf("%s: the stream has %d messages", name, n)
@@ -113,7 +113,7 @@ func TestLoopDetectedOnAnyRoute(t *testing.T) {
 }
 
 func TestUnmatchedBindingIsNotLoop(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.Publish("", "in", "a")
 		for _, exchange := range []string{"amq.direct", "amq.match"} {
@@ -121,19 +121,19 @@ func TestUnmatchedBindingIsNotLoop(t *testing.T) {
 				"src-uri": "amqp://", "src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"},
 				"dest-uri": c.URIs(), "dest-exchange": exchange,
 			})
-			expect(t, c.Drain("out", 1), "a")
+			expectBodies(t, c.Drain("out", 1), "a")
 		}
 	})
 }
 
 func TestRandomExchangeIsNotLoop(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		declareRoutes(c)
 		c.DeclareExchange("random", "x-random")
 		c.Bind("in", "", "random")
 		c.Bind("out", "", "random")
 		c.Publish("", "in", linktest.Numbered(20)...)
-		c.SetParameter("shovel", "s", local(object{
+		c.SetParameter("shovel", "s", localShovel(object{
 			"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-exchange": "random", "reconnect-delay": 0,
 		}))
 		c.Drain("out", 20)
@@ -141,13 +141,13 @@ func TestRandomExchangeIsNotLoop(t *testing.T) {
 }
 
 func TestMessagesHeldByLoopForwardedAfterEdit(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout"}))
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout"}))
 		c.AwaitShovel("s", "running")
 		c.Publish("amq.fanout", "", "a", "b")
-		awaitReason(c, "its own source")
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
+		awaitTerminationReason(c, "its own source")
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
 		c.Await("the edit to take effect", func() bool { return c.AwaitShovel("s", "running")["dest_queue"] == "out" })
-		expect(t, c.Drain("out", 2), "a", "b")
+		expectBodies(t, c.Drain("out", 2), "a", "b")
 	})
 }

@@ -37,7 +37,7 @@ func (l *delayedConn) Write(p []byte) (int, error) {
 
 func (l *delayedConn) Close() error { return nil }
 
-func (l *delayedConn) deliver(t *testing.T) {
+func (l *delayedConn) flushDelayed(t *testing.T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n, err := l.Conn.Write(l.held); n == 0 || err != nil {
@@ -47,19 +47,19 @@ func (l *delayedConn) deliver(t *testing.T) {
 
 var queueDelete, basicNack = []byte{0, 50, 0, 40}, []byte{0, 60, 0, 120}
 
-// connect opens a connection that delays a method.
-func connect(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *delayedConn) {
+// connectWithDelay opens a connection that delays a method.
+func connectWithDelay(t *testing.T, c *linktest.Cluster, method []byte) (*client.Conn, *delayedConn) {
 	nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	late := &delayedConn{Conn: nc, method: method}
-	conn, err := client.Open(t.Context(), late, client.Config{VHost: "/", User: "guest", Password: "guest", Heartbeat: -1})
+	delayed := &delayedConn{Conn: nc, method: method}
+	conn, err := client.Open(t.Context(), delayed, client.Config{VHost: "/", User: "guest", Password: "guest", Heartbeat: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return conn, late
+	return conn, delayed
 }
 
 // fixedConnHost is a stateless host whose Dial always returns conn.
@@ -79,36 +79,36 @@ func (fixedConnHost) Save(context.Context, []byte) error  { return nil }
 
 // The new shovel has no consumer, because its destination is down.
 func TestDelayedRemovalKeepsNextShovelMessages(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue(shovel.BufferName("", "/", "s"), nil)
-		conn, late := connect(t, c, queueDelete)
+		conn, delayed := connectWithDelay(t, c, queueDelete)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		former := shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: `{"src-uri":"amqp://","src-exchange":"amq.fanout","dest-uri":"amqp://"}`})
-		if former.Remove(ctx, fixedConnHost{conn: conn}) == nil {
+		oldLink := shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: `{"src-uri":"amqp://","src-exchange":"amq.fanout","dest-uri":"amqp://"}`})
+		if oldLink.Remove(ctx, fixedConnHost{conn: conn}) == nil {
 			t.Fatal("the deletion was not delayed")
 		}
 
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"})
-		awaitReason(c, "a former connection")
-		late.deliver(t)
-		late.Conn.Close()
-		awaitReason(c, "cannot connect to the destination")
+		awaitTerminationReason(c, "a former connection")
+		delayed.flushDelayed(t)
+		delayed.Conn.Close()
+		awaitTerminationReason(c, "cannot connect to the destination")
 		c.Publish("amq.fanout", "", "a")
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
-		expect(t, c.Drain("out", 1), "a")
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
+		expectBodies(t, c.Drain("out", 1), "a")
 	})
 }
 
 // A stopping pump cancels its consumer before it requeues, and if-empty counts only ready messages.
 func TestRemovalKeepsMessagesOfStoppingPump(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("buffer", nil)
 		c.DeclareQueue("full", map[string]any{"x-max-length": 1, "x-overflow": "reject-publish"})
 		c.Publish("", "full", "first")
 		c.Publish("", "buffer", "a")
-		source, late := connect(t, c, basicNack)
-		other, _ := connect(t, c, basicNack)
+		source, delayed := connectWithDelay(t, c, basicNack)
+		other, _ := connectWithDelay(t, c, basicNack)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_ = pump.Run(ctx, fixedConnHost{}, &pump.Ends{Source: source, Destination: other},
@@ -116,21 +116,21 @@ func TestRemovalKeepsMessagesOfStoppingPump(t *testing.T) {
 		if pump.DeleteEmpty(t.Context(), other, "buffer") == nil {
 			t.Fatal("the queue was deleted")
 		}
-		late.deliver(t)
-		expect(t, c.Drain("buffer", 1), "a")
+		delayed.flushDelayed(t)
+		expectBodies(t, c.Drain("buffer", 1), "a")
 	})
 }
 
 func TestRecreatedShovelForwardsOldBacklog(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
-		awaitReason(c, "cannot connect to the destination")
+		awaitTerminationReason(c, "cannot connect to the destination")
 		c.Publish("amq.fanout", "", "backlog")
 		c.ClearParameter("shovel", "s")
 		<-time.After(time.Minute)
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
 		c.AwaitShovel("s", "running")
 		c.Publish("", "in", "new")
-		expect(t, c.Drain("out", 2), "backlog", "new")
+		expectBodies(t, c.Drain("out", 2), "backlog", "new")
 	})
 }

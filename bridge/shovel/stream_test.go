@@ -31,32 +31,32 @@ func TestStreamSourceResumesAtOffset(t *testing.T) {
 		from, to := c[0], c[1]
 		from.DeclareQueue("s", amqp091.Table{"x-queue-type": "stream"})
 		to.DeclareQueue("q", nil)
-		start := func(offset string) {
+		startShovel := func(offset string) {
 			to.SetParameter("shovel", "m", linktest.Object{
 				"src-uri": from.URIs(), "src-queue": "s", "src-consumer-args": linktest.Object{"x-stream-offset": offset},
 				"dest-uri": "amqp://", "dest-queue": "q",
 			})
 			to.AwaitShovel("m", "running")
 		}
-		want := func(bodies ...string) {
+		wantBodies := func(bodies ...string) {
 			t.Helper()
 			if got := linktest.Bodies(to.Drain("q", len(bodies))); !slices.Equal(got, bodies) {
 				t.Fatalf("got %q, want %q", got, bodies)
 			}
 		}
 		from.Publish("", "s", "old")
-		start("next")
+		startShovel("next")
 		from.Publish("", "s", "a")
-		want("a")
+		wantBodies("a")
 
 		to.ClearParameter("shovel", "m")
 		to.Await("the shovel to stop", func() bool { return len(to.Shovels()) == 0 })
 		from.Publish("", "s", "b")
-		start("next")
-		want("b")
+		startShovel("next")
+		wantBodies("b")
 
-		start("first") // the destination must not treat the replay as duplicates
-		want("old", "a", "b")
+		startShovel("first") // the destination must not treat the replay as duplicates
+		wantBodies("old", "a", "b")
 	})
 }
 
@@ -79,69 +79,69 @@ func TestRestoredShovelResumesStream(t *testing.T) {
 			t.Fatal(err)
 		}
 		restored.Do(http.MethodPost, "/api/definitions", json.RawMessage(links), nil)
-		expect(t, restored.Drain("out", 1), "backlog")
+		expectBodies(t, restored.Drain("out", 1), "backlog")
 	})
 }
 
 func TestStreamBufferReadFromStart(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/%2F", object{"default_queue_type": "stream"}, nil)
 		startBufferingShovel(c)
 		c.DeclareQueue("out", amqp091.Table{"x-queue-type": "classic"})
 		c.Publish("amq.fanout", "", "backlog")
-		c.SetParameter("shovel", "s", local(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
-		expect(t, c.Drain("out", 1), "backlog")
+		c.SetParameter("shovel", "s", localShovel(object{"src-exchange": "amq.fanout", "dest-queue": "out"}))
+		expectBodies(t, c.Drain("out", 1), "backlog")
 	})
 }
 
 func TestEditForwardsOnlyUnreadOfStreamBuffer(t *testing.T) {
 	for name, args := range map[string]object{"default": {}, "first": {"x-stream-offset": "first"}} {
 		t.Run(name, func(t *testing.T) {
-			onNode(t, func(t *testing.T, c *linktest.Cluster) {
-				collecting := func(destination string) {
+			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+				setShovel := func(destination string) {
 					c.SetParameter("shovel", "s", object{
 						"src-uri": "amqp://", "src-exchange": "amq.fanout", "src-queue-args": object{"x-queue-type": "stream"},
 						"src-consumer-args": args, "dest-uri": destination, "dest-queue": "out",
 					})
 				}
-				collecting("amqp://")
+				setShovel("amqp://")
 				c.AwaitShovel("s", "running")
 				c.Publish("amq.fanout", "", "read")
-				expect(t, c.Drain("out", 1), "read")
-				collecting("amqp:///missing")
-				awaitReason(c, "cannot connect to the destination")
+				expectBodies(t, c.Drain("out", 1), "read")
+				setShovel("amqp:///missing")
+				awaitTerminationReason(c, "cannot connect to the destination")
 				c.Publish("amq.fanout", "", "unread")
 
 				c.DeclareQueue("in", nil)
 				c.Publish("", "in", "new")
-				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
+				c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
 				c.AwaitReady("in", 0)
-				expect(t, c.Drain("out", 2), "unread", "new")
+				expectBodies(t, c.Drain("out", 2), "unread", "new")
 			})
 		})
 	}
 }
 
 func TestQueueLengthCountsUnreadStreamMessages(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		for _, body := range []string{"a", "b"} {
 			c.Publish("", "in", body)
-			c.SetParameter("shovel", "s", local(object{
+			c.SetParameter("shovel", "s", localShovel(object{
 				"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out", "src-delete-after": "queue-length",
 			}))
-			awaitDeletion(c)
-			expect(t, c.Drain("out", 1), body)
+			awaitShovelDeleted(c)
+			expectBodies(t, c.Drain("out", 1), body)
 		}
 	})
 }
 
 func TestReplacementStreamReadFromStart(t *testing.T) {
-	for _, former := range []string{"stream", "classic"} {
-		t.Run(former, func(t *testing.T) {
-			onNode(t, func(t *testing.T, c *linktest.Cluster) {
-				c.DeclareQueue("in", amqp091.Table{"x-queue-type": former})
-				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-predeclared": true, "dest-queue": "out"}))
+	for _, oldType := range []string{"stream", "classic"} {
+		t.Run(oldType, func(t *testing.T) {
+			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
+				c.DeclareQueue("in", amqp091.Table{"x-queue-type": oldType})
+				c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "src-predeclared": true, "dest-queue": "out"}))
 				c.AwaitShovel("s", "running")
 				c.Do(http.MethodDelete, "/api/queues/%2F/in", nil, nil)
 				c.AwaitShovel("s", "terminated")
@@ -149,29 +149,29 @@ func TestReplacementStreamReadFromStart(t *testing.T) {
 				c.Publish("", "in", "early")
 				c.AwaitShovel("s", "running")
 				c.Publish("", "in", "late")
-				expect(t, c.Drain("out", 2), "early", "late")
+				expectBodies(t, c.Drain("out", 2), "early", "late")
 
 				c.DeclareQueue("other", amqp091.Table{"x-queue-type": "stream"})
 				c.Publish("", "other", "history")
-				c.SetParameter("shovel", "s", local(object{"src-queue": "other", "dest-queue": "out"}))
+				c.SetParameter("shovel", "s", localShovel(object{"src-queue": "other", "dest-queue": "out"}))
 				c.Await("the edit to take effect", func() bool { return c.AwaitShovel("s", "running")["src_queue"] == "other" })
 				c.Publish("", "other", "new")
-				expect(t, c.Drain("out", 1), "new")
+				expectBodies(t, c.Drain("out", 1), "new")
 			})
 		})
 	}
 }
 
 func TestRetiredStreamForwardsLateMessages(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/%2F", object{"default_queue_type": "stream"}, nil)
-		former := startBufferingShovel(c)
+		oldBuffer := startBufferingShovel(c)
 		c.DeclareQueue("out", amqp091.Table{"x-queue-type": "classic"})
 		c.Publish("amq.fanout", "", "backlog")
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
-		expect(t, c.Drain("out", 1), "backlog")
-		c.Publish("", former, "late") // as if it had been routed before the unbinding
-		expect(t, c.Drain("out", 1), "late")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
+		expectBodies(t, c.Drain("out", 1), "backlog")
+		c.Publish("", oldBuffer, "late") // as if it had been routed before the unbinding
+		expectBodies(t, c.Drain("out", 1), "late")
 	})
 }
 
@@ -185,11 +185,11 @@ func publishCompressed(t *testing.T, c *linktest.Cluster, body string) {
 	}
 	be := binary.BigEndian
 	plain := chunk.AppendEntry(nil, append(be.AppendUint32([]byte("\x00\x53\x75\xb0"), uint32(len(body))), body...))
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
 	w.Write(plain)
 	check(w.Close())
-	entry := append(be.AppendUint32(be.AppendUint32([]byte{0x90, 0, 1}, uint32(len(plain))), uint32(packed.Len())), packed.Bytes()...)
+	entry := append(be.AppendUint32(be.AppendUint32([]byte{0x90, 0, 1}, uint32(len(plain))), uint32(compressed.Len())), compressed.Bytes()...)
 
 	conn, err := c.Dial(t.Context(), c.Node(0), 5552)
 	check(err)
@@ -222,36 +222,36 @@ func TestUnreadableStreamMessageBlocksShovel(t *testing.T) {
 		publishCompressed(t, c, large)
 		c.Publish("", "in", "after")
 		restartWith(1000)
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
-		awaitReason(c, "offset 1")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
+		awaitTerminationReason(c, "offset 1")
 		c.AwaitReady("out", 1)
 		restartWith(2000)
-		expect(t, c.Drain("out", 3), "before", large, "after")
+		expectBodies(t, c.Drain("out", 3), "before", large, "after")
 	})
 }
 
 func TestStreamStartStoredWhileDestinationDown(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
 		c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp:///missing", "dest-queue": "out"})
-		awaitReason(c, "cannot connect to the destination")
+		awaitTerminationReason(c, "cannot connect to the destination")
 		c.Publish("", "in", "meanwhile")
-		c.SetParameter("shovel", "s", local(object{"src-queue": "in", "dest-queue": "out"}))
-		expect(t, c.Drain("out", 1), "meanwhile")
+		c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "dest-queue": "out"}))
+		expectBodies(t, c.Drain("out", 1), "meanwhile")
 	})
 }
 
 func TestMessageWithErrorHeaderForwarded(t *testing.T) {
 	for _, kind := range []string{"stream", "classic"} {
 		t.Run(kind, func(t *testing.T) {
-			onNode(t, func(t *testing.T, c *linktest.Cluster) {
+			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 				c.DeclareQueue("in", amqp091.Table{"x-queue-type": kind})
 				c.DeclareQueue("out", nil)
 				publishInOrder(t, c, mq.Table{{Key: convert.ErrorHeader, Value: "copied"}, {Key: mq.StreamOffsetHeader, Value: int64(0)}})
 				c.Publish("", "in", "after")
-				c.SetParameter("shovel", "s", local(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
-				expect(t, c.Drain("out", 2), "", "after")
+				c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
+				expectBodies(t, c.Drain("out", 2), "", "after")
 			})
 		})
 	}

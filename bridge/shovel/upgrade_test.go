@@ -26,15 +26,15 @@ import (
 // storedHost is a bridge.Host that runs a shovel with local URIs, starting from a given state.
 type storedHost struct {
 	bridge.Host
-	cluster *linktest.Cluster
-	state   []byte
-	down    bool
-	view    *meta.View              // nil means empty metadata
-	wrap    func(net.Conn) net.Conn // wraps each connection; may be nil
+	cluster    *linktest.Cluster
+	state      []byte
+	brokerDown bool
+	view       *meta.View              // nil means empty metadata
+	wrap       func(net.Conn) net.Conn // wraps each connection; may be nil
 }
 
 func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
-	if h.down {
+	if h.brokerDown {
 		return nil, uris[0], errors.New("the broker is down")
 	}
 	nc, err := h.cluster.DialAMQP(ctx, h.cluster.Node(0))
@@ -62,12 +62,12 @@ func (*storedHost) Report(func(*bridge.Progress)) {}
 func (*storedHost) ClusterName() string           { return "" }
 func (*storedHost) Log() *slog.Logger             { return slog.New(slog.DiscardHandler) }
 
-// run runs a shovel from amq.fanout until it fails or is idle.
-func (h *storedHost) run(t *testing.T, source, destination string) {
-	h.runWith(t, `"src-uri":"`+source+`","src-exchange":"amq.fanout"`, destination)
+// runExchangeShovel runs a shovel from amq.fanout until it fails or is idle.
+func (h *storedHost) runExchangeShovel(t *testing.T, source, destination string) {
+	h.runShovel(t, `"src-uri":"`+source+`","src-exchange":"amq.fanout"`, destination)
 }
 
-func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
+func (h *storedHost) runShovel(t *testing.T, sourceKeys, destination string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	value := `{` + sourceKeys + `,"dest-uri":"` + destination + `","dest-queue":"out","deduplicate":false}`
@@ -76,11 +76,11 @@ func (h *storedHost) runWith(t *testing.T, sourceKeys, destination string) {
 
 // A state stored at meta.LevelLinks has no URI, so only the shovel's definition tells where its buffer is.
 func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)
 		c.Do(http.MethodPut, "/api/permissions/other/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
 		h := &storedHost{cluster: c}
-		h.run(t, "amqp://", "amqp:///missing")
+		h.runExchangeShovel(t, "amqp://", "amqp:///missing")
 		c.Publish("amq.fanout", "", "backlog")
 		var stored object
 		if err := json.Unmarshal(h.state, &stored); err != nil {
@@ -88,11 +88,11 @@ func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 		}
 		h.state, _ = json.Marshal(object{"terms": stored["terms"], "remaining": -1, "binding": stored["binding"]})
 
-		h.down = true
-		h.run(t, "amqp://", "amqp://")
-		h.down = false
-		h.run(t, "amqp:///other", "amqp://")
-		expect(t, c.Drain("out", 0), "backlog")
+		h.brokerDown = true
+		h.runExchangeShovel(t, "amqp://", "amqp://")
+		h.brokerDown = false
+		h.runExchangeShovel(t, "amqp:///other", "amqp://")
+		expectBodies(t, c.Drain("out", 0), "backlog")
 	})
 }
 
@@ -109,7 +109,7 @@ func (c oldNodeConn) Write(frames []byte) (int, error) {
 }
 
 func TestStreamStartWithOldSourceVersion(t *testing.T) {
-	onNode(t, func(t *testing.T, c *linktest.Cluster) {
+	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		metadata := meta.New()
 		level := meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(meta.LevelStreams)}
 		if _, _, err := metadata.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level)); err != nil {
@@ -118,9 +118,9 @@ func TestStreamStartWithOldSourceVersion(t *testing.T) {
 		h := &storedHost{cluster: c, view: metadata.View(), wrap: func(nc net.Conn) net.Conn { return oldNodeConn{nc} }}
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
-		h.runWith(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")
+		h.runShovel(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")
 		c.Publish("", "in", "meanwhile")
-		h.runWith(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp://")
-		expect(t, c.Drain("out", 0), "meanwhile")
+		h.runShovel(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp://")
+		expectBodies(t, c.Drain("out", 0), "meanwhile")
 	})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestParse(t *testing.T) {
-	for _, c := range []struct{ text, shown, address, vhost string }{
+	for _, c := range []struct{ text, wantString, address, vhost string }{
 		{"amqp://", "amqp://", "", "/"},
 		{"amqp:///shop", "amqp:///shop", "", "shop"},
 		{"amqp://u:p@", "amqp://", "", "/"},
@@ -19,7 +19,7 @@ func TestParse(t *testing.T) {
 		{"amqps://[::1]/a%20b?verify=verify_none", "amqps://[::1]/a%20b", "[::1]:5671", "a b"},
 	} {
 		u, err := Parse(c.text)
-		if err != nil || u.String() != c.shown || u.VHost() != c.vhost || u.IsLocal() != (c.address == "") || !u.IsLocal() && u.Address() != c.address {
+		if err != nil || u.String() != c.wantString || u.VHost() != c.vhost || u.IsLocal() != (c.address == "") || !u.IsLocal() && u.Address() != c.address {
 			t.Errorf("%s: got %s, address %s, vhost %s, error %v", c.text, u, u.Address(), u.VHost(), err)
 		}
 	}
@@ -64,9 +64,9 @@ func TestFormattingOmitsPassword(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hidden := struct{ u URI }{all[0]}
+	wrapper := struct{ u URI }{all[0]}
 	encoded, _ := json.Marshal(all)
-	if text := fmt.Sprintf("%v %+v %#v %+v %#v %s", all, all, all, hidden, hidden, encoded); strings.Contains(text, "s3cret") {
+	if text := fmt.Sprintf("%v %+v %#v %+v %#v %s", all, all, all, wrapper, wrapper, encoded); strings.Contains(text, "s3cret") {
 		t.Error(text)
 	}
 }

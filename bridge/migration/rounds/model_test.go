@@ -41,48 +41,48 @@ type storedMessage struct {
 	redelivered bool
 	failures    int64
 	requeues    int64     // requeues that did not count as failed deliveries
-	due         time.Time // the earliest time of its next delivery
+	dueAt       time.Time // the earliest time of its next delivery
 }
 
 type modelQueue struct {
-	ready    []*storedMessage
-	unacked  int
-	limit    int64 // the delivery limit; negative for none
-	capacity int   // 0 is unlimited
-	length   int   // Rules.Length; 0 is unlimited
-	stopped  bool  // it refuses all messages
-	keys     map[[16]byte]bool
-	dropped  int
-	noDrain  error
-	delay    time.Duration // the delay before a redelivery
-	quorum   bool          // a returned message waits behind those that were returned earlier
+	ready           []*storedMessage
+	unacked         int
+	deliveryLimit   int64 // the delivery limit; negative for none
+	capacity        int   // 0 is unlimited
+	maxLength       int   // Rules.Length; 0 is unlimited
+	stopped         bool  // it refuses all messages
+	dedupKeys       map[[16]byte]bool
+	dropped         int
+	consumeObstacle error
+	redeliveryDelay time.Duration // the delay before a redelivery
+	quorum          bool          // a returned message waits behind those that were returned earlier
 }
 
 func (q *modelQueue) rules() Rules {
 	return Rules{
-		Length: int64(cmp.Or(q.length, -1)), Bytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
-		Deliveries: q.limit, DelayMs: q.delay.Milliseconds(), ConsumeObstacle: q.noDrain,
+		Length: int64(cmp.Or(q.maxLength, -1)), Bytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
+		Deliveries: q.deliveryLimit, DelayMs: q.redeliveryDelay.Milliseconds(), ConsumeObstacle: q.consumeObstacle,
 	}
 }
 
 func (q *modelQueue) requeue(m *storedMessage, failed bool) {
 	q.unacked--
-	m.due = time.Now().Add(q.delay)
-	if m.redelivered = true; failed && q.limit >= 0 {
-		if m.failures++; m.failures > q.limit {
+	m.dueAt = time.Now().Add(q.redeliveryDelay)
+	if m.redelivered = true; failed && q.deliveryLimit >= 0 {
+		if m.failures++; m.failures > q.deliveryLimit {
 			q.dropped++
 			return
 		}
-	} else if q.limit >= 0 {
+	} else if q.deliveryLimit >= 0 {
 		m.requeues++
 	}
-	at, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *storedMessage) int { return int(a.serial) - int(b.serial) })
+	pos, _ := slices.BinarySearchFunc(q.ready, m, func(a, b *storedMessage) int { return int(a.serial) - int(b.serial) })
 	if q.quorum {
-		if at = slices.IndexFunc(q.ready, func(m *storedMessage) bool { return !m.redelivered }); at < 0 {
-			at = len(q.ready)
+		if pos = slices.IndexFunc(q.ready, func(m *storedMessage) bool { return !m.redelivered }); pos < 0 {
+			pos = len(q.ready)
 		}
 	}
-	q.ready = slices.Insert(q.ready, at, m)
+	q.ready = slices.Insert(q.ready, pos, m)
 }
 
 type model struct {
@@ -90,23 +90,23 @@ type model struct {
 	relayed                bool // see Health
 	channels               []*modelChannel
 	serial                 uint64
-	started                time.Time // when RabbitMQ started
+	rabbitStartedAt        time.Time // when RabbitMQ started
 	alarm                  bool
 
 	steps          int
 	faults         map[int]faultKind // by step
-	dead           bool              // the link's node has died
+	linkNodeDead   bool              // the link's node has died
 	applyLateFrame func()            // applies the delayed effect of a lateFrame
 	onStep         func()
-	begun          bool
+	startedBefore  bool
 	inDoubt        int
-	maxHeld        int // the most bytes that the link has held at once
+	maxHeldBytes   int // the most bytes that the link has held at once
 }
 
 func newModel() *model {
 	return &model{
-		rabbit: modelQueue{limit: -1}, warren: modelQueue{limit: -1, keys: map[[16]byte]bool{}}, ledger: modelQueue{limit: -1},
-		started: time.Now().Add(-time.Hour),
+		rabbit: modelQueue{deliveryLimit: -1}, warren: modelQueue{deliveryLimit: -1, dedupKeys: map[[16]byte]bool{}}, ledger: modelQueue{deliveryLimit: -1},
+		rabbitStartedAt: time.Now().Add(-time.Hour),
 	}
 }
 
@@ -122,10 +122,10 @@ func (w *model) enqueue(q *modelQueue, content mq.Content) bool {
 func (w *model) config(wanted func() Direction) Config {
 	open := func(local bool) func(context.Context) (Channel, error) {
 		return func(context.Context) (Channel, error) {
-			if w.dead {
+			if w.linkNodeDead {
 				return nil, errDisconnected
 			}
-			ch := &modelChannel{w: w, local: local, held: map[uint64]unackedMessage{}}
+			ch := &modelChannel{w: w, local: local, unacked: map[uint64]unackedMessage{}}
 			w.channels = append(w.channels, ch)
 			return ch, nil
 		}
@@ -134,15 +134,15 @@ func (w *model) config(wanted func() Direction) Config {
 		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, Remote: open(false), Local: open(true),
 		RemoteRules:  func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
 		LocalRules:   func() Rules { return w.warren.rules() },
-		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, StartedBefore: w.begun, Report: func(Progress) {},
+		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, StartedBefore: w.startedBefore, Report: func(Progress) {},
 		Inspect: func(context.Context) (Health, error) {
-			return Health{Uptime: time.Since(w.started), Alarm: w.alarm, Relayed: w.relayed}, nil
+			return Health{Uptime: time.Since(w.rabbitStartedAt), Alarm: w.alarm, Relayed: w.relayed}, nil
 		},
-		Record: func(_ context.Context, doubtful int) error {
-			if w.dead {
+		Record: func(_ context.Context, inDoubt int) error {
+			if w.linkNodeDead {
 				return errDisconnected
 			}
-			w.begun, w.inDoubt = true, w.inDoubt+doubtful
+			w.startedBefore, w.inDoubt = true, w.inDoubt+inDoubt
 			return nil
 		},
 	}
@@ -150,8 +150,8 @@ func (w *model) config(wanted func() Direction) Config {
 
 type unackedMessage struct {
 	*storedMessage
-	from *modelQueue
-	by   *consumer
+	queue    *modelQueue
+	consumer *consumer
 }
 
 type consumer struct {
@@ -160,23 +160,23 @@ type consumer struct {
 }
 
 type modelChannel struct {
-	w              *model
-	local          bool
-	cut, lingering bool
-	transactional  bool
-	consumers      []*consumer
-	held           map[uint64]unackedMessage
-	tag, seq       uint64
-	publishes      []func() // uncommitted
-	settlements    []func()
-	confirms       []client.Confirm
-	unstable       []*storedMessage // in RabbitMQ's queue, but not confirmed
+	w                          *model
+	local                      bool
+	disconnected, openAtBroker bool
+	transactional              bool
+	consumers                  []*consumer
+	unacked                    map[uint64]unackedMessage
+	tag, seq                   uint64
+	publishes                  []func() // uncommitted
+	settlements                []func()
+	confirms                   []client.Confirm
+	unconfirmed                []*storedMessage // in RabbitMQ's queue, but not confirmed
 }
 
-// frame applies the effect of a frame, subject to the fault of this step.
-func (ch *modelChannel) frame(effect func()) error {
+// sendFrame applies the effect of a frame, subject to the fault of this step.
+func (ch *modelChannel) sendFrame(effect func()) error {
 	w := ch.w
-	if ch.cut {
+	if ch.disconnected {
 		return errDisconnected
 	}
 	if w.steps++; w.onStep != nil {
@@ -190,14 +190,14 @@ func (ch *modelChannel) frame(effect func()) error {
 	case kind == lostResponse:
 		effect()
 	case kind == lateFrame:
-		w.dead = true
+		w.linkNodeDead = true
 		for _, other := range w.channels {
-			if other.cut = true; !other.local && !other.lingering && w.applyLateFrame == nil && len(other.consumers) > 0 {
-				other.lingering, w.applyLateFrame = true, func() {
+			if other.disconnected = true; !other.local && !other.openAtBroker && w.applyLateFrame == nil && len(other.consumers) > 0 {
+				other.openAtBroker, w.applyLateFrame = true, func() {
 					if other == ch {
 						effect()
 					}
-					other.lingering = false
+					other.openAtBroker = false
 					other.Disconnect()
 				}
 			}
@@ -216,8 +216,8 @@ func (ch *modelChannel) frame(effect func()) error {
 func (ch *modelChannel) restartLedger(effect func()) {
 	w, kept := ch.w, slices.Clone(ch.w.ledger.ready)
 	for _, other := range w.channels {
-		for _, h := range other.held {
-			if h.from == &w.ledger {
+		for _, h := range other.unacked {
+			if h.queue == &w.ledger {
 				kept = append(kept, h.storedMessage)
 			}
 		}
@@ -236,22 +236,22 @@ func (ch *modelChannel) restartLedger(effect func()) {
 // crash restarts RabbitMQ, and keeps the most dangerous partial effects: half of a transaction's
 // acknowledgements without its manifest, and receipts without their messages. It marks all messages as
 // redelivered.
-func (w *model) crash(at *modelChannel, effect func()) {
-	if !at.local {
-		at.publishes, at.settlements = nil, at.settlements[:len(at.settlements)/2]
+func (w *model) crash(current *modelChannel, effect func()) {
+	if !current.local {
+		current.publishes, current.settlements = nil, current.settlements[:len(current.settlements)/2]
 	}
 	effect()
 	for _, ch := range w.channels {
 		if !ch.local {
-			w.rabbit.ready = slices.DeleteFunc(w.rabbit.ready, func(m *storedMessage) bool { return slices.Contains(ch.unstable, m) })
+			w.rabbit.ready = slices.DeleteFunc(w.rabbit.ready, func(m *storedMessage) bool { return slices.Contains(ch.unconfirmed, m) })
 			ch.Disconnect()
 		}
 	}
-	at.Disconnect()
+	current.Disconnect()
 	for _, m := range w.rabbit.ready {
 		m.redelivered = true
 	}
-	w.started = time.Now()
+	w.rabbitStartedAt = time.Now()
 }
 
 func (ch *modelChannel) queue(name string) *modelQueue {
@@ -265,7 +265,7 @@ func (ch *modelChannel) queue(name string) *modelQueue {
 }
 
 func (ch *modelChannel) Change(_ context.Context, op mq.Op) (reply mq.Reply, _ error) {
-	err := ch.frame(func() {
+	err := ch.sendFrame(func() {
 		declare, _ := op.(mq.QueueDeclare)
 		q := ch.queue(declare.Name)
 		reply.Messages = uint32(len(q.ready))
@@ -279,29 +279,29 @@ func (ch *modelChannel) Change(_ context.Context, op mq.Op) (reply mq.Reply, _ e
 }
 
 func (ch *modelChannel) Consume(_ context.Context, _ string, spec mq.ConsumeSpec) error {
-	return ch.frame(func() {
+	return ch.sendFrame(func() {
 		ch.consumers = append(ch.consumers, &consumer{queue: ch.queue(spec.Queue), prefetch: int(spec.Prefetch)})
 	})
 }
 
 func (ch *modelChannel) Cancel(context.Context) error {
-	return ch.frame(func() { ch.consumers = ch.consumers[:len(ch.consumers)-1] })
+	return ch.sendFrame(func() { ch.consumers = ch.consumers[:len(ch.consumers)-1] })
 }
 
 func (ch *modelChannel) Ack(tag uint64, _ bool) {
-	ch.settle(tag, func(h unackedMessage) { h.from.unacked-- })
+	ch.settle(tag, func(h unackedMessage) { h.queue.unacked-- })
 }
 
 func (ch *modelChannel) Requeue(tag uint64, _ bool) {
-	ch.settle(tag, func(h unackedMessage) { h.from.requeue(h.storedMessage, false) })
+	ch.settle(tag, func(h unackedMessage) { h.queue.requeue(h.storedMessage, false) })
 }
 
 func (ch *modelChannel) settle(tag uint64, do func(unackedMessage)) {
-	_ = ch.frame(func() {
+	_ = ch.sendFrame(func() {
 		ch.atCommit(&ch.settlements, func() {
-			h := ch.held[tag]
-			delete(ch.held, tag)
-			h.by.unacked-- // panics for an unknown tag
+			h := ch.unacked[tag]
+			delete(ch.unacked, tag)
+			h.consumer.unacked-- // panics for an unknown tag
 			do(h)
 		})
 	})
@@ -316,11 +316,11 @@ func (ch *modelChannel) atCommit(list *[]func(), effect func()) {
 }
 
 func (ch *modelChannel) SelectTx(context.Context) error {
-	return ch.frame(func() { ch.transactional = true })
+	return ch.sendFrame(func() { ch.transactional = true })
 }
 
 func (ch *modelChannel) Commit(context.Context) error {
-	return ch.frame(func() {
+	return ch.sendFrame(func() {
 		for _, effect := range slices.Concat(ch.publishes, ch.settlements) {
 			effect()
 		}
@@ -334,30 +334,30 @@ func (ch *modelChannel) Publish(_ context.Context, p client.Publishing) (uint64,
 		panic("a publish during an alarm blocks the connection")
 	}
 	ch.seq++
-	return ch.seq, ch.frame(func() {
+	return ch.seq, ch.sendFrame(func() {
 		ch.atCommit(&ch.publishes, func() {
-			taken := true
+			accepted := true
 			switch {
 			case ch.local:
-				taken = w.warren.keys[p.Key] || w.enqueue(&w.warren, p.Content)
-				w.warren.keys[p.Key] = taken
+				accepted = w.warren.dedupKeys[p.Key] || w.enqueue(&w.warren, p.Content)
+				w.warren.dedupKeys[p.Key] = accepted
 			case len(p.Content.Exchange()) > 0:
-				if taken = w.enqueue(&w.rabbit, p.Content); taken {
-					ch.unstable = append(ch.unstable, w.rabbit.ready[len(w.rabbit.ready)-1])
+				if accepted = w.enqueue(&w.rabbit, p.Content); accepted {
+					ch.unconfirmed = append(ch.unconfirmed, w.rabbit.ready[len(w.rabbit.ready)-1])
 				}
 				fallthrough
 			default:
 				w.enqueue(&w.ledger, p.Content)
 			}
-			ch.confirms = append(ch.confirms, client.Confirm{Seq: ch.seq, Outcome: map[bool]mq.Outcome{true: mq.Confirmed, false: mq.Rejected}[taken]})
+			ch.confirms = append(ch.confirms, client.Confirm{Seq: ch.seq, Outcome: map[bool]mq.Outcome{true: mq.Confirmed, false: mq.Rejected}[accepted]})
 		})
 	})
 }
 
 func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (deliveries []client.Delivery, confirms []client.Confirm, _ error) {
-	err := ch.frame(func() {
+	err := ch.sendFrame(func() {
 		for _, c := range ch.consumers {
-			for len(c.queue.ready) > 0 && !c.queue.ready[0].due.After(time.Now()) && (c.prefetch == 0 || c.unacked < c.prefetch) {
+			for len(c.queue.ready) > 0 && !c.queue.ready[0].dueAt.After(time.Now()) && (c.prefetch == 0 || c.unacked < c.prefetch) {
 				deliveries = append(deliveries, ch.deliver(c))
 			}
 		}
@@ -365,7 +365,7 @@ func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (delive
 	if err != nil {
 		return nil, nil, err
 	}
-	confirms, ch.confirms, ch.unstable = ch.confirms, nil, nil
+	confirms, ch.confirms, ch.unconfirmed = ch.confirms, nil, nil
 	if len(deliveries)+len(confirms) == 0 && wait > 0 {
 		err = sleep(ctx, wait)
 	}
@@ -375,8 +375,8 @@ func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (delive
 func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 	m := c.queue.ready[0]
 	c.queue.ready, c.queue.unacked, c.unacked, ch.tag = c.queue.ready[1:], c.queue.unacked+1, c.unacked+1, ch.tag+1
-	ch.held[ch.tag] = unackedMessage{m, c.queue, c}
-	ch.w.maxHeld = max(ch.w.maxHeld, c.unacked*len(m.content))
+	ch.unacked[ch.tag] = unackedMessage{m, c.queue, c}
+	ch.w.maxHeldBytes = max(ch.w.maxHeldBytes, c.unacked*len(m.content))
 	d := client.Delivery{Tag: ch.tag, Redelivered: m.redelivered || m.failures > 0, Content: m.content}
 	if ch.local {
 		binary.BigEndian.PutUint64(d.Identity[:], m.serial)
@@ -391,18 +391,18 @@ func (ch *modelChannel) deliver(c *consumer) client.Delivery {
 func (*modelChannel) Share() int { return math.MaxInt }
 
 func (ch *modelChannel) Disconnect() {
-	if ch.cut = true; ch.lingering {
+	if ch.disconnected = true; ch.openAtBroker {
 		return
 	}
-	for _, tag := range slices.Sorted(maps.Keys(ch.held)) {
-		ch.held[tag].from.requeue(ch.held[tag].storedMessage, true)
+	for _, tag := range slices.Sorted(maps.Keys(ch.unacked)) {
+		ch.unacked[tag].queue.requeue(ch.unacked[tag].storedMessage, true)
 	}
-	ch.held, ch.consumers, ch.unstable = nil, nil, nil
+	ch.unacked, ch.consumers, ch.unconfirmed = nil, nil, nil
 }
 
 func (ch *modelChannel) Extended() bool                          { return ch.local }
-func (ch *modelChannel) SelectConfirms(context.Context) error    { return ch.frame(func() {}) }
-func (ch *modelChannel) RequestIdentities(context.Context) error { return ch.frame(func() {}) }
+func (ch *modelChannel) SelectConfirms(context.Context) error    { return ch.sendFrame(func() {}) }
+func (ch *modelChannel) RequestIdentities(context.Context) error { return ch.sendFrame(func() {}) }
 func (ch *modelChannel) Deduplicate(context.Context, uint64, uint64, uint32) error {
-	return ch.frame(func() {})
+	return ch.sendFrame(func() {})
 }

@@ -16,22 +16,22 @@ import (
 // sample has runs of equal messages, so rounds cannot be distinguished by their content.
 const sample = "aaaaaaaaaabaab"
 
-func content(body string) mq.Content {
+func newContent(body string) mq.Content {
 	return format.Encode("events", "key", format.Properties{}, []byte(body))
 }
 
 // newFilledModel returns a model with the sample at the source. An earlier consumer has requeued all of it.
 func newFilledModel(direction Direction) *model {
 	w := newModel()
-	source, _ := w.ends(direction)
+	source, _ := w.queuesFor(direction)
 	for _, body := range sample {
-		w.enqueue(source, content(string(body)))
+		w.enqueue(source, newContent(string(body)))
 		source.ready[len(source.ready)-1].redelivered = true
 	}
 	return w
 }
 
-func (w *model) ends(direction Direction) (source, destination *modelQueue) {
+func (w *model) queuesFor(direction Direction) (source, destination *modelQueue) {
 	if direction == Inward {
 		return &w.rabbit, &w.warren
 	}
@@ -46,32 +46,32 @@ func bodies(q *modelQueue) string {
 	return all.String()
 }
 
-// session runs one session, which stops once the source is empty.
-func (w *model) session(t *testing.T, direction Direction) error {
-	source, _ := w.ends(direction)
-	late := w.applyLateFrame
-	w.dead = false
+// runSession runs one session, which stops once the source is empty.
+func (w *model) runSession(t *testing.T, direction Direction) error {
+	source, _ := w.queuesFor(direction)
+	applyLate := w.applyLateFrame
+	w.linkNodeDead = false
 	err := Run(t.Context(), w.config(func() Direction {
 		if len(source.ready)+source.unacked == 0 {
 			return Stopped
 		}
 		return direction
 	}))
-	if late != nil {
+	if applyLate != nil {
 		if err == nil {
 			t.Fatal("a session ran while RabbitMQ still had the previous channel")
 		}
 		w.applyLateFrame = nil
-		late()
+		applyLate()
 	}
 	return err
 }
 
-// move runs sessions until the source is empty.
-func (w *model) move(t *testing.T, direction Direction) {
-	source, _ := w.ends(direction)
+// moveAll runs sessions until the source is empty.
+func (w *model) moveAll(t *testing.T, direction Direction) {
+	source, _ := w.queuesFor(direction)
 	for range 100 {
-		if w.session(t, direction) == nil && len(source.ready) == 0 {
+		if w.runSession(t, direction) == nil && len(source.ready) == 0 {
 			return
 		}
 		time.Sleep(time.Second)
@@ -85,7 +85,7 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newFilledModel(direction)
-				w.move(t, direction)
+				w.moveAll(t, direction)
 				for step := 1; step <= w.steps; step++ {
 					test(t, direction, step)
 				}
@@ -97,12 +97,12 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 func TestDisconnectKeepsExactlyOnceAndOrder(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for _, kind := range []faultKind{lostFrame, lostResponse, lateFrame} {
-			for _, later := range []int{0, 8 + step%11, 19 + step%23} { // a second disconnect during the recovery
+			for _, secondFaultOffset := range []int{0, 8 + step%11, 19 + step%23} { // a second disconnect during the recovery
 				w := newFilledModel(direction)
-				w.rabbit.limit = 20 // redeliveries get headers
-				w.faults = map[int]faultKind{step + later: faultKind(step % 3), step: kind}
-				w.move(t, direction)
-				if _, destination := w.ends(direction); bodies(destination) != sample {
+				w.rabbit.deliveryLimit = 20 // redeliveries get headers
+				w.faults = map[int]faultKind{step + secondFaultOffset: faultKind(step % 3), step: kind}
+				w.moveAll(t, direction)
+				if _, destination := w.queuesFor(direction); bodies(destination) != sample {
 					t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(destination), sample)
 				}
 			}
@@ -114,10 +114,10 @@ func TestReversalCompletesInterruptedRound(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.session(t, direction)
-		home, _ := w.ends(direction)
-		w.move(t, Inward+Outward-direction)
-		if got := bodies(home); len(got) != len(sample) || strings.Count(got, "b") != strings.Count(sample, "b") {
+		_ = w.runSession(t, direction)
+		origin, _ := w.queuesFor(direction)
+		w.moveAll(t, Inward+Outward-direction)
+		if got := bodies(origin); len(got) != len(sample) || strings.Count(got, "b") != strings.Count(sample, "b") {
 			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sample)
 		}
 	})
@@ -131,8 +131,8 @@ func wantAtLeastOnce(t *testing.T, w *model, got string) {
 			t.Fatalf("faults %v: got %q, which lacks a message of %q", w.faults, got, sample)
 		}
 	}
-	if doubled := len(got) - len(sample); doubled > w.inDoubt {
-		t.Fatalf("faults %v: %d duplicates, but %d reported", w.faults, doubled, w.inDoubt)
+	if duplicates := len(got) - len(sample); duplicates > w.inDoubt {
+		t.Fatalf("faults %v: %d duplicates, but %d reported", w.faults, duplicates, w.inDoubt)
 	}
 }
 
@@ -140,8 +140,8 @@ func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: crash}
-		w.move(t, direction)
-		_, destination := w.ends(direction)
+		w.moveAll(t, direction)
+		_, destination := w.queuesFor(direction)
 		wantAtLeastOnce(t, w, bodies(destination))
 	})
 }
@@ -152,12 +152,12 @@ func TestSecondConsumerCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.session(t, direction)
-		source, destination := w.ends(direction)
+		_ = w.runSession(t, direction)
+		source, destination := w.queuesFor(direction)
 		n := min(5, len(source.ready))
 		consumed := bodies(&modelQueue{ready: source.ready[:n]})
 		source.ready = source.ready[n:]
-		w.move(t, direction)
+		w.moveAll(t, direction)
 		wantAtLeastOnce(t, w, consumed+bodies(destination))
 	})
 }
@@ -165,7 +165,7 @@ func TestSecondConsumerCountsDuplicates(t *testing.T) {
 func TestFullDestinationLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
-		_, destination := w.ends(direction)
+		_, destination := w.queuesFor(direction)
 		destination.capacity, w.faults = 3, map[int]faultKind{step: lostResponse}
 		consumed := ""
 		w.onStep = func() {
@@ -174,7 +174,7 @@ func TestFullDestinationLosesNothing(t *testing.T) {
 				destination.ready = nil
 			}
 		}
-		w.move(t, direction)
+		w.moveAll(t, direction)
 		wantAtLeastOnce(t, w, consumed+bodies(destination))
 	})
 }
@@ -182,9 +182,9 @@ func TestFullDestinationLosesNothing(t *testing.T) {
 func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
-		w.rabbit.limit, w.faults = 3, map[int]faultKind{}
+		w.rabbit.deliveryLimit, w.faults = 3, map[int]faultKind{}
 		for i := range 40 {
-			w.enqueue(&w.rabbit, content(fmt.Sprint(i, " ")))
+			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i, " ")))
 		}
 		want := bodies(&w.rabbit)
 		w.onStep = func() {
@@ -192,7 +192,7 @@ func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 				w.faults[w.steps] = lostFrame
 			}
 		}
-		w.move(t, Inward)
+		w.moveAll(t, Inward)
 		if got := bodies(&w.warren); got != want || w.rabbit.dropped > 0 {
 			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q", w.rabbit.dropped, got)
 		}
@@ -202,15 +202,15 @@ func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 func TestLastDeliveryPublishedDespiteDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
-		w.rabbit.limit, w.faults = 3, map[int]faultKind{}
-		w.enqueue(&w.rabbit, content("a"))
+		w.rabbit.deliveryLimit, w.faults = 3, map[int]faultKind{}
+		w.enqueue(&w.rabbit, newContent("a"))
 		w.rabbit.ready[0].failures = 3
 		w.onStep = func() {
 			if w.rabbit.unacked > 0 {
 				w.faults[w.steps] = lostFrame
 			}
 		}
-		w.move(t, Inward)
+		w.moveAll(t, Inward)
 		if w.rabbit.dropped != 1 || bodies(&w.warren) != "a" || len(format.Headers(w.warren.ready[0].content)) > 0 {
 			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q; want the message without its counts", w.rabbit.dropped, bodies(&w.warren))
 		}
@@ -223,12 +223,12 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 		for _, requeues := range []int64{0, 1, 19} {
 			for step := 1; step < 100; step++ {
 				w := newModel()
-				w.rabbit.limit, w.faults = 20, map[int]faultKind{step: lostFrame}
+				w.rabbit.deliveryLimit, w.faults = 20, map[int]faultKind{step: lostFrame}
 				for i, body := range sample {
-					w.enqueue(&w.rabbit, format.WithCounts(content(string(body)), 20, 20))
+					w.enqueue(&w.rabbit, format.WithCounts(newContent(string(body)), 20, 20))
 					w.rabbit.ready[i].requeues, w.rabbit.ready[i].redelivered = requeues, requeues > 0
 				}
-				w.move(t, Inward)
+				w.moveAll(t, Inward)
 				if bodies(&w.warren) != sample {
 					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&w.warren), sample)
 				}
@@ -240,8 +240,8 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 func TestOutwardStripsDeliveryCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
-		w.enqueue(&w.warren, format.WithCounts(content("a"), 2, 3))
-		w.move(t, Outward)
+		w.enqueue(&w.warren, format.WithCounts(newContent("a"), 2, 3))
+		w.moveAll(t, Outward)
 		if c := w.rabbit.ready[0].content; strings.Contains(string(c), deliveryCount) || strings.Contains(string(c), acquiredCount) {
 			t.Fatalf("RabbitMQ got the headers %v", format.Headers(c))
 		}
@@ -251,8 +251,8 @@ func TestOutwardStripsDeliveryCounts(t *testing.T) {
 func TestRejectedMessageReleasedBeforeDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFilledModel(Inward)
-		w.rabbit.limit, w.warren.capacity = 1, 1
-		if err := w.session(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
+		w.rabbit.deliveryLimit, w.warren.capacity = 1, 1
+		if err := w.runSession(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
 			t.Fatalf("got %v, want ErrDeliveryLimit", err)
 		}
 		if got := bodies(&w.warren) + bodies(&w.rabbit); got != sample || w.rabbit.ready[0].failures > 0 {
@@ -265,7 +265,7 @@ func TestInwardWorksDuringAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFilledModel(Inward)
 		w.alarm = true
-		w.move(t, Inward)
+		w.moveAll(t, Inward)
 		if got := bodies(&w.warren); got != sample {
 			t.Fatalf("got %q, want %q", got, sample)
 		}
@@ -274,13 +274,13 @@ func TestInwardWorksDuringAlarm(t *testing.T) {
 
 func TestLargeMessagesReducePrefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, large := newModel(), content(strings.Repeat("x", 1<<20))
+		w, large := newModel(), newContent(strings.Repeat("x", 1<<20))
 		for range 24 {
 			w.enqueue(&w.warren, large)
 		}
-		w.move(t, Outward)
-		if len(w.rabbit.ready) != 24 || w.maxHeld > 2*roundBytesMax {
-			t.Fatalf("moved %d messages, and held up to %d bytes", len(w.rabbit.ready), w.maxHeld)
+		w.moveAll(t, Outward)
+		if len(w.rabbit.ready) != 24 || w.maxHeldBytes > 2*roundBytesMax {
+			t.Fatalf("moved %d messages, and held up to %d bytes", len(w.rabbit.ready), w.maxHeldBytes)
 		}
 	})
 }
@@ -291,7 +291,7 @@ func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 		for _, id := range []string{"link", "other"} {
 			w.enqueue(&w.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
 		}
-		w.move(t, Outward)
+		w.moveAll(t, Outward)
 		first, second := w.rabbit.ready[0].content, w.rabbit.ready[1].content
 		if string(first.RoutingKey()) != "key" || string(format.UserID(first)) != "link" || format.UserID(second) != nil {
 			t.Fatalf("got %q and %q", first, second)
@@ -303,7 +303,7 @@ func TestRatePredictsCompletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
 		for range 8 * roundMax {
-			w.enqueue(&w.rabbit, content("a"))
+			w.enqueue(&w.rabbit, newContent("a"))
 		}
 		w.onStep = func() { time.Sleep(2 * time.Millisecond) }
 		cfg := w.config(func() Direction { return Direction(min(len(w.rabbit.ready), int(Inward))) })
@@ -313,12 +313,12 @@ func TestRatePredictsCompletion(t *testing.T) {
 				predicted = time.Now().Add(time.Duration(float64(p.Backlog) / p.Rate * float64(time.Second)))
 			}
 		}
-		began := time.Now()
+		start := time.Now()
 		if err := Run(t.Context(), cfg); err != nil {
 			t.Fatal(err)
 		}
-		if miss := time.Since(predicted).Abs(); miss > time.Since(began)/3 {
-			t.Fatalf("the first estimate missed the end by %v, of %v", miss, time.Since(began))
+		if estimateError := time.Since(predicted).Abs(); estimateError > time.Since(start)/3 {
+			t.Fatalf("the first estimate missed the end by %v, of %v", estimateError, time.Since(start))
 		}
 	})
 }
@@ -329,11 +329,11 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.session(t, direction)
+		_ = w.runSession(t, direction)
 		w.onStep = func() { time.Sleep(time.Second) }
-		home, _ := w.ends(direction)
-		w.move(t, Inward+Outward-direction)
-		if got := bodies(home); len(got) != len(sample) {
+		origin, _ := w.queuesFor(direction)
+		w.moveAll(t, Inward+Outward-direction)
+		if got := bodies(origin); len(got) != len(sample) {
 			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sample)
 		}
 	})
@@ -351,9 +351,9 @@ func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 					w.faults = map[int]faultKind{w.steps + step: lostResponse}
 				}
 			}
-			_ = w.session(t, Outward)
+			_ = w.runSession(t, Outward)
 			w.rabbit.stopped = false
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
@@ -369,9 +369,9 @@ func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
 					w.faults = map[int]faultKind{w.steps + 10: lostResponse, w.steps + 10 + step: lostResponse}
 				}
 			}
-			_, _ = w.session(t, Outward), w.session(t, Outward)
+			_, _ = w.runSession(t, Outward), w.runSession(t, Outward)
 			w.rabbit.stopped = false
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
@@ -383,9 +383,9 @@ func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 			w := newFilledModel(Outward)
 			w.relayed, w.rabbit.stopped = true, true // only the ledger gets the publishes
 			w.faults = map[int]faultKind{step: lostResponse}
-			_ = w.session(t, Outward)
+			_ = w.runSession(t, Outward)
 			w.rabbit.stopped = false
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
@@ -397,9 +397,9 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 		for step := 1; step < 40; step++ {
 			w := newFilledModel(Outward)
 			w.rabbit.stopped, w.faults = true, map[int]faultKind{step: lostResponse}
-			_ = w.session(t, Outward)
+			_ = w.runSession(t, Outward)
 			w.relayed, w.rabbit.stopped = true, false
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
@@ -417,7 +417,7 @@ func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 				w.faults = map[int]faultKind{w.steps: lostFrame}
 			}
 		}
-		w.move(t, Outward)
+		w.moveAll(t, Outward)
 		if got := bodies(&w.rabbit); got != sample {
 			t.Fatalf("got %q, want %q", got, sample)
 		}
@@ -428,8 +428,8 @@ func TestLedgerRestartLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
 		w.faults = map[int]faultKind{step: ledgerRestart}
-		w.move(t, direction)
-		_, destination := w.ends(direction)
+		w.moveAll(t, direction)
+		_, destination := w.queuesFor(direction)
 		wantAtLeastOnce(t, w, bodies(destination))
 	})
 }
@@ -441,24 +441,24 @@ func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
 			w := newFilledModel(Outward)
 			w.faults = map[int]faultKind{step: lostResponse}
 			w.onStep = func() { w.rabbit.stopped = w.steps == step }
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
 }
 
-func TestNoDrainPreventsConsuming(t *testing.T) {
+func TestConsumeObstaclePreventsConsuming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, began := newFilledModel(Inward), time.Now()
-		w.rabbit.noDrain = errors.New("delivery limit")
+		w, start := newFilledModel(Inward), time.Now()
+		w.rabbit.consumeObstacle = errors.New("delivery limit")
 		w.onStep = func() {
-			if time.Since(began) > time.Minute {
-				w.rabbit.noDrain = nil
+			if time.Since(start) > time.Minute {
+				w.rabbit.consumeObstacle = nil
 			} else if w.rabbit.unacked > 0 {
 				t.Fatal("the link has received a message")
 			}
 		}
-		w.move(t, Inward)
+		w.moveAll(t, Inward)
 		if bodies(&w.warren) != sample {
 			t.Fatalf("got %q, want %q", bodies(&w.warren), sample)
 		}
@@ -470,9 +470,9 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 		w := newFilledModel(Outward)
 		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
 		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
-		w.enqueue(&w.ledger, content("a"))
-		w.enqueue(&w.rabbit, content("a"))
-		w.move(t, Outward)
+		w.enqueue(&w.ledger, newContent("a"))
+		w.enqueue(&w.rabbit, newContent("a"))
+		w.moveAll(t, Outward)
 		if bodies(&w.rabbit) != sample || w.inDoubt > 0 {
 			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.inDoubt, sample)
 		}
@@ -484,15 +484,15 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		w := newFilledModel(direction)
-		home, destination := w.ends(direction)
-		destination.length, w.faults = len(sample), map[int]faultKind{step: lostResponse}
+		origin, destination := w.queuesFor(direction)
+		destination.maxLength, w.faults = len(sample), map[int]faultKind{step: lostResponse}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for capacity
 		defer cancel()
 		_ = Run(ctx, w.config(func() Direction { return direction }))
-		w.move(t, Inward+Outward-direction)
-		wantAtLeastOnce(t, w, bodies(home))
-		if len(home.ready) > len(sample)+1 {
-			t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(home), sample)
+		w.moveAll(t, Inward+Outward-direction)
+		wantAtLeastOnce(t, w, bodies(origin))
+		if len(origin.ready) > len(sample)+1 {
+			t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(origin), sample)
 		}
 	})
 }
@@ -502,19 +502,19 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 		const backlog = 200
 		w := newModel()
 		for i := range backlog {
-			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
 		}
-		w.warren.length = backlog + 1
+		w.warren.maxLength = backlog + 1
 		w.onStep = func() {
 			if len(w.warren.ready) == backlog {
 				w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
 			}
 		}
-		if w.session(t, Inward) == nil {
+		if w.runSession(t, Inward) == nil {
 			t.Fatal("the connection was not cut")
 		}
 		w.onStep = func() { time.Sleep(20 * time.Millisecond) }
-		w.move(t, Outward)
+		w.moveAll(t, Outward)
 		if len(w.rabbit.ready) != backlog {
 			t.Fatalf("got %d messages, want %d", len(w.rabbit.ready), backlog)
 		}
@@ -524,12 +524,12 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 // The applications' consumers have requeued their prefetched messages, and RabbitMQ redelivers the
 // interrupted round after those.
 func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
-	for _, then := range []Direction{Inward, Outward} {
+	for _, nextDirection := range []Direction{Inward, Outward} {
 		synctest.Test(t, func(t *testing.T) {
 			const backlog = 130 * roundMax
 			w := newModel()
 			for i := range backlog {
-				w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+				w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
 				w.rabbit.ready[i].redelivered = true
 			}
 			w.rabbit.quorum = true
@@ -538,7 +538,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
 				}
 			}
-			if w.session(t, Inward) == nil {
+			if w.runSession(t, Inward) == nil {
 				t.Fatal("the connection was not cut")
 			}
 			w.onStep = func() {
@@ -546,9 +546,9 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 					time.Sleep(pollInterval)
 				}
 			}
-			w.move(t, then)
+			w.moveAll(t, nextDirection)
 			if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
-				t.Errorf("direction %d: got %d messages, want %d", then, got, backlog)
+				t.Errorf("direction %d: got %d messages, want %d", nextDirection, got, backlog)
 			}
 		})
 	}
@@ -559,7 +559,7 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 		const backlog, cuts = 60 * roundMax, 16
 		w := newModel()
 		for i := range backlog {
-			w.enqueue(&w.rabbit, content(fmt.Sprint(i)))
+			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
 			w.rabbit.ready[i].redelivered = true
 		}
 		w.rabbit.quorum = true
@@ -570,11 +570,11 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
 				}
 			}
-			if w.session(t, Inward) == nil {
+			if w.runSession(t, Inward) == nil {
 				t.Fatal("the connection was not cut")
 			}
 		}
-		w.move(t, Inward)
+		w.moveAll(t, Inward)
 		if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
 			t.Errorf("got %d messages, want %d", got, backlog)
 		}
@@ -586,15 +586,15 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 func TestLastDeliveryDisplacesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newModel()
-		w.enqueue(&w.warren, content("old"))
-		w.enqueue(&w.rabbit, content("last"))
-		w.warren.length, w.rabbit.limit, w.rabbit.ready[0].failures = 1, 20, 20
+		w.enqueue(&w.warren, newContent("old"))
+		w.enqueue(&w.rabbit, newContent("last"))
+		w.warren.maxLength, w.rabbit.deliveryLimit, w.rabbit.ready[0].failures = 1, 20, 20
 		w.onStep = func() {
 			if w.rabbit.unacked > 0 {
 				w.channels[0].Disconnect()
 			}
 		}
-		if err := w.session(t, Inward); err == nil || w.rabbit.dropped != 1 {
+		if err := w.runSession(t, Inward); err == nil || w.rabbit.dropped != 1 {
 			t.Fatalf("got %v and %d dead letters, want a disconnect and 1", err, w.rabbit.dropped)
 		}
 		if got := bodies(&w.warren); got != "old" {
@@ -634,17 +634,17 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 func TestUnknownLimitsBlockSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = time.Minute
-		w, began := newModel(), time.Now()
+		w, start := newModel(), time.Now()
 		cfg := w.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
-			if since := time.Since(began); since > 0 && since < outage {
+			if since := time.Since(start); since > 0 && since < outage {
 				return Rules{}, errDisconnected
 			}
 			return w.rabbit.rules(), nil
 		}
 		queued := false
 		w.onStep = func() {
-			if since := time.Since(began); !queued && since > 2*rulesMaxAge {
+			if since := time.Since(start); !queued && since > 2*rulesMaxAge {
 				queued = true
 				w.enqueue(&w.warren, format.Encode("", "", format.Properties{}, []byte("a")))
 			} else if since < outage && len(w.rabbit.ready) > 0 {
@@ -661,12 +661,12 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 
 func TestDelayedRedeliveryCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		for then, delay := range map[Direction]time.Duration{direction: 2 * redeliveryWait, Inward + Outward - direction: redeliveryWait} {
+		for nextDirection, delay := range map[Direction]time.Duration{direction: 2 * redeliveryWait, Inward + Outward - direction: redeliveryWait} {
 			w := newFilledModel(direction)
-			source, _ := w.ends(direction)
-			source.delay, w.faults = delay, map[int]faultKind{step: lostResponse}
-			_ = w.session(t, direction)
-			w.move(t, then)
+			source, _ := w.queuesFor(direction)
+			source.redeliveryDelay, w.faults = delay, map[int]faultKind{step: lostResponse}
+			_ = w.runSession(t, direction)
+			w.moveAll(t, nextDirection)
 			if got := bodies(&w.rabbit) + bodies(&w.warren); len(got) != len(sample) {
 				t.Fatalf("faults %v, delay %v: got %q, want %q", w.faults, delay, got, sample)
 			}
@@ -685,14 +685,14 @@ func TestDisconnectAtNewLimitLosesNothing(t *testing.T) {
 					w.rabbit.capacity, w.faults = 3, map[int]faultKind{w.steps + step: lostResponse}
 				}
 			}
-			_ = w.session(t, Outward)
-			lift := time.Now().Add(time.Minute)
+			_ = w.runSession(t, Outward)
+			liftAt := time.Now().Add(time.Minute)
 			w.onStep = func() {
-				if time.Now().After(lift) {
+				if time.Now().After(liftAt) {
 					w.rabbit.capacity = 0
 				}
 			}
-			w.move(t, Outward)
+			w.moveAll(t, Outward)
 			wantAtLeastOnce(t, w, bodies(&w.rabbit))
 		}
 	})
