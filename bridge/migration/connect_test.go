@@ -63,7 +63,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	}
 }
 
-// failingAPI fails each request whose URL contains lost.
+// failingAPI fails each request whose URL contains failPattern.
 type failingAPI struct {
 	fixedAPI
 	failPattern string

@@ -113,7 +113,7 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 	}
 }
 
-// stoppingNode, if stops is set, rejects all changes after the next policy change.
+// stoppingNode, if stopAfterPolicy is set, rejects all changes after the next policy change.
 type stoppingNode struct {
 	*managementtest.Node
 	stopAfterPolicy, stopped bool

@@ -20,7 +20,8 @@ const password = "s3cr3t/@#word"
 
 func TestMain(m *testing.M) { linktest.Main(m) }
 
-// brokerPair is a migration between two simulated clusters. old stands in for RabbitMQ, and new runs the migration.
+// brokerPair is a migration between two simulated clusters. rabbit stands in for RabbitMQ, and warren runs
+// the migration.
 type brokerPair struct {
 	t              *testing.T
 	rabbit, warren *linktest.Cluster

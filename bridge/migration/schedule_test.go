@@ -24,8 +24,8 @@ type shovelModel struct {
 	random *rand.Rand
 
 	defined            bool // RabbitMQ has the shovel
-	refusesConnections bool // Warren refuses connections
-	listedByWarren     bool // Warren has listed the shovel
+	refusesConnections bool // Warren's connection limit is 0
+	listedByWarren     bool // Warren has listed the shovel, as paused or running
 	mustForward        bool // Warren knew the shovel before it had the stream, or the shovel has run
 	published          []string
 	required           []string

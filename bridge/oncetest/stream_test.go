@@ -31,7 +31,7 @@ func withStream(t *testing.T, test func(r *fixture, first *pumpRun)) {
 // a stream does not show a reader's progress.
 func waitUntilIdle() { <-time.After(time.Second) }
 
-// checkStreamedOnce is checkExactlyOnce for a stream.
+// checkStreamedOnce checks that the destination has each message of the source stream once.
 func (r *fixture) checkStreamedOnce() {
 	r.t.Helper()
 	r.publishAndAwait(1)

@@ -29,9 +29,9 @@ type peer struct {
 	mu           sync.Mutex
 	events       []string
 	published    []mq.Content
-	bytesSent    int    // bytes that the pump has read
-	queueLength  uint32 // the length of the queue
-	noConsumers  bool   // the queue has no consumer
+	bytesSent    int // bytes that the pump has read
+	queueLength  uint32
+	noConsumers  bool
 	isStream     bool   // the queue refuses basic.get
 	notFoundText string // the text with which a passive declaration is refused
 }

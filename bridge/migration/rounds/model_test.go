@@ -47,15 +47,15 @@ type storedMessage struct {
 type modelQueue struct {
 	ready           []*storedMessage
 	unacked         int
-	deliveryLimit   int64 // the delivery limit; negative for none
+	deliveryLimit   int64 // negative for none
 	capacity        int   // 0 is unlimited
-	maxLength       int   // Rules.Length; 0 is unlimited
+	maxLength       int   // Rules.MaxLength; 0 is unlimited
 	stopped         bool  // it refuses all messages
 	dedupKeys       map[[16]byte]bool
 	dropped         int
 	consumeObstacle error
-	redeliveryDelay time.Duration // the delay before a redelivery
-	quorum          bool          // a returned message waits behind those that were returned earlier
+	redeliveryDelay time.Duration
+	quorum          bool // a returned message waits behind those that were returned earlier
 }
 
 func (q *modelQueue) rules() Rules {
@@ -90,13 +90,13 @@ type model struct {
 	relayed                bool // see Health
 	channels               []*modelChannel
 	serial                 uint64
-	rabbitStartedAt        time.Time // when RabbitMQ started
+	rabbitStartedAt        time.Time
 	alarm                  bool
 
 	steps          int
 	faults         map[int]faultKind // by step
-	linkNodeDead   bool              // the link's node has died
-	applyLateFrame func()            // applies the delayed effect of a lateFrame
+	linkNodeDead   bool
+	applyLateFrame func() // applies the delayed effect of a lateFrame
 	onStep         func()
 	startedBefore  bool
 	inDoubt        int
