@@ -25,40 +25,40 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 	var p cliPage
 	p.WriteString(doctest.Header("the help texts in cmd/warren and management/command"))
-	p.line("# Command-line reference")
-	p.line("This page has the same content as `warren COMMAND --help` and `warren ctl help COMMAND`. " +
+	p.writeBlock("# Command-line reference")
+	p.writeBlock("This page has the same content as `warren COMMAND --help` and `warren ctl help COMMAND`. " +
 		"[Using warren ctl](../operate/ctl.md) explains connecting, output formats and RabbitMQ's scripts.")
-	p.program()
-	p.ctl()
-	p.exitCodes()
-	p.unavailable()
+	p.writeTopLevelCommands()
+	p.writeCtlCommands()
+	p.writeExitCodes()
+	p.writeUnavailableCommands()
 	doctest.Generated(t, "docs/reference/cli.md", p.String())
 }
 
 // cliPage builds the page out of blocks, with an empty line before each.
 type cliPage struct{ strings.Builder }
 
-func (p *cliPage) line(format string, args ...any) { fmt.Fprintf(p, "\n"+format+"\n", args...) }
+func (p *cliPage) writeBlock(format string, args ...any) { fmt.Fprintf(p, "\n"+format+"\n", args...) }
 
-func (p *cliPage) code(language, text string) { p.line("```%s\n%s\n```", language, text) }
+func (p *cliPage) writeCode(language, text string) { p.writeBlock("```%s\n%s\n```", language, text) }
 
-func (p *cliPage) table(left, right string, rows [][2]string) {
+func (p *cliPage) writeTable(left, right string, rows [][2]string) {
 	if len(rows) == 0 {
 		return
 	}
-	p.line("| %s | %s |\n|---|---|", left, right)
-	cell := strings.NewReplacer("|", `\|`, "\n", " ").Replace
+	p.writeBlock("| %s | %s |\n|---|---|", left, right)
+	escapeCell := strings.NewReplacer("|", `\|`, "\n", " ").Replace
 	for _, row := range rows {
-		fmt.Fprintf(p, "| %s | %s |\n", cell(row[0]), cell(prose(row[1])))
+		fmt.Fprintf(p, "| %s | %s |\n", escapeCell(row[0]), escapeCell(toMarkdown(row[1])))
 	}
 }
 
-// literal matches the parts of a help text that Markdown shows as code: placeholders, quoted commands, options
+// literalPattern matches the parts of a help text that Markdown shows as code: placeholders, quoted commands, options
 // and names with underscores or dots. The first group is the character before the part.
-var literal = regexp.MustCompile(`(^|[\s(])('[^'\s][^']*'|"warren [^"]*"|<[\w-]+>|[\w:]+\(\)|--[a-z][\w-]*|[\w.:]*\w[_.][a-z_A-Z][\w.:=]*\w)`)
+var literalPattern = regexp.MustCompile(`(^|[\s(])('[^'\s][^']*'|"warren [^"]*"|<[\w-]+>|[\w:]+\(\)|--[a-z][\w-]*|[\w.:]*\w[_.][a-z_A-Z][\w.:=]*\w)`)
 
-func prose(text string) string {
-	parts := strings.Split(literal.ReplaceAllString(text, "$1`$2`"), "`")
+func toMarkdown(text string) string {
+	parts := strings.Split(literalPattern.ReplaceAllString(text, "$1`$2`"), "`")
 	for i, part := range parts {
 		if i%2 == 0 {
 			parts[i] = strings.NewReplacer("<", "&lt;", "*", `\*`).Replace(part)
@@ -69,50 +69,50 @@ func prose(text string) string {
 	return strings.Join(parts, "`")
 }
 
-func link(heading string) string {
+func headingLink(heading string) string {
 	return fmt.Sprintf("[%s](#%s)", heading, strings.NewReplacer(" ", "-", ",", "").Replace(strings.ToLower(heading)))
 }
 
-func (p *cliPage) program() {
+func (p *cliPage) writeTopLevelCommands() {
 	root := rootCommand()
 	root.InitDefaultCompletionCmd()
 	var rows [][2]string
 	for _, c := range root.Commands() {
-		rows = append(rows, [2]string{link(c.CommandPath()), c.Short})
+		rows = append(rows, [2]string{headingLink(c.CommandPath()), c.Short})
 	}
-	p.table("Command", "Description", rows)
-	p.line("See also: %s, %s.", link("Exit codes"), link("Unavailable RabbitMQ commands"))
+	p.writeTable("Command", "Description", rows)
+	p.writeBlock("See also: %s, %s.", headingLink("Exit codes"), headingLink("Unavailable RabbitMQ commands"))
 	for _, c := range root.Commands() {
 		if c.Name() != "ctl" {
-			p.cobraCommand("##", c)
+			p.writeCobraCommand("##", c)
 		}
 	}
 }
 
-func (p *cliPage) cobraCommand(level string, c *cobra.Command) {
-	p.line("%s %s", level, c.CommandPath())
-	p.line("%s.", prose(c.Short))
+func (p *cliPage) writeCobraCommand(level string, c *cobra.Command) {
+	p.writeBlock("%s %s", level, c.CommandPath())
+	p.writeBlock("%s.", toMarkdown(c.Short))
 	if c.DisableFlagParsing { // an alias of a ctl command
-		p.line("Same as [`warren ctl %s`](#%[1]s).", c.Name())
+		p.writeBlock("Same as [`warren ctl %s`](#%[1]s).", c.Name())
 		return
 	}
 	if c.Runnable() {
-		p.code("text", c.UseLine())
+		p.writeCode("text", c.UseLine())
 	}
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(c.Long), "\n\n") {
 		if strings.Contains(paragraph, "\n ") || strings.HasPrefix(paragraph, " ") || strings.Contains(paragraph, "\t") {
-			p.code("text", paragraph)
+			p.writeCode("text", paragraph)
 		} else if paragraph != "" && paragraph != c.Short+"." {
-			p.line("%s", prose(paragraph))
+			p.writeBlock("%s", toMarkdown(paragraph))
 		}
 	}
-	p.table("Flag", "Description", flagRows(c.LocalFlags()))
+	p.writeTable("Flag", "Description", flagRows(c.LocalFlags()))
 	if c.Example != "" {
-		p.code("sh", regexp.MustCompile(`(?m)^  `).ReplaceAllString(c.Example, ""))
+		p.writeCode("sh", regexp.MustCompile(`(?m)^  `).ReplaceAllString(c.Example, ""))
 	}
 	for _, sub := range c.Commands() {
 		if sub.IsAvailableCommand() && c.Name() != "completion" { // its examples cover each shell
-			p.cobraCommand(level+"#", sub)
+			p.writeCobraCommand(level+"#", sub)
 		}
 	}
 }
@@ -137,63 +137,63 @@ func flagRows(flags *pflag.FlagSet) (rows [][2]string) {
 	return rows
 }
 
-func (p *cliPage) ctl() {
-	p.line("## warren ctl")
-	p.code("text", "warren ctl [options] <command> [arguments]")
-	p.line("Options may come before or after the command.")
-	p.section(ctl.GeneralOptions())
+func (p *cliPage) writeCtlCommands() {
+	p.writeBlock("## warren ctl")
+	p.writeCode("text", "warren ctl [options] <command> [arguments]")
+	p.writeBlock("Options may come before or after the command.")
+	p.writeSection(ctl.GeneralOptions())
 	groups := map[command.Group][]command.Command{}
 	for _, c := range ctl.Commands() {
 		groups[c.Group] = append(groups[c.Group], c)
 	}
 	var links []string
 	for _, group := range command.Groups() {
-		links = append(links, "- "+link(string(group)))
+		links = append(links, "- "+headingLink(string(group)))
 	}
-	p.line("The commands, by group:\n\n%s", strings.Join(links, "\n"))
+	p.writeBlock("The commands, by group:\n\n%s", strings.Join(links, "\n"))
 	for _, group := range command.Groups() {
-		p.line("### %s", group)
+		p.writeBlock("### %s", group)
 		var rows [][2]string
 		for _, c := range groups[group] {
-			rows = append(rows, [2]string{link(c.Name), c.Help})
+			rows = append(rows, [2]string{headingLink(c.Name), c.Help})
 		}
-		p.table("Command", "Description", rows)
+		p.writeTable("Command", "Description", rows)
 		for _, c := range groups[group] {
-			p.ctlCommand(&c)
+			p.writeCtlCommand(&c)
 		}
 	}
 }
 
-func (p *cliPage) ctlCommand(c *command.Command) {
+func (p *cliPage) writeCtlCommand(c *command.Command) {
 	page := ctl.Describe("warren ctl", c)
-	p.line("#### %s", c.Name)
-	p.line("%s.", prose(c.Help))
-	p.code("text", page.Usage)
+	p.writeBlock("#### %s", c.Name)
+	p.writeBlock("%s.", toMarkdown(c.Help))
+	p.writeCode("text", page.Usage)
 	for _, paragraph := range page.Details {
-		p.line("%s", prose(paragraph))
+		p.writeBlock("%s", toMarkdown(paragraph))
 	}
 	for _, s := range page.Sections {
-		p.section(s)
+		p.writeSection(s)
 	}
 	if len(page.Examples) > 0 {
-		p.line("Examples:")
-		p.code("sh", strings.Join(page.Examples, "\n"))
+		p.writeBlock("Examples:")
+		p.writeCode("sh", strings.Join(page.Examples, "\n"))
 	}
 }
 
-func (p *cliPage) section(s ctl.Section) {
+func (p *cliPage) writeSection(s ctl.Section) {
 	var rows [][2]string
 	for _, t := range s.Terms {
 		rows = append(rows, [2]string{"`" + t.Name + "`", t.Help})
 	}
-	p.table(strings.TrimSuffix(s.Title, "s"), "Description", rows)
+	p.writeTable(strings.TrimSuffix(s.Title, "s"), "Description", rows)
 }
 
-func (p *cliPage) exitCodes() {
-	p.line("## Exit codes")
-	p.line("`warren ctl` and `warren restore` use the exit codes of `rabbitmqctl`. The other commands exit with 1 on an error, unless their description lists other codes. " +
+func (p *cliPage) writeExitCodes() {
+	p.writeBlock("## Exit codes")
+	p.writeBlock("`warren ctl` and `warren restore` use the exit codes of `rabbitmqctl`. The other commands exit with 1 on an error, unless their description lists other codes. " +
 		"`warren server` exits with 75 if a disk stops responding.")
-	p.table("Code", "Meaning", [][2]string{
+	p.writeTable("Code", "Meaning", [][2]string{
 		{"0", "Success"},
 		{"1", "Unexpected error"},
 		{fmt.Sprint(api.ExitUsage), "Invalid command, option or argument"},
@@ -204,12 +204,12 @@ func (p *cliPage) exitCodes() {
 	})
 }
 
-func (p *cliPage) unavailable() {
-	p.line("## Unavailable RabbitMQ commands")
-	p.line("These commands of RabbitMQ's tools change nothing, print the advice below and exit with %d.", api.ExitUnavailable)
+func (p *cliPage) writeUnavailableCommands() {
+	p.writeBlock("## Unavailable RabbitMQ commands")
+	p.writeBlock("These commands of RabbitMQ's tools change nothing, print the advice below and exit with %d.", api.ExitUnavailable)
 	var rows [][2]string
 	for _, r := range compat.Replacements() {
 		rows = append(rows, [2]string{"`" + strings.ReplaceAll(r.Names, " ", "`, `") + "`", r.Advice})
 	}
-	p.table("Command", "Advice", append(rows, [2]string{"`rabbitmq-queues shrink`", compat.InsteadOfQueuesShrink}))
+	p.writeTable("Command", "Advice", append(rows, [2]string{"`rabbitmq-queues shrink`", compat.InsteadOfQueuesShrink}))
 }

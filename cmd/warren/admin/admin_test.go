@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// runLine runs a command line against a server with a fixed response. It returns the request and the output.
-func runLine(t *testing.T, line string, status int, response string) (request, out string, err error) {
+// runCommandLine runs a command line against a server with a fixed response. It returns the request and the output.
+func runCommandLine(t *testing.T, line string, status int, response string) (request, out string, err error) {
 	t.Helper()
 	requests := make(chan string, 1)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,7 +65,7 @@ func TestBothSyntaxesSendSameRequest(t *testing.T) {
 		"guest:guest GET /mq/api/queues/%2F":              {"--path-prefix /mq -V / list queues", "--path-prefix /mq/api queues list --vhost /"},
 	} {
 		for _, line := range lines {
-			if got, _, err := runLine(t, line, http.StatusOK, "{}"); got != want || err != nil {
+			if got, _, err := runCommandLine(t, line, http.StatusOK, "{}"); got != want || err != nil {
 				t.Errorf("%s:\n got %s, %v\nwant %s", line, got, err, want)
 			}
 		}
@@ -87,7 +87,7 @@ func TestInvalidCommandLineSendsNoRequest(t *testing.T) {
 		"-f kvp get queue=q":                  "unknown format",
 		"declare binding source=x destination=q destination_type=": "queue or exchange",
 	} {
-		if request, _, err := runLine(t, line, http.StatusOK, "{}"); request != "" || err == nil || !strings.Contains(err.Error(), want) {
+		if request, _, err := runCommandLine(t, line, http.StatusOK, "{}"); request != "" || err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: sent %q, error %v, want %q", line, request, err, want)
 		}
 	}
@@ -103,17 +103,17 @@ func TestResponseOutput(t *testing.T) {
 		{"publish routing_key=q payload=x", `{"routed":false}`, "Message published but NOT routed\n"},
 		{"export -", queues, queues},
 	} {
-		if _, out, err := runLine(t, tt.line, http.StatusOK, tt.response); out != tt.want || err != nil {
+		if _, out, err := runCommandLine(t, tt.line, http.StatusOK, tt.response); out != tt.want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", tt.line, out, err, tt.want)
 		}
 	}
 }
 
 func TestErrorIncludesServerReason(t *testing.T) {
-	if _, _, err := runLine(t, "delete queue name=q", http.StatusNotFound, `{"reason":"no queue"}`); err == nil || !strings.Contains(err.Error(), "no queue") {
+	if _, _, err := runCommandLine(t, "delete queue name=q", http.StatusNotFound, `{"reason":"no queue"}`); err == nil || !strings.Contains(err.Error(), "no queue") {
 		t.Errorf("error %v", err)
 	}
-	if _, _, err := runLine(t, "delete queue --name q --idempotently", http.StatusNotFound, "{}"); err != nil {
+	if _, _, err := runCommandLine(t, "delete queue --name q --idempotently", http.StatusNotFound, "{}"); err != nil {
 		t.Error(err)
 	}
 }

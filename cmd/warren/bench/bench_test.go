@@ -13,31 +13,31 @@ import (
 )
 
 func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
-	tl := newCounters(2)
+	c := newCounters(2)
 	for n := range uint64(200) {
-		tl.recordSent(0)
-		tl.recordConfirm(0, n, n != 50) // 50 was rejected
+		c.recordSent(0)
+		c.recordConfirm(0, n, n != 50) // 50 was rejected
 	}
-	if got := tl.lostCount(); got != 199 {
+	if got := c.lostCount(); got != 199 {
 		t.Errorf("none consumed: lost %d, want 199", got)
 	}
 	for n := range uint64(199) {
-		tl.recordConsumed(0, n)
+		c.recordConsumed(0, n)
 	}
-	if got := tl.lostCount(); got != 1 { // message 199 is lost
+	if got := c.lostCount(); got != 1 { // message 199 is lost
 		t.Errorf("all but one consumed: lost %d, want 1", got)
 	}
-	tl.recordConsumed(0, 199)
-	tl.recordConsumed(0, 7)
-	tl.recordSent(1) // without confirms, it counts as lost until it is consumed
-	if got := tl.lostCount(); got != 1 {
+	c.recordConsumed(0, 199)
+	c.recordConsumed(0, 7)
+	c.recordSent(1) // without confirms, it counts as lost until it is consumed
+	if got := c.lostCount(); got != 1 {
 		t.Errorf("unconfirmed one: lost %d, want 1", got)
 	}
-	tl.recordConsumed(1, 0)
-	tl.recordConsumed(2, 0)
-	tl.recordConsumed(0, math.MaxUint64)
-	if tl.lostCount() != 0 || tl.duplicates.Load() != 1 || tl.foreignDeliveries.Load() != 2 {
-		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", tl.lostCount(), tl.duplicates.Load(), tl.foreignDeliveries.Load())
+	c.recordConsumed(1, 0)
+	c.recordConsumed(2, 0)
+	c.recordConsumed(0, math.MaxUint64)
+	if c.lostCount() != 0 || c.duplicates.Load() != 1 || c.foreignDeliveries.Load() != 2 {
+		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", c.lostCount(), c.duplicates.Load(), c.foreignDeliveries.Load())
 	}
 }
 
@@ -62,9 +62,9 @@ func TestHistogramPrecision(t *testing.T) {
 		if i >= histogramBuckets {
 			t.Fatalf("%d: bucket %d of %d", v, i, histogramBuckets)
 		}
-		top := bucketUpperBound(i)
-		if top < v || float64(top-v) > float64(v)/32 {
-			t.Errorf("%d is in the bucket up to %d", v, top)
+		upperBound := bucketUpperBound(i)
+		if upperBound < v || float64(upperBound-v) > float64(v)/32 {
+			t.Errorf("%d is in the bucket up to %d", v, upperBound)
 		}
 		if i > 0 && bucketUpperBound(i-1) >= v {
 			t.Errorf("%d is in bucket %d, but %d reaches to %d", v, i, i-1, bucketUpperBound(i-1))
@@ -105,11 +105,11 @@ func TestInvalidOptionsRejected(t *testing.T) {
 
 func TestProgressBar(t *testing.T) {
 	for _, tt := range []struct {
-		done time.Duration
-		want string
+		elapsed time.Duration
+		want    string
 	}{{0, "[....................]"}, {5 * time.Second, "[##########..........]"}, {time.Minute, "[####################]"}} {
-		if got := progressBar(tt.done, 10*time.Second); got != tt.want {
-			t.Errorf("bar(%v) = %s, want %s", tt.done, got, tt.want)
+		if got := progressBar(tt.elapsed, 10*time.Second); got != tt.want {
+			t.Errorf("bar(%v) = %s, want %s", tt.elapsed, got, tt.want)
 		}
 	}
 }
@@ -131,10 +131,10 @@ func TestJSONResult(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &got); err != nil {
 		t.Fatalf("%v: %s", err, &out)
 	}
-	same := func(ms float64) *percentiles { return &percentiles{ms, ms, ms, ms, ms} }
+	uniformPercentiles := func(ms float64) *percentiles { return &percentiles{ms, ms, ms, ms, ms} }
 	if want := (result{
 		Published: 3, Confirmed: 2, Consumed: 1, Lost: 1, Rejected: 1, PublishSeconds: 1, Seconds: 1.25,
-		ConfirmMs: same(2), EndToEndMs: same(1.5),
+		ConfirmMs: uniformPercentiles(2), EndToEndMs: uniformPercentiles(1.5),
 	}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

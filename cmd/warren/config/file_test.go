@@ -91,7 +91,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 	for _, c := range text {
 		utf16 += string(c) + "\x00"
 	}
-	for what, text := range map[string]string{
+	for name, text := range map[string]string{
 		"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "an old Mac": strings.ReplaceAll(text, "\n", "\r"),
 		"UTF-16": utf16, "byte order mark": "\ufeff" + text, "Latin-1": "# caf\xe9\n" + text,
 	} {
@@ -100,7 +100,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c, err := loadConfig(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 || c.Name != "n" {
-			t.Errorf("%s: %v, heartbeat %d of %s", what, err, c.HeartbeatSeconds, c.Name)
+			t.Errorf("%s: %v, heartbeat %d of %s", name, err, c.HeartbeatSeconds, c.Name)
 		}
 	}
 }

@@ -16,9 +16,9 @@ cluster_formation.classic_config.nodes.1 = rabbit@a.example
 cluster_formation.classic_config.nodes.2 = rabbit@b.example
 `
 	for _, tt := range []struct {
-		what, text, join string
-		expect           int
-		advice           string
+		name, text, wantJoin string
+		wantExpect           int
+		wantAdvice           string
 	}{
 		{"a list of nodes", "cluster_formation.peer_discovery_backend = classic_config" + nodes, "a.example:25700 b.example:25700", 2, ""},
 		{"a list without its backend", nodes, "a.example:25700 b.example:25700", 2, ""},
@@ -38,18 +38,18 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		c := node.Default()
 		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnset
 		r := newConfigReader(&c, os.Getenv)
-		if err := r.read("f", tt.text); err != nil {
+		if err := r.parseAndApply("f", tt.text); err != nil {
 			t.Fatal(err)
 		}
 		r.readFormation().setJoinAddresses(&c, hostNames{"web-1", "web-1.nodes.prod"})
-		if got := strings.Join(c.Join, " "); got != tt.join || c.BootstrapExpect != tt.expect {
-			t.Errorf("%s: joins %q and expects %d, want %q and %d", tt.what, got, c.BootstrapExpect, tt.join, tt.expect)
+		if got := strings.Join(c.Join, " "); got != tt.wantJoin || c.BootstrapExpect != tt.wantExpect {
+			t.Errorf("%s: joins %q and expects %d, want %q and %d", tt.name, got, c.BootstrapExpect, tt.wantJoin, tt.wantExpect)
 		}
-		if got := strings.Join(c.Advice, "; "); !strings.Contains(got, tt.advice) || (got == "") != (tt.advice == "") {
-			t.Errorf("%s: advice %q, want %q in it", tt.what, got, tt.advice)
+		if got := strings.Join(c.Advice, "; "); !strings.Contains(got, tt.wantAdvice) || (got == "") != (tt.wantAdvice == "") {
+			t.Errorf("%s: advice %q, want %q in it", tt.name, got, tt.wantAdvice)
 		}
 		if len(c.Unused) > 0 {
-			t.Errorf("%s: unused keys = %q", tt.what, c.Unused)
+			t.Errorf("%s: unused keys = %q", tt.name, c.Unused)
 		}
 	}
 }

@@ -16,6 +16,6 @@ func TestHTTPKeys(t *testing.T) {
 		"timeout":      conf("prometheus.tcp.request_timeout = 120000", "prometheus.tcp.request_timeout = 120000\n"),
 		"wrong value":  conf("management.tcp.idle_timeout = soon", "# management.tcp.idle_timeout is ignored"),
 		"legacy":       conf("management.listener.server.compress = false", "management.tcp.compress = false\n"),
-		"classic":      {files: advanced("rabbitmq_management", `{tcp_config, [{cowboy_opts, [{idle_timeout, 9}, {sendfile, false}]}]}`), want: "management.tcp.idle_timeout = 9\n"},
+		"classic":      {files: advancedConfig("rabbitmq_management", `{tcp_config, [{cowboy_opts, [{idle_timeout, 9}, {sendfile, false}]}]}`), want: "management.tcp.idle_timeout = 9\n"},
 	})
 }

@@ -45,12 +45,12 @@ func TestImageVariablesListenersAndAuth(t *testing.T) {
 }
 
 func TestDefinitionsSource(t *testing.T) {
-	load := vars{"RABBITMQ_LOAD_DEFINITIONS": "yes", "RABBITMQ_DEFINITIONS_FILE": "DIR/d.json", "RABBITMQ_PASSWORD": "p"}
+	loadEnv := vars{"RABBITMQ_LOAD_DEFINITIONS": "yes", "RABBITMQ_DEFINITIONS_FILE": "DIR/d.json", "RABBITMQ_PASSWORD": "p"}
 	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
 	runCases(t, map[string]sourceCase{
-		"with users":    {env: load, files: vars{"d.json": `{"users":[{"name":"a"}]}`}, want: "load_definitions = DIR/d.json\ndefinitions.keep_default_user = false"},
-		"without users": {env: load, files: vars{"d.json": `{}`}, want: "definitions.keep_default_user = true\ndefault_user = user"},
-		"missing":       {env: load, wantErr: "RABBITMQ_DEFINITIONS_FILE"},
+		"with users":    {env: loadEnv, files: vars{"d.json": `{"users":[{"name":"a"}]}`}, want: "load_definitions = DIR/d.json\ndefinitions.keep_default_user = false"},
+		"without users": {env: loadEnv, files: vars{"d.json": `{}`}, want: "definitions.keep_default_user = true\ndefault_user = user"},
+		"missing":       {env: loadEnv, wantErr: "RABBITMQ_DEFINITIONS_FILE"},
 		"no switch":     {env: vars{"RABBITMQ_LOAD_DEFINITIONS": "/d.json"}, wantErr: "must be yes or no"},
 		"local":         {files: conf("definitions.import_backend = local_filesystem\ndefinitions.local.path = DIR\ndefinitions.skip_if_unchanged = true"), want: "definitions.skip_if_unchanged = true"},
 		"no path":       {files: conf("definitions.import_backend = local_filesystem"), wantErr: "definitions.local.path"},
@@ -61,14 +61,14 @@ func TestDefinitionsSource(t *testing.T) {
 
 func TestImageVariablesKeepFileRestrictions(t *testing.T) {
 	conf := func(text string) vars { return vars{"rabbitmq.conf": text} }
-	anywhere := vars{"RABBITMQ_MANAGEMENT_BIND_IP": "0.0.0.0"}
-	const local = "management.tcp.listen = 127.0.0.1:15672"
+	bindAllEnv := vars{"RABBITMQ_MANAGEMENT_BIND_IP": "0.0.0.0"}
+	const loopbackListener = "management.tcp.listen = 127.0.0.1:15672"
 	runCases(t, map[string]sourceCase{
-		"address":        {files: conf(local), env: anywhere, want: local + "\n# RABBITMQ_MANAGEMENT_BIND_IP is ignored"},
-		"older listener": {files: conf("management.listener.ip = 127.0.0.1"), env: anywhere, want: local},
-		"port alone":     {files: conf("management.tcp.listen = 15672"), env: vars{"RABBITMQ_MANAGEMENT_BIND_IP": "127.0.0.1"}, want: local},
+		"address":        {files: conf(loopbackListener), env: bindAllEnv, want: loopbackListener + "\n# RABBITMQ_MANAGEMENT_BIND_IP is ignored"},
+		"older listener": {files: conf("management.listener.ip = 127.0.0.1"), env: bindAllEnv, want: loopbackListener},
+		"port alone":     {files: conf("management.tcp.listen = 15672"), env: vars{"RABBITMQ_MANAGEMENT_BIND_IP": "127.0.0.1"}, want: loopbackListener},
 		"older listener with TLS": {
-			files: conf("management.listener.ssl = true\nmanagement.listener.port = 443\nssl_options.certfile = c\nssl_options.keyfile = k"), env: anywhere, want: local,
+			files: conf("management.listener.ssl = true\nmanagement.listener.port = 443\nssl_options.certfile = c\nssl_options.keyfile = k"), env: bindAllEnv, want: loopbackListener,
 		},
 		"list of local users": {
 			files: vars{"conf.d/10-defaults.conf": "loopback_users = guest"}, env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "yes"}, want: "loopback_users = guest",

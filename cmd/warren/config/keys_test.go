@@ -119,7 +119,7 @@ func TestFlagEnvironmentFilePrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, tt := range []struct{ what, got, want string }{
+	for _, tt := range []struct{ name, got, want string }{
 		{"name", c.Name, "flag"},
 		{"AMQP listen", c.AMQPListen, ":3"},
 		{"HTTP listen", c.HTTPListen, ":2"},
@@ -129,7 +129,7 @@ func TestFlagEnvironmentFilePrecedence(t *testing.T) {
 		{"default vhost", c.DefaultVHost, "warren"},
 	} {
 		if tt.got != tt.want {
-			t.Errorf("%s = %q, want %q", tt.what, tt.got, tt.want)
+			t.Errorf("%s = %q, want %q", tt.name, tt.got, tt.want)
 		}
 	}
 }
@@ -169,11 +169,11 @@ func TestErrorsNameTheirSource(t *testing.T) {
 // readText reads text as a configuration file.
 func readText(c *node.Config, path, text string) error {
 	r := newConfigReader(c, func(name string) string { return map[string]string{"SEED_USER": "bob"}[name] })
-	return r.read(path, text)
+	return r.parseAndApply(path, text)
 }
 
-// read parses and applies the text of a file.
-func (r *configReader) read(path, text string) error {
+// parseAndApply parses and applies the text of a file.
+func (r *configReader) parseAndApply(path, text string) error {
 	entries, err := r.parseDottedFile(path, normalizeLineEnds(text))
 	if err != nil {
 		return err

@@ -75,26 +75,26 @@ func runCases(t *testing.T, cases map[string]sourceCase) {
 	}
 }
 
-func heartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " + seconds + "}]}]." }
+func erlangHeartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " + seconds + "}]}]." }
 
 func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 	runCases(t, map[string]sourceCase{
-		"advanced alone":  {files: vars{"advanced.config": heartbeat("1")}, want: "heartbeat = 1"},
-		"classic alone":   {files: vars{"rabbitmq.config": heartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
+		"advanced alone":  {files: vars{"advanced.config": erlangHeartbeat("1")}, want: "heartbeat = 1"},
+		"classic alone":   {files: vars{"rabbitmq.config": erlangHeartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
 		"only comments":   {files: vars{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
-		"advanced last":   {files: vars{"advanced.config": heartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
-		"both main files": {files: vars{"rabbitmq.config": heartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
+		"advanced last":   {files: vars{"advanced.config": erlangHeartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
+		"both main files": {files: vars{"rabbitmq.config": erlangHeartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
 		"classic before advanced": {
-			files: vars{"rabbitmq.config": heartbeat("1"), "advanced.config": heartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is ignored",
+			files: vars{"rabbitmq.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is ignored",
 		},
-		"by flag":          {files: vars{"x.config": heartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"by flag":          {files: vars{"x.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
 		"dotted by flag":   {files: vars{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
-		"in a directory":   {files: vars{"a.conf": "", "advanced.config": heartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
-		"main by variable": {files: vars{"o/x.config": heartbeat("1")}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
+		"in a directory":   {files: vars{"a.conf": "", "advanced.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
+		"main by variable": {files: vars{"o/x.config": erlangHeartbeat("1")}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
 		"more by variable": {files: vars{"o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
 		"by a pattern":     {files: vars{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
 		"advanced by variable": {
-			files: vars{"x.config": heartbeat("1"), "advanced.config": heartbeat("2")}, env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
+			files: vars{"x.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
 		},
 		"missing main":     {env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
 		"missing more":     {env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
@@ -148,31 +148,31 @@ func TestConfigFromPipe(t *testing.T) {
 	}
 }
 
-func advanced(app, parameters string) vars {
+func advancedConfig(app, parameters string) vars {
 	return vars{"advanced.config": "[\n{" + app + ", [" + parameters + "]}]."}
 }
 
 func TestErlangSettings(t *testing.T) {
 	runCases(t, map[string]sourceCase{
 		"users": {
-			files: advanced("rabbit", `{default_user, <<"boss">>}, {default_pass, <<"$(a) #b">>}, {default_user_tags, [monitoring]},
+			files: advancedConfig("rabbit", `{default_user, <<"boss">>}, {default_pass, <<"$(a) #b">>}, {default_user_tags, [monitoring]},
 				{default_permissions, [<<"c">>, <<"w">>, <<"r">>]}, {loopback_users, [<<"boss">>, <<"a.b">>]}, {auth_mechanisms, ['PLAIN']}`),
 			want: "default_user = boss\npassword = $(a) #b\ndefault_user_tags.monitoring = true\ndefault_permissions.write = w\nloopback_users = boss,a.b\nauth_mechanisms.1 = PLAIN",
 		},
 		"limits": {
-			files: advanced("rabbit", `{vm_memory_high_watermark, {absolute, "1GB"}}, {disk_free_limit, {mem_relative, 1.5}}, {consumer_timeout, undefined},
+			files: advancedConfig("rabbit", `{vm_memory_high_watermark, {absolute, "1GB"}}, {disk_free_limit, {mem_relative, 1.5}}, {consumer_timeout, undefined},
 				{tcp_listen_options, [binary, {backlog, 9}, {linger, {true, 2}}]}, {hipe_compile, true}, {log, [{console, [{level, debug}]}]}`),
 			want: "vm_memory_high_watermark.absolute = 1000000000\ndisk_free_limit.relative = 1.5\ntcp_listen_options.linger.timeout = 2\n" +
 				"log.console.level = debug\n# rabbit.hipe_compile in DIR/advanced.config:3 is not supported and is ignored",
 		},
-		"listeners":    {files: advanced("rabbit", `{tcp_listeners, [{{127,0,0,1}, 1}, {{0,0,0,0,0,0,0,1}, 2}]}`), want: "listeners.tcp.default = 127.0.0.1:1,[::1]:2"},
-		"cluster port": {files: advanced("kernel", `{inet_dist_use_interface, {127,0,0,1}}`), want: "cluster.listen = 127.0.0.1:25672"},
+		"listeners":    {files: advancedConfig("rabbit", `{tcp_listeners, [{{127,0,0,1}, 1}, {{0,0,0,0,0,0,0,1}, 2}]}`), want: "listeners.tcp.default = 127.0.0.1:1,[::1]:2"},
+		"cluster port": {files: advancedConfig("kernel", `{inet_dist_use_interface, {127,0,0,1}}`), want: "cluster.listen = 127.0.0.1:25672"},
 		"management": {
-			files: advanced("rabbitmq_management", `{listener, [{port, 1}, {ip, "127.0.0.1"}]}, {load_definitions, "DIR"}, {restrictions, [{operator_policy_changes, [{disabled, true}]}]}`),
+			files: advancedConfig("rabbitmq_management", `{listener, [{port, 1}, {ip, "127.0.0.1"}]}, {load_definitions, "DIR"}, {restrictions, [{operator_policy_changes, [{disabled, true}]}]}`),
 			want:  "management.tcp.listen = 127.0.0.1:1\nmanagement.restrictions.operator_policy_changes.disabled = true",
 		},
 		"prometheus": {
-			files: advanced("rabbitmq_prometheus", `{tcp_config, []}, {authentication, [{enabled, true}]}`),
+			files: advancedConfig("rabbitmq_prometheus", `{tcp_config, []}, {authentication, [{enabled, true}]}`),
 			want:  "prometheus.tcp.listen = none\nprometheus.authentication.enabled = true",
 		},
 		"ldap": {
@@ -183,12 +183,12 @@ func TestErlangSettings(t *testing.T) {
 				`auth_ldap.queries.resource_access = {match, {string, "${name}"}, {string, "^a\\."}}`,
 		},
 		"oauth": {
-			files: advanced("rabbitmq_auth_backend_oauth2", `{resource_server_id, <<"r">>}, {scope_aliases, #{<<"api://a.b">> => [<<"x">>, <<"y">>]}},
+			files: advancedConfig("rabbitmq_auth_backend_oauth2", `{resource_server_id, <<"r">>}, {scope_aliases, #{<<"api://a.b">> => [<<"x">>, <<"y">>]}},
 				{key_config, [{jwks_url, <<"https://idp.test/k">>}, {algorithms, [<<"ES256">>]}, {cacertfile, "ca"}]}, {resource_servers, #{<<"a.b">> => [{scope_prefix, <<"p">>}]}}`),
 			want: "auth_oauth2.jwks_uri = https://idp.test/k\nauth_oauth2.algorithms.1 = ES256\nauth_oauth2.https.cacertfile = ca\n" +
 				"auth_oauth2.scope_aliases.1.scope = x y\nauth_oauth2.resource_servers.1.id = a.b",
 		},
-		"another protocol": {files: advanced("rabbitmq_mqtt", `{default_pass, {encrypted, <<"x">>}}`), want: "# rabbitmq_mqtt.default_pass in DIR/advanced.config:2 is not supported and is ignored"},
+		"another protocol": {files: advancedConfig("rabbitmq_mqtt", `{default_pass, {encrypted, <<"x">>}}`), want: "# rabbitmq_mqtt.default_pass in DIR/advanced.config:2 is not supported and is ignored"},
 	})
 }
 
@@ -250,7 +250,7 @@ func TestInvalidErlangRestrictionsRejected(t *testing.T) {
 		{"rabbitmq_managment", `{disable_basic_auth, true}`, "is unknown"},
 		{"rabbitmq_trust_store", `{directory, "d"}`, "is unknown"},
 	} {
-		cases[c[1]] = sourceCase{files: advanced(c[0], c[1]), wantErr: c[2]}
+		cases[c[1]] = sourceCase{files: advancedConfig(c[0], c[1]), wantErr: c[2]}
 	}
 	runCases(t, cases)
 }
@@ -279,18 +279,18 @@ func TestErlangArgumentsAndEnvFile(t *testing.T) {
 }
 
 func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
-	const local = "management.tcp.listen = 127.0.0.1:15672"
+	const loopbackListener = "management.tcp.listen = 127.0.0.1:15672"
 	runCases(t, map[string]sourceCase{
 		"main file": {
-			files: vars{"rabbitmq.conf": local + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"},
-			want: local + "\nheartbeat = 1\n# DIR/rabbitmq.conf is read before",
+			files: vars{"rabbitmq.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"},
+			want: loopbackListener + "\nheartbeat = 1\n# DIR/rabbitmq.conf is read before",
 		},
 		"conf.d": {
-			files: vars{"conf.d/20.conf": local + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"},
-			want: local + "\nheartbeat = 1\n# DIR/conf.d/20.conf is read before",
+			files: vars{"conf.d/20.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"},
+			want: loopbackListener + "\nheartbeat = 1\n# DIR/conf.d/20.conf is read before",
 		},
 		"address": {
-			files: vars{"rabbitmq.conf": local, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
+			files: vars{"rabbitmq.conf": loopbackListener, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
 			want:  "management.tcp.listen = 127.0.0.1:1",
 		},
 	})
@@ -298,11 +298,11 @@ func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
 
 func TestUnknownSettingRejectedOnlyIfRestrictive(t *testing.T) {
 	cases := map[string]sourceCase{
-		"parameter":   {files: advanced("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
-		"kernel":      {files: advanced("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
-		"application": {files: advanced("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
-		"mistyped":    {files: advanced("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
-		"misplaced":   {files: advanced("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
+		"parameter":   {files: advancedConfig("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
+		"kernel":      {files: advancedConfig("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
+		"application": {files: advancedConfig("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
+		"mistyped":    {files: advancedConfig("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
+		"misplaced":   {files: advancedConfig("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
 		"no value":    {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
 	}
 	for key := range strings.FieldsSeq(`management.tcp.backlog management.disable_metrics_collector management.cors.allow_methods
@@ -326,40 +326,40 @@ func TestNonRestrictiveSourcesAccepted(t *testing.T) {
 }
 
 func TestRestrictionsNeverSilentlyDropped(t *testing.T) {
-	line := func(text string) vars { return vars{"rabbitmq.conf": text} }
-	elsewhere := vars{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
+	confFile := func(text string) vars { return vars{"rabbitmq.conf": text} }
+	otherMainFileEnv := vars{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
 	runCases(t, map[string]sourceCase{
-		"quotes":         {files: line(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
-		"brackets":       {files: line("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
-		"a boolean":      {files: line("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
-		"no value":       {files: line("loopback_users ="), wantErr: "must be none or a comma-separated list"},
-		"no comma":       {files: line("loopback_users = guest admin"), wantErr: "must be none or a comma-separated list"},
-		"an escaped dot": {files: line(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
-		"an Erlang term": {files: advanced("rabbit", "{prevent_startup_if_node_was_reset, true}"), wantErr: "prevent_startup_if_node_was_reset"},
-		"a semicolon":    {files: line("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
-		"a quoted name":  {files: line(`loopback_users."ops" = true`), wantErr: "without quotes"},
+		"quotes":         {files: confFile(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
+		"brackets":       {files: confFile("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
+		"a boolean":      {files: confFile("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
+		"no value":       {files: confFile("loopback_users ="), wantErr: "must be none or a comma-separated list"},
+		"no comma":       {files: confFile("loopback_users = guest admin"), wantErr: "must be none or a comma-separated list"},
+		"an escaped dot": {files: confFile(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
+		"an Erlang term": {files: advancedConfig("rabbit", "{prevent_startup_if_node_was_reset, true}"), wantErr: "prevent_startup_if_node_was_reset"},
+		"a semicolon":    {files: confFile("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
+		"a quoted name":  {files: confFile(`loopback_users."ops" = true`), wantErr: "without quotes"},
 		"an escaped dot against a variable": {
-			files: line("default_user = a.b\nloopback_users.a\\.b = true"), env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
+			files: confFile("default_user = a.b\nloopback_users.a\\.b = true"), env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
 		},
 		"a variable beside another first user": {
-			files: line("default_user = ops"), want: "loopback_users = ops",
+			files: confFile("default_user = ops"), want: "loopback_users = ops",
 			env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false", "RABBITMQ_USERNAME": "user", "RABBITMQ_PASSWORD": "x"},
 		},
 		"variables beside the main file": {
-			files: vars{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: elsewhere, want: "default_user = ops",
+			files: vars{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "default_user = ops",
 		},
 		"plugins beside the main file": {
-			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: elsewhere, wantErr: "trust_store",
+			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "trust_store",
 		},
 		"TLS for LDAP in a file": {
 			files: vars{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
 			env: vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
 		},
 		"two advanced files": {
-			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: elsewhere, wantErr: "both exist",
+			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "both exist",
 		},
 		"another conf.d": {
-			files: vars{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: elsewhere, want: "# DIR/m/conf.d/20.conf is not read",
+			files: vars{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "# DIR/m/conf.d/20.conf is not read",
 		},
 	})
 }

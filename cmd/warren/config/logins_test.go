@@ -90,20 +90,20 @@ heartbeat = 7
 		t.Errorf("unused keys = %q, want %q", c.Unused, want)
 	}
 
-	var shown strings.Builder
-	if err := Print(&shown, &c); err != nil {
+	var printed strings.Builder
+	if err := Print(&printed, &c); err != nil {
 		t.Fatal(err)
 	}
-	again := node.Default()
-	if err := readText(&again, "shown", shown.String()); err != nil {
-		t.Fatalf("%v, in\n%s", err, &shown)
+	reparsed := node.Default()
+	if err := readText(&reparsed, "shown", printed.String()); err != nil {
+		t.Fatalf("%v, in\n%s", err, &printed)
 	}
-	if again.LDAPLogins.Lookup.Bind.Password == "a#b" {
+	if reparsed.LDAPLogins.Lookup.Bind.Password == "a#b" {
 		t.Error("a password is shown")
 	}
-	again.LDAPLogins.Lookup.Bind.Password = "a#b"
-	if !reflect.DeepEqual(again.LDAPLogins, l) {
-		t.Errorf("printed settings parse as\n%+v, want\n%+v", again.LDAPLogins, l)
+	reparsed.LDAPLogins.Lookup.Bind.Password = "a#b"
+	if !reflect.DeepEqual(reparsed.LDAPLogins, l) {
+		t.Errorf("printed settings parse as\n%+v, want\n%+v", reparsed.LDAPLogins, l)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestInvalidAuthBackendSettings(t *testing.T) {
 }
 
 func TestUnknownAuthBackendRejected(t *testing.T) {
-	const directory = "\nauth_ldap.servers.1 = h"
+	const ldapServer = "\nauth_ldap.servers.1 = h"
 	for text, want := range map[string]string{
 		"auth_backends.1.authn = ldap\nauth_backends.1.authz = rabbit_auth_backend_ip_range": `unknown backend "ip_range": use one of internal, oauth2, http, ldap, cache`,
 		"auth_backends.1.authn = amqp\nauth_backends.1.authz = ldap":                         `unknown backend "amqp"`,
@@ -148,7 +148,7 @@ func TestUnknownAuthBackendRejected(t *testing.T) {
 		"auth_backends.1 = ip_range\nauth_backends.1 = ldap":                                 "",
 	} {
 		c := node.Default()
-		if err := readText(&c, "f", text+directory); err != nil {
+		if err := readText(&c, "f", text+ldapServer); err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
 		err := errors.Join(settings.NewReader(&c).Check(), c.Validate())

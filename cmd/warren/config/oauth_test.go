@@ -54,17 +54,17 @@ management.oauth_initiated_logon_type = sp_initiated
 	if err != nil {
 		t.Fatal(err)
 	}
-	none, yes := "", true
+	emptyPrefix, enabled := "", true
 	want := oauth.Options{
 		Servers: []oauth.Server{
-			{ID: "rabbitmq", Prefix: &none, AdditionalScopes: "roles groups", Names: []string{"email", "name"}, Aliases: map[string][]string{
+			{ID: "rabbitmq", Prefix: &emptyPrefix, AdditionalScopes: "roles groups", Names: []string{"email", "name"}, Aliases: map[string][]string{
 				"admin": {"tag:administrator", "read:*/*"}, "api://x/Reader": {"read:*/*"},
 			}},
-			{ID: "blue", AnyAudience: &yes, Provider: "other"}, {ID: "red"},
+			{ID: "blue", AnyAudience: &enabled, Provider: "other"}, {ID: "red"},
 		},
 		Providers: []oauth.Provider{
 			{
-				Issuer: "https://id.example.com", VerifyIssuer: &yes, KeysURI: "https://id.example.com/keys", DiscoveryQuery: url.Values{"appid": {"7"}},
+				Issuer: "https://id.example.com", VerifyIssuer: &enabled, KeysURI: "https://id.example.com/keys", DiscoveryQuery: url.Values{"appid": {"7"}},
 				KeyFiles: map[string]string{"a.b": "/key.pem"}, DefaultKey: "a.b", Algorithms: []string{"RS256"}, CAFile: "/ca.pem", Depth: new(2), Unverified: true,
 			},
 			{Name: "other", Issuer: "https://other.example.com", Algorithms: []string{"ES256"}},
@@ -81,14 +81,14 @@ management.oauth_initiated_logon_type = sp_initiated
 		t.Error(err)
 	}
 	var text strings.Builder
-	again := node.Default()
+	reparsed := node.Default()
 	for _, s := range c.Environment() {
 		if strings.HasPrefix(s.Key, "auth_oauth2.") || strings.HasPrefix(s.Key, "management.oauth") {
 			text.WriteString(s.String() + "\n")
 		}
 	}
-	if err := readText(&again, "shown", strings.Replace(text.String(), "********", "secret", 1)); err != nil || !reflect.DeepEqual(again.OAuth, want) {
-		t.Errorf("printed settings parse as %+v, %v\n%s", again.OAuth, err, text.String())
+	if err := readText(&reparsed, "shown", strings.Replace(text.String(), "********", "secret", 1)); err != nil || !reflect.DeepEqual(reparsed.OAuth, want) {
+		t.Errorf("printed settings parse as %+v, %v\n%s", reparsed.OAuth, err, text.String())
 	}
 	if want := []settings.AuthStep{{Authn: "oauth2", Authz: "oauth2"}, {Authn: "internal", Authz: "internal"}}; !slices.Equal(c.AuthBackends, want) {
 		t.Errorf("backends %v, want %v", c.AuthBackends, want)

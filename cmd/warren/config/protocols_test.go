@@ -7,8 +7,8 @@ import (
 
 func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 	const (
-		both   = "stomp.listeners.tcp.1 = 1\nweb_stomp.tcp.port = 2\n"
-		secure = "ssl_options.certfile = c\nssl_options.keyfile = k\n"
+		bothPorts = "stomp.listeners.tcp.1 = 1\nweb_stomp.tcp.port = 2\n"
+		tlsKeys   = "ssl_options.certfile = c\nssl_options.keyfile = k\n"
 	)
 	for _, c := range []struct {
 		text, plugins string
@@ -17,11 +17,11 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 	}{
 		{want: ""},
 		{text: "stomp.default_user = a\nweb_stomp.ssl.certfile = c\nweb_amqp.ws_path = /a", want: ""},
-		{text: both + "web_amqp.tcp.ip = 10.0.0.1", want: "STOMP :1, Web STOMP :2, Web AMQP 10.0.0.1:15678"},
+		{text: bothPorts + "web_amqp.tcp.ip = 10.0.0.1", want: "STOMP :1, Web STOMP :2, Web AMQP 10.0.0.1:15678"},
 		{text: "web_stomp.tcp.port = 2", want: "Web STOMP :2"},
-		{text: both, plugins: "rabbitmq_management", want: ""},
-		{text: both, plugins: "rabbitmq_stomp", want: "STOMP :1"},
-		{text: both, plugins: "rabbitmq_management", env: vars{"WARREN_WEB_STOMP_LISTEN": "3"}, want: "Web STOMP :3"},
+		{text: bothPorts, plugins: "rabbitmq_management", want: ""},
+		{text: bothPorts, plugins: "rabbitmq_stomp", want: "STOMP :1"},
+		{text: bothPorts, plugins: "rabbitmq_management", env: vars{"WARREN_WEB_STOMP_LISTEN": "3"}, want: "Web STOMP :3"},
 		{text: "web_amqp.tcp.port = 4", plugins: "rabbitmq_management", want: "Web AMQP :4"},
 		{plugins: "rabbitmq_web_amqp", want: ""},
 		{plugins: "rabbitmq_stomp", want: "STOMP :61613"},
@@ -31,14 +31,14 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 		{text: "web_stomp.tcp.listener = none", plugins: "rabbitmq_web_stomp", want: "STOMP :61613"},
 		{text: "web_stomp.tcp.listener = none\nweb_stomp.tcp.port = 2", plugins: "rabbitmq_web_stomp", want: "STOMP :61613"},
 		{text: "web_stomp.tcp.listener = none\nweb_stomp.tcp.ip = ::1\nweb_stomp.port = 2", want: ""},
-		{text: secure + "web_stomp.tcp.listener = none\nweb_stomp.port = 2\nweb_stomp.ssl.port = 6", want: "Web STOMP :6 TLS"},
-		{text: secure + "stomp.listeners.ssl.1 = 5\nweb_stomp.ssl.port = 6", plugins: "rabbitmq_web_stomp", want: "STOMP :61613, STOMP :5 TLS, Web STOMP :15674, Web STOMP :6 TLS"},
+		{text: tlsKeys + "web_stomp.tcp.listener = none\nweb_stomp.port = 2\nweb_stomp.ssl.port = 6", want: "Web STOMP :6 TLS"},
+		{text: tlsKeys + "stomp.listeners.ssl.1 = 5\nweb_stomp.ssl.port = 6", plugins: "rabbitmq_web_stomp", want: "STOMP :61613, STOMP :5 TLS, Web STOMP :15674, Web STOMP :6 TLS"},
 		{text: "stream.frame_max = x\nstream.unknown = 1\nstream.advertised_host = a", want: ""},
 		{text: "stream.listeners.ssl.1 = 5551", plugins: "rabbitmq_management", want: ""},
 		{plugins: "rabbitmq_stream", want: "stream :5552"},
 		{plugins: "rabbitmq_stream_management", want: "stream :5552"},
-		{text: secure + "stream.listeners.tcp = none\nstream.listeners.ssl.1 = 5551\nstream.proxy_protocol = true", plugins: "rabbitmq_stream", want: "stream :5551 TLS PROXY"},
-		{text: both + "proxy_protocol = true\nweb_stomp.proxy_protocol = true", want: "STOMP :1, Web STOMP :2 PROXY"},
+		{text: tlsKeys + "stream.listeners.tcp = none\nstream.listeners.ssl.1 = 5551\nstream.proxy_protocol = true", plugins: "rabbitmq_stream", want: "stream :5551 TLS PROXY"},
+		{text: bothPorts + "proxy_protocol = true\nweb_stomp.proxy_protocol = true", want: "STOMP :1, Web STOMP :2 PROXY"},
 	} {
 		env := vars{"RABBITMQ_ENABLED_PLUGINS": c.plugins, "WARREN_WEB_STOMP_LISTEN": c.env["WARREN_WEB_STOMP_LISTEN"]}
 		cfg, err := loadText(t, c.text, env)

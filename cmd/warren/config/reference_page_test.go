@@ -35,11 +35,11 @@ type entryDoc struct {
 // entryDocs returns the entries in alphabetical order.
 func entryDocs() (all []entryDoc) {
 	for _, row := range documentedRows() {
-		at := slices.IndexFunc(all, func(e entryDoc) bool { return e.Topic == row.Topic && e.Text == row.Text })
-		if at < 0 {
-			at, all = len(all), append(all, entryDoc{Row: row})
+		i := slices.IndexFunc(all, func(e entryDoc) bool { return e.Topic == row.Topic && e.Text == row.Text })
+		if i < 0 {
+			i, all = len(all), append(all, entryDoc{Row: row})
 		}
-		all[at].keys = append(all[at].keys, row.Key)
+		all[i].keys = append(all[i].keys, row.Key)
 	}
 	slices.SortFunc(all, func(a, b entryDoc) int { return cmp.Compare(a.Key, b.Key) })
 	return all
@@ -103,9 +103,9 @@ In a key, ~NAME~, ~ID~ and ~TAG~ stand for a name that you choose, and ~N~ for t
 // page builds Markdown.
 type page struct{ strings.Builder }
 
-func (p *page) text(s string) { p.WriteString(s + "\n\n") }
+func (p *page) writeParagraph(s string) { p.WriteString(s + "\n\n") }
 
-func (p *page) table(header string, rows [][]string) {
+func (p *page) writeTable(header string, rows [][]string) {
 	fmt.Fprintf(p, "| %s |\n|%s\n", header, strings.Repeat("---|", 1+strings.Count(header, "|")))
 	for _, row := range rows {
 		fmt.Fprintf(p, "| %s |\n", strings.Join(row, " | "))
@@ -113,21 +113,21 @@ func (p *page) table(header string, rows [][]string) {
 	p.WriteString("\n")
 }
 
-// code formats words as code, and joins them.
-func code(words []string, separator string) string {
+// formatCode formats words as code, and joins them.
+func formatCode(words []string, separator string) string {
 	return "`" + strings.Join(words, "`"+separator+"`") + "`"
 }
 
 // keyInText matches a key or command, with an optional value, in the plain text of an error or a warning.
 var keyInText = regexp.MustCompile(`\b[a-z][a-z0-9]*([._][a-z0-9]+)+( = \w+)?|\bcacertfile\b`)
 
-// sentence turns the text of an error or a warning into Markdown.
-func sentence(text string) string {
+// formatSentence turns the text of an error or a warning into Markdown.
+func formatSentence(text string) string {
 	text = keyInText.ReplaceAllString(text, "`$0`")
 	return strings.ToUpper(text[:1]) + text[1:] + "."
 }
 
-func anchor(heading string) string {
+func headingLink(heading string) string {
 	return "[" + heading + "](#" + strings.ReplaceAll(strings.ToLower(heading), " ", "-") + ")"
 }
 
@@ -136,37 +136,37 @@ func referencePage() string {
 	p.WriteString(doctest.Header("node/settings (the rows of the keys) and cmd/warren/config/reference_*_test.go") + strings.ReplaceAll(pageIntro, "~", "`"))
 	var contents []string
 	for _, s := range sections() {
-		contents = append(contents, anchor(s.topic))
+		contents = append(contents, headingLink(s.topic))
 	}
-	p.text(strings.Join(append(contents, anchor("Environment variables"), anchor("Plugins"), anchor("Refused settings"), anchor("Ignored keys")), " · "))
+	p.writeParagraph(strings.Join(append(contents, headingLink("Environment variables"), headingLink("Plugins"), headingLink("Refused settings"), headingLink("Ignored keys")), " · "))
 	for _, s := range sections() {
-		p.text("## " + s.topic)
-		p.text(s.intro)
+		p.writeParagraph("## " + s.topic)
+		p.writeParagraph(s.intro)
 		var rows [][]string
 		for _, e := range entryDocs() {
 			if e.Topic == s.topic {
 				rows = append(rows, e.cells())
 			}
 		}
-		p.table("Key | Default | Takes effect | Description", rows)
+		p.writeTable("Key | Default | Takes effect | Description", rows)
 	}
-	p.variables()
-	p.plugins()
-	p.refused()
-	p.ignored()
+	p.writeVariables()
+	p.writePlugins()
+	p.writeRefusedSettings()
+	p.writeIgnoredKeys()
 	return strings.TrimSuffix(p.String(), "\n")
 }
 
 func (e *entryDoc) cells() []string {
-	names, text, byDefault := slices.Clone(e.keys), e.Text, cmp.Or(e.Unset, "not set")
+	names, text, defaultText := slices.Clone(e.keys), e.Text, cmp.Or(e.Unset, "not set")
 	if e.Flag != "" {
 		names = append(names, "--"+e.Flag)
 	}
 	if e.Aliases != "" {
-		text += " Also accepted as " + code(strings.Fields(e.Aliases), " or ") + "."
+		text += " Also accepted as " + formatCode(strings.Fields(e.Aliases), " or ") + "."
 	}
 	if e.Default != "" {
-		byDefault = "`" + e.Default + "`"
+		defaultText = "`" + e.Default + "`"
 	} else if !slices.Contains([]string{"", "true", "false", "none", "s3cret"}, e.Example) {
 		text += " Example: `" + e.Example + "`."
 	}
@@ -174,43 +174,43 @@ func (e *entryDoc) cells() []string {
 		settings.AtRestart: "restart", settings.OnReload: "reload", settings.ForNewConnections: "new connections",
 		settings.AtBootstrap: "bootstrap", settings.UntilBootstrap: "bootstrap", settings.ForNewVHosts: "new vhosts",
 	}[e.Effect]
-	return []string{code(append(names, strings.Fields(e.Env)...), "<br>"), byDefault, effect, text}
+	return []string{formatCode(append(names, strings.Fields(e.Env)...), "<br>"), defaultText, effect, text}
 }
 
-func (p *page) variables() {
-	p.text("## Environment variables")
-	p.text("An empty variable is treated as not set. The variables of `warren ctl` are in the [command reference](cli.md).")
+func (p *page) writeVariables() {
+	p.writeParagraph("## Environment variables")
+	p.writeParagraph("An empty variable is treated as not set. The variables of `warren ctl` are in the [command reference](cli.md).")
 	for _, group := range variableDocs() {
-		p.text("### " + group.heading)
-		p.text(group.intro)
+		p.writeParagraph("### " + group.heading)
+		p.writeParagraph(group.intro)
 		var rows [][]string
 		for _, v := range group.rows {
-			rows = append(rows, []string{code(strings.Fields(v[0]), "<br>"), v[1]})
+			rows = append(rows, []string{formatCode(strings.Fields(v[0]), "<br>"), v[1]})
 		}
-		p.table("Variable | Description", rows)
+		p.writeTable("Variable | Description", rows)
 	}
-	p.text("### Values in files")
-	p.text("Each of these variables has a second form with the suffix `_FILE`, which names a file that contains the value. " +
+	p.writeParagraph("### Values in files")
+	p.writeParagraph("Each of these variables has a second form with the suffix `_FILE`, which names a file that contains the value. " +
 		"That form takes precedence. A missing or empty file is an error.")
-	p.text(code(fileVariables, ", "))
-	p.text("### rabbitmq-env.conf")
-	p.text("This file can set the following variables, with or without the prefix `RABBITMQ_`. " +
+	p.writeParagraph(formatCode(fileVariables, ", "))
+	p.writeParagraph("### rabbitmq-env.conf")
+	p.writeParagraph("This file can set the following variables, with or without the prefix `RABBITMQ_`. " +
 		"It is not run by a shell, so it may contain only `NAME=value` lines, comments, `ulimit` and `umask`.")
-	p.text(code(envFileVariables, ", "))
+	p.writeParagraph(formatCode(envFileVariables, ", "))
 }
 
-func (p *page) plugins() {
-	p.text("## Plugins")
-	p.text("Warren loads no Erlang plugins. The following features are built in. Most of them are active even if `enabled_plugins` does not list them. " +
+func (p *page) writePlugins() {
+	p.writeParagraph("## Plugins")
+	p.writeParagraph("Warren loads no Erlang plugins. The following features are built in. Most of them are active even if `enabled_plugins` does not list them. " +
 		"Any other plugin in that file causes a warning that names the missing feature, except `rabbitmq_trust_store`, which is [refused](#refused-settings).")
 	var rows [][]string
 	for _, b := range plugins.BuiltIn() {
 		rows = append(rows, []string{"`" + b.Name + "`", b.Description, map[bool]string{true: "always", false: "if listed"}[b.AlwaysRuns()]})
 	}
-	p.table("Plugin | Feature | Active", rows)
-	p.text("`rabbitmq-plugins`, a link to the `warren` binary, reads and edits `enabled_plugins` without a running node. " +
+	p.writeTable("Plugin | Feature | Active", rows)
+	p.writeParagraph("`rabbitmq-plugins`, a link to the `warren` binary, reads and edits `enabled_plugins` without a running node. " +
 		"It uses `/etc/warren/enabled_plugins` unless a variable names that file or a configuration file.")
-	p.table("Command | Effect", [][]string{
+	p.writeTable("Command | Effect", [][]string{
 		{"`list [-E] [-e] [-m] [-v] [--formatter json] [PATTERN]`", "Lists the built-in plugins. `E` marks a plugin in the file, `e` a dependency of one, and `*` an active plugin. Without a file, all active plugins are marked `E`."},
 		{"`enable`, `set`, `disable`", "Edit the file. A plugin that is not built in is an error, or a warning with `--offline`. A read-only file is an error only if the change would have an effect."},
 		{"`is_enabled PLUGIN...`", "Exits with status 69 unless each plugin is built in and marked `E` or `e`."},
@@ -218,33 +218,33 @@ func (p *page) plugins() {
 	})
 }
 
-func (p *page) refused() {
-	p.text("## Refused settings")
-	p.text("Warren never ignores a setting that restricts access. If it cannot enforce such a setting, the node does not start, and `warren server --check` fails.")
+func (p *page) writeRefusedSettings() {
+	p.writeParagraph("## Refused settings")
+	p.writeParagraph("Warren never ignores a setting that restricts access. If it cannot enforce such a setting, the node does not start, and `warren server --check` fails.")
 	var rows [][]string
-	var always []string
+	var alwaysAccepted []string
 	for _, r := range restrictions() {
 		switch r.allowed {
 		case "true false":
-			always = append(always, strings.Fields(r.keys)...)
+			alwaysAccepted = append(alwaysAccepted, strings.Fields(r.keys)...)
 		case "":
-			rows = append(rows, []string{code(strings.Fields(r.keys), "<br>"), sentence(r.advice)})
+			rows = append(rows, []string{formatCode(strings.Fields(r.keys), "<br>"), formatSentence(r.advice)})
 		default:
-			rows = append(rows, []string{code(strings.Fields(r.keys), "<br>") + "<br>with any value but `" + r.allowed + "`", sentence(r.advice)})
+			rows = append(rows, []string{formatCode(strings.Fields(r.keys), "<br>") + "<br>with any value but `" + r.allowed + "`", formatSentence(r.advice)})
 		}
 	}
 	for _, r := range refusalDocs() {
 		rows = append(rows, []string{r.setting, r.advice})
 	}
-	p.table("Setting | What to do", rows)
-	p.text("The following keys are accepted with any Boolean value, and so is `anonymous_login_user = none`. Warren has no API reference page and no anonymous logins. " +
+	p.writeTable("Setting | What to do", rows)
+	p.writeParagraph("The following keys are accepted with any Boolean value, and so is `anonymous_login_user = none`. Warren has no API reference page and no anonymous logins. " +
 		"It always refuses tokens that do not expire, and always uses HTTPS for a remote identity provider.")
-	p.text(code(always, ", "))
+	p.writeParagraph(formatCode(alwaysAccepted, ", "))
 }
 
-func (p *page) ignored() {
-	p.text("## Ignored keys")
-	p.text("These keys of RabbitMQ 4.3 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
+func (p *page) writeIgnoredKeys() {
+	p.writeParagraph("## Ignored keys")
+	p.writeParagraph("These keys of RabbitMQ 4.3 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
 		"`*` stands for one part of a key, and `**` for all remaining parts. The keys in the tables above are not ignored, even if they match a pattern.")
 	groups := map[string][]string{}
 	for _, key := range documentedIgnoredKeys() {
@@ -254,21 +254,21 @@ func (p *page) ignored() {
 		}
 		groups[group] = append(groups[group], strings.TrimPrefix(key, group+"."))
 	}
-	rows := [][]string{{"(no prefix)", code(groups["other"], ", ")}}
+	rows := [][]string{{"(no prefix)", formatCode(groups["other"], ", ")}}
 	delete(groups, "other")
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
-		rows = append(rows, []string{"`" + group + ".`", code(groups[group], ", ")})
+		rows = append(rows, []string{"`" + group + ".`", formatCode(groups[group], ", ")})
 	}
-	rows = append(rows, []string{"any prefix of TLS options", code(ignoredTLSOptions(), ", ")})
-	p.table("Prefix | Keys", rows)
-	p.text("An unknown key under " + code(openFamilies, ", ") + " is also ignored, unless it resembles a known key, disables something, " +
+	rows = append(rows, []string{"any prefix of TLS options", formatCode(ignoredTLSOptions(), ", ")})
+	p.writeTable("Prefix | Keys", rows)
+	p.writeParagraph("An unknown key under " + formatCode(openFamilies, ", ") + " is also ignored, unless it resembles a known key, disables something, " +
 		"or contains a word about access, such as `auth`, `ssl` or `ip`.")
-	p.text("Some ignored keys cause an additional warning, because Warren behaves differently from what they request:")
+	p.writeParagraph("Some ignored keys cause an additional warning, because Warren behaves differently from what they request:")
 	rows = nil
 	for _, c := range consequences() {
-		rows = append(rows, []string{code(strings.Fields(c.keys), "<br>"), sentence(c.text)})
+		rows = append(rows, []string{formatCode(strings.Fields(c.keys), "<br>"), formatSentence(c.text)})
 	}
-	p.table("Key | Warren's behavior", rows)
+	p.writeTable("Key | Warren's behavior", rows)
 }
 
 // documentedIgnoredKeys returns the patterns of the ignored keys in alphabetical order, without the TLS options.

@@ -19,13 +19,13 @@ import (
 
 // These tests check the statements of docs/reference/configuration.md against the parser.
 
-// placeholder matches the parts of a documented key that the operator chooses.
-var placeholder = regexp.MustCompile(`\b(NAME|ID|TAG|N|OPTION)\b`)
+// placeholderPattern matches the parts of a documented key that the operator chooses.
+var placeholderPattern = regexp.MustCompile(`\b(NAME|ID|TAG|N|OPTION)\b`)
 
 // concreteKey replaces the placeholders in a documented key.
 func concreteKey(key string) string {
 	key = strings.NewReplacer("ssl_opts.OPTION", "ssl_opts.depth", "server.OPTION", "server.max_keepalive").Replace(key)
-	return placeholder.ReplaceAllString(key, "1")
+	return placeholderPattern.ReplaceAllString(key, "1")
 }
 
 // prerequisites returns the lines that a key needs for the configuration to be valid, or for the key to
@@ -33,7 +33,7 @@ func concreteKey(key string) string {
 func prerequisites(key string) (lines []string) {
 	listener := regexp.MustCompile(`^(ssl_options|(management|prometheus|web_\w+)\.ssl)`).FindString(key)
 	family, _, _ := strings.Cut(key, ".")
-	owner := regexp.MustCompile(`^.*\.(certificates|scope_aliases|credentials)\.1\.|^auth_\w+\.ssl_options\.|^auth_ldap\.\w+_bind\.`).FindString(key)
+	groupPrefix := regexp.MustCompile(`^.*\.(certificates|scope_aliases|credentials)\.1\.|^auth_\w+\.ssl_options\.|^auth_ldap\.\w+_bind\.`).FindString(key)
 	for _, c := range [][2]string{
 		{`ssl|^listeners\.tcp$`, "listeners.ssl.default = 5674; ssl_options.certfile = c; ssl_options.keyfile = k"},
 		{`^stream\.`, "stream.listeners.tcp.9 = 9"},
@@ -46,7 +46,7 @@ func prerequisites(key string) (lines []string) {
 		{`^(management|prometheus|web_\w+)\.ssl\.`, listener + ".certfile = c; " + listener + ".keyfile = k"},
 		{`ssl.*\.(verify|fail_if_no_peer_cert)$`, "ssl_options.cacertfile = a; management.ssl.cacertfile = a; prometheus.ssl.cacertfile = a"},
 		{`fail_if_no_peer_cert`, listener + ".verify = verify_peer"},
-		{`certificates\.|^auth_\w+\.ssl_options\.`, owner + "certfile = c; " + owner + "keyfile = k"},
+		{`certificates\.|^auth_\w+\.ssl_options\.`, groupPrefix + "certfile = c; " + groupPrefix + "keyfile = k"},
 		{`^management\.listener\.ssl_opts`, "management.listener.ssl = true"},
 		{`^management\.cors\.allow_origins$`, "management.cors.allow_origins.1 = *"},
 		{`^tcp_listen_options$`, "tcp_listen_options.nodelay = false"},
@@ -63,14 +63,14 @@ func prerequisites(key string) (lines []string) {
 		{`^auth_http`, "auth_backends.1 = http"},
 		{`^auth_cache`, "auth_backends.1 = cache; auth_cache.cached_backend = internal"},
 		{`^auth_ldap`, "auth_ldap.servers.2 = h"},
-		{`^auth_ldap\.\w+_bind\.`, owner + "user_dn = cn=a; " + owner + "password = p"},
+		{`^auth_ldap\.\w+_bind\.`, groupPrefix + "user_dn = cn=a; " + groupPrefix + "password = p"},
 		{`oauth`, "auth_oauth2.resource_server_id = r; auth_oauth2.issuer = https://h"},
 		{`^auth_ldap\.ssl_options`, "auth_ldap.use_ssl = true"},
 		{`^management\.oauth_[^e]`, "management.oauth_enabled = true"},
 		{`^log\.file\.rotation\.co`, "log.file.rotation.size = 1"},
-		{`^links\.credentials`, owner + "user = u; " + owner + "password_file = /p; " + owner + "hosts = h"},
+		{`^links\.credentials`, groupPrefix + "user = u; " + groupPrefix + "password_file = /p; " + groupPrefix + "hosts = h"},
 		{`oauth_providers`, "auth_oauth2.oauth_providers.1.issuer = https://p"},
-		{`scope_aliases\.1\.`, owner + "alias = a; " + owner + "scope = s"},
+		{`scope_aliases\.1\.`, groupPrefix + "alias = a; " + groupPrefix + "scope = s"},
 	} {
 		if regexp.MustCompile(c[0]).MatchString(key) {
 			lines = append(lines, strings.Split(c[1], "; ")...)
@@ -96,22 +96,22 @@ func newKeyLoader(t *testing.T) keyLoader {
 }
 
 // load loads a configuration with the key and its prerequisites. It omits the key if value is empty.
-func (tr keyLoader) load(key, value string) (node.Config, error) {
+func (loader keyLoader) load(key, value string) (node.Config, error) {
 	lines := prerequisites(key)
 	if value != "" {
 		lines = append(lines, key+" = "+value)
 	}
-	path := filepath.Join(tr.dir, "node.conf")
-	text := strings.NewReplacer("/etc/warren", tr.dir, "/var/log/warren", tr.dir).Replace(strings.Join(lines, "\n"))
+	path := filepath.Join(loader.dir, "node.conf")
+	text := strings.NewReplacer("/etc/warren", loader.dir, "/var/log/warren", loader.dir).Replace(strings.Join(lines, "\n"))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		tr.t.Fatal(err)
+		loader.t.Fatal(err)
 	}
-	return loadConfig(tr.t, nil, "--config", path)
+	return loadConfig(loader.t, nil, "--config", path)
 }
 
 // loadWithout loads only the prerequisites. They may be incomplete without the key, so errors are ignored.
-func (tr keyLoader) loadWithout(key string) node.Config {
-	c, _ := tr.load(key, "")
+func (loader keyLoader) loadWithout(key string) node.Config {
+	c, _ := loader.load(key, "")
 	return c
 }
 
@@ -121,8 +121,8 @@ func sameSettings(a, b node.Config) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// eachKey calls check with every documented key and alias.
-func eachKey(check func(key string, row *settings.Row)) {
+// forEachKey calls check with every documented key and alias.
+func forEachKey(check func(key string, row *settings.Row)) {
 	for _, row := range documentedRows() {
 		row.Example = cmp.Or(row.Example, "2") // for a key that ends in OPTION
 		for key := range strings.FieldsSeq(row.Key + " " + row.Aliases) {
@@ -132,15 +132,15 @@ func eachKey(check func(key string, row *settings.Row)) {
 }
 
 func TestDocumentedKeysTakeEffect(t *testing.T) {
-	tr := newKeyLoader(t)
-	eachKey(func(key string, row *settings.Row) {
+	loader := newKeyLoader(t)
+	forEachKey(func(key string, row *settings.Row) {
 		example := row.Example
-		next, err := tr.load(key, example)
+		next, err := loader.load(key, example)
 		if err != nil || len(next.Unused) > 0 || slices.ContainsFunc(next.Advice, func(a string) bool { return strings.HasPrefix(a, key+" is ") }) {
 			t.Errorf("%s = %s: error %v, ignored %q, warnings %q", key, example, err, next.Unused, next.Advice)
 			return
 		}
-		running := tr.loadWithout(key)
+		running := loader.loadWithout(key)
 		if sameSettings(running, next) && key != "definitions.import_backend" { // that key has only one valid value
 			t.Errorf("%s = %s changes nothing", key, example)
 		}
@@ -153,23 +153,23 @@ func TestDocumentedKeysTakeEffect(t *testing.T) {
 }
 
 func TestDocumentedDefaults(t *testing.T) {
-	tr := newKeyLoader(t)
-	eachKey(func(key string, row *settings.Row) {
-		value, literal := row.Default, row.Default != ""
-		if !literal && row.Unset != "" {
+	loader := newKeyLoader(t)
+	forEachKey(func(key string, row *settings.Row) {
+		value, hasLiteralDefault := row.Default, row.Default != ""
+		if !hasLiteralDefault && row.Unset != "" {
 			return // computed when the node starts
 		}
-		unset := tr.loadWithout(key)
-		shown := unset.Environment()
-		if !literal {
-			at := slices.IndexFunc(shown, func(s api.Setting) bool { return s.Key == key })
-			if at >= 0 && !slices.Contains([]string{"", "0", "none"}, shown[at].Value) && len(prerequisites(key)) == 0 {
-				t.Errorf("%s is documented as not set, but is %s", key, shown[at].Value)
+		withoutKey := loader.loadWithout(key)
+		printed := withoutKey.Environment()
+		if !hasLiteralDefault {
+			i := slices.IndexFunc(printed, func(s api.Setting) bool { return s.Key == key })
+			if i >= 0 && !slices.Contains([]string{"", "0", "none"}, printed[i].Value) && len(prerequisites(key)) == 0 {
+				t.Errorf("%s is documented as not set, but is %s", key, printed[i].Value)
 			}
 			return
 		}
-		set, err := tr.load(key, value)
-		if err != nil || !sameSettings(unset, set) && !slices.Contains(shown, api.Setting{Key: key, Value: value}) {
+		withKey, err := loader.load(key, value)
+		if err != nil || !sameSettings(withoutKey, withKey) && !slices.Contains(printed, api.Setting{Key: key, Value: value}) {
 			t.Errorf("%s = %s differs from the default (error: %v)", key, value, err)
 		}
 	})
@@ -187,12 +187,12 @@ func TestAllKeysDocumented(t *testing.T) {
 }
 
 func TestDocumentedVariablesMatchLoader(t *testing.T) {
-	read := map[string]bool{}
+	wasRead := map[string]bool{}
 	env := map[string]string{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_SSL_CERTFILE": "c", "RABBITMQ_SSL_KEYFILE": "k",
 		"RABBITMQ_MANAGEMENT_SSL_CERTFILE": "c", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "k", "RABBITMQ_LDAP_SERVERS": "h", "WARREN_LOG_FILE": "node.log"}
 	flags := pflag.NewFlagSet("server", pflag.ContinueOnError)
 	AddFlags(flags)
-	if _, err := Load(flags, func(name string) string { read[name] = true; return env[name] }); err != nil {
+	if _, err := Load(flags, func(name string) string { wasRead[name] = true; return env[name] }); err != nil {
 		t.Fatal(err)
 	}
 	documented := map[string]bool{}
@@ -203,7 +203,7 @@ func TestDocumentedVariablesMatchLoader(t *testing.T) {
 			}
 		}
 	}
-	for name := range read {
+	for name := range wasRead {
 		stem, isFile := strings.CutSuffix(name, "_FILE")
 		if !documented[name] && (!isFile || !slices.Contains(fileVariables, stem) && !documented[stem+"FILE"]) {
 			t.Errorf("%s is not documented", name)
@@ -211,7 +211,7 @@ func TestDocumentedVariablesMatchLoader(t *testing.T) {
 	}
 	containerOnly := []string{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE", "RABBITMQ_PID_FILE"} // package container reads them
 	for name := range documented {
-		if !read[name] && !slices.Contains(containerOnly, name) {
+		if !wasRead[name] && !slices.Contains(containerOnly, name) {
 			t.Errorf("%s is documented, but not read", name)
 		}
 	}

@@ -19,7 +19,7 @@ func variableDocs() []variableGroup {
 	for _, e := range entryDocs() {
 		for _, name := range strings.Fields(e.Env) {
 			if strings.HasPrefix(name, "WARREN_") {
-				warren = append(warren, [2]string{name, "Sets `" + e.keys[0] + "` (" + anchor(e.Topic) + ")."})
+				warren = append(warren, [2]string{name, "Sets `" + e.keys[0] + "` (" + headingLink(e.Topic) + ")."})
 			}
 		}
 	}

@@ -97,8 +97,8 @@ func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 
 func TestUnsupportedRestrictionRejected(t *testing.T) {
 	const (
-		secure = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.keyfile = k\n"
-		tokens = "auth_backends.1 = oauth\nauth_oauth2.resource_server_id = r\nauth_oauth2.jwks_uri = https://h/keys\n"
+		tlsKeys   = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.keyfile = k\n"
+		oauthKeys = "auth_backends.1 = oauth\nauth_oauth2.resource_server_id = r\nauth_oauth2.jwks_uri = https://h/keys\n"
 	)
 	for text, want := range map[string]string{
 		"management.disable_basic_atuh = true":                        `the nearest known one is "management.disable_basic_auth"`,
@@ -119,11 +119,11 @@ func TestUnsupportedRestrictionRejected(t *testing.T) {
 		"auth_backends.1 = internal_loopback":                         "loopback_users",
 		"auth_backends.1.auhtz = internal":                            `"auth_backends.1.authz"`,
 		"auth_mechanisms.1 = ANONYMOUS":                               "no listed mechanism is supported",
-		tokens:                                                        "",
-		tokens + "auth_oauth2.algorithms.1 = HS256":                   "no listed algorithm is supported",
-		secure + "ssl_options.versions.1 = tlsv1.1":                   "add tlsv1.2 or tlsv1.3",
-		secure + "ssl_options.ciphers.1 = DHE-RSA-AES256-SHA":         "remove the list",
-		secure + "ssl_options.ciphers.1 = TLS_AES_256_GCM_SHA384":     "cannot be disabled individually",
+		oauthKeys:                                                     "",
+		oauthKeys + "auth_oauth2.algorithms.1 = HS256":                "no listed algorithm is supported",
+		tlsKeys + "ssl_options.versions.1 = tlsv1.1":                  "add tlsv1.2 or tlsv1.3",
+		tlsKeys + "ssl_options.ciphers.1 = DHE-RSA-AES256-SHA":        "remove the list",
+		tlsKeys + "ssl_options.ciphers.1 = TLS_AES_256_GCM_SHA384":    "cannot be disabled individually",
 		"management.listener.ssl = true\n" + legacyPrefix + "prt = 1": "unknown key",
 	} {
 		c, err := loadText(t, text, nil)
@@ -174,12 +174,12 @@ management.public.listen = 15680
 	if err != nil || !reflect.DeepEqual(c.Restrictions, want) || c.PublicHTTPListen != ":15680" {
 		t.Fatalf("got %+v on %q, %v", c.Restrictions, c.PublicHTTPListen, err)
 	}
-	var shown strings.Builder
-	if err := Print(&shown, &c); err != nil {
+	var printed strings.Builder
+	if err := Print(&printed, &c); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := loadText(t, shown.String(), nil); err != nil || !reflect.DeepEqual(again.Restrictions, want) || again.PublicHTTPListen != ":15680" {
-		t.Errorf("the output of --check is read as %+v, %v", again.Restrictions, err)
+	if reparsed, err := loadText(t, printed.String(), nil); err != nil || !reflect.DeepEqual(reparsed.Restrictions, want) || reparsed.PublicHTTPListen != ":15680" {
+		t.Errorf("the output of --check is read as %+v, %v", reparsed.Restrictions, err)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestListenerInterfaces(t *testing.T) {
 }
 
 func TestManagementMetricsInheritRestrictions(t *testing.T) {
-	const clients = "prometheus.ssl.certfile = c\nprometheus.ssl.keyfile = k\nprometheus.ssl.cacertfile = a\n" +
+	const clientCertKeys = "prometheus.ssl.certfile = c\nprometheus.ssl.keyfile = k\nprometheus.ssl.cacertfile = a\n" +
 		"prometheus.ssl.verify = verify_peer\nprometheus.ssl.fail_if_no_peer_cert = true\n"
 	for text, want := range map[string]bool{
 		"":                             false,
@@ -216,8 +216,8 @@ func TestManagementMetricsInheritRestrictions(t *testing.T) {
 		"prometheus.tcp.listener = none":                                    true,
 		"prometheus.tcp.ip = 10.0.0.1\nmanagement.tcp.ip = 10.0.0.1":        false,
 		"prometheus.tcp.ip = 10.0.0.1\n" + managementMetricsKey + "= false": false,
-		clients:                                 true,
-		clients + "prometheus.tcp.port = 15692": false,
+		clientCertKeys: true,
+		clientCertKeys + "prometheus.tcp.port = 15692": false,
 	} {
 		if c, err := loadText(t, text, nil); err != nil || c.Restrictions.ManagementMetricsLogin != want {
 			t.Errorf("%s: a login is needed: %t, want %t (%v)", text, c.Restrictions.ManagementMetricsLogin, want, err)

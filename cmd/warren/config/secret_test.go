@@ -11,7 +11,7 @@ import (
 )
 
 func TestClusterSecretSources(t *testing.T) {
-	const long = "0123456789abcdef"
+	const validSecret = "0123456789abcdef"
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("in a file\r\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -28,9 +28,9 @@ func TestClusterSecretSources(t *testing.T) {
 		{"", map[string]string{"RABBITMQ_ERL_COOKIE": "bitnami"}, cookie("bitnami")},
 		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE_FILE": file}, cookie("in a file")},
 		{"", map[string]string{"RABBITMQ_ERLANG_COOKIE": "a", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 2 -setcookie 'b'"}, cookie("b")},
-		{"cluster.secret = " + long, map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, node.Access{Secret: []byte(long)}},
-		{"cluster.previous_secret = none", map[string]string{"WARREN_SECRET": long}, node.Access{Secret: []byte(long), PreviouslyNone: true}},
-		{"cluster.previous_secret_file = " + file, map[string]string{"WARREN_SECRET": long}, node.Access{Secret: []byte(long), PreviousSecret: []byte("in a file")}},
+		{"cluster.secret = " + validSecret, map[string]string{"RABBITMQ_ERLANG_COOKIE": "short"}, node.Access{Secret: []byte(validSecret)}},
+		{"cluster.previous_secret = none", map[string]string{"WARREN_SECRET": validSecret}, node.Access{Secret: []byte(validSecret), PreviouslyNone: true}},
+		{"cluster.previous_secret_file = " + file, map[string]string{"WARREN_SECRET": validSecret}, node.Access{Secret: []byte(validSecret), PreviousSecret: []byte("in a file")}},
 	} {
 		cfg, err := loadText(t, c.text, c.env)
 		if err != nil || !reflect.DeepEqual(cfg.Access, c.want) {
@@ -57,13 +57,13 @@ func TestInvalidClusterSecretRejected(t *testing.T) {
 }
 
 func TestClusterPortWithoutSecretWarning(t *testing.T) {
-	for text, warns := range map[string]bool{"": true, "cluster.listen = 127.0.0.1:25672": false, "cluster.secret = 0123456789abcdef": false} {
+	for text, wantWarning := range map[string]bool{"": true, "cluster.listen = 127.0.0.1:25672": false, "cluster.secret = 0123456789abcdef": false} {
 		cfg, err := loadText(t, text, nil)
 		var out strings.Builder
 		if err == nil {
 			err = Print(&out, &cfg)
 		}
-		if err != nil || strings.Contains(out.String(), "# warning: the cluster port") != warns || warns && !strings.Contains(out.String(), "set cluster.secret_file") {
+		if err != nil || strings.Contains(out.String(), "# warning: the cluster port") != wantWarning || wantWarning && !strings.Contains(out.String(), "set cluster.secret_file") {
 			t.Errorf("%q: %v\n%s", text, err, &out)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"warren/node/settings"
 )
 
-// fields returns the values in a Config by their paths, such as OAuth.Servers.Names. A struct without
+// fieldValues returns the values in a Config by their paths, such as OAuth.Servers.Names. A struct without
 // exported fields counts as one value.
-func fields(c node.Config) map[string]string {
+func fieldValues(c node.Config) map[string]string {
 	all := map[string]string{}
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
@@ -40,8 +40,8 @@ func fields(c node.Config) map[string]string {
 
 // changedFields returns the paths at which two configurations differ.
 func changedFields(a, b node.Config) (paths []string) {
-	other := fields(b)
-	for path, value := range fields(a) {
+	other := fieldValues(b)
+	for path, value := range fieldValues(a) {
 		if value != other[path] {
 			paths = append(paths, path)
 		}
@@ -57,19 +57,19 @@ var fieldsWithoutKey = regexp.MustCompile(`^(ConfigFiles|Unused|Advice|LogLevelV
 var unprintedFields = regexp.MustCompile(`\.(Versions|Ciphers|Pairs?\.Password)$|Logins\.TLS\.Depth$|^MetricsTLS\.Listen$`)
 
 func TestEveryConfigFieldRoundTrips(t *testing.T) {
-	tr := newKeyLoader(t)
-	missing, unset := fields(node.Config{}), tr.loadWithout("")
-	eachKey(func(key string, row *settings.Row) {
-		set, _ := tr.load(key, row.Example) // another test reports the errors
-		changed, lost := changedFields(set, unset), changedFields(set, readBack(t, &set))
+	loader := newKeyLoader(t)
+	uncovered, defaults := fieldValues(node.Config{}), loader.loadWithout("")
+	forEachKey(func(key string, row *settings.Row) {
+		withKey, _ := loader.load(key, row.Example) // another test reports the errors
+		changed, lostInPrint := changedFields(withKey, defaults), changedFields(withKey, readBack(t, &withKey))
 		for _, path := range changed {
-			delete(missing, path)
-			if slices.Contains(lost, path) && !fieldsWithoutKey.MatchString(path) && !unprintedFields.MatchString(path) && !strings.Contains(key, ".certificates.") {
+			delete(uncovered, path)
+			if slices.Contains(lostInPrint, path) && !fieldsWithoutKey.MatchString(path) && !unprintedFields.MatchString(path) && !strings.Contains(key, ".certificates.") {
 				t.Errorf("%s = %s changes Config.%s, but the printed settings do not", key, row.Example, path)
 			}
 		}
 	})
-	for path := range missing {
+	for path := range uncovered {
 		if !fieldsWithoutKey.MatchString(path) {
 			t.Errorf("no row's example changes Config.%s: add a row in node/settings", path)
 		}
@@ -85,10 +85,10 @@ func readBack(t *testing.T, c *node.Config) node.Config {
 			fmt.Fprintln(&text, s)
 		}
 	}
-	again := node.Default()
-	again.LogThread = true // as in Load
-	if err := readText(&again, "printed", text.String()); err != nil || !slices.Equal(again.Unmasked(), printed) {
-		t.Fatalf("\n%v is read back as\n%v (error: %v)", printed, again.Unmasked(), err)
+	reparsed := node.Default()
+	reparsed.LogThread = true // as in Load
+	if err := readText(&reparsed, "printed", text.String()); err != nil || !slices.Equal(reparsed.Unmasked(), printed) {
+		t.Fatalf("\n%v is read back as\n%v (error: %v)", printed, reparsed.Unmasked(), err)
 	}
-	return again
+	return reparsed
 }

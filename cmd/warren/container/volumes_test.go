@@ -20,14 +20,14 @@ func emptyDir(point string) string {
 	return mountinfoLine("/var/lib/kubelet/pods/1/volumes/kubernetes.io~empty-dir/data", point, "rw", "ext4")
 }
 
-func mountinfoLine(source, point, options, system string) string {
-	return fmt.Sprintf("40 30 8:1 %s %s %s,relatime master:1 - %s /dev/sda1 rw\n", source, point, options, system)
+func mountinfoLine(source, point, options, fsType string) string {
+	return fmt.Sprintf("40 30 8:1 %s %s %s,relatime master:1 - %s /dev/sda1 rw\n", source, point, options, fsType)
 }
 
 // containerWith returns volumes with the given mounts, empty files and NAME=value variables.
-func containerWith(t *testing.T, mounted, files string, env ...string) *volumes {
+func containerWith(t *testing.T, mountinfo, files string, env ...string) *volumes {
 	t.Helper()
-	v := &volumes{root: t.TempDir(), mounts: parseMounts(mountinfoLine("/", "/", "rw", "overlay") + mounted)}
+	v := &volumes{root: t.TempDir(), mounts: parseMounts(mountinfoLine("/", "/", "rw", "overlay") + mountinfo)}
 	v.getenv = func(name string) string {
 		for _, e := range env {
 			if value, ok := strings.CutPrefix(e, name+"="); ok {

@@ -34,14 +34,14 @@ func fakeNodeWithRows(t *testing.T, rows map[string][]api.Row) (dir string) {
 
 // unhealthyNode is a node with every fault that a check looks for.
 func unhealthyNode(t *testing.T) (dir string) {
-	_, closed, _ := net.SplitHostPort(harness.FreeAddress(t))
+	_, closedPort, _ := net.SplitHostPort(harness.FreeAddress(t))
 	return fakeNodeWithRows(t, map[string][]api.Row{
 		"status": {{
 			"node": "a", "node_id": "1", "not_ready": "group 1 has no leader",
 			"members": []api.Member{{ID: "1", Name: "a", Alive: true, Alarm: "low on disk"}, {ID: "2", Name: "b", Alarm: "low on memory"}},
 			"groups":  []api.Group{{ID: 1, Leader: "2", Replicas: []string{"1", "2"}, Term: 3, CommitIndex: 5, AppliedIndex: 4}},
 			"listeners": []api.Row{{
-				"interface": "127.0.0.1", "port": json.Number(closed), "protocol": "amqp/ssl",
+				"interface": "127.0.0.1", "port": json.Number(closedPort), "protocol": "amqp/ssl",
 				"certificates": []api.Certificate{{File: "a.pem", Subject: "CN=a", Ends: time.Now().Add(10 * 24 * time.Hour)}},
 			}},
 		}},
@@ -84,7 +84,7 @@ func TestEveryCheckCanFail(t *testing.T) {
 // The exit codes are those of RabbitMQ 4.3.
 func TestUnhealthyNodeReports(t *testing.T) {
 	dir := unhealthyNode(t)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"alarms", 0, "Free disk space alarm on node a\nMemory alarm on node b"},
 		{"alarms --formatter json", 0, `{"global":["Memory alarm on node b"],"local":["Free disk space alarm on node a"],"message":"Node a reported alarms","result":"ok"}`},
 		{"is_running --formatter json", 0, `{"message":"Warren on node a is not running or has not fully booted yet: group 1 has no leader","result":false}`},
@@ -99,19 +99,19 @@ func TestUnhealthyNodeReports(t *testing.T) {
 		{"quorum_status -s q", 0, "a\tfollower\tvoter\t4\t5\t3\nb\tdown\tvoter\t\t\t"},
 		{"list_deprecated_features --used -s name", 0, "classic_queue_mirroring"},
 		{"eval rabbit:is_running().", 0, "false"},
-		{"eval '" + probe + "'", 70, "Error:\n{badmatch,{false,booted}}"},
+		{"eval '" + erlangProbe + "'", 70, "Error:\n{badmatch,{false,booted}}"},
 	} {
 		s.check(t, dir)
 	}
 }
 
-// probe is an Erlang health check of the kind found in compose files.
-const probe = `{ true, booted } = { rabbit:is_booted(node()), booted },
+// erlangProbe is an Erlang health check of the kind found in compose files.
+const erlangProbe = `{ true, booted } = { rabbit:is_booted(node()), booted },
 	{ [], quiet } = { rabbit:alarms(), quiet }, [] /= rabbit_networking:active_listeners(), healthy.`
 
 func TestListenerChecksFailWithoutListenerInfo(t *testing.T) {
 	anonymous := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a"}}})
-	(&step{"check_port_connectivity", 69, "Error:\na lists its listeners only after a login..."}).check(t, anonymous)
-	older := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
-	(&step{"check_certificate_expiration", 69, "Error:\na does not report the certificates of port 1..."}).check(t, older)
+	(&ctlStep{"check_port_connectivity", 69, "Error:\na lists its listeners only after a login..."}).check(t, anonymous)
+	oldVersionNode := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
+	(&ctlStep{"check_certificate_expiration", 69, "Error:\na does not report the certificates of port 1..."}).check(t, oldVersionNode)
 }

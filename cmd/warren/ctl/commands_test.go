@@ -58,15 +58,15 @@ func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp st
 		change(&cfg)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
+	runErr := make(chan error, 1)
 	var log bytes.Buffer
 	cfg.LogLevelVar = new(slog.LevelVar)
 	go func() {
-		ended <- node.Run(ctx, cfg, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: cfg.LogLevelVar})))
+		runErr <- node.Run(ctx, cfg, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: cfg.LogLevelVar})))
 	}()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runErr; err != nil {
 			t.Errorf("the node ended with %v", err)
 		}
 		if t.Failed() {
@@ -81,15 +81,15 @@ func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp st
 		if _, err := os.Stat(filepath.Join(cfg.DataDir, api.ControlFileName)); err == nil {
 			break
 		}
-		if len(ended) > 0 || t.Context().Err() != nil {
+		if len(runErr) > 0 || t.Context().Err() != nil {
 			t.Fatalf("the node wrote no control file: %s", log.String())
 		}
 	}
 	return cfg.AMQPListen
 }
 
-// step is a command line with its expected exit code and output. A trailing "..." in want matches any suffix.
-type step struct {
+// ctlStep is a command line with its expected exit code and output. A trailing "..." in want matches any suffix.
+type ctlStep struct {
 	args string // single quotes group words
 	exit int
 	want string
@@ -107,15 +107,15 @@ func splitWords(line string) (out []string) {
 	return out
 }
 
-func (s *step) check(t *testing.T, dir string) {
+func (s *ctlStep) check(t *testing.T, dir string) {
 	t.Helper()
 	out, exit, errText := runCtl(t, "", append([]string{"--data-dir", dir}, splitWords(s.args)...)...)
 	if exit != s.exit {
 		t.Errorf("%s: exit %d, want %d: %s%s", s.args, exit, s.exit, out, errText)
 	}
 	got := strings.TrimSuffix(out+errText, "\n")
-	if beginning, ok := strings.CutSuffix(s.want, "..."); ok && !strings.HasSuffix(s.want, " ...") {
-		if !strings.HasPrefix(got, beginning) {
+	if prefix, ok := strings.CutSuffix(s.want, "..."); ok && !strings.HasSuffix(s.want, " ...") {
+		if !strings.HasPrefix(got, prefix) {
 			t.Errorf("%s:\ngot  %s\nwant %s", s.args, got, s.want)
 		}
 	} else if got != s.want {
@@ -127,7 +127,7 @@ func (s *step) check(t *testing.T, dir string) {
 func TestCommandsMatchRabbitmqctl(t *testing.T) {
 	dir := t.TempDir()
 	amqp := startNode(t, dir)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"await_startup", 0, ""},
 		{"ping", 0, "Ping succeeded"},
 		{"version", 0, api.RabbitMQVersion},
@@ -345,7 +345,7 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 	if q, err := ch.QueueDeclarePassive("q", true, false, false, false, nil); err != nil || q.Messages != 3 {
 		t.Fatalf("%+v, %v", q, err)
 	}
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"list_queues -q name messages,messages_ready type policy leader durable", 0, "name\tmessages\tmessages_ready\ttype\tpolicy\tleader\tdurable\nq\t3\t3\tquorum\t\tnode1\ttrue"},
 		{"list_queues -s arguments", 0, `[{"x-queue-type","quorum"}]`},
 		{"list_queues arguments --formatter json", 0, "[\n{\"arguments\":[[\"x-queue-type\",\"longstr\",\"quorum\"]]}\n]"},
@@ -377,7 +377,7 @@ func checkClientObjects(t *testing.T, dir, amqp string) {
 	}
 	checkTail(t, dir, ch)
 	checkConsumers(t, dir, ch)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"close_all_connections over", 0, "Closing all connections in vhost /, reason: over...\nClosed 1 connections"},
 	} {
 		s.check(t, dir)
@@ -433,41 +433,41 @@ func writeControlFile(t *testing.T, dir, name, url, secret string) {
 }
 
 func TestConnectionErrorMessages(t *testing.T) {
-	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	unauthorizedServer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnauthorized)
 		_, _ = io.WriteString(w, `{"error":"not_authorized","reason":"Login failed"}`)
 	}))
-	defer refusing.Close()
-	hanging := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	defer unauthorizedServer.Close()
+	hangingServer := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
 	}))
-	defer hanging.Close()
-	odd := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }))
-	defer odd.Close()
-	empty, broken, stale, stopped := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
-	if err := os.WriteFile(filepath.Join(stopped, "node.json"), []byte("{}"), 0o600); err != nil {
+	defer hangingServer.Close()
+	htmlServer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }))
+	defer htmlServer.Close()
+	emptyDir, brokenDir, staleDir, stoppedDir := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
+	if err := os.WriteFile(filepath.Join(stoppedDir, "node.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(broken, api.ControlFileName), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(brokenDir, api.ControlFileName), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	writeControlFile(t, stale, "gone", "http://127.0.0.1:1", "s")
+	writeControlFile(t, staleDir, "gone", "http://127.0.0.1:1", "s")
 	for _, c := range []struct {
 		args []string
 		want string
 	}{
-		{[]string{"--data-dir", stale, "list_users"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
-		{[]string{"--data-dir", stale, "status"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
-		{[]string{"--data-dir", empty, "--node", refusing.URL, "list_users"}, "this command needs a login to the node at " + refusing.URL + ", and that node's data directory was not found in " + empty},
-		{[]string{"--data-dir", stopped, "list_users"}, "the node with the data directory " + stopped + " is not running"},
-		{[]string{"--data-dir", stopped, "--timeout", "1", "await_startup"}, "the node was not ready in time: the node with the data directory " + stopped + " is not running"},
-		{[]string{"--data-dir", empty, "-n", "rabbit@x", "list_users"}, "no running node named rabbit@x has its data in " + empty + ".\n"},
-		{[]string{"--data-dir", broken, "list_users"}, filepath.Join(broken, api.ControlFileName) + " is not a valid control file"},
-		{[]string{"--data-dir", empty, "--node", refusing.URL, "--user", "u", "--password", "p", "list_users"}, refusing.URL + ": login refused: Login failed"},
-		{[]string{"--data-dir", empty, "--node", hanging.URL, "--user", "u", "--timeout", "1", "list_users"}, hanging.URL + " did not respond in time"},
-		{[]string{"--data-dir", empty, "--node", hanging.URL, "--timeout", "1", "await_startup"}, "the node was not ready in time: "},
-		{[]string{"--data-dir", empty, "--node", odd.URL, "--user", "u", "list_users"}, "the node's response is malformed: "},
+		{[]string{"--data-dir", staleDir, "list_users"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
+		{[]string{"--data-dir", staleDir, "status"}, "no node at http://127.0.0.1:1: is it running? (connect: connection refused)"},
+		{[]string{"--data-dir", emptyDir, "--node", unauthorizedServer.URL, "list_users"}, "this command needs a login to the node at " + unauthorizedServer.URL + ", and that node's data directory was not found in " + emptyDir},
+		{[]string{"--data-dir", stoppedDir, "list_users"}, "the node with the data directory " + stoppedDir + " is not running"},
+		{[]string{"--data-dir", stoppedDir, "--timeout", "1", "await_startup"}, "the node was not ready in time: the node with the data directory " + stoppedDir + " is not running"},
+		{[]string{"--data-dir", emptyDir, "-n", "rabbit@x", "list_users"}, "no running node named rabbit@x has its data in " + emptyDir + ".\n"},
+		{[]string{"--data-dir", brokenDir, "list_users"}, filepath.Join(brokenDir, api.ControlFileName) + " is not a valid control file"},
+		{[]string{"--data-dir", emptyDir, "--node", unauthorizedServer.URL, "--user", "u", "--password", "p", "list_users"}, unauthorizedServer.URL + ": login refused: Login failed"},
+		{[]string{"--data-dir", emptyDir, "--node", hangingServer.URL, "--user", "u", "--timeout", "1", "list_users"}, hangingServer.URL + " did not respond in time"},
+		{[]string{"--data-dir", emptyDir, "--node", hangingServer.URL, "--timeout", "1", "await_startup"}, "the node was not ready in time: "},
+		{[]string{"--data-dir", emptyDir, "--node", htmlServer.URL, "--user", "u", "list_users"}, "the node's response is malformed: "},
 	} {
 		_, exit, errText := runCtl(t, "", append(c.args, "-q")...)
 		if exit < 64 || !strings.HasPrefix(errText, "Error:\n"+c.want) {
@@ -477,16 +477,16 @@ func TestConnectionErrorMessages(t *testing.T) {
 }
 
 func TestHelpCoversAllCommands(t *testing.T) {
-	all, exit, _ := runCtl(t, "", "help")
+	overview, exit, _ := runCtl(t, "", "help")
 	if exit != 0 {
 		t.Fatalf("exit %d", exit)
 	}
 	for _, v := range Commands() {
-		if !strings.Contains(all, "  "+v.Name+" ") && !strings.Contains(all, "  "+v.Name+"\n") {
+		if !strings.Contains(overview, "  "+v.Name+" ") && !strings.Contains(overview, "  "+v.Name+"\n") {
 			t.Errorf("the list lacks %s", v.Name)
 		}
-		if one, exit, _ := runCtl(t, "", "help", v.Name); exit != 0 || !strings.Contains(one, "rabbitmqctl [options] "+v.Name) {
-			t.Errorf("help of %s: %d %s", v.Name, exit, one)
+		if page, exit, _ := runCtl(t, "", "help", v.Name); exit != 0 || !strings.Contains(page, "rabbitmqctl [options] "+v.Name) {
+			t.Errorf("help of %s: %d %s", v.Name, exit, page)
 		}
 	}
 	if out, exit, _ := runCtl(t, "", "add_user", "--help"); exit != 0 || !strings.Contains(out, "rabbitmqctl [options] add_user [--pre-hashed-password] <username>") {
@@ -523,7 +523,7 @@ func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", v.Name, exit, out, errText)
 		}
 	}
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"list_channels -s user number confirm transactional consumer_count prefetch_count messages_unconfirmed", 0, "guest\t1\ttrue\tfalse\t2\t5\t0"},
 		{"list_consumers -q queue_name consumer_tag ack_required prefetch_count active arguments", 0,
 			"queue_name\tconsumer_tag\tack_required\tprefetch_count\tactive\targuments\nc\tt1\ttrue\t5\ttrue\t[]\nc\tt2\ttrue\t5\tfalse\t[]"},

@@ -10,7 +10,7 @@ import (
 func TestStatusMemory(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"await_startup", 0, ""},
 		{"status --memory", 0, "CATEGORY               MiB  DESCRIPTION\nbodies                 0.0  messages in durable queues\n..."},
 		{"status --memory --json", 0, "[\n" + `{"owner":"bodies","bytes":0,"what":"messages in durable queues"}...`},

@@ -14,7 +14,7 @@ func TestEveryCommandIsDocumented(t *testing.T) {
 		if !slices.Contains(command.Groups(), c.Group) {
 			t.Errorf("%s has no group", c.Name)
 		}
-		if takes := c.NumArgs.Max != 0; takes != (c.Args != "") || takes && len(c.Examples) == 0 {
+		if takesArgs := c.NumArgs.Max != 0; takesArgs != (c.Args != "") || takesArgs && len(c.Examples) == 0 {
 			t.Errorf("%s takes %+v arguments, but has the usage %q and %d examples", c.Name, c.NumArgs, c.Args, len(c.Examples))
 		}
 		for _, o := range c.Options {

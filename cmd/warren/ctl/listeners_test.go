@@ -22,17 +22,17 @@ func TestListenersReportsAllProtocols(t *testing.T) {
 		t.Fatal(err)
 	}
 	ports := map[string]string{} // by the protocol
-	free := func(protocol string) string {
+	allocateAddress := func(protocol string) string {
 		address := harness.FreeAddress(t)
 		_, ports[protocol], _ = net.SplitHostPort(address)
 		return address
 	}
 	startNode(t, dir, func(c *node.Config) {
-		c.MetricsListen = free("http/prometheus")
-		c.AMQPTLS.Listen, c.AMQPTLS.Pairs = free("amqp/ssl"), []certificate.Pair{pair}
-		c.HTTPTLS.Listen, c.HTTPTLS.Pairs = free("https"), []certificate.Pair{pair}
+		c.MetricsListen = allocateAddress("http/prometheus")
+		c.AMQPTLS.Listen, c.AMQPTLS.Pairs = allocateAddress("amqp/ssl"), []certificate.Pair{pair}
+		c.HTTPTLS.Listen, c.HTTPTLS.Pairs = allocateAddress("https"), []certificate.Pair{pair}
 	})
-	(&step{"-q await_startup", 0, ""}).check(t, dir)
+	(&ctlStep{"-q await_startup", 0, ""}).check(t, dir)
 	out, _, _ := runCtl(t, "", "--data-dir", dir, "listeners")
 	for protocol, port := range ports {
 		if !strings.Contains(out, "port: "+port+", protocol: "+protocol+", purpose: ") {

@@ -54,7 +54,7 @@ const commandsNeedingMock = `stop shutdown shrink forget_cluster_node peek cance
 func TestStdoutContainsOnlyData(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	(&step{"await_startup", 0, ""}).check(t, dir)
+	(&ctlStep{"await_startup", 0, ""}).check(t, dir)
 	if _, exit, errText := runCtl(t, definitions, "--data-dir", dir, "import_definitions"); exit != 0 {
 		t.Fatal(errText)
 	}
@@ -63,33 +63,33 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	}
 	mock := runnerWithReply(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
 	samples := sampleArguments(dir)
-	for _, form := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
+	for _, outputFlag := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {
 			if c.Formatter != "" { // report has its own format
 				continue
 			}
 			out, exit, errText := "", 0, ""
 			if slices.Contains(strings.Fields(commandsNeedingMock), c.Name) {
-				args := append([]string{form, c.Name}, slices.Repeat([]string{"1"}, c.NumArgs.Min)...)
+				args := append([]string{outputFlag, c.Name}, slices.Repeat([]string{"1"}, c.NumArgs.Min)...)
 				if c.Name == "shutdown" {
 					args = append(args, "--no-wait")
 				}
 				out = mock(args...)
 			} else {
-				out, exit, errText = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, form}, splitWords(samples[c.Name])...)...)
+				out, exit, errText = runCtl(t, "", append([]string{"--data-dir", dir, c.Name, outputFlag}, splitWords(samples[c.Name])...)...)
 			}
-			if exit != 0 || !isData(&c, form, out) {
-				t.Errorf("%s %s: exit %d, %s%s", c.Name, form, exit, out, errText)
+			if exit != 0 || !containsOnlyData(&c, outputFlag, out) {
+				t.Errorf("%s %s: exit %d, %s%s", c.Name, outputFlag, exit, out, errText)
 			}
 		}
 	}
 }
 
-func isData(c *command.Command, form, out string) bool {
-	if form == "--formatter=json" {
+func containsOnlyData(c *command.Command, outputFlag, out string) bool {
+	if outputFlag == "--formatter=json" {
 		return json.Valid([]byte(out))
 	}
-	if form == "--formatter=csv" {
+	if outputFlag == "--formatter=csv" {
 		if _, err := csv.NewReader(strings.NewReader(out)).ReadAll(); err != nil {
 			return false
 		}
@@ -100,8 +100,8 @@ func isData(c *command.Command, form, out string) bool {
 func TestFileExportToStdout(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	(&step{"await_startup", 0, ""}).check(t, dir)
-	for _, rest := range []string{"-", "/dev/stdout", "- --formatter json", "- --formatter csv", "- -s"} {
+	(&ctlStep{"await_startup", 0, ""}).check(t, dir)
+	for _, target := range []string{"-", "/dev/stdout", "- --formatter json", "- --formatter csv", "- -s"} {
 		run := func(in, line string) string {
 			out, exit, errText := runCtl(t, in, append([]string{"--data-dir", dir}, splitWords(line)...)...)
 			if exit != 0 {
@@ -109,15 +109,15 @@ func TestFileExportToStdout(t *testing.T) {
 			}
 			return out
 		}
-		exported := run("", "export_definitions --format json "+rest)
+		exported := run("", "export_definitions --format json "+target)
 		var file struct{ Users []any }
 		if err := json.Unmarshal([]byte(exported), &file); err != nil || len(file.Users) != 1 {
-			t.Errorf("export_definitions %s: %v in %s", rest, err, exported)
+			t.Errorf("export_definitions %s: %v in %s", target, err, exported)
 		}
 		run(exported, "import_definitions")
-		saved := run("", "backup "+rest)
+		saved := run("", "backup "+target)
 		if _, err := backup.Check(strings.NewReader(saved)); err != nil {
-			t.Errorf("backup %s: %v", rest, err)
+			t.Errorf("backup %s: %v", target, err)
 		}
 		run(saved, "restore -")
 	}

@@ -22,8 +22,8 @@ func openPTY(t *testing.T) (ptmx, tty *os.File) {
 	}
 	t.Cleanup(func() { ptmx.Close() })
 	var number, unlocked int32
-	for request, at := range map[uintptr]*int32{syscall.TIOCGPTN: &number, syscall.TIOCSPTLCK: &unlocked} {
-		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, ptmx.Fd(), request, uintptr(unsafe.Pointer(at))); errno != 0 {
+	for request, arg := range map[uintptr]*int32{syscall.TIOCGPTN: &number, syscall.TIOCSPTLCK: &unlocked} {
+		if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, ptmx.Fd(), request, uintptr(unsafe.Pointer(arg))); errno != 0 {
 			t.Fatal(errno)
 		}
 	}
@@ -91,9 +91,9 @@ func TestPasswordPromptDisablesEcho(t *testing.T) {
 	if _, err := io.WriteString(tty, "end"); err != nil {
 		t.Fatal(err)
 	}
-	seen := make([]byte, 100)
-	n, err := ptmx.Read(seen)
-	if err != nil || strings.Contains(string(seen[:n]), "s3cret") {
-		t.Errorf("the terminal shows %q, %v", seen[:n], err)
+	buf := make([]byte, 100)
+	n, err := ptmx.Read(buf)
+	if err != nil || strings.Contains(string(buf[:n]), "s3cret") {
+		t.Errorf("the terminal shows %q, %v", buf[:n], err)
 	}
 }

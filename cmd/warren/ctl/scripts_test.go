@@ -19,7 +19,7 @@ import (
 func TestAnsibleCompatibility(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"await_startup", 0, ""},
 		// rabbitmq_vhost_limits reads the first line, which must exist, and also compares limits of -1.
 		{"-q -p / list_vhost_limits", 0, ""},
@@ -56,14 +56,14 @@ func TestAnsibleCompatibility(t *testing.T) {
 	}
 	t.Setenv("WARREN_USER", "guest")
 	t.Setenv("WARREN_PASSWORD", "guest")
-	(&step{"-q list_user_limits --user other", 67, "Error:\nUser \"other\" does not exist"}).check(t, dir)
+	(&ctlStep{"-q list_user_limits --user other", 67, "Error:\nUser \"other\" does not exist"}).check(t, dir)
 }
 
 // The exit codes are those of RabbitMQ 4.3.
 func TestSetupScriptCommands(t *testing.T) {
 	dir := t.TempDir()
 	startNode(t, dir)
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"wait " + dir + "/rabbit@host.pid", 0, ""},
 		{"--erlang-cookie c -l await_online_nodes -t 5 1 -n rabbit@host -q", 0, ""},
 		{"is_running --formatter json", 0, `{"message":"Warren on node node1 is fully booted and running","result":true}`},
@@ -73,7 +73,7 @@ func TestSetupScriptCommands(t *testing.T) {
 		{"enable_feature_flag other", 64, "Error:\nThis feature flag is not supported by node node1"},
 		{"eval node().", 0, "node1"},
 		{"eval rabbit_nodes:list_running().", 0, "[node1]"},
-		{"eval '" + probe + "'", 0, "healthy"},
+		{"eval '" + erlangProbe + "'", 0, "healthy"},
 		{"eval 'nodes() == [].'", 0, "true"},
 		{"eval 'rabbit:stop(), ok.'", 69, "Error:\nWarren does not run on Erlang..."},
 		{"eval 'X = node().'", 69, "Error:\nWarren does not run on Erlang..."},
@@ -106,18 +106,18 @@ func TestSetupScriptCommands(t *testing.T) {
 		t.Fatal(errText)
 	}
 	for option, want := range map[string]string{"--online": "q", "--local": "q", "--offline": ""} {
-		(&step{"-s list_queues name " + option, 0, want}).check(t, dir)
+		(&ctlStep{"-s list_queues name " + option, 0, want}).check(t, dir)
 	}
 }
 
 func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 	dir := t.TempDir()
 	url := "amqp://guest:guest@" + startNode(t, dir)
-	(&step{"await_startup", 0, ""}).check(t, dir)
+	(&ctlStep{"await_startup", 0, ""}).check(t, dir)
 	conn := client.Connect(t, url)
 	defer conn.Close()
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"-q stop_app", 0, ""},
 		{"check_running", 69, "Error:\nnode1 does not serve clients: " + api.AppStopped},
 		{"is_booting", 0, "Warren on node node1 is fully booted (check with is_running), stopped..."},
@@ -136,7 +136,7 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 		refused.Close()
 		t.Error("a client connected after stop_app")
 	}
-	(&step{"-q start_app", 0, ""}).check(t, dir)
+	(&ctlStep{"-q start_app", 0, ""}).check(t, dir)
 	conn, err := amqp091.Dial(url)
 	if err != nil {
 		t.Fatalf("after start_app: %v", err)
@@ -146,7 +146,7 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 
 func TestJoinClusterSucceedsForAMember(t *testing.T) {
 	dir := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node_id": "2", "members": []api.Member{{ID: "1", Name: "warren@first"}}}}})
-	(&step{"join_cluster rabbit@first", 0, "The node is already a member of this cluster"}).check(t, dir)
+	(&ctlStep{"join_cluster rabbit@first", 0, "The node is already a member of this cluster"}).check(t, dir)
 }
 
 func TestNodeScopedCommandRejectsOtherMember(t *testing.T) {
@@ -155,16 +155,16 @@ func TestNodeScopedCommandRejectsOtherMember(t *testing.T) {
 		"stop_app": {}, "stop": {}, "drain": {}, "list_users": {},
 	})
 	for _, name := range []string{"stop_app", "stop", "drain", "check_running"} {
-		(&step{"-q -n rabbit@b " + name, 69, "Error:\nwarren@b is not the local node..."}).check(t, dir)
-		(&step{"-q -n rabbit@a " + name, 0, ""}).check(t, dir)
+		(&ctlStep{"-q -n rabbit@b " + name, 69, "Error:\nwarren@b is not the local node..."}).check(t, dir)
+		(&ctlStep{"-q -n rabbit@a " + name, 0, ""}).check(t, dir)
 	}
-	(&step{"-q -n rabbit@b list_users", 0, ""}).check(t, dir)
+	(&ctlStep{"-q -n rabbit@b list_users", 0, ""}).check(t, dir)
 }
 
 func TestListQueuesShowsLeaderStats(t *testing.T) {
 	dir := t.TempDir()
 	url := "amqp://guest:guest@" + startNode(t, dir)
-	(&step{"await_startup", 0, ""}).check(t, dir)
+	(&ctlStep{"await_startup", 0, ""}).check(t, dir)
 	conn := client.Connect(t, url)
 	defer conn.Close()
 	ch, err := conn.Channel()

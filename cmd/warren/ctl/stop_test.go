@@ -15,9 +15,9 @@ import (
 
 // process is a child process that exits when end is called.
 type process struct {
-	pid   int
-	end   func()
-	ended <-chan struct{}
+	pid       int
+	terminate func()
+	exited    <-chan struct{}
 }
 
 // startDummyProcess starts a process that stands in for a node.
@@ -31,15 +31,15 @@ func startDummyProcess(t *testing.T) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(exited)
 		_ = cmd.Wait()
 	}()
-	p := &process{cmd.Process.Pid, func() { in.Close() }, ended}
+	p := &process{cmd.Process.Pid, func() { in.Close() }, exited}
 	t.Cleanup(func() {
-		p.end()
-		<-ended
+		p.terminate()
+		<-exited
 	})
 	return p
 }
@@ -58,14 +58,14 @@ func fakeStoppableNode(t *testing.T, dir, name string, pid int, stop func()) (ur
 
 func TestShutdownWaitsForTheProcess(t *testing.T) {
 	dir, p := t.TempDir(), startDummyProcess(t)
-	fakeStoppableNode(t, dir, "node1", p.pid, p.end)
+	fakeStoppableNode(t, dir, "node1", p.pid, p.terminate)
 	out, exit, errText := runCtl(t, "", "--data-dir", dir, "shutdown")
 	want := fmt.Sprintf("Shutting down Warren node node1 running at PID %d\nWaiting for PID %d to terminate\nWarren node node1 running at PID %d successfully shut down\n", p.pid, p.pid, p.pid)
 	if exit != 0 || out != want {
 		t.Errorf("exit %d: %s%s, want\n%s", exit, out, errText, want)
 	}
 	select {
-	case <-p.ended:
+	case <-p.exited:
 	case <-time.After(time.Minute):
 		t.Error("the process is still running")
 	}
@@ -73,7 +73,7 @@ func TestShutdownWaitsForTheProcess(t *testing.T) {
 
 func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 	dir, p := t.TempDir(), startDummyProcess(t)
-	fakeStoppableNode(t, dir, "node1", os.Getpid(), p.end)
+	fakeStoppableNode(t, dir, "node1", os.Getpid(), p.terminate)
 	pidfile := filepath.Join(dir, "pid")
 	if err := os.WriteFile(pidfile, fmt.Appendf(nil, "%d\n", p.pid), 0o600); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestStopWaitsForTheProcessInThePidFile(t *testing.T) {
 		t.Errorf("exit %d: %s%s, want %s", exit, out, errText, want)
 	}
 	select {
-	case <-p.ended:
+	case <-p.exited:
 	case <-time.After(time.Minute):
 		t.Error("the process is still running")
 	}
@@ -106,11 +106,11 @@ func TestStopReportsInvalidPIDFile(t *testing.T) {
 	dir, p := t.TempDir(), startDummyProcess(t)
 	stops := 0
 	fakeStoppableNode(t, dir, "node1", p.pid, func() { stops++ })
-	odd := filepath.Join(dir, "odd")
-	if err := os.WriteFile(odd, []byte("none"), 0o600); err != nil {
+	invalidFile := filepath.Join(dir, "odd")
+	if err := os.WriteFile(invalidFile, []byte("none"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]string{odd: ". File contents: none", odd + "er": ". Error: stat "} {
+	for path, want := range map[string]string{invalidFile: ". File contents: none", invalidFile + "er": ". Error: stat "} {
 		_, exit, errText := runCtl(t, "", "--data-dir", dir, "stop", path)
 		if exit != 69 || !strings.HasPrefix(errText, "Error:\ncould not read pid from file "+path+want) {
 			t.Errorf("exit %d, %s", exit, errText)
@@ -137,13 +137,13 @@ func TestStopRequiresNodeNameIfAmbiguous(t *testing.T) {
 }
 
 func TestStopIdempotentSucceedsWithoutNode(t *testing.T) {
-	stale := t.TempDir()
-	writeControlFile(t, filepath.Join(stale, "a"), "node1", "http://127.0.0.1:1", "s")
+	staleDir := t.TempDir()
+	writeControlFile(t, filepath.Join(staleDir, "a"), "node1", "http://127.0.0.1:1", "s")
 	for _, args := range [][]string{{"-n", "node1"}, {}, {"-n", "node7"}} {
-		if _, exit, errText := runCtl(t, "", append(args, "--data-dir", stale, "stop")...); exit != 69 {
+		if _, exit, errText := runCtl(t, "", append(args, "--data-dir", staleDir, "stop")...); exit != 69 {
 			t.Errorf("%q: exit %d, %s", args, exit, errText)
 		}
-		out, exit, errText := runCtl(t, "", append(args, "--data-dir", stale, "stop", "--idempotent", "-q")...)
+		out, exit, errText := runCtl(t, "", append(args, "--data-dir", staleDir, "stop", "--idempotent", "-q")...)
 		if exit != 0 || !strings.HasSuffix(out, " is no longer running\n") {
 			t.Errorf("%q: exit %d, %s%s", args, exit, out, errText)
 		}

@@ -11,7 +11,7 @@ import (
 
 // checkTail tails an exchange of a running node while a client publishes to it.
 func checkTail(t *testing.T, dir string, ch *amqp091.Channel) {
-	for _, s := range []step{
+	for _, s := range []ctlStep{
 		{"tail", 64, "Error:\nGive either a queue or --exchange"},
 		{"tail none", 65, "Error:\nQueue 'none' does not exist in vhost '/'"},
 		{"tail --exchange amq.direct --count 0", 64, "Error:\n--count must be 1 or more"},

@@ -28,11 +28,11 @@ func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string 
 func TestNoOutputHasControlCharacters(t *testing.T) {
 	const controls = "\x1b\r\x7f\u009b\u202e"
 	const name = "a" + controls + "z"
-	list := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
-	sentence := runnerWithReply(t, api.Reply{Message: name})
-	outputs := []string{sentence("add_vhost", name), sentence("export_definitions", "-"), list("report")}
-	for _, form := range []string{"table", "pretty_table", "csv", "json"} {
-		outputs = append(outputs, list("list_queues", "name", "arguments", "-p", name, "--formatter", form))
+	runWithRows := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
+	runWithMessage := runnerWithReply(t, api.Reply{Message: name})
+	outputs := []string{runWithMessage("add_vhost", name), runWithMessage("export_definitions", "-"), runWithRows("report")}
+	for _, formatter := range []string{"table", "pretty_table", "csv", "json"} {
+		outputs = append(outputs, runWithRows("list_queues", "name", "arguments", "-p", name, "--formatter", formatter))
 	}
 	for _, out := range outputs {
 		if strings.ContainsAny(out, controls) || !strings.Contains(out, `\u202ez`) {

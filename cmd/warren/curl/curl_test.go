@@ -16,7 +16,7 @@ import (
 	"warren/management/client"
 )
 
-func curl(t *testing.T, args ...string) (string, int) {
+func runCurl(t *testing.T, args ...string) (string, int) {
 	t.Helper()
 	var out strings.Builder
 	c := Command()
@@ -61,7 +61,7 @@ func TestOutputAndExitCodesMatchCurl(t *testing.T) {
 		for i := range args {
 			args[i] = strings.Replace(args[i], "FILE", file, 1)
 		}
-		if out, got := curl(t, args...); out != want || got != exit {
+		if out, got := runCurl(t, args...); out != want || got != exit {
 			t.Errorf("curl %s: %q and %d, want %q and %d", line, out, got, want, exit)
 		}
 	}
@@ -89,7 +89,7 @@ func TestOutputAndExitCodesMatchCurl(t *testing.T) {
 	if text, err := os.ReadFile(file); string(text) != "down\n" {
 		t.Errorf("--output wrote %q, %v", text, err)
 	}
-	if out, _ := curl(t, "-I", plain.URL); !strings.HasPrefix(out, "HTTP/1.1 200 OK\r\n") {
+	if out, _ := runCurl(t, "-I", plain.URL); !strings.HasPrefix(out, "HTTP/1.1 200 OK\r\n") {
 		t.Errorf("--head printed %q", out)
 	}
 	plain.Close()

@@ -16,7 +16,7 @@ import (
 
 // writeTestConfig creates a directory with two certificates, their keys, and a valid configuration followed
 // by more.
-func writeTestConfig(t *testing.T, more string) (dir, config string) {
+func writeTestConfig(t *testing.T, extraLines string) (dir, config string) {
 	t.Helper()
 	dir = t.TempDir()
 	a, err := certificate.NewAuthority("authority")
@@ -36,7 +36,7 @@ prometheus.tcp.listen = none
 cluster.listen = 127.0.0.1:0
 ssl_options.certfile = DIR/a.pem
 ssl_options.keyfile = DIR/a.key
-` + more
+` + extraLines
 	config = filepath.Join(dir, "c.conf")
 	for name, text := range map[string]string{"c.conf": strings.ReplaceAll(text, "DIR", dir), "damaged/node.json": "{}", "lost/groups/x": ""} {
 		path := filepath.Join(dir, name)
@@ -85,23 +85,23 @@ func TestCheckMatchesStartupErrors(t *testing.T) {
 	if runtime.GOOS == "linux" {
 		cases["listeners.tcp.default = :5999\nmanagement.tcp.listen = 127.0.0.1:5999"] = "uses the same port"
 	}
-	for more, want := range cases {
-		_, config := writeTestConfig(t, more)
+	for extraLines, want := range cases {
+		_, config := writeTestConfig(t, extraLines)
 		for _, args := range [][]string{{"--config", config, "--check"}, {"--config", config}} {
 			if err := execute(t, args...); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%q with %q: %v, want an error with %q", more, args[2:], err, want)
+				t.Errorf("%q with %q: %v, want an error with %q", extraLines, args[2:], err, want)
 			}
 		}
 	}
 }
 
 func TestCheckHasNoSideEffects(t *testing.T) {
-	running, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer running.Close()
-	dir, config := writeTestConfig(t, "log.file = DIR/warren.log\nlisteners.tcp.default = "+running.Addr().String())
+	defer listener.Close()
+	dir, config := writeTestConfig(t, "log.file = DIR/warren.log\nlisteners.tcp.default = "+listener.Addr().String())
 	if err := execute(t, "--config", config, "--check"); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 func TestShouldTrim(t *testing.T) {
 	before := heapStats{allocated: 1 << 30}
 	for _, tt := range []struct {
-		what string
+		name string
 		now  heapStats
 		want bool
 	}{
@@ -18,7 +18,7 @@ func TestShouldTrim(t *testing.T) {
 		{"busy", heapStats{allocated: before.allocated + 100<<20, reclaimable: 200 << 20}, false},
 	} {
 		if got := tt.now.shouldTrim(before); got != tt.want {
-			t.Errorf("%s: %v", tt.what, got)
+			t.Errorf("%s: %v", tt.name, got)
 		}
 	}
 }
@@ -26,33 +26,33 @@ func TestShouldTrim(t *testing.T) {
 func TestHeadroomFollowsGCLoad(t *testing.T) {
 	const live = 16 << 20
 	p, now := gcPacer{}, heapStats{live: live}
-	second := func(share float64) int {
+	runOneSecond := func(share float64) int {
 		before := now
 		now.gcCPU, now.totalCPU = now.gcCPU+share, now.totalCPU+1
 		p.adjustHeadroom(&before, &now)
 		return p.gcPercent(now.live)
 	}
 	p.gcPercent(live)
-	idle := second(0)
-	if want := 100 * headroomMin / live; idle != want {
-		t.Errorf("idle GOGC = %d %%, want %d %%", idle, want)
+	idlePercent := runOneSecond(0)
+	if want := 100 * headroomMin / live; idlePercent != want {
+		t.Errorf("idle GOGC = %d %%, want %d %%", idlePercent, want)
 	}
-	if more := second(0.1); more <= idle {
-		t.Errorf("GOGC under load = %d %%, want an increase", more)
-	}
-	for range 100 {
-		second(0.1)
-	}
-	if most := second(0.1); most != 100*(live-headroomBase)/live {
-		t.Errorf("maximum GOGC = %d %%", most)
+	if loadedPercent := runOneSecond(0.1); loadedPercent <= idlePercent {
+		t.Errorf("GOGC under load = %d %%, want an increase", loadedPercent)
 	}
 	for range 100 {
-		second(0)
+		runOneSecond(0.1)
 	}
-	if got := second(0); got != idle {
+	if maxPercent := runOneSecond(0.1); maxPercent != 100*(live-headroomBase)/live {
+		t.Errorf("maximum GOGC = %d %%", maxPercent)
+	}
+	for range 100 {
+		runOneSecond(0)
+	}
+	if got := runOneSecond(0); got != idlePercent {
 		t.Errorf("GOGC after the load ended = %d %%", got)
 	}
-	if now.live = 1 << 30; second(0.1) < 25 {
+	if now.live = 1 << 30; runOneSecond(0.1) < 25 {
 		t.Error("GOGC for a large heap is below 25")
 	}
 }

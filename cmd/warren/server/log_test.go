@@ -11,8 +11,8 @@ import (
 	"warren/node"
 )
 
-// messages joins the messages of a log.
-func messages(log string) string {
+// logMessages joins the messages of a log.
+func logMessages(log string) string {
 	return regexp.MustCompile(`.* msg=(.*)\n`).ReplaceAllString(log, "$1")
 }
 
@@ -24,7 +24,7 @@ func TestConsoleLogToStdout(t *testing.T) {
 		t.Fatal(err)
 	}
 	slog.New(out.handler).Info("a")
-	if messages(stdout.String()) != "a" || stderr.Len() > 0 {
+	if logMessages(stdout.String()) != "a" || stderr.Len() > 0 {
 		t.Errorf("standard output has %q, and standard error %q", &stdout, &stderr)
 	}
 }
@@ -48,7 +48,7 @@ func TestLogDestinations(t *testing.T) {
 		}
 		slog.New(out.handler).Info(c.line)
 		b, _ := os.ReadFile(path)
-		if messages(console.String()) != c.console || messages(string(b)) != c.file {
+		if logMessages(console.String()) != c.console || logMessages(string(b)) != c.file {
 			t.Errorf("%+v: console %q, file %q", c.cfg, console.String(), b)
 		}
 	}
@@ -58,7 +58,7 @@ func TestLogDestinations(t *testing.T) {
 		}
 	}
 	slog.New(out.handler).Info("e")
-	if messages(console.String()) != "abde" {
+	if logMessages(console.String()) != "abde" {
 		t.Errorf("a failed open changed the destinations: %q", console.String())
 	}
 }
@@ -99,7 +99,7 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 		t.Fatal(err)
 	}
 	slog.New(out.handler).Info("full")
-	if messages(console.String()) != "full" {
+	if logMessages(console.String()) != "full" {
 		t.Errorf("the console has %q", console.String())
 	}
 }
@@ -110,10 +110,10 @@ func TestLogLinesSanitized(t *testing.T) {
 	if err := out.open(&node.Config{AuditConsole: true}); err != nil {
 		t.Fatal(err)
 	}
-	for _, to := range []*output{&out.logConsole, &out.audit} {
+	for _, dest := range []*output{&out.logConsole, &out.audit} {
 		console.Reset()
 		line := "{\"who\":\"\u009b2J\u202e\",\"reason\":\"https://svc:pw@host failed\"}\n"
-		n, err := to.Write([]byte(line))
+		n, err := dest.Write([]byte(line))
 		if want := `{"who":"\u009b2J\u202e","reason":"https://svc:xxxxx@host failed"}` + "\n"; n != len(line) || err != nil || console.String() != want {
 			t.Errorf("wrote %q (%d bytes, %v), want %q", console.String(), n, err, want)
 		}

@@ -34,8 +34,8 @@ func TestLiveHeapAboveTargetDoesNotCollectContinuously(t *testing.T) {
 		runtime.Gosched()
 	}
 	runtime.ReadMemStats(&after)
-	if got, most := after.NumGC-before.NumGC, uint32(garbageBytes>>20); got > most {
-		t.Errorf("%d collections for %d MiB of garbage, want at most %d", got, garbageBytes>>20, most)
+	if got, wantMax := after.NumGC-before.NumGC, uint32(garbageBytes>>20); got > wantMax {
+		t.Errorf("%d collections for %d MiB of garbage, want at most %d", got, garbageBytes>>20, wantMax)
 	}
 
 	runtime.KeepAlive(live)

@@ -9,17 +9,17 @@ import (
 func TestLowLoadUsesOneProcessor(t *testing.T) {
 	p, now := procsTuner{}, time.Now()
 	for i, step := range []struct {
-		after time.Duration
-		load  float64
-		one   bool
+		elapsed    time.Duration
+		load       float64
+		wantSingle bool
 	}{
 		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // for two seconds
 		{time.Second, 0.7, true}, {time.Second, 0.9, false}, // above loadHigh
 		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {
-		now = now.Add(step.after)
-		if one := p.recordLoad(step.load, now); one != step.one {
-			t.Errorf("step %d: single processor = %v", i, one)
+		now = now.Add(step.elapsed)
+		if single := p.recordLoad(step.load, now); single != step.wantSingle {
+			t.Errorf("step %d: single processor = %v", i, single)
 		}
 	}
 }

@@ -50,18 +50,18 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 		}
 	}
 	write("")
-	log, logTo := io.Pipe()
+	log, logWriter := io.Pipe()
 	defer log.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	c := Command()
-	c.SetErr(logTo)
+	c.SetErr(logWriter)
 	c.SetArgs([]string{"--config", path, "--data-dir", filepath.Join(dir, "data"), "--amqp-listen", "127.0.0.1:0", "--http-listen", "none",
 		"--metrics-listen", "none", "--cluster-listen", "127.0.0.1:0"})
-	ended := make(chan error, 1)
+	runErr := make(chan error, 1)
 	go func() {
-		ended <- c.ExecuteContext(ctx)
-		logTo.Close()
+		runErr <- c.ExecuteContext(ctx)
+		logWriter.Close()
 	}()
 	lines := bufio.NewScanner(log)
 	expectLog := func(want string) {
@@ -98,7 +98,7 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 	}
 	go io.Copy(io.Discard, log) // ends with the node
 	stop()
-	if err := <-ended; err != nil {
+	if err := <-runErr; err != nil {
 		t.Error(err)
 	}
 }

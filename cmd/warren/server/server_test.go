@@ -39,15 +39,15 @@ func TestIgnoredConfigFileWarning(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		path, variable string
-		read           []string
+		filesRead      []string
 		want           bool
 	}{
 		"no configuration": {path: path, want: true},
 		"no such file":     {path: path + ".missing"},
-		"another file":     {path: path, read: []string{"other.conf"}},
+		"another file":     {path: path, filesRead: []string{"other.conf"}},
 		"the image":        {path: path, variable: "/etc/rabbitmq/rabbitmq.conf"},
 	} {
-		cfg := node.Config{ConfigFiles: c.read}
+		cfg := node.Config{ConfigFiles: c.filesRead}
 		warnIgnoredConfig(&cfg, c.path, func(string) string { return c.variable })
 		if strings.Contains(strings.Join(cfg.Advice, ""), "--config "+c.path) != c.want {
 			t.Errorf("%s: the warnings are %q", name, cfg.Advice)

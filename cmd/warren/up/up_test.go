@@ -79,14 +79,14 @@ func (s *outputBuffer) String() string {
 	return s.text.String()
 }
 
-func (s *outputBuffer) await(t *testing.T, words string) {
+func (s *outputBuffer) await(t *testing.T, substring string) {
 	t.Helper()
 	deadline := time.After(time.Minute)
-	for !strings.Contains(s.String(), words) {
+	for !strings.Contains(s.String(), substring) {
 		select {
 		case <-s.changed:
 		case <-deadline:
-			t.Fatalf("%q was not printed; output:\n%s", words, s)
+			t.Fatalf("%q was not printed; output:\n%s", substring, s)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-func delivery(t *testing.T, e event) *amqp.Delivery {
+func newDelivery(t *testing.T, e event) *amqp.Delivery {
 	t.Helper()
 	body, err := json.Marshal(e.body)
 	if err != nil {
@@ -21,7 +21,7 @@ func TestEarlyOrdersCoverAllFailures(t *testing.T) {
 	var payments, shipments, stalls int
 	next := orderEvents()
 	for range 2 * orderRate {
-		d := delivery(t, next())
+		d := newDelivery(t, next())
 		if withOrder(pay)(d).reject {
 			payments++
 			continue // the order goes no further
@@ -41,7 +41,7 @@ func TestEarlyOrdersCoverAllFailures(t *testing.T) {
 func TestRetriedPaymentsSucceed(t *testing.T) {
 	next := orderEvents()
 	for range 2 * cardTimeoutEvery {
-		d := delivery(t, next())
+		d := newDelivery(t, next())
 		d.Headers = amqp.Table{"x-death": []any{}}
 		if o := withOrder(pay)(d); o.reject || len(o.publish) != 1 {
 			t.Fatalf("%s: got %+v, want a paid order", d.Body, o)
