@@ -172,7 +172,6 @@ func readText(c *node.Config, path, text string) error {
 	return r.parseAndApply(path, text)
 }
 
-// parseAndApply parses and applies the text of a file.
 func (r *configReader) parseAndApply(path, text string) error {
 	entries, err := r.parseDottedFile(path, normalizeLineEnds(text))
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// process is a child process that exits when end is called.
+// process is a child process that exits when terminate is called.
 type process struct {
 	pid       int
 	terminate func()

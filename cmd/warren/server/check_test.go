@@ -15,7 +15,7 @@ import (
 )
 
 // writeTestConfig creates a directory with two certificates, their keys, and a valid configuration followed
-// by more.
+// by extraLines.
 func writeTestConfig(t *testing.T, extraLines string) (dir, config string) {
 	t.Helper()
 	dir = t.TempDir()
