@@ -29,7 +29,7 @@ const (
 	fieldSide     = "side"
 	fieldMoved    = "moved"
 	fieldRate     = "rate"
-	fieldStopped  = "stopped" // the value of state.Stop for which the link has stopped
+	fieldStopped  = "stopped" // the value of state.StopToken for which the link has stopped
 	fieldProblems = "problems"
 )
 
@@ -91,7 +91,8 @@ func (l queueLink) exchangeName() string {
 	return l.ledgerName() + "." + shortName(l.key.vhost) + topicSuffix
 }
 
-// wantedDirection returns the direction in which v tells the link to move messages, and the value of state.Stop.
+// wantedDirection returns the direction in which v tells the link to move messages, and the value of
+// state.StopToken.
 func (l queueLink) wantedDirection(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reload(v)
 	r, ok := recordOf(v, l.key)

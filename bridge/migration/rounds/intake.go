@@ -27,7 +27,7 @@ type sourceConsumer struct {
 	backlog            int64
 	drainRate          float64
 	measuredAt         time.Time
-	movedAtMeasurement uint64 // session.moved at the last measurement
+	movedAtMeasurement uint64 // session.movedCount at the last measurement
 }
 
 // receiveRound waits briefly for deliveries, which are added to s.held. If draining is set, it cancels the

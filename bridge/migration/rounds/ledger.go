@@ -18,7 +18,7 @@ const (
 	manifestWait = 3 * time.Second
 
 	// The headers of a manifest's message. Versions that do not know them read only its body.
-	lengthHeader = "length" // see manifest.length
+	lengthHeader = "length" // see manifest.queueLength
 	// pairedHeader marks a persistent manifest that is followed by a transient copy. RabbitMQ drops the
 	// transient copy when the ledger's process restarts, so a missing copy reveals a restart.
 	pairedHeader = "paired"
