@@ -56,17 +56,17 @@ type Broker struct {
 	inbox           *deadletter.Inbox
 	captures        *backup.Server
 	relocator       *relocate.Relocator
-	active          *streamactive.Coordinator
+	activeConsumers *streamactive.Coordinator
 	incarnationLost chan struct{}
 	groupsChanged   chan struct{}
 	churn           churn
 	watcher         Watcher // may be nil
 
-	mu      sync.RWMutex
-	local   *shard.Replica // in-memory queues of the current incarnation
-	shards  map[mq.GroupID]*shard.Replica
-	keepers map[mq.GroupID]*retention.Keeper
-	closed  bool
+	mu               sync.RWMutex
+	transientShard   *shard.Replica // in-memory queues of the current incarnation
+	shards           map[mq.GroupID]*shard.Replica
+	retentionKeepers map[mq.GroupID]*retention.Keeper
+	closed           bool
 }
 
 // Options are the dependencies of a Broker, other than its Lane.
@@ -103,7 +103,7 @@ type Watcher interface {
 func New(lane peer.Lane, o Options) *Broker {
 	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
-	b.groupsChanged, b.keepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
+	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
 	b.peers.Tune(o.Limits)
 	b.peers.Flow.FlowOptions = peer.FlowOptions{Account: o.Budget.Account(budget.Deliveries), SpooledBytes: o.SpooledBytes, WindowBytes: o.Limits.WindowBytes}
@@ -121,8 +121,8 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
 	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
-	b.active = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
-	b.checker = consistency.New(b.peers, o.Log, b.groups, b.replica)
+	b.activeConsumers = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
+	b.checker = consistency.New(b.peers, o.Log, b.comparedGroups, b.replica)
 	return b
 }
 
@@ -134,9 +134,9 @@ func (b *Broker) AddShard(g mq.GroupID, folder *segment.Folder) *shard.Replica {
 
 // AddStreamShard adds this node's replica of a stream group. The replica takes ownership of streams.
 func (b *Broker) AddStreamShard(g mq.GroupID, streams *streamlog.Replica) *shard.Replica {
-	b.stopKeeper(g) // in case this replaces a replica
+	b.stopRetention(g) // in case this replaces a replica
 	s := b.addShard(b.newShard(g, nil, streams))
-	b.startKeeper(s)
+	b.startRetention(s)
 	return s
 }
 
@@ -171,7 +171,7 @@ func (h shardHost) Leased(ctx context.Context) (meta.Current, error) {
 
 // RemoveShard removes and closes this node's replica of a group.
 func (b *Broker) RemoveShard(g mq.GroupID) {
-	b.stopKeeper(g)
+	b.stopRetention(g)
 	b.mu.Lock()
 	s := b.shards[g]
 	delete(b.shards, g)
@@ -186,8 +186,8 @@ func (b *Broker) Shard(g mq.GroupID) *shard.Replica {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	if _, local := g.Local(); local {
-		if b.local != nil && b.local.Group() == g {
-			return b.local
+		if b.transientShard != nil && b.transientShard.Group() == g {
+			return b.transientShard
 		}
 		return nil
 	}
@@ -225,8 +225,8 @@ func (b *Broker) allShards() []*shard.Replica {
 	for _, s := range b.shards {
 		out = append(out, s)
 	}
-	if b.local != nil {
-		out = append(out, b.local)
+	if b.transientShard != nil {
+		out = append(out, b.transientShard)
 	}
 	return out
 }
@@ -264,8 +264,8 @@ func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error 
 func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	local := b.newShard(mq.LocalGroup(id), nil, nil)
 	b.mu.Lock()
-	old := b.local
-	b.local = local
+	old := b.transientShard
+	b.transientShard = local
 	b.mu.Unlock()
 	if old != nil {
 		old.Follow()
@@ -335,10 +335,10 @@ func (b *Broker) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, er
 func (b *Broker) Close() {
 	b.mu.Lock()
 	b.closed = true
-	local, kept := b.local, slices.Collect(maps.Keys(b.keepers))
+	local, streamGroups := b.transientShard, slices.Collect(maps.Keys(b.retentionKeepers))
 	b.mu.Unlock()
-	for _, g := range kept {
-		b.stopKeeper(g)
+	for _, g := range streamGroups {
+		b.stopRetention(g)
 	}
 	b.mover.Close()
 	b.relocator.Close()

@@ -61,15 +61,15 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 	for _, c := range changes {
 		switch c := c.(type) {
 		case meta.QueueCreated:
-			b.wakeKeeper(c.Queue)
+			b.wakeRetention(c.Queue)
 		case meta.QueueChanged:
-			b.wakeKeeper(c.Queue)
+			b.wakeRetention(c.Queue)
 		case meta.QueueDeleted:
 			if s := b.Shard(c.Queue.Group); s != nil {
 				s.QueueDeleted(c.Queue)
 			}
-			if to := c.Queue.Leaving; to != nil {
-				if s := b.Shard(to.To); s != nil {
+			if relocation := c.Queue.Leaving; relocation != nil {
+				if s := b.Shard(relocation.To); s != nil {
 					s.MoveCancelled(c.Queue.ID)
 				}
 			}
@@ -93,7 +93,7 @@ func (b *Broker) applyChanges(changes []meta.Change) {
 			}
 		case meta.SettingsChanged:
 			b.meta.CheckLevel()
-			b.active.NoteRemovals(b.meta.View())
+			b.activeConsumers.NoteRemovals(b.meta.View())
 		}
 		b.Home.Changed(c)
 		if c, ok := c.(meta.IncarnationEnded); ok && c.Node == b.peers.Self() && c.Incarnation == b.peers.IncarnationID() && !b.isClosed() {

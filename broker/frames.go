@@ -74,7 +74,7 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 
 // serve dispatches a request from another node.
 func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
-	a := peer.Request{Lane: b.peers, From: from, ID: p.Uint()}
+	req := peer.Request{Lane: b.peers, From: from, ID: p.Uint()}
 	kind, g := p.Byte(), mq.GroupID(p.Uint())
 	if p.Err() != nil {
 		b.slog.Warn("dropped a malformed inter-node request", "peer", from)
@@ -82,27 +82,27 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	}
 	switch {
 	case kind == peer.CallDigests:
-		b.checker.Serve(a, p)
+		b.checker.Serve(req, p)
 	case kind == peer.CallFetch:
-		b.peers.Lent.Serve(a, p)
+		b.peers.Lent.Serve(req, p)
 	case kind == peer.CallWindow:
-		b.peers.Flow.ServeWindow(a)
+		b.peers.Flow.ServeWindow(req)
 	case kind == peer.CallBackup:
-		b.captures.Serve(a, g, p)
+		b.captures.Serve(req, g, p)
 	case kind == peer.CallStreamActive && g.Streams():
-		b.active.Serve(a, g, p)
+		b.activeConsumers.Serve(req, g, p)
 	case kind == peer.CallStreamBackup:
-		b.captures.ServeStreams(a, p)
+		b.captures.ServeStreams(req, p)
 	case kind == peer.CallRelocate:
-		b.relocator.Serve(a, g, p)
-	case b.Home.Serve(a, kind, p):
+		b.relocator.Serve(req, g, p)
+	case b.Home.Serve(req, kind, p):
 	case g == mq.MetadataGroup:
-		b.meta.Serve(a, kind, p)
+		b.meta.Serve(req, kind, p)
 	default:
 		if s := b.Shard(g); s != nil {
-			s.Serve(a, kind, p)
+			s.Serve(req, kind, p)
 		} else {
-			a.NotLeader()
+			req.NotLeader()
 		}
 	}
 }

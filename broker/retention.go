@@ -31,34 +31,34 @@ func (g retentionGroup) AwaitSent(ctx context.Context) error {
 	return g.client.AwaitCommands(ctx, g.shard.Group())
 }
 
-// startKeeper starts retention for a stream group.
-func (b *Broker) startKeeper(s *shard.Replica) {
+// startRetention starts retention for a stream group.
+func (b *Broker) startRetention(s *shard.Replica) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.closed {
-		b.keepers[s.Group()] = retention.Start(s.Group(), retentionGroup{s.Streams(), s, b.Queues}, b.meta, b.nowMs, b.slog)
+		b.retentionKeepers[s.Group()] = retention.Start(s.Group(), retentionGroup{s.Streams(), s, b.Queues}, b.meta, b.nowMs, b.slog)
 	}
 }
 
-// stopKeeper stops retention for a group, if it is running.
-func (b *Broker) stopKeeper(g mq.GroupID) {
+// stopRetention stops retention for a group, if it is running.
+func (b *Broker) stopRetention(g mq.GroupID) {
 	b.mu.Lock()
-	k := b.keepers[g]
-	delete(b.keepers, g)
+	k := b.retentionKeepers[g]
+	delete(b.retentionKeepers, g)
 	b.mu.Unlock()
 	if k != nil {
 		k.Stop()
 	}
 }
 
-// wakeKeeper makes the keeper apply the settings of a new or changed stream.
-func (b *Broker) wakeKeeper(q *meta.Queue) {
+// wakeRetention makes the keeper apply the settings of a new or changed stream.
+func (b *Broker) wakeRetention(q *meta.Queue) {
 	if !q.IsStream() {
 		return
 	}
 	b.mu.RLock()
 	defer b.mu.RUnlock()
-	if k := b.keepers[q.Group]; k != nil {
+	if k := b.retentionKeepers[q.Group]; k != nil {
 		k.Wake()
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// groups returns the groups whose replicas are compared, with their members.
-func (b *Broker) groups() []consistency.Group {
+// comparedGroups returns the groups whose replicas are compared, with their members.
+func (b *Broker) comparedGroups() []consistency.Group {
 	v := b.View()
 	all := []consistency.Group{{ID: mq.MetadataGroup}}
 	for _, n := range v.Nodes() {
@@ -71,12 +71,12 @@ func (b *Broker) Stats() (n NodeStats) {
 	n.Created, n.Deleted = b.churn.counts()
 	v := b.View()
 	for _, s := range b.allShards() {
-		led, held, bytes := s.Load(v)
-		n.Led, n.Bytes = n.Led+led, n.Bytes+bytes
-		n.Held.Add(held)
+		nQueues, depth, bytes := s.Load(v)
+		n.Led, n.Bytes = n.Led+nQueues, n.Bytes+bytes
+		n.Held.Add(depth)
 		n.UnackedBytes += min(s.UnackedBytes(), bytes)
 		if _, local := s.Group().Local(); !local {
-			n.Persistent += held.Ready + held.Unacked
+			n.Persistent += depth.Ready + depth.Unacked
 			n.PersistentBytes += bytes
 		}
 		n.Shards.Add(s.Stats())
@@ -96,9 +96,9 @@ func (b *Broker) TransientBytes() int64 {
 func (b *Broker) VHostDepths() map[string]shard.Depth {
 	all := map[string]shard.Depth{}
 	for _, s := range b.allShards() {
-		s.VHostDepths(func(vhost string, more shard.Depth) {
+		s.VHostDepths(func(vhost string, delta shard.Depth) {
 			sum := all[vhost]
-			sum.Add(more)
+			sum.Add(delta)
 			all[vhost] = sum
 		})
 	}

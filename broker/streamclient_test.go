@@ -203,7 +203,7 @@ func TestResolveStartOnLaggingReplica(t *testing.T) {
 func TestCursorSkipsTrimmedData(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for _, n := range h.nodes {
-			n.stopKeeper(mq.FirstStreamGroup) // the keeper would restore the declared segment size
+			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
 		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(4) {

@@ -56,7 +56,7 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 12
 		for _, n := range h.nodes {
-			n.stopKeeper(mq.FirstStreamGroup) // the keeper would restore the declared segment size
+			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
 		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(messages) {

@@ -10,27 +10,27 @@ import (
 // link credit, because the consumer's node has resumed on a new connection.
 func (q *Queue) Attach(c Consumer) error {
 	i, known := q.byKey[c.Key]
-	others := q.attached
+	nOthers := q.nAttached
 	if known && q.holders[i].attached {
-		others--
+		nOthers--
 	}
-	if others > 0 && (c.Exclusive || q.otherIsExclusive(c.Key)) {
+	if nOthers > 0 && (c.Exclusive || q.otherIsExclusive(c.Key)) {
 		return ErrExclusive
 	}
 	i = q.ensureHolder(c.Key)
 	h := &q.holders[i]
 	if h.inRing {
-		q.dequeue(i)
+		q.removeFromRing(i)
 	}
 	if h.attached {
 		q.removeFromTotals(i)
 	} else {
-		q.lastAge++
-		h.age, h.attached = q.lastAge, true
-		q.attached++
-		q.nDetached -= h.held
+		q.lastAttachOrder++
+		h.attachOrder, h.attached = q.lastAttachOrder, true
+		q.nAttached++
+		q.nDetached -= h.nHeld
 	}
-	h.Consumer, h.messages, h.bytes = c, q.linkMessages, LinkBytes
+	h.Consumer, h.linkMessages, h.linkBytes = c, q.linkMessages, LinkBytes
 	q.addToTotals(i)
 	q.updateRing(i)
 	q.electActive()
@@ -61,7 +61,7 @@ func (q *Queue) SetTimeout(k Key, timeout uint32) {
 
 // otherIsExclusive reports whether a consumer other than k has exclusive use of the queue.
 func (q *Queue) otherIsExclusive(k Key) bool {
-	return q.exclusive != noHolder && q.holders[q.exclusive].Key != k
+	return q.exclusiveHolder != noHolder && q.holders[q.exclusiveHolder].Key != k
 }
 
 // Detach removes a consumer and reports whether it was attached. If requeue is set, the consumer's messages
@@ -76,7 +76,7 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 	q.detachHolder(i)
 	if requeue {
 		q.forEachHeld(i, func(seq mq.Seq, s slot) {
-			if s&settling == 0 {
+			if s&flagSettling == 0 {
 				q.requeueHeld(seq, s)
 			}
 		})
@@ -89,12 +89,12 @@ func (q *Queue) Detach(k Key, requeue bool) (existed bool) {
 func (q *Queue) detachHolder(i int32) {
 	h := &q.holders[i]
 	if h.inRing {
-		q.dequeue(i)
+		q.removeFromRing(i)
 	}
 	if h.attached {
 		h.attached = false
-		q.attached--
-		q.nDetached += h.held
+		q.nAttached--
+		q.nDetached += h.nHeld
 		q.removeFromTotals(i)
 	}
 	h.NoAck = false // messages that it claims later need a settlement
@@ -106,7 +106,7 @@ func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
 	q.totalMaxHeld += h.maxHeld()
 	if h.Exclusive {
-		q.exclusive = i
+		q.exclusiveHolder = i
 	}
 	if q.singleActive {
 		q.standby.add(h, i)
@@ -117,8 +117,8 @@ func (q *Queue) addToTotals(i int32) {
 func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
 	q.totalMaxHeld -= h.maxHeld()
-	if q.exclusive == i {
-		q.exclusive = noHolder
+	if q.exclusiveHolder == i {
+		q.exclusiveHolder = noHolder
 	}
 	q.standby.remove(h)
 }
@@ -131,7 +131,7 @@ func (q *Queue) DropIncarnation(s mq.IncarnationID) {
 		q.detachHolder(i)
 		q.forEachHeld(i, q.requeueHeld)
 	}
-	q.suspended = slices.DeleteFunc(q.suspended, func(x mq.IncarnationID) bool { return x == s })
+	q.suspendedIncarnations = slices.DeleteFunc(q.suspendedIncarnations, func(x mq.IncarnationID) bool { return x == s })
 	q.electActive()
 }
 
@@ -144,21 +144,21 @@ func (q *Queue) RenameIncarnation(from, to mq.IncarnationID) {
 		k.Incarnation = to
 		q.holders[i].Key, q.byKey[k] = k, i
 	}
-	if i := slices.Index(q.suspended, from); i >= 0 {
-		q.suspended[i] = to
+	if i := slices.Index(q.suspendedIncarnations, from); i >= 0 {
+		q.suspendedIncarnations[i] = to
 	}
 }
 
 // Suspend stops or resumes deliveries to an incarnation's consumers, including those that attach later. They
 // keep their messages.
 func (q *Queue) Suspend(s mq.IncarnationID, on bool) {
-	if on == slices.Contains(q.suspended, s) {
+	if on == slices.Contains(q.suspendedIncarnations, s) {
 		return
 	}
 	if on {
-		q.suspended = append(q.suspended, s)
+		q.suspendedIncarnations = append(q.suspendedIncarnations, s)
 	} else {
-		q.suspended = slices.DeleteFunc(q.suspended, func(x mq.IncarnationID) bool { return x == s })
+		q.suspendedIncarnations = slices.DeleteFunc(q.suspendedIncarnations, func(x mq.IncarnationID) bool { return x == s })
 	}
 	for i := range q.holders {
 		if h := &q.holders[i]; h.Incarnation == s {
@@ -173,8 +173,8 @@ func (q *Queue) AddLinkCredit(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
 		h := &q.holders[i]
 		// Clamp the peer's values to prevent overflow.
-		h.messages = min(q.linkMessages, h.messages+min(max(messages, 0), 1<<30))
-		h.bytes = min(LinkBytes, h.bytes+min(max(bytes, 0), 1<<30))
+		h.linkMessages = min(q.linkMessages, h.linkMessages+min(max(messages, 0), 1<<30))
+		h.linkBytes = min(LinkBytes, h.linkBytes+min(max(bytes, 0), 1<<30))
 		q.updateRing(i)
 	}
 }
@@ -184,8 +184,8 @@ func (q *Queue) AddLinkCredit(k Key, messages, bytes int) {
 // grant more credit.
 func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 	if i, ok := q.byKey[k]; ok {
-		q.holders[i].messages -= messages
-		q.holders[i].bytes -= bytes
+		q.holders[i].linkMessages -= messages
+		q.holders[i].linkBytes -= bytes
 		q.updateRing(i)
 	}
 }
@@ -195,21 +195,21 @@ func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 // LinkBytes) are unread.
 func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
-		q.holders[i].bytes -= bytes
+		q.holders[i].linkBytes -= bytes
 		q.holders[i].withheldBytes = LinkBytes - linkBytes
 		q.updateRing(i)
 	}
 }
 
 // Consumers returns the number of attached consumers.
-func (q *Queue) Consumers() int { return q.attached }
+func (q *Queue) Consumers() int { return q.nAttached }
 
 // Keys returns the keys of incarnation s that are attached or hold messages, in an arbitrary but
 // deterministic order.
 func (q *Queue) Keys(s mq.IncarnationID) []Key {
 	var keys []Key
 	for i := range q.holders {
-		if h := &q.holders[i]; h.Incarnation == s && (h.attached || h.held > 0) {
+		if h := &q.holders[i]; h.Incarnation == s && (h.attached || h.nHeld > 0) {
 			keys = append(keys, h.Key)
 		}
 	}
@@ -218,10 +218,10 @@ func (q *Queue) Keys(s mq.IncarnationID) []Key {
 
 // Active returns the single active consumer.
 func (q *Queue) Active() (Key, bool) {
-	if q.active == noHolder {
+	if q.activeHolder == noHolder {
 		return Key{}, false
 	}
-	return q.holders[q.active].Key, true
+	return q.holders[q.activeHolder].Key, true
 }
 
 // Bounds on how far WantReserve is ahead of the cursor. A larger reservation needs fewer log entries; a

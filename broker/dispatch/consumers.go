@@ -65,16 +65,16 @@ type holder struct {
 	suspended      bool
 	throttled      bool
 	served         bool   // has received a delivery from this leader
-	age            uint64 // attach order
-	latest         mq.Seq // see Queue.latestOf
+	attachOrder    uint64 // attach order
+	latestSeq      mq.Seq // see Queue.latestOf
 	previousLatest Latest // its latest delivery under earlier leaders; see Queue.WasServed
-	held           int    // number of messages checked out to it
-	unsettled      int    // held messages that count against its prefetch
-	messages       int    // link credit
-	bytes          int
+	nHeld          int    // number of messages checked out to it
+	nUnsettled     int    // held messages that count against its prefetch
+	linkMessages   int    // link credit
+	linkBytes      int
 	withheldBytes  int // part of bytes that it may not use; see Queue.Sent
 
-	list          heldList
+	heldSeqs      heldList
 	countedCredit int // its part of Queue.credit
 
 	inRing     bool // in the ring of its level
@@ -84,16 +84,16 @@ type holder struct {
 func (h *holder) canReceive() bool { return !h.throttled && h.hasCredit() }
 
 func (h *holder) hasCredit() bool {
-	return h.attached && !h.suspended && h.messages > 0 && h.bytes > h.withheldBytes && h.Prefetch != mq.NoCredit &&
-		(h.Prefetch == 0 || h.NoAck || h.unsettled < int(h.Prefetch))
+	return h.attached && !h.suspended && h.linkMessages > 0 && h.linkBytes > h.withheldBytes && h.Prefetch != mq.NoCredit &&
+		(h.Prefetch == 0 || h.NoAck || h.nUnsettled < int(h.Prefetch))
 }
 
 // credit returns how many messages h can take at once.
 func (h *holder) credit() int {
 	if h.Prefetch == 0 || h.NoAck {
-		return h.messages
+		return h.linkMessages
 	}
-	return min(h.messages, int(h.Prefetch)-h.unsettled)
+	return min(h.linkMessages, int(h.Prefetch)-h.nUnsettled)
 }
 
 // maxHeld returns how many deliveries h may hold, for WantReserve.
@@ -130,7 +130,7 @@ func (q *Queue) updateRing(i int32) {
 	h := &q.holders[i]
 	if !h.canReceive() {
 		if h.inRing {
-			q.dequeue(i)
+			q.removeFromRing(i)
 		}
 		return
 	}
@@ -150,7 +150,7 @@ func (q *Queue) updateRing(i int32) {
 	h.inRing = true
 }
 
-func (q *Queue) dequeue(i int32) {
+func (q *Queue) removeFromRing(i int32) {
 	h := &q.holders[i]
 	if at, _ := q.findLevel(h.Priority); h.next == i {
 		q.levels = slices.Delete(q.levels, at, at+1)
@@ -173,7 +173,7 @@ func (q *Queue) nextHolder() int32 {
 		// Deliver nothing while another attached consumer holds messages, so a switch to a higher priority
 		// waits until the previous consumer has settled or returned them. Cancelled consumers do not delay
 		// the switch.
-		if a := q.active; a != noHolder && q.holders[a].inRing && q.holders[a].held == q.held-q.nDetached {
+		if a := q.activeHolder; a != noHolder && q.holders[a].inRing && q.holders[a].nHeld == q.nHeld-q.nDetached {
 			return a
 		}
 		return noHolder
@@ -187,9 +187,9 @@ func (q *Queue) electActive() {
 	if !q.singleActive {
 		return
 	}
-	best, a := q.standby.first(), q.active
+	best, a := q.standby.first(), q.activeHolder
 	if a == noHolder || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
-		q.active = best
+		q.activeHolder = best
 	}
 }
 
@@ -199,24 +199,24 @@ func (q *Queue) ensureHolder(k Key) int32 {
 		return i
 	}
 	var i int32
-	if n := len(q.free); n > 0 {
-		i = q.free[n-1]
-		q.free = q.free[:n-1]
+	if n := len(q.freeHolders); n > 0 {
+		i = q.freeHolders[n-1]
+		q.freeHolders = q.freeHolders[:n-1]
 	} else {
 		i = int32(len(q.holders))
 		q.holders = append(q.holders, holder{})
 	}
-	q.holders[i] = holder{Consumer: Consumer{Key: k}, suspended: slices.Contains(q.suspended, k.Incarnation)}
+	q.holders[i] = holder{Consumer: Consumer{Key: k}, suspended: slices.Contains(q.suspendedIncarnations, k.Incarnation)}
 	q.byKey[k] = i
 	return i
 }
 
 // releaseIfUnused frees holder i if it is detached and holds no messages.
 func (q *Queue) releaseIfUnused(i int32) {
-	if h := &q.holders[i]; !h.attached && h.held == 0 {
+	if h := &q.holders[i]; !h.attached && h.nHeld == 0 {
 		delete(q.byKey, h.Key)
 		*h = holder{}
-		q.free = append(q.free, i)
+		q.freeHolders = append(q.freeHolders, i)
 	}
 }
 

@@ -15,8 +15,8 @@ func (q *Queue) SetTime(now uint32) {
 	if q.checkoutTimes != nil {
 		return
 	}
-	q.checkoutTimes = &outstanding{}
-	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+	q.checkoutTimes = &slotTable{}
+	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s >= holderBase {
 			q.checkoutTimes.set(seq, slot(q.now))
 		}
@@ -28,13 +28,13 @@ func (q *Queue) SetTime(now uint32) {
 // each for every one. It skips messages with an uncommitted settlement, and those of suspended incarnations,
 // which cannot be notified. It returns the time at which it must be called again; pending is false if no
 // further call is needed.
-func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, pending bool) {
+func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pending bool) {
 	if q.checkoutTimes == nil {
 		return 0, false
 	}
-	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
-		i, held := s.held()
-		if !held || s&settling != 0 || q.holders[i].Timeout == 0 {
+	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+		i, held := s.holderIndex()
+		if !held || s&flagSettling != 0 || q.holders[i].Timeout == 0 {
 			return true
 		}
 		h := &q.holders[i]
@@ -48,7 +48,7 @@ func (q *Queue) RequeueTimedOut(each func(Key, mq.Seq)) (next uint32, pending bo
 		default:
 			k := h.Key // requeueing its last seq may free the holder
 			q.requeueHeld(seq, s)
-			each(k, seq)
+			onRequeue(k, seq)
 		}
 		return true
 	})
@@ -71,6 +71,6 @@ func (q *Queue) recordCheckoutTime(seq mq.Seq) {
 
 func (q *Queue) clearCheckoutTime(seq mq.Seq) {
 	if q.checkoutTimes != nil {
-		q.checkoutTimes.set(seq, none)
+		q.checkoutTimes.set(seq, slotNone)
 	}
 }

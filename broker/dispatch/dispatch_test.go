@@ -504,15 +504,15 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 			q.Settled(seq-1, seq-1)
 		}
 	}
-	if len(q.out.ring) > slotsMax || q.out.old.Len() > 64 {
-		t.Errorf("table grew too large: %d ring slots, %d evicted seqs", len(q.out.ring), q.out.old.Len())
+	if len(q.slots.ring) > slotsMax || q.slots.evicted.Len() > 64 {
+		t.Errorf("table grew too large: %d ring slots, %d evicted seqs", len(q.slots.ring), q.slots.evicted.Len())
 	}
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{1, 2, mq.Seq(n)}) {
 		t.Errorf("held = %v, want the first two and the last", got)
 	}
 	q.Settled(1, mq.Seq(n))
-	if q.Unacked() != 0 || len(q.out.ring) > slotsKept {
-		t.Errorf("%d seqs checked out and %d ring slots, want 0 and at most slotsKept", q.Unacked(), len(q.out.ring))
+	if q.Unacked() != 0 || len(q.slots.ring) > slotsKept {
+		t.Errorf("%d seqs checked out and %d ring slots, want 0 and at most slotsKept", q.Unacked(), len(q.slots.ring))
 	}
 }
 

@@ -33,7 +33,7 @@ func (l *heldList) checkIn(seq mq.Seq, held int) {
 
 // appendHeld records that seq was checked out to holder i.
 func (q *Queue) appendHeld(i int32, seq mq.Seq) {
-	l, held := &q.holders[i].list, q.holders[i].held
+	l, held := &q.holders[i].heldSeqs, q.holders[i].nHeld
 	switch l.seqs = append(l.seqs, seq); {
 	case len(l.seqs) <= 2*held+heldSlack:
 	case len(l.seqs)-l.head == held:
@@ -45,10 +45,10 @@ func (q *Queue) appendHeld(i int32, seq mq.Seq) {
 
 // compactHeld reduces the list of holder i to the seqs that it holds, in ascending order.
 func (q *Queue) compactHeld(i int32) {
-	l := &q.holders[i].list
+	l := &q.holders[i].heldSeqs
 	held := l.seqs[:0]
 	for _, seq := range l.seqs[l.head:] {
-		if q.out.get(seq).isHeldBy(i) {
+		if q.slots.get(seq).isHeldBy(i) {
 			held = append(held, seq)
 		}
 	}
@@ -59,7 +59,7 @@ func (q *Queue) compactHeld(i int32) {
 // forEachHeld calls f for each seq of holder i, in ascending order. f may check its seq in.
 func (q *Queue) forEachHeld(i int32, f func(mq.Seq, slot)) {
 	q.compactHeld(i)
-	for _, seq := range q.holders[i].list.seqs {
-		f(seq, q.out.get(seq))
+	for _, seq := range q.holders[i].heldSeqs.seqs {
+		f(seq, q.slots.get(seq))
 	}
 }

@@ -280,8 +280,8 @@ func (m *model) rename(from, to int) {
 func (m *model) check(t *rapid.T) {
 	want := slices.Sorted(maps.Keys(m.held))
 	leaving := 0
-	m.q.out.each(0, math.MaxUint64, func(_ mq.Seq, s slot) bool {
-		if i, held := s.held(); held && s&settling != 0 && !m.q.holders[i].isLeader() {
+	m.q.slots.each(0, math.MaxUint64, func(_ mq.Seq, s slot) bool {
+		if i, held := s.holderIndex(); held && s&flagSettling != 0 && !m.q.holders[i].isLeader() {
 			leaving++
 		}
 		return true
@@ -671,7 +671,7 @@ func TestRoundRobinIsFair(t *testing.T) {
 
 func TestOutstandingMatchesMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var o outstanding
+		var o slotTable
 		want := map[mq.Seq]slot{}
 		near := mq.Seq(1)
 		seq := rapid.Custom(func(t *rapid.T) mq.Seq {
@@ -683,10 +683,10 @@ func TestOutstandingMatchesMap(t *testing.T) {
 		})
 		for range rapid.IntRange(0, 200).Draw(t, "steps") {
 			at := seq.Draw(t, "seq")
-			s := rapid.SampledFrom([]slot{none, none, returned, holderBase, holderBase + 1, holderBase | settling}).Draw(t, "slot")
+			s := rapid.SampledFrom([]slot{slotNone, slotNone, slotReturned, holderBase, holderBase + 1, holderBase | flagSettling}).Draw(t, "slot")
 			o.set(at, s)
 			want[at] = s
-			if s == none {
+			if s == slotNone {
 				delete(want, at)
 			}
 			if o.get(at) != s {
@@ -702,7 +702,7 @@ func TestOutstandingMatchesMap(t *testing.T) {
 			}
 			got = append(got, seq)
 			if drop {
-				o.set(seq, none)
+				o.set(seq, slotNone)
 			}
 			return true
 		})
@@ -711,7 +711,7 @@ func TestOutstandingMatchesMap(t *testing.T) {
 			if seq >= first && seq <= near {
 				all = append(all, seq)
 			}
-			if s := o.get(seq); s != want[seq] && !(drop && seq >= first && s == none) {
+			if s := o.get(seq); s != want[seq] && !(drop && seq >= first && s == slotNone) {
 				t.Fatalf("%d: got %d, want %d", seq, s, want[seq])
 			}
 		}

@@ -10,25 +10,25 @@ import (
 type slot uint32
 
 const (
-	none       slot = 0
-	returned   slot = 1 // ready again; redelivered when handed out
-	unsent     slot = 2 // ready again, but never reached a client; see Unsent
-	deferred   slot = 3 // neither held nor ready; see Defer
-	holderBase slot = 4 // holder h is slot holderBase+h
+	slotNone     slot = 0
+	slotReturned slot = 1 // ready again; redelivered when handed out
+	slotUnsent   slot = 2 // ready again, but never reached a client; see Unsent
+	slotDeferred slot = 3 // neither held nor ready; see Defer
+	holderBase   slot = 4 // holder h is slot holderBase+h
 
 	// Flags of a held slot.
-	settling       slot = 1 << 31
-	maybeDelivered slot = 1 << 30 // a client may have received it before
-	slotFlags           = settling | maybeDelivered
+	flagSettling       slot = 1 << 31
+	flagMaybeDelivered slot = 1 << 30 // a client may have received it before
+	slotFlags               = flagSettling | flagMaybeDelivered
 )
 
-// ready reports whether a seq that was handed out is ready again.
-func (s slot) ready() bool { return s == returned || s == unsent }
+// isReady reports whether a seq that was handed out is ready again.
+func (s slot) isReady() bool { return s == slotReturned || s == slotUnsent }
 
 func (s slot) isHeldBy(i int32) bool { return s&^slotFlags == holderBase+slot(i) }
 
-// held returns the holder's index, if the seq is checked out.
-func (s slot) held() (holder int32, ok bool) {
+// holderIndex returns the holder's index, if the seq is checked out.
+func (s slot) holderIndex() (holder int32, ok bool) {
 	return int32(s&^slotFlags) - int32(holderBase), s&^slotFlags >= holderBase
 }
 
@@ -42,52 +42,52 @@ const (
 	slotsMax    = 1 << 16
 )
 
-// outstanding maps seqs to slots. The seqs in use are close together, so they are stored in a ring, which
+// slotTable maps seqs to slots. The seqs in use are close together, so they are stored in a ring, which
 // does not allocate in steady state. Seqs that fall far behind move to a sorted map.
-type outstanding struct {
-	ring []slot // seqs base..base+len-1, indexed by seq modulo len; len is a power of two
-	base mq.Seq
-	n    int                       // slots in use in the ring
-	old  ordered.Map[mq.Seq, slot] // seqs below base
+type slotTable struct {
+	ring    []slot // seqs base..base+len-1, indexed by seq modulo len; len is a power of two
+	base    mq.Seq
+	n       int                       // slots in use in the ring
+	evicted ordered.Map[mq.Seq, slot] // seqs below base
 }
 
-func (o *outstanding) get(seq mq.Seq) slot {
+func (o *slotTable) get(seq mq.Seq) slot {
 	if seq >= o.base {
 		if seq-o.base < mq.Seq(len(o.ring)) {
 			return o.ring[int(seq)&(len(o.ring)-1)]
 		}
-		return none
+		return slotNone
 	}
-	s, _ := o.old.Get(seq)
+	s, _ := o.evicted.Get(seq)
 	return s
 }
 
 // set changes the slot of seq; none removes it.
-func (o *outstanding) set(seq mq.Seq, s slot) {
-	if s == none {
+func (o *slotTable) set(seq mq.Seq, s slot) {
+	if s == slotNone {
 		o.remove(seq)
 		return
 	}
-	if o.n == 0 && (seq >= o.base || o.old.Len() == 0) {
+	if o.n == 0 && (seq >= o.base || o.evicted.Len() == 0) {
 		o.base = seq
 	}
 	if seq < o.base {
-		o.old.Set(seq, s)
+		o.evicted.Set(seq, s)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
 		o.extendTo(seq)
 	}
 	at := &o.ring[int(seq)&(len(o.ring)-1)]
-	if *at == none {
+	if *at == slotNone {
 		o.n++
 	}
 	*at = s
 }
 
 // extendTo makes the ring cover seq by skipping free slots, growing, or evicting the oldest seqs.
-func (o *outstanding) extendTo(seq mq.Seq) {
-	for o.n > 0 && o.ring[int(o.base)&(len(o.ring)-1)] == none {
+func (o *slotTable) extendTo(seq mq.Seq) {
+	for o.n > 0 && o.ring[int(o.base)&(len(o.ring)-1)] == slotNone {
 		o.base++
 	}
 	if o.n == 0 {
@@ -113,28 +113,28 @@ func (o *outstanding) extendTo(seq mq.Seq) {
 			o.base = seq
 			return
 		}
-		if at := &o.ring[int(o.base)&(size-1)]; *at != none {
-			o.old.Set(o.base, *at)
-			*at = none
+		if at := &o.ring[int(o.base)&(size-1)]; *at != slotNone {
+			o.evicted.Set(o.base, *at)
+			*at = slotNone
 			o.n--
 		}
 		o.base++
 	}
 }
 
-func (o *outstanding) remove(seq mq.Seq) {
+func (o *slotTable) remove(seq mq.Seq) {
 	if seq < o.base {
-		o.old.Delete(seq)
+		o.evicted.Delete(seq)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
 		return
 	}
 	at := &o.ring[int(seq)&(len(o.ring)-1)]
-	if *at == none {
+	if *at == slotNone {
 		return
 	}
-	*at = none
+	*at = slotNone
 	o.n--
 	if o.n == 0 && len(o.ring) > slotsKept {
 		o.ring = nil
@@ -143,9 +143,9 @@ func (o *outstanding) remove(seq mq.Seq) {
 
 // each calls f for every used slot from first to last, in order, until f returns false. f may change or
 // remove only the slot that it is called with.
-func (o *outstanding) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
+func (o *slotTable) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
 	more := true
-	o.old.Ascend(first, func(seq mq.Seq, s slot) bool {
+	o.evicted.Ascend(first, func(seq mq.Seq, s slot) bool {
 		more = seq <= last && f(seq, s)
 		return more
 	})
@@ -155,7 +155,7 @@ func (o *outstanding) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
 	left := o.n
 	for seq := max(first, o.base); left > 0 && seq <= last && seq-o.base < mq.Seq(len(o.ring)); seq++ {
 		s := o.ring[int(seq)&(len(o.ring)-1)]
-		if s == none {
+		if s == slotNone {
 			continue
 		}
 		left--

@@ -32,38 +32,38 @@ type Queue struct {
 	cursor             mq.Seq // all fresh (never handed out) seqs are at or after it
 	inheritedHighWater mq.Seq // an earlier leader may have handed out seqs up to this one
 	highestHandedOut   mq.Seq // highest seq checked out to a client
-	out                outstanding
-	returns            returns      // for a ranked queue, only those of the default rank
-	ranks              *ranks       // nil if all messages are of one priority
-	nHeapEntries       int          // total length of the returns heaps
-	nReturned          int          // outstanding and ready again
-	nDeferred          int          // outstanding as deferred
-	held               int          // outstanding and checked out
-	nSettling          int          // held seqs that are settling or withdrawn
-	nDetached          int          // held seqs whose holder is not an attached consumer
-	checkoutTimes      *outstanding // checkout times; nil until SetTime is called
-	now                uint32       // see SetTime
+	slots              slotTable
+	returns            returnHeap // for a ranked queue, only those of the default rank
+	ranks              *ranks     // nil if all messages are of one priority
+	nHeapEntries       int        // total length of the returns heaps
+	nReturned          int        // outstanding and ready again
+	nDeferred          int        // outstanding as deferred
+	nHeld              int        // outstanding and checked out
+	nSettling          int        // held seqs that are settling or withdrawn
+	nDetached          int        // held seqs whose holder is not an attached consumer
+	checkoutTimes      *slotTable // checkout times; nil until SetTime is called
+	now                uint32     // see SetTime
 
-	byKey        map[Key]int32 // never ranged over
-	holders      []holder
-	free         []int32     // unused indexes in holders
-	levels       []level     // highest priority first
-	credit       int         // total credit of the consumers in rings
-	exclusive    int32       // the exclusive consumer, or noHolder
-	standby      standbyList // empty unless singleActive
-	attached     int
-	totalMaxHeld uint64 // sum of maxHeld over the attached consumers
-	lastAge      uint64
-	active       int32
-	latestGet    mq.Seq // highest seq delivered by basic.get; see latestOf
-	suspended    []mq.IncarnationID
-	throttled    []int32 // indexes in holders
-	waiting      waitAverage
+	byKey                 map[Key]int32 // never ranged over
+	holders               []holder
+	freeHolders           []int32     // unused indexes in holders
+	levels                []level     // highest priority first
+	credit                int         // total credit of the consumers in rings
+	exclusiveHolder       int32       // the exclusive consumer, or noHolder
+	standby               standbyList // empty unless singleActive
+	nAttached             int
+	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
+	lastAttachOrder       uint64
+	activeHolder          int32
+	latestGet             mq.Seq // highest seq delivered by basic.get; see latestOf
+	suspendedIncarnations []mq.IncarnationID
+	throttledHolders      []int32 // indexes in holders
+	waitAverage           waitAverage
 }
 
 // New returns a new leader's Queue for messages without priorities.
 func New(singleActive bool) *Queue {
-	return &Queue{singleActive: singleActive, cursor: 1, active: noHolder, exclusive: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
+	return &Queue{singleActive: singleActive, cursor: 1, activeHolder: noHolder, exclusiveHolder: noHolder, byKey: map[Key]int32{}, linkMessages: LinkMessages, reserveMax: reserveMax}
 }
 
 // Tune lowers the link credit and the reservation. It must be called before a consumer is attached.
@@ -94,7 +94,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 		return 0, Key{}, false, false, false
 	}
 	h := &q.holders[i]
-	h.messages--
+	h.linkMessages--
 	h.served = true
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
@@ -123,14 +123,14 @@ func (q *Queue) Take(live Live, limit mq.Seq, k Key, noAck bool) (seq mq.Seq, re
 func (q *Queue) recordDelivery(i int32, seq mq.Seq) bool {
 	latest := q.latestOf(i)
 	*latest = max(*latest, seq)
-	return seq < *latest && q.out.get(seq) == unsent
+	return seq < *latest && q.slots.get(seq) == slotUnsent
 }
 
 // latestOf returns the highest seq delivered to holder i. All basic.get holders share one value, because they
 // exist only while they hold messages.
 func (q *Queue) latestOf(i int32) *mq.Seq {
-	if h := &q.holders[i]; h.age > 0 {
-		return &h.latest
+	if h := &q.holders[i]; h.attachOrder > 0 {
+		return &h.latestSeq
 	}
 	return &q.latestGet
 }
@@ -144,11 +144,11 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 	if len(q.returns) > 0 && q.returns[0] < q.cursor {
 		return q.pickReturned(&q.returns, limit)
 	}
-	fresh, any := q.firstFresh(live)
-	if len(q.returns) > 0 && (!any || q.returns[0] < fresh) {
+	fresh, hasFresh := q.firstFresh(live)
+	if len(q.returns) > 0 && (!hasFresh || q.returns[0] < fresh) {
 		return q.pickReturned(&q.returns, limit)
 	}
-	if !any || fresh > limit {
+	if !hasFresh || fresh > limit {
 		return 0, false, false
 	}
 	q.cursor = fresh + 1
@@ -159,7 +159,7 @@ func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool)
 // WantReserve reserves enough.
 func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	seq, ok = live.Next(q.cursor)
-	for ok && q.out.get(seq) != none { // claimed or withdrawn ahead of the cursor
+	for ok && q.slots.get(seq) != slotNone { // claimed or withdrawn ahead of the cursor
 		q.cursor = seq + 1
 		seq, ok = live.Next(q.cursor)
 	}
@@ -171,9 +171,9 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 
 // pickReturned pops the top of a heap, which must be ready. A seq that Keep requeued may never have been
 // delivered, so it is subject to limit like a fresh seq.
-func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
+func (q *Queue) pickReturned(h *returnHeap, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
-	redelivered = q.out.get(seq) != unsent
+	redelivered = q.slots.get(seq) != slotUnsent
 	if !redelivered && seq > limit {
 		return 0, false, false
 	}
@@ -184,14 +184,14 @@ func (q *Queue) pickReturned(h *returns, limit mq.Seq) (seq mq.Seq, redelivered,
 }
 
 // trimReturns pops seqs that are no longer ready because they were settled, purged or claimed.
-func (q *Queue) trimReturns(h *returns, live Live) {
+func (q *Queue) trimReturns(h *returnHeap, live Live) {
 	for len(*h) > 0 {
 		seq := (*h)[0]
-		if q.out.get(seq).ready() {
+		if q.slots.get(seq).isReady() {
 			if at, ok := live.Next(seq); ok && at == seq {
 				return
 			}
-			q.out.set(seq, none)
+			q.slots.set(seq, slotNone)
 			q.nReturned--
 		}
 		h.pop()
@@ -204,13 +204,13 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	h := &q.holders[i]
 	s := holderBase + slot(i)
 	if redelivered {
-		s |= maybeDelivered
+		s |= flagMaybeDelivered
 	}
 	if noAck {
-		s |= settling
+		s |= flagSettling
 		q.nSettling++
 	} else {
-		h.unsettled++
+		h.nUnsettled++
 	}
 	if !h.attached {
 		q.nDetached++
@@ -218,10 +218,10 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	if !h.isLeader() {
 		q.highestHandedOut = max(q.highestHandedOut, seq)
 	}
-	q.out.set(seq, s)
+	q.slots.set(seq, s)
 	q.recordCheckoutTime(seq)
-	q.held++
-	h.held++
+	q.nHeld++
+	h.nHeld++
 	q.appendHeld(i, seq)
 	if q.OnHold != nil {
 		q.OnHold(seq, true)
@@ -231,16 +231,16 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 
 // checkIn undoes checkOut of a slot that is held; the caller sets the slot.
 func (q *Queue) checkIn(seq mq.Seq, s slot) {
-	i, _ := s.held()
+	i, _ := s.holderIndex()
 	h := &q.holders[i]
-	q.held--
-	h.held--
-	h.list.checkIn(seq, h.held)
+	q.nHeld--
+	h.nHeld--
+	h.heldSeqs.checkIn(seq, h.nHeld)
 	if !h.attached {
 		q.nDetached--
 	}
-	if s&settling == 0 {
-		h.unsettled--
+	if s&flagSettling == 0 {
+		h.nUnsettled--
 	} else {
 		q.nSettling--
 	}
@@ -255,12 +255,12 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 	q.checkIn(seq, s)
 	q.clearCheckoutTime(seq)
-	q.makeReady(seq, returned)
+	q.makeReady(seq, slotReturned)
 }
 
 // makeReady queues a seq that is not held, in state returned or unsent.
-func (q *Queue) makeReady(seq mq.Seq, as slot) {
-	q.out.set(seq, as)
+func (q *Queue) makeReady(seq mq.Seq, state slot) {
+	q.slots.set(seq, state)
 	q.nReturned++
 	if q.nHeapEntries > 64 && q.nHeapEntries > 2*q.nReturned {
 		q.rebuildReturns()
@@ -273,9 +273,9 @@ func (q *Queue) makeReady(seq mq.Seq, as slot) {
 // uncountUnheld removes a slot that is not held from the counters, before its state changes.
 func (q *Queue) uncountUnheld(s slot) {
 	switch s {
-	case returned, unsent:
+	case slotReturned, slotUnsent:
 		q.nReturned-- // the heap entry is removed lazily
-	case deferred:
+	case slotDeferred:
 		q.nDeferred--
 	}
 }
@@ -284,8 +284,8 @@ func (q *Queue) uncountUnheld(s slot) {
 func (q *Queue) rebuildReturns() {
 	q.returns, q.nHeapEntries = q.returns[:0], 0
 	q.ranks.clearReturns()
-	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
-		if s.ready() {
+	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+		if s.isReady() {
 			h := q.heapFor(seq)
 			*h = append(*h, seq) // an ascending slice is a valid heap
 			q.nHeapEntries++
@@ -297,24 +297,24 @@ func (q *Queue) rebuildReturns() {
 // Settling records that a settlement of seq has arrived but is not committed. It frees the holder's prefetch
 // credit; seq stays checked out.
 func (q *Queue) Settling(seq mq.Seq) {
-	s := q.out.get(seq)
-	i, ok := s.held()
-	if !ok || s&settling != 0 {
+	s := q.slots.get(seq)
+	i, ok := s.holderIndex()
+	if !ok || s&flagSettling != 0 {
 		return
 	}
-	q.out.set(seq, s|settling)
+	q.slots.set(seq, s|flagSettling)
 	q.nSettling++
-	q.holders[i].unsettled--
+	q.holders[i].nUnsettled--
 	q.updateRing(i)
 }
 
 // Settled records that first..last were removed, whether or not they were handed out.
 func (q *Queue) Settled(first, last mq.Seq) {
 	if first == last {
-		q.removeSettled(first, q.out.get(first))
+		q.removeSettled(first, q.slots.get(first))
 		return
 	}
-	q.out.each(first, last, func(seq mq.Seq, s slot) bool {
+	q.slots.each(first, last, func(seq mq.Seq, s slot) bool {
 		q.removeSettled(seq, s)
 		return true
 	})
@@ -322,7 +322,7 @@ func (q *Queue) Settled(first, last mq.Seq) {
 
 func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 	switch {
-	case s == none:
+	case s == slotNone:
 		return
 	case s < holderBase:
 		q.uncountUnheld(s)
@@ -330,7 +330,7 @@ func (q *Queue) removeSettled(seq mq.Seq, s slot) {
 		q.checkIn(seq, s)
 		q.clearCheckoutTime(seq)
 	}
-	q.out.set(seq, none)
+	q.slots.set(seq, slotNone)
 }
 
 // Return requeues those of seqs that k holds, at their original positions and flagged as redelivered.
@@ -341,7 +341,7 @@ func (q *Queue) Return(k Key, seqs []mq.Seq) {
 	}
 	for _, seq := range seqs {
 		// Check the slot each time: requeueing its last seq may free the holder.
-		if s := q.out.get(seq); s.isHeldBy(i) {
+		if s := q.slots.get(seq); s.isHeldBy(i) {
 			q.requeueHeld(seq, s)
 		}
 	}
@@ -355,14 +355,14 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 		return
 	}
 	for _, seq := range seqs {
-		switch s := q.out.get(seq); {
+		switch s := q.slots.get(seq); {
 		case !s.isHeldBy(i): // checked each time, as in Return
 		case s&slotFlags == 0:
 			latest := q.latestOf(i) // a client that missed this message also missed all later ones
 			*latest = min(*latest, seq-1)
 			q.checkIn(seq, s)
 			q.clearCheckoutTime(seq)
-			q.makeReady(seq, unsent)
+			q.makeReady(seq, slotUnsent)
 		default:
 			q.requeueHeld(seq, s)
 		}
@@ -374,9 +374,9 @@ func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
 func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 	i := q.ensureHolder(k)
 	for _, seq := range seqs {
-		s := q.out.get(seq)
-		if by, ok := s.held(); ok {
-			if by == i {
+		s := q.slots.get(seq)
+		if holderIndex, ok := s.holderIndex(); ok {
+			if holderIndex == i {
 				n++
 			}
 			continue
@@ -399,11 +399,11 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 // consumer.
 func (q *Queue) WasServed(k Key, latest Latest) {
 	i, known := q.byKey[k]
-	if !known || q.active == noHolder {
+	if !known || q.activeHolder == noHolder {
 		return
 	}
 	q.holders[i].previousLatest = latest
-	if !latest.Before(q.holders[q.active].previousLatest) {
+	if !latest.Before(q.holders[q.activeHolder].previousLatest) {
 		q.restoreActive(k)
 	}
 }
@@ -414,15 +414,15 @@ func (q *Queue) WasServed(k Key, latest Latest) {
 // so the latest deliveries are compared too.
 func (q *Queue) restoreActive(k Key) {
 	i, known := q.byKey[k]
-	if !known || q.active == noHolder {
+	if !known || q.activeHolder == noHolder {
 		return
 	}
-	h, active := &q.holders[i], &q.holders[q.active]
+	h, active := &q.holders[i], &q.holders[q.activeHolder]
 	if !h.attached || active.served || h.Priority < active.Priority || active.previousLatest.supersedes(h.previousLatest) {
 		return
 	}
-	if active.held == 0 || h.previousLatest.supersedes(active.previousLatest) {
-		q.active = i
+	if active.nHeld == 0 || h.previousLatest.supersedes(active.previousLatest) {
+		q.activeHolder = i
 	}
 }
 
@@ -438,14 +438,14 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 		held = slices.Sorted(slices.Values(held))
 	}
 	q.forEachHeld(i, func(seq mq.Seq, s slot) {
-		if _, listed := slices.BinarySearch(held, seq); !listed && s&settling == 0 {
+		if _, listed := slices.BinarySearch(held, seq); !listed && s&flagSettling == 0 {
 			q.requeueHeld(seq, s)
 		}
 	})
 }
 
 // Unacked returns the number of checked-out seqs.
-func (q *Queue) Unacked() int { return q.held }
+func (q *Queue) Unacked() int { return q.nHeld }
 
 // Leaving returns the number of checked-out seqs whose removal awaits a commit: those settled by a consumer
 // or delivered without ack.
@@ -453,13 +453,13 @@ func (q *Queue) Leaving() int { return q.nSettling - q.Withdrawn() }
 
 // Held reports whether seq is checked out.
 func (q *Queue) Held(seq mq.Seq) bool {
-	_, ok := q.out.get(seq).held()
+	_, ok := q.slots.get(seq).holderIndex()
 	return ok
 }
 
 // Holder returns the key that seq is checked out to, if there is one.
 func (q *Queue) Holder(seq mq.Seq) (k Key, held bool) {
-	i, held := q.out.get(seq).held()
+	i, held := q.slots.get(seq).holderIndex()
 	if !held {
 		return Key{}, false
 	}
@@ -467,16 +467,16 @@ func (q *Queue) Holder(seq mq.Seq) (k Key, held bool) {
 }
 
 // HeldSeqs returns the checked-out seqs in ascending order.
-func (q *Queue) HeldSeqs() []mq.Seq { return q.FirstHeld(q.held) }
+func (q *Queue) HeldSeqs() []mq.Seq { return q.FirstHeld(q.nHeld) }
 
 // FirstHeld returns up to n of the lowest checked-out seqs.
 func (q *Queue) FirstHeld(n int) []mq.Seq {
-	n = min(n, q.held)
+	n = min(n, q.nHeld)
 	if n == 0 {
 		return nil
 	}
 	seqs := make([]mq.Seq, 0, n)
-	q.out.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
 		if s >= holderBase {
 			seqs = append(seqs, seq)
 		}
@@ -488,13 +488,13 @@ func (q *Queue) FirstHeld(n int) []mq.Seq {
 // DeliveryState reports whether a live seq is checked out, whether it is settling or withdrawn (leaving), and
 // whether its current or next delivery is flagged as redelivered.
 func (q *Queue) DeliveryState(seq mq.Seq) (held, leaving, redelivered bool) {
-	s := q.out.get(seq)
-	i, held := s.held()
+	s := q.slots.get(seq)
+	i, held := s.holderIndex()
 	switch {
 	case !held:
-		return false, false, s == returned || s == deferred || s == none && seq <= q.inheritedHighWater
+		return false, false, s == slotReturned || s == slotDeferred || s == slotNone && seq <= q.inheritedHighWater
 	case q.holders[i].isLeader():
 		return true, true, true
 	}
-	return true, s&settling != 0, s&maybeDelivered != 0
+	return true, s&flagSettling != 0, s&flagMaybeDelivered != 0
 }

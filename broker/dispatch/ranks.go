@@ -42,14 +42,14 @@ type ranks struct {
 	nonEmpty    [RanksMax / 64]uint64 // bitmap of the ranks that may be non-empty
 	byRank      []rank                // count entries, allocated when the queue is first sorted
 
-	defaultReturns *returns // Queue.returns
+	defaultReturns *returnHeap // Queue.returns
 }
 
 // rank holds the ready messages of one rank while the queue is sorted. Requeued messages of the default rank
 // are in Queue.returns instead.
 type rank struct {
 	fresh   spans // a seq in these spans is ready if it is live and not outstanding
-	returns returns
+	returns returnHeap
 }
 
 func (r *ranks) isSorted() bool { return r != nil && r.sorted }
@@ -137,7 +137,7 @@ func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 }
 
 // heap returns the heap of a rank's requeued messages.
-func (r *ranks) heap(rank int) *returns {
+func (r *ranks) heap(rank int) *returnHeap {
 	if rank == int(r.defaultRank) {
 		return r.defaultReturns
 	}
@@ -145,7 +145,7 @@ func (r *ranks) heap(rank int) *returns {
 }
 
 // heapFor returns the heap for a requeued seq. A seq outside the default rank makes the queue sorted.
-func (q *Queue) heapFor(seq mq.Seq) *returns {
+func (q *Queue) heapFor(seq mq.Seq) *returnHeap {
 	r := q.ranks
 	if r == nil {
 		return &q.returns
@@ -175,7 +175,7 @@ func (r *ranks) clearReturns() {
 func (q *Queue) firstOfRank(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	h := q.ranks.heap(rank)
 	q.trimReturns(h, live)
-	fresh, hasFresh := q.ranks.firstFresh(rank, live, &q.out)
+	fresh, hasFresh := q.ranks.firstFresh(rank, live, &q.slots)
 	if len(*h) > 0 && (!hasFresh || (*h)[0] < fresh) {
 		return (*h)[0], true, true
 	}
@@ -184,7 +184,7 @@ func (q *Queue) firstOfRank(rank int, live Live) (seq mq.Seq, requeued, ok bool)
 
 // firstFresh advances a rank's first span to a fresh seq and returns it. The skipped seqs are removed or
 // outstanding, and never become fresh again.
-func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool) {
+func (r *ranks) firstFresh(rank int, live Live, slots *slotTable) (mq.Seq, bool) {
 	fresh := &r.byRank[rank].fresh
 	var seq mq.Seq // last result of live.Next; one lookup covers all spans that it skips
 	for x := fresh.first(); x != nil; x = fresh.first() {
@@ -200,7 +200,7 @@ func (r *ranks) firstFresh(rank int, live Live, out *outstanding) (mq.Seq, bool)
 			continue
 		}
 		x.first = seq
-		if out.get(seq) == none {
+		if slots.get(seq) == slotNone {
 			return seq, true
 		}
 		fresh.advance()

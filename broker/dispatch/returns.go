@@ -2,41 +2,41 @@ package dispatch
 
 import "warren/mq"
 
-// returns is a min-heap of requeued seqs. Entries may be stale; the outstanding table is authoritative.
-type returns []mq.Seq
+// returnHeap is a min-heap of requeued seqs. Entries may be stale; the outstanding table is authoritative.
+type returnHeap []mq.Seq
 
-func (h *returns) push(seq mq.Seq) {
+func (h *returnHeap) push(seq mq.Seq) {
 	*h = append(*h, seq)
 	s := *h
 	for i := len(s) - 1; i > 0; {
-		up := (i - 1) / 2
-		if s[up] <= s[i] {
+		parent := (i - 1) / 2
+		if s[parent] <= s[i] {
 			break
 		}
-		s[up], s[i] = s[i], s[up]
-		i = up
+		s[parent], s[i] = s[i], s[parent]
+		i = parent
 	}
 }
 
-func (h *returns) pop() {
+func (h *returnHeap) pop() {
 	s := *h
 	n := len(s) - 1
 	s[0] = s[n]
 	s = s[:n]
 	*h = s
 	for i := 0; ; {
-		down := 2*i + 1
-		if down >= n {
+		child := 2*i + 1
+		if child >= n {
 			break
 		}
-		if down+1 < n && s[down+1] < s[down] {
-			down++
+		if child+1 < n && s[child+1] < s[child] {
+			child++
 		}
-		if s[i] <= s[down] {
+		if s[i] <= s[child] {
 			break
 		}
-		s[i], s[down] = s[down], s[i]
-		i = down
+		s[i], s[child] = s[child], s[i]
+		i = child
 	}
 	if n == 0 && cap(s) > slotsKept {
 		*h = nil

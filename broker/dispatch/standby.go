@@ -14,11 +14,11 @@ func (s *standbyList) add(h *holder, i int32) {
 		level = new(ordered.Map[uint64, int32])
 		s.levels.Set(^h.Priority, level)
 	}
-	level.Set(h.age, i)
+	level.Set(h.attachOrder, i)
 }
 
 func (s *standbyList) remove(h *holder) {
-	if level, ok := s.levels.Get(^h.Priority); ok && level.Delete(h.age) && level.Len() == 0 {
+	if level, ok := s.levels.Get(^h.Priority); ok && level.Delete(h.attachOrder) && level.Len() == 0 {
 		s.levels.Delete(^h.Priority)
 	}
 }

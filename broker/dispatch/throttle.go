@@ -15,30 +15,30 @@ func (q *Queue) NextConsumer() (k Key, ok bool) {
 func (q *Queue) Throttle(k Key) {
 	if i, ok := q.byKey[k]; ok && !q.holders[i].throttled {
 		q.holders[i].throttled = true
-		q.throttled = append(q.throttled, i)
+		q.throttledHolders = append(q.throttledHolders, i)
 		q.updateRing(i)
 	}
 }
 
 // Unthrottle resumes deliveries to all throttled consumers, in their previous order.
 func (q *Queue) Unthrottle() {
-	for _, i := range q.throttled {
+	for _, i := range q.throttledHolders {
 		if h := &q.holders[i]; h.throttled { // otherwise the consumer is gone
 			h.throttled = false
 			q.updateRing(i)
 		}
 	}
-	q.throttled = q.throttled[:0]
+	q.throttledHolders = q.throttledHolders[:0]
 }
 
 // ThrottledTakeAll reports whether the throttled consumers have credit for all ready messages. count is the
 // number of live messages.
 func (q *Queue) ThrottledTakeAll(count uint64) bool {
 	credit := uint64(0)
-	for _, i := range q.throttled {
+	for _, i := range q.throttledHolders {
 		if h := &q.holders[i]; h.throttled && h.hasCredit() {
 			credit += uint64(h.credit())
-			if credit+uint64(q.held+q.nDeferred) >= count {
+			if credit+uint64(q.nHeld+q.nDeferred) >= count {
 				return true
 			}
 		}

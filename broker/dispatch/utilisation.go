@@ -26,17 +26,17 @@ func (w *waitAverage) at(nowMs int64) float64 {
 
 // Dispatched updates the utilisation after a dispatch round. count is the number of live messages.
 func (q *Queue) Dispatched(nowMs int64, count uint64) {
-	waits := count > uint64(q.held+q.nDeferred) && !q.CanDeliver()
-	if w := &q.waiting; waits != w.waiting {
-		*w = waitAverage{waiting: waits, sinceMs: nowMs, share: w.at(nowMs)}
+	isWaiting := count > uint64(q.nHeld+q.nDeferred) && !q.CanDeliver()
+	if w := &q.waitAverage; isWaiting != w.waiting {
+		*w = waitAverage{waiting: isWaiting, sinceMs: nowMs, share: w.at(nowMs)}
 	}
 }
 
 // Utilisation is the recent share of the time, from 0 to 1, in which no message had to wait for
 // a consumer with credit. It is 0 without consumers.
 func (q *Queue) Utilisation(nowMs int64) float64 {
-	if q.attached == 0 {
+	if q.nAttached == 0 {
 		return 0
 	}
-	return math.Round((1-q.waiting.at(nowMs))*1e4) / 1e4
+	return math.Round((1-q.waitAverage.at(nowMs))*1e4) / 1e4
 }

@@ -8,7 +8,7 @@ func TestUtilisation(t *testing.T) {
 	if got := q.Utilisation(2000); got != 0 {
 		t.Errorf("Utilisation = %v without consumers, want 0", got)
 	}
-	q.attached = 1 // one consumer, without credit
+	q.nAttached = 1 // one consumer, without credit
 	if got := q.Utilisation(1000 + halfLifeMs); got != 0.5 {
 		t.Errorf("%v after messages have waited for one half-life", got)
 	}

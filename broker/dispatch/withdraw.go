@@ -21,11 +21,11 @@ func (q *Queue) First(live Live) (seq mq.Seq, ok bool) {
 		return seq, ok
 	}
 	q.trimReturns(&q.returns, live)
-	fresh, any := q.firstFresh(live)
-	if len(q.returns) > 0 && (!any || q.returns[0] < fresh) {
+	fresh, hasFresh := q.firstFresh(live)
+	if len(q.returns) > 0 && (!hasFresh || q.returns[0] < fresh) {
 		return q.returns[0], true
 	}
-	return fresh, any
+	return fresh, hasFresh
 }
 
 // NextIsBefore reports whether a ready message certainly precedes seq, which is not ready. It returns false
@@ -45,10 +45,10 @@ func (q *Queue) Withdraw(seq mq.Seq) { q.withdraw(seq, leaderKey()) }
 func (q *Queue) Expire(seq mq.Seq) { q.withdraw(seq, expiredKey()) }
 
 func (q *Queue) withdraw(seq mq.Seq, k Key) {
-	s := q.out.get(seq)
-	redelivered := s == returned || s == deferred || s == none && seq <= q.inheritedHighWater
-	if by, held := s.held(); held {
-		if q.holders[by].isLeader() {
+	s := q.slots.get(seq)
+	redelivered := s == slotReturned || s == slotDeferred || s == slotNone && seq <= q.inheritedHighWater
+	if holderIndex, held := s.holderIndex(); held {
+		if q.holders[holderIndex].isLeader() {
 			return
 		}
 		q.checkIn(seq, s)
@@ -61,7 +61,7 @@ func (q *Queue) withdraw(seq mq.Seq, k Key) {
 
 // WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls the function each for
 // every one.
-func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
+func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, onWithdraw func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
 		return
@@ -69,49 +69,49 @@ func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, each func(mq.Seq)) {
 	for _, seq := range seqs {
 		// Skip settling seqs, which are already being removed. Withdrawing its last seq may free the holder,
 		// after which no slot matches.
-		if s := q.out.get(seq); s.isHeldBy(i) && s&settling == 0 {
+		if s := q.slots.get(seq); s.isHeldBy(i) && s&flagSettling == 0 {
 			q.Withdraw(seq)
-			each(seq)
+			onWithdraw(seq)
 		}
 	}
 }
 
 // WithdrawAll withdraws all seqs that k holds and has not settled, and calls the function each for every one.
-func (q *Queue) WithdrawAll(k Key, each func(mq.Seq)) {
+func (q *Queue) WithdrawAll(k Key, onWithdraw func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
 		return
 	}
 	var seqs []mq.Seq
 	q.forEachHeld(i, func(seq mq.Seq, s slot) {
-		if s&settling == 0 {
+		if s&flagSettling == 0 {
 			seqs = append(seqs, seq)
 		}
 	})
-	q.WithdrawFrom(k, seqs, each)
+	q.WithdrawFrom(k, seqs, onWithdraw)
 }
 
 // Restore requeues a withdrawn or deferred seq at its original position, flagged as redelivered.
 func (q *Queue) Restore(seq mq.Seq) {
-	s := q.out.get(seq)
-	if s == deferred {
+	s := q.slots.get(seq)
+	if s == slotDeferred {
 		q.nDeferred--
-		q.makeReady(seq, returned)
-	} else if i, held := s.held(); held && q.holders[i].isLeader() {
+		q.makeReady(seq, slotReturned)
+	} else if i, held := s.holderIndex(); held && q.holders[i].isLeader() {
 		q.requeueHeld(seq, s)
 	}
 }
 
 // Keep is like Restore, for a seq that was ready when it was withdrawn. Its redelivered flag is unchanged.
 func (q *Queue) Keep(seq mq.Seq) {
-	s := q.out.get(seq)
-	i, held := s.held()
+	s := q.slots.get(seq)
+	i, held := s.holderIndex()
 	switch {
 	case !held || !q.holders[i].isLeader():
-	case s&maybeDelivered == 0:
+	case s&flagMaybeDelivered == 0:
 		q.checkIn(seq, s)
 		q.clearCheckoutTime(seq)
-		q.makeReady(seq, unsent)
+		q.makeReady(seq, slotUnsent)
 	default:
 		q.requeueHeld(seq, s)
 	}
@@ -120,10 +120,10 @@ func (q *Queue) Keep(seq mq.Seq) {
 // Defer sets aside a live seq that is ready or withdrawn. It is neither ready nor checked out until Restore
 // or Claim.
 func (q *Queue) Defer(seq mq.Seq) {
-	s := q.out.get(seq)
-	i, held := s.held()
+	s := q.slots.get(seq)
+	i, held := s.holderIndex()
 	switch {
-	case s == deferred, held && !q.holders[i].isLeader():
+	case s == slotDeferred, held && !q.holders[i].isLeader():
 		return
 	case held:
 		q.checkIn(seq, s)
@@ -131,7 +131,7 @@ func (q *Queue) Defer(seq mq.Seq) {
 	default:
 		q.uncountUnheld(s)
 	}
-	q.out.set(seq, deferred)
+	q.slots.set(seq, slotDeferred)
 	q.nDeferred++
 }
 
@@ -139,23 +139,23 @@ func (q *Queue) Defer(seq mq.Seq) {
 func (q *Queue) Deferred() int { return q.nDeferred }
 
 // IsDeferred reports whether seq is deferred.
-func (q *Queue) IsDeferred(seq mq.Seq) bool { return q.out.get(seq) == deferred }
+func (q *Queue) IsDeferred(seq mq.Seq) bool { return q.slots.get(seq) == slotDeferred }
 
 // IsWithdrawn reports whether seq is checked out to the leader itself.
 func (q *Queue) IsWithdrawn(seq mq.Seq) bool {
-	i, held := q.out.get(seq).held()
+	i, held := q.slots.get(seq).holderIndex()
 	return held && q.holders[i].isLeader()
 }
 
 // Withdrawn returns the number of seqs checked out to the leader.
-func (q *Queue) Withdrawn() int { return q.heldBy(leaderKey()) + q.Expired() }
+func (q *Queue) Withdrawn() int { return q.countHeldBy(leaderKey()) + q.Expired() }
 
 // Expired returns the number of seqs withdrawn by Expire.
-func (q *Queue) Expired() int { return q.heldBy(expiredKey()) }
+func (q *Queue) Expired() int { return q.countHeldBy(expiredKey()) }
 
-func (q *Queue) heldBy(k Key) int {
+func (q *Queue) countHeldBy(k Key) int {
 	if i, ok := q.byKey[k]; ok {
-		return q.holders[i].held
+		return q.holders[i].nHeld
 	}
 	return 0
 }
@@ -169,7 +169,7 @@ func (q *Queue) Credit() int {
 		return 0
 	}
 	if q.singleActive {
-		return q.holders[q.active].credit()
+		return q.holders[q.activeHolder].credit()
 	}
 	return q.credit
 }

@@ -12,21 +12,21 @@ import (
 	"warren/mq"
 )
 
-// intake passes the nodes' batches to the proposer, in order per node, and returns their results.
-type intake struct {
+// batchReceiver passes the nodes' batches to the proposer, in order per node, and returns their results.
+type batchReceiver struct {
 	featureBase
 	origins map[uint32]mq.NodeID // by the node numbers in batches
 	// senders holds, for each connected node, the incarnation in its latest batch. A node that was
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
-	senders    map[mq.NodeID]mq.IncarnationID
-	results    map[mq.NodeID][]byte         // gathered during one Apply
-	blocked    int                          // number of queues that a conditional deletion blocks
-	waiting    map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
-	beforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
+	senders           map[mq.NodeID]mq.IncarnationID
+	results           map[mq.NodeID][]byte         // gathered during one Apply
+	nBlockedQueues    int                          // number of queues that a conditional deletion blocks
+	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
+	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
 }
 
-func newIntake() *intake {
-	return &intake{origins: map[uint32]mq.NodeID{}, senders: map[mq.NodeID]mq.IncarnationID{}, results: map[mq.NodeID][]byte{}, waiting: map[mq.NodeID][]blockedBatch{}}
+func newBatchReceiver() *batchReceiver {
+	return &batchReceiver{origins: map[uint32]mq.NodeID{}, senders: map[mq.NodeID]mq.IncarnationID{}, results: map[mq.NodeID][]byte{}, deferredBatches: map[mq.NodeID][]blockedBatch{}}
 }
 
 // Batch receives one batch from a node's outbox and takes ownership of frame, which p reads. Settlements in
@@ -41,14 +41,14 @@ func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 		return
 	}
 	x := batch{Part: proposer.Part{Origin: o, Ops: p.Rest(), Frame: frame, Idle: node&peer.Urgent == 0}}
-	s.withTerm(term, func(l *leader) { l.intake.receive(from, x) })
+	s.withTerm(term, func(l *leader) { l.batches.receive(from, x) })
 }
 
 // batch is a node's batch that is not proposed yet.
 type batch struct {
 	proposer.Part
-	refusable   bool // some of its messages may be refused
-	unconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
+	refusable           bool // some of its messages may be refused
+	policiesUnconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
 }
 
 // blockedBatch is a batch that waits, because it or an earlier one has messages for a blocked queue.
@@ -58,7 +58,7 @@ type blockedBatch struct {
 }
 
 // receive admits a batch, or keeps it until its queues are unblocked.
-func (in *intake) receive(from mq.NodeID, x batch) {
+func (in *batchReceiver) receive(from mq.NodeID, x batch) {
 	o := x.Origin
 	in.senders[from] = o.Incarnation
 	if in.deferIfBlocked(from, o, x.Ops) {
@@ -76,16 +76,16 @@ func (in *intake) receive(from mq.NodeID, x batch) {
 }
 
 // deferIfBlocked defers a batch if one of its queues is blocked, or an earlier batch of its node waits.
-func (in *intake) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []byte) bool {
-	return (in.anyBlocked() || len(in.waiting[from]) > 0) && in.deferBatch(from, o, ops)
+func (in *batchReceiver) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []byte) bool {
+	return (in.anyBlocked() || len(in.deferredBatches[from]) > 0) && in.deferBatch(from, o, ops)
 }
 
 // admit validates a batch, and proposes or defers it.
-func (in *intake) admit(from mq.NodeID, x batch) {
+func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	// Checked before it is proposed: a bad peer must not get bytes into the
 	// log that no replica can apply.
 	o, ops := x.Origin, x.Ops
-	refusing := map[*ledQueue]bool{}
+	refusingQueues := map[*leaderQueue]bool{}
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
 			x.Idle = x.Idle && !op.Rejected // a dead letter may wait for it
@@ -95,7 +95,7 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 			for _, id := range op.Queues {
 				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLateForLink(&op, id)
 				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
-					refusing[q] = true
+					refusingQueues[q] = true
 				}
 			}
 		}
@@ -110,8 +110,8 @@ func (in *intake) admit(from mq.NodeID, x batch) {
 		x.Ops = queue.ValidPrefix(ops) // its settlements are already recorded
 	}
 	in.origins[o.Node] = from
-	in.l.canRecord() // so that the batch is counted
-	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, refusing) {
+	in.l.ensureRecording() // so that the batch is counted
+	if in.deferIfBlocked(from, o, x.Ops) || in.deferForLimits(from, &x, refusingQueues) {
 		return
 	}
 	if !in.deferUntilOpen(x) {
@@ -131,13 +131,13 @@ func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
 // again. Only live messages in the range are affected. A message that another node holds is not marked as
 // settling: the sender may crash before the commit, and the end of its incarnation requeues only the sender's
 // own messages.
-func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
+func (in *batchReceiver) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.IncarnationID) {
 	st := in.state.Queue(op.Queue)
 	q := in.l.queues[op.Queue]
 	if q == nil {
 		view := in.host.View()
 		rec := in.residentQueue(view, op.Queue)
-		if rec == nil && in.hasArrivedUnseen(view, op.Queue) {
+		if rec == nil && in.arrivedAfterView(view, op.Queue) {
 			in.l.arrivals.keepSettlement(from, op, incarnation)
 			return
 		}
@@ -150,26 +150,26 @@ func (in *intake) beginSettlement(from mq.NodeID, op queue.Op, incarnation mq.In
 	if st == nil {
 		return
 	}
-	before, sender := q.d.Leaving(), in.l.resumes.currentIncarnation(from, incarnation)
-	var unknown []mq.Seq
+	settlingBefore, sender := q.dispatcher.Leaving(), in.l.resumes.currentIncarnation(from, incarnation)
+	var unheldSeqs []mq.Seq
 	for seq, ok := st.Next(op.First); ok && seq <= op.Last; seq, ok = st.Next(seq + 1) {
-		switch by, held := q.d.Holder(seq); {
+		switch holder, held := q.dispatcher.Holder(seq); {
 		case !held:
-			unknown = append(unknown, seq)
-		case by.Incarnation == sender:
-			q.d.Settling(seq)
+			unheldSeqs = append(unheldSeqs, seq)
+		case holder.Incarnation == sender:
+			q.dispatcher.Settling(seq)
 		}
 	}
-	if len(unknown) > 0 {
-		q.d.Claim(settledHolderKey(sender), unknown, st)
-		for _, seq := range unknown {
-			q.d.Settling(seq)
+	if len(unheldSeqs) > 0 {
+		q.dispatcher.Claim(settledHolderKey(sender), unheldSeqs, st)
+		for _, seq := range unheldSeqs {
+			q.dispatcher.Settling(seq)
 		}
 	}
 	if !op.Rejected {
-		q.stats.Ack += uint64(q.d.Leaving() - before)
+		q.stats.Ack += uint64(q.dispatcher.Leaving() - settlingBefore)
 	}
-	in.l.touch(q)
+	in.l.markDirty(q)
 }
 
 // settledHolderKey returns the holder of settled messages that an earlier leader delivered. Consumer IDs
@@ -182,7 +182,7 @@ func settledHolderKey(incarnation mq.IncarnationID) dispatch.Key {
 // the batch would block all later ones of that node. The node reports an unknown outcome to its clients,
 // and sends an empty batch under the same number. Settlements may be lost, so the node is suspended until
 // it has reported its unacknowledged messages again.
-func (in *intake) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
+func (in *batchReceiver) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
 	if in.host.View().Level() < meta.LevelFenced {
 		return false
 	}
@@ -195,24 +195,24 @@ func (in *intake) reportUnreadable(from mq.NodeID, o queue.Origin) bool {
 
 // deferBatch defers a batch that has messages for a blocked queue, or follows a deferred batch of its
 // node. The node's outbox bounds the number of deferred batches.
-func (in *intake) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) bool {
-	waiting := in.waiting[from]
+func (in *batchReceiver) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) bool {
+	waiting := in.deferredBatches[from]
 	if len(waiting) == 0 && !in.hitsBlockedQueue(ops) {
 		return false
 	}
 	if n := len(waiting); n == 0 || waiting[n-1].origin.Incarnation != o.Incarnation || waiting[n-1].origin.Seq < o.Seq { // or it is a duplicate
-		in.waiting[from] = append(waiting, blockedBatch{o, ops})
+		in.deferredBatches[from] = append(waiting, blockedBatch{o, ops})
 	}
 	return true
 }
 
 // hitsBlockedQueue reports whether operations add a message to a blocked queue, or change a queue that may
 // leave the group.
-func (in *intake) hitsBlockedQueue(ops []byte) (hit bool) {
+func (in *batchReceiver) hitsBlockedQueue(ops []byte) (hit bool) {
 	err := queue.CheckOps(ops, func(op queue.Op) {
-		hit = hit || op.Kind == queue.Settle && in.l.relocations.fenced[op.Queue]
+		hit = hit || op.Kind == queue.Settle && in.l.relocations.blockedQueues[op.Queue]
 		for _, id := range op.Queues {
-			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.relocations.fenced[id] {
+			if q := in.l.queues[id]; q != nil && (q.blocked || in.l.lengths.isCapacityUnknown(q)) || in.l.relocations.blockedQueues[id] {
 				hit = true
 			}
 		}
@@ -221,31 +221,31 @@ func (in *intake) hitsBlockedQueue(ops []byte) (hit bool) {
 }
 
 // block makes batches with messages for a queue wait.
-func (in *intake) block(q *ledQueue) {
+func (in *batchReceiver) block(q *leaderQueue) {
 	q.blocked = true
-	in.blocked++
+	in.nBlockedQueues++
 }
 
 // unblock reverses block. The caller must call dispatch afterwards. If the queue was deleted, removeLeftovers
 // drops the messages of the deferred batches.
-func (in *intake) unblock(q *ledQueue) {
+func (in *batchReceiver) unblock(q *leaderQueue) {
 	if !q.blocked {
 		return
 	}
 	q.blocked = false
-	in.blocked--
-	in.admitWaiting()
+	in.nBlockedQueues--
+	in.admitDeferred()
 }
 
 // anyBlocked reports whether any queue may be blocked.
-func (in *intake) anyBlocked() bool {
-	return in.blocked+len(in.l.relocations.fenced)+len(in.l.arrivals.waits) > 0
+func (in *batchReceiver) anyBlocked() bool {
+	return in.nBlockedQueues+len(in.l.relocations.blockedQueues)+len(in.l.arrivals.awaitedNodes) > 0
 }
 
-// admitWaiting admits the deferred batches that are not blocked any more.
-func (in *intake) admitWaiting() {
-	waiting := in.waiting
-	in.waiting = map[mq.NodeID][]blockedBatch{}
+// admitDeferred admits the deferred batches that are not blocked any more.
+func (in *batchReceiver) admitDeferred() {
+	waiting := in.deferredBatches
+	in.deferredBatches = map[mq.NodeID][]blockedBatch{}
 	for node, batches := range waiting {
 		for _, b := range batches {
 			if !in.anyBlocked() || !in.deferBatch(node, b.origin, b.ops) {
@@ -259,21 +259,21 @@ func (in *intake) admitWaiting() {
 // incarnation began. A node that was partitioned has a new incarnation, but continues its batches under the
 // old one. After each reconnection or change of leader, the node resends its unanswered batches before it
 // resumes, and an incomplete message always has unanswered batches.
-func (in *intake) mayContinueMessage(view *meta.View, number uint32, incarnation mq.IncarnationID) bool {
+func (in *batchReceiver) mayContinueMessage(view *meta.View, number uint32, incarnation mq.IncarnationID) bool {
 	nodes := view.Nodes()
 	i := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.Number == number })
-	if i < 0 || !in.l.resumes.announced[nodes[i].ID] {
+	if i < 0 || !in.l.resumes.announcedTo[nodes[i].ID] {
 		return false
 	}
-	_, resumed := in.l.resumes.homes[nodes[i].ID]
+	_, resumed := in.l.resumes.resumedNodes[nodes[i].ID]
 	return !resumed || in.senders[nodes[i].ID] == incarnation
 }
 
 // requestResend makes every node resend its unanswered batches after a failed proposal. It does not announce
 // the leader again, because a node would respond with a resume that omits the deliveries in transit, and
 // those would be delivered twice.
-func (in *intake) requestResend() {
-	in.beforeOpen = nil
+func (in *batchReceiver) requestResend() {
+	in.batchesBeforeOpen = nil
 	in.l.lengths.releaseAllAdmissions()
 	for _, p := range append(in.lane.Peers(), in.lane.Self()) {
 		f := fields.AppendUint([]byte{peer.FrameResend}, uint64(in.group))
@@ -282,14 +282,14 @@ func (in *intake) requestResend() {
 }
 
 // forgetNode drops the state of a node whose connection is lost. The node resends its batches.
-func (in *intake) forgetNode(id mq.NodeID) {
+func (in *batchReceiver) forgetNode(id mq.NodeID) {
 	delete(in.results, id)
 	delete(in.senders, id)
-	delete(in.waiting, id)
+	delete(in.deferredBatches, id)
 }
 
 // addResult gathers the result of one batch for the node that sent it.
-func (in *intake) addResult(r *queue.Result) {
+func (in *batchReceiver) addResult(r *queue.Result) {
 	node, ok := in.origins[r.Origin.Node]
 	if !ok {
 		return // replayed from an earlier term; that node resends it
@@ -307,7 +307,7 @@ func (in *intake) addResult(r *queue.Result) {
 }
 
 // sendResults sends the results of the batches that this Apply committed.
-func (in *intake) sendResults() {
+func (in *batchReceiver) sendResults() {
 	for node, r := range in.results {
 		if len(r) == 0 {
 			continue
@@ -322,20 +322,20 @@ func (in *intake) sendResults() {
 
 // deferUntilOpen defers a refusable batch, and later batches of its node, until the nodes have resumed.
 // The nodes' outboxes bound their number.
-func (in *intake) deferUntilOpen(x batch) bool {
+func (in *batchReceiver) deferUntilOpen(x batch) bool {
 	fromSameNode := func(y batch) bool { return y.Origin.Node == x.Origin.Node }
-	if in.l.opened || !x.refusable && !slices.ContainsFunc(in.beforeOpen, fromSameNode) {
+	if in.l.opened || !x.refusable && !slices.ContainsFunc(in.batchesBeforeOpen, fromSameNode) {
 		return false
 	}
-	if !slices.ContainsFunc(in.beforeOpen, func(y batch) bool { return y.Origin == x.Origin }) {
-		in.beforeOpen = append(in.beforeOpen, x)
+	if !slices.ContainsFunc(in.batchesBeforeOpen, func(y batch) bool { return y.Origin == x.Origin }) {
+		in.batchesBeforeOpen = append(in.batchesBeforeOpen, x)
 	}
 	return true
 }
 
 // propose proposes a batch, unless a copy of it is already queued. Copies occur because a slow node resends
 // its batches once for each resend request.
-func (in *intake) propose(x batch) {
+func (in *batchReceiver) propose(x batch) {
 	if in.l.proposer.Has(x.Origin) {
 		return
 	}
@@ -355,41 +355,41 @@ func (in *intake) propose(x batch) {
 // as current, and reports whether it deferred the batch. A refusal cannot be undone: it dead-letters the
 // message, or makes the message's source drop it. If the confirmation times out, the batch proceeds, and no
 // policy refuses its messages.
-func (in *intake) deferForLimits(from mq.NodeID, x *batch, refusing map[*ledQueue]bool) bool {
+func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, refusing map[*leaderQueue]bool) bool {
 	for q := range refusing {
 		if limitsOf(q.rules) == q.declaredLimits() {
 			continue
 		}
-		last := in.l.policies.covered[from]
+		last := in.l.policies.confirmedBatches[from]
 		switch _, held := in.host.Held(); {
 		case held, last.Incarnation == x.Origin.Incarnation && last.Seq >= x.Origin.Seq:
 			if rec := in.residentQueue(in.host.View(), q.id); rec != nil && rec != q.rec { // the View is updated before QueuesChanged is called
-				in.l.policies.adopt(q, rec)
+				in.l.policies.applyRecord(q, rec)
 			}
 		case in.l.policies.timedOut:
-			x.unconfirmed = true
+			x.policiesUnconfirmed = true
 		default:
-			in.waiting[from] = append(in.waiting[from], blockedBatch{x.Origin, x.Ops})
-			in.l.policies.confirm(q)
+			in.deferredBatches[from] = append(in.deferredBatches[from], blockedBatch{x.Origin, x.Ops})
+			in.l.policies.requestConfirmation(q)
 			return true
 		}
 	}
 	return false
 }
 
-// lastWaiting returns the last batch of each node that waits.
-func (in *intake) lastWaiting() map[mq.NodeID]queue.Origin {
+// lastDeferredByNode returns the last batch of each node that waits.
+func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	last := map[mq.NodeID]queue.Origin{}
-	for node, batches := range in.waiting {
+	for node, batches := range in.deferredBatches {
 		last[node] = batches[len(batches)-1].origin
 	}
 	return last
 }
 
 // proposeDeferredUntilOpen proposes the batches that have waited for the leader to open.
-func (in *intake) proposeDeferredUntilOpen() {
-	for _, x := range in.beforeOpen {
+func (in *batchReceiver) proposeDeferredUntilOpen() {
+	for _, x := range in.batchesBeforeOpen {
 		in.propose(x)
 	}
-	in.beforeOpen = nil
+	in.batchesBeforeOpen = nil
 }

@@ -14,10 +14,10 @@ type bodySizes struct {
 const sizeBlockSeqs = 256
 
 type sizeBlock struct {
-	bytes [sizeBlockSeqs]uint32 // size plus one; 0 for an absent message
-	live  int
-	held  [sizeBlockSeqs]bool // also for messages whose size is not known yet, or that are being removed
-	holds int
+	bytes  [sizeBlockSeqs]uint32 // size plus one; 0 for an absent message
+	nSizes int
+	held   [sizeBlockSeqs]bool // also for messages whose size is not known yet, or that are being removed
+	nHeld  int
 }
 
 func newBodySizes() *bodySizes { return &bodySizes{blocks: map[uint64]*sizeBlock{}} }
@@ -33,7 +33,7 @@ func (t *bodySizes) Add(seq mq.Seq, bytes int64) {
 	t.last = max(t.last, seq)
 	if at := &b.bytes[seq%sizeBlockSeqs]; *at == 0 {
 		*at = uint32(bytes) + 1
-		b.live++
+		b.nSizes++
 		t.Total += bytes
 		if b.held[seq%sizeBlockSeqs] {
 			t.Held += bytes
@@ -54,17 +54,17 @@ func (t *bodySizes) Hold(seq mq.Seq, held bool) {
 	}
 	b.held[at] = held
 	if held {
-		b.holds++
+		b.nHeld++
 		t.Held += t.Of(seq)
 		return
 	}
-	b.holds--
+	b.nHeld--
 	t.Held -= t.Of(seq)
 	t.freeIfEmpty(number, b)
 }
 
 func (t *bodySizes) freeIfEmpty(number uint64, b *sizeBlock) {
-	if b.live == 0 && b.holds == 0 {
+	if b.nSizes == 0 && b.nHeld == 0 {
 		delete(t.blocks, number)
 	}
 }
@@ -94,7 +94,7 @@ func (t *bodySizes) Remove(first, last mq.Seq) {
 					t.Held -= int64(n) - 1
 				}
 				b.bytes[at] = 0
-				b.live--
+				b.nSizes--
 			}
 		}
 		t.freeIfEmpty(number, b)

@@ -33,8 +33,8 @@ func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) 
 		return
 	}
 	select {
-	case l.browsers <- struct{}{}:
-		b := &browser{l: l, request: a, id: rec.ID, query: query, began: time.Now()}
+	case l.browseSlots <- struct{}{}:
+		b := &browser{l: l, request: a, id: rec.ID, query: query, startTime: time.Now()}
 		go b.serve() // returns when the response reaches a limit
 	default:
 		a.TryAgain()
@@ -43,25 +43,25 @@ func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) 
 
 // browser serves one browse request on its own goroutine. Its methods take mu as they need it.
 type browser struct {
-	l       *leader
-	request peer.Request
-	id      mq.QueueID
-	query   browse.Query
-	began   time.Time
-	found   uint64
-	scanned uint64
-	bytes   int // of scanned messages
-	out     []byte
+	l            *leader
+	request      peer.Request
+	id           mq.QueueID
+	query        browse.Query
+	startTime    time.Time
+	nFound       uint64
+	nScanned     uint64
+	scannedBytes int // of scanned messages
+	out          []byte
 }
 
-// full reports whether the response has reached a bound.
-func (b *browser) full() bool {
-	return b.found >= b.query.Count || len(b.out) >= pageBytes || b.bytes >= browseBytes || time.Since(b.began) >= browseTime
+// isResponseFull reports whether the response has reached a bound.
+func (b *browser) isResponseFull() bool {
+	return b.nFound >= b.query.Count || len(b.out) >= pageBytes || b.scannedBytes >= browseBytes || time.Since(b.startTime) >= browseTime
 }
 
 // serve responds with messages in queue order, or in the reverse order.
 func (b *browser) serve() {
-	defer func() { <-b.l.browsers }()
+	defer func() { <-b.l.browseSlots }()
 	if b.query.ByDue {
 		b.serveByDue()
 		return
@@ -80,19 +80,19 @@ func (b *browser) serve() {
 			err = chunk.Load()
 		}
 		if err == nil {
-			b.read(chunk, msgs)
+			b.appendMatches(chunk, msgs)
 		}
 		chunk.Release()
 		if err != nil {
 			b.failUnreadable(err)
 			return
 		}
-		if b.full() {
+		if b.isResponseFull() {
 			break
 		}
 	}
 	next := b.nextPosition()
-	head := fields.AppendUint(fields.AppendUint(nil, uint64(next)), b.scanned)
+	head := fields.AppendUint(fields.AppendUint(nil, uint64(next)), b.nScanned)
 	b.l.respondLarge(b.request, append(head, b.out...))
 }
 
@@ -100,7 +100,7 @@ func (b *browser) serve() {
 func (b *browser) serveByDue() {
 	from := uint64(b.query.From)
 	due, leading := b.listRetries(from + b.query.Count + 1)
-	for leading && from < uint64(len(due)) && !b.full() {
+	for leading && from < uint64(len(due)) && !b.isResponseFull() {
 		var chunk *segment.UncachedRead
 		var msgs []browse.Message
 		chunk, msgs, leading = b.captureRetry(due[from].seq)
@@ -110,7 +110,7 @@ func (b *browser) serveByDue() {
 				b.failUnreadable(err)
 				return
 			}
-			b.read(chunk, msgs)
+			b.appendMatches(chunk, msgs)
 			chunk.Release()
 		}
 		from++
@@ -122,15 +122,15 @@ func (b *browser) serveByDue() {
 	if from >= uint64(len(due)) {
 		from = 0
 	}
-	b.l.respondLarge(b.request, append(fields.AppendUint(fields.AppendUint(nil, from), b.scanned), b.out...))
+	b.l.respondLarge(b.request, append(fields.AppendUint(fields.AppendUint(nil, from), b.nScanned), b.out...))
 }
 
 // listRetries returns the earliest delayed retries, at most n and at most delayedShownMax. leading is false
 // if the term has ended.
-func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
+func (b *browser) listRetries(n uint64) (due []delayedMessage, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
-	if b.l.ended {
+	if b.l.termEnded {
 		return nil, false
 	}
 	st, q := b.l.state.Queue(b.id), b.l.queues[b.id]
@@ -138,18 +138,18 @@ func (b *browser) listRetries(n uint64) (due []delayed, leading bool) {
 		return nil, true
 	}
 	q.retries.compact(q, st, 0)
-	return q.retries.due.earliest(int(min(n, delayedShownMax))), true
+	return q.retries.dueHeap.earliest(int(min(n, delayedShownMax))), true
 }
 
 // captureRetry is captureNext for one delayed retry. chunk is nil if its delay has ended.
 func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
-	if b.l.ended {
+	if b.l.termEnded {
 		return nil, nil, false
 	}
 	st, q := b.l.state.Queue(b.id), b.l.queues[b.id]
-	if st == nil || q == nil || !st.Live(seq) || !q.d.IsDeferred(seq) {
+	if st == nil || q == nil || !st.Live(seq) || !q.dispatcher.IsDeferred(seq) {
 		return nil, nil, true
 	}
 	chunk, at, ok := b.l.bodies.UncachedRead(uint64(b.id), uint64(seq), false)
@@ -165,7 +165,7 @@ func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []
 func (b *browser) failUnreadable(err error) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
-	if b.l.ended {
+	if b.l.termEnded {
 		b.request.NotLeader()
 		return
 	}
@@ -178,11 +178,11 @@ func (b *browser) failUnreadable(err error) {
 func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()
-	if b.l.ended {
+	if b.l.termEnded {
 		return nil, nil, false
 	}
 	st, q := b.l.state.Queue(b.id), b.l.queues[b.id]
-	if st == nil || !b.skip(st, q) {
+	if st == nil || !b.skipReady(st, q) {
 		return nil, nil, true
 	}
 	chunk, at, ok := b.l.bodies.UncachedRead(uint64(b.id), uint64(b.query.From), b.query.Newest)
@@ -194,7 +194,7 @@ func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Mess
 		if chunk.Has(seq) {
 			msgs = append(msgs, describeMessage(st, q, mq.Seq(seq)))
 		}
-		if b.query.Search == "" && uint64(len(msgs)) >= b.query.Count-b.found {
+		if b.query.Search == "" && uint64(len(msgs)) >= b.query.Count-b.nFound {
 			break
 		}
 		if b.query.Newest {
@@ -206,8 +206,8 @@ func (b *browser) captureNext() (chunk *segment.UncachedRead, msgs []browse.Mess
 	return chunk, msgs, true
 }
 
-// skip advances past the requested number of ready messages. It returns false if there are no more.
-func (b *browser) skip(st *queue.Queue, q *ledQueue) bool {
+// skipReady advances past the requested number of ready messages. It returns false if there are no more.
+func (b *browser) skipReady(st *queue.Queue, q *leaderQueue) bool {
 	for ; b.query.Skip > 0; b.query.Skip-- {
 		seq, ok := nextReady(st, q, b.query.From)
 		if !ok {
@@ -218,27 +218,27 @@ func (b *browser) skip(st *queue.Queue, q *ledQueue) bool {
 	return true
 }
 
-func nextReady(st *queue.Queue, q *ledQueue, from mq.Seq) (mq.Seq, bool) {
+func nextReady(st *queue.Queue, q *leaderQueue, from mq.Seq) (mq.Seq, bool) {
 	seq, ok := st.Next(from)
-	for ok && q != nil && (q.d.Held(seq) || q.d.IsDeferred(seq)) {
+	for ok && q != nil && (q.dispatcher.Held(seq) || q.dispatcher.IsDeferred(seq)) {
 		seq, ok = st.Next(seq + 1)
 	}
 	return seq, ok
 }
 
 // describeMessage returns the state of a live message. If q is nil, this leader has delivered nothing.
-func describeMessage(st *queue.Queue, q *ledQueue, seq mq.Seq) browse.Message {
+func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message {
 	m := browse.Message{Seq: seq, Redelivered: seq <= st.HighWater(), Deliveries: st.Note(seq).Acquired}
 	held := false
 	if q != nil {
 		var leaving bool
-		held, leaving, m.Redelivered = q.d.DeliveryState(seq)
+		held, leaving, m.Redelivered = q.dispatcher.DeliveryState(seq)
 		switch {
 		case leaving:
 			m.State = browse.Leaving
 		case held:
 			m.State = browse.Unacked
-		case q.d.IsDeferred(seq):
+		case q.dispatcher.IsDeferred(seq):
 			m.State, m.DueMs = browse.Waiting, st.Due(seq)
 		}
 	}
@@ -251,12 +251,12 @@ func describeMessage(st *queue.Queue, q *ledQueue, seq mq.Seq) browse.Message {
 	return m
 }
 
-// read adds the messages that match to the response.
-func (b *browser) read(chunk *segment.UncachedRead, msgs []browse.Message) {
-	bare := mq.NewContent("", "", nil, 0)
+// appendMatches adds the messages that match to the response.
+func (b *browser) appendMatches(chunk *segment.UncachedRead, msgs []browse.Message) {
+	emptyContent := mq.NewContent("", "", nil, 0)
 	for i := range msgs {
 		m := &msgs[i]
-		m.Content = bare
+		m.Content = emptyContent
 		if !b.query.SupportsDue {
 			m.DueMs = 0
 		}
@@ -264,8 +264,8 @@ func (b *browser) read(chunk *segment.UncachedRead, msgs []browse.Message) {
 			m.Content = format.HideBlindKeys(chunk.Record(uint64(m.Seq)).Body)
 		}
 		m.BodyBytes = len(m.Content.Body())
-		b.scanned++
-		b.bytes += len(m.Content)
+		b.nScanned++
+		b.scannedBytes += len(m.Content)
 		b.query.From = m.Seq + 1
 		if b.query.Newest {
 			b.query.From = m.Seq - 1
@@ -275,10 +275,10 @@ func (b *browser) read(chunk *segment.UncachedRead, msgs []browse.Message) {
 				r := chunk.Record(uint64(m.Seq))
 				m.Content, m.DeadLetter = r.Body, r.Flags&queue.TrustedDeathHeaders != 0
 			}
-			b.found++
+			b.nFound++
 			b.out = m.Append(b.out, b.query.BodyBytes)
 		}
-		if b.full() {
+		if b.isResponseFull() {
 			return
 		}
 	}
@@ -305,13 +305,13 @@ func (b *browser) nextPosition() mq.Seq {
 // respondLarge responds with b. If b exceeds one frame, the response holds only a reference, and the
 // requester fetches b like a large message body.
 func (c *core) respondLarge(a peer.Request, b []byte) {
-	if len(b) <= c.lendAbove() || !c.canLend(a.From) {
+	if len(b) <= c.maxInlineBytes() || !c.canLend(a.From) {
 		a.OK(append([]byte{peer.GotWhole}, b...))
 		return
 	}
 	content := append(mq.NewContent("", "", nil, len(b)), b...)
-	lent := peer.Body{Number: c.lentBodies.Lend(a.From, content), Head: content.Head(), BodyBytes: len(b)}
-	if !a.OK(lent.Append([]byte{peer.GotLent})) {
-		c.lentBodies.Release(a.From, lent.Number)
+	bodyRef := peer.Body{Number: c.lentBodies.Lend(a.From, content), Head: content.Head(), BodyBytes: len(b)}
+	if !a.OK(bodyRef.Append([]byte{peer.GotLent})) {
+		c.lentBodies.Release(a.From, bodyRef.Number)
 	}
 }

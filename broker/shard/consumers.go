@@ -30,16 +30,16 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 		cs.l.arrivals.applyCreditToDeferred(id, k, messages, bytes)
 		if q := cs.l.queues[id]; q != nil {
 			q.addCredit(k, messages, bytes)
-			cs.l.touch(q)
+			cs.l.markDirty(q)
 		}
 	}
 	cs.l.dispatch()
 }
 
 // attach adds a consumer, or changes one.
-func (cs *consumers) attach(q *ledQueue, c dispatch.Consumer) error {
-	err := q.d.Attach(c)
-	q.deletion.consumerEnded, q.idle.hadConsumer = q.deletion.consumerEnded && err != nil, q.idle.hadConsumer || err == nil
+func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
+	err := q.dispatcher.Attach(c)
+	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
 	if err == nil {
 		q.deletion.lastUse = useConsume
 		cs.l.timeouts.noteTimeout(q, c.Timeout)
@@ -47,11 +47,11 @@ func (cs *consumers) attach(q *ledQueue, c dispatch.Consumer) error {
 	return err
 }
 
-// pause stops the deliveries to a consumer if a CallAttach sets its prefetch to mq.NoCredit. It applies to
+// pauseIfNoCredit stops the deliveries to a consumer if a CallAttach sets its prefetch to mq.NoCredit. It applies to
 // attached and refused consumers and to those in deferred reports, even if the request itself must be
 // retried. The reason is that the consumer's node may stop waiting for the response, and a message sent
 // without ack after that would be lost.
-func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
+func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(&p)
 	at.Incarnation = incarnation
@@ -59,7 +59,7 @@ func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
 		return
 	}
 	if q := cs.l.queues[id]; q != nil {
-		q.resize(at.Key, mq.NoCredit)
+		q.setPrefetch(at.Key, mq.NoCredit)
 	}
 	cs.l.arrivals.pauseInDeferred(at.Key)
 }
@@ -67,41 +67,41 @@ func (cs *consumers) pause(id mq.QueueID, p fields.Reader) {
 func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(p)
-	resize := p.More() && p.Bool()
+	isUpdate := p.More() && p.Bool()
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if cs.l.resumes.homes[a.From] != incarnation || !cs.l.opened {
+	if cs.l.resumes.resumedNodes[a.From] != incarnation || !cs.l.opened {
 		a.TryAgain() // a resume is in transit: the requester's would omit this consumer, and another node's may contain an exclusive one
 		return
 	}
 	at.Incarnation = incarnation
 	q := cs.l.ensureQueue(rec)
-	if q.deletion.begun {
+	if q.deletion.inProgress {
 		a.TryAgain() // it is being deleted
 		return
 	}
-	if resize {
-		q.resize(at.Key, at.Prefetch)
+	if isUpdate {
+		q.setPrefetch(at.Key, at.Prefetch)
 		cs.l.timeouts.setTimeout(q, at.Key, at.Timeout)
 	} else if err := cs.attach(q, at.Consumer); err != nil {
 		a.Fail(rec.InExclusiveUse())
 		return
 	}
 	a.OK(nil)
-	cs.l.touch(q)
+	cs.l.markDirty(q)
 	cs.l.dispatch()
 }
 
 func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	k := dispatch.Key{Incarnation: mq.IncarnationID(p.Uint()), Consumer: mq.ConsumerID(p.Uint())}
-	requeue, attached := p.Bool(), p.Bool()
+	requeue, wasAttached := p.Bool(), p.Bool()
 	failed := !p.More() || p.Bool() // an older build omits it
 	late := p.More() && p.Bool()
-	endedAt := cs.host.View().Index() // default for requests that omit the index
+	endIndex := cs.host.View().Index() // default for requests that omit the index
 	if p.More() {
-		endedAt = p.Uint()
+		endIndex = p.Uint()
 	}
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
@@ -113,21 +113,21 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	}
 	q := cs.l.ensureQueue(rec)
 	if requeue {
-		cs.l.returns.countConsumer(q, k, failed)
+		cs.l.returns.countConsumerReturns(q, k, failed)
 	}
 	q.forgetRefused(k)
-	existed := q.d.Detach(k, requeue)
+	existed := q.dispatcher.Detach(k, requeue)
 	// A consumer that is unknown here has ended under an earlier leader, or before its node resumed.
-	if existed || attached && q.deletion.lastUse.allowsAutoDelete(late) {
-		q.noteConsumerEnd(endedAt)
+	if existed || wasAttached && q.deletion.lastUse.allowsAutoDelete(late) {
+		q.noteConsumerEnd(endIndex)
 	}
-	cs.l.deletions.checkUnused(q)
-	if q.deletion.begun {
+	cs.l.deletions.autoDeleteIfUnused(q)
+	if q.deletion.inProgress {
 		cs.l.requests.add(q.id, detachRequest, request{Request: a}) // the response follows the deletion
 	} else {
 		a.OK(nil)
 	}
-	cs.l.touch(q)
+	cs.l.markDirty(q)
 	cs.l.dispatch()
 }
 
@@ -135,26 +135,26 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 // from its link credit; otherwise a client that does not read would get a full credit of messages from each
 // new leader. If an exclusive consumer attached while the node was unreachable, the reported consumer is
 // refused and waits until the exclusive one has left.
-func (cs *consumers) reattach(q *ledQueue, a *peer.Attachment, from mq.NodeID) {
+func (cs *consumers) reattach(q *leaderQueue, a *peer.Attachment, from mq.NodeID) {
 	q.forgetRefused(a.Key)
 	if err := cs.attach(q, a.Consumer); err != nil {
 		cs.slog.Warn("cannot resume a consumer because another consumer has exclusive use of the queue", "queue", q.rec.Name, "peer", from)
-		q.refused = append(q.refused, refusedConsumer{*a, from})
+		q.refusedConsumers = append(q.refusedConsumers, refusedConsumer{*a, from})
 		return
 	}
-	q.d.DeductUnread(a.Key, a.UnreadMessages, a.UnreadBytes)
+	q.dispatcher.DeductUnread(a.Key, a.UnreadMessages, a.UnreadBytes)
 	if a.Served {
-		q.d.WasServed(a.Key, a.Latest)
+		q.dispatcher.WasServed(a.Key, a.Latest)
 	}
 }
 
 // attachRefused attaches the refused consumers once the queue has no other consumer. This includes a consumer
 // whose node is unreachable: it is suspended, and counts as a consumer until its incarnation ends.
-func (cs *consumers) attachRefused(q *ledQueue) {
-	if q.d.Consumers() > 0 {
+func (cs *consumers) attachRefused(q *leaderQueue) {
+	if q.dispatcher.Consumers() > 0 {
 		return
 	}
-	for _, r := range slices.Clone(q.refused) {
+	for _, r := range slices.Clone(q.refusedConsumers) {
 		q.forgetRefused(r.Key)
 		if cs.l.resumes.nodeOf[r.Key.Incarnation] == r.from { // otherwise its incarnation has ended
 			cs.reattach(q, &r.Attachment, r.from)
@@ -164,29 +164,29 @@ func (cs *consumers) attachRefused(q *ledQueue) {
 
 // reconcile makes a queue's state match a node's report. It detaches the consumers that are not in reported,
 // requeues the messages that are not in held, and keeps those in held checked out.
-func (cs *consumers) reconcile(q *ledQueue, incarnation mq.IncarnationID, reported map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
+func (cs *consumers) reconcile(q *leaderQueue, incarnation mq.IncarnationID, reported map[dispatch.Key]bool, held map[mq.ConsumerID]peer.Unacked) {
 	st := cs.state.Queue(q.id)
-	for _, k := range q.d.Keys(incarnation) {
+	for _, k := range q.dispatcher.Keys(incarnation) {
 		if k == settledHolderKey(incarnation) {
 			continue // its settlements are not committed yet
 		}
 		if !reported[k] {
-			q.d.Detach(k, false)
+			q.dispatcher.Detach(k, false)
 		}
-		q.d.Reconcile(k, held[k.Consumer].Seqs)
+		q.dispatcher.Reconcile(k, held[k.Consumer].Seqs)
 	}
 	if st != nil {
 		for consumer, h := range held {
 			k := dispatch.Key{Incarnation: incarnation, Consumer: consumer}
 			cs.l.timeouts.noteTimeout(q, h.Timeout) // before Claim, so that the timeout of the claimed messages starts now
-			q.d.Claim(k, h.Seqs, st)
+			q.dispatcher.Claim(k, h.Seqs, st)
 			if h.Timeout > 0 {
-				q.d.SetTimeout(k, h.Timeout)
+				q.dispatcher.SetTimeout(k, h.Timeout)
 			}
 		}
 	}
-	q.d.Suspend(incarnation, false)
-	cs.l.touch(q)
+	q.dispatcher.Suspend(incarnation, false)
+	cs.l.markDirty(q)
 }
 
 // refusedConsumer waits until a queue is not in exclusive use any more.
@@ -197,30 +197,30 @@ type refusedConsumer struct {
 
 // findRefused returns the refused consumer k, or nil. Its node does not know of the refusal, and sends each
 // change of its settings and credit only once.
-func (q *ledQueue) findRefused(k dispatch.Key) *refusedConsumer {
-	if i := slices.IndexFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k }); i >= 0 {
-		return &q.refused[i]
+func (q *leaderQueue) findRefused(k dispatch.Key) *refusedConsumer {
+	if i := slices.IndexFunc(q.refusedConsumers, func(r refusedConsumer) bool { return r.Key == k }); i >= 0 {
+		return &q.refusedConsumers[i]
 	}
 	return nil
 }
 
-// resize changes the prefetch count of an attached or refused consumer.
-func (q *ledQueue) resize(k dispatch.Key, prefetch uint32) {
-	q.d.SetPrefetch(k, prefetch)
+// setPrefetch changes the prefetch count of an attached or refused consumer.
+func (q *leaderQueue) setPrefetch(k dispatch.Key, prefetch uint32) {
+	q.dispatcher.SetPrefetch(k, prefetch)
 	if r := q.findRefused(k); r != nil {
 		r.Prefetch = prefetch
 	}
 }
 
 // addCredit gives link credit back to an attached or refused consumer.
-func (q *ledQueue) addCredit(k dispatch.Key, messages, bytes int) {
-	q.d.AddLinkCredit(k, messages, bytes)
+func (q *leaderQueue) addCredit(k dispatch.Key, messages, bytes int) {
+	q.dispatcher.AddLinkCredit(k, messages, bytes)
 	if r := q.findRefused(k); r != nil {
 		r.UnreadMessages, r.UnreadBytes = max(0, r.UnreadMessages-messages), max(0, r.UnreadBytes-bytes)
 	}
 }
 
 // forgetRefused drops a consumer that has ended, or is reported again.
-func (q *ledQueue) forgetRefused(k dispatch.Key) {
-	q.refused = slices.DeleteFunc(q.refused, func(r refusedConsumer) bool { return r.Key == k })
+func (q *leaderQueue) forgetRefused(k dispatch.Key) {
+	q.refusedConsumers = slices.DeleteFunc(q.refusedConsumers, func(r refusedConsumer) bool { return r.Key == k })
 }

@@ -34,15 +34,15 @@ func (ts *timeouts) stop() { ts.l.eachQueue(ts.forget) }
 
 // clock returns the current time in the unit of dispatch.Queue.SetTime.
 func (ts *timeouts) clock() uint32 {
-	return uint32(min(1+time.Since(ts.l.began)/peer.TimeoutUnit, math.MaxUint32))
+	return uint32(min(1+time.Since(ts.l.termStart)/peer.TimeoutUnit, math.MaxUint32))
 }
 
 // noteTimeout records a consumer's timeout, unless it is 0. The caller must mark the queue for dispatch.
-func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
+func (ts *timeouts) noteTimeout(q *leaderQueue, timeout uint32) {
 	if timeout == 0 {
 		return
 	}
-	q.d.SetTime(ts.clock())
+	q.dispatcher.SetTime(ts.clock())
 	if q.timeout.shortest == 0 || timeout < q.timeout.shortest {
 		q.timeout.shortest = timeout
 		ts.forget(q) // stop the timer, because the next timeout may be due sooner
@@ -50,28 +50,28 @@ func (ts *timeouts) noteTimeout(q *ledQueue, timeout uint32) {
 }
 
 // setTimeout changes a consumer's timeout.
-func (ts *timeouts) setTimeout(q *ledQueue, k dispatch.Key, timeout uint32) {
-	q.d.SetTimeout(k, timeout)
+func (ts *timeouts) setTimeout(q *leaderQueue, k dispatch.Key, timeout uint32) {
+	q.dispatcher.SetTimeout(k, timeout)
 	if r := q.findRefused(k); r != nil {
 		r.Timeout = timeout
 	}
 	ts.noteTimeout(q, timeout)
 }
 
-// watch sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
-func (ts *timeouts) watch(q *ledQueue) {
-	if q.timeout.timer == nil && q.d.Unacked() > q.d.Withdrawn() {
+// armIfUnacked sets the timer of a queue that has consumers with a timeout. It runs after their deliveries.
+func (ts *timeouts) armIfUnacked(q *leaderQueue) {
+	if q.timeout.timer == nil && q.dispatcher.Unacked() > q.dispatcher.Withdrawn() {
 		ts.arm(q, q.timeout.shortest+1)
 	}
 }
 
 // arm sets a queue's timer. The delay is capped at the shortest timeout, because the next delivery may go to
 // the consumer with that timeout.
-func (ts *timeouts) arm(q *ledQueue, units uint32) {
+func (ts *timeouts) arm(q *leaderQueue, units uint32) {
 	units = min(units, q.timeout.shortest+1)
 	wait := max(time.Duration(units)*peer.TimeoutUnit, min(time.Duration(q.timeout.shortest)*peer.TimeoutUnit/timeoutScanDivisor, timeoutScanMax))
 	q.timeout.timer = ts.l.after(wait, func() {
-		if ts.l.serves(q) {
+		if ts.l.stillServes(q) {
 			ts.requeueTimedOut(q)
 			ts.l.dispatch()
 		}
@@ -79,11 +79,11 @@ func (ts *timeouts) arm(q *ledQueue, units uint32) {
 }
 
 // requeueTimedOut requeues timed-out deliveries, and notifies their nodes before any redelivery.
-func (ts *timeouts) requeueTimedOut(q *ledQueue) {
+func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	now := ts.clock()
-	q.d.SetTime(now)
+	q.dispatcher.SetTime(now)
 	var timedOut map[dispatch.Key][]mq.Seq
-	next, waits := q.d.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
+	next, hasNext := q.dispatcher.RequeueTimedOut(func(k dispatch.Key, seq mq.Seq) {
 		if timedOut == nil {
 			timedOut = map[dispatch.Key][]mq.Seq{}
 		}
@@ -98,21 +98,21 @@ func (ts *timeouts) requeueTimedOut(q *ledQueue) {
 		if q.rules.Retry.Returned { // otherwise they are ready, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, func(each func(mq.Seq)) {
 				for _, seq := range seqs {
-					q.d.Withdraw(seq)
+					q.dispatcher.Withdraw(seq)
 					each(seq)
 				}
 			})
 		}
-		ts.l.touch(q)
+		ts.l.markDirty(q)
 	}
 	ts.forget(q)
-	if waits {
+	if hasNext {
 		ts.arm(q, next-now)
 	}
 }
 
 // forget stops the timer of a queue.
-func (ts *timeouts) forget(q *ledQueue) {
+func (ts *timeouts) forget(q *leaderQueue) {
 	if q.timeout.timer != nil {
 		q.timeout.timer.Stop()
 		q.timeout.timer = nil
@@ -120,7 +120,7 @@ func (ts *timeouts) forget(q *ledQueue) {
 }
 
 // sendRecall notifies a consumer's node that deliveries were requeued.
-func (ts *timeouts) sendRecall(q *ledQueue, k dispatch.Key, seqs []mq.Seq) {
+func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)
 	f = fields.AppendUint(f, 1)

@@ -26,11 +26,11 @@ const deleteWait = 5 * time.Second
 type deletions struct{ featureBase }
 
 type queueDeletion struct {
-	begun         bool   // the queue is being deleted, so it accepts no consumer, get or declare
-	consumerEnded bool   // a consumer has ended since the last one was attached
-	endedAt       uint64 // the metadata index at the latest end of a consumer
-	retryPending  bool   // its auto-deletion has failed, and is repeated unless a client declares it
-	lastUse       lastUse
+	inProgress       bool   // the queue is being deleted, so it accepts no consumer, get or declare
+	consumerEnded    bool   // a consumer has ended since the last one was attached
+	consumerEndIndex uint64 // the metadata index at the latest end of a consumer
+	retryPending     bool   // its auto-deletion has failed, and is repeated unless a client declares it
+	lastUse          lastUse
 }
 
 // lastUse is the latest use of a queue that this leader has seen. Auto-deletion depends on it.
@@ -50,9 +50,9 @@ func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u 
 // conditionalDelete is a conditional deletion in progress.
 type conditionalDelete struct {
 	request           peer.Request
-	q                 *ledQueue
+	q                 *leaderQueue
 	ifUnused, ifEmpty bool
-	ready             uint64 // messages that are deleted with the queue
+	readyCount        uint64 // messages that are deleted with the queue
 }
 
 // serveDelete begins a conditional deletion.
@@ -67,7 +67,7 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 		return
 	}
 	r.q = ds.l.ensureQueue(rec)
-	if r.q.deletion.begun {
+	if r.q.deletion.inProgress {
 		a.TryAgain() // it is being deleted
 		return
 	}
@@ -75,21 +75,21 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.Fail(e)
 		return
 	}
-	r.q.deletion.begun = true
-	ds.l.intake.block(r.q)
-	ds.l.tokens++
-	ds.l.requests.add(rec.ID, deleteRequest, request{Request: a, key: ds.l.tokens, detail: r})
-	ds.l.proposer.Propose(queue.AppendPurge(nil, rec.ID, 0, nil, ds.l.tokens))
+	r.q.deletion.inProgress = true
+	ds.l.batches.block(r.q)
+	ds.l.lastToken++
+	ds.l.requests.add(rec.ID, deleteRequest, request{Request: a, key: ds.l.lastToken, detail: r})
+	ds.l.proposer.Propose(queue.AppendPurge(nil, rec.ID, 0, nil, ds.l.lastToken))
 }
 
 // checkConditions returns the reason why a queue must not be deleted, or nil.
 func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
-	st := ds.l.stat(r.q.id)
-	r.ready = st.Ready
+	st := ds.l.queueCounts(r.q.id)
+	r.readyCount = st.Ready
 	switch {
 	case r.ifUnused && st.Consumers > 0:
 		return r.q.rec.InUse()
-	case r.ifEmpty && (st.Ready > 0 || r.q.d.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
+	case r.ifEmpty && (st.Ready > 0 || r.q.dispatcher.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
 		return r.q.rec.NotEmpty()
 	}
 	return nil
@@ -107,7 +107,7 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 		ds.endDeletion(r.q)
 	default:
 		stillValid := func(v *meta.View, _ *meta.Queue) bool { return !r.ifUnused || ds.hasNoConsumers(v, r.q) }
-		ds.deleteQueue(r.q, deleteWait, stillValid, func(gone bool, err error) { ds.finishDelete(r, gone, err) })
+		ds.deleteQueue(r.q, deleteWait, stillValid, func(deleted bool, err error) { ds.finishDelete(r, deleted, err) })
 	}
 }
 
@@ -115,99 +115,99 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 // which may be stale. So the queue is deleted only if a current View has it in this group, this node still
 // leads, the queue is not about to leave, no expired message waits to be dead-lettered, and stillValid
 // returns true for that View. stillValid runs with mu held, and done without.
-func (ds *deletions) deleteQueue(q *ledQueue, timeout time.Duration, stillValid func(*meta.View, *meta.Queue) bool, done func(gone bool, err error)) {
+func (ds *deletions) deleteQueue(q *leaderQueue, timeout time.Duration, stillValid func(*meta.View, *meta.Queue) bool, done func(deleted bool, err error)) {
 	confirm := func(c meta.Current) bool {
 		ds.mu.Lock()
 		defer ds.mu.Unlock()
 		rec := ds.residentQueue(c.View(), q.id)
-		return rec != nil && ds.l.serves(q) && ds.log.Lease() && !ds.l.relocations.isAway(q.id) &&
+		return rec != nil && ds.l.stillServes(q) && ds.log.Lease() && !ds.l.relocations.isAway(q.id) &&
 			!ds.l.exits.isThrottled(q) && !q.exits.headOnDisk && stillValid(c.View(), rec)
 	}
 	ds.l.waiters.beforeDeletion(q, func() { ds.host.Delete(q.id, timeout, confirm, done) }, func() { go done(false, nil) })
 }
 
 // hasNoConsumers reports whether it is certain that a queue has no consumer.
-func (ds *deletions) hasNoConsumers(v *meta.View, q *ledQueue) bool {
-	return q.d.Consumers() == 0 && ds.l.resumes.knowsAllConsumers(v, q)
+func (ds *deletions) hasNoConsumers(v *meta.View, q *leaderQueue) bool {
+	return q.dispatcher.Consumers() == 0 && ds.l.resumes.knowsAllConsumers(v, q)
 }
 
 // finishDelete takes mu and responds to a conditional deletion. It responds even if the term has ended;
 // otherwise the next leader would check the conditions again while the queue is being deleted.
-func (ds *deletions) finishDelete(r *conditionalDelete, gone bool, err error) {
+func (ds *deletions) finishDelete(r *conditionalDelete, deleted bool, err error) {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
 	switch {
 	case err != nil:
 		r.request.Fail(err)
-	case !gone:
+	case !deleted:
 		r.request.TryAgain() // the conditions are checked again, by the leader that has the queue then
 	default:
-		r.request.OK(fields.AppendUint(fields.AppendUint(nil, r.ready), ds.host.View().Index()))
+		r.request.OK(fields.AppendUint(fields.AppendUint(nil, r.readyCount), ds.host.View().Index()))
 	}
-	if !ds.l.ended {
+	if !ds.l.termEnded {
 		ds.endDeletion(r.q)
 		ds.l.dispatch()
 	}
 }
 
 // endDeletion unblocks a queue whose deletion has succeeded or failed.
-func (ds *deletions) endDeletion(q *ledQueue) {
-	q.deletion.begun = false
-	ds.l.intake.unblock(q)
+func (ds *deletions) endDeletion(q *leaderQueue) {
+	q.deletion.inProgress = false
+	ds.l.batches.unblock(q)
 	if ds.l.queues[q.id] == q {
 		ds.l.queueTTL.restart(q)
-		ds.checkUnused(q)
+		ds.autoDeleteIfUnused(q)
 	}
-	if !q.deletion.begun {
+	if !q.deletion.inProgress {
 		ds.l.requests.respond(q.id, detachRequest, nil, func(a peer.Request) { a.OK(nil) })
 	}
 }
 
 // noteConsumerEnd records that a consumer has ended. at is the metadata index of its node at that time.
-func (q *ledQueue) noteConsumerEnd(at uint64) {
-	q.deletion.consumerEnded, q.deletion.endedAt = true, max(q.deletion.endedAt, at)
+func (q *leaderQueue) noteConsumerEnd(at uint64) {
+	q.deletion.consumerEnded, q.deletion.consumerEndIndex = true, max(q.deletion.consumerEndIndex, at)
 }
 
 // endedSinceDeclare reports whether a consumer has ended after the last declare of a queue. The declaring
 // client regards the queue as new, so the end of an earlier consumer must not delete it. A node whose
 // metadata lag behind reports too low an index, which can only prevent a deletion.
-func (q *ledQueue) endedSinceDeclare(rec *meta.Queue) bool {
-	return rec != nil && q.deletion.endedAt >= rec.Redeclared
+func (q *leaderQueue) endedSinceDeclare(rec *meta.Queue) bool {
+	return rec != nil && q.deletion.consumerEndIndex >= rec.Redeclared
 }
 
-// checkUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported their
+// autoDeleteIfUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported their
 // consumers. It also restarts the x-expires timer.
-func (ds *deletions) checkUnused(q *ledQueue) {
+func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	ds.l.consumers.attachRefused(q)
-	if v := ds.host.View(); q.rec.AutoDelete && q.deletion.consumerEnded && !q.deletion.begun && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
+	if v := ds.host.View(); q.rec.AutoDelete && q.deletion.consumerEnded && !q.deletion.inProgress && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
 		ds.deleteUnused(q, q.endedSinceDeclare)
 	}
-	if q.idle.hadConsumer && q.d.Consumers() == 0 {
-		q.idle.hadConsumer = false
+	if q.idleTimer.hadConsumer && q.dispatcher.Consumers() == 0 {
+		q.idleTimer.hadConsumer = false
 		ds.l.queueTTL.restart(q)
 	}
 }
 
-// unusedRetry is the delay before a failed auto-deletion is repeated.
-const unusedRetry = time.Second
+// autoDeleteRetryDelay is the delay before a failed auto-deletion is repeated.
+const autoDeleteRetryDelay = time.Second
 
-// finishUnused handles the outcome of deleteUnused. If retry is set, the auto-deletion is repeated later.
-func (ds *deletions) finishUnused(q *ledQueue, retry bool) {
+// finishDeleteUnused handles the outcome of deleteUnused. If retry is set, the auto-deletion is repeated later.
+func (ds *deletions) finishDeleteUnused(q *leaderQueue, retry bool) {
 	ds.endDeletion(q)
 	ds.l.dispatch()
 	q.deletion.retryPending = retry
 	if retry {
-		ds.l.after(unusedRetry, func() { ds.retryUnused(q) })
+		ds.l.after(autoDeleteRetryDelay, func() { ds.retryAutoDelete(q) })
 	}
 }
 
-// retryUnused repeats an auto-deletion, unless the queue has a consumer or was declared since the failed
+// retryAutoDelete repeats an auto-deletion, unless the queue has a consumer or was declared since the failed
 // attempt. The declaring client regards it as a new queue that has never had a consumer. A passive declare
 // does not count.
-func (ds *deletions) retryUnused(q *ledQueue) {
-	if ds.l.serves(q) && q.deletion.retryPending && q.d.Consumers() == 0 {
+func (ds *deletions) retryAutoDelete(q *leaderQueue) {
+	if ds.l.stillServes(q) && q.deletion.retryPending && q.dispatcher.Consumers() == 0 {
 		q.deletion.consumerEnded = true
-		ds.checkUnused(q)
+		ds.autoDeleteIfUnused(q)
 		ds.l.dispatch()
 	}
 }
@@ -229,20 +229,20 @@ func (ds *deletions) queueDeleted(rec *meta.Queue) {
 		ds.l.exits.decideBy(rec, q, ^uint64(0))
 		ds.l.exits.commit(q)
 	}
-	ds.l.exits.logRemoval(rec, mq.QueueDeleted, ds.l.stat(id).Ready)
+	ds.l.exits.logRemoval(rec, mq.QueueDeleted, ds.l.queueCounts(id).Ready)
 	ds.l.forgetQueue(id)
 	ds.removeQueue(id)
-	ds.l.relocations.reopen(id)
+	ds.l.relocations.unblockQueue(id)
 	if q != nil {
-		ds.l.intake.unblock(q)
+		ds.l.batches.unblock(q)
 		ds.l.dispatch()
 	}
 }
 
 // withdrawRemainingDeadLetters withdraws the dead letters that waited at the head of a deleted queue because it
 // was throttled.
-func (ds *deletions) withdrawRemainingDeadLetters(q *ledQueue, rec *meta.Queue) {
-	ds.l.policies.adopt(q, rec)
+func (ds *deletions) withdrawRemainingDeadLetters(q *leaderQueue, rec *meta.Queue) {
+	ds.l.policies.applyRecord(q, rec)
 	if st := ds.state.Queue(q.id); st != nil && q.rules.DeadLetter && ds.l.opened && !ds.l.relocations.isInTransit(q.id) {
 		q.exits.queueDeleted = true
 		ds.l.expiries.removeHeads(q, st, ds.nowMs())
@@ -253,7 +253,7 @@ func (ds *deletions) withdrawRemainingDeadLetters(q *ledQueue, rec *meta.Queue) 
 // the handovers end. If the handovers are in the log, the state keeps just their messages. If they exist only
 // in this leader's memory, the removal of the whole queue waits for them.
 func (ds *deletions) removeQueue(id mq.QueueID) {
-	ds.l.canRecord() // so that the messages are counted
+	ds.l.ensureRecording() // so that the messages are counted
 	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
 	switch {
 	case ds.l.sender.Volatile(id):
@@ -264,8 +264,8 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 	}
 }
 
-// removeStray removes the copy of a queue whose move to this group was cancelled.
-func (ds *deletions) removeStray(id mq.QueueID) {
+// removeCancelledCopy removes the copy of a queue whose move to this group was cancelled.
+func (ds *deletions) removeCancelledCopy(id mq.QueueID) {
 	attempt := ds.state.Queue(id).Attempt() // so that a later attempt is unaffected
 	ds.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, attempt, nil))
 }
@@ -276,8 +276,8 @@ func (ds *deletions) removeStray(id mq.QueueID) {
 func (ds *deletions) removeLeftovers(id mq.QueueID) {
 	switch view, st := ds.host.View(), ds.state.Queue(id); {
 	case st == nil:
-	case ds.isStray(view, id):
-		ds.removeStray(id)
+	case ds.isCancelledCopy(view, id):
+		ds.removeCancelledCopy(id)
 	case view.IsDeleted(id) && ds.l.queues[id] == nil && !st.HasHandovers():
 		ds.removeQueue(id)
 	}
@@ -286,20 +286,20 @@ func (ds *deletions) removeLeftovers(id mq.QueueID) {
 // removeLeftoversOfEntry calls removeLeftovers for the queues that an entry has added to.
 func (ds *deletions) removeLeftoversOfEntry(fx *queue.Effects) {
 	var ids []mq.QueueID
-	note := func(id mq.QueueID) {
+	addID := func(id mq.QueueID) {
 		if ds.l.queues[id] == nil && (len(ids) == 0 || ids[len(ids)-1] != id) {
 			ids = append(ids, id)
 		}
 	}
 	for i := range fx.Enqueued {
-		note(fx.Enqueued[i].Queue)
+		addID(fx.Enqueued[i].Queue)
 	}
 	for i := range fx.Streamed {
-		note(fx.Streamed[i].Queue)
+		addID(fx.Streamed[i].Queue)
 	}
 	for _, r := range fx.Relocations {
 		if r.Step != queue.Left {
-			note(r.Queue)
+			addID(r.Queue)
 		}
 	}
 	slices.Sort(ids)
@@ -319,24 +319,24 @@ func (s *Replica) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	view := s.host.View()
-	s.former.forgetDeleted(view)
-	if s.lead != nil {
-		s.lead.deletions.sweep(view)
+	s.savedCounters.forgetDeleted(view)
+	if s.leader != nil {
+		s.leader.deletions.sweep(view)
 	}
 }
 
 func (ds *deletions) sweep(view *meta.View) {
 	ds.l.relocations.resolveAllAway()
 	for _, id := range ds.state.Queues() {
-		if ds.isStray(view, id) {
-			ds.removeStray(id)
+		if ds.isCancelledCopy(view, id) {
+			ds.removeCancelledCopy(id)
 		} else if q := ds.l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // with undecided messages, QueueDeleted removes the queue instead
 			ds.l.forgetQueue(id)
 			ds.removeQueue(id)
 		}
 	}
 	ds.state.EachStaged(func(node uint32, incarnation mq.IncarnationID) {
-		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !ds.l.intake.mayContinueMessage(view, node, incarnation) {
+		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !ds.l.batches.mayContinueMessage(view, node, incarnation) {
 			ds.l.proposer.Propose(queue.AppendUnstage(nil, node, incarnation))
 		}
 	})
@@ -344,12 +344,12 @@ func (ds *deletions) sweep(view *meta.View) {
 
 // deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. due reports
 // whether the reason for the deletion still holds for the queue's current record.
-func (ds *deletions) deleteUnused(q *ledQueue, due func(*meta.Queue) bool) {
+func (ds *deletions) deleteUnused(q *leaderQueue, stillUnused func(*meta.Queue) bool) {
 	consumerEnded := q.deletion.consumerEnded
-	q.deletion.consumerEnded, q.deletion.begun = false, true
+	q.deletion.consumerEnded, q.deletion.inProgress = false, true
 	ds.l.requests.retryGets(q.id, nil)
-	stillValid := func(v *meta.View, rec *meta.Queue) bool { return due(rec) && ds.hasNoConsumers(v, q) }
-	ds.deleteQueue(q, peer.ChangeWait, stillValid, func(gone bool, _ error) {
-		ds.l.ifLeading(func() { ds.finishUnused(q, consumerEnded && !gone) })
+	stillValid := func(v *meta.View, rec *meta.Queue) bool { return stillUnused(rec) && ds.hasNoConsumers(v, q) }
+	ds.deleteQueue(q, peer.ChangeWait, stillValid, func(deleted bool, _ error) {
+		ds.l.ifLeading(func() { ds.finishDeleteUnused(q, consumerEnded && !deleted) })
 	})
 }

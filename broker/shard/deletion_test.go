@@ -9,21 +9,21 @@ import (
 
 func TestDuplicateOfDeferredBatchIsDropped(t *testing.T) {
 	l := newLeader(&core{}, 1)
-	l.queues[7] = &ledQueue{blocked: true}
+	l.queues[7] = &leaderQueue{blocked: true}
 	for _, q := range []mq.QueueID{7, 8} {
 		ops := queue.AppendEnqueue(nil, []mq.QueueID{q}, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
 		for range 3 {
 			for seq := uint64(1); seq <= 2; seq++ {
-				if !l.intake.deferBatch("n", queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops) {
+				if !l.batches.deferBatch("n", queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops) {
 					t.Fatal("deferBatch = false, want true")
 				}
 			}
 		}
 	}
-	if n := len(l.intake.waiting["n"]); n != 2 {
+	if n := len(l.batches.deferredBatches["n"]); n != 2 {
 		t.Errorf("deferred batches = %d, want 2", n)
 	}
-	if l.intake.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 7, 1, 1)) {
+	if l.batches.deferBatch("m", queue.Origin{Node: 2, Incarnation: 1, Seq: 1}, queue.AppendSettle(nil, 7, 1, 1)) {
 		t.Error("a settlement was deferred")
 	}
 }

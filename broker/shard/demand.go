@@ -27,7 +27,7 @@ type demandWatch struct {
 
 func (ds *demands) stop() { ds.l.eachQueue(ds.forget) }
 
-func (*demands) forget(q *ledQueue) {
+func (*demands) forget(q *leaderQueue) {
 	for _, w := range q.watches {
 		w.timer.Stop()
 		w.TryAgain()
@@ -49,18 +49,18 @@ func (ds *demands) serve(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		}
 	})
 	q.watches = append(q.watches, w)
-	ds.l.touch(q)
+	ds.l.markDirty(q)
 	ds.l.dispatch()
 }
 
 // notify responds to the watches whose lastDemand is out of date. It is called after each dispatch of a
 // queue.
-func (ds *demands) notify(q *ledQueue) {
+func (ds *demands) notify(q *leaderQueue) {
 	if len(q.watches) == 0 {
 		return
 	}
-	priority, hasCredit := q.d.NextPriority()
-	demand := hasCredit && priority >= 0 && ds.l.stat(q.id).Ready == 0
+	priority, hasCredit := q.dispatcher.NextPriority()
+	demand := hasCredit && priority >= 0 && ds.l.queueCounts(q.id).Ready == 0
 	q.watches = slices.DeleteFunc(q.watches, func(w *demandWatch) bool {
 		if w.lastDemand != demand {
 			w.timer.Stop()

@@ -43,10 +43,10 @@ type output struct {
 	messages int
 }
 
-// queueMark is the latest proposal for a queue's delivered high-water mark.
-type queueMark struct {
-	proposed mq.Seq
-	idle     bool // the proposal may still be waiting to share a log entry
+// highWaterProposal is the latest proposal for a queue's delivered high-water mark.
+type highWaterProposal struct {
+	proposedSeq mq.Seq
+	idle        bool // the proposal may still be waiting to share a log entry
 }
 
 func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.outputs, id) }
@@ -62,11 +62,11 @@ func (dv *deliveries) outputTo(node mq.NodeID) *output {
 
 // dispatch makes all possible deliveries from the dirty queues.
 func (l *leader) dispatch() {
-	if l.waitEnded {
-		l.waitEnded = false
-		l.intake.admitWaiting()
+	if l.reportWaitEnded {
+		l.reportWaitEnded = false
+		l.batches.admitDeferred()
 	}
-	if !l.opened || len(l.dirty) == 0 {
+	if !l.opened || len(l.dirtyQueues) == 0 {
 		return
 	}
 	if !l.log.Lease() {
@@ -75,9 +75,9 @@ func (l *leader) dispatch() {
 		l.dispatchLater()
 		return
 	}
-	var withWaiters []*ledQueue
-	for i := 0; i < len(l.dirty); i++ { // the list grows if a queue's rules are found to be stale
-		q := l.dirty[i]
+	var withWaiters []*leaderQueue
+	for i := 0; i < len(l.dirtyQueues); i++ { // the list grows if a queue's rules are found to be stale
+		q := l.dirtyQueues[i]
 		q.dirty = false
 		if l.queues[q.id] != q {
 			continue // deleted since it was marked
@@ -89,22 +89,22 @@ func (l *leader) dispatch() {
 			withWaiters = append(withWaiters, q)
 		}
 	}
-	clear(l.dirty)
-	l.dirty = l.dirty[:0]
+	clear(l.dirtyQueues)
+	l.dirtyQueues = l.dirtyQueues[:0]
 	l.deliveries.flushAll()
 	l.expiries.arm()
 	for _, q := range withWaiters {
-		l.waiters.proceed(q) // last, because a request may call dispatch
+		l.waiters.runReady(q) // last, because a request may call dispatch
 	}
 }
 
 func (l *leader) dispatchLater() {
-	if l.retrying {
+	if l.dispatchRetryPending {
 		return
 	}
-	l.retrying = true
+	l.dispatchRetryPending = true
 	l.after(leaseRetryDelay, func() {
-		l.retrying = false
+		l.dispatchRetryPending = false
 		l.dispatch()
 	})
 }
@@ -127,14 +127,14 @@ func (dv *deliveries) flush(out *output) {
 	out.frame, out.messages = nil, 0
 }
 
-func (dv *deliveries) dispatchQueue(q *ledQueue) {
+func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	st := dv.state.Queue(q.id)
 	if st == nil {
 		dv.respondToGets(q, nil)
 		return
 	}
 	if q.rec.Role != meta.ClientQueue {
-		dv.l.internal.dispatchQueue(q, st)
+		dv.l.internalQueues.dispatchQueue(q, st)
 		return
 	}
 	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) {
@@ -144,9 +144,9 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 		return // dispatched again when the relocation or purge ends
 	}
 	if q.timeout.shortest > 0 {
-		q.d.SetTime(dv.l.timeouts.clock())
+		q.dispatcher.SetTime(dv.l.timeouts.clock())
 	}
-	if q.returning.unchecked {
+	if q.pendingReturns.needsLimitCheck {
 		dv.l.returns.checkDeliveryLimit(q, st)
 	}
 	if q.retries != nil {
@@ -165,33 +165,33 @@ func (dv *deliveries) dispatchQueue(q *ledQueue) {
 	if !q.awaitsReturn(st) {
 		dv.l.expiries.removeHeads(q, st, now)
 	}
-	q.d.Trim(st)
-	q.d.Dispatched(now, st.Count())
+	q.dispatcher.Trim(st)
+	q.dispatcher.Dispatched(now, st.Count())
 	dv.advanceHighWater(q, st)
 	dv.l.exits.commit(q)
 	if q.timeout.shortest > 0 {
-		dv.l.timeouts.watch(q)
+		dv.l.timeouts.armIfUnacked(q)
 	}
 }
 
 // deliverReady sends ready messages to consumers, as far as their credit and their nodes' windows allow.
-func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
+func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
 	for !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // throttling keeps rejected messages from accumulating
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}
-		if paged && q.d.CanDeliver() && !dv.isHeadInMemory(q, st) {
+		if paged && q.dispatcher.CanDeliver() && !dv.isHeadInMemory(q, st) {
 			break // dispatched again when the message is loaded
 		}
-		seq, k, noAck, redelivered, ok := q.d.Next(st, st.HighWater())
+		seq, k, noAck, redelivered, ok := q.dispatcher.Next(st, st.HighWater())
 		if !ok {
 			q.turns.endTurns()
 			break
 		}
 		rec := mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))) // the body stays in memory until deliver has copied it
-		if expired(rec.ExpiryMs, now, redelivered) {
-			q.d.AddLinkCredit(k, 1, 0) // return the credit of the unsent message
+		if isExpired(rec.ExpiryMs, now, redelivered) {
+			q.dispatcher.AddLinkCredit(k, 1, 0) // return the credit of the unsent message
 			if !dv.l.expiries.expire(q, k, seq) {
 				break
 			}
@@ -208,7 +208,7 @@ func (dv *deliveries) deliverReady(q *ledQueue, st *queue.Queue, now int64) {
 }
 
 // loadRecord returns the message at seq, which must be in memory.
-func (c *core) loadRecord(q *ledQueue, seq mq.Seq) segment.Record {
+func (c *core) loadRecord(q *leaderQueue, seq mq.Seq) segment.Record {
 	return mustExist(c.bodies.Get(uint64(q.id), uint64(seq)))
 }
 
@@ -222,14 +222,14 @@ func mustExist(rec segment.Record, ok bool) segment.Record {
 }
 
 // deliver sends one message to its consumer's node. It keeps no reference to c.
-func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
+func (dv *deliveries) deliver(q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) {
 	out, bytes := dv.outputTo(dv.l.resumes.nodeOf[k.Incarnation]), 0
 	if dv.sendsByReference(c, out.node) {
-		bytes = dv.sendLent(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
+		bytes = dv.sendBodyRef(out, q, k, seq, redelivered, dv.loadRecord(q, seq).Body)
 	} else {
 		bytes = dv.appendDelivery(out, q, k, seq, redelivered, dv.prepareContent(q, seq, redelivered, c))
 	}
-	q.d.Sent(k, bytes, out.LinkBytes())
+	q.dispatcher.Sent(k, bytes, out.LinkBytes())
 	dv.stats.Delivered++
 	if redelivered {
 		dv.stats.Redelivered++
@@ -237,8 +237,8 @@ func (dv *deliveries) deliver(q *ledQueue, k dispatch.Key, seq mq.Seq, redeliver
 	}
 }
 
-// sendLent sends a reference to a large message's body, after the deliveries buffered for that node.
-func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
+// sendBodyRef sends a reference to a large message's body, after the deliveries buffered for that node.
+func (dv *deliveries) sendBodyRef(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, c mq.Content) (bytes int) {
 	dv.flush(out)
 	head, bodyBytes := dv.prepareContent(q, seq, redelivered, c.Head()), len(c.Body())
 	f := fields.AppendUint(append(make([]byte, 0, 64+len(head)), peer.FrameBodyRef), uint64(dv.group))
@@ -247,15 +247,15 @@ func (dv *deliveries) sendLent(out *output, q *ledQueue, k dispatch.Key, seq mq.
 	f = fields.AppendUint(f, uint64(k.Consumer))
 	f = fields.AppendUint(f, uint64(seq))
 	f = fields.AppendBool(f, redelivered)
-	lent := peer.Body{Number: dv.lentBodies.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
-	if !dv.lane.Send(out.node, lent.Append(f)) {
-		dv.lentBodies.Release(out.node, lent.Number)
+	bodyRef := peer.Body{Number: dv.lentBodies.LendWithin(&out.Loans, out.node, c), Head: head, BodyBytes: bodyBytes}
+	if !dv.lane.Send(out.node, bodyRef.Append(f)) {
+		dv.lentBodies.Release(out.node, bodyRef.Number)
 	}
 	return len(head) + bodyBytes
 }
 
 // appendDelivery adds one message to the frame for a node.
-func (dv *deliveries) appendDelivery(out *output, q *ledQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
+func (dv *deliveries) appendDelivery(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
 	f := out.frame
 	if f == nil {
 		f = dv.buffers.Get(max(min(dv.frameBytes, 3*frameFlushBytes/2), 2*deliveryHeadBytes+len(content)))
@@ -276,8 +276,8 @@ func (dv *deliveries) appendDelivery(out *output, q *ledQueue, k dispatch.Key, s
 }
 
 // respondToGets serves basic.get in the order of arrival.
-func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
-	for gets := dv.l.requests.of(q.id, getRequest); len(gets) > 0; gets = dv.l.requests.of(q.id, getRequest) {
+func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
+	for gets := dv.l.requests.list(q.id, getRequest); len(gets) > 0; gets = dv.l.requests.list(q.id, getRequest) {
 		g := gets[0]
 		var seq mq.Seq
 		var redelivered, ok bool
@@ -288,9 +288,9 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 			if q.awaitsReturn(st) || dv.bodies.Paged(uint64(q.id)) && !dv.isHeadInMemory(q, st) {
 				break // dispatched again when the return is committed or the message is loaded
 			}
-			seq, redelivered, ok = q.d.Take(st, st.HighWater(), g.consumer, g.noAck)
+			seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
 		}
-		if !ok && dv.l.stat(q.id).Ready > uint64(q.d.Expired()) {
+		if !ok && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) {
 			return // waits for the high-water mark to be committed
 		}
 		dv.l.requests.set(q.id, getRequest, gets[1:])
@@ -300,7 +300,7 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 			continue
 		}
 		rec := dv.loadRecord(q, seq)
-		if expired(rec.ExpiryMs, dv.nowMs(), redelivered) {
+		if isExpired(rec.ExpiryMs, dv.nowMs(), redelivered) {
 			dv.l.requests.set(q.id, getRequest, gets)
 			if !dv.l.expiries.expire(q, g.consumer, seq) {
 				break
@@ -323,7 +323,7 @@ func (dv *deliveries) respondToGets(q *ledQueue, st *queue.Queue) {
 }
 
 // respondToGet responds with a message, or with a reference to its body.
-func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
+func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
 	if dv.sendsByReference(c, a.From) {
 		kind, content = peer.GotLent, dv.prepareContent(q, seq, redelivered, c.Head())
@@ -333,44 +333,44 @@ func (dv *deliveries) respondToGet(q *ledQueue, a peer.Request, seq mq.Seq, rede
 	b := append(make([]byte, 0, 64+len(content)), kind)
 	b = fields.AppendUint(b, uint64(seq))
 	b = fields.AppendBool(b, redelivered)
-	b = fields.AppendUint(b, min(dv.l.stat(q.id).Ready, math.MaxUint32))
+	b = fields.AppendUint(b, min(dv.l.queueCounts(q.id).Ready, math.MaxUint32))
 	to := dv.flow.To(a.From)
 	if kind == peer.GotWhole {
 		a.OK(append(b, content...))
 		to.Sent(1, len(content))
 		return
 	}
-	lent := peer.Body{Number: dv.lentBodies.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
-	if !a.OK(lent.Append(b)) {
-		dv.lentBodies.Release(a.From, lent.Number)
+	bodyRef := peer.Body{Number: dv.lentBodies.LendWithin(&to.Loans, a.From, c), Head: content, BodyBytes: len(c.Body())}
+	if !a.OK(bodyRef.Append(b)) {
+		dv.lentBodies.Release(a.From, bodyRef.Number)
 	}
 }
 
 // advanceHighWater commits the delivered high-water mark ahead of dispatch, so that after a failover every message
 // that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
-func (dv *deliveries) advanceHighWater(q *ledQueue, st *queue.Queue) {
-	if q.d.Consumers() == 0 && len(dv.l.requests.of(q.id, getRequest)) == 0 {
+func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue) {
+	if q.dispatcher.Consumers() == 0 && len(dv.l.requests.list(q.id, getRequest)) == 0 {
 		return
 	}
 	// While no message is beyond the mark, the next mark can share an entry with later messages.
 	needed := st.Last() > st.HighWater()
 	step := tuning.Lower((dv.limits.ReserveMessages+1)/2, reserveStep)
-	if want := q.d.WantReserve(); want >= q.mark.proposed+mq.Seq(step) {
-		q.mark.proposed, q.mark.idle = want, !needed
+	if want := q.dispatcher.WantReserve(); want >= q.highWater.proposedSeq+mq.Seq(step) {
+		q.highWater.proposedSeq, q.highWater.idle = want, !needed
 		dv.l.proposer.Add(proposer.Part{Ops: queue.AppendReserve(nil, q.id, want), Own: true, Idle: !needed})
-	} else if needed && q.mark.idle {
-		q.mark.idle = false
+	} else if needed && q.highWater.idle {
+		q.highWater.idle = false
 		dv.l.proposer.ExpediteOwn()
 	}
 }
 
-// lendAbove returns the size of the largest message that is sent in one frame. The body of a larger message
+// maxInlineBytes returns the size of the largest message that is sent in one frame. The body of a larger message
 // is lent: the receiving node gets a reference and fetches the body.
-func (c *core) lendAbove() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
+func (c *core) maxInlineBytes() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
 // sendsByReference reports whether a node gets a reference to a message's body instead of the body.
 func (c *core) sendsByReference(m mq.Content, to mq.NodeID) bool {
-	return len(m) > c.lendAbove() && c.canLend(to)
+	return len(m) > c.maxInlineBytes() && c.canLend(to)
 }
 
 // canLend reports whether a node can fetch lent bodies.
@@ -379,7 +379,7 @@ func (c *core) canLend(to mq.NodeID) bool {
 }
 
 // newDispatcher returns a dispatcher for a queue.
-func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
+func (dv *deliveries) newDispatcher(q *leaderQueue) *dispatch.Queue {
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))
 	}
@@ -397,21 +397,21 @@ func (dv *deliveries) newDispatcher(q *ledQueue) *dispatch.Queue {
 
 // rankAll reports the rank of every message to a new dispatcher. It skips the scan if no message has had a
 // priority.
-func (dv *deliveries) rankAll(q *ledQueue, st *queue.Queue) {
+func (dv *deliveries) rankAll(q *leaderQueue, st *queue.Queue) {
 	if q.rules.Priorities.Max == 0 {
 		return
 	}
-	if dv.prioritized[q.id] {
+	if dv.prioritizedQueues[q.id] {
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
 			flags, priority, _ := dv.bodies.FlagsAndPriority(uint64(q.id), uint64(seq))
-			q.d.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
+			q.dispatcher.Enqueued(seq, q.rules.Priorities.Rank(flags, priority))
 		}
 	}
-	q.d.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
+	q.dispatcher.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
 // prepareContent returns a message as it is delivered: with its attempt counts, if any, and without BCC keys.
-func (dv *deliveries) prepareContent(q *ledQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
+func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
 	n := dv.visibleCounts(q, seq, redelivered)
 	switch {
 	case !format.MayHaveBlindKeys(c):
@@ -424,7 +424,7 @@ func (dv *deliveries) prepareContent(q *ledQueue, seq mq.Seq, redelivered bool, 
 }
 
 // visibleCounts returns the attempt counts that are shown to a consumer.
-func (dv *deliveries) visibleCounts(q *ledQueue, seq mq.Seq, redelivered bool) queue.Note {
+func (dv *deliveries) visibleCounts(q *leaderQueue, seq mq.Seq, redelivered bool) queue.Note {
 	if !redelivered || !q.rules.Counts() {
 		return queue.Note{}
 	}
@@ -441,17 +441,17 @@ func (dv *deliveries) serveGet(a peer.Request, rec *meta.Queue, p *fields.Reader
 		a.Fail(peer.ErrFrame)
 		return
 	}
-	if dv.l.resumes.homes[a.From] != g.consumer.Incarnation {
+	if dv.l.resumes.resumedNodes[a.From] != g.consumer.Incarnation {
 		a.TryAgain()
 		return
 	}
 	q := dv.l.ensureQueue(rec)
-	if q.deletion.begun {
+	if q.deletion.inProgress {
 		a.TryAgain() // it is being deleted
 		return
 	}
 	dv.l.queueTTL.restart(q)
 	dv.l.requests.add(q.id, getRequest, g)
-	dv.l.touch(q)
+	dv.l.markDirty(q)
 	dv.l.dispatch()
 }

@@ -35,63 +35,63 @@ type exits struct {
 // pendingExit is a withdrawn message that awaits a decision.
 type pendingExit struct {
 	seq                mq.Seq
-	why                address.Reason
+	reason             address.Reason
 	overLimit          bool   // the message leaves only if the queue's limit still applies
-	confirmationsBegun uint64 // policies.confirmationsBegun when the message was withdrawn
+	confirmationNumber uint64 // policies.confirmationNumber when the message was withdrawn
 }
 
 // queueExits are the messages that are leaving one queue.
 type queueExits struct {
-	undecided    []pendingExit // in the order of withdrawal
-	nOverLimit   int           // number of undecided entries with overLimit set
-	confirmed    bool          // the rules were confirmed for this one dispatch; see awaitsRules
-	removed      []removal
-	headOnDisk   bool // a head is on disk, and may be due to be dead-lettered
-	queueDeleted bool // the queue is deleted, so no message can wait at its head
+	undecided      []pendingExit // in the order of withdrawal
+	nOverLimit     int           // number of undecided entries with overLimit set
+	rulesConfirmed bool          // the rules were confirmed for this one dispatch; see awaitsRules
+	removals       []removal
+	headOnDisk     bool // a head is on disk, and may be due to be dead-lettered
+	queueDeleted   bool // the queue is deleted, so no message can wait at its head
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.
 type removal struct {
 	first, last mq.Seq
-	why         mq.Removal
+	reason      mq.Removal
 }
 
 // withdraw withdraws a message that leaves its queue under any policy. The caller must call commit
 // afterwards.
-func (xs *exits) withdraw(q *ledQueue, seq mq.Seq, why address.Reason) {
-	xs.add(q, pendingExit{seq: seq, why: why})
+func (xs *exits) withdraw(q *leaderQueue, seq mq.Seq, why address.Reason) {
+	xs.add(q, pendingExit{seq: seq, reason: why})
 }
 
 // withdrawOverLimit is withdraw for a message that is over the length limit or the delivery limit.
-func (xs *exits) withdrawOverLimit(q *ledQueue, seq mq.Seq, why address.Reason) {
+func (xs *exits) withdrawOverLimit(q *leaderQueue, seq mq.Seq, why address.Reason) {
 	q.exits.nOverLimit++
-	xs.add(q, pendingExit{seq: seq, why: why, overLimit: true})
+	xs.add(q, pendingExit{seq: seq, reason: why, overLimit: true})
 }
 
-func (xs *exits) add(q *ledQueue, x pendingExit) {
-	if x.why == address.TimedOut && q.rules.DeadLetter {
-		q.d.Expire(x.seq)
+func (xs *exits) add(q *leaderQueue, x pendingExit) {
+	if x.reason == address.TimedOut && q.rules.DeadLetter {
+		q.dispatcher.Expire(x.seq)
 	} else {
-		q.d.Withdraw(x.seq)
+		q.dispatcher.Withdraw(x.seq)
 	}
-	x.confirmationsBegun = xs.l.policies.confirmationsBegun
+	x.confirmationNumber = xs.l.policies.confirmationsBegun
 	q.exits.undecided = append(q.exits.undecided, x)
 }
 
 // isThrottled reports whether a queue has reached its limit of withdrawn messages.
-func (xs *exits) isThrottled(q *ledQueue) bool {
-	n, most := q.d.Withdrawn(), xs.withdrawnMax()
-	return n >= most && !q.exits.queueDeleted && n-xs.l.sender.Blocked(q.id) >= most
+func (xs *exits) isThrottled(q *leaderQueue) bool {
+	n, limit := q.dispatcher.Withdrawn(), xs.withdrawnMax()
+	return n >= limit && !q.exits.queueDeleted && n-xs.l.sender.Blocked(q.id) >= limit
 }
 
 // remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
 // by an operator. The caller must call exits.commit afterwards.
-func (q *ledQueue) remove(seq mq.Seq, why mq.Removal) {
-	q.exits.removed = addRemoval(q.exits.removed, seq, why)
+func (q *leaderQueue) remove(seq mq.Seq, why mq.Removal) {
+	q.exits.removals = addRemoval(q.exits.removals, seq, why)
 }
 
 func addRemoval(all []removal, seq mq.Seq, why mq.Removal) []removal {
-	if n := len(all); n > 0 && all[n-1].last+1 == seq && all[n-1].why == why {
+	if n := len(all); n > 0 && all[n-1].last+1 == seq && all[n-1].reason == why {
 		all[n-1].last = seq
 		return all
 	}
@@ -100,16 +100,16 @@ func addRemoval(all []removal, seq mq.Seq, why mq.Removal) []removal {
 
 // commit decides on the withdrawn messages of a queue if the metadata are known to be current, or else
 // requests a confirmation. It proposes the removals.
-func (xs *exits) commit(q *ledQueue) {
+func (xs *exits) commit(q *leaderQueue) {
 	if len(q.exits.undecided) > 0 {
 		if c, ok := xs.host.Held(); ok {
 			xs.decide(c, q, ^uint64(0))
 		} else {
-			xs.l.policies.confirm(q)
+			xs.l.policies.requestConfirmation(q)
 		}
 	}
-	xs.proposeRemovals(q.id, q.exits.removed)
-	q.exits.removed = q.exits.removed[:0]
+	xs.proposeRemovals(q.id, q.exits.removals)
+	q.exits.removals = q.exits.removals[:0]
 }
 
 // proposeRemovals is the only way in which a leader removes single messages. Applying a removal
@@ -119,10 +119,10 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 		return
 	}
 	var ops []byte
-	reasons := xs.l.canRecord()
+	withReasons := xs.l.ensureRecording()
 	for _, r := range all {
-		if reasons {
-			ops = queue.AppendRemove(ops, id, r.first, r.last, r.why)
+		if withReasons {
+			ops = queue.AppendRemove(ops, id, r.first, r.last, r.reason)
 		} else {
 			ops = queue.AppendDrop(ops, id, r.first, r.last)
 		}
@@ -132,10 +132,10 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 
 // decide drops or dead-letters the messages that were withdrawn before the metadata confirmation with the
 // given number began. c is the result of that confirmation.
-func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
+func (xs *exits) decide(c meta.Current, q *leaderQueue, confirmation uint64) {
 	v := c.View()
-	if now := xs.host.View(); now.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
-		v = now
+	if latest := xs.host.View(); latest.Index() > v.Index() { // the queue may already have newer rules, which must not be reverted
+		v = latest
 	}
 	if rec := xs.residentQueue(v, q.id); rec != nil { // otherwise QueueDeleted decides, using the queue's last record
 		xs.decideBy(rec, q, confirmation)
@@ -143,20 +143,20 @@ func (xs *exits) decide(c meta.Current, q *ledQueue, confirmation uint64) {
 }
 
 // decideBy is like decide, with the queue's record given.
-func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
+func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) {
 	if rec != q.rec {
-		xs.l.policies.adopt(q, rec)
+		xs.l.policies.applyRecord(q, rec)
 	}
 	st, e := xs.state.Queue(q.id), &q.exits
 	var to *address.Address
 	var letters []mq.Seq
 	send := func() {
 		if len(letters) > 0 {
-			xs.l.sender.Send(q.id, to, letters, xs.l.canRecord())
+			xs.l.sender.Send(q.id, to, letters, xs.l.ensureRecording())
 		}
 		letters = nil
 	}
-	for ; len(e.undecided) > 0 && e.undecided[0].confirmationsBegun < confirmation; e.undecided = e.undecided[1:] {
+	for ; len(e.undecided) > 0 && e.undecided[0].confirmationNumber < confirmation; e.undecided = e.undecided[1:] {
 		x := e.undecided[0]
 		if x.overLimit {
 			e.nOverLimit--
@@ -164,14 +164,14 @@ func (xs *exits) decideBy(rec *meta.Queue, q *ledQueue, confirmation uint64) {
 		if st == nil || !st.Live(x.seq) { // a late acknowledgement has removed it
 			continue
 		}
-		xs.stats.countExit(x.why)
+		xs.stats.countExit(x.reason)
 		if !q.rules.DeadLetter {
-			q.remove(x.seq, removalReason(x.why))
+			q.remove(x.seq, removalReason(x.reason))
 			continue
 		}
-		if len(letters) == 0 || to.Why != x.why || x.seq < letters[len(letters)-1] {
+		if len(letters) == 0 || to.Why != x.reason || x.seq < letters[len(letters)-1] {
 			send()
-			to = address.DeadLetter(rec, x.why)
+			to = address.DeadLetter(rec, x.reason)
 		}
 		xs.stats.countLetter(to)
 		letters = append(letters, x.seq)
@@ -195,22 +195,22 @@ func removalReason(why address.Reason) mq.Removal {
 	return mq.Discarded
 }
 
-// revoke restores the messages that were withdrawn for a limit, if stays returns true for them.
-func (xs *exits) revoke(q *ledQueue, stays func(x pendingExit) bool) {
+// restoreOverLimit restores the messages that were withdrawn for a limit, if stays returns true for them.
+func (xs *exits) restoreOverLimit(q *leaderQueue, shouldRestore func(x pendingExit) bool) {
 	e := &q.exits
 	kept := e.undecided[:0]
 	for _, x := range e.undecided {
-		if !x.overLimit || !stays(x) {
+		if !x.overLimit || !shouldRestore(x) {
 			kept = append(kept, x)
 			continue
 		}
 		e.nOverLimit--
-		if x.why == address.DeliveryLimit {
+		if x.reason == address.DeliveryLimit {
 			xs.l.returns.restore(q, x.seq)
 		} else {
-			q.d.Keep(x.seq)
+			q.dispatcher.Keep(x.seq)
 		}
-		xs.l.touch(q)
+		xs.l.markDirty(q)
 	}
 	e.undecided = kept
 }
@@ -227,26 +227,26 @@ func (e *queueExits) cancelOverLimit(seq mq.Seq) bool {
 
 // applyRejected handles a committed reject. It overrides any reversible withdrawal (a pending return or a
 // limit), because the log records no second reject of the message.
-func (xs *exits) applyRejected(q *ledQueue, seq mq.Seq) {
-	if !q.returning.remove(seq) && q.d.IsWithdrawn(seq) && !q.exits.cancelOverLimit(seq) {
+func (xs *exits) applyRejected(q *leaderQueue, seq mq.Seq) {
+	if !q.pendingReturns.remove(seq) && q.dispatcher.IsWithdrawn(seq) && !q.exits.cancelOverLimit(seq) {
 		return
 	}
 	xs.withdraw(q, seq, address.Rejected)
-	xs.l.touch(q)
+	xs.l.markDirty(q)
 }
 
-// canRecord reports whether the log may contain the operations of feature level 9: removal reasons and
+// ensureRecording reports whether the log may contain the operations of feature level 9: removal reasons and
 // handovers. An in-memory log always may, because no node of another build reads it. The first time that the
-// result is true, canRecord also proposes to start counting removals.
-func (l *leader) canRecord() bool {
-	if !l.recording {
+// result is true, ensureRecording also proposes to start counting removals.
+func (l *leader) ensureRecording() bool {
+	if !l.recordsRemovals {
 		_, local := l.group.Local()
-		l.recording = local || l.state.Counting() || l.host.View().Level() >= meta.LevelHandovers
-		if l.recording && !l.state.Counting() {
+		l.recordsRemovals = local || l.state.Counting() || l.host.View().Level() >= meta.LevelHandovers
+		if l.recordsRemovals && !l.state.Counting() {
 			l.proposer.Add(proposer.Part{Ops: queue.AppendCount(nil), Own: true, Idle: true})
 		}
 	}
-	return l.recording
+	return l.recordsRemovals
 }
 
 // removalLogEvery is the minimum interval between log lines for one removal reason.
@@ -293,8 +293,8 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 }
 
 // withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.
-func (xs *exits) withdrawRefused(q *ledQueue, seq mq.Seq) {
-	if !q.d.Held(seq) {
+func (xs *exits) withdrawRefused(q *leaderQueue, seq mq.Seq) {
+	if !q.dispatcher.Held(seq) {
 		xs.withdraw(q, seq, address.MaxLength)
 	}
 }

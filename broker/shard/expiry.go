@@ -37,8 +37,8 @@ type queueExpiry struct {
 	index     int   // its position in the heap
 }
 
-// expired reports whether the next message must not be delivered.
-func expired(expiryMs, nowMs int64, redelivered bool) bool {
+// isExpired reports whether the next message must not be delivered.
+func isExpired(expiryMs, nowMs int64, redelivered bool) bool {
 	if expiryMs == queue.ExpiresAtOnce {
 		return redelivered
 	}
@@ -47,9 +47,9 @@ func expired(expiryMs, nowMs int64, redelivered bool) bool {
 
 // expire withdraws an expired message that was picked for k. If the queue is throttled, it requeues the
 // message instead and returns false.
-func (ex *expiries) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
+func (ex *expiries) expire(q *leaderQueue, k dispatch.Key, seq mq.Seq) bool {
 	if ex.l.exits.isThrottled(q) {
-		q.d.Return(k, []mq.Seq{seq})
+		q.dispatcher.Return(k, []mq.Seq{seq})
 		return false
 	}
 	ex.l.exits.withdraw(q, seq, address.TimedOut)
@@ -58,39 +58,39 @@ func (ex *expiries) expire(q *ledQueue, k dispatch.Key, seq mq.Seq) bool {
 
 // removeHeads withdraws expired heads and messages over the length limit, and watches the remaining heads.
 // It runs after the deliveries.
-func (ex *expiries) removeHeads(q *ledQueue, st *queue.Queue, nowMs int64) {
+func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	q.exits.headOnDisk = false
-	over := ex.l.lengths.excess(q, st)
-	if !q.expiry.mayExpire && !over.any() {
+	excess := ex.l.lengths.excessOf(q, st)
+	if !q.expiry.mayExpire && !excess.isPositive() {
 		return
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages.
-	deliverable := q.d.CanDeliver() || q.d.ThrottledTakeAll(st.Count())
-	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &over)
-	for over.any() && !deliverable && ex.l.lengths.dropHead(q, st, &over) {
-		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &over)
+	deliverable := q.dispatcher.CanDeliver() || q.dispatcher.ThrottledTakeAll(st.Count())
+	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &excess)
+	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
+		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)
 	}
 	ex.watchHead(q, soonestMs)
 }
 
 // expireHeads withdraws the expired head of each rank (RabbitMQ 4.3, "Priority-Aware Message Expiration"),
 // and returns the earliest expiry of the remaining heads; 0 if none expires.
-func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliverable bool, over *excess) (soonestMs int64) {
-	ready := false
+func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, deliverable bool, excess *excess) (soonestMs int64) {
+	foundHead := false
 	for rank := 0; q.expiry.mayExpire; {
 		if ex.l.exits.isThrottled(q) {
 			return 0 // the queue is dispatched again when its withdrawn messages are removed
 		}
-		seq, at, ok := q.d.FirstFrom(st, rank)
+		seq, at, ok := q.dispatcher.FirstFrom(st, rank)
 		if !ok {
-			q.expiry.mayExpire = ready || st.Count() > 0
+			q.expiry.mayExpire = foundHead || st.Count() > 0
 			break
 		}
 		expiryMs, known := ex.bodies.Expiry(uint64(q.id), uint64(seq))
-		if known && expired(expiryMs, nowMs, !deliverable) {
+		if known && isExpired(expiryMs, nowMs, !deliverable) {
 			ex.l.exits.withdraw(q, seq, address.TimedOut)
-			over.subtract(q, seq)
+			excess.subtract(q, seq)
 			rank = at
 			continue
 		}
@@ -99,19 +99,19 @@ func (ex *expiries) expireHeads(q *ledQueue, st *queue.Queue, nowMs int64, deliv
 		if known && expiryMs > 0 && (soonestMs == 0 || expiryMs < soonestMs) {
 			soonestMs = expiryMs
 		}
-		ready, rank = true, at+1
+		foundHead, rank = true, at+1
 	}
 	return soonestMs
 }
 
 // watchHead sets the expiry of a queue's head. 0 and ExpiresAtOnce end the watch.
-func (ex *expiries) watchHead(q *ledQueue, headMs int64) {
+func (ex *expiries) watchHead(q *leaderQueue, headMs int64) {
 	q.expiry.headMs = max(0, headMs)
 	ex.reposition(q)
 }
 
 // reposition updates a queue's position in the heap.
-func (ex *expiries) reposition(q *ledQueue) {
+func (ex *expiries) reposition(q *leaderQueue) {
 	watched := q.expiry.dueMs != 0
 	q.expiry.dueMs = q.expiry.headMs
 	if q.expiry.dueMs == 0 || q.expiry.retryMs != 0 && q.expiry.retryMs < q.expiry.dueMs {
@@ -136,7 +136,7 @@ func (ex *expiries) arm() {
 	ex.armedMs = min(ex.heads[0].expiry.dueMs, now+expiryWaitMax.Milliseconds())
 	wait := time.Duration(max(0, ex.armedMs-now)) * time.Millisecond
 	if ex.timer == nil {
-		ex.timer = ex.l.after(wait, ex.touchDue)
+		ex.timer = ex.l.after(wait, ex.dispatchDue)
 		return
 	}
 	ex.timer.Reset(wait)
@@ -148,8 +148,8 @@ func (ex *expiries) stop() {
 	}
 }
 
-// touchDue dispatches the queues whose heads have expired, or whose retries are due.
-func (ex *expiries) touchDue() {
+// dispatchDue dispatches the queues whose heads have expired, or whose retries are due.
+func (ex *expiries) dispatchDue() {
 	now := ex.nowMs()
 	ex.armedMs = 0
 	for work := 0; work < expiryBatchMax && len(ex.heads) > 0 && ex.heads[0].expiry.dueMs <= now; { // if work remains, the timer fires again at once
@@ -159,11 +159,11 @@ func (ex *expiries) touchDue() {
 		}
 		if q.expiry.headMs != 0 && q.expiry.headMs <= now {
 			ex.watchHead(q, 0)
-			ex.l.touch(q)
+			ex.l.markDirty(q)
 		}
 		if q.expiry.retryMs != 0 && q.expiry.retryMs <= now {
 			ex.watchRetry(q, 0)
-			ex.l.touch(q)
+			ex.l.markDirty(q)
 		}
 	}
 	ex.arm()
@@ -171,7 +171,7 @@ func (ex *expiries) touchDue() {
 }
 
 // dueHeap is a min-heap of queues by due time.
-type dueHeap []*ledQueue
+type dueHeap []*leaderQueue
 
 func (h dueHeap) Len() int           { return len(h) }
 func (h dueHeap) Less(i, j int) bool { return h[i].expiry.dueMs < h[j].expiry.dueMs }
@@ -183,7 +183,7 @@ func (h dueHeap) Swap(i, j int) {
 
 // Push and Pop implement heap.Interface.
 func (h *dueHeap) Push(x any) {
-	q := x.(*ledQueue)
+	q := x.(*leaderQueue)
 	q.expiry.index = len(*h)
 	*h = append(*h, q)
 }
@@ -197,13 +197,13 @@ func (h *dueHeap) Pop() any {
 }
 
 // forget removes a queue from the heap.
-func (ex *expiries) forget(q *ledQueue) {
+func (ex *expiries) forget(q *leaderQueue) {
 	q.expiry.headMs, q.expiry.retryMs = 0, 0
 	ex.reposition(q)
 }
 
 // watchRetry sets the time of a queue's first delayed retry; 0 if it has none.
-func (ex *expiries) watchRetry(q *ledQueue, dueMs int64) {
+func (ex *expiries) watchRetry(q *leaderQueue, dueMs int64) {
 	q.expiry.retryMs = dueMs
 	ex.reposition(q)
 }

@@ -13,7 +13,7 @@ func TestExpiryProceedsInBatches(t *testing.T) {
 		s := log.shard
 		s.withLeader(func(l *leader) {
 			s.nowMs = func() int64 { return time.Now().Add(time.Minute).UnixMilli() }
-			l.expiries.touchDue()
+			l.expiries.dispatchDue()
 			if s.stats.Expired != expiryBatchMax {
 				t.Errorf("%d messages expired in one step, want %d", s.stats.Expired, expiryBatchMax)
 			}

@@ -12,13 +12,13 @@ import (
 // watchApply applies entries to a shard with little memory. It returns the peak memory used by bodies, and
 // the peak number of messages in the pending effects.
 func watchApply(r *bareShard, entries []peer.LogEntry) (bodies int64, effects int) {
-	flush := r.fx.Flush
-	r.fx.Flush = func() {
-		bodies, effects = max(bodies, r.pager.Stats().HotBytes), max(effects, len(r.fx.Enqueued))
+	flush := r.effects.Flush
+	r.effects.Flush = func() {
+		bodies, effects = max(bodies, r.pager.Stats().HotBytes), max(effects, len(r.effects.Enqueued))
 		flush()
 	}
 	r.Apply(entries)
-	return max(bodies, r.pager.Stats().HotBytes), max(effects, cap(r.fx.Enqueued))
+	return max(bodies, r.pager.Stats().HotBytes), max(effects, cap(r.effects.Enqueued))
 }
 
 // fanoutEntry returns the entry for batch seq, with messages that alternate between two overlapping sets of

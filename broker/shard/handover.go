@@ -19,7 +19,7 @@ import (
 type handovers struct {
 	featureBase
 	sync.Locker
-	removed map[mq.QueueID][]removal // since the last Flush
+	removals map[mq.QueueID][]removal // since the last Flush
 }
 
 func (hs *handovers) stop() { hs.l.sender.Stop() }
@@ -42,17 +42,17 @@ func (hs *handovers) Propose(ops []byte) { hs.l.proposer.Propose(ops) }
 func (hs *handovers) Lease() bool { return hs.log.Lease() }
 
 // Ended implements handover.Shard.
-func (hs *handovers) Ended(x *handover.Transfer, how handover.Outcome) {
+func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	why := mq.Moved
 	switch {
 	case x.Why == address.Copied:
-		hs.l.moves.finishCopy(x, how)
+		hs.l.moves.finishCopy(x, outcome)
 		return
-	case x.Why == address.Moved && how != handover.Arrived:
-		hs.l.moves.proposeCancel(x, how)
+	case x.Why == address.Moved && outcome != handover.Arrived:
+		hs.l.moves.proposeCancel(x, outcome)
 		return
 	case x.Why == address.Moved:
-	case how != handover.Arrived:
+	case outcome != handover.Arrived:
 		hs.stats.LettersDropped++
 		why = mq.Undelivered
 		hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
@@ -62,7 +62,7 @@ func (hs *handovers) Ended(x *handover.Transfer, how handover.Outcome) {
 		hs.stats.DeadLettered++
 		why = mq.DeadLettered
 	}
-	hs.removed[x.Source] = addRemoval(hs.removed[x.Source], x.Seq, why)
+	hs.removals[x.Source] = addRemoval(hs.removals[x.Source], x.Seq, why)
 }
 
 // Blocked implements handover.Shard.
@@ -70,7 +70,7 @@ func (hs *handovers) Blocked(x *handover.Transfer) {
 	if x.Why == address.Moved {
 		hs.l.moves.finishMessage(messageKey{x.Source, x.Seq}, peer.MessageWaits)
 	}
-	hs.l.touchID(x.Source) // the source queue may have been throttled
+	hs.l.markDirtyByID(x.Source) // the source queue may have been throttled
 }
 
 // Drained implements handover.Shard.
@@ -82,10 +82,10 @@ func (hs *handovers) Drained(id mq.QueueID) {
 
 // Flush implements handover.Shard.
 func (hs *handovers) Flush() {
-	for id, all := range hs.removed {
+	for id, all := range hs.removals {
 		hs.l.exits.proposeRemovals(id, all)
 	}
-	clear(hs.removed)
+	clear(hs.removals)
 	hs.l.dispatch()
 }
 
@@ -101,19 +101,19 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 		hs.l.exits.applyRejected(q, h.Seq)
 	default:
 		if rec := hs.residentQueue(hs.host.View(), h.Queue); rec != nil { // otherwise QueuesCreated activates the queue later
-			hs.l.touch(hs.l.ensureQueue(rec))
+			hs.l.markDirty(hs.l.ensureQueue(rec))
 		}
 	}
 }
 
-// withdrawLeaving withdraws the messages whose handover or rejection began before this leader created the
+// withdrawInherited withdraws the messages whose handover or rejection began before this leader created the
 // queue's state.
-func (hs *handovers) withdrawLeaving(q *ledQueue, st *queue.Queue) {
+func (hs *handovers) withdrawInherited(q *leaderQueue, st *queue.Queue) {
 	for seq, why := range hs.l.sender.Leaving(q.id) {
 		if why == address.TimedOut {
-			q.d.Expire(seq)
+			q.dispatcher.Expire(seq)
 		} else {
-			q.d.Withdraw(seq)
+			q.dispatcher.Withdraw(seq)
 		}
 	}
 	var rejected []queue.Handover

@@ -19,7 +19,7 @@ import (
 type internalQueues struct{ featureBase }
 
 // dispatchQueue releases the due messages of an internal queue, or trims its history.
-func (iq *internalQueues) dispatchQueue(q *ledQueue, st *queue.Queue) {
+func (iq *internalQueues) dispatchQueue(q *leaderQueue, st *queue.Queue) {
 	switch q.rec.Role {
 	case meta.RoleDelayed:
 		iq.releaseDue(q, st)
@@ -58,15 +58,15 @@ const (
 
 // delaySchedule orders the messages of a delayed exchange by due time, at 16 bytes each.
 type delaySchedule struct {
-	heap   delayHeap // unordered until sorted is set
-	known  bool      // it includes all messages that were present when the term began
-	sorted bool
+	heap     delayHeap // unordered until sorted is set
+	complete bool      // it includes all messages that were present when the term began
+	sorted   bool
 }
 
 // delayHeap is a min-heap of messages by due time.
-type delayHeap []delayed
+type delayHeap []delayedMessage
 
-type delayed struct {
+type delayedMessage struct {
 	dueMs int64
 	seq   mq.Seq
 }
@@ -76,12 +76,12 @@ func (d delayHeap) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
 func (d delayHeap) Less(i, j int) bool { return d[i].before(d[j]) }
 
 // before orders by due time, then by publish order.
-func (d delayed) before(e delayed) bool {
+func (d delayedMessage) before(e delayedMessage) bool {
 	return d.dueMs < e.dueMs || d.dueMs == e.dueMs && d.seq < e.seq
 }
 
 // Push and Pop implement heap.Interface.
-func (d *delayHeap) Push(x any) { *d = append(*d, x.(delayed)) }
+func (d *delayHeap) Push(x any) { *d = append(*d, x.(delayedMessage)) }
 
 func (d *delayHeap) Pop() any {
 	last := len(*d) - 1
@@ -91,7 +91,7 @@ func (d *delayHeap) Pop() any {
 }
 
 // add records a new message.
-func (d *delaySchedule) add(x delayed) {
+func (d *delaySchedule) add(x delayedMessage) {
 	if d.sorted {
 		heap.Push(&d.heap, x)
 		return
@@ -100,14 +100,14 @@ func (d *delaySchedule) add(x delayed) {
 }
 
 // loadDelays reads the due times of a queue's messages.
-func (iq *internalQueues) loadDelays(q *ledQueue) *delaySchedule {
+func (iq *internalQueues) loadDelays(q *leaderQueue) *delaySchedule {
 	d := &delaySchedule{}
-	iq.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { d.heap = append(d.heap, delayed{r.ExpiryMs, seq}) }, &d.known)
+	iq.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { d.heap = append(d.heap, delayedMessage{r.ExpiryMs, seq}) }, &d.complete)
 	return d
 }
 
 // earliest returns the first n items in order. It examines at most 2n, regardless of the heap's size.
-func (d delayHeap) earliest(n int) (all []delayed) {
+func (d delayHeap) earliest(n int) (all []delayedMessage) {
 	if len(d) == 0 {
 		return nil
 	}
@@ -123,12 +123,12 @@ func (d delayHeap) earliest(n int) (all []delayed) {
 }
 
 // releaseDue releases the messages that are due, and watches the next one.
-func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
+func (iq *internalQueues) releaseDue(q *leaderQueue, st *queue.Queue) {
 	if q.delays == nil {
 		q.delays = iq.loadDelays(q)
 	}
 	d := q.delays
-	if !d.known {
+	if !d.complete {
 		return // the queue is dispatched again when the scan ends
 	}
 	if !d.sorted {
@@ -139,7 +139,7 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 	for len(d.heap) > 0 {
 		next := d.heap[0]
 		switch {
-		case !st.Live(next.seq) || q.d.Held(next.seq): // cancelled
+		case !st.Live(next.seq) || q.dispatcher.Held(next.seq): // cancelled
 			heap.Pop(&d.heap)
 		case next.dueMs > now:
 			iq.l.expiries.watchHead(q, next.dueMs)
@@ -156,9 +156,9 @@ func (iq *internalQueues) releaseDue(q *ledQueue, st *queue.Queue) {
 }
 
 // release hands over a message whose delay is over. No policy affects the handover.
-func (iq *internalQueues) release(q *ledQueue, seq mq.Seq) {
-	q.d.Withdraw(seq)
-	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.canRecord())
+func (iq *internalQueues) release(q *leaderQueue, seq mq.Seq) {
+	q.dispatcher.Withdraw(seq)
+	iq.l.sender.Send(q.id, address.Delay(q.rec), []mq.Seq{seq}, iq.l.ensureRecording())
 }
 
 // listDelayed serves CallDelayed. Released messages are not listed.
@@ -171,7 +171,7 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 	q := iq.l.ensureQueue(rec)
 	var out []byte
 	n := 0
-	iq.list(q, a, func() bool {
+	iq.serveListing(q, a, func() bool {
 		st := iq.state.Queue(rec.ID)
 		if st == nil {
 			a.OK(out)
@@ -179,7 +179,7 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 		}
 		for seq, ok := st.Next(from); ok && n < delayedShownMax; seq, ok = st.Next(seq + 1) {
 			from = seq + 1
-			if q.d.Held(seq) {
+			if q.dispatcher.Held(seq) {
 				continue
 			}
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
@@ -194,7 +194,7 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 	})
 }
 
-func (iq *internalQueues) appendDelayed(out []byte, q *ledQueue, seq mq.Seq) []byte {
+func (iq *internalQueues) appendDelayed(out []byte, q *leaderQueue, seq mq.Seq) []byte {
 	r := iq.loadRecord(q, seq)
 	c := mq.Content(r.Body)
 	out = fields.AppendInt(fields.AppendUint(out, uint64(seq)), r.ExpiryMs)
@@ -206,23 +206,23 @@ func (iq *internalQueues) appendDelayed(out []byte, q *ledQueue, seq mq.Seq) []b
 func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 	q := iq.l.ensureQueue(rec)
 	var out []byte
-	var next []delayed
-	begun := false
-	iq.list(q, a, func() bool {
+	var next []delayedMessage
+	listed := false
+	iq.serveListing(q, a, func() bool {
 		st := iq.state.Queue(rec.ID)
 		if st == nil {
 			a.OK(out)
 			return true
 		}
-		if !begun {
+		if !listed {
 			if q.delays == nil || !q.delays.sorted {
 				return false // releaseDue loads the due times
 			}
-			next, begun = q.delays.heap.earliest(delayedShownMax), true
+			next, listed = q.delays.heap.earliest(delayedShownMax), true
 		}
 		for ; len(next) > 0; next = next[1:] {
 			seq := next[0].seq
-			if !st.Live(seq) || q.d.Held(seq) {
+			if !st.Live(seq) || q.dispatcher.Held(seq) {
 				continue // it was removed or released meanwhile
 			}
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
@@ -233,7 +233,7 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 		a.OK(out)
 		return true
 	})
-	iq.l.touch(q)
+	iq.l.markDirty(q)
 	iq.l.dispatch()
 }
 
@@ -249,7 +249,7 @@ func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields
 	switch {
 	case !iq.l.opened || iq.l.exits.isThrottled(q):
 		a.TryAgain()
-	case st == nil || !st.Live(seq) || q.d.Held(seq):
+	case st == nil || !st.Live(seq) || q.dispatcher.Held(seq):
 		a.OK(fields.AppendBool(nil, false))
 	default:
 		iq.release(q, seq)
@@ -269,19 +269,19 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 	case !iq.l.opened:
 		a.TryAgain()
 		return
-	case st == nil || !st.Live(seq) || iq.l.ensureQueue(rec).d.Held(seq):
+	case st == nil || !st.Live(seq) || iq.l.ensureQueue(rec).dispatcher.Held(seq):
 		a.OK(fields.AppendBool(nil, false))
 		return
 	}
 	q := iq.l.ensureQueue(rec)
-	q.d.Withdraw(seq)
+	q.dispatcher.Withdraw(seq)
 	q.remove(seq, mq.Purged)
 	iq.l.requests.add(q.id, cancelRequest, request{Request: a, key: uint64(seq)})
 	iq.l.exits.commit(q)
 }
 
 // applySettled responds to the cancellations of the messages first..last.
-func (iq *internalQueues) applySettled(q *ledQueue, first, last mq.Seq) {
+func (iq *internalQueues) applySettled(q *leaderQueue, first, last mq.Seq) {
 	if q.rec.Role == meta.RoleDelayed {
 		settled := func(r request) bool { return first <= mq.Seq(r.key) && mq.Seq(r.key) <= last }
 		iq.l.requests.respond(q.id, cancelRequest, settled, func(a peer.Request) { a.OK(fields.AppendBool(nil, true)) })
@@ -297,19 +297,19 @@ const (
 
 // trimHistory drops the messages beyond an exchange's history length. The length is an exchange argument,
 // which no policy changes, so every View that has the queue gives the same length.
-func (iq *internalQueues) trimHistory(q *ledQueue, st *queue.Queue) {
+func (iq *internalQueues) trimHistory(q *leaderQueue, st *queue.Queue) {
 	keep := int64(arguments.HistoryDefault)
 	if x := iq.host.View().Exchange(q.rec.VHost, q.rec.Name); x != nil {
 		if n, ok := x.Args.Int(arguments.HistoryLength); ok {
 			keep = n
 		}
 	}
-	for int64(st.Count())-int64(q.d.Unacked()) > keep && q.d.Withdrawn() < iq.withdrawnMax() {
-		seq, ok := q.d.First(st)
+	for int64(st.Count())-int64(q.dispatcher.Unacked()) > keep && q.dispatcher.Withdrawn() < iq.withdrawnMax() {
+		seq, ok := q.dispatcher.First(st)
 		if !ok {
 			return
 		}
-		q.d.Withdraw(seq)
+		q.dispatcher.Withdraw(seq)
 		q.remove(seq, mq.OverLength)
 	}
 }
@@ -324,14 +324,14 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 	q := iq.l.ensureQueue(rec)
 	var seqs []mq.Seq
 	for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-		if !q.d.Held(seq) {
+		if !q.dispatcher.Held(seq) {
 			seqs = append(seqs, seq)
 		}
 	}
 	slices.Reverse(seqs)
-	var recent []segment.Record // the latest first
+	var records []segment.Record // the latest first
 	size := 0
-	iq.list(q, a, func() bool {
+	iq.serveListing(q, a, func() bool {
 		for ; len(seqs) > 0 && size <= historyBytesMax; seqs = seqs[1:] {
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seqs[0])) {
 				return false
@@ -339,12 +339,12 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // not gone meanwhile
 				size += len(r.Body)
 				if size <= historyBytesMax {
-					recent = append(recent, r)
+					records = append(records, r)
 				}
 			}
 		}
-		out := make([]byte, 0, min(size, historyBytesMax)+len(recent)*16)
-		for _, r := range slices.Backward(recent) {
+		out := make([]byte, 0, min(size, historyBytesMax)+len(records)*16)
+		for _, r := range slices.Backward(records) {
 			out = fields.AppendBytes(append(out, r.Flags, r.Priority), r.Body)
 		}
 		a.OK(out)
@@ -355,14 +355,14 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 // listingsMax bounds a queue's requests that wait for bodies from disk.
 const listingsMax = 16
 
-// list serves a request about messages that may be on disk. step either responds and returns true, or
+// serveListing serves a request about messages that may be on disk. step either responds and returns true, or
 // advances as far as it can and returns false, in which case the next dispatch calls it again.
-func (iq *internalQueues) list(q *ledQueue, a peer.Request, step func() bool) {
+func (iq *internalQueues) serveListing(q *leaderQueue, a peer.Request, tryRespond func() bool) {
 	switch {
-	case step():
-	case len(iq.l.requests.of(q.id, listRequest)) >= listingsMax:
+	case tryRespond():
+	case len(iq.l.requests.list(q.id, listRequest)) >= listingsMax:
 		a.TryAgain()
 	default:
-		iq.l.requests.add(q.id, listRequest, request{Request: a, detail: step})
+		iq.l.requests.add(q.id, listRequest, request{Request: a, detail: tryRespond})
 	}
 }

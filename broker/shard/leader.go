@@ -19,43 +19,43 @@ import (
 // Methods of the leader and of its features require core.mu, unless their comment states otherwise.
 type leader struct {
 	*core
-	term      uint64
-	began     time.Time
-	ended     bool
-	opened    bool // the nodes have resumed, so dispatch has begun
-	recording bool // see canRecord
-	queues    map[mq.QueueID]*ledQueue
-	dirty     []*ledQueue // queues that need a dispatch
-	retrying  bool        // a timer will repeat the dispatch
-	waitEnded bool        // a moved queue has stopped waiting for reports, so dispatch admits its batches
-	requests  requestTable
-	tokens    uint64 // the last token of a purge or a conditional deletion
-	proposer  *proposer.Proposer
-	sender    *handover.Sender
+	term                 uint64
+	termStart            time.Time
+	termEnded            bool
+	opened               bool // the nodes have resumed, so dispatch has begun
+	recordsRemovals      bool // see ensureRecording
+	queues               map[mq.QueueID]*leaderQueue
+	dirtyQueues          []*leaderQueue // queues that need a dispatch
+	dispatchRetryPending bool           // a timer will repeat the dispatch
+	reportWaitEnded      bool           // a moved queue has stopped waiting for reports, so dispatch admits its batches
+	requests             requestTable
+	lastToken            uint64 // the last token of a purge or a conditional deletion
+	proposer             *proposer.Proposer
+	sender               *handover.Sender
 
-	features    []feature // all of the following
-	intake      *intake
-	resumes     *resumes
-	lag         *metadataLag
-	consumers   *consumers
-	deliveries  *deliveries
-	timeouts    *timeouts
-	returns     *returns
-	retries     *retries
-	exits       *exits
-	expiries    *expiries
-	lengths     *lengthLimits
-	policies    *policies
-	handovers   *handovers
-	moves       *moves
-	internal    *internalQueues
-	deletions   *deletions
-	queueTTL    *queueTTL
-	relocations *relocations
-	arrivals    *arrivals
-	waiters     *waiters
-	demands     *demands
-	statistics  *statistics
+	features       []feature // all of the following
+	batches        *batchReceiver
+	resumes        *resumes
+	lag            *metadataLag
+	consumers      *consumers
+	deliveries     *deliveries
+	timeouts       *timeouts
+	returns        *returns
+	retries        *retries
+	exits          *exits
+	expiries       *expiries
+	lengths        *lengthLimits
+	policies       *policies
+	handovers      *handovers
+	moves          *moves
+	internalQueues *internalQueues
+	deletions      *deletions
+	queueTTL       *queueTTL
+	relocations    *relocations
+	arrivals       *arrivals
+	waiters        *waiters
+	demands        *demands
+	statistics     *statistics
 }
 
 // feature is one part of a leader, which owns its state and its clean-up. It embeds featureBase.
@@ -64,7 +64,7 @@ type feature interface {
 	// stop releases timers, goroutines and waiting callers at the end of the term.
 	stop()
 	// forget drops the state of a queue that is deleted or has left the group.
-	forget(q *ledQueue)
+	forget(q *leaderQueue)
 }
 
 // featureBase connects a feature to its leader. Its stop and forget do nothing, which suffices for features
@@ -74,9 +74,9 @@ type featureBase struct {
 	l *leader
 }
 
-func (b *featureBase) bind(l *leader) { b.core, b.l = l.core, l }
-func (*featureBase) stop()            {}
-func (*featureBase) forget(*ledQueue) {}
+func (b *featureBase) bind(l *leader)    { b.core, b.l = l.core, l }
+func (*featureBase) stop()               {}
+func (*featureBase) forget(*leaderQueue) {}
 
 func addFeature[F feature](l *leader, f F) F {
 	f.bind(l)
@@ -85,10 +85,10 @@ func addFeature[F feature](l *leader, f F) F {
 }
 
 func newLeader(c *core, term uint64) *leader {
-	l := &leader{core: c, term: term, began: time.Now(), queues: map[mq.QueueID]*ledQueue{}, requests: requestTable{}}
-	l.intake = addFeature(l, newIntake())
+	l := &leader{core: c, term: term, termStart: time.Now(), queues: map[mq.QueueID]*leaderQueue{}, requests: requestTable{}}
+	l.batches = addFeature(l, newBatchReceiver())
 	l.resumes = addFeature(l, newResumes())
-	l.lag = addFeature(l, &metadataLag{ahead: map[mq.NodeID]*aheadNode{}})
+	l.lag = addFeature(l, &metadataLag{aheadNodes: map[mq.NodeID]*aheadNode{}})
 	l.consumers = addFeature(l, &consumers{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.timeouts = addFeature(l, &timeouts{})
@@ -96,53 +96,53 @@ func newLeader(c *core, term uint64) *leader {
 	l.retries = addFeature(l, &retries{})
 	l.exits = addFeature(l, &exits{})
 	l.expiries = addFeature(l, &expiries{})
-	l.lengths = addFeature(l, &lengthLimits{admitted: map[queue.Origin]admission{}})
-	l.policies = addFeature(l, &policies{waiting: map[*ledQueue]bool{}})
-	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removed: map[mq.QueueID][]removal{}})
-	l.moves = addFeature(l, &moves{active: map[uint64]*moveJob{}, waiting: map[messageKey]*moveJob{}, outcomes: map[messageKey]byte{}})
-	l.internal = addFeature(l, &internalQueues{})
+	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
+	l.policies = addFeature(l, &policies{waitingQueues: map[*leaderQueue]bool{}})
+	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
+	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
+	l.internalQueues = addFeature(l, &internalQueues{})
 	l.deletions = addFeature(l, &deletions{})
 	l.queueTTL = addFeature(l, &queueTTL{})
-	l.relocations = addFeature(l, &relocations{leaving: map[mq.QueueID]chan []byte{}, fenced: map[mq.QueueID]bool{}})
+	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]chan []byte{}, blockedQueues: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
 	l.statistics = addFeature(l, &statistics{lastSamples: map[mq.QueueID]queueSample{}, vhostDepths: map[string]Depth{}})
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
-		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.intake.requestResend,
+		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.batches.requestResend,
 	})
 	return l
 }
 
-// ledQueue is a leader's state of one queue. Each field after dirty belongs to the feature named in its
+// leaderQueue is a leader's state of one queue. Each field after dirty belongs to the feature named in its
 // comment.
-type ledQueue struct {
-	id    mq.QueueID
-	rec   *meta.Queue
-	rules arguments.Rules
-	d     *dispatch.Queue
-	stats mq.MessageStats // while this node has led
-	purge uint64          // token of its last purge
-	dirty bool
+type leaderQueue struct {
+	id             mq.QueueID
+	rec            *meta.Queue
+	rules          arguments.Rules
+	dispatcher     *dispatch.Queue
+	stats          mq.MessageStats // while this node has led
+	lastPurgeToken uint64          // token of its last purge
+	dirty          bool
 
-	blocked   bool              // intake: batches for it wait
-	refused   []refusedConsumer // consumers
-	mark      queueMark         // deliveries
-	turns     windowTurns       // deliveries
-	timeout   queueTimeout      // timeouts
-	returning pendingReturns    // returns
-	retries   *delayedRetries   // retries; nil until a message is delayed
-	exits     queueExits        // exits
-	expiry    queueExpiry       // expiries
-	length    queueLength       // lengthLimits
-	delays    *delaySchedule    // internalQueues; nil until the first dispatch
-	deletion  queueDeletion     // deletions
-	idle      idleTime          // queueTTL
-	reported  []mq.NodeID       // arrivals: nodes that have reported their consumers of it since it moved here
-	waiters   []*waiter         // waiters, in the order of arrival
-	watches   []*demandWatch    // demands
-	sampling  queueSampling     // statistics
+	blocked          bool              // intake: batches for it wait
+	refusedConsumers []refusedConsumer // consumers
+	highWater        highWaterProposal // deliveries
+	turns            windowTurns       // deliveries
+	timeout          queueTimeout      // timeouts
+	pendingReturns   pendingReturns    // returns
+	retries          *delayedRetries   // retries; nil until a message is delayed
+	exits            queueExits        // exits
+	expiry           queueExpiry       // expiries
+	length           queueLength       // lengthLimits
+	delays           *delaySchedule    // internalQueues; nil until the first dispatch
+	deletion         queueDeletion     // deletions
+	idleTimer        idleTimer         // queueTTL
+	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers of it since it moved here
+	waiters          []*waiter         // waiters, in the order of arrival
+	watches          []*demandWatch    // demands
+	sampling         queueSampling     // statistics
 }
 
 // Lead makes this node the group's leader in term. Every entry of earlier terms has been applied.
@@ -152,7 +152,7 @@ func (s *Replica) Lead(term uint64) {
 	defer s.mu.Unlock()
 	s.stepDownLocked()
 	l := newLeader(&s.core, term)
-	s.lead, s.lastLedTerm = l, term
+	s.leader, s.lastLedTerm = l, term
 	l.relocations.start()
 	l.statistics.start()
 	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
@@ -169,11 +169,11 @@ func (s *Replica) Follow() {
 }
 
 func (s *Replica) stepDownLocked() {
-	l := s.lead
+	l := s.leader
 	if l == nil {
 		return
 	}
-	s.lead, l.ended = nil, true
+	s.leader, l.termEnded = nil, true
 	l.requests.failAll()
 	l.proposer.Stop()
 	for _, f := range l.features {
@@ -187,7 +187,7 @@ func (s *Replica) stepDownLocked() {
 func (l *leader) ifLeading(f func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.ended {
+	if !l.termEnded {
 		f()
 	}
 }
@@ -197,11 +197,11 @@ func (l *leader) after(delay time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(delay, func() { l.ifLeading(f) })
 }
 
-// serves reports whether q is still valid: the term has not ended, and the queue is not forgotten.
-func (l *leader) serves(q *ledQueue) bool { return !l.ended && l.queues[q.id] == q }
+// stillServes reports whether q is still valid: the term has not ended, and the queue is not forgotten.
+func (l *leader) stillServes(q *leaderQueue) bool { return !l.termEnded && l.queues[q.id] == q }
 
 // eachQueue calls f for each of the leader's queues.
-func (l *leader) eachQueue(f func(*ledQueue)) {
+func (l *leader) eachQueue(f func(*leaderQueue)) {
 	for _, q := range l.queues {
 		f(q)
 	}
@@ -217,22 +217,22 @@ func (s *Replica) PeerDown(id mq.NodeID) {
 		l.resumes.disconnect(id)
 		l.arrivals.watchDisconnected(id)
 		l.lag.forgetNode(id)
-		l.intake.forgetNode(id)
+		l.batches.forgetNode(id)
 		l.deliveries.forgetNode(id)
-		l.resumes.stopAwaitingLost()
+		l.resumes.stopAwaitingLostNodes()
 	})
 }
 
-// touchID marks a queue for the next dispatch, if the leader has state for it.
-func (l *leader) touchID(id mq.QueueID) {
+// markDirtyByID marks a queue for the next dispatch, if the leader has state for it.
+func (l *leader) markDirtyByID(id mq.QueueID) {
 	if q := l.queues[id]; q != nil {
-		l.touch(q)
+		l.markDirty(q)
 	}
 }
 
-// findQueue returns a queue, creating its ledQueue if necessary. It returns nil if the queue is
+// findQueue returns a queue, creating its leaderQueue if necessary. It returns nil if the queue is
 // deleted, in another group, or not in the View yet.
-func (l *leader) findQueue(id mq.QueueID) *ledQueue {
+func (l *leader) findQueue(id mq.QueueID) *leaderQueue {
 	if q := l.queues[id]; q != nil {
 		return q
 	}
@@ -242,23 +242,23 @@ func (l *leader) findQueue(id mq.QueueID) *ledQueue {
 	return nil
 }
 
-// touch marks a queue for the next dispatch.
-func (l *leader) touch(q *ledQueue) {
+// markDirty marks a queue for the next dispatch.
+func (l *leader) markDirty(q *leaderQueue) {
 	l.statistics.markChanged(q)
 	if !q.dirty {
 		q.dirty = true
-		l.dirty = append(l.dirty, q)
+		l.dirtyQueues = append(l.dirtyQueues, q)
 	}
 }
 
-// ensureQueue returns the ledQueue of a queue, and creates it at the first use.
-func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
+// ensureQueue returns the leaderQueue of a queue, and creates it at the first use.
+func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	if q := l.queues[rec.ID]; q != nil {
 		return q
 	}
-	q := &ledQueue{id: rec.ID, rec: rec, rules: arguments.RulesOf(rec)}
-	q.d = l.deliveries.newDispatcher(q)
-	q.d.Tune(&l.limits)
+	q := &leaderQueue{id: rec.ID, rec: rec, rules: arguments.RulesOf(rec)}
+	q.dispatcher = l.deliveries.newDispatcher(q)
+	q.dispatcher.Tune(&l.limits)
 	l.lengths.trackSizes(q)
 	st := l.state.Queue(rec.ID)
 	if st != nil {
@@ -267,17 +267,17 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 		// Messages that an earlier leader may have delivered are flagged as redelivered. The high-water mark
 		// can be beyond the last message, but that leader cannot have delivered messages that did not exist
 		// yet.
-		q.d.OpenAt(min(st.HighWater(), st.Last()))
-		q.mark.proposed = st.HighWater()
+		q.dispatcher.OpenAt(min(st.HighWater(), st.Last()))
+		q.highWater.proposedSeq = st.HighWater()
 	}
 	l.queues[rec.ID] = q
 	if st != nil && st.HasHandovers() {
-		l.handovers.withdrawLeaving(q, st)
+		l.handovers.withdrawInherited(q, st)
 	}
 	if l.arrivals.arrivedAt(q) != 0 {
 		l.arrivals.awaitReports(q)
 	}
-	l.former.restore(q)
+	l.savedCounters.restore(q)
 	if rec.Role != meta.ClientQueue {
 		l.statistics.replaceSample(rec.ID, queueSample{}) // statistics.start may have counted it as a client's queue
 	}
@@ -294,7 +294,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *ledQueue {
 func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Results {
 		l.lengths.applyResult(&fx.Results[i])
-		l.intake.addResult(&fx.Results[i])
+		l.batches.addResult(&fx.Results[i])
 	}
 	l.stats.Enqueued += uint64(len(fx.Enqueued))
 	l.stats.Deduplicated += fx.Filtered
@@ -312,10 +312,10 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 		l.stats.Settled += uint64(r.Last-r.First) + 1
 		l.sender.Settled(r.Queue, r.First, r.Last)
 		if q := l.queues[r.Queue]; q != nil {
-			q.d.Settled(r.First, r.Last)
+			q.dispatcher.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)
-			l.internal.applySettled(q, r.First, r.Last)
-			l.touch(q)
+			l.internalQueues.applySettled(q, r.First, r.Last)
+			l.markDirty(q)
 		}
 		l.moves.applySettled(r.Queue, r.First, r.Last)
 	}
@@ -332,12 +332,12 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 		l.relocations.applyStep(&fx.Relocations[i])
 	}
 	for i := range fx.Reserved {
-		l.touchID(fx.Reserved[i].Queue)
+		l.markDirtyByID(fx.Reserved[i].Queue)
 	}
 	for _, p := range fx.Purged {
 		if a, ok := l.requests.take(p.Queue, purgeRequest, p.Token); ok {
 			a.OK(fields.AppendUint(nil, p.Count))
-			l.touchID(p.Queue)
+			l.markDirtyByID(p.Queue)
 		}
 		if a, ok := l.requests.take(p.Queue, deleteRequest, p.Token); ok {
 			l.deletions.continueDelete(a.detail.(*conditionalDelete))
@@ -360,15 +360,15 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 		q.expiry.mayExpire = true
 	}
 	if q.rules.Priorities.Max > 0 {
-		q.d.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
+		q.dispatcher.Enqueued(m.Seq, q.rules.Priorities.Rank(m.Flags, m.Priority))
 	}
 	if q.delays != nil {
-		q.delays.add(delayed{m.ExpiryMs, m.Seq})
+		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})
 	}
 	if m.Buried {
 		l.exits.withdrawRefused(q, m.Seq)
 	}
-	l.touch(q)
+	l.markDirty(q)
 }
 
 // forgetQueue drops the leader's state of a queue that is deleted or has left the group.
@@ -385,8 +385,8 @@ func (l *leader) forgetQueue(id mq.QueueID) {
 	l.requests.failQueue(q.rec)
 }
 
-// findActiveQueues activates the queues that need work even if no client uses them.
-func (l *leader) findActiveQueues() {
+// activateQueues activates the queues that need work even if no client uses them.
+func (l *leader) activateQueues() {
 	view := l.host.View()
 	l.queueTTL.startAll()
 	for _, id := range l.state.Queues() {
@@ -406,11 +406,11 @@ func (l *leader) activateQueue(rec *meta.Queue) {
 	if !ok {
 		return
 	}
-	expiryMs, known := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
+	expiryMs, expiryKnown := l.bodies.Expiry(uint64(rec.ID), uint64(seq))
 	// A priority queue has one head per priority, not only the lowest seq.
-	hasSeveralHeads := l.prioritized[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
-	if !known || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
-		l.touch(l.ensureQueue(rec))
+	hasSeveralHeads := l.prioritizedQueues[rec.ID] && arguments.RulesOf(rec).Priorities.Max > 0
+	if !expiryKnown || expiryMs != 0 || arguments.RulesOf(rec).DropsHead() || hasSeveralHeads || rec.Role != meta.ClientQueue || st.HasNotes() || st.HasHandovers() || l.state.HasMoves(rec.ID) {
+		l.markDirty(l.ensureQueue(rec))
 	}
 }
 
@@ -428,7 +428,7 @@ func (s *Replica) QueuesCreated(recs []*meta.Queue) {
 			if arguments.Expires(rec) >= 0 {
 				l.ensureQueue(rec)
 			}
-			if l.opened { // otherwise findActiveQueues follows
+			if l.opened { // otherwise activateQueues follows
 				l.activateQueue(rec)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 type lengthLimits struct {
 	featureBase
 	lastAdmission uint64                     // number of the latest admission
-	admitted      map[queue.Origin]admission // unapplied batches with messages for queues that may refuse them
+	admissions    map[queue.Origin]admission // unapplied batches with messages for queues that may refuse them
 }
 
 type queueLength struct {
@@ -33,19 +33,19 @@ func bodySize32(content []byte) uint32 { return uint32(len(mq.Content(content).B
 
 // trackSizes starts or stops tracking body sizes, according to the queue's limit in bytes. Reading sizes
 // from disk takes time. Meanwhile that limit drops no head, and unknown sizes count as 0.
-func (ll *lengthLimits) trackSizes(q *ledQueue) {
+func (ll *lengthLimits) trackSizes(q *leaderQueue) {
 	if q.rules.MaxBytes < 0 {
-		q.length.sizes, q.d.OnHold = nil, nil
+		q.length.sizes, q.dispatcher.OnHold = nil, nil
 		return
 	}
 	if q.length.sizes != nil {
 		return
 	}
 	w := newBodySizes()
-	for _, seq := range q.d.HeldSeqs() {
+	for _, seq := range q.dispatcher.HeldSeqs() {
 		w.Hold(seq, true)
 	}
-	q.length.sizes, q.d.OnHold = w, w.Hold
+	q.length.sizes, q.dispatcher.OnHold = w, w.Hold
 	ll.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) {
 		if r.Body == nil {
 			w.Add(seq, int64(r.Weight))
@@ -73,29 +73,29 @@ func (ll *lengthLimits) applySizes(fx *queue.Effects) {
 // excess is the amount by which a queue exceeds its limits.
 type excess struct{ messages, bytes int64 }
 
-func (e excess) any() bool { return e.messages > 0 || e.bytes > 0 }
+func (e excess) isPositive() bool { return e.messages > 0 || e.bytes > 0 }
 
 // subtract deducts one message.
-func (e *excess) subtract(q *ledQueue, seq mq.Seq) {
+func (e *excess) subtract(q *leaderQueue, seq mq.Seq) {
 	e.messages--
 	if q.length.sizes != nil {
 		e.bytes -= q.length.sizes.Of(seq)
 	}
 }
 
-// excess compares the ready messages with the limits of a queue that drops its head.
-func (ll *lengthLimits) excess(q *ledQueue, st *queue.Queue) (e excess) {
+// excessOf compares the ready messages with the limits of a queue that drops its head.
+func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	if !q.rules.DropsHead() {
 		return e
 	}
 	if q.rules.MaxLength >= 0 {
-		e.messages = int64(st.Count()) - int64(q.d.Unacked()) - q.rules.MaxLength
+		e.messages = int64(st.Count()) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
 	}
 	if w := q.length.sizes; w != nil && w.Known && w.Total > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
-	if e.any() && ll.l.policies.timedOut {
-		ll.l.policies.confirm(q) // nothing is dropped until the limit is confirmed as current
+	if e.isPositive() && ll.l.policies.timedOut {
+		ll.l.policies.requestConfirmation(q) // nothing is dropped until the limit is confirmed as current
 		return excess{}
 	}
 	return e
@@ -103,7 +103,7 @@ func (ll *lengthLimits) excess(q *ledQueue, st *queue.Queue) (e excess) {
 
 // readyBytes returns the size of the ready bodies of a queue with a byte limit. Checked-out messages do not
 // count (RabbitMQ, "Queue Length Limit").
-func (q *ledQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.sizes.Held }
+func (q *leaderQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.sizes.Held }
 
 // A queue with x-overflow=reject-publish refuses a message that would exceed its limit. The leader decides
 // when a batch arrives, and the entry records the decision. Admitted messages count until their entry is
@@ -112,11 +112,11 @@ func (q *ledQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.s
 
 // capacity is how much a refusing queue can still take.
 type capacity struct {
-	batch           uint64         // the admission for which it was computed
+	admissionNumber uint64         // the admission for which it was computed
 	limits          limits         // the limits in force for that admission
 	messages, bytes int64          // remaining until the queue is full; bytes is ignored without a byte limit
 	credit          int64          // messages that go straight to consumers
-	taken           admittedCounts // capacity used by this batch
+	usedByBatch     admittedCounts // capacity used by this batch
 }
 
 // limits are the rules by which a queue refuses. A negative number means no limit.
@@ -133,7 +133,7 @@ func limitsOf(r arguments.Rules) limits {
 }
 
 // declaredLimits returns the limits set by the queue's arguments. A policy can only make them stricter.
-func (q *ledQueue) declaredLimits() limits {
+func (q *leaderQueue) declaredLimits() limits {
 	return limitsOf(arguments.RulesOf(&meta.Queue{Args: q.rec.Args}))
 }
 
@@ -155,10 +155,10 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	if ll.state.Seen(o) {
 		return nil // a duplicate, which gets the recorded result
 	}
-	a := admission{proposedCopies: ll.admitted[o].proposedCopies + 1}
+	a := admission{proposedCopies: ll.admissions[o].proposedCopies + 1}
 	ll.releaseAdmission(o) // a duplicate that was not applied
 	ll.lastAdmission++
-	var affected []*ledQueue
+	var affectedQueues []*leaderQueue
 	message := uint32(0)
 	// The batch has been checked: there is no error.
 	_ = queue.CheckOps(b.Ops, func(op queue.Op) {
@@ -175,11 +175,11 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				continue
 			}
 			r := &q.length.capacity
-			if r.batch != ll.lastAdmission {
-				*r = ll.capacityOf(q, b.unconfirmed)
-				affected = append(affected, q)
+			if r.admissionNumber != ll.lastAdmission {
+				*r = ll.capacityOf(q, b.policiesUnconfirmed)
+				affectedQueues = append(affectedQueues, q)
 			}
-			if r.take(op.BodyBytes()) {
+			if r.tryReserve(op.BodyBytes()) {
 				continue
 			}
 			// A handover is resent after an unknown outcome, so the queue may already have this message.
@@ -190,22 +190,22 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			// A link keeps a refused message and retries it, so a dead letter would be a second copy.
 			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.Claimed() && ll.canDeadLetterRefused(q)}
 			if x.Bury {
-				r.taken.deadLettered++
+				r.usedByBatch.deadLettered++
 			}
 			refusals = append(refusals, x)
 		}
 		message++
 	})
-	for _, q := range affected {
-		q.length.admitted.add(&q.length.capacity.taken, 1)
-		a.queues = append(a.queues, q.length.capacity.taken)
-		ll.admitted[o] = a
+	for _, q := range affectedQueues {
+		q.length.admitted.add(&q.length.capacity.usedByBatch, 1)
+		a.queues = append(a.queues, q.length.capacity.usedByBatch)
+		ll.admissions[o] = a
 	}
 	return refusals
 }
 
 // refusingQueue returns the queue if it may refuse a message with these flags, or nil.
-func (ll *lengthLimits) refusingQueue(id mq.QueueID, flags uint8) *ledQueue {
+func (ll *lengthLimits) refusingQueue(id mq.QueueID, flags uint8) *leaderQueue {
 	if flags&queue.Refusable == 0 {
 		return nil
 	}
@@ -217,23 +217,23 @@ func (ll *lengthLimits) refusingQueue(id mq.QueueID, flags uint8) *ledQueue {
 
 // isCapacityUnknown reports whether a queue that refuses publishes has moved to this group, and some node has
 // not yet reported which of its messages clients hold. Held messages do not count against the limit.
-func (ll *lengthLimits) isCapacityUnknown(q *ledQueue) bool {
+func (ll *lengthLimits) isCapacityUnknown(q *leaderQueue) bool {
 	return q.rules.Refuse && ll.l.arrivals.isAwaited(q.id)
 }
 
 // capacityOf returns the capacity available to a batch.
-func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
-	r := capacity{batch: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(q.d.Credit()), taken: admittedCounts{id: q.id}}
+func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
+	r := capacity{admissionNumber: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(q.dispatcher.Credit()), usedByBatch: admittedCounts{id: q.id}}
 	if unconfirmed {
 		r.limits = q.declaredLimits()
 	}
-	ready := q.length.admitted.messages - int64(q.d.Unacked())
+	ready := q.length.admitted.messages - int64(q.dispatcher.Unacked())
 	if st := ll.state.Queue(q.id); st != nil {
 		ready += int64(st.Count())
 	}
-	waiting := int64(q.d.Deferred()) // delayed messages count against the limit, and no consumer can take them
-	ready -= waiting
-	r.messages = r.limits.messages - waiting - max(0, ready-r.credit)
+	nDelayed := int64(q.dispatcher.Deferred()) // delayed messages count against the limit, and no consumer can take them
+	ready -= nDelayed
+	r.messages = r.limits.messages - nDelayed - max(0, ready-r.credit)
 	r.credit = max(0, r.credit-ready)
 	if r.limits.bytes >= 0 {
 		r.bytes = r.limits.bytes - q.readyBytes() - q.length.admitted.bytes
@@ -242,7 +242,7 @@ func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	// limit; otherwise the queue would grow without bound. Their sizes are not tracked separately, so the
 	// bytes of all checked-out messages count.
 	if excessBlocked := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); excessBlocked > 0 {
-		r.messages, r.credit = r.limits.messages-waiting-ready-excessBlocked, 0
+		r.messages, r.credit = r.limits.messages-nDelayed-ready-excessBlocked, 0
 		if q.length.sizes != nil {
 			r.bytes -= q.length.sizes.Held
 		}
@@ -250,12 +250,12 @@ func (ll *lengthLimits) capacityOf(q *ledQueue, unconfirmed bool) capacity {
 	return r
 }
 
-// take reserves capacity for a message, and reports whether it fits.
-func (r *capacity) take(bodyBytes int64) bool {
+// tryReserve reserves capacity for a message, and reports whether it fits.
+func (r *capacity) tryReserve(bodyBytes int64) bool {
 	switch {
 	case r.credit > 0:
 		r.credit--
-		r.taken.messages++
+		r.usedByBatch.messages++
 		return true
 	case r.limits.messages >= 0 && r.messages < 1, r.limits.bytes >= 0 && r.bytes < bodyBytes:
 		return false
@@ -263,15 +263,15 @@ func (r *capacity) take(bodyBytes int64) bool {
 		r.messages--
 		r.bytes -= bodyBytes
 	}
-	r.taken.messages++
-	r.taken.bytes += bodyBytes
+	r.usedByBatch.messages++
+	r.usedByBatch.bytes += bodyBytes
 	return true
 }
 
 // canDeadLetterRefused reports whether the next refused message is dead-lettered. If too many are withdrawn,
 // it is only refused: its publisher is notified, and a full queue must not grow.
-func (ll *lengthLimits) canDeadLetterRefused(q *ledQueue) bool {
-	return q.length.capacity.limits.deadLetter && int64(q.d.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.taken.deadLettered < int64(ll.withdrawnMax())
+func (ll *lengthLimits) canDeadLetterRefused(q *leaderQueue) bool {
+	return q.length.capacity.limits.deadLetter && int64(q.dispatcher.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.usedByBatch.deadLettered < int64(ll.withdrawnMax())
 }
 
 func (a *admittedCounts) add(b *admittedCounts, sign int64) {
@@ -282,9 +282,9 @@ func (a *admittedCounts) add(b *admittedCounts, sign int64) {
 
 // applyResult ends the admission of a batch, unless the log has skipped this copy and may apply a later one.
 func (ll *lengthLimits) applyResult(r *queue.Result) {
-	if a := ll.admitted[r.Origin]; r.Code == queue.Gap && a.proposedCopies > 1 {
+	if a := ll.admissions[r.Origin]; r.Code == queue.Gap && a.proposedCopies > 1 {
 		a.proposedCopies--
-		ll.admitted[r.Origin] = a
+		ll.admissions[r.Origin] = a
 		return
 	}
 	ll.releaseAdmission(r.Origin)
@@ -292,28 +292,28 @@ func (ll *lengthLimits) applyResult(r *queue.Result) {
 
 // releaseAdmission ends the admission of a batch that is applied, or has arrived again.
 func (ll *lengthLimits) releaseAdmission(o queue.Origin) {
-	if len(ll.admitted) == 0 {
+	if len(ll.admissions) == 0 {
 		return
 	}
-	for _, a := range ll.admitted[o].queues {
+	for _, a := range ll.admissions[o].queues {
 		if q := ll.l.queues[a.id]; q != nil {
 			q.length.admitted.add(&a, -1)
 		}
 	}
-	delete(ll.admitted, o)
+	delete(ll.admissions, o)
 }
 
 // releaseAllAdmissions ends all admissions after a failed proposal. The nodes resend their batches.
 func (ll *lengthLimits) releaseAllAdmissions() {
-	for o := range ll.admitted {
+	for o := range ll.admissions {
 		ll.releaseAdmission(o)
 	}
 }
 
 // dropHead withdraws the next message of a queue that is over its limit, whatever its priority, as
 // RabbitMQ does.
-func (ll *lengthLimits) dropHead(q *ledQueue, st *queue.Queue, over *excess) bool {
-	seq, ok := q.d.First(st)
+func (ll *lengthLimits) dropHead(q *leaderQueue, st *queue.Queue, over *excess) bool {
+	seq, ok := q.dispatcher.First(st)
 	if !ok || ll.l.exits.isThrottled(q) {
 		return false
 	}

@@ -31,8 +31,8 @@ const (
 // metadataLag defers the resumes of nodes whose metadata are newer than the leader's.
 type metadataLag struct {
 	featureBase
-	ahead    map[mq.NodeID]*aheadNode
-	resignAt time.Time // the earliest time of the next leadership transfer
+	aheadNodes map[mq.NodeID]*aheadNode
+	resignAt   time.Time // the earliest time of the next leadership transfer
 }
 
 // aheadNode marks a node that has referred to a queue unknown here. The mark lasts until the leader is next
@@ -42,16 +42,16 @@ type aheadNode struct{ index uint64 } // index of a View that has all queues the
 // noteAhead marks a node as ahead if it has referred to a queue that v is too old to contain.
 func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 	index := meta.DeclaredAt(id)
-	if ml.hasArrivedUnseen(v, id) {
+	if ml.arrivedAfterView(v, id) {
 		index = v.Index() + 1
 	}
 	if index <= v.Index() {
 		return
 	}
-	if ml.ahead[from] == nil {
-		ml.ahead[from] = &aheadNode{}
+	if ml.aheadNodes[from] == nil {
+		ml.aheadNodes[from] = &aheadNode{}
 	}
-	ml.ahead[from].index = max(ml.ahead[from].index, index)
+	ml.aheadNodes[from].index = max(ml.aheadNodes[from].index, index)
 }
 
 // deferResume discards the resume of a node whose metadata are ahead. If the resume were applied, its
@@ -60,10 +60,10 @@ func (ml *metadataLag) noteAhead(v *meta.View, from mq.NodeID, id mq.QueueID) {
 // announced again, and the node sends a new resume. The node is suspended until then.
 func (ml *metadataLag) deferResume(from mq.NodeID) {
 	ml.l.resumes.suspend(from)
-	a := ml.ahead[from]
+	a := ml.aheadNodes[from]
 	ml.l.after(aheadPoll, func() {
 		switch {
-		case ml.ahead[from] != a: // its connection was lost, or the leader was announced
+		case ml.aheadNodes[from] != a: // its connection was lost, or the leader was announced
 		case a.index > ml.host.View().Index():
 			ml.resignIfBehind(a.index)
 			ml.deferResume(from)
@@ -85,18 +85,18 @@ type viewLag struct {
 // nodes with newer metadata.
 func (ml *metadataLag) resignIfBehind(index uint64) {
 	v, now := ml.host.View(), time.Now()
-	if v.Index() >= ml.behind.index { // it has advanced since
-		ml.behind = viewLag{index, now}
+	if v.Index() >= ml.viewLag.index { // it has advanced since
+		ml.viewLag = viewLag{index, now}
 	}
-	if now.Sub(ml.behind.since) < BehindMax || now.Before(ml.resignAt) {
+	if now.Sub(ml.viewLag.since) < BehindMax || now.Before(ml.resignAt) {
 		return
 	}
 	ml.resignAt = now.Add(resignEvery)
 	ml.slog.Warn("transferring leadership because this node's metadata is out of date and consumers are waiting", "index", v.Index(), "want", index)
 	var candidates []mq.NodeID
 	if g := v.Group(ml.group); g != nil {
-		up := ml.lane.Peers()
-		candidates = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(up, id) })
+		connectedPeers := ml.lane.Peers()
+		candidates = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(connectedPeers, id) })
 	}
 	slices.SortStableFunc(candidates, func(a, b mq.NodeID) int {
 		return cmp.Compare(ml.knownIndex(b), ml.knownIndex(a))
@@ -106,7 +106,7 @@ func (ml *metadataLag) resignIfBehind(index uint64) {
 
 // knownIndex returns the newest View index that a node is known to have, or 0 if it is not ahead.
 func (ml *metadataLag) knownIndex(id mq.NodeID) uint64 {
-	if a := ml.ahead[id]; a != nil {
+	if a := ml.aheadNodes[id]; a != nil {
 		return a.index
 	}
 	return 0
@@ -127,8 +127,8 @@ func (ml *metadataLag) transferLeadership(log peer.GroupLog, candidates []mq.Nod
 
 // forgetNode stops waiting for the View of a node.
 func (ml *metadataLag) forgetNode(id mq.NodeID) {
-	if ml.ahead[id] != nil {
-		delete(ml.ahead, id)
+	if ml.aheadNodes[id] != nil {
+		delete(ml.aheadNodes, id)
 		ml.l.resumes.extendDeadline()
 	}
 }

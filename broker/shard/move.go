@@ -34,10 +34,10 @@ const (
 // moves serves operators' requests to move, copy or delete messages.
 type moves struct {
 	featureBase
-	active   map[uint64]*moveJob     // by the id that the requester chose
-	finished []*moveJob              // the latest concurrentMovesMax jobs, kept in case a response is lost
-	waiting  map[messageKey]*moveJob // the job that waits for each withdrawn message
-	outcomes map[messageKey]byte     // outcomes of cancelled moves, until the cancellation is committed
+	activeJobs     map[uint64]*moveJob     // by the id that the requester chose
+	finishedJobs   []*moveJob              // the latest concurrentMovesMax jobs, kept in case a response is lost
+	jobByMessage   map[messageKey]*moveJob // the job that waits for each withdrawn message
+	cancelOutcomes map[messageKey]byte     // outcomes of cancelled moves, until the cancellation is committed
 }
 
 // moveJob is the progress of one request.
@@ -46,7 +46,7 @@ type moveJob struct {
 	queue    mq.QueueID
 	seqs     []mq.Seq
 	outcomes []byte // one per seq
-	left     int    // seqs without an outcome
+	nPending int    // seqs without an outcome
 }
 
 // serveMove responds when the outcome for each message is known. The request may arrive twice.
@@ -62,25 +62,25 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		last += distance
 		job.seqs = append(job.seqs, last)
 	}
-	switch known := mv.active[job.id]; {
+	switch existingJob := mv.activeJobs[job.id]; {
 	case p.Err() != nil || p.More():
 		a.Fail(peer.ErrFrame)
 		return
-	case known != nil:
-		mv.l.requests.take(known.queue, moveRequest, job.id) // its connection was lost
-		mv.l.requests.add(known.queue, moveRequest, request{Request: a, key: job.id})
+	case existingJob != nil:
+		mv.l.requests.take(existingJob.queue, moveRequest, job.id) // its connection was lost
+		mv.l.requests.add(existingJob.queue, moveRequest, request{Request: a, key: job.id})
 		return
 	case mv.repeatResponse(job.id, a):
 		return
 	case !deletes && to.Copy == 0 && mv.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages cannot be moved until all nodes are upgraded: copy and delete them instead"))
 		return
-	case !mv.l.opened || len(mv.active) >= concurrentMovesMax || mv.l.ensureQueue(rec).deletion.begun || mv.l.ensureQueue(rec).d.Withdrawn()-mv.l.sender.Blocked(rec.ID) > max(0, mv.withdrawnMax()-MoveMax):
+	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || mv.l.ensureQueue(rec).deletion.inProgress || mv.l.ensureQueue(rec).dispatcher.Withdrawn()-mv.l.sender.Blocked(rec.ID) > max(0, mv.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
 	}
-	job.outcomes, job.left = make([]byte, len(job.seqs)), len(job.seqs)
-	mv.active[job.id] = &job
+	job.outcomes, job.nPending = make([]byte, len(job.seqs)), len(job.seqs)
+	mv.activeJobs[job.id] = &job
 	mv.l.requests.add(rec.ID, moveRequest, request{Request: a, key: job.id})
 	q := mv.l.ensureQueue(rec)
 	switch {
@@ -92,61 +92,61 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		mv.moveMessages(q, &job, &to)
 	}
 	mv.respondIfDone(&job)
-	mv.l.touch(q)
+	mv.l.markDirty(q)
 	mv.l.dispatch()
 }
 
 // withdraw withdraws and returns the messages of a job that are not checked out. The job also waits for
 // those that an earlier leader began to move.
-func (mv *moves) withdraw(q *ledQueue, job *moveJob, deletes bool) (free []mq.Seq) {
+func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawnSeqs []mq.Seq) {
 	st := mv.state.Queue(q.id)
 	for i, seq := range job.seqs {
-		at := messageKey{q.id, seq}
+		key := messageKey{q.id, seq}
 		x := mv.l.sender.Lookup(q.id, seq)
-		alreadyMoving := !deletes && x != nil && x.Why == address.Moved && mv.waiting[at] == nil
+		alreadyMoving := !deletes && x != nil && x.Why == address.Moved && mv.jobByMessage[key] == nil
 		switch {
 		case st == nil || !st.Live(seq):
-			job.set(i, peer.MessageGone)
+			job.setOutcomeAt(i, peer.MessageGone)
 			continue
-		case q.d.Held(seq) && !alreadyMoving:
-			job.set(i, peer.MessageHeld)
+		case q.dispatcher.Held(seq) && !alreadyMoving:
+			job.setOutcomeAt(i, peer.MessageHeld)
 			continue
 		case alreadyMoving && x.Blocked(): // the sender reports that only once
-			job.set(i, peer.MessageWaits)
+			job.setOutcomeAt(i, peer.MessageWaits)
 			continue
 		case !alreadyMoving:
-			q.d.Withdraw(seq)
-			free = append(free, seq)
+			q.dispatcher.Withdraw(seq)
+			withdrawnSeqs = append(withdrawnSeqs, seq)
 		}
-		mv.waiting[at] = job
+		mv.jobByMessage[key] = job
 	}
-	return free
+	return withdrawnSeqs
 }
 
-func (mv *moves) deleteMessages(q *ledQueue, job *moveJob) {
+func (mv *moves) deleteMessages(q *leaderQueue, job *moveJob) {
 	for _, seq := range mv.withdraw(q, job, true) {
 		q.remove(seq, mq.Purged)
 	}
 	mv.l.exits.commit(q)
 }
 
-func (mv *moves) moveMessages(q *ledQueue, job *moveJob, to *browse.Destination) {
-	switch free := mv.withdraw(q, job, false); {
-	case len(free) == 0:
-	case mv.l.canRecord():
-		mv.l.sender.Send(q.id, address.Move(q.rec, *to), free, true)
+func (mv *moves) moveMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {
+	switch withdrawnSeqs := mv.withdraw(q, job, false); {
+	case len(withdrawnSeqs) == 0:
+	case mv.l.ensureRecording():
+		mv.l.sender.Send(q.id, address.Move(q.rec, *to), withdrawnSeqs, true)
 	default:
-		mv.l.proposer.Propose(queue.AppendMove(nil, q.id, to.Append(nil), free))
+		mv.l.proposer.Propose(queue.AppendMove(nil, q.id, to.Append(nil), withdrawnSeqs))
 	}
 }
 
 // copyMessages sends copies, and does not change the originals.
-func (mv *moves) copyMessages(q *ledQueue, job *moveJob, to *browse.Destination) {
+func (mv *moves) copyMessages(q *leaderQueue, job *moveJob, to *browse.Destination) {
 	st := mv.state.Queue(q.id)
 	to.Copy = job.id
 	for i, seq := range job.seqs {
 		if st == nil || !st.Live(seq) {
-			job.set(i, peer.MessageGone)
+			job.setOutcomeAt(i, peer.MessageGone)
 			continue
 		}
 		mv.l.sender.Send(q.id, address.Move(q.rec, *to), []mq.Seq{seq}, false)
@@ -163,16 +163,16 @@ func (mv *moves) applyMoving(m *queue.Moving) {
 	}
 }
 
-func loggedAddress(q *ledQueue, m *queue.Moving) *address.Address {
+func loggedAddress(q *leaderQueue, m *queue.Moving) *address.Address {
 	p := fields.Read(m.To)
 	return address.Move(q.rec, browse.ReadDestination(&p))
 }
 
 // inherit resends the moves that an earlier leader began below feature level 9.
-func (mv *moves) inherit(q *ledQueue) {
+func (mv *moves) inherit(q *leaderQueue) {
 	mv.state.EachMove(func(m queue.Moving) {
-		if m.Queue == q.id && !q.d.Held(m.Seq) {
-			q.d.Withdraw(m.Seq)
+		if m.Queue == q.id && !q.dispatcher.Held(m.Seq) {
+			q.dispatcher.Withdraw(m.Seq)
 			mv.l.sender.Resend(q.id, loggedAddress(q, &m), m.Seq)
 		}
 	})
@@ -190,17 +190,17 @@ func (mv *moves) isMoving(id mq.QueueID) bool {
 }
 
 // moveOutcome converts the outcome of a handover to its code in a response.
-func moveOutcome(how handover.Outcome) byte {
+func moveOutcome(outcome handover.Outcome) byte {
 	return [...]byte{
 		handover.Arrived: peer.MessageMoved, handover.Unroutable: peer.MessageLost, handover.Refused: peer.MessageRefused, handover.Missing: peer.MessageGone,
-	}[how]
+	}[outcome]
 }
 
 // proposeCancel cancels a message's move. It also raises the delivered high-water mark to the message's seq,
 // because the message may be delivered afterwards and the next leader must then flag it as redelivered.
-func (mv *moves) proposeCancel(x *handover.Transfer, how handover.Outcome) {
+func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 	seqs := []mq.Seq{x.Seq}
-	mv.outcomes[messageKey{x.Source, x.Seq}] = moveOutcome(how)
+	mv.cancelOutcomes[messageKey{x.Source, x.Seq}] = moveOutcome(outcome)
 	ops := queue.AppendReserve(nil, x.Source, x.Seq)
 	if x.Recorded {
 		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
@@ -216,71 +216,71 @@ func (mv *moves) applyCancelled(id mq.QueueID, seq mq.Seq) {
 		if st := mv.state.Queue(id); st != nil && st.Due(seq) > mv.nowMs() {
 			q.delayRetry(seq, st.Due(seq))
 		} else {
-			q.d.Keep(seq)
+			q.dispatcher.Keep(seq)
 		}
-		mv.l.touch(q)
+		mv.l.markDirty(q)
 	}
-	at := messageKey{id, seq}
-	mv.finishMessage(at, mv.outcomes[at])
+	key := messageKey{id, seq}
+	mv.finishMessage(key, mv.cancelOutcomes[key])
 }
 
 // applySettled handles the removal of first..last from a queue.
 func (mv *moves) applySettled(id mq.QueueID, first, last mq.Seq) {
-	if len(mv.waiting) == 0 {
+	if len(mv.jobByMessage) == 0 {
 		return
 	}
-	if last-first < mq.Seq(len(mv.waiting)) {
+	if last-first < mq.Seq(len(mv.jobByMessage)) {
 		for seq := first; seq <= last; seq++ {
 			mv.finishMessage(messageKey{id, seq}, peer.MessageMoved)
 		}
 		return
 	}
-	for at := range mv.waiting {
-		if at.queue == id && first <= at.seq && at.seq <= last {
-			mv.finishMessage(at, peer.MessageMoved)
+	for key := range mv.jobByMessage {
+		if key.queue == id && first <= key.seq && key.seq <= last {
+			mv.finishMessage(key, peer.MessageMoved)
 		}
 	}
 }
 
 // finishMessage records a message's outcome in the job that waits for it.
-func (mv *moves) finishMessage(at messageKey, outcome byte) {
-	if job := mv.waiting[at]; job != nil {
-		delete(mv.waiting, at)
-		job.setOutcome(at.seq, outcome)
+func (mv *moves) finishMessage(key messageKey, outcome byte) {
+	if job := mv.jobByMessage[key]; job != nil {
+		delete(mv.jobByMessage, key)
+		job.setOutcome(key.seq, outcome)
 		mv.respondIfDone(job)
 	}
-	delete(mv.outcomes, at)
+	delete(mv.cancelOutcomes, key)
 }
 
 // finishCopy records the outcome of a copy.
-func (mv *moves) finishCopy(x *handover.Transfer, how handover.Outcome) {
-	if job := mv.active[x.To.Copy]; job != nil {
-		job.setOutcome(x.Seq, moveOutcome(how))
+func (mv *moves) finishCopy(x *handover.Transfer, outcome handover.Outcome) {
+	if job := mv.activeJobs[x.To.Copy]; job != nil {
+		job.setOutcome(x.Seq, moveOutcome(outcome))
 		mv.respondIfDone(job)
 	}
 }
 
 func (job *moveJob) setOutcome(seq mq.Seq, outcome byte) {
 	if i, ok := slices.BinarySearch(job.seqs, seq); ok {
-		job.set(i, outcome)
+		job.setOutcomeAt(i, outcome)
 	}
 }
 
-func (job *moveJob) set(i int, outcome byte) {
+func (job *moveJob) setOutcomeAt(i int, outcome byte) {
 	job.outcomes[i] = outcome
-	job.left--
+	job.nPending--
 }
 
 // respondIfDone responds when all outcomes of a job are known.
 func (mv *moves) respondIfDone(job *moveJob) {
-	if job.left > 0 || mv.active[job.id] != job {
+	if job.nPending > 0 || mv.activeJobs[job.id] != job {
 		return
 	}
-	delete(mv.active, job.id)
-	if len(mv.finished) == concurrentMovesMax {
-		mv.finished = slices.Delete(mv.finished, 0, 1)
+	delete(mv.activeJobs, job.id)
+	if len(mv.finishedJobs) == concurrentMovesMax {
+		mv.finishedJobs = slices.Delete(mv.finishedJobs, 0, 1)
 	}
-	mv.finished = append(mv.finished, job)
+	mv.finishedJobs = append(mv.finishedJobs, job)
 	if a, ok := mv.l.requests.take(job.queue, moveRequest, job.id); ok {
 		a.OK(job.outcomes)
 	}
@@ -288,20 +288,20 @@ func (mv *moves) respondIfDone(job *moveJob) {
 
 // repeatResponse responds to a duplicate of a finished job.
 func (mv *moves) repeatResponse(id uint64, a peer.Request) bool {
-	at := slices.IndexFunc(mv.finished, func(job *moveJob) bool { return job.id == id })
+	at := slices.IndexFunc(mv.finishedJobs, func(job *moveJob) bool { return job.id == id })
 	if at >= 0 {
-		a.OK(mv.finished[at].outcomes)
+		a.OK(mv.finishedJobs[at].outcomes)
 	}
 	return at >= 0
 }
 
 // forget drops the jobs of a queue. The request table fails their requests.
-func (mv *moves) forget(q *ledQueue) {
-	maps.DeleteFunc(mv.active, func(_ uint64, job *moveJob) bool { return job.queue == q.id })
-	for at := range mv.waiting {
-		if at.queue == q.id {
-			delete(mv.waiting, at)
-			delete(mv.outcomes, at)
+func (mv *moves) forget(q *leaderQueue) {
+	maps.DeleteFunc(mv.activeJobs, func(_ uint64, job *moveJob) bool { return job.queue == q.id })
+	for key := range mv.jobByMessage {
+		if key.queue == q.id {
+			delete(mv.jobByMessage, key)
+			delete(mv.cancelOutcomes, key)
 		}
 	}
 }

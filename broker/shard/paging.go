@@ -18,13 +18,13 @@ func (p bodyOwner) Unlock() { p.s.mu.Unlock() }
 
 // Arrived dispatches a queue whose requested bodies are in memory.
 func (p bodyOwner) Arrived(id uint64) {
-	l := p.s.lead
+	l := p.s.leader
 	if l == nil {
 		return
 	}
 	l.sender.Loaded(mq.QueueID(id))
 	if q := l.queues[mq.QueueID(id)]; q != nil {
-		l.touch(q)
+		l.markDirty(q)
 		l.dispatch()
 	}
 }
@@ -35,9 +35,9 @@ func (p bodyOwner) Damaged(err error) { p.s.markDamaged(err) }
 // markDamaged records that this replica has lost a message, or that its state does not match its log.
 // The replica continues with the messages that it has.
 func (c *core) markDamaged(err error) {
-	if c.damaged == nil {
+	if c.damageErr == nil {
 		c.slog.Error("replica is damaged and must give up leadership", "err", err)
-		c.damaged = err
+		c.damageErr = err
 	}
 }
 
@@ -45,7 +45,7 @@ func (c *core) markDamaged(err error) {
 func (s *Replica) Damaged() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.damaged
+	return s.damageErr
 }
 
 // newBodies returns an empty store for this shard.
@@ -86,23 +86,23 @@ func (s *Replica) Close() {
 }
 
 // isHeadInMemory reports whether the next message is in memory, or there is none.
-func (c *core) isHeadInMemory(q *ledQueue, st *queue.Queue) bool {
-	seq, ok := q.d.First(st)
+func (c *core) isHeadInMemory(q *leaderQueue, st *queue.Queue) bool {
+	seq, ok := q.dispatcher.First(st)
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 
 // scanBodies calls visit for every message of a queue, and then sets *known. If some messages are on disk,
 // the scan finishes in the background and then dispatches the queue.
-func (l *leader) scanBodies(q *ledQueue, visit func(mq.Seq, *segment.Record), known *bool) {
-	atOnce := true
+func (l *leader) scanBodies(q *leaderQueue, visit func(mq.Seq, *segment.Record), complete *bool) {
+	synchronous := true
 	l.bodies.Scan(uint64(q.id),
 		func(seq uint64, r segment.Record) { visit(mq.Seq(seq), &r) },
 		func() {
-			*known = true
-			if !atOnce && l.serves(q) {
-				l.touch(q)
+			*complete = true
+			if !synchronous && l.stillServes(q) {
+				l.markDirty(q)
 				l.dispatch()
 			}
 		})
-	atOnce = false
+	synchronous = false
 }

@@ -19,9 +19,9 @@ type policies struct {
 	confirmationsBegun uint64             // how many confirmations have begun
 	timedOut           bool               // the confirmation in progress is older than confirmTimeout
 	cancel             context.CancelFunc // cancels the confirmation in progress; nil if there is none
-	waiting            map[*ledQueue]bool
-	// covered is, for each node, the last batch that had arrived before the latest completed confirmation began.
-	covered map[mq.NodeID]queue.Origin
+	waitingQueues      map[*leaderQueue]bool
+	// confirmedBatches is, for each node, the last batch that had arrived before the latest completed confirmation began.
+	confirmedBatches map[mq.NodeID]queue.Origin
 }
 
 // QueuesChanged applies changed policies to queues and their messages at once. A message keeps the TTL that
@@ -43,33 +43,33 @@ func (ps *policies) queueChanged(rec *meta.Queue) {
 		return // ensureQueue reads the record if the queue appears later
 	}
 	if q == nil {
-		now := arguments.RulesOf(rec)
-		if now.ExpiresMs >= 0 || st != nil && st.Count() > 0 && now.Limited() {
-			ps.l.touch(ps.l.ensureQueue(rec))
+		rules := arguments.RulesOf(rec)
+		if rules.ExpiresMs >= 0 || st != nil && st.Count() > 0 && rules.Limited() {
+			ps.l.markDirty(ps.l.ensureQueue(rec))
 		}
 		return
 	}
-	ps.adopt(q, rec)
+	ps.applyRecord(q, rec)
 }
 
-// adopt applies a newer record of a queue, also to the messages that are withdrawn for a limit.
-func (ps *policies) adopt(q *ledQueue, rec *meta.Queue) {
+// applyRecord applies a newer record of a queue, also to the messages that are withdrawn for a limit.
+func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 	old := q.rules
 	q.rec, q.rules = rec, arguments.RulesOf(rec)
-	ps.l.exits.revoke(q, func(x pendingExit) bool {
-		if st := ps.state.Queue(q.id); x.why == address.DeliveryLimit {
+	ps.l.exits.restoreOverLimit(q, func(x pendingExit) bool {
+		if st := ps.state.Queue(q.id); x.reason == address.DeliveryLimit {
 			return st == nil || !q.rules.Exhausted(st.Note(x.seq).Failed)
 		}
 		return old.MaxLength != q.rules.MaxLength || old.MaxBytes != q.rules.MaxBytes || q.rules.Refuse
 	})
-	switch now := q.rules.ExpiresMs; {
-	case now < 0:
-		q.idle.stop()
-	case now != old.ExpiresMs:
+	switch expiresMs := q.rules.ExpiresMs; {
+	case expiresMs < 0:
+		q.idleTimer.stop()
+	case expiresMs != old.ExpiresMs:
 		ps.l.queueTTL.restart(q)
 	}
 	ps.l.lengths.trackSizes(q)
-	ps.l.touch(q)
+	ps.l.markDirty(q)
 }
 
 // confirmTimeout is how long consumers and requests wait for the metadata leader to confirm the rules of a
@@ -86,16 +86,16 @@ func (ps *policies) stop() {
 // because messages that are withdrawn for a limit may be restored, and later messages must not overtake them.
 // Each confirmation allows one dispatch; otherwise a queue that overflows faster than the metadata leader
 // responds would never deliver.
-func (ps *policies) awaitsRules(q *ledQueue) bool {
+func (ps *policies) awaitsRules(q *leaderQueue) bool {
 	e := &q.exits
-	confirmed := e.confirmed
-	e.confirmed = false
+	confirmed := e.rulesConfirmed
+	e.rulesConfirmed = false
 	return e.nOverLimit > 0 && !confirmed && !ps.timedOut
 }
 
-// confirm dispatches a queue again with metadata that are current after this call.
-func (ps *policies) confirm(q *ledQueue) {
-	ps.waiting[q] = true
+// requestConfirmation dispatches a queue again with metadata that are current after this call.
+func (ps *policies) requestConfirmation(q *leaderQueue) {
+	ps.waitingQueues[q] = true
 	if ps.cancel != nil {
 		return
 	}
@@ -105,13 +105,13 @@ func (ps *policies) confirm(q *ledQueue) {
 }
 
 func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
-	late := ps.l.after(confirmTimeout, func() { ps.markTimedOut(confirmation) })
-	defer late.Stop()
-	var covered map[mq.NodeID]queue.Origin
-	ps.l.ifLeading(func() { covered = ps.l.intake.lastWaiting() })
+	timeoutTimer := ps.l.after(confirmTimeout, func() { ps.markTimedOut(confirmation) })
+	defer timeoutTimer.Stop()
+	var lastBatches map[mq.NodeID]queue.Origin
+	ps.l.ifLeading(func() { lastBatches = ps.l.batches.lastDeferredByNode() })
 	for {
-		if now, err := ps.host.Leased(ctx); err == nil {
-			ps.l.ifLeading(func() { ps.applyConfirmation(now, confirmation, covered) })
+		if current, err := ps.host.Leased(ctx); err == nil {
+			ps.l.ifLeading(func() { ps.applyConfirmation(current, confirmation, lastBatches) })
 			return
 		}
 		select {
@@ -123,18 +123,18 @@ func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
 }
 
 // applyConfirmation handles the result of a confirmation.
-func (ps *policies) applyConfirmation(now meta.Current, confirmation uint64, covered map[mq.NodeID]queue.Origin) {
+func (ps *policies) applyConfirmation(current meta.Current, confirmation uint64, lastBatches map[mq.NodeID]queue.Origin) {
 	ps.stop()
-	waiting := ps.waiting
-	ps.waiting, ps.cancel, ps.timedOut, ps.covered = map[*ledQueue]bool{}, nil, false, covered
+	waiting := ps.waitingQueues
+	ps.waitingQueues, ps.cancel, ps.timedOut, ps.confirmedBatches = map[*leaderQueue]bool{}, nil, false, lastBatches
 	for q := range waiting {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.decide(now, q, confirmation)
-			q.exits.confirmed = true
-			ps.l.touch(q)
+			ps.l.exits.decide(current, q, confirmation)
+			q.exits.rulesConfirmed = true
+			ps.l.markDirty(q)
 		}
 	}
-	ps.l.intake.admitWaiting()
+	ps.l.batches.admitDeferred()
 	ps.l.dispatch()
 }
 
@@ -144,13 +144,13 @@ func (ps *policies) markTimedOut(confirmation uint64) {
 		return
 	}
 	ps.timedOut = true
-	ps.slog.Warn("cannot confirm that the metadata is current; dropping and dead-lettering of messages are paused", "queues", len(ps.waiting))
-	for q := range ps.waiting {
+	ps.slog.Warn("cannot confirm that the metadata is current; dropping and dead-lettering of messages are paused", "queues", len(ps.waitingQueues))
+	for q := range ps.waitingQueues {
 		if ps.l.queues[q.id] == q {
-			ps.l.exits.revoke(q, func(x pendingExit) bool { return x.why == address.MaxLength })
-			ps.l.touch(q)
+			ps.l.exits.restoreOverLimit(q, func(x pendingExit) bool { return x.reason == address.MaxLength })
+			ps.l.markDirty(q)
 		}
 	}
-	ps.l.intake.admitWaiting()
+	ps.l.batches.admitDeferred()
 	ps.l.dispatch()
 }

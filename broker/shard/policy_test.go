@@ -47,15 +47,15 @@ func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 		defer s.Follow()
 		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }
 		s.mu.Lock()
-		if s.lead.lengths.refusingQueue(rec.ID, queue.Refusable) == nil {
+		if s.leader.lengths.refusingQueue(rec.ID, queue.Refusable) == nil {
 			t.Error("the policy has no effect")
 		}
-		s.lead.policies.confirm(s.lead.ensureQueue(rec))
+		s.leader.policies.requestConfirmation(s.leader.ensureQueue(rec))
 		s.mu.Unlock()
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.lead.lengths.refusingQueue(rec.ID, queue.Refusable) != nil {
+		if s.leader.lengths.refusingQueue(rec.ID, queue.Refusable) != nil {
 			t.Error("the queue refuses publishes by a policy that was cleared")
 		}
 	})

@@ -65,7 +65,7 @@ type QueueBytes struct {
 // queues. Idle queues cost nothing here, however many there are.
 type statistics struct {
 	featureBase
-	changed        []*ledQueue
+	changedQueues  []*leaderQueue
 	lastSamples    map[mq.QueueID]queueSample // the last sample of each queue that has messages or has been used
 	totalDepth     Depth                      // total depth of the queues in lastSamples
 	vhostDepths    map[string]Depth           // the same, for each vhost that has messages
@@ -81,7 +81,7 @@ type queueSampling struct {
 	reported bool // ChangedQueues has returned the queue
 }
 
-func (sc *statistics) stop() { sc.former.save(sc.l.queues) }
+func (sc *statistics) stop() { sc.savedCounters.save(sc.l.queues) }
 
 // Depth counts the messages in one or more queues.
 type Depth struct{ Ready, Unacked uint64 }
@@ -101,7 +101,7 @@ type queueSample struct {
 }
 
 // lastReported returns the last sample that ChangedQueues returned for q, possibly in an earlier term.
-func (c queueSample) lastReported(q *ledQueue) Sample {
+func (c queueSample) lastReported(q *leaderQueue) Sample {
 	if c.changedMs == 0 && q.sampling.reported {
 		return Sample{c.Depth, q.stats}
 	}
@@ -125,19 +125,19 @@ func (sc *statistics) start() {
 }
 
 // replaceSample stores a queue's new sample, and updates the totals by its difference from the previous one.
-func (sc *statistics) replaceSample(id mq.QueueID, now queueSample) {
+func (sc *statistics) replaceSample(id mq.QueueID, sample queueSample) {
 	old := sc.lastSamples[id]
 	sc.addDepth(old.vhost, Depth{}.sub(old.Depth))
-	sc.addDepth(now.vhost, now.Depth)
-	sc.unackedBytes += now.unackedBytes - old.unackedBytes
-	if now.Depth == (Depth{}) {
+	sc.addDepth(sample.vhost, sample.Depth)
+	sc.unackedBytes += sample.unackedBytes - old.unackedBytes
+	if sample.Depth == (Depth{}) {
 		delete(sc.heads.byQueue, id)
 	}
-	if now == (queueSample{}) {
+	if sample == (queueSample{}) {
 		delete(sc.lastSamples, id)
 		return
 	}
-	sc.lastSamples[id] = now
+	sc.lastSamples[id] = sample
 }
 
 // addDepth adds delta to the total depth and to the depth of a vhost.
@@ -153,30 +153,30 @@ func (sc *statistics) addDepth(vhost string, delta Depth) {
 }
 
 // markChanged adds a queue to the next sample.
-func (sc *statistics) markChanged(q *ledQueue) {
+func (sc *statistics) markChanged(q *leaderQueue) {
 	if !q.sampling.changed && q.rec.Role == meta.ClientQueue {
 		q.sampling.changed = true
-		sc.changed = append(sc.changed, q)
+		sc.changedQueues = append(sc.changedQueues, q)
 	}
 }
 
 // sampleChanged updates the totals for at most max changed queues, and calls visit for each.
-func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Sample, now Depth)) {
-	n, nowMs := min(max, len(sc.changed)), sc.nowMs()
-	for _, q := range sc.changed[:n] {
+func (sc *statistics) sampleChanged(max int, visit func(q *leaderQueue, before Sample, now Depth)) {
+	n, nowMs := min(max, len(sc.changedQueues)), sc.nowMs()
+	for _, q := range sc.changedQueues[:n] {
 		q.sampling.changed = false
 		if sc.l.queues[q.id] != q {
 			continue // deleted; forgetQueue has removed it from the totals
 		}
-		st := sc.l.stat(q.id)
+		st := sc.l.queueCounts(q.id)
 		before, now := sc.lastSamples[q.id].lastReported(q), Depth{st.Ready, st.Unacked}
 		sc.replaceSample(q.id, queueSample{q.rec.VHost, now, sc.unackedBytesOf(q.id, st), q.stats, nowMs})
 		visit(q, before, now)
 	}
-	clear(sc.changed[:n])
-	sc.changed = sc.changed[n:]
-	if len(sc.changed) == 0 {
-		sc.changed = nil
+	clear(sc.changedQueues[:n])
+	sc.changedQueues = sc.changedQueues[n:]
+	if len(sc.changedQueues) == 0 {
+		sc.changedQueues = nil
 	}
 }
 
@@ -185,21 +185,21 @@ func (sc *statistics) sampleChanged(max int, visit func(q *ledQueue, before Samp
 func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for ; len(s.former.unreported) > 0 && len(all) < max; s.former.unreported = s.former.unreported[1:] {
-		id := s.former.unreported[0]
-		if saved, ok := s.former.byID[id]; ok {
+	for ; len(s.savedCounters.unreportedIDs) > 0 && len(all) < max; s.savedCounters.unreportedIDs = s.savedCounters.unreportedIDs[1:] {
+		id := s.savedCounters.unreportedIDs[0]
+		if saved, ok := s.savedCounters.byID[id]; ok {
 			x := QueueStats{ID: id, Messages: saved.stats}
 			if saved.reported {
 				x.Before.Messages = saved.stats
 			}
 			all = append(all, x)
-			s.former.byID[id] = formerQueue{saved.stats, true}
+			s.savedCounters.byID[id] = savedQueueCounters{saved.stats, true}
 		}
 	}
-	if s.lead == nil || len(all) == max {
+	if s.leader == nil || len(all) == max {
 		return all
 	}
-	s.lead.statistics.sampleChanged(max-len(all), func(q *ledQueue, before Sample, now Depth) {
+	s.leader.statistics.sampleChanged(max-len(all), func(q *leaderQueue, before Sample, now Depth) {
 		all = append(all, QueueStats{ID: q.id, IsLeader: true, Ready: now.Ready, Unacked: now.Unacked, Messages: q.stats, Before: before})
 		q.sampling.reported = true
 	})
@@ -211,17 +211,17 @@ func (s *Replica) ChangedQueues(max int) (all []QueueStats) {
 func (s *Replica) ActiveQueueIDs() (all []mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id := range s.former.byID {
+	for id := range s.savedCounters.byID {
 		all = append(all, id)
 	}
-	if s.lead == nil {
+	if s.leader == nil {
 		return all
 	}
-	for id := range s.lead.queues {
+	for id := range s.leader.queues {
 		all = append(all, id)
 	}
-	for id := range s.lead.statistics.lastSamples {
-		if _, ledBefore := s.former.byID[id]; !ledBefore && s.lead.queues[id] == nil {
+	for id := range s.leader.statistics.lastSamples {
+		if _, ledBefore := s.savedCounters.byID[id]; !ledBefore && s.leader.queues[id] == nil {
 			all = append(all, id)
 		}
 	}
@@ -234,43 +234,43 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	defer s.mu.Unlock()
 	clusterCountsRemovals, nowMs := s.host.View().Level() >= meta.LevelHandovers, s.nowMs()
 	for _, id := range ids {
-		if s.lead == nil {
-			if saved, ok := s.former.byID[id]; ok {
+		if s.leader == nil {
+			if saved, ok := s.savedCounters.byID[id]; ok {
 				all = append(all, QueueStats{ID: id, Messages: saved.stats})
 			}
 			continue
 		}
-		x := s.lead.statistics.describe(id, nowMs)
-		s.lead.statistics.addRemovals(&x, clusterCountsRemovals)
+		x := s.leader.statistics.queueStats(id, nowMs)
+		s.leader.statistics.addRemovals(&x, clusterCountsRemovals)
 		all = append(all, x)
 	}
-	if s.lead != nil {
-		s.lead.statistics.readHeads()
+	if s.leader != nil {
+		s.leader.statistics.readHeads()
 	}
 	return all
 }
 
-// describe returns the statistics of a queue.
-func (sc *statistics) describe(id mq.QueueID, nowMs int64) QueueStats {
-	st, last := sc.l.stat(id), sc.lastSamples[id]
+// queueStats returns the statistics of a queue.
+func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
+	st, last := sc.l.queueCounts(id), sc.lastSamples[id]
 	x := QueueStats{
 		ID: id, IsLeader: true, Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Bytes: sc.bytesOf(id, st, sizeSampleMax),
-		Since: sc.l.began, ChangedMs: last.changedMs, Head: Head{Known: true},
+		Since: sc.l.termStart, ChangedMs: last.changedMs, Head: Head{Known: true},
 		Memory: uint64(unsafe.Sizeof(meta.Queue{})) + uint64(sc.bodies.Memory(uint64(id))),
 	}
 	if st.Ready+st.Unacked > 0 {
 		seq, _ := sc.state.Queue(id).Next(1)
-		enqueuedMs, exact := sc.enqueued.At(id, seq)
+		enqueuedMs, exact := sc.enqueueTimes.At(id, seq)
 		x.Head, x.Oldest = sc.headOf(id, seq), Oldest{max(0, nowMs-enqueuedMs), exact}
 	}
 	q := sc.l.queues[id]
 	if q == nil {
-		x.Messages = sc.former.byID[id].stats
+		x.Messages = sc.savedCounters.byID[id].stats
 		x.Before = Sample{last.Depth, x.Messages}
 		return x
 	}
-	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, last.lastReported(q), q.sampling.changed, q.d.Utilisation(nowMs)
-	x.Memory += uint64(unsafe.Sizeof(*q) + unsafe.Sizeof(*q.d))
+	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, last.lastReported(q), q.sampling.changed, q.dispatcher.Utilisation(nowMs)
+	x.Memory += uint64(unsafe.Sizeof(*q) + unsafe.Sizeof(*q.dispatcher))
 	return x
 }
 
@@ -300,7 +300,7 @@ func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) 
 	totalBytes, bytesInMemory, messagesInMemory := sc.bodies.Weight(uint64(id))
 	b.InMemory, b.MessagesInMemory = uint64(bytesInMemory), uint64(messagesInMemory)
 	if q := sc.l.queues[id]; q != nil && st.Unacked > 0 && st.Ready > 0 {
-		sample := q.d.FirstHeld(sampleSize)
+		sample := q.dispatcher.FirstHeld(sampleSize)
 		for _, seq := range sample {
 			b.Unacked += uint64(sc.bodies.WeightOf(uint64(id), uint64(seq)))
 			if _, pagedOut := sc.bodies.PagedOutSize(uint64(id), uint64(seq)); !pagedOut {
@@ -333,9 +333,9 @@ func (s *Replica) UnackedBytes() (sum uint64) {
 
 func (sc *statistics) sumUnackedBytes() uint64 {
 	sum := sc.unackedBytes
-	for _, q := range sc.changed {
+	for _, q := range sc.changedQueues {
 		if sc.l.queues[q.id] == q {
-			sum += sc.unackedBytesOf(q.id, sc.l.stat(q.id)) - sc.lastSamples[q.id].unackedBytes
+			sum += sc.unackedBytesOf(q.id, sc.l.queueCounts(q.id)) - sc.lastSamples[q.id].unackedBytes
 		}
 	}
 	return sum
@@ -343,12 +343,12 @@ func (sc *statistics) sumUnackedBytes() uint64 {
 
 // Load returns how many queues of v this node leads, their depth, and the size of their bodies. Exchanges'
 // internal queues are excluded.
-func (s *Replica) Load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
-	s.withLeader(func(l *leader) { queues, held, bytes = l.statistics.load(v) })
-	return queues, held, bytes
+func (s *Replica) Load(v *meta.View) (queues uint64, depth Depth, bytes uint64) {
+	s.withLeader(func(l *leader) { queues, depth, bytes = l.statistics.load(v) })
+	return queues, depth, bytes
 }
 
-func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint64) {
+func (sc *statistics) load(v *meta.View) (queues uint64, depth Depth, bytes uint64) {
 	if sc.view != v {
 		sc.view, sc.clientQueues, sc.internalQueues = v, 0, sc.internalQueues[:0]
 		for q := range v.QueuesOf(sc.group) {
@@ -359,23 +359,23 @@ func (sc *statistics) load(v *meta.View) (queues uint64, held Depth, bytes uint6
 			}
 		}
 	}
-	held = sc.totalDepth
-	sc.eachUnsampledDelta(func(_ string, delta Depth) { held.Add(delta) })
+	depth = sc.totalDepth
+	sc.eachUnsampledDelta(func(_ string, delta Depth) { depth.Add(delta) })
 	// In sc.bodies, the weight of a message is the size of its body in bytes.
 	bodyBytes := sc.bodies.TotalWeight()
 	for _, id := range sc.internalQueues {
 		queueBytes, _, _ := sc.bodies.Weight(uint64(id))
 		bodyBytes -= queueBytes
 	}
-	return sc.clientQueues, held, uint64(max(0, bodyBytes))
+	return sc.clientQueues, depth, uint64(max(0, bodyBytes))
 }
 
 // eachUnsampledDelta calls visit with each queue's change in depth since its last sample. The totals do not
 // include these changes yet.
 func (sc *statistics) eachUnsampledDelta(visit func(vhost string, delta Depth)) {
-	for _, q := range sc.changed {
+	for _, q := range sc.changedQueues {
 		if sc.l.queues[q.id] == q {
-			st := sc.l.stat(q.id)
+			st := sc.l.queueCounts(q.id)
 			visit(q.rec.VHost, Depth{st.Ready, st.Unacked}.sub(sc.lastSamples[q.id].Depth))
 		}
 	}
@@ -385,47 +385,47 @@ func (sc *statistics) eachUnsampledDelta(visit func(vhost string, delta Depth)) 
 // one vhost; the caller must sum the values.
 func (s *Replica) VHostDepths(add func(vhost string, delta Depth)) {
 	s.withLeader(func(l *leader) {
-		for vhost, held := range l.statistics.vhostDepths {
-			add(vhost, held)
+		for vhost, depth := range l.statistics.vhostDepths {
+			add(vhost, depth)
 		}
 		l.statistics.eachUnsampledDelta(add)
 	})
 }
 
-// formerQueues keeps the counters of queues that this node has led. A queue's total is the sum over all
+// savedCounters keeps the counters of queues that this node has led. A queue's total is the sum over all
 // nodes.
-type formerQueues struct {
-	byID       map[mq.QueueID]formerQueue
-	unreported []mq.QueueID // queues that ChangedQueues has not returned since the term ended
+type savedCounters struct {
+	byID          map[mq.QueueID]savedQueueCounters
+	unreportedIDs []mq.QueueID // queues that ChangedQueues has not returned since the term ended
 }
 
-type formerQueue struct {
+type savedQueueCounters struct {
 	stats    mq.MessageStats
 	reported bool
 }
 
 // save keeps the counters at the end of a term.
-func (f *formerQueues) save(queues map[mq.QueueID]*ledQueue) {
+func (f *savedCounters) save(queues map[mq.QueueID]*leaderQueue) {
 	for id, q := range queues {
 		if !q.sampling.reported && q.stats == (mq.MessageStats{}) {
 			continue
 		}
 		if f.byID == nil {
-			f.byID = map[mq.QueueID]formerQueue{}
+			f.byID = map[mq.QueueID]savedQueueCounters{}
 		}
-		f.byID[id] = formerQueue{q.stats, q.sampling.reported}
-		f.unreported = append(f.unreported, id)
+		f.byID[id] = savedQueueCounters{q.stats, q.sampling.reported}
+		f.unreportedIDs = append(f.unreportedIDs, id)
 	}
 }
 
 // forgetDeleted drops the queues that are not in v. It covers deletions that this node received in a
 // snapshot.
-func (f *formerQueues) forgetDeleted(v *meta.View) {
-	maps.DeleteFunc(f.byID, func(id mq.QueueID, _ formerQueue) bool { return v.QueueByID(id) == nil })
+func (f *savedCounters) forgetDeleted(v *meta.View) {
+	maps.DeleteFunc(f.byID, func(id mq.QueueID, _ savedQueueCounters) bool { return v.QueueByID(id) == nil })
 }
 
 // restore continues a queue's counters from an earlier term.
-func (f *formerQueues) restore(q *ledQueue) {
+func (f *savedCounters) restore(q *leaderQueue) {
 	if saved, ok := f.byID[q.id]; ok {
 		q.stats, q.sampling.reported = saved.stats, saved.reported
 		delete(f.byID, q.id)
@@ -487,7 +487,7 @@ func (sc *statistics) readHeads() {
 			if h.byQueue[id].seq == seq {
 				h.byQueue[id] = storedHead{Head: readTimestamp(rec.Body), seq: seq}
 			}
-			if !sc.l.ended {
+			if !sc.l.termEnded {
 				sc.readHeads()
 			}
 		})

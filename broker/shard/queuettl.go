@@ -25,68 +25,68 @@ const (
 // queueTTL deletes the queues whose x-expires is over.
 type queueTTL struct{ featureBase }
 
-func (qt *queueTTL) stop()           { qt.l.eachQueue(qt.forget) }
-func (*queueTTL) forget(q *ledQueue) { q.idle.stop() }
+func (qt *queueTTL) stop()              { qt.l.eachQueue(qt.forget) }
+func (*queueTTL) forget(q *leaderQueue) { q.idleTimer.stop() }
 
-// idleTime is the time that a queue with x-expires has left.
-type idleTime struct {
-	end         time.Time // zero while the timer is stopped
+// idleTimer is the time that a queue with x-expires has left.
+type idleTimer struct {
+	deadline    time.Time // zero while the timer is stopped
 	timer       *time.Timer
 	hadConsumer bool // the queue has had a consumer since the timer started
 	migrating   bool // the queue was being migrated when the timer started
 }
 
-func (t *idleTime) isRunning() bool { return !t.end.IsZero() }
+func (t *idleTimer) isRunning() bool { return !t.deadline.IsZero() }
 
-func (t *idleTime) stop() {
+func (t *idleTimer) stop() {
 	if t.isRunning() {
-		t.end = time.Time{}
+		t.deadline = time.Time{}
 		t.timer.Stop()
 	}
 }
 
 // endMs returns the wall clock time of the expiry, for display, or 0 if the timer is stopped.
-func (t *idleTime) endMs(nowMs func() int64) int64 {
+func (t *idleTimer) endMs(nowMs func() int64) int64 {
 	if !t.isRunning() {
 		return 0
 	}
-	return nowMs() + time.Until(t.end).Milliseconds()
+	return nowMs() + time.Until(t.deadline).Milliseconds()
 }
 
 // restart restarts the idle time of a queue.
-func (qt *queueTTL) restart(q *ledQueue) {
+func (qt *queueTTL) restart(q *leaderQueue) {
 	if q.rules.ExpiresMs >= 0 && qt.l.queues[q.id] == q {
-		q.idle.migrating = isMigrating(qt.host.View(), q.rec)
+		q.idleTimer.migrating = isMigrating(qt.host.View(), q.rec)
 		qt.expireAfter(q, time.Duration(min(q.rules.ExpiresMs, idleMsMax))*time.Millisecond)
 	}
 }
 
-func (qt *queueTTL) expireAfter(q *ledQueue, d time.Duration) {
-	q.idle.end = time.Now().Add(d)
-	if q.idle.timer == nil {
-		q.idle.timer = qt.l.after(d, func() { qt.expireQueue(q) })
+func (qt *queueTTL) expireAfter(q *leaderQueue, d time.Duration) {
+	q.idleTimer.deadline = time.Now().Add(d)
+	if q.idleTimer.timer == nil {
+		q.idleTimer.timer = qt.l.after(d, func() { qt.expireQueue(q) })
 	} else {
-		q.idle.timer.Reset(d)
+		q.idleTimer.timer.Reset(d)
 	}
 }
 
 // expireQueue deletes a queue whose x-expires period has elapsed. If the queue has consumers, it is kept, and
 // the period restarts when the last consumer ends.
-func (qt *queueTTL) expireQueue(q *ledQueue) {
-	if !q.idle.isRunning() || time.Now().Before(q.idle.end) {
+func (qt *queueTTL) expireQueue(q *leaderQueue) {
+	if !q.idleTimer.isRunning() || time.Now().Before(q.idleTimer.deadline) {
 		return // stopped or restarted
 	}
-	q.idle.stop()
+	q.idleTimer.stop()
 	switch {
-	case q.deletion.begun || q.d.Consumers() > 0:
-	case q.idle.migrating || isMigrating(qt.host.View(), q.rec):
+	case q.deletion.inProgress || q.dispatcher.Consumers() > 0:
+	case q.idleTimer.migrating || isMigrating(qt.host.View(), q.rec):
 		qt.restart(q)
 	case !qt.l.resumes.knowsAllConsumers(qt.host.View(), q):
 		qt.expireAfter(q, expireRetry)
 	default:
 		ms := q.rules.ExpiresMs
 		qt.l.deletions.deleteUnused(q, func(rec *meta.Queue) bool {
-			return arguments.Expires(rec) == ms && !q.idle.isRunning() && !isMigrating(qt.host.View(), rec)
+			return arguments.Expires(rec) == ms && !q.idleTimer.isRunning() && !isMigrating(qt.host.View(), rec)
 		})
 	}
 }

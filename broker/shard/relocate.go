@@ -24,30 +24,30 @@ const (
 	leavePoll = 5 * time.Millisecond
 	// copyBytes is about how much of a queue is read at once.
 	copyBytes = 1 << 20
-	// placedBytesMax is the largest message that can move: it has to fit a frame between nodes.
-	placedBytesMax = 31 << 20
+	// movableBytesMax is the largest message that can move: it has to fit a frame between nodes.
+	movableBytesMax = 31 << 20
 )
 
 var (
 	// ErrNotLeader is returned if another node leads the group, or may lead it.
-	ErrNotLeader = errors.New("another node is the leader of the queue's group")
-	errBusy      = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
-	errNotAway   = errors.New("the queue was deleted, or a later move has begun")
-	errTooLong   = errors.New("the queue has a message that is too large to move to another group")
+	ErrNotLeader        = errors.New("another node is the leader of the queue's group")
+	errHandoversPending = errors.New("the queue has dead-lettered or moved messages that have not reached their target queues")
+	errMoveSuperseded   = errors.New("the queue was deleted, or a later move has begun")
+	errMessageTooLarge  = errors.New("the queue has a message that is too large to move to another group")
 )
 
 // relocations moves queues out of this group and into it.
 type relocations struct {
 	featureBase
-	leaving map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
-	// fenced holds the queues that are away (their departure is logged) or about to be, and whose move may
+	departures map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
+	// blockedQueues holds the queues that are away (their departure is logged) or about to be, and whose move may
 	// still be cancelled. Batches for them wait, because the log would refuse them.
-	fenced map[mq.QueueID]bool
+	blockedQueues map[mq.QueueID]bool
 }
 
 // stop fails the pending calls of Leave.
 func (rl *relocations) stop() {
-	for _, done := range rl.leaving {
+	for _, done := range rl.departures {
 		close(done)
 	}
 }
@@ -56,12 +56,12 @@ func (rl *relocations) stop() {
 func (s *Replica) Leads() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.lead != nil && s.lead.opened
+	return s.leader != nil && s.leader.opened
 }
 
 // residentQueue returns the record of a queue that is in this group according to v, or nil. It returns nil
 // for a queue that is still being copied here, even if an old View shows it in this group from before an
-// earlier move. Otherwise a ledQueue for the partial copy would outlive the arrival, with a high-water mark
+// earlier move. Otherwise a leaderQueue for the partial copy would outlive the arrival, with a high-water mark
 // reservation that the log ignored.
 func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
@@ -71,59 +71,59 @@ func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 	return rec
 }
 
-// hasArrivedUnseen reports whether a queue has arrived in this group, and the View is too old to show it.
-func (c *core) hasArrivedUnseen(v *meta.View, id mq.QueueID) bool {
+// arrivedAfterView reports whether a queue has arrived in this group, and the View is too old to show it.
+func (c *core) arrivedAfterView(v *meta.View, id mq.QueueID) bool {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
 	return rec != nil && rec.Group != c.group && st != nil && !st.Away()
 }
 
 // isInTransit reports whether a queue is arriving or leaving. Requests for it are retried.
 func (rl *relocations) isInTransit(id mq.QueueID) bool {
-	return rl.l.arrivals.isAwaited(id) || rl.leaving[id] != nil || rl.isAway(id)
+	return rl.l.arrivals.isAwaited(id) || rl.departures[id] != nil || rl.isAway(id)
 }
 
 // isAway reports whether the log ignores new proposals for a queue.
 func (rl *relocations) isAway(id mq.QueueID) bool {
 	st := rl.state.Queue(id)
-	return rl.fenced[id] || st != nil && st.Away()
+	return rl.blockedQueues[id] || st != nil && st.Away()
 }
 
 // Copy reads a queue's messages from seq on, encoded for a queue.Place, and returns the next position. An
 // empty result marks the end.
 func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error) {
-	most := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
-	for last := mq.Seq(0); len(messages) < most; {
+	maxBytes := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
+	for last := mq.Seq(0); len(messages) < maxBytes; {
 		s.mu.Lock()
-		if s.lead == nil {
+		if s.leader == nil {
 			s.mu.Unlock()
 			return nil, 0, ErrNotLeader
 		}
-		l, at, ok := s.bodies.UncachedRead(uint64(id), uint64(seq), false)
+		chunk, at, ok := s.bodies.UncachedRead(uint64(id), uint64(seq), false)
 		s.mu.Unlock()
 		if !ok {
 			return messages, seq, nil
 		}
-		if err := l.Load(); err != nil {
-			l.Release()
+		if err := chunk.Load(); err != nil {
+			chunk.Release()
 			return nil, 0, err
 		}
-		_, end := l.Span()
-		for ; at <= end && len(messages) < most; at++ {
-			if !l.Has(at) {
+		_, end := chunk.Span()
+		for ; at <= end && len(messages) < maxBytes; at++ {
+			if !chunk.Has(at) {
 				continue
 			}
-			r := l.Record(at)
-			if len(r.Body) > placedBytesMax {
-				l.Release()
-				return nil, 0, errTooLong
+			r := chunk.Record(at)
+			if len(r.Body) > movableBytesMax {
+				chunk.Release()
+				return nil, 0, errMessageTooLarge
 			}
-			if len(messages)+len(r.Body) > placedBytesMax {
+			if len(messages)+len(r.Body) > movableBytesMax {
 				break
 			}
 			messages = queue.AppendPlaced(messages, last, mq.Seq(at), r.Flags, r.Priority, r.ExpiryMs, r.Body)
 			last = mq.Seq(at)
 		}
-		l.Release()
+		chunk.Release()
 		seq = mq.Seq(at)
 		if at <= end {
 			break
@@ -140,10 +140,10 @@ func (s *Replica) Pause(id mq.QueueID) error {
 }
 
 func (rl *relocations) pause(id mq.QueueID) error {
-	if !rl.l.opened || rl.leaving[id] != nil {
+	if !rl.l.opened || rl.departures[id] != nil {
 		return ErrNotLeader
 	}
-	rl.leaving[id] = make(chan []byte, 1)
+	rl.departures[id] = make(chan []byte, 1)
 	rl.l.requests.retryGets(id, nil)
 	return nil
 }
@@ -152,12 +152,12 @@ func (rl *relocations) pause(id mq.QueueID) error {
 func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.relocations.unpause(id) }) }
 
 func (rl *relocations) unpause(id mq.QueueID) {
-	if rl.leaving[id] == nil {
+	if rl.departures[id] == nil {
 		return
 	}
-	delete(rl.leaving, id)
+	delete(rl.departures, id)
 	if q := rl.l.queues[id]; q != nil {
-		rl.l.touch(q)
+		rl.l.markDirty(q)
 		rl.l.dispatch()
 	}
 }
@@ -178,7 +178,7 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 					return nil, ErrNotLeader
 				}
 				if state == nil {
-					return nil, errNotAway
+					return nil, errMoveSuperseded
 				}
 				return state, nil
 			case <-ctx.Done():
@@ -190,7 +190,7 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 		case <-wait.C:
 		case <-ctx.Done():
 			wait.Stop()
-			return nil, errBusy
+			return nil, errHandoversPending
 		}
 	}
 }
@@ -198,29 +198,29 @@ func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (sta
 // tryLeave proposes the departure of a queue, unless it has messages in transit.
 func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []byte, err error) {
 	switch {
-	case rl.leaving[id] == nil:
+	case rl.departures[id] == nil:
 		return nil, ErrNotLeader
 	case !rl.canLeave(id):
 		return nil, nil
-	case rl.state.Queue(id) != nil && len(rl.state.AppendQueue(nil, id, 0)) > placedBytesMax:
-		return nil, errTooLong
+	case rl.state.Queue(id) != nil && len(rl.state.AppendQueue(nil, id, 0)) > movableBytesMax:
+		return nil, errMessageTooLarge
 	}
 	if q := rl.l.queues[id]; q != nil {
 		rl.l.exits.commit(q)
 	}
-	rl.fenced[id] = true
+	rl.blockedQueues[id] = true
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Away, id, attempt, nil))
-	return rl.leaving[id], nil
+	return rl.departures[id], nil
 }
 
 // canLeave reports whether a queue has no message, and no copy of one, in transit.
 func (rl *relocations) canLeave(id mq.QueueID) bool {
-	if len(rl.l.requests.of(id, moveRequest)) > 0 {
+	if len(rl.l.requests.list(id, moveRequest)) > 0 {
 		return false
 	}
 	q := rl.l.queues[id]
 	st := rl.state.Queue(id)
-	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.d.Withdrawn() == 0 && q.returning.bySeq.Len() == 0 && !q.deletion.begun)
+	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.dispatcher.Withdrawn() == 0 && q.pendingReturns.bySeq.Len() == 0 && !q.deletion.inProgress)
 }
 
 // serveStep proposes a step of a queue's move to this group. Requests and steps may be repeated.
@@ -247,7 +247,7 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	}
 	handedOut := st.HighWater() // the last message that a client may have had
 	if q := rl.l.queues[r.Queue]; q != nil {
-		handedOut = q.d.HandedOut(handedOut)
+		handedOut = q.dispatcher.HandedOut(handedOut)
 	}
 	return rl.state.AppendQueue(nil, r.Queue, handedOut)
 }
@@ -258,11 +258,11 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	case queue.Away:
 		defer rl.resolveAway(r.Queue) // the metadata may already show that it stays
 		if !r.Done {
-			rl.reopen(r.Queue)
+			rl.unblockQueue(r.Queue)
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.Away() {
-			rl.fenced[r.Queue] = true // the Back step of an earlier attempt may have removed the fence
+			rl.blockedQueues[r.Queue] = true // the Back step of an earlier attempt may have removed the fence
 		}
-		if done := rl.leaving[r.Queue]; done != nil {
+		if done := rl.departures[r.Queue]; done != nil {
 			select {
 			case done <- rl.encodeDeparture(r):
 			default: // the step was applied twice
@@ -270,16 +270,16 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 		}
 	case queue.Back:
 		if r.Done {
-			rl.reopen(r.Queue)
+			rl.unblockQueue(r.Queue)
 		}
-		rl.l.touchID(r.Queue)
+		rl.l.markDirtyByID(r.Queue)
 	case queue.Left:
 	default:
 		if r.Step == queue.Expect && r.Done {
-			rl.reopen(r.Queue) // it was away, and comes back
+			rl.unblockQueue(r.Queue) // it was away, and comes back
 		}
 		if rec := rl.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rl.state.Queue(r.Queue).Arriving() {
-			rl.l.touch(rl.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
+			rl.l.markDirty(rl.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
 		rl.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
@@ -293,7 +293,7 @@ func (s *Replica) QueueRelocated(c *meta.QueueRelocated) {
 
 func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
 	if rec := rl.residentQueue(rl.host.View(), c.Queue.ID); rec != nil && c.From != rl.group {
-		rl.l.touch(rl.l.ensureQueue(rec))
+		rl.l.markDirty(rl.l.ensureQueue(rec))
 	} else {
 		rl.resolveAway(c.Queue.ID)
 	}
@@ -307,11 +307,11 @@ func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
 	rl.l.dispatch()
 }
 
-// reopen admits the batches that wait for a fenced queue.
-func (rl *relocations) reopen(id mq.QueueID) {
-	if rl.fenced[id] {
-		delete(rl.fenced, id)
-		rl.l.intake.admitWaiting()
+// unblockQueue admits the batches that wait for a fenced queue.
+func (rl *relocations) unblockQueue(id mq.QueueID) {
+	if rl.blockedQueues[id] {
+		delete(rl.blockedQueues, id)
+		rl.l.batches.admitDeferred()
 	}
 }
 
@@ -321,7 +321,7 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 	v, st := rl.host.View(), rl.state.Queue(id)
 	rec := v.QueueByID(id)
 	if rec == nil && v.Index() >= meta.DeclaredAt(id) {
-		rl.reopen(id) // it is deleted; Sweep removes it
+		rl.unblockQueue(id) // it is deleted; Sweep removes it
 	}
 	if rec == nil || st == nil || !st.Away() || v.Index() < meta.AttemptedAt(st.Attempt()) {
 		return
@@ -336,7 +336,7 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 		if !st.IsBare() {
 			rl.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, st.Attempt(), nil))
 		}
-		rl.reopen(id)
+		rl.unblockQueue(id)
 	}
 }
 
@@ -378,8 +378,8 @@ func (c *core) livesElsewhere(v *meta.View, id mq.QueueID) bool {
 	return rec.Leaving == nil || rec.Leaving.Attempt != attempt
 }
 
-// isStray reports whether it is certain that a queue's move to this group was cancelled.
-func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
+// isCancelledCopy reports whether it is certain that a queue's move to this group was cancelled.
+func (c *core) isCancelledCopy(v *meta.View, id mq.QueueID) bool {
 	return !c.state.Queue(id).Away() && c.livesElsewhere(v, id)
 }
 
@@ -387,7 +387,7 @@ func (c *core) isStray(v *meta.View, id mq.QueueID) bool {
 func (rl *relocations) start() {
 	rl.state.EachRelocated(func(q *queue.Queue) {
 		if q.Away() {
-			rl.fenced[q.ID()] = true
+			rl.blockedQueues[q.ID()] = true
 		}
 	})
 }
@@ -414,7 +414,7 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 
 // endLostDepartures takes mu, and removes the old copies of the queues that findLostDepartures lists. An
 // Expect step empties a copy and gives it an attempt number. The copy then looks like the result of a
-// cancelled move (see isStray), and removeLeftoversOfEntry removes it.
+// cancelled move (see isCancelledCopy), and removeLeftoversOfEntry removes it.
 //
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
 // makes the live queue look like such a copy. A later move to this group has a higher attempt number than the
@@ -422,15 +422,15 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 func (rl *relocations) endLostDepartures() {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()
-	now, err := rl.host.Leased(ctx)
+	current, err := rl.host.Leased(ctx)
 	if err != nil {
 		return // the next Sweep tries again
 	}
 	rl.l.ifLeading(func() {
-		for _, id := range rl.findLostDepartures(now.View()) {
+		for _, id := range rl.findLostDepartures(current.View()) {
 			rl.l.requests.retryGets(id, nil)
 			rl.l.forgetQueue(id)
-			rl.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.Expect, id, now.PastAttempt(), nil), Own: true, Last: true})
+			rl.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.Expect, id, current.PastAttempt(), nil), Own: true, Last: true})
 		}
 	})
 }

@@ -21,17 +21,17 @@ type arrivals struct {
 	featureBase
 	reportIndex      map[mq.NodeID]uint64              // the metadata index of a node's full report; 0 while it is suspended
 	reportGeneration map[mq.NodeID]uint64              // incremented whenever the node's reportIndex changes
-	waits            map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
+	awaitedNodes     map[mq.QueueID]map[mq.NodeID]bool // nodes that have not reported their consumers of a moved queue
 	earlySettlements map[mq.QueueID][]earlySettlement  // for queues that have arrived but are not in the View yet
 	deferredReports  []*queueReport                    // reports on queues that are not in the View yet
 }
 
 func newArrivals() *arrivals {
-	return &arrivals{reportIndex: map[mq.NodeID]uint64{}, reportGeneration: map[mq.NodeID]uint64{}, waits: map[mq.QueueID]map[mq.NodeID]bool{}, earlySettlements: map[mq.QueueID][]earlySettlement{}}
+	return &arrivals{reportIndex: map[mq.NodeID]uint64{}, reportGeneration: map[mq.NodeID]uint64{}, awaitedNodes: map[mq.QueueID]map[mq.NodeID]bool{}, earlySettlements: map[mq.QueueID][]earlySettlement{}}
 }
 
 // isAwaited reports whether a moved queue waits for reports.
-func (ar *arrivals) isAwaited(id mq.QueueID) bool { return len(ar.waits[id]) > 0 }
+func (ar *arrivals) isAwaited(id mq.QueueID) bool { return len(ar.awaitedNodes[id]) > 0 }
 
 // earlySettlement is a settlement in a queue that is not known here yet. Its messages must not be
 // delivered.
@@ -43,20 +43,20 @@ type earlySettlement struct {
 
 // awaitReports pauses a queue that has arrived from another group. It waits for each node whose full
 // report was made before that node knew of the arrival.
-func (ar *arrivals) awaitReports(q *ledQueue) {
+func (ar *arrivals) awaitReports(q *leaderQueue) {
 	v := ar.host.View()
-	for node := range ar.l.resumes.homes {
+	for node := range ar.l.resumes.resumedNodes {
 		ar.awaitNode(q, node)
 	}
 	for _, n := range v.Nodes() { // also those that were disconnected a moment ago
-		if _, runs := v.Incarnation(n.ID); runs && !ar.isNodeLost(n.ID) {
+		if _, running := v.Incarnation(n.ID); running && !ar.isNodeLost(n.ID) {
 			ar.awaitNode(q, n.ID)
 		}
 	}
 	early := ar.earlySettlements[q.id]
 	delete(ar.earlySettlements, q.id)
 	for _, x := range early {
-		ar.l.intake.beginSettlement(x.from, x.op, x.incarnation)
+		ar.l.batches.beginSettlement(x.from, x.op, x.incarnation)
 	}
 }
 
@@ -66,53 +66,53 @@ const unknownArrival = ^uint64(0) - 1
 // arrivedAt returns the metadata index at which a queue moved to this group, or 0 if it has always been here.
 // If the View is older than the queue's last move attempt, it returns unknownArrival, because that View may
 // show the queue here from before an earlier move.
-func (ar *arrivals) arrivedAt(q *ledQueue) uint64 {
+func (ar *arrivals) arrivedAt(q *leaderQueue) uint64 {
 	st := ar.state.Queue(q.id)
 	if st == nil || st.Attempt() == 0 {
 		return q.rec.Arrived
 	}
 	v := ar.host.View()
-	if v.Index() < meta.AttemptedAt(st.Attempt()) || ar.hasArrivedUnseen(v, q.id) {
+	if v.Index() < meta.AttemptedAt(st.Attempt()) || ar.arrivedAfterView(v, q.id) {
 		return unknownArrival
 	}
 	return cmp.Or(ar.residentQueue(v, q.id), q.rec).Arrived
 }
 
 // awaitNode makes a queue wait for a node's report, unless the node's full report already covers the queue.
-func (ar *arrivals) awaitNode(q *ledQueue, node mq.NodeID) {
+func (ar *arrivals) awaitNode(q *leaderQueue, node mq.NodeID) {
 	if ar.reportIndex[node] >= ar.arrivedAt(q) {
 		return
 	}
-	waits := ar.waits[q.id]
-	if waits == nil {
-		waits = map[mq.NodeID]bool{}
-		ar.waits[q.id] = waits
+	awaited := ar.awaitedNodes[q.id]
+	if awaited == nil {
+		awaited = map[mq.NodeID]bool{}
+		ar.awaitedNodes[q.id] = awaited
 		ar.l.after(ResumeWait, func() {
-			if len(waits) > 0 {
+			if len(awaited) > 0 {
 				ar.endWait(q.id)
-				ar.l.touch(q)
+				ar.l.markDirty(q)
 				ar.l.dispatch()
 			}
 		})
 	}
-	waits[node] = true
+	awaited[node] = true
 }
 
 // recheckAwaited ends a queue's wait for the nodes that were awaited only because its arrival was unknown.
-func (ar *arrivals) recheckAwaited(q *ledQueue) {
-	for node := range ar.waits[q.id] {
+func (ar *arrivals) recheckAwaited(q *leaderQueue) {
+	for node := range ar.awaitedNodes[q.id] {
 		if ar.reportIndex[node] >= ar.arrivedAt(q) {
 			ar.markReported(q.id, node)
-			ar.l.touch(q)
+			ar.l.markDirty(q)
 		}
 	}
 }
 
 // markReported records a node's report on a moved queue.
 func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
-	if waits := ar.waits[id]; waits != nil {
-		delete(waits, node)
-		if len(waits) == 0 {
+	if awaited := ar.awaitedNodes[id]; awaited != nil {
+		delete(awaited, node)
+		if len(awaited) == 0 {
 			ar.endWait(id)
 		}
 	}
@@ -120,8 +120,8 @@ func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
 
 // endWait ends the wait for the reports on a moved queue. The caller dispatches.
 func (ar *arrivals) endWait(id mq.QueueID) {
-	delete(ar.waits, id)
-	ar.l.waitEnded = true
+	delete(ar.awaitedNodes, id)
+	ar.l.reportWaitEnded = true
 }
 
 // resetNode records that a node will send a new full report.
@@ -134,7 +134,7 @@ func (ar *arrivals) resetNode(node mq.NodeID) {
 func (ar *arrivals) watchDisconnected(node mq.NodeID) {
 	ar.l.after(lostNodePoll, func() {
 		switch {
-		case ar.l.resumes.announced[node]:
+		case ar.l.resumes.announcedTo[node]:
 		case ar.isNodeLost(node):
 			ar.markAllReported(node, ^uint64(0))
 			ar.l.dispatch()
@@ -148,9 +148,9 @@ func (ar *arrivals) watchDisconnected(node mq.NodeID) {
 func (ar *arrivals) markAllReported(node mq.NodeID, index uint64) {
 	ar.reportGeneration[node]++
 	ar.reportIndex[node] = index
-	for id := range ar.waits {
+	for id := range ar.awaitedNodes {
 		ar.markReported(id, node)
-		ar.l.touchID(id)
+		ar.l.markDirtyByID(id)
 	}
 }
 
@@ -218,7 +218,7 @@ func (ar *arrivals) applyCreditToDeferred(id mq.QueueID, k dispatch.Key, message
 func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	term := p.Uint()
 	x := queueReport{from: from, queue: mq.QueueID(p.Uint()), incarnation: mq.IncarnationID(p.Uint())}
-	x.consumers, x.held = parseAttached(p), peer.ReadUnacked(p)
+	x.consumers, x.held = parseAttachments(p), peer.ReadUnacked(p)
 	readUnread(p, x.consumers)
 	x.returns = parseReturns(p)
 	readServed(p, x.consumers)
@@ -236,13 +236,13 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 
 // applyReport applies a report, or defers it until the View has its queue.
 func (ar *arrivals) applyReport(x *queueReport) {
-	if ar.l.resumes.homes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
+	if ar.l.resumes.resumedNodes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
 		return // a full report replaces it
 	}
 	v := ar.host.View()
 	rec := ar.residentQueue(v, x.queue)
 	if rec == nil {
-		if ar.hasArrivedUnseen(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
+		if ar.arrivedAfterView(v, x.queue) || meta.DeclaredAt(x.queue) > v.Index() {
 			ar.deferredReports = append(ar.deferredReports, x)
 			ar.l.after(aheadPoll, func() {
 				ar.deferredReports = slices.DeleteFunc(ar.deferredReports, func(y *queueReport) bool { return y == x })
@@ -251,26 +251,26 @@ func (ar *arrivals) applyReport(x *queueReport) {
 		}
 		return
 	}
-	q, reported, holds := ar.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
+	q, reported, heldByConsumer := ar.l.ensureQueue(rec), map[dispatch.Key]bool{}, map[mq.ConsumerID]peer.Unacked{}
 	for _, a := range x.consumers {
 		a.Incarnation = x.incarnation
 		reported[a.Key] = true
 		ar.l.consumers.reattach(q, &a, x.from)
 	}
 	for _, h := range x.held {
-		holds[h.Consumer] = h
+		heldByConsumer[h.Consumer] = h
 	}
-	ar.l.consumers.reconcile(q, x.incarnation, reported, holds)
+	ar.l.consumers.reconcile(q, x.incarnation, reported, heldByConsumer)
 	if st := ar.state.Queue(q.id); st != nil {
 		for _, r := range x.returns { // before any dispatch, so they keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
-			q.d.Claim(k, r.Seqs, st)
+			q.dispatcher.Claim(k, r.Seqs, st)
 			ar.l.returns.handleReturn(q, r.kind, k, r.Seqs)
 		}
 	}
 	ar.markReported(x.queue, x.from)
-	q.reported = append(q.reported, x.from)
-	ar.l.deletions.checkUnused(q)
+	q.reportedNodes = append(q.reportedNodes, x.from)
+	ar.l.deletions.autoDeleteIfUnused(q)
 	ar.l.dispatch()
 }
 

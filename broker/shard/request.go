@@ -15,17 +15,17 @@ import (
 func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead == nil {
+	if s.leader == nil {
 		a.NotLeader()
 		return
 	}
-	s.lead.receiveRequest(a, kind, p)
+	s.leader.receiveRequest(a, kind, p)
 }
 
 func (l *leader) receiveRequest(a peer.Request, kind byte, p *fields.Reader) {
 	id := mq.QueueID(p.Uint())
 	if kind == peer.CallAttach {
-		l.consumers.pause(id, *p)
+		l.consumers.pauseIfNoCredit(id, *p)
 	}
 	if q := l.queues[id]; q == nil || !l.waiters.postpone(q, a, kind, p.Rest()) {
 		l.serveRequest(a, kind, id, p)
@@ -40,7 +40,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	switch {
 	case p.Err() != nil:
 		a.Fail(peer.ErrFrame)
-	case kind == peer.CallBarrier && (!l.opened || l.hasArrivedUnseen(view, id)):
+	case kind == peer.CallBarrier && (!l.opened || l.arrivedAfterView(view, id)):
 		a.TryAgain() // the queue's consumers are not known yet
 	case kind == peer.CallBarrier:
 		a.OK(nil)
@@ -59,7 +59,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case rec.Role != meta.ClientQueue && !l.log.Lease():
 		a.TryAgain() // another node may have committed more
 	case rec.Role != meta.ClientQueue:
-		l.internal.serveRequest(a, kind, rec, p)
+		l.internalQueues.serveRequest(a, kind, rec, p)
 	case kind == peer.CallStream:
 		l.serveStream(a, rec, p)
 	case kind == peer.CallStat:
@@ -88,7 +88,7 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 }
 
 // isServable reports whether a queue lives in this group, and is not in transit. The wait for the nodes'
-// reports on a moved queue begins with its ledQueue, so that is created first.
+// reports on a moved queue begins with its leaderQueue, so that is created first.
 func (l *leader) isServable(v *meta.View, id mq.QueueID) bool {
 	rec := l.residentQueue(v, id)
 	if rec != nil && rec.Arrived != 0 {
@@ -103,7 +103,7 @@ func (l *leader) isUpToDate() bool { return l.opened && l.log.Lease() }
 
 // serveStat responds with the counts of a queue.
 func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
-	if q := l.queues[rec.ID]; q != nil && q.deletion.begun {
+	if q := l.queues[rec.ID]; q != nil && q.deletion.inProgress {
 		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
 		return
 	}
@@ -112,7 +112,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
 		if passive := p.More() && p.Bool(); !passive {
 			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
-			if q.d.Consumers() == 0 {
+			if q.dispatcher.Consumers() == 0 {
 				q.deletion.lastUse = useDeclare
 			}
 		}
@@ -122,7 +122,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.TryAgain()
 		return
 	}
-	st := l.stat(rec.ID)
+	st := l.queueCounts(rec.ID)
 	if l.streams != nil { // done only here, because statistics must not count a stream's length as a backlog
 		stats := l.streams.Stats(rec.ID)
 		st.Ready = stats.Next - stats.First
@@ -138,20 +138,20 @@ func (l *leader) servePurge(a peer.Request, rec *meta.Queue) {
 		a.OK(fields.AppendUint(nil, 0))
 		return
 	}
-	l.canRecord() // so that the purge is counted
-	l.tokens++
+	l.ensureRecording() // so that the purge is counted
+	l.lastToken++
 	q := l.ensureQueue(rec)
-	q.purge = l.tokens
-	l.requests.add(q.id, purgeRequest, request{Request: a, key: q.purge})
-	ops := queue.AppendPurge(nil, rec.ID, st.Last(), q.d.HeldSeqs(), l.tokens)
+	q.lastPurgeToken = l.lastToken
+	l.requests.add(q.id, purgeRequest, request{Request: a, key: q.lastPurgeToken})
+	ops := queue.AppendPurge(nil, rec.ID, st.Last(), q.dispatcher.HeldSeqs(), l.lastToken)
 	l.proposer.Propose(ops)
 }
 
 // isPurging reports whether a purge of a queue is proposed and not committed. During that time no message may
 // be checked out or withdrawn, because the purge keeps only the messages that were checked out when it was
 // proposed.
-func (l *leader) isPurging(q *ledQueue) bool {
-	return slices.ContainsFunc(l.requests.of(q.id, purgeRequest), func(r request) bool { return r.key == q.purge })
+func (l *leader) isPurging(q *leaderQueue) bool {
+	return slices.ContainsFunc(l.requests.list(q.id, purgeRequest), func(r request) bool { return r.key == q.lastPurgeToken })
 }
 
 // requestKind is the event that a request waits for.
@@ -185,7 +185,9 @@ type requestSlot struct {
 	kind  requestKind
 }
 
-func (t requestTable) of(id mq.QueueID, kind requestKind) []request { return t[requestSlot{id, kind}] }
+func (t requestTable) list(id mq.QueueID, kind requestKind) []request {
+	return t[requestSlot{id, kind}]
+}
 
 func (t requestTable) set(id mq.QueueID, kind requestKind, all []request) {
 	if len(all) == 0 {
@@ -196,17 +198,17 @@ func (t requestTable) set(id mq.QueueID, kind requestKind, all []request) {
 }
 
 func (t requestTable) add(id mq.QueueID, kind requestKind, r request) {
-	t.set(id, kind, append(t.of(id, kind), r))
+	t.set(id, kind, append(t.list(id, kind), r))
 }
 
 // remove removes the requests for which done returns true. done must not change the table.
 func (t requestTable) remove(id mq.QueueID, kind requestKind, done func(request) bool) {
-	t.set(id, kind, slices.DeleteFunc(t.of(id, kind), done))
+	t.set(id, kind, slices.DeleteFunc(t.list(id, kind), done))
 }
 
 // take removes and returns the request with a key.
 func (t requestTable) take(id mq.QueueID, kind requestKind, key uint64) (r request, ok bool) {
-	all := t.of(id, kind)
+	all := t.list(id, kind)
 	if i := slices.IndexFunc(all, func(r request) bool { return r.key == key }); i >= 0 {
 		r, ok = all[i], true
 		t.set(id, kind, slices.Delete(all, i, i+1))

@@ -123,7 +123,7 @@ func (r *bareShard) content(t testing.TB) string {
 			testwait.For(t, "a message to be loaded", func() bool {
 				r.mu.Lock() // the message may be paged out again after the unlock
 				defer r.mu.Unlock()
-				if r.damaged == nil && !r.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
+				if r.damageErr == nil && !r.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 					return false
 				}
 				rec, there = r.bodies.Get(uint64(id), uint64(seq))
@@ -174,8 +174,8 @@ func TestLinkedSnapshotRoundTrip(t *testing.T) {
 	if !bytes.Equal(again.state.AppendTo(nil), state) {
 		t.Error("the state differs")
 	}
-	if !again.prioritized[2] || again.prioritized[1] {
-		t.Errorf("prioritized = %v, want queue 2 and not queue 1", again.prioritized)
+	if !again.prioritizedQueues[2] || again.prioritizedQueues[1] {
+		t.Errorf("prioritized = %v, want queue 2 and not queue 1", again.prioritizedQueues)
 	}
 	again.batches = r.batches
 	again.enqueue(1, 2501, 2600)

@@ -30,22 +30,22 @@ const (
 // resumes tracks which nodes have reported their consumers to this leader, and their incarnations.
 type resumes struct {
 	featureBase
-	awaiting map[mq.NodeID]bool // nodes that have not resumed yet
-	deadline time.Time          // when the leader stops waiting for them
-	// announced holds the nodes to which this leader was announced over their current connection. The leader
+	awaitedNodes map[mq.NodeID]bool // nodes that have not resumed yet
+	deadline     time.Time          // when the leader stops waiting for them
+	// announcedTo holds the nodes to which this leader was announced over their current connection. The leader
 	// must not be announced twice, because the node's second report would omit the deliveries in transit.
-	announced   map[mq.NodeID]bool
-	homes       map[mq.NodeID]mq.IncarnationID // nodes that have resumed, with their incarnations
-	nodeOf      map[mq.IncarnationID]mq.NodeID // the destinations of deliveries
-	renewing    map[mq.NodeID]time.Time        // live nodes whose incarnation has ended, and the deadline for their next one
-	suspendedAt map[mq.IncarnationID]uint64    // the metadata index at which an incarnation was suspended, until it resumes
-	reportIndex map[mq.NodeID]uint64           // the metadata index of each node's last full report
+	announcedTo      map[mq.NodeID]bool
+	resumedNodes     map[mq.NodeID]mq.IncarnationID // nodes that have resumed, with their incarnations
+	nodeOf           map[mq.IncarnationID]mq.NodeID // the destinations of deliveries
+	renewalDeadlines map[mq.NodeID]time.Time        // live nodes whose incarnation has ended, and the deadline for their next one
+	suspendIndex     map[mq.IncarnationID]uint64    // the metadata index at which an incarnation was suspended, until it resumes
+	reportIndex      map[mq.NodeID]uint64           // the metadata index of each node's last full report
 }
 
 func newResumes() *resumes {
 	return &resumes{
-		awaiting: map[mq.NodeID]bool{}, announced: map[mq.NodeID]bool{}, homes: map[mq.NodeID]mq.IncarnationID{}, nodeOf: map[mq.IncarnationID]mq.NodeID{},
-		renewing: map[mq.NodeID]time.Time{}, suspendedAt: map[mq.IncarnationID]uint64{}, reportIndex: map[mq.NodeID]uint64{},
+		awaitedNodes: map[mq.NodeID]bool{}, announcedTo: map[mq.NodeID]bool{}, resumedNodes: map[mq.NodeID]mq.IncarnationID{}, nodeOf: map[mq.IncarnationID]mq.NodeID{},
+		renewalDeadlines: map[mq.NodeID]time.Time{}, suspendIndex: map[mq.IncarnationID]uint64{}, reportIndex: map[mq.NodeID]uint64{},
 	}
 }
 
@@ -53,13 +53,13 @@ func newResumes() *resumes {
 func (rs *resumes) start() {
 	rs.extendDeadline()
 	for _, node := range append(rs.lane.Peers(), rs.lane.Self()) {
-		rs.awaiting[node] = true
+		rs.awaitedNodes[node] = true
 		rs.connect(node)
 	}
 	view := rs.host.View()
 	for _, n := range view.Nodes() { // also await a node that disconnected a moment ago, because its clients are still running
 		if _, running := view.Incarnation(n.ID); running && !rs.isNodeLost(n.ID) {
-			rs.awaiting[n.ID] = true
+			rs.awaitedNodes[n.ID] = true
 		}
 	}
 	rs.l.after(lostNodePoll, rs.checkDeadline)
@@ -67,20 +67,20 @@ func (rs *resumes) start() {
 
 // connect announces the leader to a node, once for each connection.
 func (rs *resumes) connect(node mq.NodeID) {
-	if !rs.announced[node] {
+	if !rs.announcedTo[node] {
 		rs.announce(node)
 	}
 }
 
 func (rs *resumes) disconnect(node mq.NodeID) {
 	rs.suspend(node)
-	delete(rs.announced, node)
+	delete(rs.announcedTo, node)
 }
 
 // Resume receives a node's report of all its consumers and unacknowledged messages.
 func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	consumers := parseAttached(p)
+	consumers := parseAttachments(p)
 	held := peer.ReadUnacked(p)
 	reportIndex := uint64(0)
 	if p.More() { // an older build omits it
@@ -106,7 +106,7 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	for i := range held {
 		rs.l.lag.noteAhead(view, from, held[i].Queue)
 	}
-	if a := rs.l.lag.ahead[from]; a != nil {
+	if a := rs.l.lag.aheadNodes[from]; a != nil {
 		rs.slog.Warn("waiting for the metadata: a peer reported queues that this node does not know yet", "peer", from, "index", view.Index(), "want", a.index)
 		rs.l.lag.deferResume(from)
 		return
@@ -131,16 +131,16 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 		reported[a.Key] = true
 		rs.l.consumers.reattach(rs.l.ensureQueue(rec), &a, from)
 	}
-	holding := rs.groupHeld(view, held)
+	heldByQueue := rs.groupHeld(view, held)
 	for id, q := range rs.l.queues {
 		rs.l.requests.retryGets(id, sentBy(from)) // before reconciling: the report cannot list a message that a get takes later
 		if incarnation != 0 {
-			rs.l.consumers.reconcile(q, incarnation, reported, holding[id])
+			rs.l.consumers.reconcile(q, incarnation, reported, heldByQueue[id])
 		}
 		rs.l.arrivals.awaitNode(q, from)
-		rs.l.deletions.checkUnused(q)
+		rs.l.deletions.autoDeleteIfUnused(q)
 	}
-	delete(rs.awaiting, from)
+	delete(rs.awaitedNodes, from)
 	rs.openIfResumed()
 	rs.l.dispatch()
 }
@@ -154,17 +154,17 @@ func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
 
 // groupHeld groups a node's unacknowledged messages by resident queue and consumer.
 func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueID]map[mq.ConsumerID]peer.Unacked {
-	holding := map[mq.QueueID]map[mq.ConsumerID]peer.Unacked{}
+	heldByQueue := map[mq.QueueID]map[mq.ConsumerID]peer.Unacked{}
 	for _, h := range held {
 		if rec := rs.residentQueue(view, h.Queue); rec != nil {
 			rs.l.ensureQueue(rec)
-			if holding[h.Queue] == nil {
-				holding[h.Queue] = map[mq.ConsumerID]peer.Unacked{}
+			if heldByQueue[h.Queue] == nil {
+				heldByQueue[h.Queue] = map[mq.ConsumerID]peer.Unacked{}
 			}
-			holding[h.Queue][h.Consumer] = h
+			heldByQueue[h.Queue][h.Consumer] = h
 		}
 	}
-	return holding
+	return heldByQueue
 }
 
 // awaitNextIncarnation handles a live node whose incarnation has ended because the node was unreachable for
@@ -172,35 +172,35 @@ func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueI
 // suspended meanwhile, because that report might omit deliveries in transit.
 func (rs *resumes) awaitNextIncarnation(node mq.NodeID) {
 	rs.suspend(node)
-	until := time.Now().Add(nextIncarnationWait)
-	rs.renewing[node] = until
+	deadline := time.Now().Add(nextIncarnationWait)
+	rs.renewalDeadlines[node] = deadline
 	if !rs.l.opened {
-		rs.awaiting[node], rs.deadline = true, time.Now().Add(ResumeWait)
+		rs.awaitedNodes[node], rs.deadline = true, time.Now().Add(ResumeWait)
 	}
-	rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, until) })
+	rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, deadline) })
 }
 
 // checkNextIncarnation ends the wait begun by awaitNextIncarnation if the node is lost or the deadline has
 // passed.
-func (rs *resumes) checkNextIncarnation(node mq.NodeID, until time.Time) {
-	if rs.renewing[node] != until {
+func (rs *resumes) checkNextIncarnation(node mq.NodeID, deadline time.Time) {
+	if rs.renewalDeadlines[node] != deadline {
 		return
 	}
-	if !rs.isNodeLost(node) && time.Now().Before(until) {
-		rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, until) })
+	if !rs.isNodeLost(node) && time.Now().Before(deadline) {
+		rs.l.after(lostNodePoll, func() { rs.checkNextIncarnation(node, deadline) })
 		return
 	}
-	delete(rs.renewing, node)
-	for incarnation, of := range rs.nodeOf {
-		if of == node {
+	delete(rs.renewalDeadlines, node)
+	for incarnation, owner := range rs.nodeOf {
+		if owner == node {
 			rs.dropIncarnation(incarnation)
 		}
 	}
 	rs.l.dispatch()
 }
 
-// parseAttached reads a list of consumers, each with its queue.
-func parseAttached(p *fields.Reader) []peer.Attachment {
+// parseAttachments reads a list of consumers, each with its queue.
+func parseAttachments(p *fields.Reader) []peer.Attachment {
 	var out []peer.Attachment
 	for range p.Count() {
 		q := mq.QueueID(p.Uint())
@@ -242,50 +242,50 @@ func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 // node that has no incarnation yet reports 0. Incarnation 0 gets no entry in nodeOf, because withdrawn
 // messages are held under 0 and would be requeued when the node gets an incarnation.
 func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.IncarnationID) {
-	_, renewing := rs.renewing[from]
-	delete(rs.renewing, from)
+	_, renewing := rs.renewalDeadlines[from]
+	delete(rs.renewalDeadlines, from)
 	for old, node := range rs.nodeOf {
 		switch {
 		case node != from || old == incarnation:
 		case renewing && incarnation != 0:
 			delete(rs.nodeOf, old)
-			delete(rs.suspendedAt, old)
+			delete(rs.suspendIndex, old)
 			for _, q := range rs.l.queues {
-				q.d.RenameIncarnation(old, incarnation)
+				q.dispatcher.RenameIncarnation(old, incarnation)
 			}
 		default:
 			rs.dropIncarnation(old)
 		}
 	}
-	rs.homes[from] = incarnation
+	rs.resumedNodes[from] = incarnation
 	if incarnation == 0 {
 		return
 	}
 	rs.nodeOf[incarnation] = from
-	delete(rs.suspendedAt, incarnation)
+	delete(rs.suspendIndex, incarnation)
 	for _, q := range rs.l.queues {
-		q.d.Suspend(incarnation, false)
+		q.dispatcher.Suspend(incarnation, false)
 	}
 }
 
 // dropIncarnation ends the consumers of an incarnation. They may have ended at any time since it was
 // suspended, so their end deletes no queue that was declared after that.
 func (rs *resumes) dropIncarnation(incarnation mq.IncarnationID) {
-	endedAt, suspended := rs.suspendedAt[incarnation]
+	endedAt, suspended := rs.suspendIndex[incarnation]
 	if !suspended {
 		endedAt = rs.host.View().Index()
 	}
 	delete(rs.nodeOf, incarnation)
-	delete(rs.suspendedAt, incarnation)
+	delete(rs.suspendIndex, incarnation)
 	for _, q := range rs.l.queues {
-		before := q.d.Consumers()
-		rs.l.returns.countIncarnation(q, incarnation)
-		q.d.DropIncarnation(incarnation)
-		rs.l.touch(q)
-		if q.d.Consumers() < before {
+		before := q.dispatcher.Consumers()
+		rs.l.returns.countIncarnationReturns(q, incarnation)
+		q.dispatcher.DropIncarnation(incarnation)
+		rs.l.markDirty(q)
+		if q.dispatcher.Consumers() < before {
 			q.noteConsumerEnd(endedAt)
 		}
-		rs.l.deletions.checkUnused(q)
+		rs.l.deletions.autoDeleteIfUnused(q)
 	}
 }
 
@@ -295,7 +295,7 @@ func (s *Replica) IncarnationEnded(incarnation mq.IncarnationID) {
 }
 
 func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {
-	if node, ok := rs.nodeOf[incarnation]; ok && rs.homes[node] == incarnation {
+	if node, ok := rs.nodeOf[incarnation]; ok && rs.resumedNodes[node] == incarnation {
 		rs.awaitNextIncarnation(node) // its connection is up
 		return
 	}
@@ -306,14 +306,14 @@ func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {
 // knowsAllConsumers reports whether every node has reported its consumers of a queue. Dispatch stops waiting
 // for an unresponsive node, but a deletion must keep waiting. If a node sent its resume before it knew that
 // the queue had moved here, it reports the consumers of that queue separately.
-func (rs *resumes) knowsAllConsumers(v *meta.View, q *ledQueue) bool {
+func (rs *resumes) knowsAllConsumers(v *meta.View, q *leaderQueue) bool {
 	rec := rs.residentQueue(v, q.id)
-	if rec == nil || !rs.l.opened || len(rs.renewing) > 0 {
+	if rec == nil || !rs.l.opened || len(rs.renewalDeadlines) > 0 {
 		return false
 	}
 	for _, n := range v.Nodes() {
-		incarnation, runs := v.Incarnation(n.ID)
-		if runs && (rs.nodeOf[incarnation] != n.ID || rs.reportIndex[n.ID] < rec.Arrived && !slices.Contains(q.reported, n.ID)) {
+		incarnation, running := v.Incarnation(n.ID)
+		if running && (rs.nodeOf[incarnation] != n.ID || rs.reportIndex[n.ID] < rec.Arrived && !slices.Contains(q.reportedNodes, n.ID)) {
 			return false
 		}
 	}
@@ -324,15 +324,15 @@ func (rs *resumes) knowsAllConsumers(v *meta.View, q *ledQueue) bool {
 // report could omit their responses.
 func (rs *resumes) suspend(id mq.NodeID) {
 	rs.l.arrivals.resetNode(id)
-	if incarnation, ok := rs.homes[id]; ok {
-		delete(rs.homes, id)
+	if incarnation, ok := rs.resumedNodes[id]; ok {
+		delete(rs.resumedNodes, id)
 		if incarnation == 0 {
 			return
 		}
-		rs.suspendedAt[incarnation] = rs.host.View().Index()
+		rs.suspendIndex[incarnation] = rs.host.View().Index()
 		for _, q := range rs.l.queues {
 			rs.l.requests.retryGets(q.id, sentBy(id))
-			q.d.Suspend(incarnation, true)
+			q.dispatcher.Suspend(incarnation, true)
 		}
 	}
 }
@@ -342,11 +342,11 @@ func (c *core) isNodeLost(id mq.NodeID) bool {
 	return c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id)
 }
 
-// stopAwaitingLost stops waiting for the reports of lost nodes.
-func (rs *resumes) stopAwaitingLost() {
-	for id := range rs.awaiting {
+// stopAwaitingLostNodes stops waiting for the reports of lost nodes.
+func (rs *resumes) stopAwaitingLostNodes() {
+	for id := range rs.awaitedNodes {
 		if rs.isNodeLost(id) {
-			delete(rs.awaiting, id)
+			delete(rs.awaitedNodes, id)
 		}
 	}
 	rs.openIfResumed()
@@ -358,10 +358,10 @@ func (rs *resumes) checkDeadline() {
 	if rs.l.opened {
 		return
 	}
-	rs.stopAwaitingLost()
-	if !rs.l.opened && len(rs.l.lag.ahead) == 0 && time.Now().After(rs.deadline) {
-		rs.slog.Warn("some nodes did not report their unacknowledged messages; resuming delivery without them", "term", rs.l.term, "missing_nodes", len(rs.awaiting))
-		clear(rs.awaiting)
+	rs.stopAwaitingLostNodes()
+	if !rs.l.opened && len(rs.l.lag.aheadNodes) == 0 && time.Now().After(rs.deadline) {
+		rs.slog.Warn("some nodes did not report their unacknowledged messages; resuming delivery without them", "term", rs.l.term, "missing_nodes", len(rs.awaitedNodes))
+		clear(rs.awaitedNodes)
 		rs.openIfResumed()
 	}
 	if !rs.l.opened {
@@ -371,25 +371,25 @@ func (rs *resumes) checkDeadline() {
 
 // openIfResumed starts dispatch when every node has resumed.
 func (rs *resumes) openIfResumed() {
-	if rs.l.opened || len(rs.awaiting) > 0 {
+	if rs.l.opened || len(rs.awaitedNodes) > 0 {
 		return
 	}
 	rs.l.opened = true
 	rs.slog.Debug("dispatching", "term", rs.l.term, "queues", len(rs.l.queues))
-	rs.l.findActiveQueues()
+	rs.l.activateQueues()
 	rs.l.relocations.resolveAllAway()
 	for _, q := range rs.l.queues {
-		rs.l.touch(q)
-		rs.l.deletions.checkUnused(q)
+		rs.l.markDirty(q)
+		rs.l.deletions.autoDeleteIfUnused(q)
 	}
-	rs.l.intake.proposeDeferredUntilOpen()
+	rs.l.batches.proposeDeferredUntilOpen()
 	rs.l.dispatch()
 }
 
 // currentIncarnation returns a node's incarnation. Its batches may carry an earlier one.
 func (rs *resumes) currentIncarnation(node mq.NodeID, sender mq.IncarnationID) mq.IncarnationID {
-	for incarnation, of := range rs.nodeOf {
-		if of == node {
+	for incarnation, owner := range rs.nodeOf {
+		if owner == node {
 			return incarnation
 		}
 	}
@@ -402,7 +402,7 @@ func (rs *resumes) currentIncarnation(node mq.NodeID, sender mq.IncarnationID) m
 // announce announces this leader to a node.
 func (rs *resumes) announce(to mq.NodeID) {
 	f := fields.AppendUint([]byte{peer.FrameLead}, uint64(rs.group))
-	rs.announced[to] = rs.lane.Send(to, fields.AppendUint(f, rs.l.term))
+	rs.announcedTo[to] = rs.lane.Send(to, fields.AppendUint(f, rs.l.term))
 }
 
 func (rs *resumes) extendDeadline() { rs.deadline = time.Now().Add(ResumeWait) }

@@ -34,11 +34,11 @@ type returns struct{ featureBase }
 // pendingReturns holds the returned messages of a queue whose counts are proposed and not committed.
 type pendingReturns struct {
 	bySeq               ordered.Map[mq.Seq, pendingReturn]
-	undelayed           ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
+	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
 	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
-	proposed            uint64                        // number of the last proposal
-	// unchecked is set until the messages that an earlier leader counted are compared with the delivery limit.
-	unchecked bool
+	lastProposal        uint64                        // number of the last proposal
+	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery limit.
+	needsLimitCheck bool
 }
 
 // pendingReturn holds the proposed counts of a message.
@@ -49,15 +49,15 @@ type pendingReturn struct {
 
 // add notes the messages of one proposal.
 func (r *pendingReturns) add(returned []queue.Returned) {
-	r.proposed++
+	r.lastProposal++
 	for _, x := range returned {
 		r.remove(x.Seq)
-		r.bySeq.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.proposed})
+		r.bySeq.Set(x.Seq, pendingReturn{x.Failed, x.Acquired, r.lastProposal})
 		if x.DueMs == 0 {
-			r.undelayed.Set(x.Seq, struct{}{})
+			r.undelayedSeqs.Set(x.Seq, struct{}{})
 		}
 	}
-	r.remainingByProposal.Set(r.proposed, len(returned))
+	r.remainingByProposal.Set(r.lastProposal, len(returned))
 }
 
 // remove forgets a message whose return is committed, or that was removed. It reports whether the message was
@@ -68,7 +68,7 @@ func (r *pendingReturns) remove(seq mq.Seq) bool {
 		return false
 	}
 	r.bySeq.Delete(seq)
-	r.undelayed.Delete(seq)
+	r.undelayedSeqs.Delete(seq)
 	if left, _ := r.remainingByProposal.Get(x.proposal); left > 1 {
 		r.remainingByProposal.Set(x.proposal, left-1)
 	} else {
@@ -77,49 +77,49 @@ func (r *pendingReturns) remove(seq mq.Seq) bool {
 	return true
 }
 
-// awaits reports whether any proposal up to the given number is still uncommitted.
-func (r *pendingReturns) awaits(proposal uint64) bool {
+// isPendingUpTo reports whether any proposal up to the given number is still uncommitted.
+func (r *pendingReturns) isPendingUpTo(proposal uint64) bool {
 	oldest, _, ok := r.remainingByProposal.First()
 	return ok && oldest <= proposal
 }
 
 // awaitsReturn reports whether the next message of the queue may be one whose return is not committed. The
 // queue is dispatched again after the commit.
-func (q *ledQueue) awaitsReturn(st *queue.Queue) bool {
-	first, _, ok := q.returning.undelayed.First()
-	return ok && !q.d.NextIsBefore(st, first)
+func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
+	first, _, ok := q.pendingReturns.undelayedSeqs.First()
+	return ok && !q.dispatcher.NextIsBefore(st, first)
 }
 
 // requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, it proposes
 // the new counts first.
-func (rt *returns) requeue(q *ledQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
+func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
 	if !q.rules.Counts() || rt.l.relocations.isAway(q.id) {
-		q.d.Return(k, seqs)
+		q.dispatcher.Return(k, seqs)
 		return
 	}
-	rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.d.WithdrawFrom(k, seqs, each) })
+	rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
 }
 
-// countConsumer counts the return of all unsettled messages of a consumer that has ended.
-func (rt *returns) countConsumer(q *ledQueue, k dispatch.Key, failed bool) {
+// countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
+func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed bool) {
 	if q.rules.Counts() {
-		rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.d.WithdrawAll(k, each) })
+		rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
 	}
 }
 
-// countIncarnation calls countConsumer for each consumer of an incarnation. The end of a node does not count
+// countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node does not count
 // as a failed attempt.
-func (rt *returns) countIncarnation(q *ledQueue, incarnation mq.IncarnationID) {
+func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.IncarnationID) {
 	if !q.rules.Counts() {
 		return
 	}
-	for _, k := range q.d.Keys(incarnation) {
-		rt.countConsumer(q, k, false)
+	for _, k := range q.dispatcher.Keys(incarnation) {
+		rt.countConsumerReturns(q, k, false)
 	}
 }
 
 // proposeCounts withdraws messages and proposes their counts.
-func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each func(mq.Seq))) {
+func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each func(mq.Seq))) {
 	st := rt.state.Queue(q.id)
 	if st == nil || rt.l.relocations.isAway(q.id) { // the log accepts no counts for a queue that is away, so the messages are requeued uncounted
 		return
@@ -144,13 +144,13 @@ func (rt *returns) proposeCounts(q *ledQueue, failed bool, withdraw func(each fu
 		return
 	}
 	slices.SortFunc(returned, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
-	ops := queue.AppendReturn
+	appendOps := queue.AppendReturn
 	if rule.Any() {
-		ops = queue.AppendReturnLater
+		appendOps = queue.AppendReturnLater
 	}
 	for chunk := range slices.Chunk(returned, returnsBatchMax) {
-		q.returning.add(chunk)
-		rt.l.proposer.Add(proposer.Part{Ops: ops(nil, q.id, chunk), Own: true, Last: len(chunk) == returnsBatchMax})
+		q.pendingReturns.add(chunk)
+		rt.l.proposer.Add(proposer.Part{Ops: appendOps(nil, q.id, chunk), Own: true, Last: len(chunk) == returnsBatchMax})
 	}
 }
 
@@ -161,51 +161,51 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 	if q == nil {
 		return
 	}
-	want, waits := q.returning.bySeq.Get(r.Seq)
-	if !waits || r.Acquired < want.acquired || r.Failed < want.failed {
+	want, isPending := q.pendingReturns.bySeq.Get(r.Seq)
+	if !isPending || r.Acquired < want.acquired || r.Failed < want.failed {
 		return
 	}
-	q.returning.remove(r.Seq)
+	q.pendingReturns.remove(r.Seq)
 	if q.rules.Exhausted(r.Failed) { // reversible, because the policy with the limit may have been removed meanwhile
 		rt.l.exits.withdrawOverLimit(q, r.Seq, address.DeliveryLimit)
 	} else {
 		rt.restore(q, r.Seq)
 	}
-	rt.l.touch(q)
+	rt.l.markDirty(q)
 }
 
 // restore makes a returned message ready, or delays it until it is due.
-func (rt *returns) restore(q *ledQueue, seq mq.Seq) {
+func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
 	if st := rt.state.Queue(q.id); st != nil && st.Due(seq) > rt.nowMs() {
 		q.delayRetry(seq, st.Due(seq))
 	} else {
-		q.d.Restore(seq)
+		q.dispatcher.Restore(seq)
 	}
 }
 
 // forgetReturns forgets returns of messages that are gone.
-func (q *ledQueue) forgetReturns(first, last mq.Seq) {
-	q.returning.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.returning.remove(seq) })
+func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
+	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
 
 // inherit continues an earlier leader's work on refused, counted and delayed messages. The delivery limit
 // is checked after the nodes have resumed: a policy may have lowered it for messages that clients hold.
-func (rt *returns) inherit(q *ledQueue, st *queue.Queue) {
+func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if n.Buried {
 			rt.l.exits.withdrawRefused(q, seq)
 		}
 	})
-	rt.l.touch(q)
-	q.returning.unchecked = true
+	rt.l.markDirty(q)
+	q.pendingReturns.needsLimitCheck = true
 	q.inheritRetries(st)
 }
 
 // checkDeliveryLimit withdraws the messages that have failed too often and are not checked out.
-func (rt *returns) checkDeliveryLimit(q *ledQueue, st *queue.Queue) {
-	q.returning.unchecked = false
+func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
+	q.pendingReturns.needsLimitCheck = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
-		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.d.Held(seq) {
+		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.dispatcher.Held(seq) {
 			rt.l.exits.withdrawOverLimit(q, seq, address.DeliveryLimit)
 		}
 	})
@@ -230,8 +230,8 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 		}
 		k := dispatch.Key{Incarnation: incarnation, Consumer: h.Consumer}
 		if rt.l.relocations.isAway(h.Queue) { // nothing can be counted here; their node returns them again to the queue's next group
-			q.d.Return(k, h.Seqs)
-			rt.l.touch(q)
+			q.dispatcher.Return(k, h.Seqs)
+			rt.l.markDirty(q)
 			continue
 		}
 		rt.handleReturn(q, kind, k, h.Seqs)
@@ -240,19 +240,19 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 }
 
 // handleReturn applies a return of the given kind to those of seqs that k holds.
-func (rt *returns) handleReturn(q *ledQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
+func (rt *returns) handleReturn(q *leaderQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
 	switch kind {
 	case peer.FrameReject:
-		q.d.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
+		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
 	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
-		q.d.Unsent(k, seqs)
+		q.dispatcher.Unsent(k, seqs)
 		rt.stats.Returned += uint64(len(seqs))
 	default:
 		rt.requeue(q, k, seqs, kind == peer.FrameFail)
 		rt.stats.Returned += uint64(len(seqs))
 	}
 	rt.l.exits.commit(q)
-	rt.l.touch(q)
+	rt.l.markDirty(q)
 }
 
 // A queue with x-delayed-retry-type delays returned messages (RabbitMQ 4.3, "Quorum Queues": delayed
@@ -270,17 +270,17 @@ type retries struct{ featureBase }
 
 // delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
 type delayedRetries struct {
-	due            delayHeap
+	dueHeap        delayHeap
 	inheritPending bool // the messages that an earlier leader delayed are not in due yet
 }
 
 // delayRetry delays a withdrawn message.
-func (q *ledQueue) delayRetry(seq mq.Seq, dueMs int64) {
+func (q *leaderQueue) delayRetry(seq mq.Seq, dueMs int64) {
 	if q.retries == nil {
 		q.retries = &delayedRetries{}
 	}
-	q.d.Defer(seq)
-	heap.Push(&q.retries.due, delayed{dueMs, seq})
+	q.dispatcher.Defer(seq)
+	heap.Push(&q.retries.dueHeap, delayedMessage{dueMs, seq})
 }
 
 // applyRestored handles a message that was restored from a backup. Later leaders find its delivery history in
@@ -291,15 +291,15 @@ func (re *retries) applyRestored(r *queue.Restored) {
 	if q == nil || st == nil || !st.Live(r.Seq) {
 		return
 	}
-	q.d.OpenAt(min(r.Seq, st.HighWater()))
-	if r.DueMs > re.nowMs() && !q.d.Held(r.Seq) && !q.d.IsDeferred(r.Seq) {
+	q.dispatcher.OpenAt(min(r.Seq, st.HighWater()))
+	if r.DueMs > re.nowMs() && !q.dispatcher.Held(r.Seq) && !q.dispatcher.IsDeferred(r.Seq) {
 		q.delayRetry(r.Seq, r.DueMs)
 	}
 }
 
 // inheritRetries records that an earlier leader delayed messages. releaseDue reads them after the nodes
 // have resumed.
-func (q *ledQueue) inheritRetries(st *queue.Queue) {
+func (q *leaderQueue) inheritRetries(st *queue.Queue) {
 	st.EachDue(func(mq.Seq, int64) {
 		if q.retries == nil {
 			q.retries = &delayedRetries{inheritPending: true}
@@ -308,48 +308,48 @@ func (q *ledQueue) inheritRetries(st *queue.Queue) {
 }
 
 // releaseDue makes the due messages ready, and watches the next one.
-func (re *retries) releaseDue(q *ledQueue, st *queue.Queue) {
+func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
 	w, nowMs := q.retries, re.nowMs()
 	if w.inheritPending {
 		w.inheritPending = false
 		st.EachDue(func(seq mq.Seq, dueMs int64) {
-			if dueMs > nowMs && !q.d.Held(seq) && !q.d.IsDeferred(seq) {
+			if dueMs > nowMs && !q.dispatcher.Held(seq) && !q.dispatcher.IsDeferred(seq) {
 				q.delayRetry(seq, dueMs)
 			}
 		})
 	}
 	w.compact(q, st, retryHeapSlack)
-	for n := 0; n < returnsBatchMax && len(w.due) > 0; n++ { // if more are due, the timer fires again at once
-		next := w.due[0]
+	for n := 0; n < returnsBatchMax && len(w.dueHeap) > 0; n++ { // if more are due, the timer fires again at once
+		next := w.dueHeap[0]
 		stale := next.isStale(q, st)
 		if !stale && next.dueMs > nowMs {
 			break
 		}
-		heap.Pop(&w.due)
+		heap.Pop(&w.dueHeap)
 		if !stale {
-			q.d.Restore(next.seq)
+			q.dispatcher.Restore(next.seq)
 		}
 	}
-	if len(w.due) == 0 {
-		w.due = nil
+	if len(w.dueHeap) == 0 {
+		w.dueHeap = nil
 		re.l.expiries.watchRetry(q, 0)
 		return
 	}
-	re.l.expiries.watchRetry(q, w.due[0].dueMs)
+	re.l.expiries.watchRetry(q, w.dueHeap[0].dueMs)
 }
 
 // isStale reports whether a message's delay is void: it is settled or purged, or a client holds it.
-func (d delayed) isStale(q *ledQueue, st *queue.Queue) bool {
-	return !q.d.IsDeferred(d.seq) || st.Due(d.seq) != d.dueMs
+func (d delayedMessage) isStale(q *leaderQueue, st *queue.Queue) bool {
+	return !q.dispatcher.IsDeferred(d.seq) || st.Due(d.seq) != d.dueMs
 }
 
 // compact removes stale items from the heap. If slack is positive, it does so only when the heap has more
 // than slack items and most of them are stale.
-func (w *delayedRetries) compact(q *ledQueue, st *queue.Queue, slack int) {
-	if n, wait := len(w.due), q.d.Deferred(); n == wait || slack > 0 && (n <= slack || n <= 2*wait) {
+func (w *delayedRetries) compact(q *leaderQueue, st *queue.Queue, slack int) {
+	if n, nDeferred := len(w.dueHeap), q.dispatcher.Deferred(); n == nDeferred || slack > 0 && (n <= slack || n <= 2*nDeferred) {
 		return
 	}
-	w.due = slices.DeleteFunc(w.due, func(d delayed) bool { return d.isStale(q, st) })
-	w.due = slices.Clone(w.due)
-	heap.Init(&w.due)
+	w.dueHeap = slices.DeleteFunc(w.dueHeap, func(d delayedMessage) bool { return d.isStale(q, st) })
+	w.dueHeap = slices.Clone(w.dueHeap)
+	heap.Init(&w.dueHeap)
 }

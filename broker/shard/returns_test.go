@@ -18,13 +18,13 @@ import (
 
 func TestCommittingManyReturnsIsLinear(t *testing.T) {
 	costtest.Linear(t, 16_000, func(n int) func() {
-		q := &ledQueue{d: dispatch.New(false)}
+		q := &leaderQueue{dispatcher: dispatch.New(false)}
 		for seq := range mq.Seq(n) {
-			q.returning.add([]queue.Returned{{Seq: seq + 1}})
+			q.pendingReturns.add([]queue.Returned{{Seq: seq + 1}})
 		}
 		return func() {
 			for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
-				if !q.returning.awaits(uint64(seq)) || q.returning.awaits(uint64(seq-1)) {
+				if !q.pendingReturns.isPendingUpTo(uint64(seq)) || q.pendingReturns.isPendingUpTo(uint64(seq-1)) {
 					t.Fatalf("proposal %d is not the oldest", seq)
 				}
 				q.forgetReturns(seq, seq)
@@ -41,7 +41,7 @@ type returnCountingLog struct {
 
 func (l *returnCountingLog) Propose(entry []byte, done func(any, error)) {
 	l.localLog.Propose(entry, done)
-	l.shard.withLeader(func(*leader) { l.most = max(l.most, len(l.shard.fx.Returned)) })
+	l.shard.withLeader(func(*leader) { l.most = max(l.most, len(l.shard.effects.Returned)) })
 }
 
 // currentHost has metadata that never change.
@@ -86,15 +86,15 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 }
 
 // returnAllMessages creates a queue of n messages and ends a consumer that holds them all.
-func returnAllMessages(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *ledQueue) {
+func returnAllMessages(t *testing.T, n int, arguments mq.Table) (log *returnCountingLog, q *leaderQueue) {
 	log, ids := newFilledLeader(t, 1, n, 0, arguments)
 	log.shard.withLeader(func(l *leader) {
 		q = l.findQueue(ids[0])
 		holder := dispatch.Key{Incarnation: 1, Consumer: 1}
 		for range n {
-			q.d.Take(l.state.Queue(q.id), mq.Seq(n), holder, false)
+			q.dispatcher.Take(l.state.Queue(q.id), mq.Seq(n), holder, false)
 		}
-		l.returns.countConsumer(q, holder, true)
+		l.returns.countConsumerReturns(q, holder, true)
 	})
 	synctest.Wait()
 	return log, q
@@ -104,8 +104,8 @@ func TestReturnsSplitAcrossEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, q := returnAllMessages(t, 2*returnsBatchMax+1, args("x-queue-type", "quorum", "x-delivery-limit", int64(5)))
 		log.shard.withLeader(func(*leader) {
-			if log.most != returnsBatchMax || q.d.Unacked() != 0 {
-				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.most, returnsBatchMax, q.d.Unacked())
+			if log.most != returnsBatchMax || q.dispatcher.Unacked() != 0 {
+				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.most, returnsBatchMax, q.dispatcher.Unacked())
 			}
 		})
 	})
@@ -118,9 +118,9 @@ func TestDueRetriesReleasedInBatches(t *testing.T) {
 		s := log.shard
 		s.withLeader(func(l *leader) {
 			s.nowMs = func() int64 { return time.Now().Add(delay).UnixMilli() }
-			l.touch(q)
+			l.markDirty(q)
 			l.dispatch()
-			if released := n - q.d.Deferred(); released != returnsBatchMax {
+			if released := n - q.dispatcher.Deferred(); released != returnsBatchMax {
 				t.Errorf("one dispatch released %d messages, want %d", released, returnsBatchMax)
 			}
 		})

@@ -48,7 +48,7 @@ type Replica struct {
 	// Guarded by mu.
 	applied         uint64
 	staging         staging
-	lead            *leader    // nil while another node leads
+	leader          *leader    // nil while another node leads
 	lastLedTerm     uint64     // the latest term that this node led in
 	lastPrioritized mq.QueueID // the latest addition to prioritized, which the next message probably repeats
 	digests         consistency.Digests
@@ -56,7 +56,7 @@ type Replica struct {
 	// Owned by Apply.
 	entry     peer.LogEntry // the entry being applied
 	batchTerm uint64        // term of the last entry in the batch being applied
-	fx        queue.Effects
+	effects   queue.Effects
 	targets   []segment.Target
 }
 
@@ -64,32 +64,32 @@ type Replica struct {
 // callback of one term cannot reach the leader of another. Its methods require mu, unless they use only the
 // fields declared above mu.
 type core struct {
-	group      mq.GroupID
-	lane       peer.Lane
-	host       Host
-	slog       *slog.Logger
-	nowMs      func() int64
-	limits     tuning.Limits
-	budget     *budget.Budget     // shared by the node's shards
-	transit    *handover.Transit  // shared by the node's shards
-	lentBodies *peer.Bodies       // shared by the node's shards
-	flow       *peer.Flow         // shared by the node's shards
-	buffers    *buffer.Pool       // shared by the node's shards
-	streams    *streamlog.Replica // nil unless this is a stream group
-	browsers   chan struct{}      // a semaphore for the browse requests that are reading messages
+	group       mq.GroupID
+	lane        peer.Lane
+	host        Host
+	slog        *slog.Logger
+	nowMs       func() int64
+	limits      tuning.Limits
+	budget      *budget.Budget     // shared by the node's shards
+	transit     *handover.Transit  // shared by the node's shards
+	lentBodies  *peer.Bodies       // shared by the node's shards
+	flow        *peer.Flow         // shared by the node's shards
+	buffers     *buffer.Pool       // shared by the node's shards
+	streams     *streamlog.Replica // nil unless this is a stream group
+	browseSlots chan struct{}      // a semaphore for the browse requests that are reading messages
 
 	mu     sync.Mutex // held for one batch of entries or one frame, never over I/O
 	log    peer.GroupLog
 	state  *queue.State
 	bodies *segment.Store
 	stats  Stats
-	// prioritized are the queues in which a message has had a priority. A leader need not look for
+	// prioritizedQueues are the queues in which a message has had a priority. A leader need not look for
 	// priorities in the others. Each replica derives the same set from the log and from snapshots.
-	prioritized map[mq.QueueID]bool
-	damaged     error // a message on this node's disk cannot be read, or the state is wrong
-	enqueued    timeline.Timeline
-	former      formerQueues
-	behind      viewLag // see metadataLag.resignIfBehind
+	prioritizedQueues map[mq.QueueID]bool
+	damageErr         error // a message on this node's disk cannot be read, or the state is wrong
+	enqueueTimes      timeline.Timeline
+	savedCounters     savedCounters
+	viewLag           viewLag // see metadataLag.resignIfBehind
 }
 
 // Options are the dependencies of a shard.
@@ -115,11 +115,11 @@ type Options struct {
 
 // New returns a shard with no messages and no log; Start gives it one.
 func New(g mq.GroupID, o Options) *Replica {
-	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{turns: o.Staging}, core: core{
+	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
-		browsers: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritized: map[mq.QueueID]bool{},
+		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
-	s.bodies, s.fx.Flush = s.newBodies(), s.flushEffectsLocked
+	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
 	if o.Streams != nil {
 		s.attachStreams(o.Streams)
 	}
@@ -165,11 +165,11 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		}
 		s.awaitStagingTurnLocked(e.Data)
 		s.entry = *e
-		s.fx.Reset()
+		s.effects.Reset()
 		if e.Index > s.digests.Next {
 			s.takeDigestLocked(e.Index)
 		}
-		if err := s.state.Apply(e.Term, e.Data, &s.fx); err != nil {
+		if err := s.state.Apply(e.Term, e.Data, &s.effects); err != nil {
 			// No known version wrote this entry, and skipping it would make this replica diverge.
 			panic(fmt.Sprintf("group %d: entry %d of term %d cannot be applied: %v", s.group, e.Index, e.Term, err))
 		}
@@ -180,7 +180,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		s.applyEffectsLocked()
 		s.countStagedLocked(s.state.StagedBytes())
 	}
-	clear(s.fx.Enqueued) // it would keep the last message alive
+	clear(s.effects.Enqueued) // it would keep the last message alive
 	s.entry = peer.LogEntry{}
 	s.respondLocked()
 }
@@ -190,12 +190,12 @@ func (s *Replica) applyEffectsLocked() {
 	// The node that proposed an entry feeds it to the tails, even if it has stepped down since. A tail
 	// therefore gets each message once across a leader change, and none from a replay of the log.
 	if s.entry.Term == s.lastLedTerm && s.tails.Active() {
-		s.tails.OfferEnqueued(s.fx.Enqueued)
+		s.tails.OfferEnqueued(s.effects.Enqueued)
 	}
 	s.storeBodiesLocked()
-	s.enqueued.Apply(queue.EntryTime(s.entry.Data), &s.fx, s.state)
-	if s.lead != nil {
-		s.lead.applyEffects(&s.fx)
+	s.enqueueTimes.Apply(queue.EntryTime(s.entry.Data), &s.effects, s.state)
+	if s.leader != nil {
+		s.leader.applyEffects(&s.effects)
 	}
 }
 
@@ -223,9 +223,9 @@ func (s *Replica) awaitPagerLocked() {
 
 // respondLocked sends the results of the batches that were applied, and dispatches.
 func (s *Replica) respondLocked() {
-	if s.lead != nil {
-		s.lead.intake.sendResults()
-		s.lead.dispatch()
+	if s.leader != nil {
+		s.leader.batches.sendResults()
+		s.leader.dispatch()
 	}
 }
 
@@ -235,7 +235,7 @@ func (s *Replica) respondLocked() {
 // queues that it chose itself, but with the ticket that the new leader's route was given. No leadership of a
 // later term can begin meanwhile, because it waits for this change.
 func (s *Replica) lockForTerm(term uint64) {
-	for s.mu.Lock(); s.lead != nil && s.lead.term < term; s.mu.Lock() {
+	for s.mu.Lock(); s.leader != nil && s.leader.term < term; s.mu.Lock() {
 		s.mu.Unlock()
 		s.Follow()
 	}
@@ -245,8 +245,8 @@ func (s *Replica) lockForTerm(term uint64) {
 func (s *Replica) withLeader(f func(l *leader)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead != nil {
-		f(s.lead)
+	if s.leader != nil {
+		f(s.leader)
 	}
 }
 
@@ -262,26 +262,26 @@ func (s *Replica) withTerm(term uint64, f func(l *leader)) {
 // storeBodiesLocked stores and drops bodies according to an entry's effects. Both are idempotent, so the
 // log can be replayed after a restart.
 func (s *Replica) storeBodiesLocked() {
-	s.storeMessagesLocked(s.fx.Enqueued)
-	s.storeMessagesLocked(s.fx.Placed)
-	if s.lead != nil {
-		s.lead.lengths.applySizes(&s.fx)
+	s.storeMessagesLocked(s.effects.Enqueued)
+	s.storeMessagesLocked(s.effects.Placed)
+	if s.leader != nil {
+		s.leader.lengths.applySizes(&s.effects)
 	}
-	for i := range s.fx.Settled {
-		r := &s.fx.Settled[i]
+	for i := range s.effects.Settled {
+		r := &s.effects.Settled[i]
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
 	}
-	for _, r := range s.fx.Relocations {
+	for _, r := range s.effects.Relocations {
 		// The store keeps an empty queue's last chunk for the next message. A queue that has left this group
 		// gets no more messages here, so drop the chunk.
 		if q := s.state.Queue(r.Queue); q != nil && q.Away() && q.Count() == 0 {
 			s.bodies.DropQueue(uint64(r.Queue))
 		}
 	}
-	for _, q := range s.fx.Deleted {
+	for _, q := range s.effects.Deleted {
 		s.bodies.DropQueue(uint64(q))
-		delete(s.prioritized, q)
-		delete(s.former.byID, q)
+		delete(s.prioritizedQueues, q)
+		delete(s.savedCounters.byID, q)
 		s.lastPrioritized = 0
 	}
 }
@@ -304,7 +304,7 @@ func (s *Replica) storeMessagesLocked(all []queue.Enqueued) {
 			id := all[0].Queue
 			s.targets = append(s.targets, segment.Target{Queue: uint64(id), Seq: uint64(all[0].Seq)})
 			if queue.HasPriority(m.Flags, m.Priority) && id != s.lastPrioritized {
-				s.prioritized[id], s.lastPrioritized = true, id
+				s.prioritizedQueues[id], s.lastPrioritized = true, id
 			}
 		}
 		s.bodies.PutAll(from, s.targets, segment.Record{Flags: m.Flags, Priority: m.Priority, ExpiryMs: m.ExpiryMs, Body: m.Content})

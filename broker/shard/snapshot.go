@@ -55,7 +55,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if s.streams != nil {
 		return s.captureStreamsLocked()
 	}
-	return &capturedSnapshot{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritized)), Bodies: s.bodies.View()}, s}, nil
+	return &capturedSnapshot{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritizedQueues)), Bodies: s.bodies.View()}, s}, nil
 }
 
 // Capture captures the queues for a backup. Only a leader with a lease serves it, because it has all
@@ -64,7 +64,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead == nil || !s.log.Lease() {
+	if s.leader == nil || !s.log.Lease() {
 		return nil, backup.ErrNotLeader
 	}
 	if err := s.checkStateLocked(); err != nil {
@@ -74,8 +74,8 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 		return backup.NewStreamCapture(s.applied, s.streams.Export()), nil
 	}
 	v := s.host.View()
-	lives := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.livesElsewhere(v, id) }
-	return backup.NewCapture(s.applied, s.state, lives, s.bodies, func(err error) {
+	isResident := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.livesElsewhere(v, id) }
+	return backup.NewCapture(s.applied, s.state, isResident, s.bodies, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.markDamaged(err)
@@ -128,7 +128,7 @@ func (s *Replica) Restore(r io.Reader) error {
 		return err
 	}
 	s.bodies.Close()
-	s.bodies, s.prioritized, s.lastPrioritized = in.Bodies, in.Prioritized, 0
+	s.bodies, s.prioritizedQueues, s.lastPrioritized = in.Bodies, in.Prioritized, 0
 	s.installLocked(in.State)
 	return nil
 }
@@ -137,8 +137,8 @@ func (s *Replica) lockForRestore() { s.lockForTerm(math.MaxUint64) }
 
 // installLocked replaces the state, and resets what was derived from the old one.
 func (s *Replica) installLocked(state *queue.State) {
-	s.state, s.damaged = state, nil
-	s.digests, s.enqueued = consistency.Digests{}, timeline.Restored(s.nowMs())
+	s.state, s.damageErr = state, nil
+	s.digests, s.enqueueTimes = consistency.Digests{}, timeline.Restored(s.nowMs())
 }
 
 // takeDigestLocked takes the digest of the state as it is before the entry at index is applied.
@@ -157,10 +157,10 @@ func (s *Replica) Consistency() consistency.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := consistency.State{Led: s.lastLedTerm}
-	if s.lead != nil {
-		st.Leads = s.lead.term
+	if s.leader != nil {
+		st.Leads = s.leader.term
 	}
-	if s.damaged == nil {
+	if s.damageErr == nil {
 		st.Digests = slices.Clone(s.digests.All)
 	}
 	return st
@@ -181,8 +181,8 @@ func (s *Replica) checkStateLocked() error {
 	if err := s.state.Audit(); err != nil {
 		s.markDamaged(err)
 	}
-	if s.damaged != nil {
-		return fmt.Errorf("no snapshot of a damaged replica: %w", s.damaged)
+	if s.damageErr != nil {
+		return fmt.Errorf("no snapshot of a damaged replica: %w", s.damageErr)
 	}
 	return nil
 }

@@ -21,13 +21,13 @@ func TestStagingLimitSerializesFollowers(t *testing.T) {
 		data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
 		s.Apply([]peer.LogEntry{{Index: seq, Term: 1, Data: data}})
 	}
-	for name, wait := range map[string]time.Duration{"first message completes": stagingTurn / 2, "first message is abandoned": stagingTurn} {
+	for name, wait := range map[string]time.Duration{"first message completes": stagingTurnDuration / 2, "first message is abandoned": stagingTurnDuration} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				o := Options{Budget: budget.New(1 << 30), Staging: budget.NewAccount(1000), Log: slog.New(slog.DiscardHandler)}
 				a, b, began := New(1, o), New(2, o), time.Now()
 				apply(a, 1, first)
-				if wait < stagingTurn {
+				if wait < stagingTurnDuration {
 					time.AfterFunc(wait, func() { apply(a, 2, rest) })
 				}
 				apply(b, 1, first)

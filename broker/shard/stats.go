@@ -55,23 +55,23 @@ func (a *Stats) countLetter(to *address.Address) {
 	a.Letters.Count(removalReason(to.Why), to.AtLeastOnce)
 }
 
-// stat returns the counts of a queue.
-func (l *leader) stat(id mq.QueueID) peer.QueueStat { return l.countMessages(id, l.queues[id]) }
+// queueCounts returns the counts of a queue.
+func (l *leader) queueCounts(id mq.QueueID) peer.QueueStat { return l.countMessages(id, l.queues[id]) }
 
 // countMessages returns the counts of a queue. led is the leader's state of the queue, or nil.
-func (c *core) countMessages(id mq.QueueID, led *ledQueue) (st peer.QueueStat) {
+func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.QueueStat) {
 	if q := c.state.Queue(id); q != nil {
 		st.Ready = q.Count()
 	}
-	if led != nil {
-		leaving := led.d.Leaving() // clients have settled these
-		st.Ready -= min(uint64(leaving), st.Ready)
+	if leaderState != nil {
+		nSettling := leaderState.dispatcher.Leaving() // clients have settled these
+		st.Ready -= min(uint64(nSettling), st.Ready)
 		// An expired message counts as ready until its dead letter has arrived. A client that sees an empty queue
 		// therefore finds all messages at their destination.
-		st.Unacked = min(uint64(led.d.Unacked()-led.d.Expired()-leaving+led.d.Deferred()), st.Ready)
+		st.Unacked = min(uint64(leaderState.dispatcher.Unacked()-leaderState.dispatcher.Expired()-nSettling+leaderState.dispatcher.Deferred()), st.Ready)
 		st.Ready -= st.Unacked
-		st.Consumers = uint32(led.d.Consumers())
-		st.SingleActive, _ = led.d.Active()
+		st.Consumers = uint32(leaderState.dispatcher.Consumers())
+		st.SingleActive, _ = leaderState.dispatcher.Active()
 	}
 	return st
 }
@@ -81,10 +81,10 @@ func (c *core) countMessages(id mq.QueueID, led *ledQueue) (st peer.QueueStat) {
 func (s *Replica) Stat(id mq.QueueID) peer.QueueStat {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead == nil {
+	if s.leader == nil {
 		return s.countMessages(id, nil)
 	}
-	return s.lead.stat(id)
+	return s.leader.queueCounts(id)
 }
 
 // Stats returns a copy of the counters.
@@ -101,10 +101,10 @@ func (s *Replica) ContentBytes() int64 { return s.BodyBytes() }
 func (s *Replica) Leading() (term uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.lead == nil {
+	if s.leader == nil {
 		return 0, false
 	}
-	return s.lead.term, true
+	return s.leader.term, true
 }
 
 // Applied returns the index of the last applied entry.
@@ -144,22 +144,22 @@ type Status struct {
 func (s *Replica) Status(id mq.QueueID) (st Status) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.lead
+	l := s.leader
 	if l == nil {
 		return st
 	}
 	st = Status{
-		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.resumes.homes)), HeldBack: len(l.intake.beforeOpen), Admitted: len(l.lengths.admitted),
-		Blocked: l.intake.blocked,
+		Open: l.opened, Resumed: slices.Sorted(maps.Keys(l.resumes.resumedNodes)), HeldBack: len(l.batches.batchesBeforeOpen), Admitted: len(l.lengths.admissions),
+		Blocked: l.batches.nBlockedQueues,
 	}
 	st.Gathered, st.Urgent, st.GatheredBytes = l.proposer.Backlog()
-	for _, batches := range l.intake.waiting {
+	for _, batches := range l.batches.deferredBatches {
 		st.BlockedBatches += len(batches)
 	}
 	st.DeadLettering, st.DeadLettersDone = l.sender.Backlog()
 	if q := l.queues[id]; q != nil {
-		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.of(id, getRequest)), q.deletion.begun, q.d.Withdrawn(), q.returning.bySeq.Len()
-		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.d.Deferred(), q.expiry.retryMs, q.idle.endMs(s.nowMs)
+		st.Known, st.Gets, st.Deleting, st.Withdrawn, st.Returning = true, len(l.requests.list(id, getRequest)), q.deletion.inProgress, q.dispatcher.Withdrawn(), q.pendingReturns.bySeq.Len()
+		st.Delayed, st.RetryAtMs, st.ExpiresAtMs = q.dispatcher.Deferred(), q.expiry.retryMs, q.idleTimer.endMs(s.nowMs)
 	}
 	return st
 }

@@ -34,7 +34,7 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 // applyStreamsLocked runs before the results of an entry are sent, so that a request which follows a
 // confirm finds the message in the state.
 func (s *Replica) applyStreamsLocked(e *peer.LogEntry) {
-	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.fx)
+	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.effects)
 }
 
 // appendStreamDeletions appends a delete operation for each deleted stream to which the validated batch ops
@@ -55,7 +55,7 @@ func appendStreamDeletions(dst []byte, view *meta.View, ops []byte) []byte {
 
 // LeasedTerm returns the term in which this node leads, and its start, if the node holds the lease.
 func (s *Replica) LeasedTerm() (term uint64, began time.Time, ok bool) {
-	s.withLeader(func(l *leader) { term, began, ok = l.term, l.began, l.log.Lease() })
+	s.withLeader(func(l *leader) { term, began, ok = l.term, l.termStart, l.log.Lease() })
 	return term, began, ok
 }
 

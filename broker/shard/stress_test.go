@@ -328,8 +328,8 @@ func (n *stressNode) catchUp(limit int) {
 	if err := snapformat.CheckBodies(n.state, n.bodies); err != nil {
 		t.Fatalf("at %d: %v", n.appliedIndex, err)
 	}
-	if n.damaged != nil {
-		t.Fatalf("damaged: %v", n.damaged)
+	if n.damageErr != nil {
+		t.Fatalf("damaged: %v", n.damageErr)
 	}
 }
 

@@ -25,21 +25,21 @@ type waiter struct {
 	ignoreConfirmTimeout bool   // keep waiting for those decisions even if the metadata confirmation times out
 	awaitHandoverCommit  bool   // the commit of the handovers that those decisions begin
 
-	committing   bool // its barrier is in flight
-	reachedExits bool // it has reached the awaitExits stage
-	// confirmationsBegun is the value of policies.confirmationsBegun when reachedExits was set.
-	confirmationsBegun uint64
+	barrierPending bool // its barrier is in flight
+	reachedExits   bool // it has reached the awaitExits stage
+	// confirmationNumber is the value of policies.confirmationNumber when reachedExits was set.
+	confirmationNumber uint64
 
 	proceed func()
 	cancel  func() // called instead when the queue or the leadership ends
 }
 
 // postpone makes a request wait if its outcome depends on unfinished work, and reports whether it does.
-func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte) bool {
+func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []byte) bool {
 	var w waiter
 	switch kind {
 	case peer.CallStat, peer.CallPurge, peer.CallBrowse, peer.CallMove, peer.CallRemove:
-		w.awaitReturnsUpTo, w.awaitExits = q.returning.proposed, true
+		w.awaitReturnsUpTo, w.awaitExits = q.pendingReturns.lastProposal, true
 		if kind == peer.CallStat {
 			// Once a queue is deleted, a later leader cannot determine where its dead letters go, so their
 			// handovers must be committed first. An older build omits the flag that tells whether a deletion
@@ -48,7 +48,7 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 			declares := p.More() && p.Bool()
 			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, p.More() && p.Bool()
 		}
-		w.awaitSettlements = w.awaitHandoverCommit && q.d.Leaving() > 0 // rejects may be among them
+		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.Leaving() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
 		w.awaitDispatch = true
 	default:
@@ -66,10 +66,10 @@ func (ws *waiters) postpone(q *ledQueue, a peer.Request, kind byte, body []byte)
 // beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and
 // every handover is in the log. If those decisions time out, it calls cancel instead, because publishes may
 // be waiting for the outcome of the deletion. Both functions run with mu held.
-func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
-	w := &waiter{awaitSettlements: q.d.Leaving() > 0, awaitReturnsUpTo: q.returning.proposed, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
+func (ws *waiters) beforeDeletion(q *leaderQueue, proceed, cancel func()) {
+	w := &waiter{awaitSettlements: q.dispatcher.Leaving() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
-		if w.undecided(q) {
+		if w.hasUndecidedExits(q) {
 			cancel()
 		} else {
 			proceed()
@@ -82,15 +82,15 @@ func (ws *waiters) beforeDeletion(q *ledQueue, proceed, cancel func()) {
 	}
 }
 
-// undecided reports whether a message that was withdrawn before the waiter reached the awaitExits stage still
+// hasUndecidedExits reports whether a message that was withdrawn before the waiter reached the awaitExits stage still
 // awaits a decision.
-func (w *waiter) undecided(q *ledQueue) bool {
-	return len(q.exits.undecided) > 0 && q.exits.undecided[0].confirmationsBegun <= w.confirmationsBegun
+func (w *waiter) hasUndecidedExits(q *leaderQueue) bool {
+	return len(q.exits.undecided) > 0 && q.exits.undecided[0].confirmationNumber <= w.confirmationNumber
 }
 
 // mustWait advances a waiter, and reports whether it still has to wait. The queue is dispatched again
 // whenever one of the awaited events occurs.
-func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
+func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 	if w.awaitSettlements {
 		w.awaitSettlements = false
 		ws.awaitBarrier(q, w)
@@ -101,41 +101,41 @@ func (ws *waiters) mustWait(q *ledQueue, w *waiter) bool {
 		}
 		w.awaitDispatch = false
 		if st := ws.state.Queue(q.id); st != nil && !ws.l.relocations.isInTransit(q.id) {
-			w.awaitHighWater = min(q.mark.proposed, st.Last())
+			w.awaitHighWater = min(q.highWater.proposedSeq, st.Last())
 		}
 	}
-	if st := ws.state.Queue(q.id); w.committing || q.returning.awaits(w.awaitReturnsUpTo) || st != nil && st.HighWater() < w.awaitHighWater {
+	if st := ws.state.Queue(q.id); w.barrierPending || q.pendingReturns.isPendingUpTo(w.awaitReturnsUpTo) || st != nil && st.HighWater() < w.awaitHighWater {
 		return true
 	}
 	if ws.l.isPurging(q) {
 		return true
 	}
 	if !w.reachedExits {
-		w.reachedExits, w.confirmationsBegun = true, ws.l.policies.confirmationsBegun
+		w.reachedExits, w.confirmationNumber = true, ws.l.policies.confirmationsBegun
 	}
-	if w.awaitExits && w.undecided(q) && (w.ignoreConfirmTimeout || !ws.l.policies.timedOut) {
+	if w.awaitExits && w.hasUndecidedExits(q) && (w.ignoreConfirmTimeout || !ws.l.policies.timedOut) {
 		return true
 	}
 	if w.awaitHandoverCommit && ws.l.sender.Unrecorded(q.id) {
 		w.awaitHandoverCommit = false
 		ws.awaitBarrier(q, w)
 	}
-	return w.committing
+	return w.barrierPending
 }
 
 // awaitBarrier makes a waiter wait until all earlier proposals are applied.
-func (ws *waiters) awaitBarrier(q *ledQueue, w *waiter) {
-	w.committing = true
+func (ws *waiters) awaitBarrier(q *leaderQueue, w *waiter) {
+	w.barrierPending = true
 	ws.l.proposer.Add(proposer.Part{Own: true, Applied: func() {
-		w.committing = false
-		ws.l.touch(q)
+		w.barrierPending = false
+		ws.l.markDirty(q)
 		ws.l.dispatch()
 	}})
 }
 
-// proceed runs, in order, the waiters of a queue whose wait is over. It follows the dispatch, so consumers
+// runReady runs, in order, the waiters of a queue whose wait is over. It follows the dispatch, so consumers
 // get a message before a later request sees it.
-func (ws *waiters) proceed(q *ledQueue) {
+func (ws *waiters) runReady(q *leaderQueue) {
 	for {
 		i := slices.IndexFunc(q.waiters, func(w *waiter) bool { return !ws.mustWait(q, w) })
 		if i < 0 {
@@ -148,7 +148,7 @@ func (ws *waiters) proceed(q *ledQueue) {
 }
 
 // forget cancels the waiters of a queue.
-func (*waiters) forget(q *ledQueue) {
+func (*waiters) forget(q *leaderQueue) {
 	for _, w := range q.waiters {
 		w.cancel()
 	}

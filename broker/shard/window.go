@@ -17,8 +17,8 @@ const awaitingTurn = -1
 
 // endTurns gives up the rest of the queue's turns, when it has nothing more to send.
 func (t windowTurns) endTurns() {
-	for w, left := range t {
-		if left != awaitingTurn {
+	for w, bytesLeft := range t {
+		if bytesLeft != awaitingTurn {
 			delete(t, w)
 		}
 	}
@@ -26,20 +26,20 @@ func (t windowTurns) endTurns() {
 
 // throttleNextConsumer throttles the consumer that is next if its node's window does not admit the next
 // message, and reports whether it did.
-func (dv *deliveries) throttleNextConsumer(q *ledQueue, st *queue.Queue) bool {
-	k, ok := q.d.NextConsumer()
+func (dv *deliveries) throttleNextConsumer(q *leaderQueue, st *queue.Queue) bool {
+	k, ok := q.dispatcher.NextConsumer()
 	if !ok || dv.admitHead(q, st, dv.l.resumes.nodeOf[k.Incarnation]) {
 		return false
 	}
-	q.d.Throttle(k)
+	q.dispatcher.Throttle(k)
 	return true
 }
 
 // admitHead reports whether the queue's next message may be sent to a node now. If not, the queue is
 // dispatched again when its turn comes. A message on disk is treated as small until it is in memory, so that
 // it is not read from disk before the node's window has space.
-func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bool {
-	seq, ok := q.d.First(st)
+func (dv *deliveries) admitHead(q *leaderQueue, st *queue.Queue, node mq.NodeID) bool {
+	seq, ok := q.dispatcher.First(st)
 	if !ok {
 		return true
 	}
@@ -50,11 +50,11 @@ func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bo
 		w = &to.Loans
 	}
 	full, contended := w.State()
-	switch left := q.turns[w]; {
-	case left == awaitingTurn:
+	switch bytesLeft := q.turns[w]; {
+	case bytesLeft == awaitingTurn:
 		return false
-	case !full && left > 0:
-		q.turns[w] = max(0, left-len(rec.Body)-deliveryHeadBytes)
+	case !full && bytesLeft > 0:
+		q.turns[w] = max(0, bytesLeft-len(rec.Body)-deliveryHeadBytes)
 		return true
 	case !full && !contended:
 		return true
@@ -63,7 +63,7 @@ func (dv *deliveries) admitHead(q *ledQueue, st *queue.Queue, node mq.NodeID) bo
 	return false
 }
 
-func (dv *deliveries) awaitTurn(q *ledQueue, w *peer.Window) {
+func (dv *deliveries) awaitTurn(q *leaderQueue, w *peer.Window) {
 	if q.turns == nil {
 		q.turns = windowTurns{}
 	}
@@ -71,10 +71,10 @@ func (dv *deliveries) awaitTurn(q *ledQueue, w *peer.Window) {
 	l := dv.l
 	w.Wait(func() {
 		l.ifLeading(func() {
-			if l.serves(q) {
+			if l.stillServes(q) {
 				q.turns[w] = turnBytes
-				q.d.Unthrottle()
-				l.touch(q)
+				q.dispatcher.Unthrottle()
+				l.markDirty(q)
 				l.dispatch()
 			}
 		})

@@ -26,26 +26,26 @@ const (
 
 // backlog is the bundled part of a retry queue.
 type backlog struct {
-	bundles  []*Transfer             // oldest first
-	open     map[bundleKey]*Transfer // bundles that accept more transfers
-	bundled  int                     // number of transfers in bundles
-	released int                     // number of transfers released from the backlog that are still pending
+	bundles     []*Transfer             // oldest first
+	openBundles map[bundleKey]*Transfer // bundles that accept more transfers
+	nBundled    int                     // number of transfers in bundles
+	nReleased   int                     // number of transfers released from the backlog that are still pending
 }
 
 // mustBacklog reports whether a transfer for l's destination must wait in l's backlog.
 func (c *Sender) mustBacklog(x *Transfer, l *retryQueue) bool {
-	return l != nil && x.canBundle() && (l.bundled > 0 || c.parked >= c.limits.transfers)
+	return l != nil && x.canBundle() && (l.nBundled > 0 || c.nParked >= c.limits.transfers)
 }
 
 // backlogFor returns the retry queue in whose backlog x must wait, or nil. Droppable transfers are limited by
 // RefusedMax instead.
 func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
-	if len(c.refusing) == 0 || x.droppable() {
+	if len(c.retryQueueByTarget) == 0 || x.isDroppable() {
 		return nil
 	}
 	for _, to := range targets {
 		for _, id := range to.Queues {
-			if l := c.refusing[id]; c.mustBacklog(x, l) && l != x.retryQueue && len(l.transfers) > 0 && (c.parked >= parkedMax || l.coversAll(targets)) {
+			if l := c.retryQueueByTarget[id]; c.mustBacklog(x, l) && l != x.retryQueue && len(l.transfers) > 0 && (c.nParked >= parkedMax || l.coversAll(targets)) {
 				return l
 			}
 		}
@@ -62,37 +62,37 @@ func (l *retryQueue) coversAll(targets []route.Target) bool {
 
 // addToBacklog moves a transfer that is not in flight into a bundle of l.
 func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
-	c.block(x)
+	c.markBlocked(x)
 	key := x.bundleKey()
-	b := l.open[key]
+	b := l.openBundles[key]
 	if b == nil || len(b.seqs) >= backlogBundleMax {
-		if l.open == nil {
-			l.open = map[bundleKey]*Transfer{}
+		if l.openBundles == nil {
+			l.openBundles = map[bundleKey]*Transfer{}
 		}
 		b = c.newBundle(x)
-		l.open[key], l.bundles = b, append(l.bundles, b)
+		l.openBundles[key], l.bundles = b, append(l.bundles, b)
 	}
 	c.unregister(x)
 	c.addToBundle(b, x)
-	l.bundled++
+	l.nBundled++
 }
 
 // releaseBacklog makes the first n transfers of a backlog pending again.
 func (c *Sender) releaseBacklog(l *retryQueue, n int) {
-	for n > 0 && l.bundled > 0 && l.released < releasedMax {
+	for n > 0 && l.nBundled > 0 && l.nReleased < releasedMax {
 		b := l.bundles[0]
-		if key := b.bundleKey(); l.open[key] == b {
-			delete(l.open, key)
+		if key := b.bundleKey(); l.openBundles[key] == b {
+			delete(l.openBundles, key)
 		}
 		x := c.unbundle(b)
-		l.bundled--
+		l.nBundled--
 		if len(b.seqs) == 0 {
 			l.bundles = slices.Delete(l.bundles, 0, 1)
 		}
 		if x != nil {
 			x.retryQueue, x.fromBacklog = l, l
-			l.released++
-			c.resume(x)
+			l.nReleased++
+			c.makePending(x)
 			n--
 		}
 	}
@@ -101,15 +101,15 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 // releaseWholeBacklog makes all bundles of a backlog pending again.
 func (c *Sender) releaseWholeBacklog(l *retryQueue) {
 	for _, b := range l.bundles {
-		c.resume(b)
+		c.makePending(b)
 	}
-	l.bundles, l.open, l.bundled = nil, nil, 0
+	l.bundles, l.openBundles, l.nBundled = nil, nil, 0
 }
 
-// leavePending removes x from the count of transfers released from its backlog.
-func (x *Transfer) leavePending() {
+// uncountReleased removes x from the count of transfers released from its backlog.
+func (x *Transfer) uncountReleased() {
 	if x.fromBacklog != nil {
-		x.fromBacklog.released--
+		x.fromBacklog.nReleased--
 		x.fromBacklog = nil
 	}
 }

@@ -40,7 +40,7 @@ func (b *Transfer) accepts(x *Transfer) bool {
 func (c *Sender) newBundle(x *Transfer) *Transfer {
 	b := &Transfer{
 		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, Shown: x.Shown},
-		Recorded: true, begun: true, order: x.order, blocked: x.blocked, seqs: []mq.Seq{},
+		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, seqs: []mq.Seq{},
 	}
 	c.ensureSource(x.Source).bundles[b] = struct{}{}
 	return b
@@ -51,9 +51,9 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 	s := c.sources[x.Source]
 	b.seqs, b.Seq = append(b.seqs, x.Seq), x.Seq
 	if b.blocked {
-		s.blocked++
+		s.nBlocked++
 	}
-	if !x.begun {
+	if !x.beginCommitted {
 		if s.uncommittedBundled == nil {
 			s.uncommittedBundled = map[mq.Seq]struct{}{}
 		}
@@ -65,12 +65,12 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
 	s, seq := c.sources[b.Source], b.seqs[0]
 	if b.blocked {
-		s.blocked--
+		s.nBlocked--
 	}
-	_, unbegun := s.uncommittedBundled[seq]
-	s.noteBegun(seq)
+	_, uncommitted := s.uncommittedBundled[seq]
+	s.markBeginCommitted(seq)
 	if c.isLive(b.Source, seq) {
-		x = &Transfer{Handover: b.Handover, Recorded: true, begun: !unbegun, order: b.order, blocked: b.blocked}
+		x = &Transfer{Handover: b.Handover, Recorded: true, beginCommitted: !uncommitted, order: b.order, blocked: b.blocked}
 		x.Seq = seq
 		c.register(x)
 	}
@@ -89,25 +89,25 @@ func (c *Sender) isLive(id mq.QueueID, seq mq.Seq) bool {
 }
 
 // unbundleFirst expands the start of the bundle at the head of a list into transfers.
-func (c *Sender) unbundleFirst(pq *pendingQueue) {
+func (c *Sender) unbundleFirst(pq *pendingList) {
 	b := pq.transfers[0]
-	var first []*Transfer
-	for len(b.seqs) > 0 && len(first) < unbundleMax {
+	var unbundled []*Transfer
+	for len(b.seqs) > 0 && len(unbundled) < unbundleMax {
 		if x := c.unbundle(b); x != nil {
-			x.nearPrevious = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(first) > 0 && isNear(x.Seq, first[len(first)-1].Seq)
-			first = append(first, x)
+			x.nearPrevious = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(unbundled) > 0 && isNear(x.Seq, unbundled[len(unbundled)-1].Seq)
+			unbundled = append(unbundled, x)
 		}
 	}
 	if len(b.seqs) == 0 {
 		c.pending.pop(pq)
 	}
-	if len(first) > 0 {
-		c.pending.prepend(pq, first)
+	if len(unbundled) > 0 {
+		c.pending.prepend(pq, unbundled)
 	}
 }
 
 // mergeBundles merges adjacent bundles of a list, starting at index from.
-func (c *Sender) mergeBundles(pq *pendingQueue, from int) {
+func (c *Sender) mergeBundles(pq *pendingList, from int) {
 	kept := pq.transfers[:max(from, 1)]
 	for _, x := range pq.transfers[len(kept):] {
 		if last := kept[len(kept)-1]; x.isBundle() && last.accepts(x) {

@@ -14,10 +14,10 @@ const (
 	RefusedMax = 512
 	// RefusedOfGroupMax is the same limit for a whole group. Dead letters outlive their queue, so short-lived
 	// queues would otherwise accumulate them while the destination stays full.
-	RefusedOfGroupMax = refusingQueues * RefusedMax
-	refusingQueues    = 32
-	// moveRefusals is the number of refusals after which a move is given up.
-	moveRefusals = 3
+	RefusedOfGroupMax        = refusedMaxPerGroupFactor * RefusedMax
+	refusedMaxPerGroupFactor = 32
+	// moveRefusalsMax is the number of refusals after which a move is given up.
+	moveRefusalsMax = 3
 )
 
 // result is the outcome of a parcel. remaining is set if only some of its queues accepted it.
@@ -43,14 +43,14 @@ func (c *Sender) processResults() {
 	results := c.results
 	c.results = nil
 	c.mu.Unlock()
-	for _, a := range results {
-		x := c.inFlight[a.tag]
+	for _, res := range results {
+		x := c.inFlight[res.tag]
 		if x == nil {
-			x = c.stalls.transfers[a.tag].transfer
+			x = c.stalls.transfers[res.tag].transfer
 		}
 		c.clearInFlight(x)
-		if !x.gone {
-			c.handleResult(x, a)
+		if !x.removed {
+			c.handleResult(x, res)
 		}
 	}
 	if len(results) > 0 {
@@ -58,19 +58,19 @@ func (c *Sender) processResults() {
 	}
 }
 
-func (c *Sender) handleResult(x *Transfer, a result) {
-	if len(a.remaining) > 0 {
-		x.partial = true
-		c.setRemaining(x, a.remaining)
+func (c *Sender) handleResult(x *Transfer, res result) {
+	if len(res.remaining) > 0 {
+		x.partlyDelivered = true
+		c.setRemaining(x, res.remaining)
 	}
-	switch a.outcome {
+	switch res.outcome {
 	case mq.Confirmed:
 		c.setRemaining(x, nil)
-		c.end(x, Arrived)
+		c.endTransfer(x, Arrived)
 	case mq.Refused:
 		c.handleRefusal(x)
 	default: // a node has ended
-		x.maybeReceived, x.unconfirmed = true, slices.Concat(x.unconfirmed, x.Owed)
+		x.maybeReceived, x.unconfirmedQueues = true, slices.Concat(x.unconfirmedQueues, x.Owed)
 		c.parkForRetry(x)
 	}
 }
@@ -78,23 +78,23 @@ func (c *Sender) handleResult(x *Transfer, a result) {
 // handleRefusal handles a transfer that a full queue has refused.
 func (c *Sender) handleRefusal(x *Transfer) {
 	x.refusals++
-	x.unconfirmed = slices.DeleteFunc(slices.Clone(x.unconfirmed), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
+	x.unconfirmedQueues = slices.DeleteFunc(slices.Clone(x.unconfirmedQueues), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
 	c.markIfMaybeDeadLettered(x)
 	switch {
-	case x.To != nil && x.refusals < moveRefusals:
-		c.after(retryMin<<(x.refusals-1), func() { c.resume(x) })
-	case x.Why == address.Copied && x.partial:
-		c.end(x, Arrived) // copied to the queues that had capacity
-	case x.Why == address.Copied, x.Why == address.Moved && !x.partial && !x.maybeReceived:
+	case x.To != nil && x.refusals < moveRefusalsMax:
+		c.after(retryMin<<(x.refusals-1), func() { c.makePending(x) })
+	case x.Why == address.Copied && x.partlyDelivered:
+		c.endTransfer(x, Arrived) // copied to the queues that had capacity
+	case x.Why == address.Copied, x.Why == address.Moved && !x.partlyDelivered && !x.maybeReceived:
 		// A deposed leader's parcel can arrive as long as its node lives, so a message that may still be in
 		// transit is not restored.
-		c.end(x, Refused)
-	case !x.droppable(), x.countedRefused:
+		c.endTransfer(x, Refused)
+	case !x.isDroppable(), x.countedRefused:
 		c.parkForRetry(x)
-	case (c.sourceOf(x.Source).countedRefused >= c.limits.refused || c.nCountedRefused >= refusingQueues*c.limits.refused) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
-		c.end(x, Refused)
+	case (c.sourceOf(x.Source).nCountedRefused >= c.limits.refused || c.nCountedRefused >= refusedMaxPerGroupFactor*c.limits.refused) && c.shard.Lease(): // without the lease, the refusal may be due to a stale term
+		c.endTransfer(x, Refused)
 	default:
-		c.update(x, func() { x.countedRefused = true })
+		c.updateTransfer(x, func() { x.countedRefused = true })
 		c.nCountedRefused++
 		c.parkForRetry(x)
 	}
@@ -104,11 +104,11 @@ func (c *Sender) handleRefusal(x *Transfer) {
 // may have dead-lettered the message, which only the next attempt reveals. A policy can change during an
 // attempt, so this is called both when the attempt starts and when it is refused.
 func (c *Sender) markIfMaybeDeadLettered(x *Transfer) {
-	x.maybeReceived = x.maybeReceived || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersRefused)
+	x.maybeReceived = x.maybeReceived || x.Why == address.Moved && slices.ContainsFunc(x.Owed, c.deadLettersOnRefusal)
 }
 
-// deadLettersRefused reports whether a queue dead-letters the messages that it refuses.
-func (c *Sender) deadLettersRefused(id mq.QueueID) bool {
+// deadLettersOnRefusal reports whether a queue dead-letters the messages that it refuses.
+func (c *Sender) deadLettersOnRefusal(id mq.QueueID) bool {
 	q := c.node.View().QueueByID(id)
 	return q != nil && arguments.RulesOf(q).DeadLetterRefused
 }
@@ -117,22 +117,22 @@ func (c *Sender) deadLettersRefused(id mq.QueueID) bool {
 func (c *Sender) handleUnroutable(x *Transfer, wait bool, index uint64) {
 	c.clearInFlight(x)
 	switch {
-	case x.partial:
-		c.end(x, Arrived) // the remaining queues were deleted
+	case x.partlyDelivered:
+		c.endTransfer(x, Arrived) // the remaining queues were deleted
 	case wait:
 		c.parkUnroutable(x, index)
 	default:
-		c.end(x, Unroutable)
+		c.endTransfer(x, Unroutable)
 	}
 }
 
-func (c *Sender) end(x *Transfer, how Outcome) {
+func (c *Sender) endTransfer(x *Transfer, outcome Outcome) {
 	if x.Why != address.Copied {
 		x.ended = true
 		c.nEnded++
 	}
 	if x.retryQueue != nil {
-		c.release(x.retryQueue, 2)
+		c.releaseParked(x.retryQueue, 2)
 	}
-	c.shard.Ended(x, how)
+	c.shard.Ended(x, outcome)
 }

@@ -14,7 +14,7 @@ import (
 type pause struct {
 	targets     []route.Target // destinations of the list's first transfer
 	growsMemory bool           // the copies of that message are much larger than the original
-	blocked     int            // how many entries of the list are marked as blocked
+	nBlocked    int            // how many entries of the list are marked as blocked
 }
 
 // pauseFor returns the pause that a routed job needs, or nil.
@@ -33,7 +33,7 @@ func (c *Sender) pauseFor(j *job) *pause {
 }
 
 func (c *Sender) mustWait(p *pause) bool {
-	if silent, stalledBytes := c.transit.stallStatus(p.targets); silent && stalledBytes >= c.stalledBytesMax() {
+	if unresponsive, stalledBytes := c.transit.stallStatus(p.targets); unresponsive && stalledBytes >= c.stalledBytesMax() {
 		return true
 	}
 	return slices.ContainsFunc(p.targets, func(to route.Target) bool {
@@ -60,7 +60,7 @@ func (c *Sender) putBack(transfers []*Transfer, p *pause) {
 		c.clearInFlight(x)
 		x.chunkRequested = false
 	}
-	pq := c.pending.ensure(transfers[0].Source)
+	pq := c.pending.ensureList(transfers[0].Source)
 	c.dropReads(pq)
 	c.pending.prepend(pq, transfers)
 	pq.pause = p
@@ -68,20 +68,20 @@ func (c *Sender) putBack(transfers []*Transfer, p *pause) {
 		c.pending.schedule(pq.id)
 		return
 	}
-	c.paused = append(c.paused, pq)
-	if len(c.paused) == 1 {
+	c.pausedLists = append(c.pausedLists, pq)
+	if len(c.pausedLists) == 1 {
 		c.after(retryMin, c.resumePaused)
 	}
 	c.blockPaused(pq)
 }
 
 // blockPaused marks the new transfers of a paused list as blocked, so that they do not throttle their queue.
-func (c *Sender) blockPaused(pq *pendingQueue) {
-	for _, x := range pq.transfers[pq.pause.blocked:] {
-		c.block(x)
+func (c *Sender) blockPaused(pq *pendingList) {
+	for _, x := range pq.transfers[pq.pause.nBlocked:] {
+		c.markBlocked(x)
 	}
-	c.mergeBundles(pq, pq.pause.blocked)
-	pq.pause.blocked = len(pq.transfers)
+	c.mergeBundles(pq, pq.pause.nBlocked)
+	pq.pause.nBlocked = len(pq.transfers)
 }
 
 // resumePaused ends the pauses that are no longer needed, or whose targets were deleted or relocated.
@@ -93,15 +93,15 @@ func (c *Sender) resumePaused() {
 			return q == nil || q.Group != to.Group
 		})
 	}
-	c.paused = slices.DeleteFunc(c.paused, func(pq *pendingQueue) bool {
-		if !pq.transfers[0].gone && c.mustWait(pq.pause) && !slices.ContainsFunc(pq.pause.targets, outdated) {
+	c.pausedLists = slices.DeleteFunc(c.pausedLists, func(pq *pendingList) bool {
+		if !pq.transfers[0].removed && c.mustWait(pq.pause) && !slices.ContainsFunc(pq.pause.targets, outdated) {
 			return false
 		}
 		pq.pause = nil
 		c.Loaded(pq.id)
 		return true
 	})
-	if len(c.paused) > 0 {
+	if len(c.pausedLists) > 0 {
 		c.after(retryMin, c.resumePaused)
 	}
 }

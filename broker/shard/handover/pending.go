@@ -24,18 +24,18 @@ const (
 	readAheadBytes    = 2 << 20
 )
 
-// pending holds the transfers that are waiting to be routed.
-type pending struct {
-	lists   map[mq.QueueID]*pendingQueue // no list is empty
-	turns   []*pendingQueue              // lists to serve, in order
-	starved []*pendingQueue              // lists that wait for free space in the memory account (Transit.Account)
-	bytes   int                          // approximate size of the individual reads
-	last    *Transfer                    // most recently added
+// pendingLists holds the transfers that are waiting to be routed.
+type pendingLists struct {
+	lists          map[mq.QueueID]*pendingList // no list is empty
+	scheduledLists []*pendingList              // lists to serve, in order
+	starvedLists   []*pendingList              // lists that wait for free space in the memory account (Transit.Account)
+	readBytes      int                         // approximate size of the individual reads
+	lastAdded      *Transfer                   // most recently added
 }
 
-// pendingQueue is the pending list of one queue. Lists are served round-robin, except while their first
+// pendingList is the pending list of one queue. Lists are served round-robin, except while their first
 // message is being read.
-type pendingQueue struct {
+type pendingList struct {
 	id          mq.QueueID
 	transfers   []*Transfer
 	scheduled   bool   // in pending.turns or pending.starved
@@ -54,12 +54,12 @@ type messageRead struct {
 }
 
 // add appends a transfer to its queue's list.
-func (ls *pending) add(x *Transfer) {
-	before := cmp.Or(ls.lastOf(x.Source), ls.last)
-	pq := ls.ensure(x.Source)
-	x.nearPrevious = before != nil && before != x && before.Source == x.Source && isNear(x.Seq, before.Seq)
+func (ls *pendingLists) add(x *Transfer) {
+	previous := cmp.Or(ls.lastOf(x.Source), ls.lastAdded)
+	pq := ls.ensureList(x.Source)
+	x.nearPrevious = previous != nil && previous != x && previous.Source == x.Source && isNear(x.Seq, previous.Seq)
 	x.chunkRequested = false
-	pq.transfers, ls.last = append(pq.transfers, x), x
+	pq.transfers, ls.lastAdded = append(pq.transfers, x), x
 	if len(pq.transfers) == 1 || pq.pause != nil {
 		ls.schedule(pq.id)
 	}
@@ -67,16 +67,16 @@ func (ls *pending) add(x *Transfer) {
 
 func isNear(a, b mq.Seq) bool { return max(a, b)-min(a, b) <= nearSeqs }
 
-// ensure returns the list of a queue, creating it if necessary. The caller must add a transfer.
-func (ls *pending) ensure(id mq.QueueID) *pendingQueue {
+// ensureList returns the list of a queue, creating it if necessary. The caller must add a transfer.
+func (ls *pendingLists) ensureList(id mq.QueueID) *pendingList {
 	if ls.lists[id] == nil {
-		ls.lists[id] = &pendingQueue{id: id}
+		ls.lists[id] = &pendingList{id: id}
 	}
 	return ls.lists[id]
 }
 
 // lastOf returns the last entry of a queue's list, or nil.
-func (ls *pending) lastOf(id mq.QueueID) *Transfer {
+func (ls *pendingLists) lastOf(id mq.QueueID) *Transfer {
 	if pq := ls.lists[id]; pq != nil {
 		return pq.transfers[len(pq.transfers)-1]
 	}
@@ -84,21 +84,21 @@ func (ls *pending) lastOf(id mq.QueueID) *Transfer {
 }
 
 // prepend inserts transfers at the front of a list, which pop may have emptied.
-func (ls *pending) prepend(pq *pendingQueue, transfers []*Transfer) {
+func (ls *pendingLists) prepend(pq *pendingList, transfers []*Transfer) {
 	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
 // schedule queues a queue's list for service, if it exists.
-func (ls *pending) schedule(id mq.QueueID) {
+func (ls *pendingLists) schedule(id mq.QueueID) {
 	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
 		pq.scheduled = true
-		ls.turns = append(ls.turns, pq)
+		ls.scheduledLists = append(ls.scheduledLists, pq)
 	}
 }
 
-// settled schedules a queue's list if its first message is among the removed seqs first..last, because a read
+// scheduleIfHeadRemoved schedules a queue's list if its first message is among the removed seqs first..last, because a read
 // of that message would never complete. It reports whether it scheduled the list.
-func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
+func (ls *pendingLists) scheduleIfHeadRemoved(id mq.QueueID, first, last mq.Seq) bool {
 	pq := ls.lists[id]
 	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {
 		return false
@@ -108,22 +108,22 @@ func (ls *pending) settled(id mq.QueueID, first, last mq.Seq) bool {
 }
 
 // next returns the next list to serve, or nil.
-func (ls *pending) next() *pendingQueue {
-	if len(ls.turns) == 0 {
+func (ls *pendingLists) next() *pendingList {
+	if len(ls.scheduledLists) == 0 {
 		return nil
 	}
-	pq := ls.turns[0]
-	ls.turns[0] = nil
-	ls.turns = ls.turns[1:]
-	if len(ls.turns) == 0 {
-		ls.turns = nil
+	pq := ls.scheduledLists[0]
+	ls.scheduledLists[0] = nil
+	ls.scheduledLists = ls.scheduledLists[1:]
+	if len(ls.scheduledLists) == 0 {
+		ls.scheduledLists = nil
 	}
 	pq.scheduled = false
 	return pq
 }
 
 // pop removes the first transfer of a list.
-func (ls *pending) pop(pq *pendingQueue) {
+func (ls *pendingLists) pop(pq *pendingList) {
 	pq.transfers[0] = nil
 	pq.transfers = pq.transfers[1:]
 	if len(pq.transfers) == 0 {
@@ -161,7 +161,7 @@ func (c *Sender) takeBatch() (batch []job) {
 }
 
 // takeFrom adds transfers of one list to batch until the list's turn ends.
-func (c *Sender) takeFrom(pq *pendingQueue, batch []job) []job {
+func (c *Sender) takeFrom(pq *pendingList, batch []job) []job {
 	for n := 0; len(pq.transfers) > 0; n++ {
 		if n == turnMax || len(batch) == batchMax || !c.hasCapacity() {
 			c.pending.schedule(pq.id)
@@ -172,18 +172,18 @@ func (c *Sender) takeFrom(pq *pendingQueue, batch []job) []job {
 			c.unbundleFirst(pq)
 			continue
 		}
-		if x.gone {
+		if x.removed {
 			c.dropRead(pq, x.Seq)
 			c.pending.pop(pq)
 			continue
 		}
 		pq.neededBytes = 0
-		r, ok, wait := c.messageOf(pq, x)
+		r, ok, wait := c.loadMessage(pq, x)
 		switch {
 		case pq.neededBytes > 0 && n > 0:
 			c.pending.schedule(pq.id) // the list waits behind the other lists
 		case pq.neededBytes > 0:
-			pq.scheduled, c.pending.starved = true, append(c.pending.starved, pq)
+			pq.scheduled, c.pending.starvedLists = true, append(c.pending.starvedLists, pq)
 		}
 		if wait {
 			return batch // the list is scheduled again when the message is loaded
@@ -192,34 +192,34 @@ func (c *Sender) takeFrom(pq *pendingQueue, batch []job) []job {
 		if ok {
 			batch = append(batch, c.markInFlight(x, r))
 		} else if x.Why == address.Copied { // other transfers are removed together with their messages
-			c.end(x, Missing)
+			c.endTransfer(x, Missing)
 		}
 	}
 	return batch
 }
 
 // dropRead forgets the read of a message, if there is one, and releases its bytes.
-func (c *Sender) dropRead(pq *pendingQueue, seq mq.Seq) {
+func (c *Sender) dropRead(pq *pendingList, seq mq.Seq) {
 	if r := pq.reads[seq]; r != nil {
-		c.pending.bytes -= r.bytes
-		c.reserved.adjust(-r.bytes)
+		c.pending.readBytes -= r.bytes
+		c.reservation.adjust(-r.bytes)
 		delete(pq.reads, seq)
 	}
 }
 
-func (c *Sender) dropReads(pq *pendingQueue) {
+func (c *Sender) dropReads(pq *pendingList) {
 	for seq := range pq.reads {
 		c.dropRead(pq, seq)
 	}
 }
 
-// messageOf returns the message of a list's first transfer, and whether it exists. If it is on disk,
-// messageOf requests it with the following ones and sets wait. A chunk is requested only once: if it is
+// loadMessage returns the message of a list's first transfer, and whether it exists. If it is on disk,
+// loadMessage requests it with the following ones and sets wait. A chunk is requested only once: if it is
 // evicted before the list is served, the messages are read individually, which always succeeds.
 //
-// messageOf reserves memory for the message that it returns. If the account is full, it sets wait and
+// loadMessage reserves memory for the message that it returns. If the account is full, it sets wait and
 // pq.neededBytes.
-func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok, wait bool) {
+func (c *Sender) loadMessage(pq *pendingList, x *Transfer) (r segment.Record, ok, wait bool) {
 	id, seq := uint64(x.Source), uint64(x.Seq)
 	read := pq.reads[x.Seq]
 	if read != nil && read.loaded {
@@ -229,17 +229,17 @@ func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok,
 	}
 	switch bytes := transitBytes(len(r.Body)); {
 	case ok && read != nil:
-		c.reserved.adjust(bytes)
+		c.reservation.adjust(bytes)
 		c.dropRead(pq, x.Seq)
 		return r, true, false
-	case ok && !c.reserved.tryReserve(bytes):
+	case ok && !c.reservation.tryReserve(bytes):
 		c.dropReads(pq)
 		pq.neededBytes = bytes
 		return r, false, true
 	case ok:
 		return r, true, false
 	}
-	if _, away := c.bodies.PagedOutSize(id, seq); !away {
+	if _, pagedOut := c.bodies.PagedOutSize(id, seq); !pagedOut {
 		c.dropRead(pq, x.Seq)
 		return r, false, false
 	}
@@ -254,17 +254,17 @@ func (c *Sender) messageOf(pq *pendingQueue, x *Transfer) (r segment.Record, ok,
 
 // readAhead starts individual reads for the first transfers of a list that have no near neighbours or whose
 // chunk was evicted. The first message is always requested unless the account is full.
-func (c *Sender) readAhead(pq *pendingQueue) {
+func (c *Sender) readAhead(pq *pendingList) {
 	for i, x := range pq.transfers[:min(len(pq.transfers), readAheadMessages)] {
-		if i > 0 && (x.isBundle() || x.nearPrevious && !pq.transfers[0].chunkRequested || c.pending.bytes >= readAheadBytes) {
+		if i > 0 && (x.isBundle() || x.nearPrevious && !pq.transfers[0].chunkRequested || c.pending.readBytes >= readAheadBytes) {
 			return
 		}
-		bytes, away := c.bodies.PagedOutSize(uint64(x.Source), uint64(x.Seq))
-		if !away || pq.reads[x.Seq] != nil {
+		bytes, pagedOut := c.bodies.PagedOutSize(uint64(x.Source), uint64(x.Seq))
+		if !pagedOut || pq.reads[x.Seq] != nil {
 			continue
 		}
 		bytes = transitBytes(bytes)
-		if !c.reserved.tryReserve(bytes) {
+		if !c.reservation.tryReserve(bytes) {
 			if i == 0 {
 				c.dropReads(pq)
 				pq.neededBytes = bytes
@@ -276,7 +276,7 @@ func (c *Sender) readAhead(pq *pendingQueue) {
 		}
 		read := &messageRead{bytes: bytes}
 		pq.reads[x.Seq] = read
-		c.pending.bytes += bytes
+		c.pending.readBytes += bytes
 		c.bodies.Fetch(uint64(x.Source), uint64(x.Seq), func(r segment.Record) { // with the Shard's lock held
 			read.record, read.loaded = r, true
 			if len(pq.transfers) > 0 && pq.reads[pq.transfers[0].Seq] == read {

@@ -24,10 +24,10 @@ type retryQueue struct {
 	key       string
 	transfers oldestFirst
 	backlog
-	targets []mq.QueueID  // the queues that its transfers wait for
-	wait    time.Duration // until the next probe
-	// index is the metadata index at which the transfers were unroutable; 0 if they have targets.
-	index uint64
+	targets    []mq.QueueID  // the queues that its transfers wait for
+	probeDelay time.Duration // until the next probe
+	// unroutableIndex is the metadata index at which the transfers were unroutable; 0 if they have targets.
+	unroutableIndex uint64
 }
 
 // parkForRetry parks a transfer with others that have the same remaining queues.
@@ -35,7 +35,7 @@ func (c *Sender) parkForRetry(x *Transfer) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Owed))
 	l.targets = x.Owed
 	for _, id := range l.targets {
-		c.refusing[id] = l
+		c.retryQueueByTarget[id] = l
 	}
 	c.setRetryQueue(x, l)
 	c.park(x, l)
@@ -44,8 +44,8 @@ func (c *Sender) parkForRetry(x *Transfer) {
 // parkUnroutable parks a transfer until the metadata are newer than index.
 func (c *Sender) parkUnroutable(x *Transfer, index uint64) {
 	l := c.ensureRetryQueue(fmt.Sprint(x.Source))
-	if l.size() == 0 || index < l.index {
-		l.index = index
+	if l.size() == 0 || index < l.unroutableIndex {
+		l.unroutableIndex = index
 	}
 	c.setRetryQueue(x, l)
 	if c.mustBacklog(x, l) {
@@ -59,19 +59,19 @@ func (c *Sender) parkUnroutable(x *Transfer, index uint64) {
 func (c *Sender) ensureRetryQueue(key string) *retryQueue {
 	l := c.retryQueues[key]
 	if l == nil {
-		l = &retryQueue{key: key, wait: retryMin}
+		l = &retryQueue{key: key, probeDelay: retryMin}
 		c.retryQueues[key] = l
 		c.scheduleProbe(l)
 	}
 	return l
 }
 
-func (l *retryQueue) size() int { return len(l.transfers) + l.bundled }
+func (l *retryQueue) size() int { return len(l.transfers) + l.nBundled }
 
 // setRetryQueue records that x is about to wait in l.
 func (c *Sender) setRetryQueue(x *Transfer, l *retryQueue) {
 	if x.retryQueue != nil && x.retryQueue != l {
-		c.release(x.retryQueue, 2) // its previous destination has accepted it
+		c.releaseParked(x.retryQueue, 2) // its previous destination has accepted it
 	}
 	x.retryQueue = l
 }
@@ -79,29 +79,29 @@ func (c *Sender) setRetryQueue(x *Transfer, l *retryQueue) {
 func (c *Sender) park(x *Transfer, l *retryQueue) {
 	heap.Push(&l.transfers, x)
 	c.countParked(x, 1)
-	c.block(x)
+	c.markBlocked(x)
 }
 
 func (c *Sender) countParked(x *Transfer, sign int) {
-	if x.droppable() {
+	if x.isDroppable() {
 		return
 	}
-	c.parked += sign
-	if x.partial {
-		c.parkedPartial += sign
+	c.nParked += sign
+	if x.partlyDelivered {
+		c.nParkedPartial += sign
 	}
 }
 
-func (c *Sender) block(x *Transfer) {
-	if !x.blocked && !x.gone {
-		c.update(x, func() { x.blocked = true })
+func (c *Sender) markBlocked(x *Transfer) {
+	if !x.blocked && !x.removed {
+		c.updateTransfer(x, func() { x.blocked = true })
 		c.shard.Blocked(x)
 	}
 }
 
 func (c *Sender) scheduleProbe(l *retryQueue) {
-	wait := l.wait
-	if l.index != 0 {
+	wait := l.probeDelay
+	if l.unroutableIndex != 0 {
 		wait += time.Duration(l.size()) * time.Second / rerouteRate
 	}
 	c.after(wait, func() { c.probe(l) })
@@ -109,35 +109,35 @@ func (c *Sender) scheduleProbe(l *retryQueue) {
 
 // probe resends some transfers of a retry queue, or deletes the queue if it is empty.
 func (c *Sender) probe(l *retryQueue) {
-	l.wait = min(2*l.wait, retryMax)
+	l.probeDelay = min(2*l.probeDelay, retryMax)
 	switch {
 	case l.size() == 0:
 		delete(c.retryQueues, l.key)
 		for _, id := range l.targets {
-			if c.refusing[id] == l {
-				delete(c.refusing, id)
+			if c.retryQueueByTarget[id] == l {
+				delete(c.retryQueueByTarget, id)
 			}
 		}
 		return
-	case l.index == 0:
+	case l.unroutableIndex == 0:
 		// Also try a second transfer, in case the first is too large for a byte limit.
 		c.unpark(l, 1)
-		if len(l.transfers) > 0 && l.wait == retryMax {
+		if len(l.transfers) > 0 && l.probeDelay == retryMax {
 			x := heap.Remove(&l.transfers, rand.IntN(len(l.transfers))).(*Transfer)
 			c.countParked(x, -1)
-			c.resume(x)
+			c.makePending(x)
 		}
-	case l.index != c.node.View().Index():
+	case l.unroutableIndex != c.node.View().Index():
 		c.unpark(l, len(l.transfers))
 		c.releaseWholeBacklog(l)
 	}
 	c.scheduleProbe(l)
 }
 
-// release resends n more transfers after their destination has made progress.
-func (c *Sender) release(l *retryQueue, n int) {
-	if l.index == 0 {
-		l.wait = retryMin
+// releaseParked resends n more transfers after their destination has made progress.
+func (c *Sender) releaseParked(l *retryQueue, n int) {
+	if l.unroutableIndex == 0 {
+		l.probeDelay = retryMin
 		c.unpark(l, n)
 	}
 }
@@ -146,16 +146,16 @@ func (c *Sender) unpark(l *retryQueue, n int) {
 	for n > 0 && len(l.transfers) > 0 {
 		x := heap.Pop(&l.transfers).(*Transfer)
 		c.countParked(x, -1)
-		if !x.gone {
-			c.resume(x)
+		if !x.removed {
+			c.makePending(x)
 			n--
 		}
 	}
 	c.releaseBacklog(l, n)
 }
 
-// resume makes a transfer pending again.
-func (c *Sender) resume(x *Transfer) {
+// makePending makes a transfer pending again.
+func (c *Sender) makePending(x *Transfer) {
 	c.pending.add(x)
 	c.wake()
 }

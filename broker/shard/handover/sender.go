@@ -42,7 +42,7 @@ const (
 
 // limits are the limits in effect for one Sender.
 type limits struct {
-	remembered   int // route.DeadLettersRemembered, or less
+	dedupWindow  int // route.DeadLettersRemembered, or less
 	inFlight     int // number of transfers
 	refused      int // RefusedMax, or less
 	transfers    int // transfersMax, or less
@@ -50,10 +50,10 @@ type limits struct {
 }
 
 func newLimits(l tuning.Limits) limits {
-	remembered := tuning.Lower(l.KeysRemembered, route.DeadLettersRemembered)
+	dedupWindow := tuning.Lower(l.KeysRemembered, route.DeadLettersRemembered)
 	return limits{
-		remembered:   remembered,
-		inFlight:     tuning.Lower(l.HandoversInFlight, remembered/4),
+		dedupWindow:  dedupWindow,
+		inFlight:     tuning.Lower(l.HandoversInFlight, dedupWindow/4),
 		refused:      tuning.Lower(l.RefusedMax, RefusedMax),
 		transfers:    tuning.Lower(l.WithdrawnMax, transfersMax),
 		stalledBytes: tuning.Lower(l.OutboxBytes, stalledBytesMax),
@@ -116,27 +116,27 @@ type Sender struct {
 	kick    chan struct{}      // cap 1: there is work
 	stop    context.CancelFunc // nil until the goroutine is needed
 
-	stopped         bool
-	added           uint64 // number of transfers added so far
-	sources         map[mq.QueueID]*source
-	pending         pending
-	tickets         *ticketIndex
-	transfers       int // number in sources, excluding bundles
-	paused          []*pendingQueue
-	retryQueues     map[string]*retryQueue
-	refusing        map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
-	parked          int                        // transfers in retry queues that must not be dropped, excluding bundles
-	parkedPartial   int                        // those of parked that have reached some of their destinations
-	ready           []*Transfer                // routed, and not sent yet
-	nEnded          int                        // transfers whose outcome is not committed
-	nCountedRefused int                        // transfers that count towards RefusedOfGroupMax
+	stopped            bool
+	nAdded             uint64 // number of transfers added so far
+	sources            map[mq.QueueID]*source
+	pending            pendingLists
+	tickets            *ticketIndex
+	nTransfers         int // number in sources, excluding bundles
+	pausedLists        []*pendingList
+	retryQueues        map[string]*retryQueue
+	retryQueueByTarget map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
+	nParked            int                        // transfers in retry queues that must not be dropped, excluding bundles
+	nParkedPartial     int                        // those of parked that have reached some of their destinations
+	readyToSend        []*Transfer                // routed, and not sent yet
+	nEnded             int                        // transfers whose outcome is not committed
+	nCountedRefused    int                        // transfers that count towards RefusedOfGroupMax
 
-	inFlight map[uint64]*Transfer // by tag
-	bytes    int                  // total size of inFlight
-	lastTag  uint64
-	oldest   uint64 // no transfer in flight has a lower tag
-	stalls   stalls
-	reserved reservation
+	inFlight      map[uint64]*Transfer // by tag
+	inFlightBytes int                  // total size of inFlight
+	lastTag       uint64
+	oldestTag     uint64 // no transfer in flight has a lower tag
+	stalls        stalls
+	reservation   reservation
 
 	mu      sync.Mutex
 	results []result // guarded by mu; at most one per transfer in flight
@@ -149,10 +149,10 @@ func New(o Options) *Sender {
 	}
 	return &Sender{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
-		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pending{lists: map[mq.QueueID]*pendingQueue{}},
+		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pendingLists{lists: map[mq.QueueID]*pendingList{}},
 		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Transfer{},
-		stalls: stalls{transfers: map[uint64]stalled{}}, refusing: map[mq.QueueID]*retryQueue{},
-		transit: o.Transit, reserved: reservation{account: o.Transit.Account},
+		stalls: stalls{transfers: map[uint64]stalledTransfer{}}, retryQueueByTarget: map[mq.QueueID]*retryQueue{},
+		transit: o.Transit, reservation: reservation{account: o.Transit.Account},
 	}
 }
 
@@ -163,7 +163,7 @@ func (c *Sender) Stop() {
 	if c.stop != nil {
 		c.stop()
 	}
-	c.reserved.close()
+	c.reservation.close()
 	for tag := range c.stalls.transfers {
 		c.unstall(tag)
 	}
@@ -190,8 +190,8 @@ func (c *Sender) signal() {
 	}
 }
 
-// locked runs f with the Shard's lock held, unless the Sender has stopped.
-func (c *Sender) locked(f func()) {
+// withShardLock runs f with the Shard's lock held, unless the Sender has stopped.
+func (c *Sender) withShardLock(f func()) {
 	c.shard.Lock()
 	defer c.shard.Unlock()
 	if !c.stopped {
@@ -199,7 +199,7 @@ func (c *Sender) locked(f func()) {
 	}
 }
 
-func (c *Sender) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.locked(f) }) }
+func (c *Sender) after(d time.Duration, f func()) { time.AfterFunc(d, func() { c.withShardLock(f) }) }
 
 func (c *Sender) run(ctx context.Context) {
 	for {
@@ -211,12 +211,12 @@ func (c *Sender) run(ctx context.Context) {
 		for {
 			c.sendReady()
 			var batch []job
-			c.locked(func() { batch = c.takeBatch(); c.awaitBudget(ctx) })
+			c.withShardLock(func() { batch = c.takeBatch(); c.awaitBudget(ctx) })
 			if len(batch) == 0 {
 				break
 			}
-			if now, ok := c.awaitCurrent(ctx); ok {
-				c.route(now, batch)
+			if current, ok := c.awaitCurrent(ctx); ok {
+				c.routeBatch(current, batch)
 			}
 		}
 	}
@@ -226,8 +226,8 @@ func (c *Sender) run(ctx context.Context) {
 // putting the batch back would reorder its transfers.
 func (c *Sender) awaitCurrent(ctx context.Context) (meta.Current, bool) {
 	for {
-		if now, err := c.node.Leased(ctx); err == nil {
-			return now, true
+		if current, err := c.node.Leased(ctx); err == nil {
+			return current, true
 		}
 		select {
 		case <-time.After(retryMin):
@@ -248,36 +248,36 @@ func (c *Sender) hasCapacity() bool {
 	if c.isCongested() {
 		limit = min(limit, inFlightCongested)
 	}
-	if len(c.inFlight)+c.nEnded >= limit || c.bytes >= inFlightBytesMax {
+	if len(c.inFlight)+c.nEnded >= limit || c.inFlightBytes >= inFlightBytesMax {
 		return false
 	}
-	if c.lastTag-c.oldest < uint64(c.limits.remembered/2) {
+	if c.lastTag-c.oldestTag < uint64(c.limits.dedupWindow/2) {
 		return true
 	}
-	c.oldest = c.lastTag
+	c.oldestTag = c.lastTag
 	for tag, x := range c.inFlight {
 		if !x.Recorded {
-			c.oldest = min(c.oldest, tag)
+			c.oldestTag = min(c.oldestTag, tag)
 		}
 	}
-	return c.lastTag-c.oldest < uint64(c.limits.remembered/2)
+	return c.lastTag-c.oldestTag < uint64(c.limits.dedupWindow/2)
 }
 
 // isCongested reports whether the backlogs have failed to limit the parked transfers. Partial transfers bypass
 // the backlogs until parkedMax, so they count only towards that limit.
 func (c *Sender) isCongested() bool {
-	return c.parked-c.parkedPartial >= 2*c.limits.transfers || c.parked >= parkedMax+transfersMax
+	return c.nParked-c.nParkedPartial >= 2*c.limits.transfers || c.nParked >= parkedMax+transfersMax
 }
 
 // markInFlight attaches a transfer's message and puts it in flight. The caller has reserved the memory.
 func (c *Sender) markInFlight(x *Transfer, r segment.Record) job {
 	c.lastTag++
-	x.tag, x.sent, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
+	x.tag, x.sentAt, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
 	c.inFlight[x.tag] = x
-	x.leavePending()
-	x.reserved = transitBytes(len(x.Content))
-	c.charge(x, x.reserved)
-	return job{transfer: x, Handover: x.Handover, noReroute: x.partial || len(x.unconfirmed) > 0 && x.droppable()}
+	x.uncountReleased()
+	x.reservedBytes = transitBytes(len(x.Content))
+	c.charge(x, x.reservedBytes)
+	return job{transfer: x, Handover: x.Handover, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
 }
 
 // clearInFlight undoes markInFlight.
@@ -295,35 +295,35 @@ type job struct {
 	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. Whether a deleted queue received it is unknown, so a transfer that must not be
 	// dropped is rerouted at the risk of a duplicate.
-	noReroute bool
-	parcel    route.Parcel
-	wait      bool // it is unroutable and must not be dropped
+	noReroute   bool
+	parcel      route.Parcel
+	awaitsRoute bool // it is unroutable and must not be dropped
 }
 
-// route routes a batch and proposes the new routes.
-func (c *Sender) route(now meta.Current, batch []job) {
+// routeBatch routes a batch and proposes the new routes.
+func (c *Sender) routeBatch(current meta.Current, batch []job) {
 	for i := range batch {
-		c.pack(now, &batch[i])
+		c.routeJob(current, &batch[i])
 	}
-	c.locked(func() {
+	c.withShardLock(func() {
 		var routes routes
 		var postponed postponedLists
-		copied := 0
+		batchCopyBytes := 0
 		for i := range batch {
 			j, x := &batch[i], batch[i].transfer
-			if x.gone || len(j.parcel.Targets) > 0 && c.postpone(j, &postponed, copied >= inFlightBytesMax) {
+			if x.removed || len(j.parcel.Targets) > 0 && c.postpone(j, &postponed, batchCopyBytes >= inFlightBytesMax) {
 				continue
 			}
 			if j.Owed == nil {
 				c.setRemaining(x, nil) // the queues of an earlier route are deleted
 			}
 			if len(j.parcel.Targets) == 0 {
-				c.handleUnroutable(x, j.wait, now.View().Index())
+				c.handleUnroutable(x, j.awaitsRoute, current.View().Index())
 				continue
 			}
-			more := copiedBytes(&j.parcel)
-			c.charge(x, x.bytes+more)
-			copied, x.Content, x.Shown = copied+more, nil, false
+			copyBytes := copiedBytes(&j.parcel)
+			c.charge(x, x.bytes+copyBytes)
+			batchCopyBytes, x.Content, x.Shown = batchCopyBytes+copyBytes, nil, false
 			x.Address, x.parcel = j.Address, j.parcel
 			if x.Owed == nil && x.Recorded {
 				routes.add(x)
@@ -331,9 +331,9 @@ func (c *Sender) route(now meta.Current, batch []job) {
 			}
 			c.setRemaining(x, x.parcel.Queues())
 			if !x.Recorded {
-				x.parcel.Windows = x.Window(now.View().Level(), c.term, c.limits.remembered)
+				x.parcel.Windows = x.Window(current.View().Level(), c.term, c.limits.dedupWindow)
 			}
-			c.ready = append(c.ready, x)
+			c.readyToSend = append(c.readyToSend, x)
 		}
 		for _, r := range postponed {
 			c.putBack(r.transfers, r.pause)
@@ -373,11 +373,11 @@ func (c *Sender) postpone(j *job, rs *postponedLists, full bool) bool {
 	return false
 }
 
-// pack finds the destination queues of a job.
-func (c *Sender) pack(now meta.Current, j *job) {
+// routeJob finds the destination queues of a job.
+func (c *Sender) routeJob(current meta.Current, j *job) {
 	tryRoute := func() bool {
 		var err error
-		if j.parcel, err = c.node.Pack(now, &j.Handover); err != nil {
+		if j.parcel, err = c.node.Pack(current, &j.Handover); err != nil {
 			c.slog.Error("message cannot be routed to other queues", "vhost", j.VHost, "queue", j.Queue, "err", err)
 		}
 		return len(j.parcel.Targets) > 0
@@ -391,9 +391,9 @@ func (c *Sender) pack(now meta.Current, j *job) {
 			return
 		}
 	}
-	q := now.View().QueueByID(j.Source)
-	j.wait = j.AtLeastOnce && q != nil
-	if !j.wait {
+	q := current.View().QueueByID(j.Source)
+	j.awaitsRoute = j.AtLeastOnce && q != nil
+	if !j.awaitsRoute {
 		return
 	}
 	// This is the only case in which a policy changes an address: the operator corrects an unroutable one.
@@ -439,28 +439,28 @@ func (rs routes) propose(c *Sender) {
 func (c *Sender) routeCommitted(x *Transfer, t queue.Ticket) {
 	x.Ticket = t
 	c.setRemaining(x, x.parcel.Queues())
-	c.ready = append(c.ready, x)
+	c.readyToSend = append(c.readyToSend, x)
 	c.wake()
 }
 
 // sendReady processes the received confirms and sends the routed transfers.
 func (c *Sender) sendReady() {
 	var parcels []route.Parcel
-	c.locked(func() {
+	c.withShardLock(func() {
 		c.processResults()
 		now := time.Now()
-		for _, x := range c.ready {
-			if !x.gone {
+		for _, x := range c.readyToSend {
+			if !x.removed {
 				x.refusable = x.refusable || x.parcel.Refusable()
 				c.markIfMaybeDeadLettered(x)
-				x.parcel.Tag, x.parcel.Receipt, x.sent = x.tag, c.receipt(x), now
+				x.parcel.Tag, x.parcel.Receipt, x.sentAt = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
 				if unresponsive, _ := c.transit.stallStatus(x.parcel.Targets); unresponsive {
 					c.stall(x, false)
 				}
 			}
 		}
-		c.ready = nil
+		c.readyToSend = nil
 		if len(parcels) > 0 {
 			c.watchStalls()
 			c.shard.Flush()
@@ -484,7 +484,7 @@ func (c *Sender) receipt(x *Transfer) *queue.Receipt {
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}
 	for _, id := range x.Owed {
-		r.After[id] = c.tickets.before(id, x.Ticket)
+		r.After[id] = c.tickets.previousOpen(id, x.Ticket)
 	}
 	return r
 }

@@ -19,11 +19,11 @@ const (
 
 // stalls holds the transfers that wait for an unresponsive group.
 type stalls struct {
-	transfers map[uint64]stalled // by tag
-	watched   bool               // the timer of watchStalls is running
+	transfers    map[uint64]stalledTransfer // by tag
+	timerRunning bool                       // the timer of watchStalls is running
 }
 
-type stalled struct {
+type stalledTransfer struct {
 	transfer *Transfer
 	bytes    int
 	// overdue is set if the transfer was unconfirmed for stallAfter. Other transfers are stalled only because
@@ -39,15 +39,15 @@ func (c *Sender) stalledBytesMax() int {
 // stall removes a sent transfer from the account and, if it has a ticket, from the in-flight set.
 func (c *Sender) stall(x *Transfer, overdue bool) {
 	if !x.Recorded {
-		c.reserved.adjust(-x.reserved)
-		x.reserved = 0
+		c.reservation.adjust(-x.reservedBytes)
+		x.reservedBytes = 0
 		return
 	}
 	delete(c.inFlight, x.tag)
-	c.stalls.transfers[x.tag] = stalled{x, x.bytes, overdue}
+	c.stalls.transfers[x.tag] = stalledTransfer{x, x.bytes, overdue}
 	c.transit.countStalled(c.stalls.transfers[x.tag], 1)
 	c.charge(x, 0)
-	c.block(x)
+	c.markBlocked(x)
 	c.wake()
 }
 
@@ -61,14 +61,14 @@ func (c *Sender) unstall(tag uint64) {
 
 // watchStalls periodically stalls overdue transfers while any are in flight.
 func (c *Sender) watchStalls() {
-	if c.stalls.watched || len(c.inFlight) == 0 {
+	if c.stalls.timerRunning || len(c.inFlight) == 0 {
 		return
 	}
-	c.stalls.watched = true
+	c.stalls.timerRunning = true
 	c.after(stallCheckInterval, func() {
 		overdue := false
 		for _, x := range c.inFlight {
-			if !x.sent.IsZero() && time.Since(x.sent) >= stallAfter {
+			if !x.sentAt.IsZero() && time.Since(x.sentAt) >= stallAfter {
 				overdue = true
 				c.stall(x, true)
 			}
@@ -79,7 +79,7 @@ func (c *Sender) watchStalls() {
 				c.pending.schedule(id)
 			}
 		}
-		c.stalls.watched = false
+		c.stalls.timerRunning = false
 		c.watchStalls()
 		c.shard.Flush()
 	})

@@ -9,7 +9,7 @@ import (
 func TestGroupUnresponsiveOnlyWhileOverdue(t *testing.T) {
 	var transit Transit
 	x := &Transfer{parcel: route.Parcel{Targets: []route.Target{{Group: 2}}}}
-	overdue, follower := stalled{transfer: x, overdue: true}, stalled{transfer: x}
+	overdue, follower := stalledTransfer{transfer: x, overdue: true}, stalledTransfer{transfer: x}
 	transit.countStalled(overdue, 1)
 	transit.countStalled(follower, 1)
 	if unresponsive, _ := transit.stallStatus(x.parcel.Targets); !unresponsive {

@@ -45,8 +45,8 @@ func (l *ticketIndex) remove(t queue.Ticket, queues []mq.QueueID) {
 	}
 }
 
-// before returns the highest open ticket of a queue that is below t, or 0.
-func (l *ticketIndex) before(id mq.QueueID, t queue.Ticket) queue.Ticket {
+// previousOpen returns the highest open ticket of a queue that is below t, or 0.
+func (l *ticketIndex) previousOpen(id mq.QueueID, t queue.Ticket) queue.Ticket {
 	for d := range l.open.From(openTicket{id, t - 1}) {
 		if d.queue == id {
 			return d.ticket

@@ -22,41 +22,41 @@ type Transfer struct {
 	Recorded bool
 	Ticket   queue.Ticket // 0 until its route is committed
 
-	order          uint64 // start order
-	begun          bool   // its Begin is committed
-	nearPrevious   bool   // its seq is close to that of its predecessor in the pending list
-	chunkRequested bool   // its message's chunk was requested since it entered that list
-	partial        bool   // some destinations have the message
-	maybeReceived  bool   // destinations may have the message without this leader knowing
-	refusals       int    // number of times that a full queue refused it
-	blocked        bool   // it has been parked
-	countedRefused bool   // it counts towards RefusedMax
-	ended          bool   // its Outcome was reported to the Shard
-	gone           bool   // the handover is over; all lists skip the transfer
+	order           uint64 // start order
+	beginCommitted  bool   // its Begin is committed
+	nearPrevious    bool   // its seq is close to that of its predecessor in the pending list
+	chunkRequested  bool   // its message's chunk was requested since it entered that list
+	partlyDelivered bool   // some destinations have the message
+	maybeReceived   bool   // destinations may have the message without this leader knowing
+	refusals        int    // number of times that a full queue refused it
+	blocked         bool   // it has been parked
+	countedRefused  bool   // it counts towards RefusedMax
+	ended           bool   // its Outcome was reported to the Shard
+	removed         bool   // the handover is over; all lists skip the transfer
 
 	// refusable is set if any attempt went to a queue that could refuse it.
 	refusable bool
 
-	// unconfirmed are the queues that may have the message and have not responded: those of an earlier
+	// unconfirmedQueues are the queues that may have the message and have not responded: those of an earlier
 	// leader's route until they refuse it, and those whose node has ended. The slice is shared and immutable.
-	unconfirmed []mq.QueueID
+	unconfirmedQueues []mq.QueueID
 
 	seqs []mq.Seq // the bundled seqs, if this is a bundle; Seq is the last one
 
-	bytes, reserved int         // while in flight: its share of Sender.bytes and of the account
-	fromBacklog     *retryQueue // while pending: the retry queue whose backlog it came from
+	bytes, reservedBytes int         // while in flight: its share of Sender.bytes and of the account
+	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
 
 	retryQueue *retryQueue  // the one that last released it
 	tag        uint64       // while in flight
-	sent       time.Time    // when it was last passed to the outboxes; zero while it waits for its route
+	sentAt     time.Time    // when it was last passed to the outboxes; zero while it waits for its route
 	parcel     route.Parcel // while in flight; once it is sent, only its targets
 }
 
 // Blocked reports whether Shard.Blocked was called for the transfer.
 func (x *Transfer) Blocked() bool { return x.blocked }
 
-// droppable reports whether x is a dead letter with the at-most-once strategy.
-func (x *Transfer) droppable() bool {
+// isDroppable reports whether x is a dead letter with the at-most-once strategy.
+func (x *Transfer) isDroppable() bool {
 	return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce
 }
 
@@ -76,10 +76,10 @@ type source struct {
 	transfers          map[mq.Seq]*Transfer
 	bundles            map[*Transfer]struct{}
 	uncommittedBundled map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
-	uncommitted        int                 // transfers whose Begin is proposed and not committed
-	volatile           int                 // transfers that are not Recorded
-	blocked            int
-	countedRefused     int
+	nUncommitted       int                 // transfers whose Begin is proposed and not committed
+	nVolatile          int                 // transfers that are not Recorded
+	nBlocked           int
+	nCountedRefused    int
 }
 
 // Send begins the handover of seqs, which must be ascending and withdrawn from consumers. If record is set,
@@ -131,20 +131,20 @@ func (c *Sender) Inherit(state *queue.State) error {
 		c.tickets.add(h.Ticket, last.Owed)
 		c.add(&Transfer{
 			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
-			Recorded: true, Ticket: h.Ticket, begun: true, maybeReceived: h.Ticket != 0, unconfirmed: last.Owed,
+			Recorded: true, Ticket: h.Ticket, beginCommitted: true, maybeReceived: h.Ticket != 0, unconfirmedQueues: last.Owed,
 		})
 	}
 	return nil
 }
 
 func (c *Sender) add(x *Transfer) {
-	c.added++
-	x.Group, x.order = c.group, c.added
+	c.nAdded++
+	x.Group, x.order = c.group, c.nAdded
 	last := c.pending.lastOf(x.Source)
 	switch {
 	case last.accepts(x):
 		c.addToBundle(last, x)
-	case last != nil && x.canBundle() && c.transfers >= c.limits.transfers:
+	case last != nil && x.canBundle() && c.nTransfers >= c.limits.transfers:
 		b := c.newBundle(x)
 		c.addToBundle(b, x)
 		c.pending.add(b)
@@ -170,7 +170,7 @@ func (c *Sender) register(x *Transfer) {
 		s := c.ensureSource(x.Source)
 		s.transfers[x.Seq] = x
 		s.count(x, 1)
-		c.transfers++
+		c.nTransfers++
 	}
 }
 
@@ -179,7 +179,7 @@ func (c *Sender) unregister(x *Transfer) {
 	s := c.sources[x.Source]
 	s.count(x, -1)
 	delete(s.transfers, x.Seq)
-	c.transfers--
+	c.nTransfers--
 }
 
 // dropIfDrained removes a source that has no transfers.
@@ -190,8 +190,8 @@ func (c *Sender) dropIfDrained(id mq.QueueID) {
 	}
 }
 
-// noteBegun records that a bundled transfer no longer waits for its Begin.
-func (s *source) noteBegun(seq mq.Seq) {
+// markBeginCommitted records that a bundled transfer no longer waits for its Begin.
+func (s *source) markBeginCommitted(seq mq.Seq) {
 	delete(s.uncommittedBundled, seq)
 	if len(s.uncommittedBundled) == 0 {
 		s.uncommittedBundled = nil // a map keeps its largest size
@@ -202,20 +202,20 @@ func (s *source) noteBegun(seq mq.Seq) {
 func (s *source) count(x *Transfer, sign int) {
 	switch {
 	case !x.Recorded:
-		s.volatile += sign
-	case !x.begun:
-		s.uncommitted += sign
+		s.nVolatile += sign
+	case !x.beginCommitted:
+		s.nUncommitted += sign
 	}
 	if x.blocked {
-		s.blocked += sign * max(1, len(x.seqs))
+		s.nBlocked += sign * max(1, len(x.seqs))
 	}
 	if x.countedRefused {
-		s.countedRefused += sign
+		s.nCountedRefused += sign
 	}
 }
 
-// update applies change to x and keeps its source's counters consistent.
-func (c *Sender) update(x *Transfer, change func()) {
+// updateTransfer applies change to x and keeps its source's counters consistent.
+func (c *Sender) updateTransfer(x *Transfer, change func()) {
 	s := c.sources[x.Source]
 	if x.Why == address.Copied {
 		change()
@@ -253,15 +253,15 @@ func (c *Sender) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 }
 
 // Blocked returns how many messages of a queue wait for a destination that does not accept them.
-func (c *Sender) Blocked(id mq.QueueID) int { return c.sourceOf(id).blocked }
+func (c *Sender) Blocked(id mq.QueueID) int { return c.sourceOf(id).nBlocked }
 
 // Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
 func (c *Sender) Unrecorded(id mq.QueueID) bool {
-	return c.sourceOf(id).uncommitted+len(c.sourceOf(id).uncommittedBundled) > 0
+	return c.sourceOf(id).nUncommitted+len(c.sourceOf(id).uncommittedBundled) > 0
 }
 
 // Volatile reports whether a queue has handovers that are in this leader's memory only.
-func (c *Sender) Volatile(id mq.QueueID) bool { return c.sourceOf(id).volatile > 0 }
+func (c *Sender) Volatile(id mq.QueueID) bool { return c.sourceOf(id).nVolatile > 0 }
 
 func (c *Sender) sourceOf(id mq.QueueID) source {
 	if s := c.sources[id]; s != nil {
@@ -276,10 +276,10 @@ func (c *Sender) Staged(h *queue.Staged) {
 	switch {
 	case x == nil:
 		if s := c.sources[h.Queue]; s != nil && h.Stage == queue.Begin {
-			s.noteBegun(h.Seq)
+			s.markBeginCommitted(h.Seq)
 		}
 	case h.Stage == queue.Begin:
-		c.update(x, func() { x.begun = true })
+		c.updateTransfer(x, func() { x.beginCommitted = true })
 	case h.Stage == queue.Route:
 		c.routeCommitted(x, h.Ticket)
 	case h.Stage == queue.Abandon:
@@ -293,11 +293,11 @@ func (c *Sender) Settled(id mq.QueueID, first, last mq.Seq) {
 	if len(c.sources)+len(c.pending.lists) == 0 {
 		return
 	}
-	if c.pending.settled(id, first, last) {
+	if c.pending.scheduleIfHeadRemoved(id, first, last) {
 		c.wake()
 	}
 	if s := c.sources[id]; s != nil {
-		eachInRange(s.uncommittedBundled, first, last, s.noteBegun)
+		eachInRange(s.uncommittedBundled, first, last, s.markBeginCommitted)
 		eachInRange(s.transfers, first, last, func(seq mq.Seq) { c.removeTransfer(s.transfers[seq]) })
 	}
 }
@@ -320,7 +320,7 @@ func eachInRange[V any](m map[mq.Seq]V, first, last mq.Seq, visit func(mq.Seq)) 
 }
 
 func (c *Sender) removeTransfer(x *Transfer) {
-	x.gone = true
+	x.removed = true
 	c.tickets.remove(x.Ticket, x.Owed)
 	if x.ended {
 		c.nEnded--
@@ -328,10 +328,10 @@ func (c *Sender) removeTransfer(x *Transfer) {
 	if x.countedRefused {
 		c.nCountedRefused--
 	}
-	if x.tag != 0 && x.sent.IsZero() { // no confirm will come
+	if x.tag != 0 && x.sentAt.IsZero() { // no confirm will come
 		c.clearInFlight(x)
 	}
-	x.leavePending()
+	x.uncountReleased()
 	c.unregister(x)
 	c.dropIfDrained(x.Source)
 	if len(c.pending.lists) > 0 {

@@ -24,26 +24,26 @@ type Transit struct {
 	// LowOnMemory reports whether the node that has a group has a memory alarm. It may be nil.
 	LowOnMemory func(mq.GroupID) bool
 
-	mu           sync.Mutex
-	overdue      map[mq.GroupID]int // number of overdue transfers' targets in each group
-	stalledBytes int
+	mu             sync.Mutex
+	overdueByGroup map[mq.GroupID]int // number of overdue transfers' targets in each group
+	stalledBytes   int
 }
 
 // countStalled adds a stalled transfer to the counters, or removes it if sign is -1.
-func (t *Transit) countStalled(x stalled, sign int) {
+func (t *Transit) countStalled(x stalledTransfer, sign int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stalledBytes += sign * x.bytes
 	if !x.overdue {
 		return
 	}
-	if t.overdue == nil {
-		t.overdue = map[mq.GroupID]int{}
+	if t.overdueByGroup == nil {
+		t.overdueByGroup = map[mq.GroupID]int{}
 	}
 	for _, to := range x.transfer.parcel.Targets {
-		t.overdue[to.Group] += sign
-		if t.overdue[to.Group] == 0 {
-			delete(t.overdue, to.Group)
+		t.overdueByGroup[to.Group] += sign
+		if t.overdueByGroup[to.Group] == 0 {
+			delete(t.overdueByGroup, to.Group)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func (t *Transit) countStalled(x stalled, sign int) {
 func (t *Transit) stallStatus(targets []route.Target) (unresponsive bool, stalledBytes int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.overdue) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdue[to.Group] > 0 }), t.stalledBytes
+	return len(t.overdueByGroup) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdueByGroup[to.Group] > 0 }), t.stalledBytes
 }
 
 // transitBytes returns the memory to reserve for a message.
@@ -98,14 +98,14 @@ func (r *reservation) close() {
 // awaitBudget releases unused credit and waits in the background for the memory that starved lists need. The
 // Sender's goroutine must not wait, because it processes the confirms that free the account.
 func (c *Sender) awaitBudget(ctx context.Context) {
-	r := &c.reserved
+	r := &c.reservation
 	r.adjust(-r.credit)
 	r.credit = 0
-	if r.waiting || len(c.pending.starved) == 0 {
+	if r.waiting || len(c.pending.starvedLists) == 0 {
 		return
 	}
 	r.waiting = true
-	account, bytes := r.account, max(grantBytes, c.pending.starved[0].neededBytes)
+	account, bytes := r.account, max(grantBytes, c.pending.starvedLists[0].neededBytes)
 	go func() {
 		if account.Reserve(ctx, int64(bytes)) != nil {
 			return
@@ -117,16 +117,16 @@ func (c *Sender) awaitBudget(ctx context.Context) {
 			return
 		}
 		r.waiting, r.bytes, r.credit = false, r.bytes+bytes, r.credit+bytes
-		c.pending.turns, c.pending.starved = append(c.pending.starved, c.pending.turns...), nil
+		c.pending.scheduledLists, c.pending.starvedLists = append(c.pending.starvedLists, c.pending.scheduledLists...), nil
 		c.signal()
 	}()
 }
 
 // charge sets an in-flight transfer's share of the account and of inFlightBytesMax.
 func (c *Sender) charge(x *Transfer, bytes int) {
-	c.reserved.adjust(bytes - x.reserved)
-	c.bytes += bytes - x.bytes
-	x.bytes, x.reserved = bytes, bytes
+	c.reservation.adjust(bytes - x.reservedBytes)
+	c.inFlightBytes += bytes - x.bytes
+	x.bytes, x.reservedBytes = bytes, bytes
 }
 
 // copiedBytes estimates the memory of a parcel's copies, excluding the first. Each target has a copy in an

@@ -20,17 +20,17 @@ import (
 const (
 	// entryBytes is the size at which an entry is full.
 	entryBytes = 768 << 10
-	// entriesBusy is the number of entries in flight, unless the path to the followers is slow. Parts that arrive
+	// entriesInFlightDefault is the number of entries in flight, unless the path to the followers is slow. Parts that arrive
 	// meanwhile share the next entry. Safety does not depend on the number: outcomes arrive in order, and
 	// after one failure all later parts are repeated.
-	entriesBusy = 2
+	entriesInFlightDefault = 2
 	// settleWait is how long idle parts wait to share an entry. Settlements outside a transaction are
 	// idle, because their credit is returned before the commit. With an enqueue they cost no extra fsync.
 	settleWait = 5 * time.Millisecond
 	// refusalBytes is about how much a refusal adds to an entry.
 	refusalBytes = 2
-	// settleCrowd is the number of idle parts that get an entry without waiting.
-	settleCrowd = 16
+	// idlePartsMax is the number of idle parts that get an entry without waiting.
+	idlePartsMax = 16
 	// proposeRetry is the delay after a failed proposal: during a leadership transfer all fail at once.
 	// It doubles up to proposeRetryMax, because each retry makes all nodes resend their batches.
 	proposeRetry    = 10 * time.Millisecond
@@ -58,21 +58,21 @@ type Options struct {
 
 // Proposer builds and proposes the entries of one term.
 type Proposer struct {
-	o        Options
-	parts    []Part
-	queued   summary                   // of parts
-	batches  map[queue.Origin]struct{} // the nodes' batches in parts
-	since    time.Time                 // arrival of the oldest idle part; zero if there is none
-	inFlight int
-	path     pipeline.Path // of a commit
-	pace     pace
-	alarm    *time.Timer   // ends the wait of the pace; nil until it is needed
-	refused  bool          // nothing is proposed until the next retry
-	retries  time.Duration // the last retry's delay; 0 after a success
-	again    []Part        // the leader's own parts of failed entries
-	kick     chan struct{} // cap 1: there may be parts to propose
-	done     chan struct{}
-	stopped  bool
+	o             Options
+	parts         []Part
+	queued        summary                   // of parts
+	batches       map[queue.Origin]struct{} // the nodes' batches in parts
+	idleSince     time.Time                 // arrival of the oldest idle part; zero if there is none
+	inFlight      int
+	path          pipeline.Path // of a commit
+	pace          pace
+	paceTimer     *time.Timer   // ends the wait of the pace; nil until it is needed
+	failed        bool          // nothing is proposed until the next retry
+	retryDelay    time.Duration // the last retry's delay; 0 after a success
+	partsToRepeat []Part        // the leader's own parts of failed entries
+	kick          chan struct{} // cap 1: there may be parts to propose
+	done          chan struct{}
+	stopped       bool
 }
 
 // Part is one numbered batch of a node, or operations of the leader.
@@ -91,7 +91,7 @@ type Part struct {
 
 // New returns a Proposer, which proposes nothing until Run is called.
 func New(o Options) *Proposer {
-	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{memory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
+	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{inMemory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // Stop ends Run. No callback is called afterwards.
@@ -118,9 +118,9 @@ func (p *Proposer) Add(x Part) {
 	switch {
 	case !x.Idle:
 		p.wake()
-	case p.since.IsZero():
+	case p.idleSince.IsZero():
 		p.startIdleWait()
-	case len(p.parts) >= settleCrowd:
+	case len(p.parts) >= idlePartsMax:
 		p.wake()
 	}
 }
@@ -143,7 +143,7 @@ func (p *Proposer) Has(o queue.Origin) bool {
 }
 
 func (p *Proposer) startIdleWait() {
-	p.since = time.Now()
+	p.idleSince = time.Now()
 	time.AfterFunc(settleWait, p.wake)
 }
 
@@ -155,11 +155,11 @@ func (p *Proposer) wake() {
 }
 
 func (p *Proposer) wakeAfter(d time.Duration) {
-	if p.alarm == nil {
-		p.alarm = time.AfterFunc(d, p.wake)
+	if p.paceTimer == nil {
+		p.paceTimer = time.AfterFunc(d, p.wake)
 		return
 	}
-	p.alarm.Reset(d)
+	p.paceTimer.Reset(d)
 }
 
 // Run proposes entries until Stop. Its caller does not hold the lock.
@@ -185,18 +185,18 @@ func (p *Proposer) Run() {
 func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	p.o.Mu.Lock()
 	defer p.o.Mu.Unlock()
-	if p.stopped || p.refused || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesBusy)) || len(p.parts) == 0 {
+	if p.stopped || p.failed || p.inFlight >= tuning.Lower(p.o.Limits.EntriesInFlight, p.path.Depth(entriesInFlightDefault)) || len(p.parts) == 0 {
 		return nil, nil
 	}
-	if p.queued.urgent() == 0 && len(p.parts) < settleCrowd && time.Since(p.since) < settleWait {
+	if p.queued.urgent() == 0 && len(p.parts) < idlePartsMax && time.Since(p.idleSince) < settleWait {
 		return nil, nil
 	}
 	if left := p.pace.delay(p.queued, p.inFlight); left > 0 && p.queued.urgent() > 0 {
 		p.wakeAfter(left)
 		return nil, nil
 	}
-	n, size, most := 0, 0, tuning.Lower(p.o.Limits.EntryBytes, entryBytes)
-	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].Ops) <= most) {
+	n, size, maxBytes := 0, 0, tuning.Lower(p.o.Limits.EntryBytes, entryBytes)
+	for n < len(p.parts) && (n == 0 || size+len(p.parts[n].Ops) <= maxBytes) {
 		size += len(p.parts[n].Ops) + len(p.parts[n].After) + 40 + refusalBytes*len(p.parts[n].Refusals)
 		n++
 		if p.parts[n-1].Last {
@@ -229,7 +229,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	}
 	p.pace.begin(before.batches-p.queued.batches, p.queued)
 	p.dropParts(n)
-	p.since = time.Time{}
+	p.idleSince = time.Time{}
 	if len(p.parts) > p.queued.urgent() {
 		p.startIdleWait()
 	}
@@ -240,7 +240,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 // dropParts removes the first n parts. It moves the others only if they are few: each deletion of a
 // queue takes an entry, and thousands can be queued.
 func (p *Proposer) dropParts(n int) {
-	if len(p.parts)-n > max(n, settleCrowd) {
+	if len(p.parts)-n > max(n, idlePartsMax) {
 		clear(p.parts[:n])
 		p.parts = p.parts[n:]
 	} else {
@@ -250,7 +250,7 @@ func (p *Proposer) dropParts(n int) {
 
 // allocate returns memory for an entry. A local log returns it to the pool; Raft gives no such signal.
 func (p *Proposer) allocate(bytes int) []byte {
-	if p.pace.memory {
+	if p.pace.inMemory {
 		return p.o.Buffers.Get(bytes)
 	}
 	return mq.Uncleared(bytes)
@@ -266,16 +266,16 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 	p.inFlight--
 	p.pace.end(began, p.queued)
 	if err != nil {
-		if !p.refused {
+		if !p.failed {
 			p.o.Logger.Warn("Raft proposal failed; the nodes will resend their batches", "term", p.o.Term, "err", err)
 		}
-		p.refused = true
+		p.failed = true
 	}
-	if p.refused {
+	if p.failed {
 		// Also if only an earlier entry failed: a part may depend on it, and has to follow it again.
-		p.again = append(p.again, own...)
+		p.partsToRepeat = append(p.partsToRepeat, own...)
 	} else {
-		p.retries = 0
+		p.retryDelay = 0
 		p.path.Observe(time.Since(began))
 		for _, x := range own {
 			if x.Applied != nil {
@@ -284,9 +284,9 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 		}
 	}
 	switch {
-	case p.refused && p.inFlight == 0:
-		p.retries = min(max(2*p.retries, proposeRetry), proposeRetryMax)
-		time.AfterFunc(p.retries, p.retry)
+	case p.failed && p.inFlight == 0:
+		p.retryDelay = min(max(2*p.retryDelay, proposeRetry), proposeRetryMax)
+		time.AfterFunc(p.retryDelay, p.retry)
 	case len(p.parts) > 0:
 		p.wake()
 	}
@@ -302,14 +302,14 @@ func (p *Proposer) retry() {
 	}
 	// The nodes also resend the batches that are queued here: two copies would become four.
 	own := slices.DeleteFunc(p.parts, func(x Part) bool { return !x.Own })
-	p.parts = append(p.again, own...)
-	p.queued, p.since = summary{}, time.Time{}
+	p.parts = append(p.partsToRepeat, own...)
+	p.queued, p.idleSince = summary{}, time.Time{}
 	clear(p.batches)
 	for i := range p.parts {
 		p.parts[i].Idle = false
 		p.queued.add(&p.parts[i], 1)
 	}
-	p.again, p.refused = nil, false
+	p.partsToRepeat, p.failed = nil, false
 	p.o.Resend()
 	p.wake()
 }
@@ -318,34 +318,34 @@ func (p *Proposer) retry() {
 // and some messages, whatever its size. A batch waits only if another is expected, so a client that
 // publishes one message at a time is not delayed.
 type pace struct {
-	memory   bool          // the log is in this node's memory: there is nothing to share
-	began    time.Time     // the last entry
-	full     bool          // some parts did not fit, and do not wait
-	took     time.Duration // the last commit
-	batches  int           // urgent batches in the last entry
-	expected int           // as many again, plus those that arrived meanwhile
+	inMemory        bool          // the log is in this node's memory: there is nothing to share
+	lastEntryAt     time.Time     // the last entry
+	full            bool          // some parts did not fit, and do not wait
+	lastCommitTime  time.Duration // the last commit
+	batches         int           // urgent batches in the last entry
+	expectedBatches int           // as many again, plus those that arrived meanwhile
 }
 
 // delay returns how long an entry of these parts waits for more.
-func (p *pace) delay(here summary, inFlight int) time.Duration {
-	if p.memory || p.full || p.took >= quickCommit {
+func (p *pace) delay(queued summary, inFlight int) time.Duration {
+	if p.inMemory || p.full || p.lastCommitTime >= quickCommit {
 		return 0
 	}
-	alone := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
-	if here.bytes >= paceBytes || alone && (here.own > 0 || here.batches >= p.expected) {
+	noBatchInFlight := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
+	if queued.bytes >= paceBytes || noBatchInFlight && (queued.own > 0 || queued.batches >= p.expectedBatches) {
 		return 0
 	}
-	return entryPace - time.Since(p.began)
+	return entryPace - time.Since(p.lastEntryAt)
 }
 
 // begin records an entry with a number of urgent batches; rest did not fit.
 func (p *pace) begin(batches int, rest summary) {
-	p.began, p.batches, p.full = time.Now(), batches, rest.urgent() > 0
+	p.lastEntryAt, p.batches, p.full = time.Now(), batches, rest.urgent() > 0
 }
 
 // end records the commit of an entry.
 func (p *pace) end(began time.Time, queued summary) {
-	p.took, p.expected = time.Since(began), p.batches+queued.batches
+	p.lastCommitTime, p.expectedBatches = time.Since(began), p.batches+queued.batches
 }
 
 // summary describes a list of parts.

@@ -105,7 +105,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 	}{{1, quickCommit}, {mq.LocalGroup(1), entryPace / 4}} {
 		synctest.Test(t, func(t *testing.T) {
 			p := pacedProposer(c.group, c.commit)
-			for i := range entriesBusy {
+			for i := range entriesInFlightDefault {
 				p.Add(batchOf(1))
 				if entry, _ := p.nextEntry(); entry == nil {
 					t.Errorf("group %d commits after %v, and a batch waits with %d entries in flight", c.group, c.commit, i)
@@ -141,10 +141,10 @@ func TestPaceIsOffAfterFullEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := pacedProposer(1, entryPace/4)
 		del := Part{Ops: queue.AppendDelete(nil, 5), Own: true, Last: true}
-		for range entriesBusy {
+		for range entriesInFlightDefault {
 			p.Add(del)
 		}
-		for range entriesBusy {
+		for range entriesInFlightDefault {
 			if entry, _ := p.nextEntry(); entry == nil {
 				t.Fatal("a deletion waits although the last entry was full")
 			}
@@ -263,8 +263,8 @@ func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
 			p.Add(batchOf(1))
 			p.nextEntry()
 		}
-		if p.inFlight != entriesBusy {
-			t.Errorf("%d entries in flight, want %d", p.inFlight, entriesBusy)
+		if p.inFlight != entriesInFlightDefault {
+			t.Errorf("%d entries in flight, want %d", p.inFlight, entriesInFlightDefault)
 		}
 	})
 }

@@ -135,9 +135,9 @@ func (r *Reader) openLinked() error {
 
 // CheckBodies checks that exactly the live messages have bodies: both were captured together.
 func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
-	left := map[mq.QueueID]uint64{}
+	missingBodies := map[mq.QueueID]uint64{}
 	for _, id := range state.Queues() {
-		left[id] = state.Queue(id).Count()
+		missingBodies[id] = state.Queue(id).Count()
 	}
 	bodies.Live(func(q, first, last uint64) bool {
 		st := state.Queue(mq.QueueID(q))
@@ -147,10 +147,10 @@ func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
 				return false
 			}
 		}
-		left[mq.QueueID(q)] -= last - first + 1
+		missingBodies[mq.QueueID(q)] -= last - first + 1
 		return true
 	})
-	for id, n := range left {
+	for id, n := range missingBodies {
 		if n != 0 && err == nil {
 			err = fmt.Errorf("snapshot lacks the bodies of %d messages of queue %d", n, id)
 		}

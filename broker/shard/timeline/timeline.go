@@ -29,11 +29,11 @@ const (
 // Timeline has the enqueue times of one replica's messages. The zero value suits an empty state.
 // It is not safe for concurrent use.
 type Timeline struct {
-	queues     map[mq.QueueID]*history
-	restoredMs int64 // the messages of the snapshot were enqueued at or before this time
-	fresh      bool  // no entry has been applied since the snapshot
-	latestMs   int64 // of the last entry
-	sweptMs    int64
+	queues       map[mq.QueueID]*history
+	restoredMs   int64 // the messages of the snapshot were enqueued at or before this time
+	justRestored bool  // no entry has been applied since the snapshot
+	latestMs     int64 // of the last entry
+	sweptMs      int64
 }
 
 // history has the times of one queue.
@@ -50,24 +50,24 @@ type span struct {
 }
 
 // Restored returns the Timeline of a state that was read from a snapshot at nowMs.
-func Restored(nowMs int64) Timeline { return Timeline{restoredMs: nowMs, fresh: true} }
+func Restored(nowMs int64) Timeline { return Timeline{restoredMs: nowMs, justRestored: true} }
 
 // Apply records the effects of an entry that was proposed at ms. state includes these effects.
 func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
 	t.latestMs = ms
-	if t.fresh {
-		t.restoredMs, t.fresh = min(t.restoredMs, ms), false
+	if t.justRestored {
+		t.restoredMs, t.justRestored = min(t.restoredMs, ms), false
 	}
 	for all := fx.Enqueued; len(all) > 0; {
 		id, n := all[0].Queue, 1
 		for n < len(all) && all[n].Queue == id {
 			n++
 		}
-		t.of(id).add(span{first: all[0].Seq, last: all[n-1].Seq, fromMs: ms, toMs: ms}, state, id)
+		t.ensureHistory(id).add(span{first: all[0].Seq, last: all[n-1].Seq, fromMs: ms, toMs: ms}, state, id)
 		all = all[n:]
 	}
 	for i := range fx.Placed {
-		*t.of(fx.Placed[i].Queue) = history{placedMs: ms}
+		*t.ensureHistory(fx.Placed[i].Queue) = history{placedMs: ms}
 	}
 	for _, id := range fx.Deleted {
 		delete(t.queues, id)
@@ -78,7 +78,7 @@ func (t *Timeline) Apply(ms int64, fx *queue.Effects, state *queue.State) {
 	}
 }
 
-func (t *Timeline) of(id mq.QueueID) *history {
+func (t *Timeline) ensureHistory(id mq.QueueID) *history {
 	h := t.queues[id]
 	if h == nil {
 		if t.queues == nil {
@@ -131,25 +131,25 @@ func (h *history) add(s span, state *queue.State, id mq.QueueID) {
 
 // compact drops the spans without a live message, and makes room for one more span.
 func (h *history) compact(q *queue.Queue, nowMs int64) {
-	dead := func(s span) bool {
+	hasNoLiveMessage := func(s span) bool {
 		if q == nil { // the same entry has deleted it
 			return true
 		}
 		seq, ok := q.Next(s.first)
 		return !ok || seq > s.last
 	}
-	if len(h.spans) == spansMax || dead(h.spans[0]) {
-		h.spans = slices.DeleteFunc(h.spans, dead)
+	if len(h.spans) == spansMax || hasNoLiveMessage(h.spans[0]) {
+		h.spans = slices.DeleteFunc(h.spans, hasNoLiveMessage)
 	}
 	if len(h.spans) < spansMax {
 		return
 	}
 	// Merge the pair that loses the least precision relative to its age.
-	best, least := 0, math.Inf(1)
+	best, leastCost := 0, math.Inf(1)
 	for i := range len(h.spans) - 1 {
 		m := merge(&h.spans[i], &h.spans[i+1])
-		if cost := float64(m.errorMs) / float64(distance(nowMs, m.toMs)+resolutionMs); cost < least {
-			best, least = i, cost
+		if cost := float64(m.errorMs) / float64(distance(nowMs, m.toMs)+resolutionMs); cost < leastCost {
+			best, leastCost = i, cost
 		}
 	}
 	h.spans[best] = merge(&h.spans[best], &h.spans[best+1])
