@@ -51,8 +51,8 @@ func (c *churn) counts() (created, deleted uint64) {
 }
 
 // IdleSinceMs returns the time of the last activity of a queue that this node leads, or 0 if the queue has
-// been idle for less than the duration quiet. The result is never earlier than the start of this node's
-// leadership, so it never overstates the idle time.
+// been idle for less than minIdle. The result is never earlier than the start of this node's leadership, so
+// it never overstates the idle time.
 func (b *Broker) IdleSinceMs(q *shard.QueueStats, minIdle time.Duration) int64 {
 	b.churn.mu.Lock()
 	arrivedMs, known := b.churn.arrivedMs[q.ID]

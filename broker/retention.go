@@ -51,7 +51,7 @@ func (b *Broker) stopRetention(g mq.GroupID) {
 	}
 }
 
-// wakeRetention makes the keeper apply the settings of a new or changed stream.
+// wakeRetention makes a group's retention apply the settings of a new or changed stream.
 func (b *Broker) wakeRetention(q *meta.Queue) {
 	if !q.IsStream() {
 		return

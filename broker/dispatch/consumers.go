@@ -64,15 +64,15 @@ type holder struct {
 	attached       bool
 	suspended      bool
 	throttled      bool
-	served         bool   // has received a delivery from this leader
-	attachOrder    uint64 // attach order
+	served         bool // has received a delivery from this leader
+	attachOrder    uint64
 	latestSeq      mq.Seq // see Queue.latestOf
 	previousLatest Latest // its latest delivery under earlier leaders; see Queue.WasServed
 	nHeld          int    // number of messages checked out to it
 	nUnsettled     int    // held messages that count against its prefetch
 	linkMessages   int    // link credit
 	linkBytes      int
-	withheldBytes  int // part of bytes that it may not use; see Queue.Sent
+	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
 	heldSeqs      heldList
 	countedCredit int // its part of Queue.credit

@@ -24,10 +24,10 @@ func (q *Queue) SetTime(now uint32) {
 	})
 }
 
-// RequeueTimedOut requeues the messages held for longer than their consumer's Timeout and calls the function
-// each for every one. It skips messages with an uncommitted settlement, and those of suspended incarnations,
-// which cannot be notified. It returns the time at which it must be called again; pending is false if no
-// further call is needed.
+// RequeueTimedOut requeues the messages held for longer than their consumer's Timeout and calls onRequeue for
+// each. It skips messages with an uncommitted settlement, and those of suspended incarnations, which cannot
+// be notified. It returns the time at which it must be called again; pending is false if no further call is
+// needed.
 func (q *Queue) RequeueTimedOut(onRequeue func(Key, mq.Seq)) (next uint32, pending bool) {
 	if q.checkoutTimes == nil {
 		return 0, false

@@ -62,7 +62,7 @@ func (o *slotTable) get(seq mq.Seq) slot {
 	return s
 }
 
-// set changes the slot of seq; none removes it.
+// set changes the slot of seq; slotNone removes it.
 func (o *slotTable) set(seq mq.Seq, s slot) {
 	if s == slotNone {
 		o.remove(seq)

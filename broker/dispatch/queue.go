@@ -19,8 +19,9 @@ type Live interface {
 
 // Queue tracks the ready and checked-out messages of one queue. It is not safe for concurrent use.
 //
-// A seq is ready if it is fresh (at or after cursor, and not in out) or if out marks it as requeued. While a
-// priority queue is sorted by rank (see ranks.go), ranks tracks the fresh seqs instead of cursor.
+// A seq is outstanding if it has an entry in slots. It is ready if it is fresh (at or after cursor, and not
+// outstanding) or if its slot marks it as requeued. While a priority queue is sorted by rank (see ranks.go),
+// ranks tracks the fresh seqs instead of cursor.
 type Queue struct {
 	// OnHold, if not nil, is called when a seq is checked out or checked in.
 	OnHold func(seq mq.Seq, held bool)
@@ -258,7 +259,7 @@ func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 	q.makeReady(seq, slotReturned)
 }
 
-// makeReady queues a seq that is not held, in state returned or unsent.
+// makeReady queues a seq that is not held. state is slotReturned or slotUnsent.
 func (q *Queue) makeReady(seq mq.Seq, state slot) {
 	q.slots.set(seq, state)
 	q.nReturned++

@@ -2,7 +2,7 @@ package dispatch
 
 import "warren/mq"
 
-// returnHeap is a min-heap of requeued seqs. Entries may be stale; the outstanding table is authoritative.
+// returnHeap is a min-heap of requeued seqs. Entries may be stale; Queue.slots is authoritative.
 type returnHeap []mq.Seq
 
 func (h *returnHeap) push(seq mq.Seq) {

@@ -5,7 +5,7 @@ import "warren/internal/ordered"
 // standbyList orders the attached consumers of a single-active-consumer queue by descending priority, then
 // oldest first.
 type standbyList struct {
-	levels ordered.Map[int32, *ordered.Map[uint64, int32]] // holders by inverted priority and age
+	levels ordered.Map[int32, *ordered.Map[uint64, int32]] // holders by inverted priority and attach order
 }
 
 func (s *standbyList) add(h *holder, i int32) {

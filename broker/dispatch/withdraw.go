@@ -59,8 +59,7 @@ func (q *Queue) withdraw(seq mq.Seq, k Key) {
 	q.checkOut(seq, q.ensureHolder(k), true, redelivered)
 }
 
-// WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls the function each for
-// every one.
+// WithdrawFrom withdraws those of seqs that k holds and has not settled, and calls onWithdraw for each.
 func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, onWithdraw func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {
@@ -76,7 +75,7 @@ func (q *Queue) WithdrawFrom(k Key, seqs []mq.Seq, onWithdraw func(mq.Seq)) {
 	}
 }
 
-// WithdrawAll withdraws all seqs that k holds and has not settled, and calls the function each for every one.
+// WithdrawAll withdraws all seqs that k holds and has not settled, and calls onWithdraw for each.
 func (q *Queue) WithdrawAll(k Key, onWithdraw func(mq.Seq)) {
 	i, ok := q.byKey[k]
 	if !ok {

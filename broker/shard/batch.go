@@ -20,7 +20,7 @@ type batchReceiver struct {
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders           map[mq.NodeID]mq.IncarnationID
 	results           map[mq.NodeID][]byte         // gathered during one Apply
-	nBlockedQueues    int                          // number of queues that a conditional deletion blocks
+	nBlockedQueues    int                          // queues blocked by a conditional deletion
 	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
 	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
 }
@@ -377,7 +377,7 @@ func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, refusing map[*
 	return false
 }
 
-// lastDeferredByNode returns the last batch of each node that waits.
+// lastDeferredByNode returns the origin of each node's last deferred batch.
 func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	last := map[mq.NodeID]queue.Origin{}
 	for node, batches := range in.deferredBatches {

@@ -6,9 +6,9 @@ import "warren/mq"
 type bodySizes struct {
 	blocks map[uint64]*sizeBlock // by seq / sizeBlockSeqs
 	last   mq.Seq                // highest seq added
-	Total  int64                 // bytes
-	Held   int64                 // bytes that are checked out
-	Known  bool                  // set by the caller when it has added all earlier messages
+	Total  int64
+	Held   int64 // size of the messages that are checked out
+	Known  bool  // set by the caller when it has added all earlier messages
 }
 
 const sizeBlockSeqs = 256

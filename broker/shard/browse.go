@@ -50,7 +50,7 @@ type browser struct {
 	startTime    time.Time
 	nFound       uint64
 	nScanned     uint64
-	scannedBytes int // of scanned messages
+	scannedBytes int
 	out          []byte
 }
 
@@ -141,7 +141,8 @@ func (b *browser) listRetries(n uint64) (due []delayedMessage, leading bool) {
 	return q.retries.dueHeap.earliest(int(min(n, delayedShownMax))), true
 }
 
-// captureRetry is captureNext for one delayed retry. chunk is nil if its delay has ended.
+// captureRetry captures one message that waits for a retry, and its state. chunk is nil if the delay has
+// ended. leading is false if the term has ended.
 func (b *browser) captureRetry(seq mq.Seq) (chunk *segment.UncachedRead, msgs []browse.Message, leading bool) {
 	b.l.mu.Lock()
 	defer b.l.mu.Unlock()

@@ -342,8 +342,8 @@ func (ds *deletions) sweep(view *meta.View) {
 	})
 }
 
-// deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. due reports
-// whether the reason for the deletion still holds for the queue's current record.
+// deleteUnused deletes an unused queue. Clients cannot use the queue until the outcome is known. stillUnused
+// reports whether the reason for the deletion still holds for the queue's current record.
 func (ds *deletions) deleteUnused(q *leaderQueue, stillUnused func(*meta.Queue) bool) {
 	consumerEnded := q.deletion.consumerEnded
 	q.deletion.consumerEnded, q.deletion.inProgress = false, true

@@ -62,7 +62,8 @@ func (xs *exits) withdraw(q *leaderQueue, seq mq.Seq, why address.Reason) {
 	xs.add(q, pendingExit{seq: seq, reason: why})
 }
 
-// withdrawOverLimit is withdraw for a message that is over the length limit or the delivery limit.
+// withdrawOverLimit withdraws a message that is over the length limit or the delivery limit. The message is
+// restored if the limit turns out not to apply.
 func (xs *exits) withdrawOverLimit(q *leaderQueue, seq mq.Seq, why address.Reason) {
 	q.exits.nOverLimit++
 	xs.add(q, pendingExit{seq: seq, reason: why, overLimit: true})
@@ -142,7 +143,8 @@ func (xs *exits) decide(c meta.Current, q *leaderQueue, confirmation uint64) {
 	}
 }
 
-// decideBy is like decide, with the queue's record given.
+// decideWithRecord drops or dead-letters the messages that were withdrawn before the given confirmation
+// began, according to the queue's record rec.
 func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) {
 	if rec != q.rec {
 		xs.l.policies.applyRecord(q, rec)
@@ -195,7 +197,8 @@ func removalReason(why address.Reason) mq.Removal {
 	return mq.Discarded
 }
 
-// restoreOverLimit restores the messages that were withdrawn for a limit, if stays returns true for them.
+// restoreOverLimit restores the messages that were withdrawn for a limit, if shouldRestore returns true for
+// them.
 func (xs *exits) restoreOverLimit(q *leaderQueue, shouldRestore func(x pendingExit) bool) {
 	e := &q.exits
 	kept := e.undecided[:0]

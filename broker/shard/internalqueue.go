@@ -355,8 +355,8 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 // listingsMax bounds a queue's requests that wait for bodies from disk.
 const listingsMax = 16
 
-// serveListing serves a request about messages that may be on disk. step either responds and returns true, or
-// advances as far as it can and returns false, in which case the next dispatch calls it again.
+// serveListing serves a request about messages that may be on disk. tryRespond either responds and returns
+// true, or advances as far as it can and returns false, in which case the next dispatch calls it again.
 func (iq *internalQueues) serveListing(q *leaderQueue, a peer.Request, tryRespond func() bool) {
 	switch {
 	case tryRespond():

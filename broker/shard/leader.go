@@ -29,7 +29,7 @@ type leader struct {
 	dispatchRetryPending bool           // a timer will repeat the dispatch
 	reportWaitEnded      bool           // a moved queue has stopped waiting for reports, so dispatch admits its batches
 	requests             requestTable
-	lastToken            uint64 // the last token of a purge or a conditional deletion
+	lastToken            uint64 // identifies a purge or a conditional deletion
 	proposer             *proposer.Proposer
 	sender               *handover.Sender
 
@@ -123,10 +123,10 @@ type leaderQueue struct {
 	rules          arguments.Rules
 	dispatcher     *dispatch.Queue
 	stats          mq.MessageStats // while this node has led
-	lastPurgeToken uint64          // token of its last purge
+	lastPurgeToken uint64
 	dirty          bool
 
-	blocked          bool              // intake: batches for it wait
+	blocked          bool              // batchReceiver: batches for it wait
 	refusedConsumers []refusedConsumer // consumers
 	highWater        highWaterProposal // deliveries
 	turns            windowTurns       // deliveries
@@ -365,6 +365,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	if q.delays != nil {
 		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})
 	}
+	// A buried message is one that the full queue refused but keeps for dead-lettering.
 	if m.Buried {
 		l.exits.withdrawRefused(q, m.Seq)
 	}

@@ -187,7 +187,8 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
-			// A link keeps a refused message and retries it, so a dead letter would be a second copy.
+			// Bury keeps the refused message for dead-lettering. A link keeps a refused message itself and
+			// retries it, so a dead letter would be a second copy.
 			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.Claimed() && ll.canDeadLetterRefused(q)}
 			if x.Bury {
 				r.usedByBatch.deadLettered++

@@ -91,7 +91,7 @@ func (c *core) isHeadInMemory(q *leaderQueue, st *queue.Queue) bool {
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 
-// scanBodies calls visit for every message of a queue, and then sets *known. If some messages are on disk,
+// scanBodies calls visit for every message of a queue, and then sets *complete. If some messages are on disk,
 // the scan finishes in the background and then dispatches the queue.
 func (l *leader) scanBodies(q *leaderQueue, visit func(mq.Seq, *segment.Record), complete *bool) {
 	synchronous := true

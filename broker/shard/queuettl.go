@@ -28,7 +28,7 @@ type queueTTL struct{ featureBase }
 func (qt *queueTTL) stop()              { qt.l.eachQueue(qt.forget) }
 func (*queueTTL) forget(q *leaderQueue) { q.idleTimer.stop() }
 
-// idleTimer is the time that a queue with x-expires has left.
+// idleTimer measures the time that a queue with x-expires has left.
 type idleTimer struct {
 	deadline    time.Time // zero while the timer is stopped
 	timer       *time.Timer

@@ -39,9 +39,9 @@ var (
 // relocations moves queues out of this group and into it.
 type relocations struct {
 	featureBase
-	departures map[mq.QueueID]chan []byte // closed at the end of the term; gets nil if the queue did not leave
-	// blockedQueues holds the queues that are away (their departure is logged) or about to be, and whose move may
-	// still be cancelled. Batches for them wait, because the log would refuse them.
+	departures map[mq.QueueID]chan []byte // by paused queue; closed at the end of the term; gets nil if the queue did not leave
+	// blockedQueues holds the queues that are away (their departure is logged) or about to be, and whose move
+	// may still be cancelled. Batches for them wait, because the log would refuse them.
 	blockedQueues map[mq.QueueID]bool
 }
 
@@ -260,7 +260,7 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 		if !r.Done {
 			rl.unblockQueue(r.Queue)
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.Away() {
-			rl.blockedQueues[r.Queue] = true // the Back step of an earlier attempt may have removed the fence
+			rl.blockedQueues[r.Queue] = true // the Back step of an earlier attempt may have unblocked the queue
 		}
 		if done := rl.departures[r.Queue]; done != nil {
 			select {
@@ -307,7 +307,7 @@ func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
 	rl.l.dispatch()
 }
 
-// unblockQueue admits the batches that wait for a fenced queue.
+// unblockQueue admits the batches that wait for a queue in blockedQueues.
 func (rl *relocations) unblockQueue(id mq.QueueID) {
 	if rl.blockedQueues[id] {
 		delete(rl.blockedQueues, id)
@@ -383,7 +383,7 @@ func (c *core) isCancelledCopy(v *meta.View, id mq.QueueID) bool {
 	return !c.state.Queue(id).Away() && c.livesElsewhere(v, id)
 }
 
-// start fences the queues that are away, until the leader knows whether they stay.
+// start blocks the queues that are away, until the leader knows whether they stay.
 func (rl *relocations) start() {
 	rl.state.EachRelocated(func(q *queue.Queue) {
 		if q.Away() {

@@ -160,7 +160,7 @@ type requestKind uint8
 const (
 	getRequest    requestKind = iota // its turn in dispatch
 	moveRequest                      // the outcome for each message; key is the move's id
-	listRequest                      // bodies from disk; detail is the step of list
+	listRequest                      // bodies from disk; detail is the tryRespond function of serveListing
 	cancelRequest                    // the removal of a delayed message; key is its sequence number
 	purgeRequest                     // the commit of the purge; key is its token
 	deleteRequest                    // the commit of the barrier; key is its token, and detail the *conditionalDelete

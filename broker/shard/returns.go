@@ -36,7 +36,7 @@ type pendingReturns struct {
 	bySeq               ordered.Map[mq.Seq, pendingReturn]
 	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
 	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
-	lastProposal        uint64                        // number of the last proposal
+	lastProposal        uint64
 	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery limit.
 	needsLimitCheck bool
 }
@@ -188,8 +188,9 @@ func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
 	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
 
-// inherit continues an earlier leader's work on refused, counted and delayed messages. The delivery limit
-// is checked after the nodes have resumed: a policy may have lowered it for messages that clients hold.
+// inherit continues an earlier leader's work on counted, delayed and buried messages (those that a full queue
+// refused but keeps for dead-lettering). The delivery limit is checked after the nodes have resumed: a policy
+// may have lowered it for messages that clients hold.
 func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if n.Buried {
@@ -271,7 +272,7 @@ type retries struct{ featureBase }
 // delayedRetries are a queue's delayed messages by due time: 16 bytes for each.
 type delayedRetries struct {
 	dueHeap        delayHeap
-	inheritPending bool // the messages that an earlier leader delayed are not in due yet
+	inheritPending bool // the messages that an earlier leader delayed are not in dueHeap yet
 }
 
 // delayRetry delays a withdrawn message.

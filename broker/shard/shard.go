@@ -50,7 +50,7 @@ type Replica struct {
 	staging         staging
 	leader          *leader    // nil while another node leads
 	lastLedTerm     uint64     // the latest term that this node led in
-	lastPrioritized mq.QueueID // the latest addition to prioritized, which the next message probably repeats
+	lastPrioritized mq.QueueID // the latest addition to prioritizedQueues, which the next message probably repeats
 	digests         consistency.Digests
 
 	// Owned by Apply.

@@ -58,7 +58,7 @@ func (a *Stats) countLetter(to *address.Address) {
 // queueCounts returns the counts of a queue.
 func (l *leader) queueCounts(id mq.QueueID) peer.QueueStat { return l.countMessages(id, l.queues[id]) }
 
-// countMessages returns the counts of a queue. led is the leader's state of the queue, or nil.
+// countMessages returns the counts of a queue. leaderState is nil if no leader on this node has state for it.
 func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.QueueStat) {
 	if q := c.state.Queue(id); q != nil {
 		st.Ready = q.Count()

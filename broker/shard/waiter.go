@@ -25,7 +25,7 @@ type waiter struct {
 	ignoreConfirmTimeout bool   // keep waiting for those decisions even if the metadata confirmation times out
 	awaitHandoverCommit  bool   // the commit of the handovers that those decisions begin
 
-	barrierPending bool // its barrier is in flight
+	barrierPending bool
 	reachedExits   bool // it has reached the awaitExits stage
 	// confirmationNumber is the value of policies.confirmationNumber when reachedExits was set.
 	confirmationNumber uint64

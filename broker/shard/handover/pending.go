@@ -30,7 +30,7 @@ type pendingLists struct {
 	scheduledLists []*pendingList              // lists to serve, in order
 	starvedLists   []*pendingList              // lists that wait for free space in the memory account (Transit.Account)
 	readBytes      int                         // approximate size of the individual reads
-	lastAdded      *Transfer                   // most recently added
+	lastAdded      *Transfer
 }
 
 // pendingList is the pending list of one queue. Lists are served round-robin, except while their first
@@ -38,7 +38,7 @@ type pendingLists struct {
 type pendingList struct {
 	id          mq.QueueID
 	transfers   []*Transfer
-	scheduled   bool   // in pending.turns or pending.starved
+	scheduled   bool   // in pendingLists.scheduledLists or starvedLists
 	neededBytes int    // size of the reservation that failed
 	pause       *pause // nil unless it is paused
 	// reads are the list's read-ahead messages. They are charged to the memory account, so a list drops them
@@ -50,7 +50,7 @@ type pendingList struct {
 type messageRead struct {
 	record segment.Record
 	loaded bool
-	bytes  int // as counted in pending.bytes and in the account
+	bytes  int // as counted in pendingLists.readBytes and in the account
 }
 
 // add appends a transfer to its queue's list.

@@ -24,8 +24,8 @@ type retryQueue struct {
 	key       string
 	transfers oldestFirst
 	backlog
-	targets    []mq.QueueID  // the queues that its transfers wait for
-	probeDelay time.Duration // until the next probe
+	targets    []mq.QueueID // the queues that its transfers wait for
+	probeDelay time.Duration
 	// unroutableIndex is the metadata index at which the transfers were unroutable; 0 if they have targets.
 	unroutableIndex uint64
 }
@@ -154,7 +154,6 @@ func (c *Sender) unpark(l *retryQueue, n int) {
 	c.releaseBacklog(l, n)
 }
 
-// makePending makes a transfer pending again.
 func (c *Sender) makePending(x *Transfer) {
 	c.pending.add(x)
 	c.wake()

@@ -126,13 +126,13 @@ type Sender struct {
 	retryQueues        map[string]*retryQueue
 	retryQueueByTarget map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
 	nParked            int                        // transfers in retry queues that must not be dropped, excluding bundles
-	nParkedPartial     int                        // those of parked that have reached some of their destinations
+	nParkedPartial     int                        // those of nParked that have reached some of their destinations
 	readyToSend        []*Transfer                // routed, and not sent yet
 	nEnded             int                        // transfers whose outcome is not committed
 	nCountedRefused    int                        // transfers that count towards RefusedOfGroupMax
 
 	inFlight      map[uint64]*Transfer // by tag
-	inFlightBytes int                  // total size of inFlight
+	inFlightBytes int
 	lastTag       uint64
 	oldestTag     uint64 // no transfer in flight has a lower tag
 	stalls        stalls

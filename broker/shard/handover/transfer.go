@@ -23,16 +23,16 @@ type Transfer struct {
 	Ticket   queue.Ticket // 0 until its route is committed
 
 	order           uint64 // start order
-	beginCommitted  bool   // its Begin is committed
-	nearPrevious    bool   // its seq is close to that of its predecessor in the pending list
-	chunkRequested  bool   // its message's chunk was requested since it entered that list
-	partlyDelivered bool   // some destinations have the message
-	maybeReceived   bool   // destinations may have the message without this leader knowing
-	refusals        int    // number of times that a full queue refused it
-	blocked         bool   // it has been parked
-	countedRefused  bool   // it counts towards RefusedMax
-	ended           bool   // its Outcome was reported to the Shard
-	removed         bool   // the handover is over; all lists skip the transfer
+	beginCommitted  bool
+	nearPrevious    bool // its seq is close to that of its predecessor in the pending list
+	chunkRequested  bool // its message's chunk was requested since it entered that list
+	partlyDelivered bool // some destinations have the message
+	maybeReceived   bool // destinations may have the message without this leader knowing
+	refusals        int  // number of times that a full queue refused it
+	blocked         bool // it has been parked
+	countedRefused  bool // it counts towards RefusedMax
+	ended           bool // its Outcome was reported to the Shard
+	removed         bool // the handover is over; all lists skip the transfer
 
 	// refusable is set if any attempt went to a queue that could refuse it.
 	refusable bool
@@ -43,7 +43,7 @@ type Transfer struct {
 
 	seqs []mq.Seq // the bundled seqs, if this is a bundle; Seq is the last one
 
-	bytes, reservedBytes int         // while in flight: its share of Sender.bytes and of the account
+	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
 
 	retryQueue *retryQueue  // the one that last released it

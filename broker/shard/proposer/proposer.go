@@ -318,12 +318,12 @@ func (p *Proposer) retry() {
 // and some messages, whatever its size. A batch waits only if another is expected, so a client that
 // publishes one message at a time is not delayed.
 type pace struct {
-	inMemory        bool          // the log is in this node's memory: there is nothing to share
-	lastEntryAt     time.Time     // the last entry
+	inMemory        bool // the log is in this node's memory: there is nothing to share
+	lastEntryAt     time.Time
 	full            bool          // some parts did not fit, and do not wait
-	lastCommitTime  time.Duration // the last commit
+	lastCommitTime  time.Duration // duration of the last commit
 	batches         int           // urgent batches in the last entry
-	expectedBatches int           // as many again, plus those that arrived meanwhile
+	expectedBatches int           // the batches of the last entry, plus those that arrived during its commit
 }
 
 // delay returns how long an entry of these parts waits for more.

@@ -129,7 +129,7 @@ func (h *history) add(s span, state *queue.State, id mq.QueueID) {
 	h.spans = append(h.spans, s)
 }
 
-// compact drops the spans without a live message, and makes room for one more span.
+// compact drops the spans without a live message, and frees capacity for one more span.
 func (h *history) compact(q *queue.Queue, nowMs int64) {
 	hasNoLiveMessage := func(s span) bool {
 		if q == nil { // the same entry has deleted it
