@@ -11,7 +11,7 @@ import (
 // A no-ack consumer holds no messages, although its client may still be reading earlier deliveries. It must
 // stay the active consumer nevertheless.
 func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
-	for name, change := range map[string]func(t *testing.T, h *testCluster){
+	for name, changeLeader := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
 			time.AfterFunc(10*time.Millisecond, h.nodes[2].pause()) // the active consumer's node resumes last
 			h.setLeader(1, h.nodes[1])
@@ -22,16 +22,16 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newRelocationCluster(t, 3, 2)
 				h.awaitLeaders(t)
-				p, active := h.nodes[0].open(t), newInbox()
+				p, activeInbox := h.nodes[0].open(t), newInbox()
 				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
 				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, newInbox())
 				p.publishTo(t, "", "q", "1", -1)
 				advanceTime(time.Second)
-				change(t, h)
+				changeLeader(t, h)
 				p.publishTo(t, "", "q", "2", -1)
 				advanceTime(time.Second)
-				wantBodies(t, active, "12")
+				wantBodies(t, activeInbox, "12")
 			})
 		})
 	}
@@ -39,13 +39,13 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 
 func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 	// An older build's resume omits the consumer's Arrived, Term and Lapsed, one byte each.
-	for name, missing := range map[string]int{"same build": 0, "active on an older build": 3} {
+	for name, omittedBytes := range map[string]int{"same build": 0, "active on an older build": 3} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-				p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
+				p, formerInbox, activeInbox := h.nodes[0].open(t), newInbox(), newInbox()
 				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, former)
-				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, formerInbox)
+				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
 				p.publishTo(t, "", "q", "1", -1)
 				advanceTime(time.Second)
 				h.disconnect(h.nodes[1], h.nodes[2])
@@ -57,7 +57,7 @@ func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 				h.mu.Lock()
 				h.alterFrame = func(from, _ mq.NodeID, f []byte) []byte {
 					if from == h.nodes[0].id && f[0] == peer.FrameResume && f[1] == 1 {
-						return f[:len(f)-missing]
+						return f[:len(f)-omittedBytes]
 					}
 					return f
 				}
@@ -66,7 +66,7 @@ func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 				h.setLeader(1, h.nodes[0])
 				p.publishTo(t, "", "q", "3", -1)
 				advanceTime(time.Second)
-				wantDelivered(t, active, "2", "3")
+				wantDelivered(t, activeInbox, "2", "3")
 			})
 		})
 	}
@@ -75,7 +75,7 @@ func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
 // The active consumer stays active even if its only delivery has a seq no higher than the last delivery to
 // the formerly active consumer.
 func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
-	for name, change := range map[string]func(t *testing.T, h *testCluster){
+	for name, changeLeader := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
 			time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
 			h.setLeader(1, h.nodes[0])
@@ -84,10 +84,10 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				p, former, active := h.nodes[0].open(t), newInbox(), newInbox()
+				p, formerInbox, activeInbox := h.nodes[0].open(t), newInbox(), newInbox()
 				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, former)
-				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, formerInbox)
+				p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
 				p.publishTo(t, "", "q", "1", -1)
 				advanceTime(time.Second)
 				h.disconnect(h.nodes[1], h.nodes[2])
@@ -95,11 +95,11 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 				advanceTime(time.Second)
 				h.reconnect(h.nodes[1], h.nodes[2])
 				advanceTime(time.Second)
-				wantDelivered(t, active, "1")
-				change(t, h)
+				wantDelivered(t, activeInbox, "1")
+				changeLeader(t, h)
 				p.publishTo(t, "", "q", "2", -1)
 				advanceTime(time.Second)
-				wantDelivered(t, active, "1", "2")
+				wantDelivered(t, activeInbox, "1", "2")
 			})
 		})
 	}
@@ -109,33 +109,33 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 // the formerly active one held.
 func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		p, lost, active := h.nodes[0].open(t), h.nodes[2], newInbox()
+		p, lostNode, activeInbox := h.nodes[0].open(t), h.nodes[2], newInbox()
 		p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
-		lost.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, active)
+		lostNode.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, activeInbox)
 		p.publishTo(t, "", "q", "1", -1)
 		advanceTime(time.Second)
-		h.disconnect(h.nodes[0], lost)
-		h.endIncarnation(t, lost, 2*time.Second)
+		h.disconnect(h.nodes[0], lostNode)
+		h.endIncarnation(t, lostNode, 2*time.Second)
 		advanceTime(time.Second)
-		h.reconnect(h.nodes[0], lost)
+		h.reconnect(h.nodes[0], lostNode)
 		advanceTime(5 * time.Second)
-		wantDelivered(t, active, "1")
-		time.AfterFunc(100*time.Millisecond, lost.pause())
+		wantDelivered(t, activeInbox, "1")
+		time.AfterFunc(100*time.Millisecond, lostNode.pause())
 		h.setLeader(1, h.nodes[1])
 		p.publishTo(t, "", "q", "2", -1)
 		advanceTime(time.Second)
-		wantDelivered(t, active, "1", "2")
+		wantDelivered(t, activeInbox, "1", "2")
 	})
 }
 
 // The formerly active consumer never settled a message that its successor also received.
 func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		p, active := h.nodes[1].open(t), newInbox()
+		p, activeInbox := h.nodes[1].open(t), newInbox()
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
 		h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, active)
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, activeInbox)
 		p.publishTo(t, "", "q", "1", -1)
 		advanceTime(time.Second)
 		h.disconnect(h.nodes[1], h.nodes[2])
@@ -143,13 +143,13 @@ func TestFormerActiveConsumerWithStaleUnackedStaysInactive(t *testing.T) {
 		advanceTime(time.Second)
 		h.reconnect(h.nodes[1], h.nodes[2])
 		advanceTime(time.Second)
-		wantDelivered(t, active, "1")
+		wantDelivered(t, activeInbox, "1")
 		time.AfterFunc(100*time.Millisecond, h.nodes[1].pause()) // the active consumer's node resumes last
 		h.setLeader(1, h.nodes[0])
 		advanceTime(time.Second)
-		p.settle(t, mq.Ack, active.all()...)
+		p.settle(t, mq.Ack, activeInbox.all()...)
 		p.publishTo(t, "", "q", "2", -1)
 		advanceTime(time.Second)
-		wantDelivered(t, active, "1", "2")
+		wantDelivered(t, activeInbox, "1", "2")
 	})
 }

@@ -15,9 +15,9 @@ import (
 )
 
 // declareRejectPublish declares "q" with x-overflow=reject-publish.
-func (s *client) declareRejectPublish(t *testing.T, more ...any) {
+func (s *client) declareRejectPublish(t *testing.T, extraArgs ...any) {
 	t.Helper()
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-overflow", "reject-publish")...)})
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(extraArgs, "x-overflow", "reject-publish")...)})
 }
 
 // publishAll publishes the messages in one batch and returns their outcomes.
@@ -35,7 +35,7 @@ func (s *client) publishAll(t *testing.T, exchange, key string, bodies ...string
 	testwait.For(t, "all confirms", func() bool { return acks.count() == len(bodies) })
 	out := make([]mq.Outcome, len(bodies))
 	for i := range out {
-		out[i] = acks.of(uint64(i))
+		out[i] = acks.outcome(uint64(i))
 	}
 	return out
 }
@@ -72,18 +72,18 @@ func TestRejectPublishLimits(t *testing.T) {
 					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: append(args("x-overflow", overflow), c.args...)})
 					bodies := strings.Fields(c.bodies)
 					// The result must be the same for one batch and for single publishes.
-					together := outcomeString(s.publishAll(t, "", "q", bodies...))
+					batchOutcomes := outcomeString(s.publishAll(t, "", "q", bodies...))
 					if _, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 						t.Fatal(err)
 					}
-					var apart string
+					var singleOutcomes string
 					for _, b := range bodies {
-						apart += outcomeString(s.publishAll(t, "", "q", b))
+						singleOutcomes += outcomeString(s.publishAll(t, "", "q", b))
 					}
-					if together != c.want || apart != c.want {
-						t.Fatalf("got %s together and %s apart, want %s", together, apart, c.want)
+					if batchOutcomes != c.want || singleOutcomes != c.want {
+						t.Fatalf("got %s together and %s apart, want %s", batchOutcomes, singleOutcomes, c.want)
 					}
-					if n := s.ready(t, "q"); n != uint32(strings.Count(c.want, "+")) {
+					if n := s.readyCount(t, "q"); n != uint32(strings.Count(c.want, "+")) {
 						t.Fatalf("%d ready", n)
 					}
 				})
@@ -105,7 +105,7 @@ func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 			t.Fatal(got)
 		}
 		s.settle(t, mq.Requeue, d)
-		testwait.For(t, "the requeue", func() bool { return s.ready(t, "q") == 3 })
+		testwait.For(t, "the requeue", func() bool { return s.readyCount(t, "q") == 3 })
 		// No confirmed message is dropped, so two messages must be removed before a new one fits.
 		if got := outcomeString(s.publishAll(t, "", "q", "5")); got != "-" {
 			t.Fatal(got)
@@ -118,10 +118,10 @@ func TestUnackedDoesNotCountForRejectPublish(t *testing.T) {
 }
 
 func TestDeliverableMessagesNeedNoCapacity(t *testing.T) {
-	for _, sac := range []bool{false, true} {
+	for _, singleActive := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[1].open(t)
-		s.declareRejectPublish(t, "x-max-length", int32(3), "x-single-active-consumer", sac)
+		s.declareRejectPublish(t, "x-max-length", int32(3), "x-single-active-consumer", singleActive)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 		if got := outcomeString(s.publishAll(t, "", "q", strings.Fields("a b c d e f g")...)); got != "+++++--" {
@@ -154,7 +154,7 @@ func TestFanoutWithFullQueueRefuses(t *testing.T) {
 		t.Fatal(got)
 	}
 	for name, want := range map[string]uint32{"here": 3, "there": 3, "here-full": 1, "there-full": 2} {
-		if n := s.ready(t, name); n != want {
+		if n := s.readyCount(t, name); n != want {
 			t.Errorf("%s has %d, want %d", name, n, want)
 		}
 	}
@@ -167,7 +167,7 @@ func TestRefusedWithoutConfirmIsDropped(t *testing.T) {
 	for range 5 {
 		s.mustPublish(t, "q", "m", nil, 0)
 	}
-	if n := s.ready(t, "q"); n != 1 {
+	if n := s.readyCount(t, "q"); n != 1 {
 		t.Fatalf("%d messages ready, want 1", n)
 	}
 	if n := h.nodes[0].Shard(1).Stats().Refused; n != 4 {
@@ -177,12 +177,12 @@ func TestRefusedWithoutConfirmIsDropped(t *testing.T) {
 
 func TestRejectPublishDLX(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-max-length", int32(2), "x-overflow", "reject-publish-dlx")
+	setUpDeadLettering(t, h, "x-max-length", int32(2), "x-overflow", "reject-publish-dlx")
 	s := h.nodes[2].open(t)
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2", "3", "4")); got != "++---" {
 		t.Fatal(got)
 	}
-	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 3 })
+	testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == 3 })
 	for _, want := range []string{"2", "3", "4"} {
 		d := s.mustGet(t, "dead")
 		wantDeath(t, d, "q", address.MaxLength, 1)
@@ -201,7 +201,7 @@ func TestRejectPublishDLX(t *testing.T) {
 
 func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
+	setUpDeadLettering(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
 	s := h.nodes[2].open(t)
 	h.removeLeader(2) // no dead letter can arrive
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1", "2")); got != "+--" {
@@ -211,7 +211,7 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letters from the unused source queue", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "dead letters from the unused source queue", func() bool { return s.readyCount(t, "dead") == 2 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.MaxLength, 1)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
@@ -223,7 +223,7 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 
 func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
+	setUpDeadLettering(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
 	h.removeLeader(2)
 	s := h.nodes[0].open(t)
 	acks := newConfirms()
@@ -261,7 +261,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 			t.Fatal(err)
 		}
 		if restored {
-			h.restart(1, h.nodes[1])
+			h.restoreFromOwnSnapshot(1, h.nodes[1])
 		}
 		h.nodes[2].mu.Lock()
 		h.nodes[2].inbox = nil // drop the results too
@@ -269,7 +269,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		h.setLeader(1, h.nodes[1])
 		resume()
 		testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
-		got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2), acks.of(3)})
+		got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2), acks.outcome(3)})
 		if got != "+---" {
 			t.Fatalf("restored=%v: outcomes = %s, want +---", restored, got)
 		}
@@ -298,7 +298,7 @@ func TestAdmissionWaitsForResumes(t *testing.T) {
 	})
 	resume()
 	testwait.For(t, "all confirms", func() bool { return acks.count() == 3 })
-	if got := outcomeString([]mq.Outcome{acks.of(0), acks.of(1), acks.of(2)}); got != "++-" {
+	if got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2)}); got != "++-" {
 		t.Fatal(got)
 	}
 	con.settle(t, mq.Ack, held...)
@@ -313,7 +313,7 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 5))
 		acks, got := newConfirms(), map[string]int{}
 		const n = 400
-		take := func() {
+		getAndAck := func() {
 			d, ok, err := con.Get(t.Context(), "q", false)
 			if err != nil {
 				t.Fatal(err)
@@ -335,23 +335,23 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 				h.disconnect(a, b)
 				h.reconnect(a, b)
 			case 2, 3, 4, 5, 6:
-				take()
+				getAndAck()
 			}
 		}
 		testwait.For(t, "all confirms", func() bool { return acks.count() == n })
-		if n := s.ready(t, "q"); n > 7 {
+		if n := s.readyCount(t, "q"); n > 7 {
 			t.Errorf("ready = %d, want at most 7", n)
 		}
-		for s.ready(t, "q") > 0 {
-			take()
+		for s.readyCount(t, "q") > 0 {
+			getAndAck()
 		}
 		for i := range n {
 			want := 0
-			if acks.of(uint64(i)) == mq.Confirmed {
+			if acks.outcome(uint64(i)) == mq.Confirmed {
 				want = 1
 			}
 			if got[strconv.Itoa(i)] != want {
-				t.Errorf("seed %d: message %d has outcome %v and is in the queue %d times", seed, i, acks.of(uint64(i)), got[strconv.Itoa(i)])
+				t.Errorf("seed %d: message %d has outcome %v and is in the queue %d times", seed, i, acks.outcome(uint64(i)), got[strconv.Itoa(i)])
 			}
 		}
 	}
@@ -362,7 +362,7 @@ func failRandomProposals(h *testCluster, seed uint64) {
 	l := h.groups[1]
 	r := rand.New(rand.NewPCG(seed, 6))
 	l.mu.Lock()
-	l.refuse = func() bool { return r.IntN(20) == 0 }
+	l.shouldFail = func() bool { return r.IntN(20) == 0 }
 	l.failAfterCommit = func() bool { return r.IntN(20) == 0 }
 	l.mu.Unlock()
 }
@@ -373,7 +373,7 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 		s := h.nodes[3].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: append(a, args("x-overflow", "reject-publish")...)})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
-		blocked, release := h.stall(1)
+		blocked, release := h.stallProposals(1)
 		s.mustPublish(t, "other", "x", nil, 0)
 		<-blocked // nothing is applied until release
 		acks := newConfirms()
@@ -393,13 +393,13 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 		testwait.For(t, "all confirms", func() bool { return acks.count() == 6 })
 		var got []mq.Outcome
 		for tag := range uint64(6) {
-			got = append(got, acks.of(tag))
+			got = append(got, acks.outcome(tag))
 		}
 		if outcomeString(got) != "+++---" {
 			t.Errorf("outcomes = %s, want +++---", outcomeString(got))
 		}
-		if left := shard.Status(0).Admitted; left != 0 {
-			t.Errorf("%d admissions are left, want 0", left)
+		if admitted := shard.Status(0).Admitted; admitted != 0 {
+			t.Errorf("%d admissions are left, want 0", admitted)
 		}
 	}
 }

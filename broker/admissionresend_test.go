@@ -18,7 +18,7 @@ func (h *testCluster) delayFrames(d time.Duration) {
 		if from == to {
 			return false
 		}
-		transit = append(transit, func() { h.node(to).put(testFrame{from: from, frame: frame}) })
+		transit = append(transit, func() { h.node(to).enqueueFrame(testFrame{from: from, frame: frame}) })
 		time.AfterFunc(d, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -33,7 +33,7 @@ func (h *testCluster) delayFrames(d time.Duration) {
 // resent copies are in flight when the results of the skipped copies arrive, and must still count against the
 // limit.
 func TestLengthLimitHoldsDuringResend(t *testing.T) {
-	const messages, failing = 120, 27
+	const messages, failingMessage = 120, 27
 	for limit := 26; limit < 56; limit += 4 {
 		runSimulated(t, func(t *testing.T) {
 			h := newCluster(t, 3, 1)
@@ -44,22 +44,22 @@ func TestLengthLimitHoldsDuringResend(t *testing.T) {
 			h.delayFrames(5 * time.Millisecond)
 			acks := newConfirms()
 			for i := range messages {
-				if i == failing {
+				if i == failingMessage {
 					l, proposals := h.groups[1], 0
 					l.mu.Lock()
-					l.refuse = func() bool { proposals++; return proposals == 1 }
+					l.shouldFail = func() bool { proposals++; return proposals == 1 }
 					l.mu.Unlock()
 				}
 				clients[i%3].mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 				advanceTime(1100 * time.Microsecond)
 			}
 			testwait.For(t, "all confirms", func() bool { return acks.count() == messages })
-			if got := clients[0].ready(t, "q"); int(got) != limit {
+			if got := clients[0].readyCount(t, "q"); int(got) != limit {
 				t.Errorf("%d messages are ready, want the limit of %d", got, limit)
 			}
 			advanceTime(time.Second)
-			if left := h.nodes[0].Shard(1).Status(0).Admitted; left != 0 {
-				t.Errorf("%d admissions are left, want 0", left)
+			if admitted := h.nodes[0].Shard(1).Status(0).Admitted; admitted != 0 {
+				t.Errorf("%d admissions are left, want 0", admitted)
 			}
 		})
 	}

@@ -19,54 +19,56 @@ import (
 )
 
 // publishAsync starts a publish that is expected to block. waits receives the reason, and done the result.
-func (s *client) publishAsync(ctx context.Context, queue string) (waits chan string, done chan error) {
-	waits, done = make(chan string, 1), make(chan error, 1)
+func (s *client) publishAsync(ctx context.Context, queue string) (blockReason chan string, done chan error) {
+	blockReason, done = make(chan string, 1), make(chan error, 1)
 	go func() {
 		p := &mq.Publish{
 			Content: mq.NewContent("", queue, []byte{0, 0}, 0), ExpirationMs: -1, Confirm: newConfirms(),
-			Waits: func(reason string) { waits <- reason },
+			Waits: func(reason string) { blockReason <- reason },
 		}
 		_, err := s.Publish(ctx, p)
 		s.Flush()
 		done <- err
 	}()
-	return waits, done
+	return blockReason, done
 }
 
 // awaitAlarm waits until n sees the given alarm state of another node.
-func (n *testNode) awaitAlarm(t *testing.T, of *testNode, want string) {
+func (n *testNode) awaitAlarm(t *testing.T, alarmed *testNode, want string) {
 	t.Helper()
-	testwait.For(t, "the alarm state", func() bool { return n.Alarm(of.id) == want })
+	testwait.For(t, "the alarm state", func() bool { return n.Alarm(alarmed.id) == want })
 }
 
 func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	h.awaitLeaders(t)
-	mine, other := h.nodes[0].open(t), h.nodes[1].open(t)
-	mine.mustDeclare(t, mq.QueueDeclare{Name: "led here", Durable: true})
-	other.mustDeclare(t, mq.QueueDeclare{Name: "led there", Durable: true})
+	localClient, remoteClient := h.nodes[0].open(t), h.nodes[1].open(t)
+	localClient.mustDeclare(t, mq.QueueDeclare{Name: "led here", Durable: true})
+	remoteClient.mustDeclare(t, mq.QueueDeclare{Name: "led there", Durable: true})
 	h.nodes[0].SetAlarm("low on disk")
 	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
 
-	here, hereDone := mine.publishAsync(t.Context(), "led there")
-	there, thereDone := other.publishAsync(t.Context(), "led here")
-	for _, waits := range []chan string{here, there} {
-		if reason := <-waits; reason != "low on disk" {
+	localReason, localDone := localClient.publishAsync(t.Context(), "led there")
+	remoteReason, remoteDone := remoteClient.publishAsync(t.Context(), "led here")
+	for _, blockReason := range []chan string{localReason, remoteReason} {
+		if reason := <-blockReason; reason != "low on disk" {
 			t.Errorf("reason = %q, want the disk alarm", reason)
 		}
 	}
-	free, done := h.nodes[1].open(t).publishAsync(t.Context(), "led there")
-	if err := <-done; err != nil || len(free) > 0 {
-		t.Errorf("unaffected publish: %v, waited %d times", err, len(free))
+	unaffectedReason, done := h.nodes[1].open(t).publishAsync(t.Context(), "led there")
+	if err := <-done; err != nil || len(unaffectedReason) > 0 {
+		t.Errorf("unaffected publish: %v, waited %d times", err, len(unaffectedReason))
 	}
 
 	h.nodes[0].SetAlarm("")
-	for _, done := range []chan error{hereDone, thereDone} {
+	for _, done := range []chan error{localDone, remoteDone} {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
-	testwait.For(t, "messages", func() bool { return mine.ready(t, "led here") == 1 && mine.ready(t, "led there") == 2 })
+	testwait.For(t, "messages", func() bool {
+		return localClient.readyCount(t, "led here") == 1 && localClient.readyCount(t, "led there") == 2
+	})
 }
 
 func TestAlarmDoesNotBlockConsumers(t *testing.T) {
@@ -88,8 +90,8 @@ func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	h.nodes[0].SetAlarm("low on disk")
 	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
-	waits, done := s.publishAsync(t.Context(), "q")
-	<-waits
+	blockReason, done := s.publishAsync(t.Context(), "q")
+	<-blockReason
 	h.setLeader(1, h.nodes[2])
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -112,8 +114,8 @@ func TestBlockedPublishCancelled(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	h.nodes[0].SetAlarm("low on memory")
 	ctx, cancel := context.WithCancel(t.Context())
-	waits, done := s.publishAsync(ctx, "q")
-	<-waits
+	blockReason, done := s.publishAsync(ctx, "q")
+	<-blockReason
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Error(err)
@@ -137,8 +139,8 @@ func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 // overtake the first.
 type interruptedLane struct {
 	peertest.Counting
-	begun  atomic.Bool
-	inside func()
+	firstSendStarted atomic.Bool
+	beforeFirstSend  func()
 
 	mu     sync.Mutex
 	frames [][]byte // guarded by mu
@@ -147,8 +149,8 @@ type interruptedLane struct {
 func (l *interruptedLane) Peers() []mq.NodeID { return []mq.NodeID{"peer"} }
 
 func (l *interruptedLane) Send(_ mq.NodeID, frame []byte) bool {
-	if l.begun.CompareAndSwap(false, true) {
-		l.inside()
+	if l.firstSendStarted.CompareAndSwap(false, true) {
+		l.beforeFirstSend()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +162,7 @@ func TestNewestAlarmSentLast(t *testing.T) {
 	l := &interruptedLane{}
 	b := New(l, Options{Log: slog.New(slog.DiscardHandler)})
 	raised := make(chan struct{})
-	l.inside = func() {
+	l.beforeFirstSend = func() {
 		go func() {
 			defer close(raised)
 			b.SetAlarm("low on disk")
@@ -188,16 +190,16 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		<-time.After(2 * metadata.ViewLeaseIdleTimeout) // the lease expires
 		n.SetAlarm("low on memory")
-		waits, outcome := make(chan string, 1), make(chan mq.Outcome, 1)
+		blockReason, outcome := make(chan string, 1), make(chan mq.Outcome, 1)
 		go func() {
 			o, _ := s.Publish(t.Context(), &mq.Publish{
 				Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true,
-				Waits: func(reason string) { waits <- reason },
+				Waits: func(reason string) { blockReason <- reason },
 			})
 			outcome <- o
 		}()
 		select {
-		case <-waits:
+		case <-blockReason:
 		case o := <-outcome:
 			t.Fatalf("publish returned %v during the alarm, want it to block", o)
 		}

@@ -14,15 +14,15 @@ import (
 	"warren/mq/format"
 )
 
-// counter is a Confirmer and Sink that does not allocate.
-type counter struct {
+// countingSink is a Confirmer and Sink that does not allocate.
+type countingSink struct {
 	held    []mq.Held      // one goroutine delivers at a time
 	pending sync.WaitGroup // confirms and deliveries
 }
 
-func (c *counter) Confirm(uint64, mq.Outcome) { c.pending.Done() }
+func (c *countingSink) Confirm(uint64, mq.Outcome) { c.pending.Done() }
 
-func (c *counter) Deliver(d mq.Delivery) {
+func (c *countingSink) Deliver(d mq.Delivery) {
 	c.held = append(c.held, d.Held())
 	if d.Memory != nil { // a consumer that seems stalled gets copies
 		d.Memory.Release()
@@ -30,7 +30,7 @@ func (c *counter) Deliver(d mq.Delivery) {
 	c.pending.Done()
 }
 
-func (c *counter) Cancelled(error) {}
+func (c *countingSink) Cancelled(error) {}
 
 // TestAllocationsPerMessage counts the allocations of publish, confirm, deliver and ack on a single node,
 // including its log and lane.
@@ -39,7 +39,7 @@ func TestAllocationsPerMessage(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	c := &counter{held: make([]mq.Held, 0, batch)}
+	c := &countingSink{held: make([]mq.Held, 0, batch)}
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2 * batch}, c)
 	content := append(mq.NewContent("", "q", []byte{0, 0}, 1024), make([]byte, 1024)...)
 	p := mq.Publish{Content: content, ExpirationMs: -1, Persistent: true, Confirm: c}
@@ -84,7 +84,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 	s, in := h.nodes[0].open(t), newInbox()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	copied := func(body string, headers mq.Table) bool {
+	publishAndReportCopied := func(body string, headers mq.Table) bool {
 		properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: headers})
 		p := mq.Publish{Content: append(mq.NewContent("", "q", properties, len(body)), body...), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), &p); err != nil || o != mq.Pending {
@@ -97,7 +97,7 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 		return p.Copied
 	}
 	for i, body := range []string{"small", strings.Repeat("parts", outbox.PartBytes)} {
-		if !copied(body, nil) {
+		if !publishAndReportCopied(body, nil) {
 			t.Errorf("Copied = false for a message of %d bytes", len(body))
 		}
 		testwait.For(t, "the message", func() bool { return len(in.all()) > i })
@@ -105,11 +105,11 @@ func TestCopiedPublishBufferNotRetained(t *testing.T) {
 			t.Errorf("a message of %d bytes was overwritten", len(body))
 		}
 	}
-	if _, name := s.mustConsumeReplies(t, newInbox()); copied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
+	if _, name := s.mustConsumeReplies(t, newInbox()); publishAndReportCopied("reply", mq.Table{{Key: "CC", Value: []any{name}}}) {
 		t.Error("Copied = true for a direct reply")
 	}
 	h.administer(meta.TracingSet{VHost: "/", On: true})
-	if copied("traced", nil) {
+	if publishAndReportCopied("traced", nil) {
 		t.Error("Copied = true for a traced message")
 	}
 }
@@ -120,10 +120,10 @@ func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		s := h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-		c := &counter{}
+		c := &countingSink{}
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, c)
 		content := append(mq.NewContent("", "q", []byte{0, 0}, 100), make([]byte, 100)...)
-		before := h.logLength(h.group("q"))
+		before := h.logLength(h.groupOf("q"))
 		for range rounds {
 			c.pending.Add(2 * batch)
 			for range batch {
@@ -136,7 +136,7 @@ func TestHighWaterMarkSharesEntriesWithPublishes(t *testing.T) {
 			s.Drained(id, batch, batch*len(content))
 			synctest.Wait()
 		}
-		if n := h.logLength(h.group("q")) - before; n > rounds+1 { // the extra entry is the first high-water mark
+		if n := h.logLength(h.groupOf("q")) - before; n > rounds+1 { // the extra entry is the first high-water mark
 			t.Errorf("%d log entries for %d batches, want at most one more entry than batches", n, rounds)
 		}
 	})

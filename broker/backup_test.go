@@ -13,8 +13,8 @@ import (
 	"warren/mq/format"
 )
 
-// readAll reads a backup of one queue.
-func (n *testNode) readAll(t *testing.T, r *backup.Reader, queue string) (all []mq.Stored) {
+// readBackup reads a backup of one queue.
+func (n *testNode) readBackup(t *testing.T, r *backup.Reader, queue string) (all []mq.Stored) {
 	t.Helper()
 	id := n.View().Queue("/", queue).ID
 	if err := r.Each(t.Context(), func(q mq.QueueID, m *mq.Stored) error {
@@ -34,7 +34,7 @@ func storedNumbers(t *testing.T, all []mq.Stored) []int {
 	for i := range all {
 		ds[i].Content = all[i].Content
 	}
-	return numbers(t, ds)
+	return bodyNumbers(t, ds)
 }
 
 func (n *testNode) mustCapture(t *testing.T) *backup.Reader {
@@ -56,10 +56,10 @@ func TestBackupIsPointInTime(t *testing.T) {
 	s.publishBacklog(t, "q", count)
 	large := strings.Repeat("x", 700<<10)
 	s.publishTo(t, "", "q", "3000 "+large, -1)
-	first := s.get(t)
+	first := s.awaitGet(t)
 	s.settle(t, mq.Ack, first)
 	h.nodes[0].awaitCount(t, "q", count)
-	s.get(t) // left unacknowledged
+	s.awaitGet(t) // left unacknowledged
 
 	r := h.nodes[2].mustCapture(t)
 	g := h.nodes[0].View().Queue("/", "q").Group
@@ -67,7 +67,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 	s.mustChange(t, mq.QueuePurge{Name: "q"})
 	h.setLeader(g, h.nodes[1]) // the previous leader was node 1 or 2
 	h.setLeader(g, h.nodes[2])
-	all := h.nodes[2].readAll(t, r, "q")
+	all := h.nodes[2].readBackup(t, r, "q")
 	wantRange(t, "q", storedNumbers(t, all), 1, count)
 	if got := len(all[len(all)-1].Content.Body()); got != len("3000 ")+len(large) {
 		t.Errorf("the large message has %d bytes", got)
@@ -125,13 +125,13 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	for _, body := range []string{"a", "b", "c"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
-	s.settle(t, mq.Fail, s.get(t)) // message a is delayed
-	s.settle(t, mq.Requeue, s.get(t))
+	s.settle(t, mq.Fail, s.awaitGet(t)) // message a is delayed
+	s.settle(t, mq.Requeue, s.awaitGet(t))
 	testwait.For(t, "message a to be delayed", func() bool { // on any leader
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))
 		return err == nil && st.Ready == 2
 	})
-	all := h.nodes[1].readAll(t, h.nodes[1].mustCapture(t), "q")
+	all := h.nodes[1].readBackup(t, h.nodes[1].mustCapture(t), "q")
 	if len(all) != 3 || all[0].Failed != 1 || all[0].DueMs == 0 || all[1].Acquired != 1 || all[1].DueMs != 0 {
 		t.Fatalf("backup = %+v, want 3 messages: the first failed once and delayed, the second acquired once", all)
 	}
@@ -139,21 +139,21 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "back", Durable: true, Args: args(arguments.RetryType, "failed", arguments.RetryMin, hourMs, arguments.RetryMax, hourMs, "x-delivery-limit", int32(5), "x-max-length", int32(2), "x-overflow", "reject-publish")})
 	to := s.node.View().Queue("/", "back")
 	for i, want := range []int{2, 1, 0} { // the first attempt is interrupted after b
-		some := all[:min(len(all), 2+i)]
-		if n, err := h.nodes[i].Restore(t.Context(), to, 77, some); err != nil || n != want {
+		prefix := all[:min(len(all), 2+i)]
+		if n, err := h.nodes[i].Restore(t.Context(), to, 77, prefix); err != nil || n != want {
 			t.Fatalf("attempt %d: %d messages restored, want %d, %v", i, n, want, err)
 		}
 	}
-	waits := func() bool {
+	hasExpectedCounts := func() bool {
 		st, err := other.node.Stat(t.Context(), to)
 		return err == nil && st.Ready == 2 && st.Unacked == 1
 	}
-	if !waits() {
+	if !hasExpectedCounts() {
 		t.Error("message a is not delayed")
 	}
 	for _, n := range h.nodes {
 		h.setLeader(to.Group, n)
-		testwait.For(t, "the new leader to report the same counts", waits)
+		testwait.For(t, "the new leader to report the same counts", hasExpectedCounts)
 	}
 	b, c := other.mustGet(t, "back"), other.mustGet(t, "back")
 	if string(b.Content.Body()) != "b" || !b.Redelivered || string(c.Content.Body()) != "c" {
@@ -164,17 +164,17 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 
 // A leader of an older build delivers a message as it is stored.
 func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
-	for level, kept := range map[int]bool{meta.LevelBCC - 1: false, meta.LevelBCC: true} {
+	for level, wantBCC := range map[int]bool{meta.LevelBCC - 1: false, meta.LevelBCC: true} {
 		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)
 		n := h.nodes[0]
 		n.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		content := mq.NewContent("", "q", format.AppendProperties(nil, withHeaders("BCC", keyList("secret"))), 0)
-		if entered, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); entered != 1 || err != nil {
-			t.Fatalf("level %d: Restore = %d, %v, want 1, nil", level, entered, err)
+		if nRestored, err := n.Restore(t.Context(), n.View().Queue("/", "q"), 7, []mq.Stored{{Seq: 1, Content: content}}); nRestored != 1 || err != nil {
+			t.Fatalf("level %d: Restore = %d, %v, want 1, nil", level, nRestored, err)
 		}
-		stored := n.readAll(t, n.mustCapture(t), "q")
-		if len(stored) != 1 || strings.Contains(string(stored[0].Content), "secret") != kept {
-			t.Errorf("level %d: stored %+v, want BCC: %v", level, stored, kept)
+		stored := n.readBackup(t, n.mustCapture(t), "q")
+		if len(stored) != 1 || strings.Contains(string(stored[0].Content), "secret") != wantBCC {
+			t.Errorf("level %d: stored %+v, want BCC: %v", level, stored, wantBCC)
 		}
 	}
 }

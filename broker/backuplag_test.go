@@ -14,7 +14,7 @@ import (
 // wantCompleteBackup takes a backup on a node and checks that it has each message of "q" once.
 func wantCompleteBackup(t *testing.T, at *testNode) {
 	t.Helper()
-	if n := len(at.readAll(t, at.mustCapture(t), "q")); n != filledCount {
+	if n := len(at.readBackup(t, at.mustCapture(t), "q")); n != filledCount {
 		t.Errorf("the backup has %d messages, want %d", n, filledCount)
 	}
 }
@@ -23,12 +23,12 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 	for _, g := range []mq.GroupID{1, 2} {
 		atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 			h.declareFilled(t, mq.QueueDeclare{})
-			held := h.delayStep(queue.Arrive)
-			ended := h.startRelocation(t, h.nodes[0], 2)
-			deliver := <-held
+			delayedStep := h.delayStep(queue.Arrive)
+			relocationDone := h.startRelocation(t, h.nodes[0], 2)
+			deliver := <-delayedStep
 			wantCompleteBackup(t, h.nodes[0]) // both groups have the messages
 			deliver()
-			if err := <-ended; err != nil {
+			if err := <-relocationDone; err != nil {
 				t.Fatal(err)
 			}
 			defer h.relocateWithLag(t, h.nodes[2], 1)()
@@ -41,11 +41,11 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
-		held := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
-		made := make(chan struct{})
-		go func() { defer close(made); wantCompleteBackup(t, h.nodes[0]) }()
-		deliver := <-held
-		h.groups[3] = &testLog{cluster: h, group: 3, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}
+		delayedCall := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
+		backupDone := make(chan struct{})
+		go func() { defer close(backupDone); wantCompleteBackup(t, h.nodes[0]) }()
+		deliver := <-delayedCall
+		h.groups[3] = &testLog{cluster: h, group: 3, applied: map[mq.NodeID]int{}, laggingNodes: map[mq.NodeID]bool{}}
 		for _, n := range h.nodes {
 			n.AddShard(3, nil).Start(testReplica{h.groups[3], n})
 		}
@@ -58,7 +58,7 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 			t.Fatal(err)
 		}
 		deliver()
-		<-made
+		<-backupDone
 	})
 }
 
@@ -67,19 +67,19 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
-		late := h.nodes[2]
-		held := h.delayStep(queue.Arrive)
-		ended := h.startRelocation(t, h.nodes[0], 2)
-		deliver := <-held
-		if _, err := late.Metadata().MayRoute(t.Context()); err != nil { // takes a lease
+		laggingNode := h.nodes[2]
+		delayedStep := h.delayStep(queue.Arrive)
+		relocationDone := h.startRelocation(t, h.nodes[0], 2)
+		deliver := <-delayedStep
+		if _, err := laggingNode.Metadata().MayRoute(t.Context()); err != nil { // takes a lease
 			t.Fatal(err)
 		}
-		catchUp := h.lag(mq.MetadataGroup, late)
+		catchUp := h.lag(mq.MetadataGroup, laggingNode)
 		deliver()
 		<-time.After(10 * time.Millisecond)
 		time.AfterFunc(50*time.Millisecond, catchUp)
-		wantCompleteBackup(t, late)
-		if err := <-ended; err != nil {
+		wantCompleteBackup(t, laggingNode)
+		if err := <-relocationDone; err != nil {
 			t.Error(err)
 		}
 	})
@@ -87,19 +87,19 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 
 func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
-		all := h.nodes[0].readAll(t, h.nodes[0].mustCapture(t), "q")
+		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		all := h.nodes[0].readBackup(t, h.nodes[0].mustCapture(t), "q")
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
-		catchUp := h.relocateWithLag(t, late, 2)
-		q := late.View().Queue("/", "q")
-		late.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
+		catchUp := h.relocateWithLag(t, laggingNode, 2)
+		q := laggingNode.View().Queue("/", "q")
+		laggingNode.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
 		time.AfterFunc(time.Second, catchUp)
-		if n, err := late.Restore(t.Context(), q, 7, all); err == nil {
+		if n, err := laggingNode.Restore(t.Context(), q, 7, all); err == nil {
 			t.Errorf("Restore succeeded with %d of %d messages, want an error", n, filledCount)
 		}
 		catchUp()
 		for _, want := range []int{filledCount, 0} {
-			if n, err := late.Restore(t.Context(), q, 7, all); err != nil || n != want {
+			if n, err := laggingNode.Restore(t.Context(), q, 7, all); err != nil || n != want {
 				t.Errorf("%d messages entered, want %d: %v", n, want, err)
 			}
 		}

@@ -10,10 +10,10 @@ import (
 	"warren/mq"
 )
 
-var durable = mq.QueueDeclare{Name: "q", Durable: true}
+var durableQueue = mq.QueueDeclare{Name: "q", Durable: true}
 
 func TestPublishAndConsumeAcrossNodes(t *testing.T) {
-	for _, kind := range []mq.QueueDeclare{durable, {Name: "q"}} {
+	for _, kind := range []mq.QueueDeclare{durableQueue, {Name: "q"}} {
 		for from := range 3 {
 			for to := range 3 {
 				t.Run(fmt.Sprintf("durable=%v/%d-%d", kind.Durable, from+1, to+1), func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestPublishAndConsumeAcrossNodes(t *testing.T) {
 					con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
 					pub.mustPublish(t, "q", "hello", acks, 7)
 					testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-					testwait.For(t, "confirm", func() bool { return acks.of(7) == mq.Confirmed })
+					testwait.For(t, "confirm", func() bool { return acks.outcome(7) == mq.Confirmed })
 					d := in.all()[0]
 					if string(d.Content.Body()) != "hello" || d.Redelivered {
 						t.Fatalf("got %q, redelivered=%v; want hello, not redelivered", d.Content.Body(), d.Redelivered)
@@ -56,7 +56,7 @@ func TestDeclaredIsVisibleOnEveryNode(t *testing.T) {
 func TestPrefetchLimitsUnacked(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	in := newInbox()
 	for i := range 20 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
@@ -72,7 +72,7 @@ func TestPrefetchLimitsUnacked(t *testing.T) {
 func TestRequeueKeepsPosition(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	acks := newConfirms()
 	for i := range 3 {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
@@ -96,7 +96,7 @@ func TestRequeueKeepsPosition(t *testing.T) {
 func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, durable)
+	pub.mustDeclare(t, durableQueue)
 	in, acks := newInbox(), newConfirms()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, in)
 	settled := 0
@@ -129,7 +129,7 @@ func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
 func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	for i := range 4 {
@@ -147,7 +147,7 @@ func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {
 func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, durable)
+	pub.mustDeclare(t, durableQueue)
 	in, acks := newInbox(), newConfirms()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 50}, in)
 	for i := range 200 {
@@ -182,7 +182,7 @@ func TestLeaderCrashLosesNoConfirmedMessage(t *testing.T) {
 func TestLostConnectionIsRepaired(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, durable)
+	pub.mustDeclare(t, durableQueue)
 	in, acks := newInbox(), newConfirms()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -219,15 +219,15 @@ func TestLostConnectionIsRepaired(t *testing.T) {
 func TestSessionCloseRequeuesUnacked(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
-	gone, in := newInbox(), newInbox()
-	closing := h.nodes[1].open(t)
-	closing.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, gone)
+	s.mustDeclare(t, durableQueue)
+	closingInbox, in := newInbox(), newInbox()
+	closingClient := h.nodes[1].open(t)
+	closingClient.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, closingInbox)
 	for i := range 5 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
-	testwait.For(t, "five deliveries", func() bool { return len(gone.all()) == 5 })
-	closing.Close()
+	testwait.For(t, "five deliveries", func() bool { return len(closingInbox.all()) == 5 })
+	closingClient.Close()
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	testwait.For(t, "five redeliveries", func() bool { return len(in.all()) == 5 })
 	for i, d := range in.all() {
@@ -247,7 +247,7 @@ func TestTransientQueueDeletedWithNode(t *testing.T) {
 	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelled != nil })
+	testwait.For(t, "cancel", func() bool { in.mu.Lock(); defer in.mu.Unlock(); return in.cancelErr != nil })
 	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 	if e, ok := err.(*mq.Error); !ok || e.Code != mq.NotFound {
 		t.Fatalf("passive declare = %v, want 404", err)
@@ -257,7 +257,7 @@ func TestTransientQueueDeletedWithNode(t *testing.T) {
 func TestPurgeKeepsUnacked(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for i := range 10 {
 		s.mustPublish(t, "q", strconv.Itoa(i), nil, 0)
 	}
@@ -274,8 +274,8 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 		t.Fatalf("purged %d, %v; want 9", r.Messages, err)
 	}
 	s.settle(t, mq.Requeue, d)
-	again, ok, err := s.Get(t.Context(), "q", true) // the requeue precedes it
-	if err != nil || !ok || string(again.Content.Body()) != "0" {
+	requeued, ok, err := s.Get(t.Context(), "q", true) // the requeue precedes it
+	if err != nil || !ok || string(requeued.Content.Body()) != "0" {
 		t.Fatalf("Get = %v, %v, want message 0", ok, err)
 	}
 }
@@ -295,7 +295,7 @@ func TestGetSeesOwnEarlierPublish(t *testing.T) {
 	h := newCluster(t, 3, 3)
 	for _, n := range h.nodes {
 		s := n.open(t)
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		for i := range 20 {
 			p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1}
 			if _, err := s.Publish(t.Context(), p); err != nil { // no confirm, no flush
@@ -329,7 +329,7 @@ func TestAutoDeleteCompletesBeforeClose(t *testing.T) {
 func TestExclusiveConsumerSurvivesLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
 	for i := range 20 {
 		h.setLeader(1, h.nodes[i%2])

@@ -36,7 +36,7 @@ func browsedNumbers(t *testing.T, all []browse.Message) []int {
 	for i := range all {
 		ds[i].Content = all[i].Content
 	}
-	return numbers(t, ds)
+	return bodyNumbers(t, ds)
 }
 
 func TestBrowseInOrderFromAnyNode(t *testing.T) {
@@ -106,7 +106,7 @@ func TestBrowseDoesNotAffectConsumers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	wantRange(t, "delivered", numbers(t, in.all()), 0, count-1)
+	wantRange(t, "delivered", bodyNumbers(t, in.all()), 0, count-1)
 	for _, d := range in.all() {
 		if d.Redelivered {
 			t.Fatalf("%q was redelivered", d.Content.Body())
@@ -141,7 +141,7 @@ func TestBrowseSearch(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "#"})
 	s.publishBacklog(t, "q", 3000)
-	s.publishWith(t, "amq.topic", "orders.late", "a parcel", args("tenant", "acme", "try", int32(421)))
+	s.publishWithHeaders(t, "amq.topic", "orders.late", "a parcel", args("tenant", "acme", "try", int32(421)))
 	for text, want := range map[string]int{"orders.l": 1, "acme": 1, "421": 4, "parcel": 1, "2999 ": 1, "no such": 0, "": 3001} {
 		if got := len(h.nodes[1].browseAll(t, "q", browse.Query{Count: 100, Search: text})); got != want {
 			t.Errorf("%q: %d messages, want %d", text, got, want)
@@ -154,7 +154,7 @@ func TestBrowseLargeBody(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	body := strings.Repeat("0123456789abcdef", 4*peer.LendAbove/16+1)
-	s.publishWith(t, "", "q", body, nil)
+	s.publishWithHeaders(t, "", "q", body, nil)
 	for _, n := range h.nodes {
 		all := n.browseAll(t, "q", browse.Query{Count: 1, BodyBytes: 1 << 30})
 		if len(all) != 1 || string(all[0].Content.Body()) != body {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestConsumerTimeoutAppliesAfterCancel(t *testing.T) {
-	for name, then := range map[string]func(t *testing.T, h *testCluster){
+	for name, afterCancel := range map[string]func(t *testing.T, h *testCluster){
 		"under the same leader": func(*testing.T, *testCluster) {},
 		"after a failover":      func(_ *testing.T, h *testCluster) { h.setLeader(1, h.nodes[1]) },
 		"after a relocation":    func(t *testing.T, h *testCluster) { <-h.startRelocation(t, h.nodes[0], 2) },
@@ -18,7 +18,7 @@ func TestConsumerTimeoutAppliesAfterCancel(t *testing.T) {
 				p, s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(10_000))}), h.nodes[2].open(t)
 				id, _ := s.holdAll(t, "q", filledCount)
 				s.cancelAsync(t, id)()
-				then(t, h)
+				afterCancel(t, h)
 				advanceTime(time.Second)
 				p.wantReady(t, "q", 0)
 				advanceTime(time.Minute)

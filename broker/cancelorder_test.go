@@ -12,7 +12,7 @@ func TestCancelFollowsEarlierPublishDuringFailover(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		s, in := h.nodes[0].open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		advanceTime(time.Second)
 		time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())

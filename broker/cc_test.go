@@ -41,10 +41,10 @@ func TestCCAndBCCRouting(t *testing.T) {
 						t.Fatalf("queue %s has %q, want [hello]", q, got)
 					}
 					headers, err := format.Decode(content)
-					if _, there := headers.Headers.Get("BCC"); err != nil || there {
+					if _, found := headers.Headers.Get("BCC"); err != nil || found {
 						t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, headers, err)
 					}
-					if _, there := headers.Headers.Get("CC"); !there || string(content.RoutingKey()) != "to" {
+					if _, found := headers.Headers.Get("CC"); !found || string(content.RoutingKey()) != "to" {
 						t.Errorf("%s: CC is gone, or the key is %q", q, content.RoutingKey())
 					}
 				}
@@ -100,17 +100,17 @@ func TestReturnedMessageOmitsBCC(t *testing.T) {
 
 func TestDelayedMessageRoutedToCC(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[2].open(t)
 	for _, q := range []string{"cc", "bcc"} {
 		s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "later", RoutingKey: q})
 	}
-	s.publishWith(t, "later", "k", "late", mq.Table{{Key: format.DelayHeader, Value: int32(50)}, {Key: "CC", Value: keyList("cc")}, {Key: "BCC", Value: keyList("bcc")}})
+	s.publishWithHeaders(t, "later", "k", "late", mq.Table{{Key: format.DelayHeader, Value: int32(50)}, {Key: "CC", Value: keyList("cc")}, {Key: "BCC", Value: keyList("bcc")}})
 	for _, q := range []string{"q", "cc", "bcc"} {
 		var last mq.Content
 		testwait.For(t, "the message in "+q, func() bool { var got []string; got, last = s.drain(t, q); return len(got) == 1 })
 		p, err := format.Decode(last)
-		if _, there := p.Headers.Get("BCC"); err != nil || there {
+		if _, found := p.Headers.Get("BCC"); err != nil || found {
 			t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, p.Headers, err)
 		}
 	}
@@ -139,10 +139,10 @@ func TestDeadLetterRoutedToCCUnlessKeyReplaced(t *testing.T) {
 		s.settle(t, mq.Discard, d)
 		var got []string
 		testwait.For(t, "the dead letter", func() bool { got, _ = s.drain(t, "other"); return len(got) == 1 })
-		copied, _ := s.drain(t, "cc")
-		blind, _ := s.drain(t, "bcc")
-		if want := 1; replaced && len(copied) != 0 || !replaced && len(copied) != want || len(blind) != 0 {
-			t.Errorf("key replaced=%v: wrong number of dead letters: %d by CC, %d by BCC", replaced, len(copied), len(blind))
+		ccBodies, _ := s.drain(t, "cc")
+		bccBodies, _ := s.drain(t, "bcc")
+		if want := 1; replaced && len(ccBodies) != 0 || !replaced && len(ccBodies) != want || len(bccBodies) != 0 {
+			t.Errorf("key replaced=%v: wrong number of dead letters: %d by CC, %d by BCC", replaced, len(ccBodies), len(bccBodies))
 		}
 	}
 }
@@ -163,10 +163,10 @@ func TestPublishCheckOrder(t *testing.T) {
 	bob.mustChange(t, mq.ExchangeDeclare{Name: "may", Type: "fanout"}, mq.ExchangeDeclare{Name: "may-internal", Type: "fanout", Internal: true},
 		mq.QueueDeclare{Name: "q", Exclusive: true})
 	h.nodes[0].open(t).mustChange(t, mq.ExchangeDeclare{Name: "closed", Type: "fanout"})
-	late := mq.Errorf(mq.PreconditionFailed, "the fault")
-	bad := withHeaders("CC", "no array")
-	bad.Present |= format.HasUserID
-	bad.UserID = "alice"
+	expirationFault := mq.Errorf(mq.PreconditionFailed, "the fault")
+	invalidProperties := withHeaders("CC", "no array")
+	invalidProperties.Present |= format.HasUserID
+	invalidProperties.UserID = "alice"
 	alice := format.Properties{Present: format.HasUserID, UserID: "alice"}
 	for _, c := range []struct {
 		s        *client
@@ -175,13 +175,13 @@ func TestPublishCheckOrder(t *testing.T) {
 		fault    *mq.Error
 		want     string // "" for none
 	}{
-		{bob, "closed", bad, late, "ACCESS_REFUSED - write access to exchange 'closed' in vhost '/' refused for user 'bob'"},
-		{bob, "nope", bad, late, "ACCESS_REFUSED - write access to exchange 'nope' in vhost '/' refused for user 'bob'"},
-		{bob, "", bad, late, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'bob'"},
-		{bob, "may-not-be-there", bad, late, "NOT_FOUND - no exchange 'may-not-be-there' in vhost '/'"},
-		{bob, "may-internal", bad, late, "ACCESS_REFUSED - cannot publish to internal exchange 'may-internal' in vhost '/'"},
-		{bob, "may", bad, late, "PRECONDITION_FAILED - the fault"},
-		{bob, "may", bad, nil, `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",longstr}`},
+		{bob, "closed", invalidProperties, expirationFault, "ACCESS_REFUSED - write access to exchange 'closed' in vhost '/' refused for user 'bob'"},
+		{bob, "nope", invalidProperties, expirationFault, "ACCESS_REFUSED - write access to exchange 'nope' in vhost '/' refused for user 'bob'"},
+		{bob, "", invalidProperties, expirationFault, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'bob'"},
+		{bob, "may-not-be-there", invalidProperties, expirationFault, "NOT_FOUND - no exchange 'may-not-be-there' in vhost '/'"},
+		{bob, "may-internal", invalidProperties, expirationFault, "ACCESS_REFUSED - cannot publish to internal exchange 'may-internal' in vhost '/'"},
+		{bob, "may", invalidProperties, expirationFault, "PRECONDITION_FAILED - the fault"},
+		{bob, "may", invalidProperties, nil, `PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,"CC",longstr}`},
 		{bob, "may", alice, nil, "PRECONDITION_FAILED - user_id property set to 'alice' but authenticated user was 'bob'"},
 		{bob, "may", format.Properties{Present: format.HasUserID, UserID: "bob"}, nil, ""},
 		{bob, "may", format.Properties{Present: format.HasUserID}, nil, "PRECONDITION_FAILED - user_id property set to '' but authenticated user was 'bob'"},

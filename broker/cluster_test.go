@@ -42,21 +42,21 @@ type testCluster struct {
 
 type testNode struct {
 	*Broker
-	id      mq.NodeID
-	cluster *testCluster
-	work    sync.WaitGroup
-	buffers buffer.Pool
-	pager   *segment.Pager // nil: bodies stay in memory
-	disk    *vfs.Mem       // of pager
+	id         mq.NodeID
+	cluster    *testCluster
+	goroutines sync.WaitGroup
+	buffers    buffer.Pool
+	pager      *segment.Pager // nil: bodies stay in memory
+	disk       *vfs.Mem       // of pager
 
 	noLease atomic.Bool // Lease returns false for all its groups
 
-	mu     sync.Mutex
-	cond   *sync.Cond
-	inbox  []testFrame
-	linked map[mq.NodeID]bool
-	lost   map[mq.NodeID]time.Time // when each node was disconnected
-	ended  bool
+	mu             sync.Mutex
+	cond           *sync.Cond
+	inbox          []testFrame
+	connectedTo    map[mq.NodeID]bool
+	disconnectedAt map[mq.NodeID]time.Time // when each node was disconnected
+	crashed        bool
 }
 
 // testFrame is a frame or, if do is set, a function that runs in order with the frames.
@@ -83,7 +83,7 @@ func (n *testNode) Self() mq.NodeID { return n.id }
 func (n *testNode) Peers() (out []mq.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for id, up := range n.linked {
+	for id, up := range n.connectedTo {
 		if up {
 			out = append(out, id)
 		}
@@ -92,27 +92,27 @@ func (n *testNode) Peers() (out []mq.NodeID) {
 	return out
 }
 
-func (n *testNode) Dead(id mq.NodeID) bool { return n.cluster.node(id).dead() }
+func (n *testNode) Dead(id mq.NodeID) bool { return n.cluster.node(id).isCrashed() }
 
 func (n *testNode) DisconnectedFor(id mq.NodeID) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.linked[id] || id == n.id {
+	if n.connectedTo[id] || id == n.id {
 		return 0
 	}
-	return time.Since(n.lost[id])
+	return time.Since(n.disconnectedAt[id])
 }
 
-func (n *testNode) dead() bool {
+func (n *testNode) isCrashed() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.ended
+	return n.crashed
 }
 
 func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 	if to != n.id {
 		n.mu.Lock()
-		up := n.linked[to]
+		up := n.connectedTo[to]
 		n.mu.Unlock()
 		if !up {
 			return false
@@ -121,7 +121,7 @@ func (n *testNode) Send(to mq.NodeID, frame []byte) bool {
 	if n.cluster.intercept(n.id, to, frame) {
 		return true
 	}
-	n.cluster.node(to).put(testFrame{from: n.id, frame: n.cluster.altered(n.id, to, frame)})
+	n.cluster.node(to).enqueueFrame(testFrame{from: n.id, frame: n.cluster.applyAlterFrame(n.id, to, frame)})
 	return true
 }
 
@@ -133,9 +133,9 @@ func (n *testNode) SendOwned(to mq.NodeID, frame []byte) bool {
 
 func (n *testNode) Buffers() *buffer.Pool { return &n.buffers }
 
-// pooled copies b into a pooled buffer. With the race detector, released buffers are overwritten at once, so
+// copyToPool copies b into a pooled buffer. With the race detector, released buffers are overwritten at once, so
 // every test also detects use after release.
-func (n *testNode) pooled(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
+func (n *testNode) copyToPool(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
 
 // intercept runs the frame hooks and reports whether the frame is held or dropped.
 func (h *testCluster) intercept(from, to mq.NodeID, frame []byte) bool {
@@ -150,7 +150,7 @@ func (h *testCluster) intercept(from, to mq.NodeID, frame []byte) bool {
 	return h.dropFrame != nil && h.dropFrame(from, to, frame)
 }
 
-func (h *testCluster) altered(from, to mq.NodeID, frame []byte) []byte {
+func (h *testCluster) applyAlterFrame(from, to mq.NodeID, frame []byte) []byte {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.alterFrame != nil {
@@ -159,9 +159,9 @@ func (h *testCluster) altered(from, to mq.NodeID, frame []byte) []byte {
 	return frame
 }
 
-func (n *testNode) put(f testFrame) {
+func (n *testNode) enqueueFrame(f testFrame) {
 	if f.frame != nil {
-		f.frame = n.pooled(f.frame)
+		f.frame = n.copyToPool(f.frame)
 	}
 	n.mu.Lock()
 	n.inbox = append(n.inbox, f)
@@ -172,16 +172,16 @@ func (n *testNode) put(f testFrame) {
 func (n *testNode) run() {
 	for {
 		n.mu.Lock()
-		for len(n.inbox) == 0 && !n.ended {
+		for len(n.inbox) == 0 && !n.crashed {
 			n.cond.Wait()
 		}
-		if n.ended {
+		if n.crashed {
 			n.mu.Unlock()
 			return
 		}
 		f := n.inbox[0]
 		n.inbox = n.inbox[1:]
-		up := f.from == n.id || n.linked[f.from]
+		up := f.from == n.id || n.connectedTo[f.from]
 		n.mu.Unlock()
 		switch {
 		case f.do != nil:
@@ -212,12 +212,12 @@ type testLog struct {
 	term            uint64
 	leader          mq.NodeID
 	applied         map[mq.NodeID]int
-	lags            map[mq.NodeID]bool // nodes that currently apply no entries
-	refuse          func() bool        // if set, reports whether the next proposal fails without a leader change
+	laggingNodes    map[mq.NodeID]bool // nodes that currently apply no entries
+	shouldFail      func() bool        // if set, reports whether the next proposal fails without a leader change
 	failAfterCommit func() bool        // if set, reports whether the next proposal commits but returns an error
 
-	commitDelay time.Duration
-	waiting     []func() // delayed commits, in order
+	commitDelay    time.Duration
+	delayedCommits []func() // delayed commits, in order
 }
 
 // testReplica is one node's handle on a testLog.
@@ -230,7 +230,7 @@ func (s testReplica) Lease() bool { return !s.node.noLease.Load() }
 
 func (s testReplica) TransferTo(_ context.Context, node string) error {
 	to := s.log.cluster.node(mq.NodeID(node))
-	if to.dead() {
+	if to.isCrashed() {
 		return errors.New("not reached")
 	}
 	s.log.cluster.setLeader(s.log.group, to)
@@ -245,12 +245,12 @@ func (s testReplica) Propose(entry []byte, done func(any, error)) {
 		s.commit(entry, done)
 		return
 	}
-	l.waiting = append(l.waiting, func() { s.commit(entry, done) })
+	l.delayedCommits = append(l.delayedCommits, func() { s.commit(entry, done) })
 	time.AfterFunc(l.commitDelay, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		next := l.waiting[0]
-		l.waiting = l.waiting[1:]
+		next := l.delayedCommits[0]
+		l.delayedCommits = l.delayedCommits[1:]
 		next()
 	})
 }
@@ -266,26 +266,26 @@ func (h *testCluster) setCommitDelay(g mq.GroupID, d time.Duration) {
 // commit runs with the log's lock held.
 func (s testReplica) commit(entry []byte, done func(any, error)) {
 	l := s.log
-	if l.leader != s.node.id || s.node.dead() || l.refuse != nil && l.refuse() {
+	if l.leader != s.node.id || s.node.isCrashed() || l.shouldFail != nil && l.shouldFail() {
 		done(nil, errors.New("not the leader"))
 		return
 	}
 	l.entries = append(l.entries, peer.LogEntry{Index: uint64(len(l.entries) + 1), Term: l.term, Data: entry})
-	var mine any
+	var proposerResult any
 	for _, n := range l.cluster.nodes {
-		if n.dead() || l.lags[n.id] {
+		if n.isCrashed() || l.laggingNodes[n.id] {
 			continue
 		}
 		r := l.catchUp(n)
 		if n == s.node {
-			mine = r
+			proposerResult = r
 		}
 	}
 	if l.failAfterCommit != nil && l.failAfterCommit() {
 		done(nil, errors.New("commit unknown"))
 		return
 	}
-	done(mine, nil)
+	done(proposerResult, nil)
 }
 
 // catchUp applies a node's missing entries and returns the last result.
@@ -296,7 +296,7 @@ func (l *testLog) catchUp(n *testNode) (result any) {
 			result = n.Metadata().Apply(l.entries[at : at+1])[0]
 		} else {
 			e := l.entries[at]
-			e.Data = n.pooled(e.Data)
+			e.Data = n.copyToPool(e.Data)
 			e.Memory = n.buffers.Share(e.Data)
 			n.Shard(l.group).Apply([]peer.LogEntry{e})
 			e.Memory.Release()
@@ -310,18 +310,18 @@ func (h *testCluster) lag(g mq.GroupID, n *testNode) (catchUp func()) {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lags[n.id] = true
+	l.laggingNodes[n.id] = true
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.lags, n.id)
+		delete(l.laggingNodes, n.id)
 		l.catchUp(n)
 	})
 }
 
-// restore installs a snapshot of another node's replica on a follower. Like Raft, it runs between two
+// restoreFromPeer installs a snapshot of another node's replica on a follower. Like Raft, it runs between two
 // entries: an entry applied between the snapshot and the restore would be lost.
-func (h *testCluster) restore(g mq.GroupID, n, from *testNode) {
+func (h *testCluster) restoreFromPeer(g mq.GroupID, n, from *testNode) {
 	h.t.Helper()
 	l := h.groups[g]
 	l.mu.Lock()
@@ -341,10 +341,10 @@ func (h *testCluster) restore(g mq.GroupID, n, from *testNode) {
 	l.applied[n.id] = l.applied[from.id]
 }
 
-// restart restores a follower's replica from its own snapshot.
-func (h *testCluster) restart(g mq.GroupID, n *testNode) {
+// restoreFromOwnSnapshot restores a follower's replica from its own snapshot.
+func (h *testCluster) restoreFromOwnSnapshot(g mq.GroupID, n *testNode) {
 	h.t.Helper()
-	h.restore(g, n, n)
+	h.restoreFromPeer(g, n, n)
 }
 
 // setLeader makes a node the leader of a group, in a new term.
@@ -357,7 +357,7 @@ func (h *testCluster) setLeader(g mq.GroupID, to *testNode) {
 	term := l.term
 	l.catchUp(to)
 	l.mu.Unlock()
-	if old != "" && !h.node(old).dead() {
+	if old != "" && !h.node(old).isCrashed() {
 		if g == mq.MetadataGroup {
 			h.node(old).Metadata().Follow()
 		} else {
@@ -391,7 +391,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 	h := &testCluster{t: t, groups: map[mq.GroupID]*testLog{}}
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	for i := range n {
-		node := &testNode{id: mq.NodeID(fmt.Sprintf("node%d", i+1)), cluster: h, linked: map[mq.NodeID]bool{}, lost: map[mq.NodeID]time.Time{}}
+		node := &testNode{id: mq.NodeID(fmt.Sprintf("node%d", i+1)), cluster: h, connectedTo: map[mq.NodeID]bool{}, disconnectedAt: map[mq.NodeID]time.Time{}}
 		node.cond = sync.NewCond(&node.mu)
 		if bodyMemory > 0 {
 			node.disk = vfs.NewMem()
@@ -408,12 +408,12 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		replicas = append(replicas, a.id)
 		for _, b := range h.nodes {
 			if a != b {
-				a.linked[b.id] = true
+				a.connectedTo[b.id] = true
 			}
 		}
 	}
 	for g := range mq.GroupID(groups + 1) {
-		h.groups[g] = &testLog{cluster: h, group: g, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}
+		h.groups[g] = &testLog{cluster: h, group: g, applied: map[mq.NodeID]int{}, laggingNodes: map[mq.NodeID]bool{}}
 		for _, n := range h.nodes {
 			if g == mq.MetadataGroup {
 				n.Metadata().Start(testReplica{h.groups[g], n})
@@ -423,7 +423,7 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		}
 	}
 	for _, n := range h.nodes {
-		n.work.Go(n.run)
+		n.goroutines.Go(n.run)
 	}
 	t.Cleanup(h.close)
 	t.Cleanup(func() {
@@ -432,11 +432,11 @@ func buildCluster(t *testing.T, n, groups int, bodyMemory int64, tune func(i int
 		}
 	})
 	h.setLeader(mq.MetadataGroup, h.nodes[0])
-	first := meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/"}
+	clusterInit := meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/"}
 	for range groups {
-		first.Groups = append(first.Groups, replicas)
+		clusterInit.Groups = append(clusterInit.Groups, replicas)
 	}
-	if _, err := h.nodes[0].Propose(t.Context(), first); err != nil {
+	if _, err := h.nodes[0].Propose(t.Context(), clusterInit); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range h.nodes {
@@ -455,18 +455,18 @@ func (h *testCluster) close() {
 		h.crash(n)
 	}
 	for _, n := range h.nodes {
-		n.work.Wait()
+		n.goroutines.Wait()
 	}
 }
 
 // crash stops a node permanently.
 func (h *testCluster) crash(n *testNode) {
 	n.mu.Lock()
-	was := n.ended
-	n.ended = true
+	alreadyCrashed := n.crashed
+	n.crashed = true
 	n.cond.Broadcast()
 	n.mu.Unlock()
-	if was {
+	if alreadyCrashed {
 		return
 	}
 	for _, other := range h.nodes {
@@ -493,17 +493,17 @@ func (h *testCluster) crash(n *testNode) {
 func (h *testCluster) disconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
-		p[0].linked[p[1].id] = false
-		p[0].lost[p[1].id] = time.Now()
+		p[0].connectedTo[p[1].id] = false
+		p[0].disconnectedAt[p[1].id] = time.Now()
 		p[0].mu.Unlock()
 	}
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		done := make(chan struct{})
-		if p[0].dead() {
+		if p[0].isCrashed() {
 			continue
 		}
-		p[0].put(testFrame{from: p[0].id, do: func() {
-			p[0].drop(p[1].id)
+		p[0].enqueueFrame(testFrame{from: p[0].id, do: func() {
+			p[0].dropFramesFrom(p[1].id)
 			p[0].PeerDown(p[1].id)
 			close(done)
 		}})
@@ -546,12 +546,12 @@ func (n *testNode) state(t *testing.T, g mq.GroupID) *queue.State {
 // drainInbox waits until a node has handled all frames that are queued for it.
 func (n *testNode) drainInbox() {
 	done := make(chan struct{})
-	n.put(testFrame{from: n.id, do: func() { close(done) }})
+	n.enqueueFrame(testFrame{from: n.id, do: func() { close(done) }})
 	<-done
 }
 
-// drop discards the queued frames of a lost connection.
-func (n *testNode) drop(from mq.NodeID) {
+// dropFramesFrom discards the queued frames of a lost connection.
+func (n *testNode) dropFramesFrom(from mq.NodeID) {
 	n.mu.Lock()
 	n.inbox = slices.DeleteFunc(n.inbox, func(f testFrame) bool { return f.do == nil && f.from == from })
 	n.mu.Unlock()
@@ -561,11 +561,11 @@ func (n *testNode) drop(from mq.NodeID) {
 func (h *testCluster) reconnect(a, b *testNode) {
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
 		p[0].mu.Lock()
-		p[0].linked[p[1].id] = true
+		p[0].connectedTo[p[1].id] = true
 		p[0].mu.Unlock()
 	}
 	for _, p := range [][2]*testNode{{a, b}, {b, a}} {
-		p[0].put(testFrame{from: p[0].id, do: func() { p[0].PeerUp(p[1].id) }})
+		p[0].enqueueFrame(testFrame{from: p[0].id, do: func() { p[0].PeerUp(p[1].id) }})
 	}
 }
 
@@ -604,67 +604,67 @@ func (n *testNode) consumer(t *testing.T, id mq.ConsumerID) *session.Consumer {
 
 // confirms records publish outcomes.
 type confirms struct {
-	mu   sync.Mutex
-	got  map[uint64]mq.Outcome
-	more chan struct{}
+	mu       sync.Mutex
+	outcomes map[uint64]mq.Outcome
+	changed  chan struct{}
 }
 
 func newConfirms() *confirms {
-	return &confirms{got: map[uint64]mq.Outcome{}, more: make(chan struct{}, 1)}
+	return &confirms{outcomes: map[uint64]mq.Outcome{}, changed: make(chan struct{}, 1)}
 }
 
 func (c *confirms) Confirm(tag uint64, o mq.Outcome) {
 	c.mu.Lock()
-	if _, twice := c.got[tag]; twice {
+	if _, duplicate := c.outcomes[tag]; duplicate {
 		panic("confirmed twice")
 	}
-	c.got[tag] = o
+	c.outcomes[tag] = o
 	c.mu.Unlock()
 	select {
-	case c.more <- struct{}{}:
+	case c.changed <- struct{}{}:
 	default:
 	}
 }
 
-func (c *confirms) of(tag uint64) mq.Outcome {
+func (c *confirms) outcome(tag uint64) mq.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.got[tag]
+	return c.outcomes[tag]
 }
 
 func (c *confirms) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.got)
+	return len(c.outcomes)
 }
 
 // inbox records a consumer's deliveries.
 type inbox struct {
-	mu        sync.Mutex
-	got       []mq.Delivery
-	cancelled error
-	more      chan struct{}
+	mu         sync.Mutex
+	deliveries []mq.Delivery
+	cancelErr  error
+	changed    chan struct{}
 }
 
-func newInbox() *inbox { return &inbox{more: make(chan struct{}, 1)} }
+func newInbox() *inbox { return &inbox{changed: make(chan struct{}, 1)} }
 
 func (i *inbox) Deliver(d mq.Delivery) {
 	i.mu.Lock()
-	i.got = append(i.got, d)
+	i.deliveries = append(i.deliveries, d)
 	i.mu.Unlock()
 	i.wake()
 }
 
 func (i *inbox) Cancelled(err error) {
 	i.mu.Lock()
-	i.cancelled = err
+	i.cancelErr = err
 	i.mu.Unlock()
 	i.wake()
 }
 
 func (i *inbox) wake() {
 	select {
-	case i.more <- struct{}{}:
+	case i.changed <- struct{}{}:
 	default:
 	}
 }
@@ -672,7 +672,7 @@ func (i *inbox) wake() {
 func (i *inbox) all() []mq.Delivery {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return slices.Clone(i.got)
+	return slices.Clone(i.deliveries)
 }
 
 // runSimulated runs a test in simulated time, so that timeouts do not depend on the machine's load.
@@ -721,7 +721,7 @@ func (s *client) settle(t *testing.T, v mq.Verdict, ds ...mq.Delivery) {
 	s.Flush()
 }
 
-func stored(body string) []byte {
+func encodeMessage(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 

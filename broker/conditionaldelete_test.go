@@ -18,12 +18,12 @@ type metadataStall struct {
 }
 
 func (h *testCluster) stallMetadata() *metadataStall {
-	first, reached, release := h.gate()
+	waitAtGate, reached, release := h.newGate()
 	m := &metadataStall{reached: reached, release: release}
 	l := h.groups[mq.MetadataGroup]
 	l.mu.Lock()
-	l.refuse = func() bool {
-		first()
+	l.shouldFail = func() bool {
+		waitAtGate()
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		return m.failing
@@ -56,9 +56,9 @@ func TestConditionalDelete(t *testing.T) {
 			t.Fatal(err)
 		}
 		other.settle(t, mq.Requeue, in.all()...)
-		testwait.For(t, "requeue", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "requeue", func() bool { return s.readyCount(t, "q") == 1 })
 		r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfUnused: true})
-		if err != nil || r.Messages != 1 || !h.isGone("q") {
+		if err != nil || r.Messages != 1 || !h.isQueueDeleted("q") {
 			t.Fatalf("delete = %+v, %v, want the queue deleted with 1 message", r, err)
 		}
 		if r, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true}); err != nil || r.Messages != 0 {
@@ -70,9 +70,9 @@ func TestConditionalDelete(t *testing.T) {
 func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s, other := h.nodes[1].open(t), h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
-	old := h.nodes[0].View().Queue("/", "q").ID
+	oldID := h.nodes[0].View().Queue("/", "q").ID
 	m := h.stallMetadata()
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true, IfUnused: true})
 	<-m.reached
@@ -87,13 +87,13 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 	errs := make(chan error, 2)
 	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, newInbox()); errs <- err }()
 	go func() { _, _, err := other.Get(t.Context(), "q", true); errs <- err }()
-	again := make(chan error, 1)
-	go func() { _, err := h.nodes[0].open(t).Change(t.Context(), durable); again <- err }()
+	redeclareDone := make(chan error, 1)
+	go func() { _, err := h.nodes[0].open(t).Change(t.Context(), durableQueue); redeclareDone <- err }()
 	m.release()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if err := <-again; err != nil {
+	if err := <-redeclareDone; err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
@@ -102,12 +102,12 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 		}
 	}
 	testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
-	if n := other.ready(t, "other"); n != 1 {
+	if n := other.readyCount(t, "other"); n != 1 {
 		t.Errorf("%d messages in the other queue, want 1", n)
 	}
 	for _, n := range h.nodes {
 		testwait.For(t, "the removal of the late message", func() bool {
-			return n.state(t, 1).Queue(old) == nil
+			return n.state(t, 1).Queue(oldID) == nil
 		})
 	}
 }
@@ -115,22 +115,22 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s, other := h.nodes[1].open(t), h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	m := h.stallMetadata()
 	m.failing = true
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	<-m.reached
 	acks, in := newConfirms(), newInbox()
 	other.mustPublish(t, "q", "m", acks, 1)
-	attached := make(chan error, 1)
-	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); attached <- err }()
+	consumeDone := make(chan error, 1)
+	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); consumeDone <- err }()
 	shard := h.nodes[0].Shard(1)
 	testwait.For(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
 	wantCode(t, <-done, mq.InternalError, "timed out waiting")
-	if err := <-attached; err != nil {
+	if err := <-consumeDone; err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "confirm and delivery", func() bool { return acks.of(1) == mq.Confirmed && len(in.all()) == 1 })
+	testwait.For(t, "confirm and delivery", func() bool { return acks.outcome(1) == mq.Confirmed && len(in.all()) == 1 })
 	if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
 		t.Errorf("%d queues and %d batches are blocked", st.Blocked, st.BlockedBatches)
 	}
@@ -143,8 +143,8 @@ func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
-	blocked, release := h.stall(1)
+	s.mustDeclare(t, durableQueue)
+	blocked, release := h.stallProposals(1)
 	acks := newConfirms()
 	h.nodes[0].open(t).mustPublish(t, "q", "m", acks, 1)
 	<-blocked // proposed, and not applied
@@ -153,8 +153,8 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	testwait.For(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })
 	release()
 	wantCode(t, <-done, mq.PreconditionFailed, "not empty")
-	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
-	if n := s.ready(t, "q"); n != 1 {
+	testwait.For(t, "confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
+	if n := s.readyCount(t, "q"); n != 1 {
 		t.Errorf("%d messages ready, want 1", n)
 	}
 }
@@ -162,7 +162,7 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 func TestConditionalDeleteResultAccurateAcrossLeaderChange(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	m := h.stallMetadata()
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	<-m.reached
@@ -171,7 +171,7 @@ func TestConditionalDeleteResultAccurateAcrossLeaderChange(t *testing.T) {
 	h.setLeader(1, h.nodes[2])
 	m.release()
 	err := <-done
-	if h.isGone("q") == (err != nil) {
-		t.Errorf("err = %v, but deleted = %v", err, h.isGone("q"))
+	if h.isQueueDeleted("q") == (err != nil) {
+		t.Errorf("err = %v, but deleted = %v", err, h.isQueueDeleted("q"))
 	}
 }

@@ -45,10 +45,10 @@ func (n *testNode) corruptState(t *testing.T, g mq.GroupID) {
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
 }
 
-// compare runs Compare on all live nodes.
-func (h *testCluster) compare(t *testing.T) {
+// compareReplicas runs Compare on all live nodes.
+func (h *testCluster) compareReplicas(t *testing.T) {
 	for _, n := range h.nodes {
-		if !n.dead() {
+		if !n.isCrashed() {
 			n.Compare(t.Context())
 		}
 	}
@@ -62,7 +62,7 @@ func (h *testCluster) wantDamaged(t *testing.T, g mq.GroupID, want ...int) {
 		if g != mq.MetadataGroup {
 			err = n.Shard(g).Damaged()
 		}
-		if is := slices.Contains(want, i); is != (err != nil) || is && !strings.Contains(err.Error(), "digest") {
+		if wantDamage := slices.Contains(want, i); wantDamage != (err != nil) || wantDamage && !strings.Contains(err.Error(), "digest") {
 			t.Errorf("node %d: damage of group %d is %v", i+1, g, err)
 		}
 	}
@@ -70,8 +70,8 @@ func (h *testCluster) wantDamaged(t *testing.T, g mq.GroupID, want ...int) {
 
 func TestDivergedReplicaDetected(t *testing.T) {
 	for name, c := range map[string]struct {
-		nodes, flipped int
-		damaged        []int
+		nodes, corruptedNode int
+		damaged              []int
 	}{
 		"three replicas, follower diverges": {3, 1, []int{1}},
 		"three replicas, leader diverges":   {3, 0, []int{0}},
@@ -82,16 +82,16 @@ func TestDivergedReplicaDetected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newCluster(t, c.nodes, 1)
 			h.commitUntil(t, 1, 1000, 5)
-			h.compare(t)
+			h.compareReplicas(t)
 			h.wantDamaged(t, 1)
 			for i, n := range h.nodes {
 				if n.Compared(1) != 1000 || n.Mismatches() != 0 {
 					t.Errorf("node %d: compared up to %d, %d mismatches", i+1, n.Compared(1), n.Mismatches())
 				}
 			}
-			h.nodes[c.flipped].corruptState(t, 1)
+			h.nodes[c.corruptedNode].corruptState(t, 1)
 			h.commitUntil(t, 1, 2000, 5)
-			h.compare(t)
+			h.compareReplicas(t)
 			h.wantDamaged(t, 1, c.damaged...)
 			if n := h.nodes[c.damaged[0]]; n.Mismatches() == 0 || n.Compared(1) != 2000 {
 				t.Errorf("compared up to index %d with %d mismatches, want 2000 and a mismatch", n.Compared(1), n.Mismatches())
@@ -100,7 +100,7 @@ func TestDivergedReplicaDetected(t *testing.T) {
 			// A damaged replica is not compared again until it is restored.
 			before := h.nodes[2%c.nodes].Mismatches()
 			h.commitUntil(t, 1, 3000, 5)
-			h.compare(t)
+			h.compareReplicas(t)
 			if got := h.nodes[2%c.nodes].Mismatches(); got != before {
 				t.Errorf("%d further mismatches, want none", got-before)
 			}
@@ -114,15 +114,15 @@ func TestNoReplicaMarkedDamagedWithoutMajority(t *testing.T) {
 	h.disconnect(h.nodes[1], h.nodes[2])
 	h.nodes[1].corruptState(t, 1)
 	h.commitUntil(t, 1, 2000, 5)
-	h.compare(t)
-	h.compare(t)
+	h.compareReplicas(t)
+	h.compareReplicas(t)
 	h.wantDamaged(t, 1)
 	if got := h.nodes[0].Mismatches(); got != 2 { // each mismatch counts once, however often it is compared
 		t.Errorf("%d mismatches, want 2", got)
 	}
 	h.reconnect(h.nodes[0], h.nodes[2])
 	h.reconnect(h.nodes[1], h.nodes[2])
-	h.compare(t) // disputed digests are compared again even without new entries
+	h.compareReplicas(t) // disputed digests are compared again even without new entries
 	h.wantDamaged(t, 1, 1)
 }
 
@@ -131,7 +131,7 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	h.nodes[1].corruptState(t, 1)
 	h.commitUntil(t, 1, 1000, 5)
 	stale := h.nodes[1].Shard(1).Consistency().Digests[0]
-	h.compare(t)
+	h.compareReplicas(t)
 	h.wantDamaged(t, 1, 1)
 	if _, err := h.nodes[1].Shard(1).Snapshot(); err == nil || !strings.Contains(err.Error(), "damaged replica") {
 		t.Errorf("Snapshot error = %v, want a damaged replica", err)
@@ -143,7 +143,7 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	restored.Differs(stale, errors.New("stale mismatch")) // a report from before the restore
 	h.wantDamaged(t, 1)
 	h.commitUntil(t, 1, 2000, 5)
-	h.compare(t)
+	h.compareReplicas(t)
 	h.wantDamaged(t, 1)
 	if got := h.nodes[1].Compared(1); got != 2000 {
 		t.Errorf("compared up to index %d, want 2000", got)
@@ -152,7 +152,7 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 
 func TestDivergedMetadataDetected(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	write := func(index int) {
+	commitMetadataUntil := func(index int) {
 		l := h.groups[mq.MetadataGroup]
 		for {
 			l.mu.Lock()
@@ -164,8 +164,8 @@ func TestDivergedMetadataDetected(t *testing.T) {
 			replica.Propose(meta.AppendEntry(nil, term, int64(at)), func(any, error) {})
 		}
 	}
-	write(1000)
-	h.compare(t)
+	commitMetadataUntil(1000)
+	h.compareReplicas(t)
 	h.wantDamaged(t, mq.MetadataGroup)
 	if got := h.nodes[2].Compared(mq.MetadataGroup); got != 1000 {
 		t.Errorf("compared up to index %d, want 1000", got)
@@ -178,9 +178,9 @@ func TestDivergedMetadataDetected(t *testing.T) {
 	h.nodes[1].Metadata().Apply([]peer.LogEntry{{Index: uint64(at), Term: l.term, Data: meta.AppendEntry(nil, l.term, 1, op)}})
 	l.applied[h.nodes[1].id] = at
 	l.mu.Unlock()
-	write(2000)
-	h.compare(t) // the first round computes the digests
-	h.compare(t)
+	commitMetadataUntil(2000)
+	h.compareReplicas(t) // the first round computes the digests
+	h.compareReplicas(t)
 	h.wantDamaged(t, mq.MetadataGroup, 1)
 	if _, err := h.nodes[1].Metadata().Snapshot(); err == nil {
 		t.Error("Snapshot succeeded on damaged metadata")
@@ -194,13 +194,13 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	call := func(kind byte, body []byte) ([]byte, error) {
 		return h.nodes[0].peers.Call(t.Context(), h.nodes[1].id, kind, body)
 	}
-	want := func(version uint64) []byte {
+	digestRequest := func(version uint64) []byte {
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1), 1), version), 0)
 	}
-	if r, err := call(peer.CallDigests, want(queue.DigestVersion)); err != nil || len(r) == 0 {
+	if r, err := call(peer.CallDigests, digestRequest(queue.DigestVersion)); err != nil || len(r) == 0 {
 		t.Errorf("request with the same digest version = %v, %v, want digests", r, err)
 	}
-	if r, err := call(peer.CallDigests, want(queue.DigestVersion+1)); err != nil || len(r) != 0 {
+	if r, err := call(peer.CallDigests, digestRequest(queue.DigestVersion+1)); err != nil || len(r) != 0 {
 		t.Errorf("request with another digest version = %v, %v, want no digests", r, err)
 	}
 	if _, err := call(peer.CallDigests, []byte{9}); err == nil {
@@ -208,7 +208,7 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	}
 	// An unknown request kind fails, from the leader and from a follower.
 	for _, from := range h.nodes {
-		if r, err := from.peers.Call(t.Context(), h.nodes[0].id, 250, want(1)); err == nil {
+		if r, err := from.peers.Call(t.Context(), h.nodes[0].id, 250, digestRequest(1)); err == nil {
 			t.Errorf("an unknown request returned %v", r)
 		}
 	}
@@ -271,7 +271,7 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(20), "x-overflow", "reject-publish")})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(2), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-max-length", int32(30), "x-max-priority", int32(3), "x-message-ttl", int32(50))})
-	ended := make(chan struct{})
+	stopped := make(chan struct{})
 	var work sync.WaitGroup
 	for i, n := range h.nodes {
 		publisher, consumer, acks := n.open(t), n.open(t), newConfirms()
@@ -279,7 +279,7 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 			rng := rand.New(rand.NewPCG(uint64(i), 7))
 			for tag := uint64(1); ; tag++ {
 				select {
-				case <-ended:
+				case <-stopped:
 					return
 				default:
 				}
@@ -292,8 +292,8 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 				publisher.Flush()
 				for tag > uint64(acks.count())+50 {
 					select {
-					case <-acks.more:
-					case <-ended:
+					case <-acks.changed:
+					case <-stopped:
 						return
 					}
 				}
@@ -303,14 +303,14 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 		id := consumer.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
 		work.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(i), 8))
-			for taken := 0; ; {
+			for nSettled := 0; ; {
 				select {
-				case <-ended:
+				case <-stopped:
 					return
-				case <-in.more:
+				case <-in.changed:
 				}
-				for _, d := range in.all()[taken:] {
-					taken++
+				for _, d := range in.all()[nSettled:] {
+					nSettled++
 					consumer.Drained(id, 1, 200)
 					v := []mq.Verdict{mq.Ack, mq.Ack, mq.Ack, mq.Requeue, mq.Discard}[rng.IntN(5)]
 					if err := consumer.Settle(t.Context(), mq.Settlement{Verdict: v, Held: []mq.Held{d.Held()}}); err != nil {
@@ -322,7 +322,7 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 			}
 		})
 	}
-	return func() { close(ended); work.Wait() }
+	return func() { close(stopped); work.Wait() }
 }
 
 func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
@@ -330,15 +330,15 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	stop := h.startWorkload(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	saved := map[*testNode]*savedShard{}
-	taken := func() uint64 { // messages removed from "q"
+	removedCount := func() uint64 { // messages removed from "q"
 		if q := h.nodes[0].state(t, 1).Queue(h.nodes[0].View().Queue("/", "q").ID); q != nil {
 			return uint64(q.Last()) - q.Count()
 		}
 		return 0
 	}
-	for run, began := 1, time.Now(); h.logLength(1) <= 4000 || taken() < 200; run++ {
+	for run, began := 1, time.Now(); h.logLength(1) <= 4000 || removedCount() < 200; run++ {
 		if time.Since(began) > 5*time.Minute {
-			t.Errorf("clients have taken only %d messages after %d entries", taken(), h.logLength(1))
+			t.Errorf("clients have taken only %d messages after %d entries", removedCount(), h.logLength(1))
 			break
 		}
 		h.commitUntil(t, 1, h.logLength(1)+rng.IntN(60), 77)
@@ -374,7 +374,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 		}
 	}
 	l.mu.Unlock()
-	h.compare(t)
+	h.compareReplicas(t)
 	h.wantDamaged(t, 1)
 	for i, n := range h.nodes {
 		if n.Mismatches() != 0 || n.Compared(1) < 3000 {

@@ -37,7 +37,7 @@ func (s *client) redeclare(t *testing.T, d mq.QueueDeclare) {
 func wantDelivered(t *testing.T, in *inbox, want ...string) {
 	t.Helper()
 	synctest.Wait()
-	if got := names(in.all()); !slices.Equal(got, want) {
+	if got := bodyNames(in.all()); !slices.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 }
@@ -53,7 +53,7 @@ func TestNoAckFetchCompletesBeforeConsumerEnds(t *testing.T) {
 				s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 				p.publishTo(t, "", "q", lentBody("1"), -1)
 				p.publishTo(t, "", "q", "2", -1)
-				home.awaitWaiting(t, id, 2)
+				home.awaitQueuedBehindFetch(t, id, 2)
 				done := func() {}
 				if how != "delete" {
 					done = s.cancelAsync(t, id)
@@ -76,14 +76,14 @@ func TestNoAckCancelWaitsForFormerLeader(t *testing.T) {
 		h, lead, home := newLendingPair(t, 3)
 		s, in := home.open(t), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		var late [][]byte
+		var delayedFrames [][]byte
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
-			slow := from == lead.id && to == home.id
-			if slow {
-				late = append(late, frame)
+			delay := from == lead.id && to == home.id
+			if delay {
+				delayedFrames = append(delayedFrames, frame)
 			}
-			return slow
+			return delay
 		}
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "1", -1)
@@ -94,7 +94,7 @@ func TestNoAckCancelWaitsForFormerLeader(t *testing.T) {
 		h.mu.Lock()
 		h.holdFrame = nil
 		h.mu.Unlock()
-		for _, f := range late {
+		for _, f := range delayedFrames {
 			lead.Send(home.id, f)
 		}
 		done()
@@ -106,22 +106,22 @@ func TestSuccessorGetsCancelledConsumersPendingFetch(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLendingCluster(t, 2)
 		lead, home := h.nodes[0], h.nodes[1]
-		p, next := lead.open(t), newInbox()
+		p, successorInbox := lead.open(t), newInbox()
 		p.redeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-single-active-consumer", true)})
 		s, _, id, _ := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", Prefetch: 1})
 		p.publishTo(t, "", "q", lentBody("1"), -1)
 		p.publishTo(t, "", "q", "2", -1)
-		home.awaitWaiting(t, id, 1)
-		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+		home.awaitQueuedBehindFetch(t, id, 1)
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, successorInbox)
 		s.cancelAsync(t, id)()
-		wantDelivered(t, next, "1", "2")
+		wantDelivered(t, successorInbox, "1", "2")
 	})
 }
 
 func TestBatchRequeueKeepsOrder(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		s, in := newCluster(t, 2, 1).nodes[1].open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		for _, body := range []string{"1", "2", "3"} {
 			s.publishTo(t, "", "q", body, -1)
 		}
@@ -138,7 +138,7 @@ func TestTimedOutResizeReachesLeader(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		s, in := h.nodes[1].open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Credit: 1}, in)
 		s.publishTo(t, "", "q", "1", -1)
 		s.publishTo(t, "", "q", "2", -1)
@@ -206,7 +206,7 @@ func TestAwaitLoans(t *testing.T) {
 		h, lead, home := newLendingPair(t, 2)
 		_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
-		home.awaitWaiting(t, id, 1)
+		home.awaitQueuedBehindFetch(t, id, 1)
 		go func() {
 			lead.AwaitLoans(t.Context())
 			h.crash(lead)
@@ -214,7 +214,7 @@ func TestAwaitLoans(t *testing.T) {
 		synctest.Wait()
 		unblock()
 		wantDelivered(t, in, "1")
-		if !lead.dead() {
+		if !lead.isCrashed() {
 			t.Error("the lender still waits")
 		}
 	})

@@ -53,10 +53,10 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				s := h.nodes[1].open(t)
 				c.declare.Name, c.consume.Queue, c.consume.Prefetch = "q", "q", 1
 				s.mustDeclare(t, c.declare)
-				stuck := newRecallInbox()
-				s.mustConsume(t, c.consume, stuck)
+				stuckInbox := newRecallInbox()
+				s.mustConsume(t, c.consume, stuckInbox)
 				s.publishTo(t, "", "q", "m", -1)
-				testwait.For(t, "delivery", func() bool { return len(stuck.all()) == 1 })
+				testwait.For(t, "delivery", func() bool { return len(stuckInbox.all()) == 1 })
 				other := newInbox()
 				h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 5}, other)
 				testwait.For(t, "delivery to the other consumer", func() bool { return len(other.all()) == 1 })
@@ -64,11 +64,11 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 				if string(d.Content.Body()) != "m" || !d.Redelivered {
 					t.Errorf("got %q, redelivered=%v; want m, redelivered", d.Content.Body(), d.Redelivered)
 				}
-				testwait.For(t, "the recall", func() bool { return len(stuck.recalled()) == 1 })
-				if got := stuck.recalled()[0]; got != d.Seq {
+				testwait.For(t, "the recall", func() bool { return len(stuckInbox.recalled()) == 1 })
+				if got := stuckInbox.recalled()[0]; got != d.Seq {
 					t.Errorf("recalled %d, want %d", got, d.Seq)
 				}
-				if stuck.inbox.cancelled != nil {
+				if stuckInbox.inbox.cancelErr != nil {
 					t.Error("the consumer was cancelled")
 				}
 			})
@@ -80,16 +80,16 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
-	slow, stuck := newRecallInbox(), newRecallInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, slow)
+	s.mustDeclare(t, durableQueue)
+	longTimeoutInbox, shortTimeoutInbox := newRecallInbox(), newRecallInbox()
+	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, longTimeoutInbox)
 	s.publishTo(t, "", "q", "kept", -1)
-	testwait.For(t, "the first delivery", func() bool { return len(slow.all()) == 1 })
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, stuck)
+	testwait.For(t, "the first delivery", func() bool { return len(longTimeoutInbox.all()) == 1 })
+	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, shortTimeoutInbox)
 	s.publishTo(t, "", "q", "overdue", -1)
-	testwait.For(t, "the first recall", func() bool { return len(stuck.recalled()) >= 1 })
-	testwait.For(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
-	if len(slow.recalled()) != 0 {
+	testwait.For(t, "the first recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 1 })
+	testwait.For(t, "the second recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 2 })
+	if len(longTimeoutInbox.recalled()) != 0 {
 		t.Error("recalled from a consumer with a long timeout")
 	}
 }
@@ -101,13 +101,13 @@ func TestSettledDeliveryNotRecalled(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(200))})
 		in := newRecallInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-		untimed := newRecallInbox()
+		noTimeoutInbox := newRecallInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "calm", Durable: true})
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "calm"}, untimed)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "calm"}, noTimeoutInbox)
 		s.publishTo(t, "", "calm", "held for ever", -1)
 		s.publishTo(t, "", "q", "settled", -1)
 		s.publishTo(t, "", "q", "held", -1)
-		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 && len(untimed.all()) == 1 })
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 && len(noTimeoutInbox.all()) == 1 })
 		s.settle(t, mq.Ack, in.all()[0])
 		testwait.For(t, "three deliveries of the unsettled message", func() bool { return len(in.all()) == 4 })
 		for _, d := range in.all()[2:] {
@@ -115,7 +115,7 @@ func TestSettledDeliveryNotRecalled(t *testing.T) {
 				t.Errorf("got %q, redelivered=%v; want held, redelivered", d.Content.Body(), d.Redelivered)
 			}
 		}
-		if len(untimed.recalled()) != 0 {
+		if len(noTimeoutInbox.recalled()) != 0 {
 			t.Error("a queue without a timeout recalled a delivery")
 		}
 	})
@@ -171,7 +171,7 @@ func TestAckCrossingRecallCounts(t *testing.T) {
 func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	in := newRecallInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
@@ -195,7 +195,7 @@ func TestRecallFromStaleLeaderIgnored(t *testing.T) {
 func TestConsumerTimeoutValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for bad, fault := range map[any]string{
 		"1s": `"expected integer, got longstr"`, int32(-1): "{value_negative,-1}", true: `"expected integer, got bool"`,
 	} {
@@ -212,17 +212,17 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 			s.mustDeclare(t, mq.QueueDeclare{Name: q, Durable: true, Args: args("x-consumer-timeout", int32(3600_000))})
 			s.publishTo(t, "", q, "m", -1)
 		}
-		stuck, own := newRecallInbox(), newRecallInbox()
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, stuck)
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "own", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, own)
-		testwait.For(t, "deliveries", func() bool { return len(stuck.all()) == 1 && len(own.all()) == 1 })
+		policyTimeoutInbox, ownTimeoutInbox := newRecallInbox(), newRecallInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, policyTimeoutInbox)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "own", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, ownTimeoutInbox)
+		testwait.For(t, "deliveries", func() bool { return len(policyTimeoutInbox.all()) == 1 && len(ownTimeoutInbox.all()) == 1 })
 		if _, err := h.nodes[2].Propose(t.Context(), policyOf("", "consumer-timeout", int64(200))); err != nil {
 			t.Fatal(err)
 		}
-		testwait.For(t, "the first recall", func() bool { return len(stuck.recalled()) == 1 })
+		testwait.For(t, "the first recall", func() bool { return len(policyTimeoutInbox.recalled()) == 1 })
 		h.setLeader(1, h.nodes[2]) // the new leader learns the timeout from the resume
-		testwait.For(t, "the second recall", func() bool { return len(stuck.recalled()) >= 2 })
-		if len(own.recalled()) > 0 {
+		testwait.For(t, "the second recall", func() bool { return len(policyTimeoutInbox.recalled()) >= 2 })
+		if len(ownTimeoutInbox.recalled()) > 0 {
 			t.Error("recalled from a consumer with its own timeout")
 		}
 	})
@@ -235,9 +235,9 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		home, in := h.nodes[2], newRecallInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
-		held := h.delayStep(queue.Arrive)
-		ended := h.startRelocation(t, h.nodes[0], 2)
-		arrive := <-held
+		delayedStep := h.delayStep(queue.Arrive)
+		relocationDone := h.startRelocation(t, h.nodes[0], 2)
+		arrive := <-delayedStep
 		recall := make(chan testFrame, 1)
 		h.mu.Lock()
 		h.dropFrame = func(from, _ mq.NodeID, f []byte) bool {
@@ -247,12 +247,12 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 			return f[0] == peer.FrameRecall
 		}
 		h.mu.Unlock()
-		late := <-recall
+		lateRecall := <-recall
 		arrive()
-		if err := <-ended; err != nil {
+		if err := <-relocationDone; err != nil {
 			t.Fatal(err)
 		}
-		home.put(late)
+		home.enqueueFrame(lateRecall)
 		advanceTime(100 * time.Millisecond)
 		if len(in.recalled()) > 0 {
 			t.Error("the former group's recall reached the client")

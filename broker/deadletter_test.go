@@ -11,13 +11,13 @@ import (
 	"warren/mq/format"
 )
 
-// withDeadLetters declares "q" in group 1 and "dead" in group 2. The dead letters of "q" go to "dead" through
+// setUpDeadLettering declares "q" in group 1 and "dead" in group 2. The dead letters of "q" go to "dead" through
 // the exchange "dlx".
-func withDeadLetters(t *testing.T, h *testCluster, more ...any) {
+func setUpDeadLettering(t *testing.T, h *testCluster, extraArgs ...any) {
 	t.Helper()
 	h.awaitLeaders(t)
 	first, second := h.nodes[0].open(t), h.nodes[1].open(t)
-	first.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-dead-letter-exchange", "dlx")...)})
+	first.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(extraArgs, "x-dead-letter-exchange", "dlx")...)})
 	second.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 	for _, op := range []mq.Op{mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"}} {
 		if _, err := first.Change(t.Context(), op); err != nil {
@@ -65,9 +65,9 @@ func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, co
 	t.Helper()
 	got := lastDeath(t, d)
 	n, _ := got.Int("count")
-	in, _ := got.String("queue")
-	because, _ := got.String("reason")
-	if n != count || in != queue || because != string(why) {
+	gotQueue, _ := got.String("queue")
+	gotReason, _ := got.String("reason")
+	if n != count || gotQueue != queue || gotReason != string(why) {
 		t.Fatalf("x-death = %v; want count %d, queue %s, reason %s", got, count, queue, why)
 	}
 }
@@ -75,7 +75,7 @@ func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, co
 func TestDeadLetterToOtherGroup(t *testing.T) {
 	for home := range 3 {
 		h := newCluster(t, 3, 2)
-		withDeadLetters(t, h)
+		setUpDeadLettering(t, h)
 		s := h.nodes[home].open(t)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
@@ -89,7 +89,7 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 			}
 			return settled == 6
 		})
-		testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 6 })
+		testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == 6 })
 		for i := range 6 {
 			d := s.mustGet(t, "dead")
 			if string(d.Content.Body()) != strconv.Itoa(i) || string(d.Content.Exchange()) != "dlx" || string(d.Content.RoutingKey()) != "q" || d.Redelivered {
@@ -106,20 +106,20 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 
 func TestRejectedByGetIsDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 }
 
 func TestExpiredAndOverflowingAreDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-max-length", int32(1))
+	setUpDeadLettering(t, h, "x-max-length", int32(1))
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "one too many", -1)
 	s.publishTo(t, "", "q", "short-lived", 30)
-	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	wantDeath(t, d, "q", address.MaxLength, 1)
 	d = s.mustGet(t, "dead")
@@ -134,7 +134,7 @@ func TestTransientQueueDeadLetters(t *testing.T) {
 		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.RoutingKey()) != "dead" || string(d.Content.Exchange()) != "" {
 		t.Fatalf("exchange = %q, routing key = %q, want the default exchange and key dead", d.Content.Exchange(), d.Content.RoutingKey())
 	}
@@ -158,7 +158,7 @@ func TestUnroutableDeadLetterDropped(t *testing.T) {
 
 func TestDeletedAndPurgedAreNotDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-dead-letter-exchange", "dlx", "x-message-ttl", int32(1))})
 	s.publishTo(t, "", "q", "purged", -1)
@@ -170,15 +170,15 @@ func TestDeletedAndPurgedAreNotDeadLettered(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishTo(t, "", "other", "expired", -1)
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") > 0 })
-	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "expired" || s.ready(t, "dead") != 0 {
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") > 0 })
+	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "expired" || s.readyCount(t, "dead") != 0 {
 		t.Fatalf("%q is among the dead letters", d.Content.Body())
 	}
 }
 
 func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	in := newInbox()
@@ -193,19 +193,19 @@ func TestOriginalKeptUntilDeadLetterCommits(t *testing.T) {
 	h.setLeader(1, h.nodes[1])
 	s.settle(t, mq.Ack, in.all()[1])
 	testwait.For(t, "redelivery", func() bool { return len(in.all()) == 3 })
-	again := in.all()[2]
-	if string(again.Content.Body()) != "m" || !again.Redelivered {
-		t.Fatalf("got %q, redelivered=%v; want m, redelivered", again.Content.Body(), again.Redelivered)
+	redelivery := in.all()[2]
+	if string(redelivery.Content.Body()) != "m" || !redelivery.Redelivered {
+		t.Fatalf("got %q, redelivered=%v; want m, redelivered", redelivery.Content.Body(), redelivery.Redelivered)
 	}
-	s.settle(t, mq.Discard, again)
+	s.settle(t, mq.Discard, redelivery)
 	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
 }
 
 // As after a cluster restart: a new leader finds expired messages while the dead-letter group has no leader.
 func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	h.removeLeader(2)
 	const n = 100
@@ -214,15 +214,15 @@ func TestExpiredCountedUntilDeadLettered(t *testing.T) {
 	}
 	h.setLeader(1, h.nodes[1])
 	testwait.For(t, "expiry", func() bool { return h.nodes[1].Shard(1).Stats().Expired == n })
-	if got := s.ready(t, "q"); got != n {
+	if got := s.readyCount(t, "q"); got != n {
 		t.Errorf("ready = %d while the dead letters are pending, want %d", got, n)
 	}
 	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
 		t.Errorf("Get = %q, %v; want no expired message", d.Content.Body(), err)
 	}
 	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
-	if got := s.ready(t, "dead"); got != n {
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+	if got := s.readyCount(t, "dead"); got != n {
 		t.Errorf("%d of %d dead letters arrived", got, n)
 	}
 }
@@ -239,7 +239,7 @@ func (h *testCluster) removeLeader(g mq.GroupID) {
 
 func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
 	in, acks := newInbox(), newConfirms()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
@@ -286,7 +286,7 @@ func TestDeadLettersArriveOnceUnderLeaderChanges(t *testing.T) {
 
 func TestDeadLettersArriveOnceAfterLeaderCrash(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-message-ttl", int32(1))
+	setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 	s := h.nodes[1].open(t)
 	acks := newConfirms()
 	for i := range 200 {
@@ -346,7 +346,7 @@ func TestCycleWithRejectContinues(t *testing.T) {
 		Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "work", "x-message-ttl", int32(2))})
 	s.publishTo(t, "", "work", "m", -1)
 	for round := range int64(4) {
-		testwait.For(t, "the message to be requeued", func() bool { return s.ready(t, "work") == 1 })
+		testwait.For(t, "the message to be requeued", func() bool { return s.readyCount(t, "work") == 1 })
 		d := s.mustGet(t, "work")
 		if round > 0 {
 			wantDeath(t, d, "wait", address.TimedOut, round)
@@ -357,7 +357,7 @@ func TestCycleWithRejectContinues(t *testing.T) {
 
 func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-single-active-consumer", true)
+	setUpDeadLettering(t, h, "x-single-active-consumer", true)
 	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	first, second := newInbox(), newInbox()
@@ -380,22 +380,22 @@ func TestSingleActiveNotBlockedByPendingDeadLetter(t *testing.T) {
 // the original expired and sends it again.
 func TestDeadLetterSentByTwoLeadersArrivesOnce(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-message-ttl", int32(1))
+	setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 	s := h.nodes[2].open(t)
 	l := h.groups[1]
 	l.mu.Lock()
 	enqueued := false
-	l.refuse = func() bool { // fail everything after the enqueue, including the removal
-		was := enqueued
+	l.shouldFail = func() bool { // fail everything after the enqueue, including the removal
+		fail := enqueued
 		enqueued = true
-		return was
+		return fail
 	}
 	l.mu.Unlock()
 	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	h.setLeader(1, h.nodes[1])
 	l.mu.Lock()
-	l.refuse = nil
+	l.shouldFail = nil
 	l.mu.Unlock()
 	testwait.For(t, "the original to be removed", func() bool {
 		st, err := s.node.Stat(t.Context(), s.node.View().Queue("/", "q"))

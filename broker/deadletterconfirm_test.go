@@ -11,9 +11,9 @@ import (
 	"warren/mq"
 )
 
-// withFullDeadLetters is like withDeadLetters, but "dead" refuses messages beyond limit, and a second
+// setUpLimitedDeadLettering is like setUpDeadLettering, but "dead" refuses messages beyond limit, and a second
 // destination, "copy", has no limit.
-func withFullDeadLetters(t *testing.T, h *testCluster, limit int32) *client {
+func setUpLimitedDeadLettering(t *testing.T, h *testCluster, limit int32) *client {
 	t.Helper()
 	h.awaitLeaders(t)
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
@@ -28,8 +28,8 @@ func withFullDeadLetters(t *testing.T, h *testCluster, limit int32) *client {
 	return s
 }
 
-// discard publishes n messages to q and rejects each.
-func (s *client) discard(t *testing.T, n int) {
+// publishAndReject publishes n messages to q and rejects each.
+func (s *client) publishAndReject(t *testing.T, n int) {
 	t.Helper()
 	for i := range n {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
@@ -39,9 +39,9 @@ func (s *client) discard(t *testing.T, n int) {
 
 func TestDeadLetterWaitsForCapacity(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	s := withFullDeadLetters(t, h, 2)
-	s.discard(t, 5)
-	testwait.For(t, "the copies", func() bool { return s.ready(t, "copy") == 5 })
+	s := setUpLimitedDeadLettering(t, h, 2)
+	s.publishAndReject(t, 5)
+	testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 5 })
 	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
 	testwait.For(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
 	if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
@@ -64,7 +64,7 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 		return len(got) == 5
 	})
 	testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
-	if n := s.ready(t, "copy"); n != 5 {
+	if n := s.readyCount(t, "copy"); n != 5 {
 		t.Errorf("the unlimited queue has %d dead letters, want 5", n)
 	}
 }
@@ -72,11 +72,11 @@ func TestDeadLetterWaitsForCapacity(t *testing.T) {
 // Deduplication still applies to a routed dead letter after the queue is unbound.
 func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	s := withFullDeadLetters(t, h, 1)
+	s := setUpLimitedDeadLettering(t, h, 1)
 	s.mustChange(t, mq.QueueDeclare{Name: "filter", Durable: true, Args: args(arguments.DedupExchange, true, "x-max-length", int32(1), "x-overflow", "reject-publish")},
 		mq.QueueBind{Queue: "filter", Exchange: "amq.fanout"})
-	s.discard(t, 2)
-	testwait.For(t, "the copies", func() bool { return s.ready(t, "copy") == 2 })
+	s.publishAndReject(t, 2)
+	testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 2 })
 	s.mustChange(t, mq.QueueUnbind{Queue: "filter", Exchange: "amq.fanout"})
 	for _, q := range []string{"dead", "filter"} {
 		got := map[string]bool{}
@@ -93,7 +93,7 @@ func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
 
 func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	s := withFullDeadLetters(t, h, 0)
+	s := setUpLimitedDeadLettering(t, h, 0)
 	const n = handover.RefusedMax + 100
 	acks := newConfirms()
 	in := newInbox()
@@ -111,7 +111,7 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
 		reject()
 	}
-	testwait.For(t, "every copy once", func() bool { reject(); return s.ready(t, "copy") == n })
+	testwait.For(t, "every copy once", func() bool { reject(); return s.readyCount(t, "copy") == n })
 	replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
 	testwait.For(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
 	if st := replica.Stats(); st.DeadLettered != 0 {
@@ -122,7 +122,7 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 	}
 	// Every destination that still exists has the dead letters, so the originals are removed.
 	testwait.For(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
-	if got := s.ready(t, "copy"); got != n {
+	if got := s.readyCount(t, "copy"); got != n {
 		t.Errorf("%d copies, want %d", got, n)
 	}
 }

@@ -30,9 +30,9 @@ func TestDeadLetterNotDeduplicatedAgainstItself(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
-	s.publishWith(t, "", "q", "m", args(format.DedupHeader, "a"))
+	s.publishWithHeaders(t, "", "q", "m", args(format.DedupHeader, "a"))
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "q") == 1 })
 	wantDeath(t, s.mustGet(t, "q"), "q", address.Rejected, 1)
 }
 
@@ -46,10 +46,10 @@ func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
 	s.publishTo(t, "", "t", "fills it", -1)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the second dead letter", func() bool { return s.ready(t, "u") == 1 })
+	testwait.For(t, "the second dead letter", func() bool { return s.readyCount(t, "u") == 1 })
 	s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
 	h.awaitEmpty(t, "q")
-	if u, tt := s.ready(t, "u"), s.ready(t, "t"); u != 1 || tt != 0 {
+	if u, tt := s.readyCount(t, "u"), s.readyCount(t, "t"); u != 1 || tt != 0 {
 		t.Errorf("queue u has %d messages and queue t has %d, want 1 and 0", u, tt)
 	}
 }
@@ -67,9 +67,9 @@ func TestLongChainOfDedupExchanges(t *testing.T) {
 	}
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: fmt.Sprint("x", n-1)})
 	for range 2 {
-		s.publishWith(t, "x0", "", "m", args(format.DedupHeader, "a"))
+		s.publishWithHeaders(t, "x0", "", "m", args(format.DedupHeader, "a"))
 	}
-	if got := s.ready(t, "q"); got != 1 {
+	if got := s.readyCount(t, "q"); got != 1 {
 		t.Errorf("%d messages ready, want 1", got)
 	}
 }
@@ -109,7 +109,7 @@ func TestAtLeastOnceWaitsForRoute(t *testing.T) {
 			return st.Withdrawn > 0 && st.DeadLettering == 0
 		})
 		s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
-		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 		if n := shard.Stats().LettersDropped; n != 0 {
 			t.Errorf("missing %s: %d dead letters dropped, want 0", missing, n)
 		}
@@ -127,7 +127,7 @@ func TestUnroutableDeadLettersCounted(t *testing.T) {
 
 func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	h.removeLeader(2) // the dead letter cannot arrive yet
 	s.publishTo(t, "", "q", "m", -1)
@@ -141,7 +141,7 @@ func TestLateAckDoesNotLeakHandoverSlot(t *testing.T) {
 	s.settle(t, mq.Ack, d) // a late ack
 	h.awaitEmpty(t, "q")
 	h.setLeader(2, h.nodes[2])
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	testwait.For(t, "the batch result", func() bool { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending == 0 })
 	if n := shard.Status(0).DeadLettersDone; n != 0 {
 		t.Errorf("DeadLettersDone = %d, want 0", n)
@@ -157,7 +157,7 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 	s.publishTo(t, "", "q", "m", -1)
 	for range 3 {
 		s.settle(t, mq.Fail, s.mustGet(t, "q"))
-		testwait.For(t, "the requeue", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "the requeue", func() bool { return s.readyCount(t, "q") == 1 })
 	}
 	d := s.mustGet(t, "q")
 	if _, err := h.nodes[0].Propose(t.Context(), policyOf("^q$", "delivery-limit", int64(2))); err != nil {
@@ -168,7 +168,7 @@ func TestLoweredDeliveryLimitSparesUnacked(t *testing.T) {
 	s.settle(t, mq.Ack, s.mustGet(t, "q"))
 	s.settle(t, mq.Ack, d)
 	h.awaitEmpty(t, "q")
-	if n := s.ready(t, "dead"); n != 0 {
+	if n := s.readyCount(t, "dead"); n != 0 {
 		t.Errorf("%d dead letters of a message that was acked", n)
 	}
 }
@@ -199,7 +199,7 @@ func TestRefusedDeadLetterNotAcceptedAfterLimitCleared(t *testing.T) {
 			h.administer(policyOf("^dead$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 			s.publishTo(t, "", "q", "m", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
-			testwait.For(t, "the second dead letter", func() bool { return s.ready(t, "last") == 1 })
+			testwait.For(t, "the second dead letter", func() bool { return s.readyCount(t, "last") == 1 })
 			h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source retries
 			advanceTime(time.Minute)
 			s.wantReady(t, "dead", 0)
@@ -222,7 +222,7 @@ func TestRefusedMoveNotAcceptedAfterLimitCleared(t *testing.T) {
 		advanceTime(50 * time.Millisecond)
 		h.administer(policyOf("^full$", "max-length", int64(0), "overflow", "reject-publish-dlx"))
 		h.dropResults(h.nodes[2], 1)
-		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "last") == 1 })
+		testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "last") == 1 })
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // before the source learns of the refusal
 		h.mu.Lock()
 		h.dropFrame = nil

@@ -39,7 +39,7 @@ func (n *testNode) corruptSegments(t *testing.T, g mq.GroupID) {
 
 func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-dead-letter-exchange", "dlx")})
 	if got := h.nodes[0].View().Queue("/", "other").Group; got != 1 {
@@ -51,7 +51,7 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	h.administer(policyOf("^q$", "max-length", int64(10)))
 	testwait.For(t, "the damage to be noticed", func() bool { return h.nodes[0].Shard(1).Damaged() != nil })
 	s.publishTo(t, "", "other", "of the other queue", 1)
-	testwait.For(t, "the other queue's dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "the other queue's dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	if d := s.mustGet(t, "dead"); string(d.Content.Body()) != "of the other queue" {
 		t.Errorf("body = %q, want %q", d.Content.Body(), "of the other queue")
 	}
@@ -59,7 +59,7 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 
 func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
 	const count = 500
@@ -67,10 +67,10 @@ func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
 	due := h.nodes[0].nowMs() + 1500
 	for i := range count {
 		delay := due + int64(order[i]) - h.nodes[0].nowMs()
-		s.publishWith(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
+		s.publishWithHeaders(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
 	}
 	s.publishBacklog(t, "free", 2000)
-	testwait.For(t, "all delayed messages", func() bool { return s.ready(t, "q") == count })
+	testwait.For(t, "all delayed messages", func() bool { return s.readyCount(t, "q") == count })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
@@ -84,15 +84,15 @@ func TestDeadLetterOrderAcrossFailover(t *testing.T) {
 	for commits := 1; commits <= 4; commits++ { // fail over after the commit of the rejects, and after each stage of the handovers
 		t.Run(fmt.Sprint(commits, " entries"), func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				withDeadLetters(t, h)
+				setUpDeadLettering(t, h)
 				s := h.nodes[2].open(t)
 				s.publishNumbers(t, "q", 5)
 				_, all := s.holdAll(t, "q", 5)
 				advanceTime(time.Second)
 				l := h.groups[1]
 				l.mu.Lock()
-				last := len(l.entries) + commits
-				l.refuse = func() bool { return l.leader == h.nodes[0].id && len(l.entries) >= last }
+				maxEntries := len(l.entries) + commits
+				l.shouldFail = func() bool { return l.leader == h.nodes[0].id && len(l.entries) >= maxEntries }
 				l.mu.Unlock()
 				s.settle(t, mq.Discard, all[4], all[2], all[0])
 				advanceTime(time.Second)

@@ -14,19 +14,19 @@ import (
 func TestDeposedMetadataLeaderCannotDecide(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
-		old, next := h.nodes[0], h.nodes[2]
-		err := old.meta.Decide(t.Context(), func(meta.Current) ([]meta.Op, error) {
-			h.setLeader(mq.MetadataGroup, next)
+		oldLeader, newLeader := h.nodes[0], h.nodes[2]
+		err := oldLeader.meta.Decide(t.Context(), func(meta.Current) ([]meta.Op, error) {
+			h.setLeader(mq.MetadataGroup, newLeader)
 			return []meta.Op{meta.UserDelete{Name: "guest"}}, nil
 		})
-		if err == nil || next.View().User("guest") == nil {
+		if err == nil || newLeader.View().User("guest") == nil {
 			t.Errorf("got %v, want an error and no change", err)
 		}
 		decide := func(meta.Current) ([]meta.Op, error) { return []meta.Op{meta.UserDelete{Name: "guest"}}, nil }
-		if err := old.meta.Decide(t.Context(), decide); err != nil || next.View().User("guest") == nil {
+		if err := oldLeader.meta.Decide(t.Context(), decide); err != nil || newLeader.View().User("guest") == nil {
 			t.Errorf("Decide on a follower = %v, want nil and no change", err)
 		}
-		if err := next.meta.Decide(t.Context(), decide); err != nil || next.View().User("guest") != nil {
+		if err := newLeader.meta.Decide(t.Context(), decide); err != nil || newLeader.View().User("guest") != nil {
 			t.Errorf("the leader's decision was not committed: %v", err)
 		}
 	})
@@ -39,7 +39,7 @@ func TestNodeStartingDuringRemovalStaysRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
-				leader, gone := h.nodes[0], h.nodes[2]
+				leader, removedNode := h.nodes[0], h.nodes[2]
 				h.setCommitDelay(mq.MetadataGroup, 100*time.Millisecond)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -51,11 +51,11 @@ func TestNodeStartingDuringRemovalStaysRemoved(t *testing.T) {
 				for range entriesBefore {
 					propose(leader, meta.SettingPut{Name: "other", Value: "1"})
 				}
-				propose(leader, leader.View().ForgetNode(gone.id)...)
-				propose(gone, meta.NodePut{ID: gone.id, Name: "back"}, meta.IncarnationBegin{Node: gone.id})
+				propose(leader, leader.View().ForgetNode(removedNode.id)...)
+				propose(removedNode, meta.NodePut{ID: removedNode.id, Name: "back"}, meta.IncarnationBegin{Node: removedNode.id})
 				requests.Wait()
-				if v := leader.View(); !v.IsForgotten(gone.id) || v.NodeByID(gone.id) != nil {
-					t.Errorf("forgotten = %v, member = %v, want true and nil", v.IsForgotten(gone.id), v.NodeByID(gone.id))
+				if v := leader.View(); !v.IsForgotten(removedNode.id) || v.NodeByID(removedNode.id) != nil {
+					t.Errorf("forgotten = %v, member = %v, want true and nil", v.IsForgotten(removedNode.id), v.NodeByID(removedNode.id))
 				}
 			})
 		})

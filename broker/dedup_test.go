@@ -22,7 +22,7 @@ func TestDedupExchange(t *testing.T) {
 	id := func(v any) mq.Table { return args(format.DedupHeader, v) }
 	for i, headers := range []mq.Table{id("x"), id("x"), nil, nil, id("y"), id(int32(1)), id("1"), id("x")} {
 		s = h.nodes[i%3].open(t)
-		s.publishWith(t, "once", "k", string(rune('0'+i)), headers)
+		s.publishWithHeaders(t, "once", "k", string(rune('0'+i)), headers)
 		if i == 3 {
 			h.setLeader(1, h.nodes[1])
 		}
@@ -40,14 +40,14 @@ func TestDedupExchangeTTL(t *testing.T) {
 	s.mustChange(t,
 		mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10), arguments.CacheTTL, int32(3600_000))},
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "once"})
-	s.publishWith(t, "once", "", "first", args(format.DedupHeader, "a", arguments.CacheTTL, int32(20)))
-	s.publishWith(t, "once", "", "kept for an hour", args(format.DedupHeader, "b"))
+	s.publishWithHeaders(t, "once", "", "first", args(format.DedupHeader, "a", arguments.CacheTTL, int32(20)))
+	s.publishWithHeaders(t, "once", "", "kept for an hour", args(format.DedupHeader, "b"))
 	testwait.For(t, "key a to expire", func() bool {
-		s.publishWith(t, "once", "", "again", args(format.DedupHeader, "a"))
-		return s.ready(t, "q") == 3
+		s.publishWithHeaders(t, "once", "", "again", args(format.DedupHeader, "a"))
+		return s.readyCount(t, "q") == 3
 	})
-	s.publishWith(t, "once", "", "again", args(format.DedupHeader, "b"))
-	if n := s.ready(t, "q"); n != 3 {
+	s.publishWithHeaders(t, "once", "", "again", args(format.DedupHeader, "b"))
+	if n := s.readyCount(t, "q"); n != 3 {
 		t.Errorf("%d messages ready, want 3", n)
 	}
 }
@@ -58,16 +58,16 @@ func TestDedupQueue(t *testing.T) {
 		s := h.nodes[1].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: args(arguments.DedupExchange, true)})
 		for _, body := range []string{"1", "2"} {
-			s.publishWith(t, "", "q", body, args(format.DedupHeader, "a"))
-			s.publishWith(t, "", "q", body, args(format.DedupHeader, "b"))
-			s.publishWith(t, "", "q", body, nil)
+			s.publishWithHeaders(t, "", "q", body, args(format.DedupHeader, "a"))
+			s.publishWithHeaders(t, "", "q", body, args(format.DedupHeader, "b"))
+			s.publishWithHeaders(t, "", "q", body, nil)
 		}
-		if n := s.ready(t, "q"); n != 4 {
+		if n := s.readyCount(t, "q"); n != 4 {
 			t.Fatalf("durable=%v: %d messages ready, want 4", durable, n)
 		}
 		d := s.mustGet(t, "q")
-		s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
-		if n := s.ready(t, "q"); n != 3 {
+		s.publishWithHeaders(t, "", "q", "3", args(format.DedupHeader, "a"))
+		if n := s.readyCount(t, "q"); n != 3 {
 			t.Fatalf("durable=%v: %d messages while the first one is checked out", durable, n)
 		}
 		s.settle(t, mq.Ack, d)
@@ -75,8 +75,8 @@ func TestDedupQueue(t *testing.T) {
 			h.setLeader(1, h.nodes[1])
 		}
 		testwait.For(t, "key a to be released", func() bool {
-			s.publishWith(t, "", "q", "3", args(format.DedupHeader, "a"))
-			return s.ready(t, "q") == 4
+			s.publishWithHeaders(t, "", "q", "3", args(format.DedupHeader, "a"))
+			return s.readyCount(t, "q") == 4
 		})
 	}
 }
@@ -87,10 +87,10 @@ func TestRedeclaredDedupExchangeHasEmptyCache(t *testing.T) {
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true})
 	for range 2 {
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))}, mq.QueueBind{Queue: "q", Exchange: "once"})
-		s.publishWith(t, "once", "", "m", args(format.DedupHeader, "a"))
+		s.publishWithHeaders(t, "once", "", "m", args(format.DedupHeader, "a"))
 		s.mustChange(t, mq.ExchangeDelete{Name: "once"})
 	}
-	if n := s.ready(t, "q"); n != 2 {
+	if n := s.readyCount(t, "q"); n != 2 {
 		t.Errorf("%d messages ready, want 2", n)
 	}
 }
@@ -111,16 +111,16 @@ func TestDedupArgumentValidation(t *testing.T) {
 }
 
 func TestDedupExchangeBypassedByOtherRoute(t *testing.T) {
-	for _, around := range []string{"aaaa", "zzzz"} { // the bypass sorts before and after the deduplicating exchange in the bindings
+	for _, bypass := range []string{"aaaa", "zzzz"} { // the bypass sorts before and after the deduplicating exchange in the bindings
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
-			s.mustChange(t, mq.ExchangeDeclare{Name: "in", Type: "fanout"}, mq.ExchangeDeclare{Name: around, Type: "fanout"},
+			s.mustChange(t, mq.ExchangeDeclare{Name: "in", Type: "fanout"}, mq.ExchangeDeclare{Name: bypass, Type: "fanout"},
 				mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 				mq.QueueDeclare{Name: "both", Durable: true}, mq.QueueDeclare{Name: "filtered", Durable: true},
-				mq.ExchangeBind{Source: "in", Destination: "once"}, mq.ExchangeBind{Source: "in", Destination: around},
-				mq.QueueBind{Queue: "both", Exchange: "once"}, mq.QueueBind{Queue: "both", Exchange: around}, mq.QueueBind{Queue: "filtered", Exchange: "once"})
+				mq.ExchangeBind{Source: "in", Destination: "once"}, mq.ExchangeBind{Source: "in", Destination: bypass},
+				mq.QueueBind{Queue: "both", Exchange: "once"}, mq.QueueBind{Queue: "both", Exchange: bypass}, mq.QueueBind{Queue: "filtered", Exchange: "once"})
 			for range 2 {
-				s.publishWith(t, "in", "", "m", args(format.DedupHeader, "k"))
+				s.publishWithHeaders(t, "in", "", "m", args(format.DedupHeader, "k"))
 			}
 			s.wantReady(t, "both", 2)
 			s.wantReady(t, "filtered", 1)

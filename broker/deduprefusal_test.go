@@ -18,11 +18,11 @@ import (
 // declareFullQueueBehindDedup declares the full queue "q" and binds it to the deduplicating exchange "once".
 // It also binds the queue "near", which is in the group of "q", and the queue "far". Dead letters go to
 // "dead".
-func (h *testCluster) declareFullQueueBehindDedup(t *testing.T, durable bool, more ...any) *client {
+func (h *testCluster) declareFullQueueBehindDedup(t *testing.T, durable bool, extraArgs ...any) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
-		mq.QueueDeclare{Name: "q", Durable: durable, Args: args(append(more, "x-max-length", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)},
+		mq.QueueDeclare{Name: "q", Durable: durable, Args: args(append(extraArgs, "x-max-length", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)},
 		mq.QueueDeclare{Name: "near", Durable: durable}, mq.QueueDeclare{Name: "dead", Durable: true})
 	h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "far", Durable: true})
 	for _, q := range []string{"q", "near", "far"} {
@@ -43,7 +43,7 @@ func (s *client) publishWithDedupKey(t *testing.T, body string, want mq.Outcome)
 	}
 	s.Flush()
 	testwait.For(t, "the confirm", func() bool { return acks.count() == 1 })
-	if got := acks.of(1); got != want {
+	if got := acks.outcome(1); got != want {
 		t.Fatalf("the outcome is %v, want %v", got, want)
 	}
 }
@@ -51,25 +51,25 @@ func (s *client) publishWithDedupKey(t *testing.T, body string, want mq.Outcome)
 func TestRefusedDedupMessageRetryEnqueuedOnce(t *testing.T) {
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
 		for name, c := range map[string]struct {
-			transient, filters, failover bool
-			bytes                        int
+			transient, queueDeduplicates, failover bool
+			bytes                                  int
 		}{
 			"durable":          {},
 			"transient":        {transient: true},
-			"filtering queue":  {filters: true},
+			"filtering queue":  {queueDeduplicates: true},
 			"after a failover": {failover: true},
 			"message in parts": {bytes: 2 * outbox.PartBytes},
 		} {
 			t.Run(overflow+", "+name, func(t *testing.T) {
 				atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-					s := h.declareFullQueueBehindDedup(t, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.filters)
+					s := h.declareFullQueueBehindDedup(t, !c.transient, "x-overflow", overflow, arguments.DedupExchange, c.queueDeduplicates)
 					body := "m" + strings.Repeat(".", c.bytes)
 					s.publishWithDedupKey(t, body, mq.Refused)
 					if overflow == "reject-publish-dlx" {
-						testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+						testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 					}
 					if c.failover {
-						h.setLeader(h.group("q"), h.nodes[2])
+						h.setLeader(h.groupOf("q"), h.nodes[2])
 					}
 					s.mustGet(t, "q")
 					s.publishWithDedupKey(t, body, mq.Confirmed)
@@ -109,11 +109,11 @@ func TestRefusedDeadLetterReleasesDedupKey(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.declareFullQueueBehindDedup(t, true, "x-overflow", "reject-publish-dlx")
 		s.mustDeclare(t, mq.QueueDeclare{Name: "source", Durable: true, Args: args("x-dead-letter-exchange", "once")})
-		s.publishWith(t, "", "source", "letter", args(format.DedupHeader, "k"))
+		s.publishWithHeaders(t, "", "source", "letter", args(format.DedupHeader, "k"))
 		s.settle(t, mq.Discard, s.mustGet(t, "source"))
 		testwait.For(t, "the end of the handover", func() bool {
 			st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "source"))
-			return err == nil && st == peer.QueueStat{} && s.ready(t, "dead") > 0
+			return err == nil && st == peer.QueueStat{} && s.readyCount(t, "dead") > 0
 		})
 		s.mustGet(t, "q")
 		s.publishWithDedupKey(t, "m", mq.Confirmed)

@@ -17,8 +17,8 @@ import (
 	"warren/mq/format"
 )
 
-// publishWith publishes a message with headers and waits for its confirm.
-func (s *client) publishWith(t *testing.T, exchange, key, body string, headers mq.Table) {
+// publishWithHeaders publishes a message with headers and waits for its confirm.
+func (s *client) publishWithHeaders(t *testing.T, exchange, key, body string, headers mq.Table) {
 	t.Helper()
 	acks := newConfirms()
 	properties := format.AppendProperties(nil, format.Properties{Present: format.HasHeaders, Headers: headers})
@@ -29,7 +29,7 @@ func (s *client) publishWith(t *testing.T, exchange, key, body string, headers m
 	}
 	s.Flush()
 	if o == mq.Pending {
-		testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+		testwait.For(t, "confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
 	}
 }
 
@@ -42,9 +42,9 @@ func (s *client) mustChange(t *testing.T, ops ...mq.Op) {
 	}
 }
 
-// withDelays declares the delayed direct exchange "later" in group 1, and binds the queue "q" in group 2 to
+// setUpDelayedExchange declares the delayed direct exchange "later" in group 1, and binds the queue "q" in group 2 to
 // it with the key "k".
-func withDelays(t *testing.T, h *testCluster) {
+func setUpDelayedExchange(t *testing.T, h *testCluster) {
 	t.Helper()
 	h.awaitLeaders(t)
 	h.nodes[0].open(t).mustChange(t, mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "direct")})
@@ -77,18 +77,18 @@ func (s *client) getAll(t *testing.T, queue string) (bodies []string) {
 func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
-		withDelays(t, h)
+		setUpDelayedExchange(t, h)
 		s := h.nodes[2].open(t)
 		before := h.nodes[0].nowMs()
-		s.publishWith(t, "later", "k", "late", args(format.DelayHeader, int32(1500)))
-		s.publishWith(t, "later", "k", "sooner", args(format.DelayHeader, int64(1200)))
-		s.publishWith(t, "later", "k", "at once", nil)
-		s.publishWith(t, "later", "k", "at once, too", args(format.DelayHeader, int32(-5)))
-		s.publishWith(t, "later", "other", "nowhere", args(format.DelayHeader, "10"))
+		s.publishWithHeaders(t, "later", "k", "late", args(format.DelayHeader, int32(1500)))
+		s.publishWithHeaders(t, "later", "k", "sooner", args(format.DelayHeader, int64(1200)))
+		s.publishWithHeaders(t, "later", "k", "at once", nil)
+		s.publishWithHeaders(t, "later", "k", "at once, too", args(format.DelayHeader, int32(-5)))
+		s.publishWithHeaders(t, "later", "other", "nowhere", args(format.DelayHeader, "10"))
 		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"at once", "at once, too"}) {
 			t.Fatalf("got %q before any delay was over", got)
 		}
-		testwait.For(t, "delayed messages", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "delayed messages", func() bool { return s.readyCount(t, "q") == 2 })
 		if took := h.nodes[0].nowMs() - before; took < 1500 {
 			t.Errorf("a message with a delay of 1500 ms arrived after %d ms", took)
 		}
@@ -109,11 +109,11 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 
 func TestDelaysSurviveLeaderChanges(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[2].open(t)
 	const n = 50
 	for i := range n {
-		s.publishWith(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(100+10*i)))
+		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(100+10*i)))
 		if i%10 == 9 {
 			h.setLeader(1, h.nodes[(i/10)%2])
 		}
@@ -121,7 +121,7 @@ func TestDelaysSurviveLeaderChanges(t *testing.T) {
 	h.crash(h.nodes[0])
 	h.setLeader(mq.MetadataGroup, h.nodes[1])
 	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "all messages", func() bool { return int(s.ready(t, "q")) >= n })
+	testwait.For(t, "all messages", func() bool { return int(s.readyCount(t, "q")) >= n })
 	seen := map[string]bool{}
 	for _, b := range s.getAll(t, "q") {
 		seen[b] = true
@@ -142,8 +142,8 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 	s.mustChange(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[1])
-	s.publishWith(t, "later", "k", "late", args(format.DelayHeader, int32(1)))
-	s.publishWith(t, "", "short", "expired", nil)
+	s.publishWithHeaders(t, "later", "k", "late", args(format.DelayHeader, int32(1)))
+	s.publishWithHeaders(t, "", "short", "expired", nil)
 	for g := range mq.GroupID(3) {
 		if g == mq.MetadataGroup {
 			continue
@@ -153,27 +153,27 @@ func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
 		})
 	}
 	catchUp()
-	testwait.For(t, "both messages", func() bool { return s.ready(t, "q") == 2 })
+	testwait.For(t, "both messages", func() bool { return s.readyCount(t, "q") == 2 })
 }
 
 func TestListAndCancelDelayedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[1].open(t)
 	for i := range 3 {
-		s.publishWith(t, "later", "k", fmt.Sprint("message ", i), args(format.DelayHeader, int32(3600_000)))
+		s.publishWithHeaders(t, "later", "k", fmt.Sprint("message ", i), args(format.DelayHeader, int32(3600_000)))
 	}
 	all := h.listDelayed(t)
 	if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
 		t.Fatalf("delayed = %+v", all)
 	}
 	for _, want := range []bool{true, false} {
-		if did, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || did != want {
-			t.Fatalf("cancelled: %v, %v; want %v", did, err, want)
+		if cancelled, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || cancelled != want {
+			t.Fatalf("cancelled: %v, %v; want %v", cancelled, err, want)
 		}
 	}
-	if left := h.listDelayed(t); len(left) != 2 || left[0] != all[0] || left[1] != all[2] {
-		t.Errorf("remaining = %+v of %+v", left, all)
+	if remaining := h.listDelayed(t); len(remaining) != 2 || remaining[0] != all[0] || remaining[1] != all[2] {
+		t.Errorf("remaining = %+v of %+v", remaining, all)
 	}
 	if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
 		t.Error("no error for a missing exchange")
@@ -185,7 +185,7 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 
 func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[1].open(t)
 	if next, err := h.nodes[2].NextDue(t.Context(), "/", "later"); err != nil || len(next) != 0 {
 		t.Fatalf("NextDue = %+v, %v; want none", next, err)
@@ -193,7 +193,7 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 	const n = 1200 // more than are listed
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, i := range r.Perm(n) {
-		s.publishWith(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3_600_000+10_000*i)))
+		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3_600_000+10_000*i)))
 	}
 	next, err := h.nodes[2].NextDue(t.Context(), "/", "later")
 	if err != nil || len(next) != 1000 {
@@ -207,21 +207,21 @@ func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
 			t.Fatalf("sent: %v, %v; want %v", sent, err, want)
 		}
 	}
-	testwait.For(t, "the message to arrive", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to arrive", func() bool { return s.readyCount(t, "q") == 1 })
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
 		t.Errorf("queue has %q, want [0]", got)
 	}
 	testwait.For(t, "the message to leave the list", func() bool {
-		left, err := h.nodes[0].NextDue(t.Context(), "/", "later")
-		return err == nil && left[0] == next[1]
+		remaining, err := h.nodes[0].NextDue(t.Context(), "/", "later")
+		return err == nil && remaining[0] == next[1]
 	})
 }
 
 func TestExchangeDeletionRemovesDelayedMessages(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[2].open(t)
-	s.publishWith(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
+	s.publishWithHeaders(t, "later", "k", "m", args(format.DelayHeader, int32(3600_000)))
 	s.mustChange(t, mq.ExchangeDelete{Name: "later"})
 	for _, n := range h.nodes {
 		testwait.For(t, "the internal queue to be removed", func() bool { return len(n.state(t, 1).Queues()) == 0 })
@@ -239,9 +239,9 @@ func TestDelayedMessageRoutedThroughExchangeChain(t *testing.T) {
 		mq.ExchangeBind{Source: "front", Destination: "later"},
 		mq.ExchangeBind{Source: "later", Destination: "later still", Args: args("color", "red")},
 		mq.QueueBind{Exchange: "later still", Queue: "q", RoutingKey: "a.*"})
-	s.publishWith(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
-	s.publishWith(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
-	testwait.For(t, "the message with color=red", func() bool { return s.ready(t, "q") == 1 })
+	s.publishWithHeaders(t, "front", "a.b", "red", args(format.DelayHeader, int32(20), "color", "red"))
+	s.publishWithHeaders(t, "front", "a.b", "blue", args(format.DelayHeader, int32(20), "color", "blue"))
+	testwait.For(t, "the message with color=red", func() bool { return s.readyCount(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "red" || string(d.Content.Exchange()) != "front" {
 		t.Errorf("got %q from exchange %q, want red from front", d.Content.Body(), d.Content.Exchange())
 	}
@@ -263,7 +263,7 @@ func TestDelayedMessageTTLStartsWhenDue(t *testing.T) {
 			t.Fatal(o, err)
 		}
 		s.Flush()
-		testwait.For(t, "message", func() bool { return s.ready(t, "q") == 1 })
+		testwait.For(t, "message", func() bool { return s.readyCount(t, "q") == 1 })
 	})
 }
 
@@ -288,18 +288,18 @@ func TestRefusedDelayedMessagesNotDropped(t *testing.T) {
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")},
 			mq.QueueBind{Queue: "q", Exchange: "later", RoutingKey: "k"})
 		for range n {
-			s.publishWith(t, "later", "k", "m", args("x-delay", int32(1000)))
+			s.publishWithHeaders(t, "later", "k", "m", args("x-delay", int32(1000)))
 		}
 		<-time.After(2 * time.Second)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		for before := 0; before < n; { // they arrive one at a time, up to half a minute apart
+		for previousCount := 0; previousCount < n; { // they arrive one at a time, up to half a minute apart
 			<-time.After(time.Minute)
-			now := len(in.all())
-			if now == before {
-				t.Fatalf("%d of %d confirmed messages arrived", now, n)
+			count := len(in.all())
+			if count == previousCount {
+				t.Fatalf("%d of %d confirmed messages arrived", count, n)
 			}
-			before = now
+			previousCount = count
 		}
 	})
 }

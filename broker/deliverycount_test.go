@@ -37,8 +37,8 @@ func wantCounts(t *testing.T, d mq.Delivery, failed, acquired int64) {
 	}
 }
 
-// get takes the next message of q as soon as there is one.
-func (s *client) get(t *testing.T) (d mq.Delivery) {
+// awaitGet takes the next message of q as soon as there is one.
+func (s *client) awaitGet(t *testing.T) (d mq.Delivery) {
 	t.Helper()
 	testwait.For(t, "a message", func() bool {
 		var ok bool
@@ -68,11 +68,11 @@ func TestRejectCountsAsFailedAndNackDoesNot(t *testing.T) {
 		s.publishTo(t, "", "q", "m", -1)
 		for _, step := range []struct {
 			failed, acquired int64
-			then             mq.Verdict
+			verdict          mq.Verdict
 		}{{-1, -1, mq.Requeue}, {-1, 1, mq.Requeue}, {-1, 2, mq.Fail}, {1, 3, mq.Requeue}, {1, 4, mq.Fail}, {2, 5, mq.Fail}} {
-			d := s.get(t)
+			d := s.awaitGet(t)
 			wantCounts(t, d, step.failed, step.acquired)
-			s.settle(t, step.then, d)
+			s.settle(t, step.verdict, d)
 		}
 		h.awaitQEmpty(t)
 	}
@@ -80,21 +80,21 @@ func TestRejectCountsAsFailedAndNackDoesNot(t *testing.T) {
 
 func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-delivery-limit", int32(1))
+	setUpDeadLettering(t, h, "x-delivery-limit", int32(1))
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "poison", -1)
 	s.publishTo(t, "", "q", "good", -1)
 	for range 2 {
-		d := s.get(t)
+		d := s.awaitGet(t)
 		if string(d.Content.Body()) != "poison" {
 			t.Fatalf("got %q, want the returned message first", d.Content.Body())
 		}
 		s.settle(t, mq.Fail, d)
 		testwait.For(t, "the return to commit", func() bool { return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID).Unacked == 0 })
 	}
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
-	d := s.get(t)
+	d := s.awaitGet(t)
 	if string(d.Content.Body()) != "good" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "good")
 	}
@@ -106,17 +106,17 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Requeue, s.get(t))
-	d := s.get(t) // the delivered high-water mark is reserved at this point
+	s.settle(t, mq.Requeue, s.awaitGet(t))
+	d := s.awaitGet(t) // the delivered high-water mark is reserved at this point
 	l := h.groups[1]
 	l.mu.Lock()
 	before := len(l.entries)
 	l.mu.Unlock()
 	for _, v := range []mq.Verdict{mq.Fail, mq.Requeue, mq.Fail} {
 		s.settle(t, v, d)
-		d = s.get(t)
+		d = s.awaitGet(t)
 		wantCounts(t, d, -1, -1)
 	}
 	l.mu.Lock()
@@ -147,10 +147,10 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 		}
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		end(h, con)
-		testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.ready(t, "q") == 3 })
-		wantCounts(t, s.get(t), failed[name], 1)
-		wantCounts(t, s.get(t), failed[name], 1)
-		wantCounts(t, s.get(t), -1, -1)
+		testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.readyCount(t, "q") == 3 })
+		wantCounts(t, s.awaitGet(t), failed[name], 1)
+		wantCounts(t, s.awaitGet(t), failed[name], 1)
+		wantCounts(t, s.awaitGet(t), -1, -1)
 	}
 }
 
@@ -160,7 +160,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
 	s.publishTo(t, "", "q", "m", -1)
 	for round := range int64(4) {
-		d := s.get(t)
+		d := s.awaitGet(t)
 		failed := round
 		if round == 0 {
 			failed = -1
@@ -171,7 +171,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 			st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
 			return err == nil && st.Unacked == 0
 		})
-		h.restart(1, h.nodes[(round+1)%2])
+		h.restoreFromOwnSnapshot(1, h.nodes[(round+1)%2])
 		h.setLeader(1, h.nodes[(round+1)%2])
 	}
 	h.awaitQEmpty(t)
@@ -180,18 +180,18 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 // The count is committed, and the leader steps down before the dead letter arrives.
 func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-delivery-limit", int32(0))
+	setUpDeadLettering(t, h, "x-delivery-limit", int32(0))
 	h.removeLeader(2)
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.get(t))
+	s.settle(t, mq.Fail, s.awaitGet(t))
 	q := h.nodes[0].View().Queue("/", "q").ID
 	testwait.For(t, "the failure count to commit", func() bool { return h.nodes[0].state(t, 1).Queue(q).Note(1).Failed == 1 })
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	h.setLeader(1, h.nodes[1])
 	h.setLeader(2, h.nodes[1])
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") >= 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") >= 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	if n := len(in.all()); n != 0 {
 		t.Fatalf("delivered %d more times, want 0", n)
@@ -207,11 +207,11 @@ func TestRepeatedReturnCountsOnce(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 7))
 	l := h.groups[1]
 	l.mu.Lock()
-	l.refuse = func() bool { return r.IntN(4) == 0 }
+	l.shouldFail = func() bool { return r.IntN(4) == 0 }
 	l.failAfterCommit = func() bool { return r.IntN(2) == 0 }
 	l.mu.Unlock()
 	for i := range int64(60) {
-		d := s.get(t)
+		d := s.awaitGet(t)
 		want := i
 		if i == 0 {
 			want = -1
@@ -236,18 +236,18 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 	}
 	in, settled := newInbox(), 0
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 7}, in)
-	last, times := map[string]int64{}, map[string]int{}
+	lastFailed, deliveryCounts := map[string]int64{}, map[string]int{}
 	testwait.For(t, "every message to fail too often", func() bool {
 		ds := in.all()
 		for ; settled < len(ds); settled++ {
 			body := string(ds[settled].Content.Body())
 			failed, _ := countsOf(t, ds[settled])
 			failed = max(failed, 0)
-			if failed > limit || failed < last[body] {
-				t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, last[body])
+			if failed > limit || failed < lastFailed[body] {
+				t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, lastFailed[body])
 			}
-			last[body] = failed
-			times[body]++
+			lastFailed[body] = failed
+			deliveryCounts[body]++
 			con.settle(t, mq.Fail, ds[settled])
 			switch r.IntN(40) {
 			case 0:
@@ -263,7 +263,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 	})
 	// An earlier leader's count may commit after its successor has delivered the message with the previous
 	// count. The last count seen may therefore be one too low, but no message may be removed early.
-	for body, n := range times {
+	for body, n := range deliveryCounts {
 		if n <= limit {
 			t.Errorf("%s was delivered %d times and is gone, %d failures are allowed", body, n, limit)
 		}
@@ -275,9 +275,9 @@ func TestStaleReturnIgnored(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(9))})
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.get(t))
-	d := s.get(t)
-	blocked, release := h.stall(1)
+	s.settle(t, mq.Fail, s.awaitGet(t))
+	d := s.awaitGet(t)
+	blocked, release := h.stallProposals(1)
 	s.settle(t, mq.Requeue, d)
 	<-blocked // its return is not committed
 	shard := h.nodes[0].Shard(1)
@@ -289,12 +289,12 @@ func TestStaleReturnIgnored(t *testing.T) {
 	for _, old := range []queue.Returned{{Queue: d.Queue, Seq: d.Seq, Failed: 1, Acquired: 1}, {Queue: d.Queue, Seq: 99, Acquired: 2}, {Queue: 99, Seq: 1, Acquired: 2}} {
 		apply(old)
 	}
-	held := shard.Status(d.Queue).Withdrawn
+	withdrawn := shard.Status(d.Queue).Withdrawn
 	release()
-	if held != 1 {
+	if withdrawn != 1 {
 		t.Error("the message is ready before its return is committed")
 	}
-	wantCounts(t, s.get(t), 1, 2)
+	wantCounts(t, s.awaitGet(t), 1, 2)
 	apply(queue.Returned{Queue: d.Queue, Seq: d.Seq, Failed: 1, Acquired: 2})
 	if shard.Stat(d.Queue).Unacked != 1 || shard.Status(d.Queue).Returning != 0 {
 		t.Error("a stale return requeued a held message")

@@ -16,9 +16,9 @@ func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
 		h.awaitLeaders(t)
 		h.declareFilled(t, mq.QueueDeclare{Args: args("x-single-active-consumer", true)})
-		s, in, next := h.nodes[2].open(t), newInbox(), newInbox()
+		s, in, successorInbox := h.nodes[2].open(t), newInbox(), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, successorInbox)
 		advanceTime(time.Second)
 		s.settle(t, mq.Ack, in.all()...)
 		if err := s.Pause(t.Context(), id); err != nil {
@@ -34,6 +34,6 @@ func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 		catchUp()
 		s.publishTo(t, "", "q", "m", -1)
 		advanceTime(time.Minute)
-		wantBodies(t, next, "m")
+		wantBodies(t, successorInbox, "m")
 	})
 }

@@ -25,17 +25,17 @@ func (s *client) mustConsumeReplies(t *testing.T, to mq.Sink) (mq.ConsumerID, st
 	return id, name
 }
 
-const replyNames = "amq.rabbitmq.reply-to."
+const replyNamePrefix = "amq.rabbitmq.reply-to."
 
 // corruptReplyName changes one byte of the address in a reply-to name.
 func corruptReplyName(t *testing.T, name string, at int) string {
 	t.Helper()
-	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, replyNames))
+	b, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, replyNamePrefix))
 	if err != nil {
 		t.Fatal(err)
 	}
 	b[at] ^= 0x40
-	return replyNames + base64.RawURLEncoding.EncodeToString(b)
+	return replyNamePrefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
 // reply publishes to a reply-to name.
@@ -141,11 +141,11 @@ func TestReplyRequiresExactNameAndVHost(t *testing.T) {
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("got %d replies, want none", len(got))
 	}
-	elsewhere := corruptReplyName(t, name, 3) // last byte of the node number
-	for _, nowhere := range []string{replyNames + "x", name + "x", name[:len(name)-1], elsewhere, strings.Repeat("\n", 3) + name[:len(name)-3]} {
-		p := &mq.Publish{Content: mq.NewContent("", nowhere, []byte{0, 0}, 0), ExpirationMs: -1}
+	unknownNodeName := corruptReplyName(t, name, 3) // last byte of the node number
+	for _, invalidName := range []string{replyNamePrefix + "x", name + "x", name[:len(name)-1], unknownNodeName, strings.Repeat("\n", 3) + name[:len(name)-3]} {
+		p := &mq.Publish{Content: mq.NewContent("", invalidName, []byte{0, 0}, 0), ExpirationMs: -1}
 		if o, err := s.Publish(t.Context(), p); err != nil || o != mq.Unroutable {
-			t.Errorf("publish to %q = %v, %v, want Unroutable", nowhere, o, err)
+			t.Errorf("publish to %q = %v, %v, want Unroutable", invalidName, o, err)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func TestReplyNamesAreNotQueues(t *testing.T) {
 	wantCode(t, err, mq.NotFound, "no queue 'amq.rabbitmq.reply-to' in vhost '/'")
 	_, err = s.Consume(ctx, mq.ConsumeSpec{Queue: name, NoAck: true}, newInbox())
 	wantCode(t, err, mq.PreconditionFailed, "only creator channel may consume from queue '"+name+"' in vhost '/'")
-	_, err = s.Consume(ctx, mq.ConsumeSpec{Queue: replyNames + "x", NoAck: true}, newInbox())
+	_, err = s.Consume(ctx, mq.ConsumeSpec{Queue: replyNamePrefix + "x", NoAck: true}, newInbox())
 	wantCode(t, err, mq.NotFound, "no queue")
 	_, _, err = s.Get(ctx, name, true)
 	wantCode(t, err, mq.NotImplemented, "basic.get not supported by volatile queue")
@@ -227,17 +227,17 @@ func TestMalformedRepliesIgnored(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	in := newInbox()
 	_, name := h.nodes[1].open(t).mustConsumeReplies(t, in)
-	whole := h.captureFrame(peer.FrameDirect, func() { h.nodes[0].open(t).reply(t, name, "x", false) })
+	frame := h.captureFrame(peer.FrameDirect, func() { h.nodes[0].open(t).reply(t, name, "x", false) })
 	h.nodes[1].drainInbox()
-	for n := range whole[:len(whole)-1] {
-		h.nodes[1].Frame("node1", whole[:n:n])
+	for n := range frame[:len(frame)-1] {
+		h.nodes[1].Frame("node1", frame[:n:n])
 	}
 	h.nodes[1].Frame("node1", []byte{peer.FrameDirectTaken, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	h.nodes[1].Frame("node1", []byte{peer.FrameDirectTaken})
 	if got := in.all(); len(got) != 1 {
 		t.Fatalf("got %d replies, want 1", len(got))
 	}
-	h.nodes[1].Frame("node1", whole)
+	h.nodes[1].Frame("node1", frame)
 	if got := in.all(); len(got) != 2 {
 		t.Errorf("got %d replies, want 2", len(got))
 	}
@@ -249,22 +249,22 @@ func TestReplyNamesInCC(t *testing.T) {
 	_, first := h.nodes[0].open(t).mustConsumeReplies(t, one)
 	_, second := h.nodes[0].open(t).mustConsumeReplies(t, two)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
-	copies := withHeaders("CC", keyList(second, first, second, replyNames+"nobody"))
-	if o := (testMessage{key: "nowhere", properties: copies}).mustPublish(t, s, "a"); o != mq.Confirmed {
+	s.mustDeclare(t, durableQueue)
+	ccHeaders := withHeaders("CC", keyList(second, first, second, replyNamePrefix+"nobody"))
+	if o := (testMessage{key: "nowhere", properties: ccHeaders}).mustPublish(t, s, "a"); o != mq.Confirmed {
 		t.Errorf("outcome = %v, want Confirmed", o)
 	}
-	if o := (testMessage{key: first, properties: copies}).mustPublish(t, s, "b"); o != mq.Confirmed {
+	if o := (testMessage{key: first, properties: ccHeaders}).mustPublish(t, s, "b"); o != mq.Confirmed {
 		t.Errorf("outcome = %v, want Confirmed", o)
 	}
-	if o := (testMessage{key: "q", properties: copies}).mustPublish(t, s, "c"); o != mq.Pending { // the queue stores it too
+	if o := (testMessage{key: "q", properties: ccHeaders}).mustPublish(t, s, "c"); o != mq.Pending { // the queue stores it too
 		t.Errorf("outcome = %v, want Pending", o)
 	}
 	if o := (testMessage{exchange: "amq.direct", key: first}).mustPublish(t, s, "d"); o != mq.Unroutable {
 		t.Errorf("outcome = %v, want Unroutable", o)
 	}
 	testwait.For(t, "replies", func() bool { return len(one.all()) == 3 && len(two.all()) == 3 })
-	if n := s.ready(t, "q"); n != 1 {
+	if n := s.readyCount(t, "q"); n != 1 {
 		t.Errorf("%d messages in the queue, want 1", n)
 	}
 }
@@ -323,8 +323,8 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 		}
 		// The bodies that are being fetched use about one more backlog's worth of memory, summed over both
 		// nodes.
-		if grown, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); grown > limit {
-			t.Errorf("heap grew by %d KiB, want at most %d", grown>>10, limit>>10)
+		if heapGrowth, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); heapGrowth > limit {
+			t.Errorf("heap grew by %d KiB, want at most %d", heapGrowth>>10, limit>>10)
 		}
 	})
 }

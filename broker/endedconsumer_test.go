@@ -12,13 +12,13 @@ import (
 
 // Tests of consumers that end while their queue's leader serves no requests for it.
 
-// stallMove begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue answers no
+// stallRelocation begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue answers no
 // request until the returned function cancels the relocation.
-func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
+func (h *testCluster) stallRelocation(t *testing.T) (cancelRelocation func()) {
 	t.Helper()
-	held := h.delayStep(queue.Arrive)
-	ended := h.startRelocation(t, h.nodes[0], 2)
-	arrive := <-held
+	delayedStep := h.delayStep(queue.Arrive)
+	relocationDone := h.startRelocation(t, h.nodes[0], 2)
+	arrive := <-delayedStep
 	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // node 0 leads the queue's group
 	return func() {
 		catchUp()
@@ -28,7 +28,7 @@ func (h *testCluster) stallMove(t *testing.T) (giveUp func()) {
 			}
 		}
 		arrive()
-		<-ended
+		<-relocationDone
 	}
 }
 
@@ -41,7 +41,7 @@ func (s *client) closeConnection(t *testing.T, id mq.ConsumerID) {
 
 func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 	for name, stall := range map[string]func(t *testing.T, h *testCluster) (unblock func()){
-		"relocation cancelled":          func(t *testing.T, h *testCluster) func() { return h.stallMove(t) },
+		"relocation cancelled":          func(t *testing.T, h *testCluster) func() { return h.stallRelocation(t) },
 		"new leader has stale metadata": func(t *testing.T, h *testCluster) func() { return h.relocateWithLag(t, h.nodes[1], 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,8 +57,8 @@ func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 				time.AfterFunc(time.Millisecond, unblock)
 				p.mustPublish(t, "q", "late", acks, 1)
 				advanceTime(time.Minute)
-				if acks.of(1) != mq.Confirmed {
-					t.Fatalf("the publish ended with %v, want Confirmed", acks.of(1))
+				if acks.outcome(1) != mq.Confirmed {
+					t.Fatalf("the publish ended with %v, want Confirmed", acks.outcome(1))
 				}
 				p.wantReady(t, "q", 1)
 			})

@@ -37,8 +37,8 @@ func TestPublishConfirmedWhenOneTargetNodeCrashes(t *testing.T) {
 		t.Fatal(err)
 	}
 	testwait.For(t, "outcomes", func() bool { return acks.count() == 2 })
-	if both, alone := acks.of(1), acks.of(2); both != mq.Confirmed || !alone.Nacked() {
-		t.Errorf("outcomes = %v, %v; want a confirm and a nack", both, alone)
+	if fanoutOutcome, transientOutcome := acks.outcome(1), acks.outcome(2); fanoutOutcome != mq.Confirmed || !transientOutcome.Nacked() {
+		t.Errorf("outcomes = %v, %v; want a confirm and a nack", fanoutOutcome, transientOutcome)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestSettlementConfirmedWhenQueueNodeCrashes(t *testing.T) {
 		t.Fatal(err)
 	}
 	testwait.For(t, "the outcome", func() bool { return acks.count() == 1 })
-	if got := acks.of(1); got != mq.Confirmed {
+	if got := acks.outcome(1); got != mq.Confirmed {
 		t.Errorf("outcome = %v, want Confirmed", got)
 	}
 }

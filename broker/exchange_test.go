@@ -105,9 +105,9 @@ func TestHashExchangeConsistentAcrossNodes(t *testing.T) {
 // The route cache is keyed only by exchange and routing key.
 func TestKeyIndependentRoutesNotCached(t *testing.T) {
 	for _, c := range []struct {
-		kind string
-		args mq.Table
-		of   func(i int) format.Properties
+		kind         string
+		args         mq.Table
+		propertiesOf func(i int) format.Properties
 	}{
 		{"x-random", nil, func(int) format.Properties { return format.Properties{} }},
 		{"x-local-random", nil, func(int) format.Properties { return format.Properties{} }},
@@ -133,7 +133,7 @@ func TestKeyIndependentRoutesNotCached(t *testing.T) {
 				s.mustChange(t, mq.QueueDeclare{Name: q}, mq.QueueBind{Queue: q, Exchange: "e", RoutingKey: key})
 			}
 			for i := range 60 {
-				testMessage{exchange: "front", key: "k", properties: c.of(i)}.mustPublish(t, s, "")
+				testMessage{exchange: "front", key: "k", properties: c.propertiesOf(i)}.mustPublish(t, s, "")
 			}
 			a, _ := s.drain(t, "a")
 			b, _ := s.drain(t, "b")
@@ -169,22 +169,22 @@ func TestLocalRandomPrefersLocalQueue(t *testing.T) {
 func TestLocalRandomFallsBackToReplicatedQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.awaitLeaders(t)
-	near, far := h.nodes[0].open(t), h.nodes[1].open(t)
-	near.mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"},
+	leaderClient, followerClient := h.nodes[0].open(t), h.nodes[1].open(t)
+	leaderClient.mustChange(t, mq.ExchangeDeclare{Name: "e", Type: "x-local-random"},
 		mq.QueueDeclare{Name: "durable", Durable: true}, mq.QueueBind{Queue: "durable", Exchange: "e"})
-	far.mustChange(t, mq.QueueDeclare{Name: "memory"}, mq.QueueBind{Queue: "memory", Exchange: "e"})
+	followerClient.mustChange(t, mq.QueueDeclare{Name: "memory"}, mq.QueueBind{Queue: "memory", Exchange: "e"})
 	for range 5 {
-		testMessage{exchange: "e"}.mustPublish(t, near, "")
-		testMessage{exchange: "e"}.mustPublish(t, far, "")
+		testMessage{exchange: "e"}.mustPublish(t, leaderClient, "")
+		testMessage{exchange: "e"}.mustPublish(t, followerClient, "")
 	}
-	durable, _ := near.drain(t, "durable")
-	memory, _ := far.drain(t, "memory")
+	durable, _ := leaderClient.drain(t, "durable")
+	memory, _ := followerClient.drain(t, "memory")
 	if len(durable) != 5 || len(memory) != 5 {
 		t.Errorf("got %d and %d, want 5 each", len(durable), len(memory))
 	}
 	h.setLeader(1, h.nodes[1])
 	h.nodes[0].drainInbox()
-	if o := (testMessage{exchange: "e"}).mustPublish(t, near, ""); o != mq.Pending {
+	if o := (testMessage{exchange: "e"}).mustPublish(t, leaderClient, ""); o != mq.Pending {
 		t.Errorf("after the leader moved away: %v, want Pending", o)
 	}
 }

@@ -20,16 +20,16 @@ func isLocked(err error) bool {
 // A client whose node crashed reconnects to another node and declares the same exclusive queue.
 func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	mine := mq.QueueDeclare{Name: "q", Exclusive: true}
+	exclusiveQueue := mq.QueueDeclare{Name: "q", Exclusive: true}
 	owner, other := h.nodes[2].open(t), h.nodes[1].open(t)
-	owner.mustDeclare(t, mine)
-	if _, err := other.Change(t.Context(), mine); !isLocked(err) {
+	owner.mustDeclare(t, exclusiveQueue)
+	if _, err := other.Change(t.Context(), exclusiveQueue); !isLocked(err) {
 		t.Fatalf("declare with a live owner = %v, want RESOURCE_LOCKED", err)
 	}
 	_, incarnation := h.nodes[2].Broker.peers.Incarnation()
 	h.crash(h.nodes[2])
 	declared := make(chan error, 1)
-	go func() { _, err := other.Change(t.Context(), mine); declared <- err }()
+	go func() { _, err := other.Change(t.Context(), exclusiveQueue); declared <- err }()
 	select {
 	case err := <-declared:
 		t.Fatalf("declare returned before the incarnation ended: %v", err)
@@ -92,8 +92,8 @@ func TestExclusiveQueueDeclaredAfterCloseIsDeleted(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	late := meta.QueueDeclare{VHost: "/", Name: "late", Exclusive: true, Owner: q.Owner, OwnerConn: q.OwnerConn, Group: q.Group}
-	if _, err := h.nodes[0].Propose(t.Context(), late); err != nil {
+	lateDeclare := meta.QueueDeclare{VHost: "/", Name: "late", Exclusive: true, Owner: q.Owner, OwnerConn: q.OwnerConn, Group: q.Group}
+	if _, err := h.nodes[0].Propose(t.Context(), lateDeclare); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "deletion", func() bool { return h.nodes[0].View().Queue("/", "late") == nil })

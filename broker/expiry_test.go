@@ -27,11 +27,11 @@ func (s *client) publishTo(t *testing.T, exchange, key, body string, ttlMs int64
 		t.Fatalf("publish: %v, %v", o, err)
 	}
 	s.Flush()
-	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(t, "confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
 }
 
-// ready returns the number of ready messages in a queue.
-func (s *client) ready(t *testing.T, queue string) uint32 {
+// readyCount returns the number of ready messages in a queue.
+func (s *client) readyCount(t *testing.T, queue string) uint32 {
 	t.Helper()
 	r, err := s.Change(t.Context(), mq.QueueDeclare{Name: queue, Passive: true})
 	if err != nil {
@@ -69,7 +69,7 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 				for i := range 3 {
 					s.publishTo(t, "", "q", strconv.Itoa(i), c.ttlMs)
 				}
-				testwait.For(t, "empty queue", func() bool { return s.ready(t, "q") == 0 })
+				testwait.For(t, "empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 				if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
 					t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
 				}
@@ -81,19 +81,19 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 func TestExpiryOnlyAtHead(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "clock", Durable: true})
 	s.publishTo(t, "", "q", "stays", -1)
 	s.publishTo(t, "", "q", "expires", 1)
 	s.publishTo(t, "", "clock", "later", 20)
-	testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
-	if n := s.ready(t, "q"); n != 2 {
+	testwait.For(t, "a later expiry", func() bool { return s.readyCount(t, "clock") == 0 })
+	if n := s.readyCount(t, "q"); n != 2 {
 		t.Fatalf("%d ready, want 2: the expired one is not at the head", n)
 	}
 	d := s.mustGet(t, "q")
-	testwait.For(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the second message to expire", func() bool { return s.readyCount(t, "q") == 0 })
 	s.settle(t, mq.Requeue, d)
-	testwait.For(t, "the first message to be requeued", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the first message to be requeued", func() bool { return s.readyCount(t, "q") == 1 })
 }
 
 func TestRequeuedKeepsItsExpiry(t *testing.T) {
@@ -105,9 +105,9 @@ func TestRequeuedKeepsItsExpiry(t *testing.T) {
 		s.publishTo(t, "", "q", "held", -1)
 		d := s.mustGet(t, "q")
 		s.publishTo(t, "", "clock", "later", 420)
-		testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
+		testwait.For(t, "a later expiry", func() bool { return s.readyCount(t, "clock") == 0 })
 		s.settle(t, mq.Requeue, d)
-		testwait.For(t, "expiry", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 && s.ready(t, "q") == 0 })
+		testwait.For(t, "expiry", func() bool { return h.nodes[0].Shard(1).Stats().Expired == 2 && s.readyCount(t, "q") == 0 })
 	})
 }
 
@@ -137,16 +137,16 @@ func TestExpiryAfterLeaderChange(t *testing.T) {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
 	h.setLeader(1, h.nodes[1])
-	if n := s.ready(t, "q"); n != 10 {
+	if n := s.readyCount(t, "q"); n != 10 {
 		t.Logf("%d ready: the machine is slow", n)
 	}
-	testwait.For(t, "expiry", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "expiry", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 func TestDeliverySkipsExpiredMessages(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "clock", Durable: true})
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -158,7 +158,7 @@ func TestDeliverySkipsExpiredMessages(t *testing.T) {
 	}
 	s.publishTo(t, "", "q", "last", -1)
 	s.publishTo(t, "", "clock", "later", 20)
-	testwait.For(t, "a later expiry", func() bool { return s.ready(t, "clock") == 0 })
+	testwait.For(t, "a later expiry", func() bool { return s.readyCount(t, "clock") == 0 })
 	for i, want := range []string{"held", "stays", "last"} {
 		testwait.For(t, "delivery of "+want, func() bool { return len(in.all()) == i+1 })
 		d := in.all()[i]
@@ -181,8 +181,8 @@ func TestTTLIsPerQueue(t *testing.T) {
 	for range 2 { // the second publish uses the cached route
 		s.publishTo(t, "amq.fanout", "", "m", -1)
 	}
-	testwait.For(t, "expiry", func() bool { return s.ready(t, "short") == 0 })
-	if n := s.ready(t, "long"); n != 2 {
+	testwait.For(t, "expiry", func() bool { return s.readyCount(t, "short") == 0 })
+	if n := s.readyCount(t, "long"); n != 2 {
 		t.Fatalf("%d ready, want 2", n)
 	}
 }
@@ -190,7 +190,7 @@ func TestTTLIsPerQueue(t *testing.T) {
 func TestManyExpireAtOnce(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for range 3 * shard.WithdrawnMax {
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 1}
 		if _, err := s.Publish(t.Context(), p); err != nil {
@@ -198,7 +198,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 		}
 	}
 	s.publishTo(t, "", "q", "stays", -1)
-	testwait.For(t, "all but one message to expire", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "all but one message to expire", func() bool { return s.readyCount(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "stays" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "stays")
 	}

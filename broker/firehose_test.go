@@ -10,8 +10,8 @@ import (
 	"warren/mq/format"
 )
 
-// firehose binds a queue to the trace exchange of "/" and consumes from it.
-func (h *testCluster) firehose(t *testing.T, n *testNode) *inbox {
+// consumeTraces binds a queue to the trace exchange of "/" and consumes from it.
+func (h *testCluster) consumeTraces(t *testing.T, n *testNode) *inbox {
 	t.Helper()
 	s := n.open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "traces", Durable: true})
@@ -32,25 +32,25 @@ func traceOf(t *testing.T, d mq.Delivery) (key string, headers mq.Table, body st
 
 func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	in := h.firehose(t, h.nodes[2])
-	open := h.nodes[1].open(t) // before tracing is on
-	open.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	open.publishTo(t, "", "q", "before", -1)
-	open.mustGet(t, "q")
+	in := h.consumeTraces(t, h.nodes[2])
+	earlyClient := h.nodes[1].open(t) // before tracing is on
+	earlyClient.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+	earlyClient.publishTo(t, "", "q", "before", -1)
+	earlyClient.mustGet(t, "q")
 	h.administer(meta.TracingSet{VHost: "/", On: true})
 	properties := format.AppendProperties(nil, format.Properties{Present: format.HasDeliveryMode | format.HasCorrelationID, DeliveryMode: 2, CorrelationID: "c"})
-	one := &mq.Publish{Content: append(mq.NewContent("", "q", properties, 3), "one"...), ExpirationMs: -1}
-	if _, err := open.Publish(t.Context(), one); err != nil {
+	message := &mq.Publish{Content: append(mq.NewContent("", "q", properties, 3), "one"...), ExpirationMs: -1}
+	if _, err := earlyClient.Publish(t.Context(), message); err != nil {
 		t.Fatal(err)
 	}
-	open.Flush()
+	earlyClient.Flush()
 	testwait.For(t, "the publish trace", func() bool { return len(in.all()) == 1 })
-	late := h.nodes[0].open(t)
-	testwait.For(t, "the one message", func() bool { return late.ready(t, "q") == 1 })
-	d := late.mustGet(t, "q")
-	late.settle(t, mq.Requeue, d)
+	lateClient := h.nodes[0].open(t)
+	testwait.For(t, "the one message", func() bool { return lateClient.readyCount(t, "q") == 1 })
+	d := lateClient.mustGet(t, "q")
+	lateClient.settle(t, mq.Requeue, d)
 	got := newInbox()
-	late.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, got)
+	lateClient.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, got)
 	testwait.For(t, "all traces", func() bool { return len(in.all()) == 3 })
 	for i, want := range []struct{ key, headers string }{
 		{"publish.", "[{exchange_name } {routing_keys [q]} {properties [{delivery_mode 2} {correlation_id c}]} {node node2} {vhost /} {user guest} {routed_queues [q]}]"},
@@ -63,8 +63,8 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 		}
 	}
 	h.administer(meta.TracingSet{VHost: "/"})
-	open.publishTo(t, "", "q", "after", -1)
-	late.mustGet(t, "q")
+	earlyClient.publishTo(t, "", "q", "after", -1)
+	lateClient.mustGet(t, "q")
 	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 3 {
 		t.Errorf("%d traces after tracing was disabled, want 3", n)

@@ -77,7 +77,7 @@ func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
 	send := home.holdGet(func() { got = getAsync(t, s) })
@@ -95,16 +95,16 @@ func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	home, next := h.nodes[1], h.nodes[2]
 	s := home.open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
 	var got <-chan mq.Delivery
 	send := home.holdGet(func() { got = getAsync(t, s) })
 	unblock := home.pause()
 	send()
-	var late []testFrame
-	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { late = in; return nil })
+	var delayedFrames []testFrame
+	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { delayedFrames = in; return nil })
 	h.setLeader(1, next)
-	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, late...) })
+	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, delayedFrames...) })
 	unblock()
 	if d := <-got; !d.Redelivered {
 		t.Error("redelivered = false, want true")
@@ -119,12 +119,12 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		h.raiseLevel(t) // to LevelFenced
 		lead, home := h.nodes[0], h.nodes[1]
 		s, other := home.open(t), lead.open(t)
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
-		stuck, commit := h.stall(1)
+		blocked, commit := h.stallProposals(1)
 		other.mustPublish(t, "busy", "x", nil, 0)
-		<-stuck
+		<-blocked
 		got := getAsync(t, s) // waits for the delivered high-water mark
 		shard, q := lead.Shard(1), home.View().Queue("/", "q").ID
 		testwait.For(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
@@ -144,7 +144,7 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	lead, home := h.nodes[0], h.nodes[2]
 	s, other := home.open(t), h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "going", Durable: true})
 	s.publishTo(t, "", "q", "m", -1)
 	d := s.mustGet(t, "q")
@@ -155,14 +155,14 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 	s.mustPublish(t, "going", "late", nil, 0)
 	s.settle(t, mq.Ack, d)
 	shard := lead.Shard(1)
-	both := func() bool {
+	bothBlocked := func() bool {
 		st := shard.Status(0)
 		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.id)
 	}
-	testwait.For(t, "both batches to be blocked", both)
+	testwait.For(t, "both batches to be blocked", bothBlocked)
 	h.disconnect(lead, home)
 	h.reconnect(lead, home)
-	testwait.For(t, "both batches to be blocked again", both)
+	testwait.For(t, "both batches to be blocked again", bothBlocked)
 	other.wantNoDuplicate(t, "q", home, lead)
 	m.release()
 	if err := <-done; err != nil {
@@ -172,20 +172,20 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 
 func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		former, home := h.nodes[1], h.nodes[2]
+		oldLeader, home := h.nodes[1], h.nodes[2]
 		s := home.open(t)
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.publishTo(t, "", "q", "m", -1)
-		h.setLeader(1, former)
+		h.setLeader(1, oldLeader)
 		advanceTime(time.Second)
-		late := make(chan []byte, 1)
+		delayedReply := make(chan []byte, 1)
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, frame []byte) bool {
-			if from != former.id || to != home.id || frame[0] != peer.FrameReply {
+			if from != oldLeader.id || to != home.id || frame[0] != peer.FrameReply {
 				return false
 			}
 			h.holdFrame = nil
-			late <- frame
+			delayedReply <- frame
 			return true
 		}
 		h.mu.Unlock()
@@ -194,7 +194,7 @@ func TestLateGetResponseDoesNotRequeueAtNewLeader(t *testing.T) {
 		}
 		h.setLeader(1, h.nodes[0])
 		s.mustGet(t, "q")
-		former.Send(home.id, <-late)
+		oldLeader.Send(home.id, <-delayedReply)
 		h.nodes[0].open(t).wantNoDuplicate(t, "q", home, h.nodes[0])
 	})
 }

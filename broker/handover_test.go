@@ -41,13 +41,13 @@ func (h *testCluster) dropResults(at *testNode, g mq.GroupID) {
 // holdAll consumes n messages, and returns them unsettled.
 func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq.Delivery) {
 	t.Helper()
-	in, read := newInbox(), 0
+	in, nRead := newInbox(), 0
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
 	testwait.For(t, "the deliveries", func() bool {
-		now := len(in.all())
-		s.Drained(id, now-read, 1<<20)
-		read = now
-		return now == n
+		nDelivered := len(in.all())
+		s.Drained(id, nDelivered-nRead, 1<<20)
+		nRead = nDelivered
+		return nDelivered == n
 	})
 	return id, in.all()
 }
@@ -55,16 +55,16 @@ func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq
 // getUntilIdle gets messages from a queue until none has arrived for a minute.
 func (s *client) getUntilIdle(t *testing.T, queue string) (bodies []string) {
 	t.Helper()
-	for quiet := 0; quiet < 60; quiet++ {
-		if some := s.getAll(t, queue); len(some) > 0 {
-			bodies, quiet = append(bodies, some...), 0
+	for idleSeconds := 0; idleSeconds < 60; idleSeconds++ {
+		if received := s.getAll(t, queue); len(received) > 0 {
+			bodies, idleSeconds = append(bodies, received...), 0
 		}
 		advanceTime(time.Second)
 	}
 	return bodies
 }
 
-func wantSame(t *testing.T, got, want []string) {
+func wantSameElements(t *testing.T, got, want []string) {
 	t.Helper()
 	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 		t.Errorf("%d messages, %d of them different, want each of %d once", len(got), len(slices.Compact(slices.Sorted(slices.Values(got)))), len(want))
@@ -79,8 +79,8 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	const n = 1500
 	toDead := []any{"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}
 	for name, c := range map[string]struct {
-		declare mq.QueueDeclare
-		then    mq.Op
+		declare  mq.QueueDeclare
+		deleteOp mq.Op
 	}{
 		"auto-delete": {declare: mq.QueueDeclare{Durable: true, AutoDelete: true}},
 		"exclusive":   {declare: mq.QueueDeclare{Exclusive: true}},
@@ -95,7 +95,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				d := c.declare
 				d.Name, d.Args = "q", append(args(toDead...), d.Args...)
 				s.mustDeclare(t, d)
-				id, g := h.nodes[0].View().Queue("/", "q").ID, h.group("q")
+				id, g := h.nodes[0].View().Queue("/", "q").ID, h.groupOf("q")
 				want := s.publishNumbers(t, "q", n)
 				consumer, all := s.holdAll(t, "q", n)
 				h.removeLeader(2) // the dead letters cannot arrive yet
@@ -103,8 +103,8 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				if err := s.Cancel(t.Context(), consumer); err != nil {
 					t.Fatal(err)
 				}
-				if c.then != nil {
-					s.mustChange(t, c.then)
+				if c.deleteOp != nil {
+					s.mustChange(t, c.deleteOp)
 				}
 				s.Close()
 				testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
@@ -128,7 +128,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 func TestExpiredDeadLetteredBeforeQueueExpires(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 500
-		withDeadLetters(t, h, "x-message-ttl", int32(500), "x-expires", int32(1000))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(500), "x-expires", int32(1000))
 		s := h.nodes[0].open(t)
 		h.removeLeader(2)
 		s.publishNumbers(t, "q", n)
@@ -163,7 +163,7 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 				}
 				advanceTime(time.Minute)
 				s.wantReady(t, "unrelated", 0)
-				wantSame(t, s.getUntilIdle(t, "dead"), want)
+				wantSameElements(t, s.getUntilIdle(t, "dead"), want)
 			})
 		})
 	}
@@ -172,14 +172,14 @@ func TestPendingDeadLettersKeepAddressOnPolicyChange(t *testing.T) {
 func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = shard.WithdrawnMax + 100
-		withDelays(t, h)
+		setUpDelayedExchange(t, h)
 		s := h.nodes[1].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(500)}, mq.QueueBind{Queue: "full", Exchange: "later", RoutingKey: "full"})
 		s.publishNumbers(t, "full", 500)
 		for range n {
-			s.publishWith(t, "later", "full", "m", args("x-delay", int32(10)))
+			s.publishWithHeaders(t, "later", "full", "m", args("x-delay", int32(10)))
 		}
-		s.publishWith(t, "later", "k", "m", args("x-delay", int32(10)))
+		s.publishWithHeaders(t, "later", "k", "m", args("x-delay", int32(10)))
 		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
 		if got := len(s.getUntilIdle(t, "full")); got != 500+n {
@@ -191,7 +191,7 @@ func TestFullQueueBlocksOnlyItsDelayedMessages(t *testing.T) {
 func TestLeaderlessGroupBlocksOnlyItsDeadLetters(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 2000
-		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "near", Durable: true},
 			mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
@@ -223,7 +223,7 @@ func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 		s.publishNumbers(t, "other", others)
 		advanceTime(time.Second)
 		h.setLeader(1, h.nodes[1])
-		wantSame(t, s.getUntilIdle(t, "full"), want)
+		wantSameElements(t, s.getUntilIdle(t, "full"), want)
 		s.wantReady(t, "all", 100+others)
 	})
 }
@@ -231,18 +231,18 @@ func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 // The first leader never receives the dead letter's confirm.
 func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 	atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-		withDeadLetters(t, h)
+		setUpDeadLettering(t, h)
 		s := h.nodes[2].open(t)
 		h.dropResults(h.nodes[0], 2)
-		s.discard(t, 1)
-		testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		s.publishAndReject(t, 1)
+		testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 		h.setLeader(1, h.nodes[2])
 		advanceTime(time.Second)
 		if err := h.relocateQueue(t, h.nodes[2], "q", 3); err != nil {
 			t.Fatal(err)
 		}
 		s.wantReady(t, "q", 0)
-		s.discard(t, 1)
+		s.publishAndReject(t, 1)
 		advanceTime(time.Second)
 		s.wantReady(t, "dead", 2)
 	})
@@ -252,7 +252,7 @@ func TestRejectSurvivesFailoverAndRelocation(t *testing.T) {
 // much later term.
 func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s, survivor := h.nodes[0].open(t), h.nodes[2]
 		s.publishNumbers(t, "q", 1)
 		advanceTime(time.Second)
@@ -262,9 +262,9 @@ func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 
 		h.removeLeader(1)
 		l := h.groups[1]
-		l.entries, l.term, l.lags = l.entries[:l.applied[survivor.id]], l.term+1<<20, map[mq.NodeID]bool{}
-		h.restore(1, h.nodes[0], survivor)
-		h.restore(1, h.nodes[1], survivor)
+		l.entries, l.term, l.laggingNodes = l.entries[:l.applied[survivor.id]], l.term+1<<20, map[mq.NodeID]bool{}
+		h.restoreFromPeer(1, h.nodes[0], survivor)
+		h.restoreFromPeer(1, h.nodes[1], survivor)
 		h.setLeader(1, survivor)
 		survivor.open(t).publishNumbers(t, "q", 120)
 		advanceTime(time.Second)
@@ -275,17 +275,17 @@ func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 1 + route.DeadLettersRemembered
-		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[2].open(t)
 		h.disconnect(h.nodes[0], h.nodes[1])
 		s.publishNumbers(t, "q", 1)
-		late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-		testwait.For(t, "the parcel to wait", func() bool { return late() > 0 })
+		pendingBytes := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
+		testwait.For(t, "the parcel to wait", func() bool { return pendingBytes() > 0 })
 		h.setLeader(1, h.nodes[2])
 		s.publishNumbers(t, "q", n-1)
-		testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == n })
+		testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == n })
 		h.reconnect(h.nodes[0], h.nodes[1])
-		testwait.For(t, "the response to the late parcel", func() bool { return late() == 0 })
+		testwait.For(t, "the response to the late parcel", func() bool { return pendingBytes() == 0 })
 		s.wantReady(t, "dead", n)
 	})
 }
@@ -293,7 +293,7 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 // moveToExchangeAcrossFailover moves 100 messages to the exchange "x", which routes to the queues "a" and
 // "b". The source leader receives no confirms. It loses its leadership after the operations in meanwhile have
 // been applied.
-func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, meanwhile ...mq.Op) {
+func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, opsBeforeFailover ...mq.Op) {
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	other.mustChange(t, mq.ExchangeDeclare{Name: "x", Type: kind, Durable: true},
@@ -306,11 +306,11 @@ func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string
 		t.Fatal(err)
 	}
 	advanceTime(time.Second)
-	other.mustChange(t, meanwhile...)
+	other.mustChange(t, opsBeforeFailover...)
 	h.setLeader(1, h.nodes[2])
 	h.nodes[2].awaitMove(t, number)
 	advanceTime(time.Second)
-	wantSame(t, slices.Concat(other.getAll(t, "q"), other.getAll(t, "a"), other.getAll(t, "b")), want)
+	wantSameElements(t, slices.Concat(other.getAll(t, "q"), other.getAll(t, "a"), other.getAll(t, "b")), want)
 }
 
 func TestMoveToRandomExchangeAcrossFailover(t *testing.T) {
@@ -320,23 +320,25 @@ func TestMoveToRandomExchangeAcrossFailover(t *testing.T) {
 func TestMoveWithBindingChangeAcrossFailover(t *testing.T) {
 	for kind, key := range map[string]string{"x-random": "", "x-local-random": "", "x-consistent-hash": "1"} {
 		unbind := func(q string) mq.Op { return mq.QueueUnbind{Queue: q, Exchange: "x", RoutingKey: key} }
-		for _, meanwhile := range [][]mq.Op{{unbind("a")}, {unbind("b")}, {unbind("a"), unbind("b")}} {
-			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) { moveToExchangeAcrossFailover(t, h, kind, key, meanwhile...) })
+		for _, opsBeforeFailover := range [][]mq.Op{{unbind("a")}, {unbind("b")}, {unbind("a"), unbind("b")}} {
+			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
+				moveToExchangeAcrossFailover(t, h, kind, key, opsBeforeFailover...)
+			})
 		}
 	}
 }
 
 func TestRejectReleasesDedupKey(t *testing.T) {
-	for _, more := range [][]any{nil, {"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}} {
+	for _, extraArgs := range [][]any{nil, {"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"}} {
 		atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 			s, key := h.nodes[0].open(t), args(format.DedupHeader, "k")
-			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, arguments.DedupExchange, true)...)})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(extraArgs, arguments.DedupExchange, true)...)})
 			h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 			h.removeLeader(2)
-			s.publishWith(t, "", "q", "first", key)
+			s.publishWithHeaders(t, "", "q", "first", key)
 			s.settle(t, mq.Discard, s.mustGet(t, "q"))
-			s.publishWith(t, "", "q", "second", key)
-			wantSame(t, s.getAll(t, "q"), []string{"second"})
+			s.publishWithHeaders(t, "", "q", "second", key)
+			wantSameElements(t, s.getAll(t, "q"), []string{"second"})
 		})
 	}
 }
@@ -349,10 +351,10 @@ func TestMovedMessageNotDeduplicatedAgainstItself(t *testing.T) {
 				s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 					mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueBind{Queue: "q", Exchange: "once"})
 				for _, body := range want {
-					s.publishWith(t, "once", "", body, args(format.DedupHeader, body))
+					s.publishWithHeaders(t, "once", "", body, args(format.DedupHeader, body))
 				}
 				wantMoved(t, h.nodes[0].runMove(t, "q", move.Order{To: to}), move.Done, 3, 0)
-				wantSame(t, s.getAll(t, "q"), want)
+				wantSameElements(t, s.getAll(t, "q"), want)
 			})
 		})
 	}
@@ -363,7 +365,7 @@ func TestDeadLetterPassesOwnDedupExchange(t *testing.T) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "once")}, mq.QueueBind{Queue: "q", Exchange: "once"})
-		s.publishWith(t, "once", "", "m", args(format.DedupHeader, "k"))
+		s.publishWithHeaders(t, "once", "", "m", args(format.DedupHeader, "k"))
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
@@ -377,7 +379,7 @@ func TestDelayedDeadLetterPassesOwnDedupExchange(t *testing.T) {
 			mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "fanout")},
 			mq.ExchangeBind{Source: "later", Destination: "once"},
 			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "later")}, mq.QueueBind{Queue: "q", Exchange: "once"})
-		s.publishWith(t, "once", "", "m", args(format.DedupHeader, "k", "x-delay", int32(10)))
+		s.publishWithHeaders(t, "once", "", "m", args(format.DedupHeader, "k", "x-delay", int32(10)))
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)
@@ -388,24 +390,24 @@ func TestFailedMoveKeepsDedupKey(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, key := h.nodes[0].open(t), args(format.DedupHeader, "k")
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)}, mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)})
-		s.publishWith(t, "", "q", "first", key)
+		s.publishWithHeaders(t, "", "q", "first", key)
 		h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}})
-		s.publishWith(t, "", "q", "second", key)
-		wantSame(t, s.getAll(t, "q"), []string{"first"})
+		s.publishWithHeaders(t, "", "q", "second", key)
+		wantSameElements(t, s.getAll(t, "q"), []string{"first"})
 	})
 }
 
 func TestDedupExchangeBeforeDelayedExchange(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		withDelays(t, h)
+		setUpDelayedExchange(t, h)
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.ExchangeDeclare{Name: "once", Type: arguments.DedupExchange, Args: args(arguments.CacheSize, int32(10))},
 			mq.ExchangeBind{Source: "once", Destination: "later"})
 		for _, key := range []string{"a", "a", "b", "a"} {
-			s.publishWith(t, "once", "k", key, args(format.DedupHeader, key, "x-delay", int32(10)))
+			s.publishWithHeaders(t, "once", "k", key, args(format.DedupHeader, key, "x-delay", int32(10)))
 		}
 		advanceTime(time.Second)
-		wantSame(t, s.getAll(t, "q"), []string{"a", "b"})
+		wantSameElements(t, s.getAll(t, "q"), []string{"a", "b"})
 	})
 }
 
@@ -415,7 +417,7 @@ func TestDeadLetterRoutedByHiddenBCC(t *testing.T) {
 			s := h.nodes[1].open(t)
 			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.direct")},
 				mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "secret"})
-			s.publishWith(t, "", "q", string(make([]byte, size)), args("BCC", keyList("secret")))
+			s.publishWithHeaders(t, "", "q", string(make([]byte, size)), args("BCC", keyList("secret")))
 			first := s.mustGet(t, "q")
 			s.settle(t, mq.Discard, first)
 			advanceTime(time.Second)
@@ -492,12 +494,12 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 					mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
 				s.publishTo(t, "", "q", "m", -1)
 				s.settle(t, mq.Discard, s.mustGet(t, "q"))
-				wantSame(t, s.getUntilIdle(t, "dead"), []string{"m"})
+				wantSameElements(t, s.getUntilIdle(t, "dead"), []string{"m"})
 				s.mustChange(t, mq.QueueDelete{Name: "dead"}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
 				h.setLeader(1, h.nodes[1])
 				advanceTime(time.Minute)
 				s.mustChange(t, mq.QueueDelete{Name: "full"})
-				wantSame(t, s.getUntilIdle(t, "dead"), slices.Repeat([]string{"m"}, copies))
+				wantSameElements(t, s.getUntilIdle(t, "dead"), slices.Repeat([]string{"m"}, copies))
 				h.wantEmptyAndEqual(t)
 			})
 		})
@@ -517,7 +519,7 @@ func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
 		h.setLeader(1, h.nodes[1])
 		advanceTime(time.Minute)
 		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueDelete{Name: "full"})
-		wantSame(t, s.getUntilIdle(t, "dead"), []string{"m"})
+		wantSameElements(t, s.getUntilIdle(t, "dead"), []string{"m"})
 		h.wantEmptyAndEqual(t)
 	})
 }

@@ -12,13 +12,13 @@ import (
 	"warren/storage/vfs"
 )
 
-func deadLetterArgs(more ...any) mq.Table {
-	return args(append(more, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)
+func deadLetterArgs(extraArgs ...any) mq.Table {
+	return args(append(extraArgs, "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")...)
 }
 
 // The metadata group commits the deletion sooner than the queue's group commits the rejects.
 func TestUncommittedRejectsOutliveQueue(t *testing.T) {
-	for name, then := range map[string]mq.Op{"delete": mq.QueueDelete{Name: "q"}, "if-empty": mq.QueueDelete{Name: "q", IfEmpty: true}} {
+	for name, deleteOp := range map[string]mq.Op{"delete": mq.QueueDelete{Name: "q"}, "if-empty": mq.QueueDelete{Name: "q", IfEmpty: true}} {
 		t.Run(name, func(t *testing.T) {
 			atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, other := h.nodes[1].open(t), h.nodes[2].open(t)
@@ -28,8 +28,8 @@ func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 				h.setCommitDelay(1, 20*time.Millisecond)
 				s.settle(t, mq.Discard, all...)
 				advanceTime(time.Millisecond) // the rejects reach the leader
-				other.mustChange(t, then)
-				wantSame(t, s.getUntilIdle(t, "dead"), want)
+				other.mustChange(t, deleteOp)
+				wantSameElements(t, s.getUntilIdle(t, "dead"), want)
 			})
 		})
 	}
@@ -61,14 +61,14 @@ func TestDeadLetterBacklogOutlivesQueue(t *testing.T) {
 
 // withSlowDisks runs a test on nodes that keep few bodies in memory, and on which each disk read takes the
 // given time.
-func withSlowDisks(t *testing.T, read time.Duration, test func(t *testing.T, h *testCluster)) {
+func withSlowDisks(t *testing.T, readDelay time.Duration, test func(t *testing.T, h *testCluster)) {
 	runSimulated(t, func(t *testing.T) {
 		h := newPagingCluster(t, 3, 1, tinyMemory).withNewestLevel(t)
 		h.awaitLeaders(t)
 		for _, n := range h.nodes {
 			n.disk.Inject(func(op vfs.Op, _ string) error {
 				if op == vfs.OpRead {
-					<-time.After(read)
+					<-time.After(readDelay)
 				}
 				return nil
 			})
@@ -103,7 +103,7 @@ func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 		s.publishBacklog(t, "q", n)
 		h.awaitPageOut(t, 1)
 		h.setCommitDelay(1, 200*time.Millisecond)
-		h.refuseProposal(1, 0)
+		h.failOneProposal(1, 0)
 		h.administer(policyOf("^q$", "max-length", int64(n-1)))
 		advanceTime(100 * time.Millisecond)
 		if _, err := h.nodes[0].Propose(t.Context(), meta.QueueDelete{VHost: "/", Name: "q"}); err != nil {
@@ -114,17 +114,17 @@ func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 	})
 }
 
-// refuseProposal makes a group fail one proposal, after the given number of successful ones.
-func (h *testCluster) refuseProposal(g mq.GroupID, after int) {
+// failOneProposal makes a group fail one proposal, after the given number of successful ones.
+func (h *testCluster) failOneProposal(g mq.GroupID, after int) {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refuse = func() bool { after--; return after == -1 }
+	l.shouldFail = func() bool { after--; return after == -1 }
 }
 
 // The log rejects one entry and accepts the next, which was proposed before the rejection.
 func TestHandoverContinuesAfterFailedProposal(t *testing.T) {
-	for refused := range 4 {
+	for failingProposal := range 4 {
 		withSlowDisks(t, time.Millisecond, func(t *testing.T, h *testCluster) {
 			const n = 1000
 			s := h.nodes[0].open(t)
@@ -132,7 +132,7 @@ func TestHandoverContinuesAfterFailedProposal(t *testing.T) {
 			s.publishBacklog(t, "q", n)
 			h.awaitPageOut(t, 1)
 			h.setCommitDelay(1, 20*time.Millisecond)
-			h.refuseProposal(1, refused)
+			h.failOneProposal(1, failingProposal)
 			h.administer(policyOf("^q$", "max-length", int64(0)))
 			advanceTime(time.Minute)
 			s.wantReady(t, "dead", n)
@@ -190,7 +190,7 @@ func TestPartlyDeliveredTransfersDoNotThrottleGroup(t *testing.T) {
 					mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
 				s.publishNumbers(t, "q", unrelated)
 				for range delayed {
-					s.publishWith(t, "later", "", "m", args("x-delay", int32(1000)))
+					s.publishWithHeaders(t, "later", "", "m", args("x-delay", int32(1000)))
 				}
 				advanceTime(5 * time.Second)
 				if failover {

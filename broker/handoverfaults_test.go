@@ -9,27 +9,27 @@ import (
 	"warren/mq"
 )
 
-// faultyHandovers expires and rejects messages of "q" while injecting faults. The dead letters go to "all"
+// handoverFaultTest expires and rejects messages of "q" while injecting faults. The dead letters go to "all"
 // and randomly to "a" or "b", which are often full.
-type faultyHandovers struct {
+type handoverFaultTest struct {
 	*testing.T
 	*rand.Rand
-	h     *testCluster
-	s     *client
-	sent  []string
-	taken []string // bodies consumed from "a" and "b"
+	h        *testCluster
+	s        *client
+	sent     []string
+	consumed []string // bodies consumed from "a" and "b"
 }
 
-func (f *faultyHandovers) declare() {
+func (f *handoverFaultTest) declareSource() {
 	f.s.mustDeclare(f.T, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once")})
 }
 
-func (f *faultyHandovers) publish(ttlMs int64) {
+func (f *handoverFaultTest) publish(ttlMs int64) {
 	f.sent = append(f.sent, fmt.Sprint(len(f.sent)))
 	f.s.publishTo(f.T, "", "q", f.sent[len(f.sent)-1], ttlMs)
 }
 
-func (f *faultyHandovers) step() {
+func (f *handoverFaultTest) runRandomAction() {
 	h, t := f.h, f.T
 	g, n := mq.GroupID(1+f.IntN(3)), h.nodes[f.IntN(3)]
 	switch f.IntN(12) {
@@ -42,18 +42,18 @@ func (f *faultyHandovers) step() {
 		f.publish(-1)
 		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
 	case 4:
-		f.taken = append(f.taken, f.s.getAll(t, []string{"a", "b"}[f.IntN(2)])...)
+		f.consumed = append(f.consumed, f.s.getAll(t, []string{"a", "b"}[f.IntN(2)])...)
 		advanceTime(time.Second) // until the messages' removal is committed, a failover would deliver them again
 	case 5, 6:
 		h.setLeader(g, n)
 	case 7: // the outcome of some proposals is unknown to their leader
-		l, left := h.groups[g], 3
+		l, failuresLeft := h.groups[g], 3
 		l.mu.Lock()
-		l.failAfterCommit = func() bool { left--; return left >= 0 }
+		l.failAfterCommit = func() bool { failuresLeft--; return failuresLeft >= 0 }
 		l.mu.Unlock()
 	case 8: // a follower restores a snapshot and becomes the leader
 		if l := h.groups[g]; l.leader != n.id {
-			h.restart(g, n)
+			h.restoreFromOwnSnapshot(g, n)
 			h.setLeader(g, n)
 		}
 	case 9:
@@ -63,7 +63,7 @@ func (f *faultyHandovers) step() {
 	case 11:
 		advanceTime(3 * time.Second) // every message has left the head
 		f.s.mustChange(t, mq.QueueDelete{Name: "q"})
-		f.declare()
+		f.declareSource()
 	}
 }
 
@@ -71,18 +71,18 @@ func TestEveryDeadLetterArrivesOnceUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(iterations(100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			atNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-				f := &faultyHandovers{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), h: h, s: h.nodes[seed%3].open(t)}
+				f := &handoverFaultTest{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), h: h, s: h.nodes[seed%3].open(t)}
 				f.s.mustChange(t, mq.ExchangeDeclare{Name: "any", Type: "x-random", Durable: true}, mq.ExchangeBind{Source: "amq.fanout", Destination: "any"},
 					mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.fanout"})
 				for i, q := range []string{"a", "b"} {
 					h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
 				}
-				f.declare()
+				f.declareSource()
 				for range 60 {
-					f.step()
+					f.runRandomAction()
 				}
-				wantSame(t, append(append(f.taken, f.s.getUntilIdle(t, "a")...), f.s.getUntilIdle(t, "b")...), f.sent)
-				wantSame(t, f.s.getAll(t, "all"), f.sent)
+				wantSameElements(t, append(append(f.consumed, f.s.getUntilIdle(t, "a")...), f.s.getUntilIdle(t, "b")...), f.sent)
+				wantSameElements(t, f.s.getAll(t, "all"), f.sent)
 				for _, n := range h.nodes {
 					n.Sweep() // removes the copies left by cancelled relocations
 				}

@@ -29,8 +29,8 @@ func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *tes
 	})
 }
 
-func atLeastOnceArgs(more ...any) mq.Table {
-	return deadLetterArgs(append(more, "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...)
+func atLeastOnceArgs(extraArgs ...any) mq.Table {
+	return deadLetterArgs(append(extraArgs, "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...)
 }
 
 func liveHeap() int {
@@ -59,8 +59,8 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 				s.publishNumbers(t, "q", n)
 				before := liveHeap()
 				advanceTime(11 * time.Minute)
-				if grown := liveHeap() - before; grown > n*bytesPerLetterMax+fixedBytesMax {
-					t.Errorf("a waiting dead letter takes %d bytes more than a message in a backlog", grown/n)
+				if heapGrowth := liveHeap() - before; heapGrowth > n*bytesPerLetterMax+fixedBytesMax {
+					t.Errorf("a waiting dead letter takes %d bytes more than a message in a backlog", heapGrowth/n)
 				}
 				if q := h.nodes[0].View().Queue("/", "q"); h.nodes[0].state(t, q.Group).Queue(q.ID).Count() != n || !h.nodes[0].state(t, q.Group).Queue(q.ID).HasHandovers() {
 					t.Error("the dead letters are not waiting in their queue")
@@ -81,7 +81,7 @@ func TestBundledDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
 		h.setLeader(q.Group, h.nodes[2])
 		advanceTime(10 * time.Second)
 		s.mustChange(t, mq.QueueDelete{Name: "q"})
-		wantSame(t, s.getUntilIdle(t, "dead"), want)
+		wantSameElements(t, s.getUntilIdle(t, "dead"), want)
 		if h.nodes[2].state(t, q.Group).Queue(q.ID) != nil {
 			t.Error("the deleted queue is still in its group")
 		}
@@ -91,7 +91,7 @@ func TestBundledDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
 func TestLeaderlessDestinationBoundsMemory(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{}, func(t *testing.T, h *testCluster) {
 		const n, size = 200, 100 << 10
-		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "near", Durable: true},
 			mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "near")})
@@ -119,7 +119,7 @@ func TestLeaderlessDestinationBoundsMemory(t *testing.T) {
 
 func TestHandoversWaitForBudget(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{}, func(t *testing.T, h *testCluster) {
-		withDeadLetters(t, h, "x-message-ttl", int32(1))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 		s := h.nodes[0].open(t)
 		for _, n := range h.nodes {
 			n.transit.Account.Add(1 << 30)

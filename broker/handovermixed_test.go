@@ -14,31 +14,31 @@ import (
 	"warren/mq"
 )
 
-// mixedHandovers hands over messages from "q" as dead letters, as delayed messages and by moves. Each message
+// mixedHandoverTest hands over messages from "q" as dead letters, as delayed messages and by moves. Each message
 // goes to "all" and to either "a" or "b", which are often full. Each seed selects different features and
 // faults.
-type mixedHandovers struct {
+type mixedHandoverTest struct {
 	*testing.T
 	*rand.Rand
-	h         *testCluster
-	s         *client
-	arguments mq.Table // arguments of "q"
-	transient bool
-	large     bool
-	sent      []string
-	taken     []string // bodies consumed from "a" and "b"
+	h           *testCluster
+	s           *client
+	arguments   mq.Table // arguments of "q"
+	transient   bool
+	largeBodies bool
+	sent        []string
+	consumed    []string // bodies consumed from "a" and "b"
 }
 
-func (f *mixedHandovers) oneIn(n int) bool { return f.IntN(n) == 0 }
+func (f *mixedHandoverTest) oneIn(n int) bool { return f.IntN(n) == 0 }
 
-func (f *mixedHandovers) declare() {
+func (f *mixedHandoverTest) declareSource() {
 	f.s.mustDeclare(f.T, mq.QueueDeclare{Name: "q", Durable: !f.transient, Exclusive: f.transient, Args: f.arguments})
 }
 
-func (f *mixedHandovers) body() string {
+func (f *mixedHandoverTest) nextBody() string {
 	f.sent = append(f.sent, fmt.Sprint(len(f.sent)))
 	size := f.IntN(4000)
-	if f.large && f.oneIn(30) {
+	if f.largeBodies && f.oneIn(30) {
 		size = 2*outbox.PartBytes + 1
 	}
 	return f.sent[len(f.sent)-1] + strings.Repeat(" ", size)
@@ -51,15 +51,15 @@ func trimBodies(bodies []string) []string {
 	return bodies
 }
 
-func (f *mixedHandovers) setUp() {
+func (f *mixedHandoverTest) setUp() {
 	h, t := f.h, f.T
-	f.large, f.transient = f.oneIn(4), f.oneIn(6)
+	f.largeBodies, f.transient = f.oneIn(4), f.oneIn(6)
 	f.arguments = args("x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once")
-	for _, more := range []mq.Table{
+	for _, extraArgs := range []mq.Table{
 		args("x-max-priority", int32(3)), args("x-max-length-bytes", int32(1<<30)), args("x-delivery-limit", int32(0)), args(arguments.DedupExchange, true),
 	} {
 		if f.oneIn(3) {
-			f.arguments = append(f.arguments, more...)
+			f.arguments = append(f.arguments, extraArgs...)
 		}
 	}
 	f.s.mustChange(t, mq.ExchangeDeclare{Name: "any", Type: "x-random", Durable: true}, mq.ExchangeBind{Source: "amq.fanout", Destination: "any"},
@@ -70,30 +70,30 @@ func (f *mixedHandovers) setUp() {
 	for i, q := range []string{"a", "b"} {
 		h.nodes[i].open(t).mustChange(t, mq.QueueDeclare{Name: q, Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: q, Exchange: "any"})
 	}
-	f.declare()
+	f.declareSource()
 	for g := range mq.GroupID(3) {
 		h.setCommitDelay(g+1, time.Duration(f.IntN(4))*3*time.Millisecond)
 	}
 }
 
-func (f *mixedHandovers) work() {
+func (f *mixedHandoverTest) runRandomOperation() {
 	h, t := f.h, f.T
 	switch f.IntN(7) {
 	case 0, 1:
 		for range f.IntN(10) {
-			f.s.publishTo(t, "", "q", f.body(), 1)
+			f.s.publishTo(t, "", "q", f.nextBody(), 1)
 		}
 		advanceTime(2 * time.Millisecond)
 	case 2:
-		f.s.publishTo(t, "", "q", f.body(), -1)
+		f.s.publishTo(t, "", "q", f.nextBody(), -1)
 		f.s.settle(t, mq.Discard, f.s.mustGet(t, "q"))
 	case 3:
 		for range f.IntN(10) {
-			f.s.publishWith(t, "later", "", f.body(), args("x-delay", int32(1+f.IntN(50))))
+			f.s.publishWithHeaders(t, "later", "", f.nextBody(), args("x-delay", int32(1+f.IntN(50))))
 		}
 	case 4:
 		for range f.IntN(10) {
-			f.s.publishTo(t, "", "parked", f.body(), -1)
+			f.s.publishTo(t, "", "parked", f.nextBody(), -1)
 		}
 		n := h.nodes[f.IntN(3)]
 		_, _ = n.Mover().Begin(&move.Order{Queue: n.View().Queue("/", "parked"), To: browse.Destination{Exchange: "amq.fanout"}})
@@ -104,19 +104,19 @@ func (f *mixedHandovers) work() {
 			if err != nil || !ok {
 				break
 			}
-			f.taken = append(f.taken, strings.TrimSpace(string(d.Content.Body())))
+			f.consumed = append(f.consumed, strings.TrimSpace(string(d.Content.Body())))
 			f.s.settle(t, mq.Ack, d)
 		}
 	case 6:
 		if f.oneIn(3) {
 			advanceTime(3 * time.Second)
 			f.s.mustChange(t, mq.QueueDelete{Name: "q"})
-			f.declare()
+			f.declareSource()
 		}
 	}
 }
 
-func (f *mixedHandovers) fault() {
+func (f *mixedHandoverTest) injectRandomFault() {
 	h, t := f.h, f.T
 	g, n := mq.GroupID(1+f.IntN(3)), h.nodes[f.IntN(3)]
 	l := h.groups[g]
@@ -125,17 +125,17 @@ func (f *mixedHandovers) fault() {
 		h.setLeader(g, n)
 	case 2, 3: // some proposals fail, or their outcome is unknown to their leader
 		bits := f.Uint32() & f.Uint32() & 0xfff
-		some := func() bool { bits >>= 1; return bits&1 == 1 }
+		failRandomly := func() bool { bits >>= 1; return bits&1 == 1 }
 		l.mu.Lock()
 		if f.oneIn(2) {
-			l.failAfterCommit = some
+			l.failAfterCommit = failRandomly
 		} else {
-			l.refuse = some
+			l.shouldFail = failRandomly
 		}
 		l.mu.Unlock()
 	case 4:
 		if l.leader != n.id {
-			h.restart(g, n)
+			h.restoreFromOwnSnapshot(g, n)
 			h.setLeader(g, n)
 		}
 	case 5:
@@ -162,16 +162,16 @@ func TestHandoversArriveOnceWithMixedFaults(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newPagingCluster(t, 3, 3, int64(seed%2)*tinyMemory).withNewestLevel(t)
 				h.awaitLeaders(t)
-				f := &mixedHandovers{T: t, Rand: rand.New(rand.NewPCG(seed, 2)), h: h, s: h.nodes[seed%3].open(t)}
+				f := &mixedHandoverTest{T: t, Rand: rand.New(rand.NewPCG(seed, 2)), h: h, s: h.nodes[seed%3].open(t)}
 				f.setUp()
 				for range 30 {
-					f.work()
-					f.fault()
+					f.runRandomOperation()
+					f.injectRandomFault()
 				}
 				advanceTime(time.Minute)
 				parked := trimBodies(f.s.getAll(t, "parked"))
-				wantSame(t, append(trimBodies(append(f.s.getUntilIdle(t, "a"), f.s.getUntilIdle(t, "b")...)), append(f.taken, parked...)...), f.sent)
-				wantSame(t, append(trimBodies(f.s.getAll(t, "all")), parked...), f.sent)
+				wantSameElements(t, append(trimBodies(append(f.s.getUntilIdle(t, "a"), f.s.getUntilIdle(t, "b")...)), append(f.consumed, parked...)...), f.sent)
+				wantSameElements(t, append(trimBodies(f.s.getAll(t, "all")), parked...), f.sent)
 				for _, n := range h.nodes {
 					n.Sweep()
 				}

@@ -112,7 +112,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.publishTo(t, "", "short", "second", -1)
-		testwait.For(t, "both dead letters", func() bool { return s.ready(t, "dead") == 2 })
+		testwait.For(t, "both dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
 		if got := s.getAll(t, "dead"); got[0] != "first" {
 			t.Errorf("dead letters = %q, want the message named first at the head", got)
 		}
@@ -126,7 +126,7 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		lead, home := h.nodes[0], h.nodes[1]
 		s, in := home.open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		h.disconnect(lead, home)
 		h.endIncarnation(t, home, time.Second)
@@ -143,19 +143,19 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 // partitionAndHeal isolates two of five nodes until their incarnations have ended, and then reconnects them.
 // One of the two leads a queue and the other consumes from it. copies is the inbox of a consumer on the
 // majority side, which receives any redelivery.
-func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, copies *inbox) {
+func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, otherInbox *inbox) {
 	h = newCluster(t, 5, 1)
 	a, d, e := h.nodes[0], h.nodes[3], h.nodes[4]
 	h.setLeader(1, d)
 	s := e.open(t)
 	in := newInbox()
-	copies = newInbox()
+	otherInbox = newInbox()
 	s.mustDeclare(t, q)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if !q.AutoDelete {
-		a.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
+		a.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 	}
 	for _, n := range []*testNode{d, e} {
 		go func() { // as node.keepRun
@@ -189,14 +189,14 @@ func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testClu
 	}
 	afterHeal(h, func() { catchUpE(); catchUpD() })
 	<-time.After(time.Second)
-	return h, copies
+	return h, otherInbox
 }
 
 // The majority has ended the incarnations of both nodes, which stayed connected to each other.
 func TestMinorityKeepsUnackedAfterHeal(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		_, copies := partitionAndHeal(t, durable, func(_ *testCluster, catchUp func()) { catchUp() })
-		if got := copies.all(); len(got) > 0 {
+		_, otherInbox := partitionAndHeal(t, durableQueue, func(_ *testCluster, catchUp func()) { catchUp() })
+		if got := otherInbox.all(); len(got) > 0 {
 			t.Errorf("%q was redelivered, although its consumer stayed connected to its leader", got[0].Content.Body())
 		}
 	})
@@ -213,7 +213,7 @@ func TestAutoDeleteQueueKeptForMinorityConsumer(t *testing.T) {
 
 func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		_, copies := partitionAndHeal(t, durable, func(h *testCluster, catchUp func()) {
+		_, otherInbox := partitionAndHeal(t, durableQueue, func(h *testCluster, catchUp func()) {
 			h.setLeader(1, h.nodes[2])
 			for range 3 {
 				for _, n := range h.nodes {
@@ -222,7 +222,7 @@ func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 			}
 			catchUp()
 		})
-		if got := copies.all(); len(got) > 0 {
+		if got := otherInbox.all(); len(got) > 0 {
 			t.Errorf("%q was redelivered", got[0].Content.Body())
 		}
 	})
@@ -236,7 +236,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				home, next := h.nodes[1], h.nodes[2]
 				s, in := home.open(t), newInbox()
-				s.mustDeclare(t, durable)
+				s.mustDeclare(t, durableQueue)
 				s.publishTo(t, "", "q", "m", -1)
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 				testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
@@ -248,7 +248,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				s.settle(t, mq.Ack, in.all()[0])
 				l := h.groups[1]
 				l.mu.Lock()
-				l.refuse = func() bool { return true }
+				l.shouldFail = func() bool { return true }
 				l.mu.Unlock()
 				h.setLeader(1, next)
 				<-time.After(100 * time.Millisecond)
@@ -257,7 +257,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 					t.Fatal(err)
 				}
 				l.mu.Lock()
-				l.refuse = nil
+				l.shouldFail = nil
 				l.mu.Unlock()
 				<-time.After(time.Minute)
 				if _, ok, err := next.open(t).Get(t.Context(), "q", true); !ok || err != nil {

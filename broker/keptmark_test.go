@@ -9,19 +9,19 @@ import (
 
 // The leader withdraws the head for a length limit, cannot confirm that the limit is current, and therefore
 // puts the message back.
-func TestKeptMessageWaitsForHighWaterMark(t *testing.T) {
+func TestRestoredMessageWaitsForHighWaterMark(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.clearPolicyWithLag(t, "max-length", int64(5))
 		s.publishNumbers(t, "q", 10)
 		h.setLeader(1, h.nodes[1])
 		advanceTime(3 * time.Second)
-		commits := func(refuse func() bool) {
+		setShouldFail := func(refuse func() bool) {
 			l := h.groups[1]
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.refuse = refuse
+			l.shouldFail = refuse
 		}
-		commits(func() bool { return true }) // the leader steps down before it has committed the high-water mark
+		setShouldFail(func() bool { return true }) // the leader steps down before it has committed the high-water mark
 		first, in := h.nodes[0].open(t), newInbox()
 		first.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		advanceTime(time.Millisecond)
@@ -29,7 +29,7 @@ func TestKeptMessageWaitsForHighWaterMark(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.setLeader(1, h.nodes[2])
-		commits(nil)
+		setShouldFail(nil)
 		catchUp()
 		if d := s.mustGet(t, "q"); len(in.all()) > 0 && !d.Redelivered {
 			t.Errorf("%q is delivered a second time with redelivered=false", d.Content.Body())

@@ -24,13 +24,13 @@ func (h *testCluster) setLeaderLateFollow(g mq.GroupID, to *testNode) (follow fu
 	}
 }
 
-// refuseProposals keeps a group from committing until accept is called.
-func (h *testCluster) refuseProposals(g mq.GroupID) (accept func()) {
+// failAllProposals keeps a group from committing until accept is called.
+func (h *testCluster) failAllProposals(g mq.GroupID) (accept func()) {
 	l := h.groups[g]
 	set := func(refuse func() bool) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.refuse = refuse
+		l.shouldFail = refuse
 	}
 	set(func() bool { return true })
 	return func() { set(nil) }
@@ -52,7 +52,7 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 		s := h.nodes[1].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "before", Durable: true}, mq.QueueDeclare{Name: "after", Durable: true})
 		s.rejectUnroutable(t, "q")
-		accept := h.refuseProposals(1)
+		accept := h.failAllProposals(1)
 		s.mustChange(t, mq.QueueBind{Queue: "before", Exchange: "amq.direct", RoutingKey: "q"})
 		advanceTime(time.Second)
 		s.mustChange(t, mq.QueueUnbind{Queue: "before", Exchange: "amq.direct", RoutingKey: "q"}, mq.QueueBind{Queue: "after", Exchange: "amq.direct", RoutingKey: "q"})
@@ -60,7 +60,7 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 		follow := h.setLeaderLateFollow(1, h.nodes[1])
 		advanceTime(10 * time.Millisecond)
 		follow()
-		wantSame(t, append(s.getUntilIdle(t, "before"), s.getUntilIdle(t, "after")...), []string{"q"})
+		wantSameElements(t, append(s.getUntilIdle(t, "before"), s.getUntilIdle(t, "after")...), []string{"q"})
 	})
 }
 
@@ -68,25 +68,25 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 // received that one yet.
 func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, old, next := h.nodes[0].open(t), h.nodes[0], h.nodes[2]
-		h.setLeader(mq.MetadataGroup, next)
+		s, oldLeader, newLeader := h.nodes[0].open(t), h.nodes[0], h.nodes[2]
+		h.setLeader(mq.MetadataGroup, newLeader)
 		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		s.rejectUnroutable(t, "first")
 		s.rejectUnroutable(t, "second")
-		accept := h.refuseProposals(1)
+		accept := h.failAllProposals(1)
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "second"})
 		advanceTime(time.Minute)
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "first"})
-		h.disconnect(next, h.nodes[1]) // the dead letters of the former leader arrive first
-		catchUp := h.lag(1, old)
+		h.disconnect(newLeader, h.nodes[1]) // the dead letters of the former leader arrive first
+		catchUp := h.lag(1, oldLeader)
 		accept()
-		follow := h.setLeaderLateFollow(1, next)
+		follow := h.setLeaderLateFollow(1, newLeader)
 		advanceTime(200 * time.Millisecond)
 		catchUp()
 		advanceTime(20 * time.Millisecond)
 		follow()
-		h.reconnect(next, h.nodes[1])
-		wantSame(t, s.getUntilIdle(t, "dead"), []string{"first", "second"})
+		h.reconnect(newLeader, h.nodes[1])
+		wantSameElements(t, s.getUntilIdle(t, "dead"), []string{"first", "second"})
 	})
 }
 
@@ -94,7 +94,7 @@ func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 func TestRestoreEndsStaleLeadership(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		defer h.setLeaderLateFollow(1, h.nodes[1])()
-		h.restore(1, h.nodes[0], h.nodes[1])
+		h.restoreFromPeer(1, h.nodes[0], h.nodes[1])
 		if term, leads := h.nodes[0].Shard(1).Leading(); leads {
 			t.Errorf("the restored replica still leads in term %d", term)
 		}

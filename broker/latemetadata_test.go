@@ -38,7 +38,7 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 				time.Sleep(2 * shard.ResumeWait)
 				wantNames(t, in, "held", "later")
 				s.settle(t, mq.Ack, in.all()...)
-				testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+				testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 			})
 		})
 	}
@@ -58,7 +58,7 @@ func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 		}
 		l := h.groups[1]
 		l.mu.Lock()
-		l.refuse = func() bool { return true } // nothing is committed for now
+		l.shouldFail = func() bool { return true } // nothing is committed for now
 		l.mu.Unlock()
 		resume := next.pause()
 		h.setLeader(1, next)
@@ -70,7 +70,7 @@ func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 			t.Errorf("redelivered: %v, %v", ok, err)
 		}
 		l.mu.Lock()
-		l.refuse = nil
+		l.shouldFail = nil
 		l.mu.Unlock()
 	})
 }
@@ -78,19 +78,19 @@ func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 func TestLeaderWithStuckMetadataResigns(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		s, other, stuck := h.nodes[2].open(t), h.nodes[0].open(t), h.nodes[1]
+		s, other, laggingNode := h.nodes[2].open(t), h.nodes[0].open(t), h.nodes[1]
 		s.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
-		defer h.lag(mq.MetadataGroup, stuck)()
+		defer h.lag(mq.MetadataGroup, laggingNode)()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "new"}, newInbox())
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "old"}, in)
-		for i, most := range []time.Duration{shard.BehindMax, 0} { // the second time, the node already knows that its metadata are stuck
-			h.setLeader(1, stuck)
+		for i, maxDelay := range []time.Duration{shard.BehindMax, 0} { // the second time, the node already knows that its metadata are stuck
+			h.setLeader(1, laggingNode)
 			began := time.Now()
 			s.publishTo(t, "", "old", "m", -1)
 			testwait.For(t, "delivery", func() bool { return len(in.all()) > i })
-			if took := time.Since(began); took > most+100*time.Millisecond {
+			if took := time.Since(began); took > maxDelay+100*time.Millisecond {
 				t.Errorf("delivered after %v", took)
 			}
 		}
@@ -103,8 +103,8 @@ func TestInternalQueueNotCountedByStaleLeader(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
-		withDelays(t, h)
-		h.nodes[0].open(t).publishWith(t, "later", "k", "m", args("x-delay", int32(time.Hour.Milliseconds())))
+		setUpDelayedExchange(t, h)
+		h.nodes[0].open(t).publishWithHeaders(t, "later", "k", "m", args("x-delay", int32(time.Hour.Milliseconds())))
 		h.setLeader(1, h.nodes[2])
 		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
@@ -139,6 +139,6 @@ func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 		h.setLeader(1, next)
 		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
-		testwait.For(t, "the message to arrive", func() bool { return s.ready(t, "to") == 1 })
+		testwait.For(t, "the message to arrive", func() bool { return s.readyCount(t, "to") == 1 })
 	})
 }

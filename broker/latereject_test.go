@@ -38,26 +38,26 @@ func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 // before the ack is committed.
 func TestLostLateAckDoesNotBlockRequeue(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, late, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
+		s, lateClient, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-consumer-timeout", int32(5000), "x-delivery-limit", int32(5))})
-		id := late.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		id := lateClient.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.publishTo(t, "", "q", "m", -1)
 		wantDelivered(t, in, "m")
-		late.cancelAsync(t, id)()
+		lateClient.cancelAsync(t, id)()
 		advanceTime(7 * time.Second)
 		d := s.mustGet(t, "q")
-		commits := func(refuse func() bool) {
+		setShouldFail := func(refuse func() bool) {
 			l := h.groups[1]
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.refuse = refuse
+			l.shouldFail = refuse
 		}
-		commits(func() bool { return true })
-		late.settle(t, mq.Ack, in.all()[0])
+		setShouldFail(func() bool { return true })
+		lateClient.settle(t, mq.Ack, in.all()[0])
 		advanceTime(100 * time.Millisecond)
 		h.crash(h.nodes[2])
 		advanceTime(time.Second)
-		commits(nil)
+		setShouldFail(nil)
 		s.settle(t, mq.Requeue, d)
 		advanceTime(time.Second)
 		s.wantReady(t, "q", 1)

@@ -21,9 +21,9 @@ func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 	}
 }
 
-// depose makes old the leader of group 1 and then replaces it with the first node. old learns of the change
+// deposeLeader makes old the leader of group 1 and then replaces it with the first node. old learns of the change
 // one second later.
-func (h *testCluster) depose(old *testNode) {
+func (h *testCluster) deposeLeader(old *testNode) {
 	h.setLeader(1, old)
 	advanceTime(time.Second)
 	old.noLease.Store(true)
@@ -59,8 +59,8 @@ func TestDeposedLeaderServesNoCounts(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				old := h.nodes[1]
 				s := old.open(t)
-				s.mustDeclare(t, durable)
-				h.depose(old)
+				s.mustDeclare(t, durableQueue)
+				h.deposeLeader(old)
 				h.nodes[0].open(t).publishTo(t, "", "q", "m", -1)
 				if r, err := s.Change(t.Context(), op); err != nil || r.Messages != 1 {
 					t.Errorf("%d messages, want 1: %v", r.Messages, err)
@@ -74,7 +74,7 @@ func TestDeposedLeaderServesNoCounts(t *testing.T) {
 // The leader responds with the message count that precedes a deletion, and fails before it learns of the
 // deletion.
 func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
-	for name, meanwhile := range map[string]func(h *testCluster){
+	for name, beforeDeletion := range map[string]func(h *testCluster){
 		"the leader cannot confirm the policies": func(*testCluster) { advanceTime(2 * time.Second) },
 		"the leader is new": func(h *testCluster) {
 			time.AfterFunc(time.Second, h.nodes[2].pause())
@@ -91,7 +91,7 @@ func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 				s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 				s.settle(t, mq.Discard, d)
 				advanceTime(100 * time.Millisecond)
-				meanwhile(h)
+				beforeDeletion(h)
 				time.AfterFunc(5*time.Second, func() { h.setLeader(1, h.nodes[0]) })
 				s.mustChange(t, mq.QueueDelete{Name: "q"})
 				advanceTime(10 * time.Second)
@@ -114,13 +114,13 @@ func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 		s.settle(t, mq.Discard, in.all()[0])
 		advanceTime(2 * time.Second)
-		cancelled := s.cancelAsync(t, id)
+		awaitCancel := s.cancelAsync(t, id)
 		unblock := h.delayCommit(t, 1)
 		catchUp()
 		advanceTime(3 * time.Second)
 		h.setLeader(1, h.nodes[0])
 		unblock()
-		cancelled()
+		awaitCancel()
 		advanceTime(10 * time.Second)
 		s.wantReady(t, "dead", 1)
 	})
@@ -140,9 +140,9 @@ func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
 func TestDeposedLeaderServesNoExchangeHistory(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[1].open(t)
-		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true}, durable)
-		h.depose(h.nodes[1])
-		h.nodes[0].open(t).publishWith(t, "news", "k", "m", nil)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true}, durableQueue)
+		h.deposeLeader(h.nodes[1])
+		h.nodes[0].open(t).publishWithHeaders(t, "news", "k", "m", nil)
 		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
 		advanceTime(2 * time.Second)
 		s.wantReady(t, "q", 1)

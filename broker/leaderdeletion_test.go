@@ -31,7 +31,7 @@ func (h *testCluster) checkQueueSurvives(t *testing.T, s *client) {
 	if s.node.View().Queue("/", "q") == nil {
 		t.Fatal("the queue was deleted with a confirmed message")
 	}
-	if n := s.ready(t, "q"); n != 1 {
+	if n := s.readyCount(t, "q"); n != 1 {
 		t.Errorf("the queue has %d messages, want 1", n)
 	}
 }
@@ -42,9 +42,9 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 		s, oldConsumer, d := h.nodes[1].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
 		oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		delayed := h.delayCall(peer.CallDetach, anyCall)
+		delayedCall := h.delayCall(peer.CallDetach, anyCall)
 		go func() { _ = oldConsumer.Close() }()
-		<-delayed // the request is lost, and resent to the next leader
+		<-delayedCall // the request is lost, and resent to the next leader
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
 		h.setLeader(1, h.nodes[1])
@@ -65,9 +65,9 @@ func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
 		s.mustDeclare(t, d)
 		h.setLeader(1, h.nodes[2])
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		delayed := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
+		delayedCall := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
 		go func() { _ = s.Cancel(t.Context(), id) }()
-		deliverDeleteRequest := <-delayed
+		deliverDeleteRequest := <-delayedCall
 		h.setLeader(1, h.nodes[1])
 		s.mustDeclare(t, d)
 		s.publishTo(t, "", "q", "confirmed", -1)
@@ -84,9 +84,9 @@ func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(120_000))}
 				h.setLeader(1, h.nodes[2])
-				delayed := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
+				delayedCall := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
 				s.mustDeclare(t, d)
-				deliverDeleteRequest := <-delayed
+				deliverDeleteRequest := <-delayedCall
 				if lost {
 					h.disconnect(h.nodes[0], h.nodes[2])
 					deliverDeleteRequest = func() { h.reconnect(h.nodes[0], h.nodes[2]) }
@@ -104,9 +104,9 @@ func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 // The consumer's node learns of the queue's deletion before the queue's leader does, and refuses a delivery.
 func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		withDeadLetters(t, h, "x-message-ttl", int32(60_000))
+		setUpDeadLettering(t, h, "x-message-ttl", int32(60_000))
 		s, leader := h.nodes[2].open(t), h.nodes[1]
-		h.setLeader(h.group("q"), leader)
+		h.setLeader(h.groupOf("q"), leader)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.publishTo(t, "", "q", "held", -1)
@@ -128,11 +128,11 @@ func TestDeletedQueueDoesNotDeadLetterUnackedMessages(t *testing.T) {
 		catchUp := h.lag(mq.MetadataGroup, leader)
 		h.administer(meta.QueueDelete{VHost: "/", Name: "q"})
 		advanceTime(time.Second)
-		s.node.put(testFrame{from: leader.id, frame: delivery})
+		s.node.enqueueFrame(testFrame{from: leader.id, frame: delivery})
 		advanceTime(time.Second)
 		catchUp()
 		advanceTime(time.Minute)
-		if n := s.ready(t, "dead"); n != 0 || len(in.all()) != 1 {
+		if n := s.readyCount(t, "dead"); n != 0 || len(in.all()) != 1 {
 			t.Errorf("%d dead letters, and the client holds %d messages; want 0 and 1", n, len(in.all()))
 		}
 	})
@@ -185,7 +185,7 @@ func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 		s.publishTo(t, "", "q", "late", -1)
 		delivery := <-intercepted
 		restore := h.dropFrames(peer.FrameCall, s.node)
-		time.AfterFunc(time.Second, func() { oldConsumer.node.put(testFrame{from: s.node.id, frame: delivery}) })
+		time.AfterFunc(time.Second, func() { oldConsumer.node.enqueueFrame(testFrame{from: s.node.id, frame: delivery}) })
 		_ = oldConsumer.Close() // times out, and continues in the background
 		restore()
 		h.disconnect(s.node, oldConsumer.node)

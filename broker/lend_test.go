@@ -25,7 +25,7 @@ func newLendingCluster(t *testing.T, n int) *testCluster {
 	for _, n := range h.nodes {
 		testwait.For(t, "the feature level to rise", func() bool { return n.View().Level() >= meta.LevelParts })
 	}
-	h.nodes[0].open(t).mustDeclare(t, durable)
+	h.nodes[0].open(t).mustDeclare(t, durableQueue)
 	return h
 }
 
@@ -42,8 +42,8 @@ func lentBody(name string) string { return name + " " + strings.Repeat("x", peer
 // mibBody is like lentBody, with a size of 1 MiB.
 func mibBody(name string) string { return name + " " + strings.Repeat("x", 1<<20) }
 
-// names returns the first word of each body.
-func names(ds []mq.Delivery) (out []string) {
+// bodyNames returns the first word of each body.
+func bodyNames(ds []mq.Delivery) (out []string) {
 	for _, d := range ds {
 		name, rest, _ := strings.Cut(string(d.Content.Body()), " ")
 		if strings.Trim(rest, "x") != "" {
@@ -58,8 +58,8 @@ func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 	t.Helper()
 	testwait.For(t, strings.Join(want, ", "), func() bool { return len(in.all()) >= len(want) })
 	got := in.all()
-	if !slices.Equal(names(got), want) {
-		t.Fatalf("got %v, want %v", names(got), want)
+	if !slices.Equal(bodyNames(got), want) {
+		t.Fatalf("got %v, want %v", bodyNames(got), want)
 	}
 	return got
 }
@@ -118,8 +118,8 @@ func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeS
 	return s, in, id, n.holdFetches(t, lead)
 }
 
-// awaitWaiting waits until want messages are queued for a consumer behind a fetch.
-func (n *testNode) awaitWaiting(t *testing.T, id mq.ConsumerID, want int) {
+// awaitQueuedBehindFetch waits until want messages are queued for a consumer behind a fetch.
+func (n *testNode) awaitQueuedBehindFetch(t *testing.T, id mq.ConsumerID, want int) {
 	t.Helper()
 	testwait.For(t, "messages to wait for the body", func() bool {
 		c := n.consumer(t, id)
@@ -164,7 +164,7 @@ func TestLargeMessageDeliveredOnEveryNode(t *testing.T) {
 				if !c.noAck {
 					s.settle(t, mq.Ack, d)
 				}
-				testwait.For(t, "an empty queue", func() bool { return home.ready(t, "l") == 0 })
+				testwait.For(t, "an empty queue", func() bool { return home.readyCount(t, "l") == 0 })
 			}
 			h.wantNoLoans(t)
 		})
@@ -200,7 +200,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s, in := home.open(t), newInbox()
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	_, name := s.mustConsumeReplies(t, in)
 	h.mu.Lock()
@@ -223,7 +223,7 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 func TestLargeMessageNotCopiedForLocalConsumer(t *testing.T) {
 	h := newLendingCluster(t, 1)
 	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "counted", Durable: true, Args: args("x-delivery-limit", int32(5))})
 	for _, queue := range []string{"q", "counted"} {
 		in := newInbox()
@@ -231,12 +231,12 @@ func TestLargeMessageNotCopiedForLocalConsumer(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
 		first := wantNames(t, in, "m")[0]
 		s.settle(t, mq.Fail, first)
-		again := wantNames(t, in, "m", "m")[1]
-		if same := &first.Content[0] == &again.Content[0]; same != (queue == "q") || !again.Redelivered {
+		redelivery := wantNames(t, in, "m", "m")[1]
+		if same := &first.Content[0] == &redelivery.Content[0]; same != (queue == "q") || !redelivery.Redelivered {
 			t.Errorf("queue %s: both deliveries share memory = %v, want true only for q", queue, same)
 		}
 		if queue == "counted" {
-			wantCounts(t, again, 1, 1)
+			wantCounts(t, redelivery, 1, 1)
 		}
 	}
 	h.wantNoLoans(t)
@@ -249,9 +249,9 @@ func TestLargeMessageCountsOnRemoteNode(t *testing.T) {
 	s.publishTo(t, "", "counted", lentBody("m"), -1)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "counted"}, in)
 	s.settle(t, mq.Fail, wantNames(t, in, "m")...)
-	again := wantNames(t, in, "m", "m")[1]
-	wantCounts(t, again, 1, 1)
-	s.settle(t, mq.Ack, again)
+	redelivery := wantNames(t, in, "m", "m")[1]
+	wantCounts(t, redelivery, 1, 1)
+	s.settle(t, mq.Ack, redelivery)
 	h.wantNoLoans(t)
 }
 
@@ -276,7 +276,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 			continue
 		}
 		s.settle(t, mq.Ack, got...)
-		testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+		testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 	}
 }
 
@@ -287,7 +287,7 @@ func TestLeaderChangeDuringFetch(t *testing.T) {
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
-	home.awaitWaiting(t, id, 2)
+	home.awaitQueuedBehindFetch(t, id, 2)
 	h.setLeader(1, next)
 	for _, d := range wantNames(t, in, "1", "2") { // though the first leader still has the body
 		if !d.Redelivered {
@@ -307,7 +307,7 @@ func TestReconnectDuringFetch(t *testing.T) {
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
-	home.awaitWaiting(t, id, 2)
+	home.awaitQueuedBehindFetch(t, id, 2)
 	h.disconnect(lead, home)
 	if n := lead.loanCount(); n != 0 {
 		t.Errorf("%d bodies are lent to a node that is lost", n)
@@ -331,12 +331,12 @@ func TestFetchFailsWhileDisconnected(t *testing.T) {
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
-	home.awaitWaiting(t, id, 2)
+	home.awaitQueuedBehindFetch(t, id, 2)
 	h.disconnect(lead, home)
 	unblock()
-	home.awaitWaiting(t, id, 0)
+	home.awaitQueuedBehindFetch(t, id, 0)
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("%v overtook the large message", names(got))
+		t.Errorf("%v overtook the large message", bodyNames(got))
 	}
 	h.reconnect(lead, home)
 	wantNames(t, in, "1", "2")
@@ -353,7 +353,7 @@ func TestLargeMessageRedeliveredAfterLostLoan(t *testing.T) {
 		want = append(want, string(rune('A'+i)))
 		p.mustPublish(t, "q", mibBody(want[i]), acks, uint64(i+1))
 	}
-	home.awaitWaiting(t, id, len(want)) // uses all link credit
+	home.awaitQueuedBehindFetch(t, id, len(want)) // uses all link credit
 	lead.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	for _, d := range wantNames(t, in, want...) {
@@ -362,7 +362,7 @@ func TestLargeMessageRedeliveredAfterLostLoan(t *testing.T) {
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 func TestNoAckLostLoanReturnsCredit(t *testing.T) {
@@ -372,12 +372,12 @@ func TestNoAckLostLoanReturnsCredit(t *testing.T) {
 	for i := range 8 {
 		p.mustPublish(t, "q", mibBody(string(rune('A'+i))), acks, uint64(i+1))
 	}
-	home.awaitWaiting(t, id, 8)
+	home.awaitQueuedBehindFetch(t, id, 8)
 	lead.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
 	wantNames(t, in, "next")
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
@@ -386,7 +386,7 @@ func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
-	home.awaitWaiting(t, id, 2)
+	home.awaitQueuedBehindFetch(t, id, 2)
 	q := home.View().Queue("/", "q").ID
 	testwait.For(t, "their settlement", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
 	h.setLeader(1, h.nodes[2])
@@ -410,7 +410,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 			p := lead.open(t)
 			p.publishTo(t, "", "q", lentBody("1"), -1)
 			p.publishTo(t, "", "q", "2", -1)
-			home.awaitWaiting(t, id, 2)
+			home.awaitQueuedBehindFetch(t, id, 2)
 			p.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
 			if err := end(s, id); err != nil {
 				t.Fatal(err)
@@ -420,7 +420,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 			h.wantNoLoans(t)
 			home.drainInbox()
 			if got := in.all(); len(got) > 0 {
-				t.Errorf("%v delivered after the consumer ended", names(got))
+				t.Errorf("%v delivered after the consumer ended", bodyNames(got))
 			}
 			if n := home.Stats().Consumers; n > 0 {
 				t.Error("the consumer is still there")
@@ -433,14 +433,14 @@ func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 	h, lead, home := newLendingPair(t, 2)
 	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
 	lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
-	home.awaitWaiting(t, id, 1)
+	home.awaitQueuedBehindFetch(t, id, 1)
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
 	h.wantNoLoans(t)
 	unblock()
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("%v delivered from a deleted queue", names(got))
+		t.Errorf("%v delivered from a deleted queue", bodyNames(got))
 	}
 }
 
@@ -451,7 +451,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	unblock := home.holdFetches(t, lead)
 	p := lead.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
-	home.awaitWaiting(t, id, 1)
+	home.awaitQueuedBehindFetch(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
 	wantNames(t, other, "1")
 	testwait.For(t, "the loan to be released", func() bool { return lead.loanCount() == 0 })
@@ -460,7 +460,7 @@ func TestPendingFetchRecalledOnTimeout(t *testing.T) {
 	p.publishTo(t, "", "q", "2", -1)
 	wantNames(t, other, "1", "2")
 	if len(in.all()) > 0 || len(in.recalled()) > 0 {
-		t.Errorf("the client got deliveries %v and recalls %v, want none", names(in.all()), in.recalled())
+		t.Errorf("the client got deliveries %v and recalls %v, want none", bodyNames(in.all()), in.recalled())
 	}
 }
 
@@ -471,7 +471,7 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 	for i := range 12 {
 		p.publishTo(t, "", "q", mibBody(string(rune('A'+i))), -1)
 	}
-	home.awaitWaiting(t, id, 8) // 8 MiB of bodies, plus their headers
+	home.awaitQueuedBehindFetch(t, id, 8) // 8 MiB of bodies, plus their headers
 	if n := lead.loanCount(); n != 8 {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
@@ -492,9 +492,9 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	p := lead.open(t)
 	p.publishTo(t, "", "single", lentBody("1"), -1)
 	p.publishTo(t, "", "single", "2", -1)
-	home.awaitWaiting(t, id, 2)
+	home.awaitQueuedBehindFetch(t, id, 2)
 	if got := other.all(); len(got) > 0 {
-		t.Fatalf("the standby consumer got %v, want nothing", names(got))
+		t.Fatalf("the standby consumer got %v, want nothing", bodyNames(got))
 	}
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
@@ -503,12 +503,12 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	unblock()
 	h.wantNoLoans(t)
 	if got := in.all(); len(got) > 0 {
-		t.Errorf("the cancelled consumer also got %v", names(got))
+		t.Errorf("the cancelled consumer also got %v", bodyNames(got))
 	}
 }
 
 func TestLargeGetRetried(t *testing.T) {
-	for name, lose := range map[string]func(h *testCluster, lead, home *testNode){
+	for name, injectFault := range map[string]func(h *testCluster, lead, home *testNode){
 		"lane lost": func(h *testCluster, lead, home *testNode) { h.disconnect(lead, home); h.reconnect(lead, home) },
 		"loan lost": func(_ *testCluster, lead, home *testNode) { lead.peers.Lent.ReleaseAll(home.id) },
 		"leader changed": func(h *testCluster, lead, home *testNode) {
@@ -526,14 +526,14 @@ func TestLargeGetRetried(t *testing.T) {
 			got := getAsync(t, s)
 			testwait.For(t, "the loan", func() bool { return lead.loanCount() == 1 })
 			home.drainInbox()
-			lose(h, lead, home)
+			injectFault(h, lead, home)
 			unblock()
 			d := <-got
-			if n := names([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
+			if n := bodyNames([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
 				t.Errorf("got %v, redelivered=%v; want m, redelivered", n, d.Redelivered)
 			}
 			s.settle(t, mq.Ack, d)
-			testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+			testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 			h.wantNoLoans(t)
 		})
 	}
@@ -602,19 +602,19 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 func TestLargeReplyNotFetchedAfterCancel(t *testing.T) {
 	h := newLendingCluster(t, 2)
 	from, home := h.nodes[0], h.nodes[1]
-	for _, reading := range []bool{true, false} {
+	for _, fetchInProgress := range []bool{true, false} {
 		s, in := home.open(t), newInbox()
 		id, name := s.mustConsumeReplies(t, in)
 		unblock := home.holdFetches(t, from)
 		p := from.open(t)
-		if reading {
+		if fetchInProgress {
 			p.reply(t, name, lentBody("1"), true)
 			testwait.For(t, "the loan", func() bool { return home.Home.Stats().Replies == 1 })
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		if !reading {
+		if !fetchInProgress {
 			p.reply(t, name, lentBody("1"), true)
 		}
 		h.wantNoLoans(t)
@@ -635,9 +635,9 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 	home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	_, name := home.open(t).mustConsumeReplies(t, in)
 	p := h.nodes[0].open(t)
-	lent := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantNames(t, in, "1") })
+	bodyRef := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantNames(t, in, "1") })
 	reply := h.captureFrame(peer.FrameDirectBodyRef, func() { p.reply(t, name, lentBody("2"), false); wantNames(t, in, "1", "2") })
-	for _, f := range [][]byte{lent, reply, {peer.FrameBodyRelease, 0x80}} {
+	for _, f := range [][]byte{bodyRef, reply, {peer.FrameBodyRelease, 0x80}} {
 		for n := 1; n < len(f); n++ {
 			home.Frame("node1", slices.Clone(f[:n]))
 		}
@@ -660,9 +660,9 @@ func TestFetchFromHungLenderTimesOut(t *testing.T) {
 		}
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
-		home.awaitWaiting(t, id, 1)
-		begun := time.Now()
-		testwait.For(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(begun) > 2*peer.PieceTimeout })
+		home.awaitQueuedBehindFetch(t, id, 1)
+		start := time.Now()
+		testwait.For(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(start) > 2*peer.PieceTimeout })
 		h.mu.Lock()
 		h.dropFrame = nil
 		h.mu.Unlock()

@@ -24,7 +24,7 @@ func (h *testCluster) raiseLevel(t *testing.T) {
 func (h *testCluster) awaitLevels(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		testwait.For(t, "levels", func() bool { return n.dead() || h.nodes[0].Metadata().MinReportedLevel(n.id) > 0 })
+		testwait.For(t, "levels", func() bool { return n.isCrashed() || h.nodes[0].Metadata().MinReportedLevel(n.id) > 0 })
 	}
 }
 
@@ -61,8 +61,8 @@ func TestLevelIsMinimumOfMembers(t *testing.T) {
 }
 
 func TestNodeBelowClusterLevelExits(t *testing.T) {
-	var ended atomic.Bool
-	h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Fatal = func(error) { ended.Store(true) } })
+	var fatalCalled atomic.Bool
+	h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Fatal = func(error) { fatalCalled.Store(true) } })
 	for _, c := range []struct {
 		level int
 		want  bool
@@ -70,7 +70,7 @@ func TestNodeBelowClusterLevelExits(t *testing.T) {
 		if _, err := h.nodes[0].Propose(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(c.level)}); err != nil {
 			t.Fatal(err)
 		}
-		if got := ended.Load(); got != c.want {
+		if got := fatalCalled.Load(); got != c.want {
 			t.Errorf("cluster level %d: Fatal called = %v, want %v", c.level, got, c.want)
 		}
 	}
@@ -83,12 +83,12 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 			o.Level = 1
 		}
 	})
-	withDeadLetters(t, h, "x-max-length", int32(0))
+	setUpDeadLettering(t, h, "x-max-length", int32(0))
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	s := h.nodes[0].open(t)
 	s.publishTo(t, "", "q", "m", -1)
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	if version := h.nodes[1].rawState(t, h.nodes[1].View().Queue("/", "dead").Group)[0]; version > 4 {
 		t.Errorf("state format version = %d, want at most 4", version)
 	}
@@ -98,23 +98,23 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 // destination remembers for deduplication. Handovers with tickets are tested in handover_test.go.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	h.awaitLevels(t)
 	h.raiseLevel(t)
 	h.disconnect(h.nodes[0], h.nodes[1])
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "m", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	late := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-	testwait.For(t, "the dead letter to be pending", func() bool { return late() > 0 })
+	pendingBytes := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
+	testwait.For(t, "the dead letter to be pending", func() bool { return pendingBytes() > 0 })
 	h.setLeader(1, h.nodes[2])
 	testwait.For(t, "the second leader", func() bool {
 		leader, _, known := h.nodes[2].Leader(1)
 		return known && leader == h.nodes[2].id
 	})
-	testwait.For(t, "the message to be ready again", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to be ready again", func() bool { return s.readyCount(t, "q") == 1 })
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	for range route.DeadLettersRemembered {
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: 0}
 		if _, err := s.Publish(t.Context(), p); err != nil {
@@ -122,13 +122,13 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 		}
 	}
 	s.Flush()
-	const all = route.DeadLettersRemembered + 1
-	testwait.For(t, "the later dead letters", func() bool { return s.ready(t, "dead") == all })
+	const total = route.DeadLettersRemembered + 1
+	testwait.For(t, "the later dead letters", func() bool { return s.readyCount(t, "dead") == total })
 	h.reconnect(h.nodes[0], h.nodes[1])
 	testwait.For(t, "the result of the late dead letter", func() bool {
-		return late() == 0
+		return pendingBytes() == 0
 	})
-	if n := s.ready(t, "dead"); n != all {
-		t.Errorf("%d dead letters of %d", n, all)
+	if n := s.readyCount(t, "dead"); n != total {
+		t.Errorf("%d dead letters of %d", n, total)
 	}
 }

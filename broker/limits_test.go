@@ -28,7 +28,7 @@ func TestDropHead(t *testing.T) {
 			for i := range 10 {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
-			testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
+			testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == uint32(len(c.want)) })
 			for _, want := range c.want {
 				if d := s.mustGet(t, "q"); string(d.Content.Body()) != string(want) {
 					t.Fatalf("got %q, want %c", d.Content.Body(), want)
@@ -50,7 +50,7 @@ func TestUnackedDoesNotCountForDropHead(t *testing.T) {
 				held = append(held, s.mustGet(t, "q"))
 			}
 		}
-		if n := s.ready(t, "q"); n != 2 {
+		if n := s.readyCount(t, "q"); n != 2 {
 			t.Fatalf("%d ready, want 2", n)
 		}
 		s.settle(t, mq.Requeue, held[0], held[1]) // requeued messages count, and are at the head
@@ -73,7 +73,7 @@ func TestLengthLimitAfterLeaderChange(t *testing.T) {
 				h.setLeader(1, h.nodes[i/3%3])
 			}
 		}
-		testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
+		testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == 2 })
 		if d := s.mustGet(t, "q"); d.Content.Body()[0] != '0' {
 			t.Fatalf("got %q, want 0...", d.Content.Body())
 		}

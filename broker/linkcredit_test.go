@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// fill puts messages into a queue.
-func (s *client) fill(t *testing.T, queue string, count int, body string) {
+// publishRepeated puts messages into a queue.
+func (s *client) publishRepeated(t *testing.T, queue string, count int, body string) {
 	t.Helper()
 	acks := newConfirms()
 	for i := range count {
@@ -24,7 +24,7 @@ func (s *client) fill(t *testing.T, queue string, count int, body string) {
 
 // returnCredit returns link credit to the broker for the deliveries from index done on, step messages at a
 // time. Its result is the new value of done.
-func (s *client) returnCredit(in *inbox, done, step int) (now int) {
+func (s *client) returnCredit(in *inbox, done, step int) (newDone int) {
 	for all := in.all(); done < len(all); {
 		n, bytes := min(step, len(all)-done), 0
 		for _, d := range all[done:][:n] {
@@ -38,9 +38,9 @@ func (s *client) returnCredit(in *inbox, done, step int) (now int) {
 
 func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 	for _, c := range []struct {
-		name        string
-		body        string
-		all, credit int
+		name          string
+		body          string
+		total, credit int
 	}{
 		{"many", "m", 2 * dispatch.LinkMessages, dispatch.LinkMessages},
 		{"large", strings.Repeat("m", 1<<20), 20, dispatch.LinkBytes >> 20},
@@ -49,8 +49,8 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				s, in := h.nodes[2].open(t), newInbox()
-				s.mustDeclare(t, durable)
-				s.fill(t, "q", c.all, c.body)
+				s.mustDeclare(t, durableQueue)
+				s.publishRepeated(t, "q", c.total, c.body)
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: noAck}, in)
 				<-time.After(time.Second)
 				for i := range 3 {
@@ -61,14 +61,14 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 					}
 				}
 				// Credit for messages read during leader changes is returned once.
-				for done, i := 0, 0; done < c.all; i++ {
+				for done, i := 0, 0; done < c.total; i++ {
 					go h.setLeader(1, h.nodes[i%2])
-					now := s.returnCredit(in, done, c.credit/4)
+					nRead := s.returnCredit(in, done, c.credit/4)
 					<-time.After(time.Second)
-					if waiting := len(in.all()) - now; waiting > c.credit || waiting == 0 && now < c.all {
-						t.Fatalf("%s, no ack %v: the client has %d messages left to read, and %d are buffered", c.name, noAck, c.all-now, waiting)
+					if buffered := len(in.all()) - nRead; buffered > c.credit || buffered == 0 && nRead < c.total {
+						t.Fatalf("%s, no ack %v: the client has %d messages left to read, and %d are buffered", c.name, noAck, c.total-nRead, buffered)
 					}
-					done = now
+					done = nRead
 				}
 			})
 		}
@@ -98,9 +98,9 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 		}
 		h.mu.Unlock()
 		s, in := h.nodes[1].open(t), newInbox()
-		s.mustDeclare(t, durable)
-		const all = 2*dispatch.LinkMessages + 100
-		s.fill(t, "q", all, "m")
+		s.mustDeclare(t, durableQueue)
+		const total = 2*dispatch.LinkMessages + 100
+		s.publishRepeated(t, "q", total, "m")
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		<-time.After(time.Second)
 		h.setLeader(1, h.nodes[1])
@@ -109,7 +109,7 @@ func TestOlderNodeGetsFullCreditAfterLeaderChange(t *testing.T) {
 			t.Errorf("got %d messages, want twice the link credit", n)
 		}
 		s.returnCredit(in, 0, 100)
-		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == all })
+		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == total })
 	})
 }
 
@@ -121,13 +121,13 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		owner := h.nodes[0].open(t) // this node leads group 1
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 		owner.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
-		const all = dispatch.LinkMessages + 100
-		s.fill(t, "q", all+1, "m")
+		const total = dispatch.LinkMessages + 100
+		s.publishRepeated(t, "q", total+1, "m")
 		s.settle(t, mq.Discard, s.mustGet(t, "q")) // the pending dead letter blocks the relocation
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		<-time.After(time.Second)
-		gone := make(chan error, 1)
-		go func() { gone <- h.relocateQueue(t, h.nodes[2], "q", 2) }()
+		relocationDone := make(chan error, 1)
+		go func() { relocationDone <- h.relocateQueue(t, h.nodes[2], "q", 2) }()
 		<-time.After(100 * time.Millisecond)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
 		defer catchUp()
@@ -140,9 +140,9 @@ func TestCreditReturnedDuringRelocationIsKept(t *testing.T) {
 		s.returnCredit(in, 0, 100)
 		<-time.After(time.Second)
 		catchUp()
-		if err := <-gone; err != nil {
+		if err := <-relocationDone; err != nil {
 			t.Fatal(err)
 		}
-		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == all })
+		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == total })
 	})
 }

@@ -14,7 +14,7 @@ import (
 func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	t.Helper()
 	s, in = home.open(t), newInbox()
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
@@ -25,38 +25,38 @@ func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 // disconnected node keep their messages.
 func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	for _, c := range []struct {
-		when   string
-		before bool
+		when           string
+		beforeElection bool
 	}{{"before the election", true}, {"during the announcement", false}} {
 		t.Run(c.when, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
-				home, to := h.nodes[1], h.nodes[2]
+				home, newLeader := h.nodes[1], h.nodes[2]
 				s, in := holdOneMessage(t, home)
-				other, copies := h.nodes[0].open(t), newInbox()
-				other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
-				if c.before {
-					h.disconnect(home, to)
+				other, otherInbox := h.nodes[0].open(t), newInbox()
+				other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
+				if c.beforeElection {
+					h.disconnect(home, newLeader)
 				} else {
 					h.mu.Lock()
 					h.dropFrame = func(_, at mq.NodeID, f []byte) bool { return at == home.id && f[0] == peer.FrameLead }
 					h.mu.Unlock()
 				}
-				h.setLeader(1, to)
-				if !c.before {
-					h.disconnect(home, to)
+				h.setLeader(1, newLeader)
+				if !c.beforeElection {
+					h.disconnect(home, newLeader)
 				}
 				<-time.After(300 * time.Millisecond)
 				h.mu.Lock()
 				h.dropFrame = nil
 				h.mu.Unlock()
-				h.reconnect(home, to)
+				h.reconnect(home, newLeader)
 				<-time.After(300 * time.Millisecond)
-				if got := copies.all(); len(got) > 0 {
+				if got := otherInbox.all(); len(got) > 0 {
 					t.Fatalf("redelivered: %q", got[0].Content.Body())
 				}
 				s.settle(t, mq.Ack, in.all()...)
-				testwait.For(t, "the ack", func() bool { return to.state(t, 1).Queue(to.View().Queue("/", "q").ID).Count() == 0 })
+				testwait.For(t, "the ack", func() bool { return newLeader.state(t, 1).Queue(newLeader.View().Queue("/", "q").ID).Count() == 0 })
 			})
 		})
 	}
@@ -66,12 +66,12 @@ func TestNewLeaderWaitsForBrieflyDisconnectedNode(t *testing.T) {
 func TestNewLeaderDoesNotWaitForCrashedNode(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		home, to := h.nodes[1], h.nodes[2]
+		home, newLeader := h.nodes[1], h.nodes[2]
 		holdOneMessage(t, home)
 		h.crash(home)
 		began := time.Now()
-		h.setLeader(1, to)
-		if _, ok, err := to.open(t).Get(t.Context(), "q", true); !ok || err != nil || time.Since(began) > 50*time.Millisecond {
+		h.setLeader(1, newLeader)
+		if _, ok, err := newLeader.open(t).Get(t.Context(), "q", true); !ok || err != nil || time.Since(began) > 50*time.Millisecond {
 			t.Errorf("Get = %v, %v after %v; want a message at once", ok, err, time.Since(began))
 		}
 	})
@@ -80,18 +80,18 @@ func TestNewLeaderDoesNotWaitForCrashedNode(t *testing.T) {
 func TestResumedConsumerAttachesAfterExclusiveLeaves(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		home, to := h.nodes[1], h.nodes[2]
+		home, newLeader := h.nodes[1], h.nodes[2]
 		s, in := home.open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		h.disconnect(home, h.nodes[0])
-		h.disconnect(home, to)
-		h.setLeader(1, to)
+		h.disconnect(home, newLeader)
+		h.setLeader(1, newLeader)
 		<-time.After(time.Second)
-		other := to.open(t)
+		other := newLeader.open(t)
 		id := other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true}, newInbox())
 		h.reconnect(home, h.nodes[0])
-		h.reconnect(home, to)
+		h.reconnect(home, newLeader)
 		<-time.After(time.Second)
 		if err := other.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -100,8 +100,8 @@ func TestResumedConsumerAttachesAfterExclusiveLeaves(t *testing.T) {
 		<-time.After(time.Minute)
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		if len(in.got) == 0 && in.cancelled == nil {
-			t.Errorf("the only consumer got neither the message nor a cancel within a minute; queue: %+v", to.Shard(1).Stat(to.View().Queue("/", "q").ID))
+		if len(in.deliveries) == 0 && in.cancelErr == nil {
+			t.Errorf("the only consumer got neither the message nor a cancel within a minute; queue: %+v", newLeader.Shard(1).Stat(newLeader.View().Queue("/", "q").ID))
 		}
 	})
 }
@@ -112,13 +112,13 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
 		s, in := home.open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		var late []byte
+		var delayedFrame []byte
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
 			if from == lead.id && to == home.id && f[0] == peer.FrameDeliver {
-				late = slices.Clone(f)
+				delayedFrame = slices.Clone(f)
 				return true
 			}
 			return false
@@ -132,7 +132,7 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 		h.mu.Lock()
 		h.holdFrame = nil
 		h.mu.Unlock()
-		lead.Send(home.id, late)
+		lead.Send(home.id, delayedFrame)
 		<-time.After(time.Minute)
 		if len(in.all()) != 1 {
 			t.Errorf("got %d deliveries, want 1", len(in.all()))
@@ -142,56 +142,56 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 
 func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	h := newRelocationCluster(t, 3, 2)
-	lead, home, to := h.nodes[0], h.nodes[1], h.nodes[2]
-	h.setLeader(2, to)
-	testwait.For(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == to.id })
-	lead.open(t).mustDeclare(t, durable) // in group 1, which its node leads
+	lead, home, newLeader := h.nodes[0], h.nodes[1], h.nodes[2]
+	h.setLeader(2, newLeader)
+	testwait.For(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == newLeader.id })
+	lead.open(t).mustDeclare(t, durableQueue) // in group 1, which its node leads
 	s, in := home.open(t), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	other, copies := lead.open(t), newInbox()
-	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
-	h.disconnect(home, to)
-	lost := time.Now()
+	other, otherInbox := lead.open(t), newInbox()
+	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
+	h.disconnect(home, newLeader)
+	disconnectedAt := time.Now()
 	if err := h.relocateQueue(t, lead, "q", 2); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "the other consumer to resume", func() bool {
-		return to.Shard(2).Stat(to.View().Queue("/", "q").ID).Consumers == 1
+		return newLeader.Shard(2).Stat(newLeader.View().Queue("/", "q").ID).Consumers == 1
 	})
-	to.drainInbox()
+	newLeader.drainInbox()
 	lead.drainInbox()
-	after := time.Since(lost)
-	h.reconnect(home, to)
+	elapsed := time.Since(disconnectedAt)
+	h.reconnect(home, newLeader)
 	<-time.After(100 * time.Millisecond)
-	if got := copies.all(); len(got) > 0 {
-		t.Errorf("redelivered, %v after the link was lost", after)
+	if got := otherInbox.all(); len(got) > 0 {
+		t.Errorf("redelivered, %v after the link was lost", elapsed)
 	}
 }
 
 func TestNodeAheadOfLeaderAwaitedAfterDisconnect(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		home, to := h.nodes[1], h.nodes[2]
+		home, newLeader := h.nodes[1], h.nodes[2]
 		s, _ := holdOneMessage(t, home)
-		other, copies := h.nodes[0].open(t), newInbox()
-		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, copies)
-		catchUp := h.lag(mq.MetadataGroup, to)
+		other, otherInbox := h.nodes[0].open(t), newInbox()
+		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
+		catchUp := h.lag(mq.MetadataGroup, newLeader)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "new"}, newInbox())
-		h.setLeader(1, to)
+		h.setLeader(1, newLeader)
 		<-time.After(2500 * time.Millisecond)
-		if got := copies.all(); len(got) > 0 {
+		if got := otherInbox.all(); len(got) > 0 {
 			t.Fatal("redelivered before the disconnect")
 		}
-		h.disconnect(home, to)
+		h.disconnect(home, newLeader)
 		<-time.After(100 * time.Millisecond)
-		h.reconnect(home, to)
+		h.reconnect(home, newLeader)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
 		<-time.After(time.Second)
-		if got := copies.all(); len(got) > 0 {
+		if got := otherInbox.all(); len(got) > 0 {
 			t.Errorf("redelivered: %q", got[0].Content.Body())
 		}
 	})

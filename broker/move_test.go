@@ -57,14 +57,14 @@ func wantMoved(t *testing.T, p move.Progress, state move.State, moved, stayed ui
 
 func TestMoveDeadLettersToOrigin(t *testing.T) {
 	h := newCluster(t, 3, 2).withNewestLevel(t)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "orders.#"})
 	for range 3 { // repeated dead-lettering must not be mistaken for a cycle
-		s.publishWith(t, "amq.topic", "orders.new", "m", nil)
+		s.publishWithHeaders(t, "amq.topic", "orders.new", "m", nil)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
 		s.Flush()
-		testwait.For(t, "a dead letter", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "a dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 		wantMoved(t, h.nodes[1].runMove(t, "dead", move.Order{Origin: true}), move.Done, 1, 0)
 		d := s.mustGet(t, "q")
 		if x, key := string(d.Content.Exchange()), string(d.Content.RoutingKey()); x != "amq.topic" || key != "orders.new" || d.Redelivered {
@@ -73,7 +73,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 		wantDeath(t, d, "q", address.Rejected, 1)
 		s.settle(t, mq.Discard, d)
 		s.Flush()
-		testwait.For(t, "a dead letter again", func() bool { return s.ready(t, "dead") == 1 })
+		testwait.For(t, "a dead letter again", func() bool { return s.readyCount(t, "dead") == 1 })
 		s.settle(t, mq.Ack, s.mustGet(t, "dead"))
 		s.Flush()
 	}
@@ -97,15 +97,15 @@ func TestMoveAcrossLeaderChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 12 {
-		before := s.ready(t, "to")
-		testwait.For(t, "progress", func() bool { return s.ready(t, "to") > before || s.ready(t, "to") == count })
+		before := s.readyCount(t, "to")
+		testwait.For(t, "progress", func() bool { return s.readyCount(t, "to") > before || s.readyCount(t, "to") == count })
 		h.setLeader(from.Group, h.nodes[i%3])
 		if i%3 == 1 {
 			h.setLeader(to.Group, h.nodes[(i+1)%3])
 		}
 	}
 	wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, count, 0)
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "from") == 0 })
 	got := browsedNumbers(t, h.nodes[2].browseAll(t, "to", browse.Query{Count: 500, BodyBytes: 8}))
 	slices.Sort(got)
 	wantRange(t, "moved", got, 0, count-1)
@@ -129,9 +129,9 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 		if at != h.nodes[0].id || p.Byte() != peer.FrameResults || mq.GroupID(p.Uint()) != to.Group {
 			return false
 		}
-		lost := !first
+		drop := !first
 		first = false
-		return lost
+		return drop
 	}
 	h.mu.Unlock()
 	number, err := h.nodes[2].Mover().Begin(&move.Order{Queue: from, To: browse.Destination{Queue: "to"}})
@@ -144,7 +144,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer stop()
 		_, _ = prober.Change(ctx, mq.QueueDeclare{Name: "to", Passive: true})
-		return s.ready(t, "to") == 100
+		return s.readyCount(t, "to") == 100
 	})
 	h.mu.Lock()
 	h.dropFrame = nil
@@ -154,8 +154,8 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	h.crash(h.nodes[0])
 	h.setLeader(from.Group, h.nodes[2])
 	wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
-	if n := len(in.all()); n != 0 || s.ready(t, "to") != 100 || s.ready(t, "from") != 0 {
-		t.Errorf("%d were delivered, %d arrived, %d are left", n, s.ready(t, "to"), s.ready(t, "from"))
+	if n := len(in.all()); n != 0 || s.readyCount(t, "to") != 100 || s.readyCount(t, "from") != 0 {
+		t.Errorf("%d were delivered, %d arrived, %d are left", n, s.readyCount(t, "to"), s.readyCount(t, "from"))
 	}
 }
 
@@ -180,7 +180,7 @@ func TestRefusedMoveKeepsMessages(t *testing.T) {
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "from", NoAck: true}, in)
 	testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
-	wantRange(t, "stayed", numbers(t, in.all()), 3, 9)
+	wantRange(t, "stayed", bodyNumbers(t, in.all()), 3, 9)
 	for _, d := range in.all() {
 		if d.Redelivered {
 			t.Error("a message that was never delivered is flagged as redelivered")
@@ -208,7 +208,7 @@ func TestCopyDeleteAndMoveToExchange(t *testing.T) {
 			if p.Taken != 1 {
 				t.Errorf("Taken = %d, want 1", p.Taken)
 			}
-			if a, b, from := s.ready(t, "a"), s.ready(t, "b"), s.ready(t, "from"); a != 35 || b != 2 || from != 26 {
+			if a, b, from := s.readyCount(t, "a"), s.readyCount(t, "b"), s.readyCount(t, "from"); a != 35 || b != 2 || from != 26 {
 				t.Errorf("a, b and the source have %d, %d and %d messages, want 35, 2 and 26", a, b, from)
 			}
 		})
@@ -225,7 +225,7 @@ func TestMoveSkipsUnacked(t *testing.T) {
 	wantMoved(t, h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "to"}}), move.Done, 2, 1)
 	s.settle(t, mq.Ack, d)
 	s.Flush()
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "from") == 0 && s.ready(t, "to") == 2 })
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "from") == 0 && s.readyCount(t, "to") == 2 })
 }
 
 func TestMoveRateLimitAndCancel(t *testing.T) {
@@ -240,7 +240,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "some messages to arrive", func() bool { return s.ready(t, "to") >= 50 })
+	testwait.For(t, "some messages to arrive", func() bool { return s.readyCount(t, "to") >= 50 })
 	if took := time.Since(began); took < 200*time.Millisecond {
 		t.Errorf("moved 50 messages in %v, faster than the limit of 100 per second", took)
 	}
@@ -248,7 +248,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		t.Error("Cancel must succeed for this move and fail for an unknown one")
 	}
 	p := h.nodes[0].awaitMove(t, number)
-	if to, from := s.ready(t, "to"), s.ready(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
+	if to, from := s.readyCount(t, "to"), s.readyCount(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
 		t.Errorf("%+v: %d arrived, %d are left", p, to, from)
 	}
 	h.nodes[0].SetAlarm("low on disk")
@@ -257,7 +257,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 		t.Fatal(err)
 	}
 	testwait.For(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
-	if to := s.ready(t, "to"); uint64(to) != p.Moved {
+	if to := s.readyCount(t, "to"); uint64(to) != p.Moved {
 		t.Errorf("%d messages moved during the alarm, want 0", uint64(to)-p.Moved)
 	}
 	h.nodes[0].SetAlarm("")
@@ -302,8 +302,8 @@ func TestCopyOfPurgedMessagesFinishes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before := s.ready(t, "to")
-		testwait.For(t, "the first copies", func() bool { return s.ready(t, "to") > before })
+		before := s.readyCount(t, "to")
+		testwait.For(t, "the first copies", func() bool { return s.readyCount(t, "to") > before })
 		s.mustChange(t, mq.QueuePurge{Name: "from"})
 		if p := h.nodes[0].awaitMove(t, number); p.State != move.Done {
 			t.Fatalf("progress = %+v, want state Done", p)
@@ -319,13 +319,13 @@ func TestMoveRejectsOverlongDestination(t *testing.T) {
 	s.publishBacklog(t, "from", 1)
 	q, long := h.nodes[0].View().Queue("/", "from"), strings.Repeat("x", 2000)
 	for _, to := range []browse.Destination{{Queue: long}, {Exchange: long}, {Exchange: "amq.direct", Key: long}} {
-		for _, copied := range []bool{false, true} {
-			if got, err := h.nodes[1].Relocate(t.Context(), q, false, copied, to, []mq.Seq{1}); err == nil {
-				t.Errorf("copy=%v: got %+v, want an error", copied, got)
+		for _, isCopy := range []bool{false, true} {
+			if got, err := h.nodes[1].Relocate(t.Context(), q, false, isCopy, to, []mq.Seq{1}); err == nil {
+				t.Errorf("copy=%v: got %+v, want an error", isCopy, got)
 			}
 		}
 	}
-	if n := s.ready(t, "from"); n != 1 {
+	if n := s.readyCount(t, "from"); n != 1 {
 		t.Errorf("%d messages ready, want 1", n)
 	}
 }
@@ -418,24 +418,24 @@ func TestIfEmptyFailsDuringMove(t *testing.T) {
 
 func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	h := newCluster(t, 3, 2).withNewestLevel(t)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[2].open(t)
 	arrived := uint32(0)
-	await := func() {
+	awaitDeadLetter := func() {
 		s.Flush()
 		arrived++
-		testwait.For(t, "a dead letter", func() bool { return s.ready(t, "dead") == arrived })
+		testwait.For(t, "a dead letter", func() bool { return s.readyCount(t, "dead") == arrived })
 	}
 	reject := func(body string) {
-		s.publishWith(t, "", "q", body, nil)
+		s.publishWithHeaders(t, "", "q", body, nil)
 		s.settle(t, mq.Discard, s.mustGet(t, "q"))
-		await()
+		awaitDeadLetter()
 	}
 	reject("first")
-	s.publishWith(t, "", "dead", "forged", mq.Table{{Key: "x-death", Value: []any{args("queue", "q", "reason", "rejected")}}})
-	await()
+	s.publishWithHeaders(t, "", "dead", "forged", mq.Table{{Key: "x-death", Value: []any{args("queue", "q", "reason", "rejected")}}})
+	awaitDeadLetter()
 	s.publishTo(t, "", "q", "expired", 0)
-	await()
+	awaitDeadLetter()
 	reject("second")
 
 	v := h.nodes[1].View()
@@ -450,9 +450,9 @@ func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 
 	arrived -= 2
 	s.settle(t, mq.Discard, s.mustGet(t, "q")) // the first is dead-lettered again
-	await()
+	awaitDeadLetter()
 	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
-	if left, _ := s.drain(t, "dead"); !slices.Equal(left, []string{"forged", "expired", "later", "first"}) {
-		t.Errorf("the dead-letter queue has %q", left)
+	if remaining, _ := s.drain(t, "dead"); !slices.Equal(remaining, []string{"forged", "expired", "later", "first"}) {
+		t.Errorf("the dead-letter queue has %q", remaining)
 	}
 }

@@ -54,21 +54,21 @@ func TestTopicPermissions(t *testing.T) {
 
 // closeRecorder records why a connection was closed.
 type closeRecorder struct {
-	mu  sync.Mutex
-	why []string
+	mu      sync.Mutex
+	reasons []string
 }
 
-func (f *closeRecorder) force(err *mq.Error) {
+func (f *closeRecorder) record(err *mq.Error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.why = append(f.why, err.Error())
+	f.reasons = append(f.reasons, err.Error())
 }
 
-func (f *closeRecorder) is(want string) func() bool {
+func (f *closeRecorder) closedWith(want string) func() bool {
 	return func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return len(f.why) == 1 && f.why[0] == want
+		return len(f.reasons) == 1 && f.reasons[0] == want
 	}
 }
 
@@ -81,25 +81,25 @@ func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 	h.administer(meta.PermissionSet{User: "guest", VHost: "v"})
 	open := func(n int, user, vhost string) *closeRecorder {
 		f := &closeRecorder{}
-		s, err := h.nodes[n].Open(t.Context(), mq.User{Name: user}, vhost, f.force)
+		s, err := h.nodes[n].Open(t.Context(), mq.User{Name: user}, vhost, f.record)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { s.Close() })
 		return f
 	}
-	inVHost, both, stays, ofUser := open(0, "guest", "v"), open(1, "bob", "v"), open(2, "guest", "/"), open(2, "bob", "/")
+	guestInV, bobInV, guestInRoot, bobInRoot := open(0, "guest", "v"), open(1, "bob", "v"), open(2, "guest", "/"), open(2, "bob", "/")
 	h.administer(meta.PermissionClear{User: "bob", VHost: "v"}) // denies later requests, but closes no connection
 	h.administer(meta.VHostDelete{Name: "v"})
 	h.administer(meta.UserDelete{Name: "bob"})
-	testwait.For(t, "guest in v to be closed", inVHost.is("CONNECTION_FORCED - vhost 'v' is down"))
-	testwait.For(t, "bob in v to be closed once", both.is("CONNECTION_FORCED - vhost 'v' is down"))
-	testwait.For(t, "bob to be closed", ofUser.is("CONNECTION_FORCED - user 'bob' is deleted"))
-	stays.mu.Lock()
-	if len(stays.why) > 0 {
-		t.Errorf("guest in / was closed: %q", stays.why)
+	testwait.For(t, "guest in v to be closed", guestInV.closedWith("CONNECTION_FORCED - vhost 'v' is down"))
+	testwait.For(t, "bob in v to be closed once", bobInV.closedWith("CONNECTION_FORCED - vhost 'v' is down"))
+	testwait.For(t, "bob to be closed", bobInRoot.closedWith("CONNECTION_FORCED - user 'bob' is deleted"))
+	guestInRoot.mu.Lock()
+	if len(guestInRoot.reasons) > 0 {
+		t.Errorf("guest in / was closed: %q", guestInRoot.reasons)
 	}
-	stays.mu.Unlock()
+	guestInRoot.mu.Unlock()
 	_, err := h.nodes[0].Open(t.Context(), mq.User{Name: "guest"}, "v", func(*mq.Error) {})
 	wantText(t, err, "NOT_ALLOWED - vhost v not found")
 }
@@ -158,7 +158,7 @@ func TestOperatorDeclareWithStaleMetadata(t *testing.T) {
 			t.Fatal(err)
 		}
 		done := make(chan error)
-		go func() { done <- late.Operator().DeclareAs(t.Context(), "guest", "new", durable) }()
+		go func() { done <- late.Operator().DeclareAs(t.Context(), "guest", "new", durableQueue) }()
 		synctest.Wait()
 		catchUp()
 		if err := <-done; err != nil {

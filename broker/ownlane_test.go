@@ -15,22 +15,22 @@ func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
 		h.setLeader(1, lead) // not the leader of the metadata
 		p, in := other.open(t), newInbox()
 		lead.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		var late [][]byte
+		var delayedFrames [][]byte
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
-			slow := from == lead.id && to == lead.id && (f[0] == peer.FrameDeliver || len(late) > 0)
-			if slow {
-				late = append(late, f)
+			delay := from == lead.id && to == lead.id && (f[0] == peer.FrameDeliver || len(delayedFrames) > 0)
+			if delay {
+				delayedFrames = append(delayedFrames, f)
 			}
-			return slow
+			return delay
 		}
 		h.mu.Unlock()
 		time.AfterFunc(100*time.Millisecond, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.holdFrame = nil
-			for _, f := range late {
-				lead.put(testFrame{from: lead.id, frame: f})
+			for _, f := range delayedFrames {
+				lead.enqueueFrame(testFrame{from: lead.id, frame: f})
 			}
 		})
 		p.publishTo(t, "", "q", "1", -1)

@@ -31,8 +31,8 @@ func (s *client) publishBacklog(t *testing.T, queue string, count int) {
 	testwait.For(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// numbers returns the number at the start of each body.
-func numbers(t *testing.T, ds []mq.Delivery) (out []int) {
+// bodyNumbers returns the number at the start of each body.
+func bodyNumbers(t *testing.T, ds []mq.Delivery) (out []int) {
 	t.Helper()
 	for i := range ds {
 		first, _, _ := strings.Cut(string(ds[i].Content.Body()), " ")
@@ -69,9 +69,9 @@ func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	}
 }
 
-// takeAll consumes from a queue without acks until count messages have arrived. It returns link credit as a
+// consumeAll consumes from a queue without acks until count messages have arrived. It returns link credit as a
 // client that reads its socket would.
-func (s *client) takeAll(t *testing.T, queue string, count int) []mq.Delivery {
+func (s *client) consumeAll(t *testing.T, queue string, count int) []mq.Delivery {
 	t.Helper()
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue, NoAck: true}, in)
@@ -99,21 +99,21 @@ func TestPagedQueueDeliversInOrder(t *testing.T) {
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 300}, in)
 	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 300 })
-	wantRange(t, "first", numbers(t, in.all()), 0, 299)
+	wantRange(t, "first", bodyNumbers(t, in.all()), 0, 299)
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
 	s.settle(t, mq.Requeue, in.all()...)
 	h.setLeader(1, h.nodes[1])
 	h.awaitPageOut(t, 1)
-	all := s.takeAll(t, "q", count)
-	wantRange(t, "again", numbers(t, all), 0, count-1)
+	all := s.consumeAll(t, "q", count)
+	wantRange(t, "again", bodyNumbers(t, all), 0, count-1)
 	for i := range all {
 		if i < 300 && !all[i].Redelivered {
 			t.Fatalf("message %d is not flagged as redelivered", i)
 		}
 	}
-	testwait.For(t, "an empty queue", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 func TestGetAndPurgePagedMessages(t *testing.T) {
@@ -126,13 +126,13 @@ func TestGetAndPurgePagedMessages(t *testing.T) {
 	for range 5 {
 		got = append(got, s.mustGet(t, "q"))
 	}
-	wantRange(t, "got", numbers(t, got), 0, 4)
+	wantRange(t, "got", bodyNumbers(t, got), 0, 4)
 	purged, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 	if err != nil || purged.Messages != 4995 {
 		t.Fatalf("purge = %d, %v, want 4995, nil", purged.Messages, err)
 	}
 	s.settle(t, mq.Requeue, got...)
-	if n := s.ready(t, "q"); n != 5 {
+	if n := s.readyCount(t, "q"); n != 5 {
 		t.Errorf("%d messages ready, want 5", n)
 	}
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
@@ -150,10 +150,10 @@ func TestSnapshotIncludesPagedMessages(t *testing.T) {
 	const count = 10_000
 	s.publishBacklog(t, "q", count)
 	h.awaitPageOut(t, 1)
-	h.restore(1, h.nodes[1], h.nodes[2])
+	h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
 	h.awaitPageOut(t, 1)
 	h.setLeader(1, h.nodes[1])
-	wantRange(t, "delivered", numbers(t, s.takeAll(t, "q", count)), 0, count-1)
+	wantRange(t, "delivered", bodyNumbers(t, s.consumeAll(t, "q", count)), 0, count-1)
 }
 
 func TestLengthLimitsWithPagedMessages(t *testing.T) {
@@ -167,7 +167,7 @@ func TestLengthLimitsWithPagedMessages(t *testing.T) {
 		h.awaitPageOut(t, 1)
 		h.setLeader(1, h.nodes[2])
 		s.publishBacklog(t, "q", 10)
-		testwait.For(t, "the limit to be enforced", func() bool { n := s.ready(t, "q"); return n >= 97 && n <= 101 })
+		testwait.For(t, "the limit to be enforced", func() bool { n := s.readyCount(t, "q"); return n >= 97 && n <= 101 })
 	}
 }
 
@@ -179,7 +179,7 @@ func TestByteLimitAfterEarlyConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.publishBacklog(t, "q", 100)
-	testwait.For(t, "the limit to be enforced", func() bool { return s.ready(t, "q") == 4 })
+	testwait.For(t, "the limit to be enforced", func() bool { return s.readyCount(t, "q") == 4 })
 }
 
 func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
@@ -192,19 +192,19 @@ func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
 	s.publishBacklog(t, "q", count)
 	h.awaitPageOut(t, 1)
 	h.setLeader(1, h.nodes[2])
-	testwait.For(t, "dead letters", func() bool { return s.ready(t, "dead") == count && s.ready(t, "q") == 0 })
+	testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == count && s.readyCount(t, "q") == 0 })
 }
 
 func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h := newPagingCluster(t, 3, 2, tinyMemory)
-	withDelays(t, h)
+	setUpDelayedExchange(t, h)
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true, Args: args(arguments.HistoryLength, int32(300))})
 	for i := range 300 {
-		s.publishWith(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3600_000+i)))
-		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
+		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3600_000+i)))
+		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
 	}
-	s.publishWith(t, "later", "k", "soon", args(format.DelayHeader, int32(1000)))
+	s.publishWithHeaders(t, "later", "k", "soon", args(format.DelayHeader, int32(1000)))
 	s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
 	s.mustDeclare(t, mq.QueueDeclare{Name: "free2", Durable: true})
 	s.publishBacklog(t, "free", 1000)
@@ -213,7 +213,7 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 	h.setLeader(1, h.nodes[2])
 	h.setLeader(2, h.nodes[0])
 	h.awaitLeaders(t)
-	testwait.For(t, "the due message", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the due message", func() bool { return s.readyCount(t, "q") == 1 })
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
 		t.Errorf("body = %q, want %q", d.Content.Body(), "soon")
 	}
@@ -243,8 +243,8 @@ func TestCorruptBodyNeverDelivered(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 	testwait.For(t, "the damage to be noticed", func() bool { return leader.Shard(1).Damaged() != nil })
 	before := in.all() // more deliveries may still arrive
-	wantRange(t, "delivered before", numbers(t, before), 0, len(before)-1)
+	wantRange(t, "delivered before", bodyNumbers(t, before), 0, len(before)-1)
 	h.setLeader(1, h.nodes[1]) // as a node with a damaged replica does
 	testwait.For(t, "the rest from a healthy replica", func() bool { return len(in.all()) == count })
-	wantRange(t, "delivered", numbers(t, in.all()), 0, count-1)
+	wantRange(t, "delivered", bodyNumbers(t, in.all()), 0, count-1)
 }

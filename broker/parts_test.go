@@ -25,13 +25,13 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	return h
 }
 
-// refuseAfter lets a group commit the given number of entries, and fails all later proposals until unblock is
+// failProposalsAfter lets a group commit the given number of entries, and fails all later proposals until unblock is
 // called. stopped is closed at the first failure.
-func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, unblock func()) {
+func (h *testCluster) failProposalsAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, unblock func()) {
 	l, stop := h.groups[g], make(chan struct{})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refuse = func() bool {
+	l.shouldFail = func() bool {
 		entries--
 		if entries == -1 {
 			close(stop)
@@ -40,7 +40,7 @@ func (h *testCluster) refuseAfter(g mq.GroupID, entries int) (stopped <-chan str
 	}
 	return stop, func() {
 		l.mu.Lock()
-		l.refuse = nil
+		l.shouldFail = nil
 		l.mu.Unlock()
 	}
 }
@@ -50,10 +50,10 @@ const largeBody = 5*outbox.PartBytes + 1000
 func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	const bodyBytes = 15*outbox.PartBytes + 1000 // too large for five entries, however the parts are packed
 	for entries := range 5 {
-		stopped, unblock := h.refuseAfter(1, entries)
+		stopped, unblock := h.failProposalsAfter(1, entries)
 		acks, body := newConfirms(), strings.Repeat(string(rune('a'+entries)), bodyBytes)
 		published := make(chan struct{})
 		go func() {
@@ -67,8 +67,8 @@ func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 		<-published
 		testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
 		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
-		if got := string(d.Content.Body()); got != body || acks.of(1) != mq.Confirmed {
-			t.Fatalf("after %d entries: %d bytes, outcome %v", entries, len(got), acks.of(1))
+		if got := string(d.Content.Body()); got != body || acks.outcome(1) != mq.Confirmed {
+			t.Fatalf("after %d entries: %d bytes, outcome %v", entries, len(got), acks.outcome(1))
 		}
 		if string(next.Content.Body()) != "next" {
 			t.Fatal("the wrong message followed the large one")
@@ -111,7 +111,7 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 			t.Fatalf("%s: outcomes = %s, want +-++-", overflow, got)
 		}
 		if overflow == "reject-publish-dlx" {
-			testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
+			testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
 			if d := s.mustGet(t, "dead"); string(d.Content.Body()) != big {
 				t.Error("the dead letter has the wrong body")
 			}
@@ -122,13 +122,13 @@ func TestFullQueueRefusesLargeMessage(t *testing.T) {
 
 func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 	h := newPartsCluster(t, 2, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	s := h.nodes[1].open(t)
 	body := strings.Repeat("b", largeBody)
 	s.publishTo(t, "", "q", body, -1)
 	s.publishTo(t, "", "q", "next", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"), s.mustGet(t, "q"))
-	testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == 2 })
+	testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	if string(d.Content.Body()) != body {
 		t.Errorf("the first dead letter has %d bytes", len(d.Content.Body()))
@@ -139,7 +139,7 @@ func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", strings.Repeat("b", largeBody), -1) // in one batch
 	if got := len(s.mustGet(t, "q").Content.Body()); got != largeBody {
 		t.Errorf("got %d bytes, want %v", got, largeBody)
@@ -164,13 +164,13 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
 	home := h.nodes[2]
 	s := home.open(t)
-	s.mustDeclare(t, durable)
-	stopped, unblock := h.refuseAfter(1, 1)
+	s.mustDeclare(t, durableQueue)
+	stopped, unblock := h.failProposalsAfter(1, 1)
 	ctx, cancel := context.WithCancel(t.Context())
 	published := make(chan struct{})
 	go func() {
 		defer close(published)
-		p := &mq.Publish{Content: stored(strings.Repeat("b", largeBody)), ExpirationMs: -1}
+		p := &mq.Publish{Content: encodeMessage(strings.Repeat("b", largeBody)), ExpirationMs: -1}
 		_, _ = s.Publish(ctx, p) // the publish is expected to fail
 	}()
 	<-stopped
@@ -179,13 +179,13 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	cancel()
 	<-published
 	unblock()
-	staged := func(n *testNode) (count int) {
+	countStaged := func(n *testNode) (count int) {
 		n.state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { count++ })
 		return count
 	}
 	h.nodes[0].Sweep() // the node may still return
-	h.commitSome(t)
-	if n := staged(h.nodes[1]); n != 1 {
+	h.commitEntry(t)
+	if n := countStaged(h.nodes[1]); n != 1 {
 		t.Fatalf("%d incomplete messages are staged, want 1", n)
 	}
 	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
@@ -193,7 +193,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	}
 	h.nodes[0].Sweep()
 	for _, n := range h.nodes[:2] {
-		testwait.For(t, "the parts to be dropped", func() bool { return staged(n) == 0 })
+		testwait.For(t, "the parts to be dropped", func() bool { return countStaged(n) == 0 })
 	}
 }
 
@@ -203,12 +203,12 @@ func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 		h := newPartsCluster(t, 3, 1)
 		home := h.nodes[2]
 		s, acks := home.open(t), newConfirms()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.mustPublish(t, "q", "before", acks, 1)
 		testwait.For(t, "a confirm", func() bool { return acks.count() == 1 })
 		_, before := home.Broker.peers.Incarnation()
 		h.endIncarnation(t, home, 0)
-		testwait.For(t, "a new incarnation", func() bool { _, now := home.Broker.peers.Incarnation(); return now != before })
+		testwait.For(t, "a new incarnation", func() bool { _, current := home.Broker.peers.Incarnation(); return current != before })
 		for i, sweep := range []func(){
 			func() { h.nodes[0].Sweep() },
 			func() { // on a leader that has not seen the message yet
@@ -229,16 +229,16 @@ func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 			sweep()
 			resume()
 			<-published
-			testwait.For(t, "a confirm", func() bool { return acks.of(tag) != mq.Pending })
-			if got := acks.of(tag); got != mq.Confirmed {
+			testwait.For(t, "a confirm", func() bool { return acks.outcome(tag) != mq.Pending })
+			if got := acks.outcome(tag); got != mq.Confirmed {
 				t.Errorf("message %d has outcome %v, want Confirmed", tag, got)
 			}
 		}
 	})
 }
 
-// commitSome commits an entry in group 1.
-func (h *testCluster) commitSome(t *testing.T) {
+// commitEntry commits an entry in group 1.
+func (h *testCluster) commitEntry(t *testing.T) {
 	t.Helper()
 	h.nodes[1].open(t).publishTo(t, "", "q", "m", -1)
 }

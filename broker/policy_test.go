@@ -42,8 +42,8 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 			}
 			h.setLeader(1, h.nodes[2]) // this node has not used either queue
 			h.administer(c.definition)
-			testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == uint32(len(c.want)) })
-			if n := s.ready(t, "other"); n != 10 {
+			testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == uint32(len(c.want)) })
+			if n := s.readyCount(t, "other"); n != 10 {
 				t.Errorf("%d left in a queue that the policy does not match", n)
 			}
 			if d := s.mustGet(t, "q"); string(d.Content.Body()) != c.want[:1] {
@@ -53,7 +53,7 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 			for i := range 10 {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
-			if n := s.ready(t, "q"); int(n) != len(c.want)-1+10 {
+			if n := s.readyCount(t, "q"); int(n) != len(c.want)-1+10 {
 				t.Errorf("%d in the queue without the policy", n)
 			}
 		})
@@ -64,33 +64,33 @@ func TestByteLimitCountsExistingMessages(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	put := func(n int) {
+	publishN := func(n int) {
 		for range n {
 			s.publishTo(t, "", "q", "0123456789", -1)
 		}
 	}
-	put(5)
+	publishN(5)
 	h.administer(policyOf("q", "max-length-bytes", int64(100)))
-	put(3)
+	publishN(3)
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-	put(4) // sizes are not tracked for these
+	publishN(4) // sizes are not tracked for these
 	h.administer(policyOf("q", "max-length-bytes", int64(60)))
-	testwait.For(t, "half of the messages to be dropped", func() bool { return s.ready(t, "q") == 6 })
-	put(2)
-	testwait.For(t, "two more to be dropped", func() bool { return s.ready(t, "q") == 6 })
+	testwait.For(t, "half of the messages to be dropped", func() bool { return s.readyCount(t, "q") == 6 })
+	publishN(2)
+	testwait.For(t, "two more to be dropped", func() bool { return s.readyCount(t, "q") == 6 })
 }
 
 func TestOperatorPolicyCapsArguments(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))})
-	cap := policyOf("q", "max-length", int64(2))
-	cap.Operator = true
-	h.administer(cap)
+	operatorPolicy := policyOf("q", "max-length", int64(2))
+	operatorPolicy.Operator = true
+	h.administer(operatorPolicy)
 	for i := range 6 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 	}
-	testwait.For(t, "the excess to be dropped", func() bool { return s.ready(t, "q") == 2 })
+	testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == 2 })
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(8))}) // equivalence is checked against the declared arguments
 }
 
@@ -108,7 +108,7 @@ func TestPolicyDeadLetterAndAlternateExchange(t *testing.T) {
 	h.administer(alternate)
 	s.publishTo(t, "", "q", "x", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the dead letter", func() bool { return s.ready(t, "graves") == 1 })
+	testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "graves") == 1 })
 	s.publishTo(t, "amq.direct", "nowhere", "y", -1)
 	if d := s.mustGet(t, "lost"); string(d.Content.Body()) != "y" {
 		t.Errorf("got %q by the alternate exchange, want %q", d.Content.Body(), "y")
@@ -125,7 +125,7 @@ func TestPolicyTTLAppliesOnlyToNewMessages(t *testing.T) {
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "before" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "before")
 	}
-	testwait.For(t, "the second message to expire", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the second message to expire", func() bool { return s.readyCount(t, "q") == 0 })
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	s.publishTo(t, "", "q", "after", -1)
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "after" {
@@ -142,13 +142,13 @@ func TestPolicyExpiresOnlyUnusedQueues(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q2", Prefetch: 1}, newInbox())
 	h.administer(policyOf("^q3", "expires", int64(60000)))
 	h.administer(policyOf("^q", "expires", int64(20))) // replaces the first
-	gone := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
-	testwait.For(t, "the unused queues to expire", func() bool { return gone("q1") && gone("q3") })
-	if gone("q2") || gone("kept") {
+	isDeleted := func(q string) bool { return h.nodes[1].View().Queue("/", q) == nil }
+	testwait.For(t, "the unused queues to expire", func() bool { return isDeleted("q1") && isDeleted("q3") })
+	if isDeleted("q2") || isDeleted("kept") {
 		t.Error("a queue expired that is in use or does not match the policy")
 	}
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true, Args: args("x-expires", int32(60000))}) // the lower value applies
-	testwait.For(t, "the queue declared under the policy to expire", func() bool { return gone("q1") })
+	testwait.For(t, "the queue declared under the policy to expire", func() bool { return isDeleted("q1") })
 	h.administer(policyOf("^q", "expires", int64(60000)))
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q1", Durable: true})
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
@@ -168,8 +168,8 @@ func TestPolicyRejectPublish(t *testing.T) {
 		s.mustPublish(t, "q", strconv.Itoa(i), c, uint64(i+1))
 		testwait.For(t, "an outcome", func() bool { return c.count() == i+1 })
 	}
-	if c.of(2) != mq.Confirmed || c.of(3) != mq.Refused || c.of(4) != mq.Refused {
-		t.Errorf("outcomes = %v %v %v %v, want the second confirmed and the last two refused", c.of(1), c.of(2), c.of(3), c.of(4))
+	if c.outcome(2) != mq.Confirmed || c.outcome(3) != mq.Refused || c.outcome(4) != mq.Refused {
+		t.Errorf("outcomes = %v %v %v %v, want the second confirmed and the last two refused", c.outcome(1), c.outcome(2), c.outcome(3), c.outcome(4))
 	}
 	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "0" {
 		t.Errorf("head = %q, want 0", d.Content.Body())
@@ -183,15 +183,15 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	h.administer(policyOf("q", "delivery-limit", int64(1)))
 	s.publishTo(t, "", "q", "x", -1)
 	reject := func() { s.settle(t, mq.Fail, s.mustGet(t, "q")) }
-	again := func() { testwait.For(t, "the message again", func() bool { return s.ready(t, "q") == 1 }) }
+	awaitRequeue := func() { testwait.For(t, "the message again", func() bool { return s.readyCount(t, "q") == 1 }) }
 	reject()
-	again()
+	awaitRequeue()
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	reject()
-	again()
+	awaitRequeue()
 	h.administer(policyOf("q", "delivery-limit", int64(1)))
 	reject() // the second counted failure
-	testwait.For(t, "the message to be dropped", func() bool { return s.ready(t, "q") == 0 })
+	testwait.For(t, "the message to be dropped", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 // A return is proposed under a policy with a delivery limit, and applied after the policy is removed. The
@@ -203,12 +203,12 @@ func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	h.administer(policyOf("q", "delivery-limit", int64(5)))
 	s.publishTo(t, "", "q", "x", -1)
 	d := s.mustGet(t, "q")
-	stuck, commit := h.stall(1)
+	blocked, commit := h.stallProposals(1)
 	s.settle(t, mq.Fail, d)
-	<-stuck // its return is not committed
+	<-blocked // its return is not committed
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	commit()
-	testwait.For(t, "the message to be ready", func() bool { return s.ready(t, "q") == 1 })
+	testwait.For(t, "the message to be ready", func() bool { return s.readyCount(t, "q") == 1 })
 	if st := h.nodes[0].Shard(1).Status(d.Queue); st.Withdrawn != 0 {
 		t.Errorf("%d are withdrawn, want 0", st.Withdrawn)
 	}
@@ -239,7 +239,7 @@ func TestPolicyFromSnapshotApplies(t *testing.T) {
 func TestPolicyValidationMessages(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	long := strings.Repeat("x", 4097)
-	plain := func(change func(*meta.Policy)) meta.PolicySet {
+	modifiedPolicy := func(change func(*meta.Policy)) meta.PolicySet {
 		p := policyOf("q", "max-length", int64(1))
 		change(&p.Policy)
 		return p
@@ -269,9 +269,9 @@ func TestPolicyValidationMessages(t *testing.T) {
 		{policyOf("q", "max-length", int64(1), "max-length", int64(1)), `the policy has the key "max-length" more than once`},
 		{policyOf("^q(", "max-length", int64(1)), "pattern should be regular expression but is invalid: error parsing regexp: missing closing ): `^q(`"},
 		{policyOf(long, "max-length", int64(1)), "pattern should be regular expression but is invalid: 4097 bytes long, the limit is 4096"},
-		{plain(func(p *meta.Policy) { p.ApplyTo = "foo" }), "apply-to 'foo' unrecognised; should be one of: 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges', or 'all'"},
-		{plain(func(p *meta.Policy) { p.Name = "" }), "a policy's name must have 1 to 255 bytes"},
-		{plain(func(p *meta.Policy) { p.Operator, p.Definition = true, args("dead-letter-exchange", "x") }), `The following keys are not recognised policy settings: "dead-letter-exchange". An operator policy cannot set "dead-letter-exchange": use a regular policy.`},
+		{modifiedPolicy(func(p *meta.Policy) { p.ApplyTo = "foo" }), "apply-to 'foo' unrecognised; should be one of: 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges', or 'all'"},
+		{modifiedPolicy(func(p *meta.Policy) { p.Name = "" }), "a policy's name must have 1 to 255 bytes"},
+		{modifiedPolicy(func(p *meta.Policy) { p.Operator, p.Definition = true, args("dead-letter-exchange", "x") }), `The following keys are not recognised policy settings: "dead-letter-exchange". An operator policy cannot set "dead-letter-exchange": use a regular policy.`},
 	} {
 		_, err := h.nodes[0].Operator().Administer(t.Context(), c.policy)
 		wantText(t, err, "PRECONDITION_FAILED - Validation failed\n\n"+c.want+"\n")
@@ -310,6 +310,6 @@ func TestUnroutableDeadLettersFollowCorrectedPolicy(t *testing.T) {
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		s.publishTo(t, "", "q", "new", -1)
 		testwait.For(t, "a new message for the consumer", func() bool { return len(in.all()) > 0 })
-		testwait.For(t, "the dead letters", func() bool { return s.ready(t, "dead") == shard.WithdrawnMax })
+		testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == shard.WithdrawnMax })
 	})
 }

@@ -11,22 +11,22 @@ import (
 func TestResizeLiveConsumer(t *testing.T) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for range 20 {
 		s.mustPublish(t, "q", "m", nil, 0)
 	}
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
-	got := func(n int) {
+	awaitDeliveries := func(n int) {
 		t.Helper()
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == n })
 		if st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil || st.Unacked != uint64(n) && n < 8 {
 			t.Fatalf("unexpected number of unacked messages: Stat = %+v, %v", st, err)
 		}
 	}
-	got(3)
+	awaitDeliveries(3)
 	s.Resize(t.Context(), id, 5, 0)
-	got(5)
+	awaitDeliveries(5)
 	s.Resize(t.Context(), id, 2, 0)
 	s.settle(t, mq.Ack, in.all()[:3]...)
 	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for the acks
@@ -47,7 +47,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 func TestResizeWithoutLeader(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	in := newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	h.removeLeader(1)
@@ -65,7 +65,7 @@ func TestResizeWithoutLeader(t *testing.T) {
 func TestResizeGrantsNoLinkCredit(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, acks := h.nodes[0].open(t), newConfirms()
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	const n = dispatch.LinkMessages + 100
 	for i := range n {
 		s.mustPublish(t, "q", "m", acks, uint64(i+1))

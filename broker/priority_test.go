@@ -25,11 +25,11 @@ func (s *client) publishPriority(t *testing.T, queue, body string, priority int,
 		t.Fatalf("publish: %v, %v", o, err)
 	}
 	s.Flush()
-	testwait.For(t, "confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(t, "confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
 }
 
-// bodies concatenates the bodies of deliveries.
-func bodies(ds []mq.Delivery) string {
+// joinBodies concatenates the bodies of deliveries.
+func joinBodies(ds []mq.Delivery) string {
 	var b bytes.Buffer
 	for _, d := range ds {
 		b.Write(d.Content.Body())
@@ -61,8 +61,8 @@ func TestHighestPriorityIsTakenFirst(t *testing.T) {
 			for range c.want {
 				got = append(got, s.mustGet(t, "q"))
 			}
-			if bodies(got) != c.want {
-				t.Errorf("got %s, want %s", bodies(got), c.want)
+			if joinBodies(got) != c.want {
+				t.Errorf("got %s, want %s", joinBodies(got), c.want)
 			}
 			for _, d := range got {
 				if d.Redelivered {
@@ -84,21 +84,21 @@ func TestRequeueKeepsPriorityAndPosition(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 3}, in)
 	testwait.For(t, "three deliveries", func() bool { return len(in.all()) == 3 })
 	first := in.all()
-	if bodies(first) != "312" {
-		t.Fatalf("delivery order = %s, want 312", bodies(first))
+	if joinBodies(first) != "312" {
+		t.Fatalf("delivery order = %s, want 312", joinBodies(first))
 	}
 	s.settle(t, mq.Requeue, first[1], first[2], first[0]) // adjacent seqs are requeued together
 	testwait.For(t, "three redeliveries", func() bool { return len(in.all()) == 6 })
-	again := in.all()[3:]
-	if bodies(again) != "312" {
-		t.Errorf("redelivery order = %s, want 312", bodies(again))
+	redeliveries := in.all()[3:]
+	if joinBodies(redeliveries) != "312" {
+		t.Errorf("redelivery order = %s, want 312", joinBodies(redeliveries))
 	}
-	for _, d := range again {
+	for _, d := range redeliveries {
 		if !d.Redelivered {
 			t.Errorf("%s is not flagged as redelivered", d.Content.Body())
 		}
 	}
-	s.settle(t, mq.Ack, again...)
+	s.settle(t, mq.Ack, redeliveries...)
 	testwait.For(t, "the last delivery", func() bool { return len(in.all()) == 7 })
 	if d := in.all()[6]; string(d.Content.Body()) != "0" || d.Redelivered {
 		t.Errorf("got %s, redelivered=%v; want 0, not redelivered", d.Content.Body(), d.Redelivered)
@@ -117,24 +117,24 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 		s.publishPriority(t, "q", strconv.Itoa(i), priority, -1)
 		testwait.For(t, "a delivery while there is credit", func() bool { return len(in.all()) == min(i+1, 2) })
 	}
-	h.restore(1, h.nodes[1], h.nodes[2])
+	h.restoreFromPeer(1, h.nodes[1], h.nodes[2])
 	want := "01"
-	for i, rest := range []string{"6", "5", "3", "4", "7", "2"} {
+	for i, nextBody := range []string{"6", "5", "3", "4", "7", "2"} {
 		leader := h.nodes[(i+1)%3]
 		h.setLeader(1, leader)
 		s.settle(t, mq.Ack, in.all()[i])
-		want += rest
-		testwait.For(t, "delivery of "+rest, func() bool { return len(in.all()) == i+3 })
-		if got := bodies(in.all()); got != want {
+		want += nextBody
+		testwait.For(t, "delivery of "+nextBody, func() bool { return len(in.all()) == i+3 })
+		if got := joinBodies(in.all()); got != want {
 			t.Fatalf("under %s: got %s, want %s", leader.id, got, want)
 		}
 	}
-	had := map[mq.Seq]bool{}
+	seen := map[mq.Seq]bool{}
 	for _, d := range in.all() {
-		if had[d.Seq] {
+		if seen[d.Seq] {
 			t.Errorf("%s was delivered twice", d.Content.Body())
 		}
-		had[d.Seq] = true
+		seen[d.Seq] = true
 	}
 }
 
@@ -169,8 +169,8 @@ func TestEveryPriorityExpiresAtItsHead(t *testing.T) {
 	s.publishPriority(t, "q", "d", -1, 3600_000)
 	s.publishPriority(t, "q", "e", 1, 30)
 	h.setLeader(1, h.nodes[2]) // this node has not used the queue
-	testwait.For(t, "three expiries", func() bool { return s.ready(t, "q") == 2 })
-	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
+	testwait.For(t, "three expiries", func() bool { return s.readyCount(t, "q") == 2 })
+	if got := joinBodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("remaining = %s, want ad", got)
 	}
 }
@@ -184,7 +184,7 @@ func TestPriorityQueueDropHead(t *testing.T) {
 	s.publishPriority(t, "q", "c", 1, -1)
 	s.publishPriority(t, "q", "d", 0, -1)
 	testwait.For(t, "two messages to be dropped", func() bool { return h.nodes[0].Shard(1).Stats().Overflowed == 2 })
-	if got := bodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
+	if got := joinBodies([]mq.Delivery{s.mustGet(t, "q"), s.mustGet(t, "q")}); got != "ad" {
 		t.Errorf("remaining = %s, want ad", got)
 	}
 }

@@ -24,13 +24,13 @@ func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode
 		return from == leader.id && to == home.id && f[0] == peer.FrameReply && done(leader.View()) && !lost.Swap(true)
 	}
 	h.mu.Unlock()
-	ended := make(chan error, 1)
-	go func() { ended <- change(home) }()
+	result := make(chan error, 1)
+	go func() { result <- change(home) }()
 	testwait.For(t, "the response", lost.Load)
 	return func() error {
 		h.crash(leader)
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
-		return <-ended
+		return <-result
 	}
 }
 
@@ -53,21 +53,21 @@ func (h *testCluster) catchUpBySnapshot(t *testing.T, n *testNode) {
 		t.Fatal(err)
 	}
 	l.applied[n.id] = l.applied[l.leader]
-	delete(l.lags, n.id)
+	delete(l.laggingNodes, n.id)
 }
 
 func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 	binding := meta.Binding{VHost: "/", Source: "amq.headers", Destination: "x", ToExchange: true, Args: args("a", "1", "b", "2")}
 	exchange := meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout", Durable: true}
-	changing := func(op mq.Op) func(*testing.T, *testNode) error {
+	declareFunc := func(op mq.Op) func(*testing.T, *testNode) error {
 		return func(t *testing.T, n *testNode) error {
 			return n.Operator().DeclareAs(t.Context(), "guest", "/", op)
 		}
 	}
 	for name, c := range map[string]struct {
-		change func(*testing.T, *testNode) error
-		done   func(*meta.View) bool
-		later  meta.Op
+		change      func(*testing.T, *testNode) error
+		isApplied   func(*meta.View) bool
+		laterChange meta.Op
 	}{
 		"vhost deleted": {
 			func(t *testing.T, n *testNode) error { return administerFunc(t, meta.VHostDelete{Name: "v"})(n) },
@@ -80,23 +80,23 @@ func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 			func(v *meta.View) bool { return v.Permission("guest", "v") != nil }, meta.PermissionClear{User: "guest", VHost: "v"},
 		},
 		"exchange deleted": {
-			changing(mq.ExchangeDelete{Name: "x"}),
+			declareFunc(mq.ExchangeDelete{Name: "x"}),
 			func(v *meta.View) bool { return v.Exchange("/", "x") == nil }, exchange,
 		},
 		"bound, with unsorted arguments": {
-			changing(mq.ExchangeBind{Source: "amq.headers", Destination: "x", Args: args("b", "2", "a", "1")}),
+			declareFunc(mq.ExchangeBind{Source: "amq.headers", Destination: "x", Args: args("b", "2", "a", "1")}),
 			func(v *meta.View) bool { return v.Bound(binding) }, meta.Unbind{Binding: binding},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 				h.mustPropose(t, meta.VHostPut{Name: "v"}, exchange)
-				failOver := h.changeWithLostResponse(t, func(n *testNode) error { return c.change(t, n) }, c.done)
-				h.mustPropose(t, c.later)
+				failOver := h.changeWithLostResponse(t, func(n *testNode) error { return c.change(t, n) }, c.isApplied)
+				h.mustPropose(t, c.laterChange)
 				if err := failOver(); err != nil {
 					t.Error(err)
 				}
-				if c.done(h.nodes[1].View()) {
+				if c.isApplied(h.nodes[1].View()) {
 					t.Error("the change was applied a second time")
 				}
 			})
@@ -122,12 +122,12 @@ func TestRetriedChangeReturnsOriginalResult(t *testing.T) {
 
 func TestLostChangeRequestResent(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
-		go func() { ended <- administerFunc(t, meta.VHostPut{Name: "v"})(h.nodes[2]) }()
-		<-held
+		delayedCall, result := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		go func() { result <- administerFunc(t, meta.VHostPut{Name: "v"})(h.nodes[2]) }()
+		<-delayedCall
 		h.crash(h.nodes[0])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
-		if err := <-ended; err != nil || h.nodes[1].View().VHost("v") == nil {
+		if err := <-result; err != nil || h.nodes[1].View().VHost("v") == nil {
 			t.Errorf("the vhost was not created: %v", err)
 		}
 	})
@@ -136,16 +136,16 @@ func TestLostChangeRequestResent(t *testing.T) {
 func TestChangeNotResentAfterSnapshot(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		h.mustPropose(t, meta.VHostPut{Name: "v"})
-		held, ended := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
-		go func() { ended <- administerFunc(t, meta.VHostDelete{Name: "v"})(h.nodes[2]) }()
-		<-held
+		delayedCall, result := h.delayCall(peer.CallPropose, anyCall), make(chan error, 1)
+		go func() { result <- administerFunc(t, meta.VHostDelete{Name: "v"})(h.nodes[2]) }()
+		<-delayedCall
 		h.lag(mq.MetadataGroup, h.nodes[2])
 		h.mustPropose(t, meta.VHostDelete{Name: "v"}, meta.VHostPut{Name: "v"})
 		h.catchUpBySnapshot(t, h.nodes[2])
 		h.crash(h.nodes[0])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		advanceTime(time.Second)
-		wantCode(t, <-ended, mq.InternalError, "the metadata leader did not respond, and it is unknown whether the change was made")
+		wantCode(t, <-result, mq.InternalError, "the metadata leader did not respond, and it is unknown whether the change was made")
 		if h.nodes[1].View().VHost("v") == nil {
 			t.Error("the recreated vhost was deleted")
 		}

@@ -23,7 +23,7 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
 				s, other, in := h.nodes[1].open(t), h.nodes[2].open(t), newInbox()
-				s.mustDeclare(t, durable)
+				s.mustDeclare(t, durableQueue)
 				s.publishNumbers(t, "q", 3)
 				s.settle(t, mq.Requeue, s.mustGet(t, "q")) // the delivered high-water mark is committed
 				unblock, purged := h.delayCommit(t, 1), make(chan uint32, 1)
@@ -35,11 +35,11 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 					purged <- r.Messages
 				}()
 				synctest.Wait()
-				taken := make(chan struct{})
-				go func() { take(t, other, in); close(taken) }()
+				takeDone := make(chan struct{})
+				go func() { take(t, other, in); close(takeDone) }()
 				synctest.Wait()
 				unblock()
-				<-taken
+				<-takeDone
 				if n, got := int(<-purged), len(in.all()); n+got != 3 {
 					t.Errorf("of 3 messages %d were purged and %d delivered", n, got)
 				}

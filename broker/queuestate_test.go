@@ -11,15 +11,15 @@ import (
 	"warren/mq/format"
 )
 
-func (s *client) publishStamped(t *testing.T, queue string, timestamp uint64) {
+func (s *client) publishWithTimestamp(t *testing.T, queue string, timestamp uint64) {
 	t.Helper()
-	done := newConfirms()
+	acks := newConfirms()
 	properties := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(format.HasTimestamp)), timestamp)
-	if o, err := s.Publish(t.Context(), &mq.Publish{Content: mq.NewContent("", queue, properties, 0), ExpirationMs: -1, Confirm: done, Tag: 1}); err != nil || o != mq.Pending {
+	if o, err := s.Publish(t.Context(), &mq.Publish{Content: mq.NewContent("", queue, properties, 0), ExpirationMs: -1, Confirm: acks, Tag: 1}); err != nil || o != mq.Pending {
 		t.Fatal(o, err)
 	}
 	s.Flush()
-	testwait.For(t, "the confirm", func() bool { return done.count() == 1 })
+	testwait.For(t, "the confirm", func() bool { return acks.count() == 1 })
 }
 
 func statsOf(b *Broker, queue string) *shard.QueueStats {
@@ -32,8 +32,8 @@ func TestHeadTimestampIncludesUnacked(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, b := h.nodes[0].open(t), h.nodes[0].Broker
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	s.publishStamped(t, "q", 1000)
-	s.publishStamped(t, "q", 2000)
+	s.publishWithTimestamp(t, "q", 1000)
+	s.publishWithTimestamp(t, "q", 2000)
 	first := s.mustGet(t, "q")
 	if got := statsOf(b, "q").Head; got != (shard.Head{Known: true, HasTimestamp: true, Timestamp: 1000}) {
 		t.Errorf("while a client holds the first message: %+v", got)
@@ -50,7 +50,7 @@ func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
 	s := n.open(t)
 	for i, name := range []string{"a", "b", "filler"} {
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
-		s.publishStamped(t, name, uint64(1000+i))
+		s.publishWithTimestamp(t, name, uint64(1000+i))
 		s.publishBacklog(t, name, 3000)
 	}
 	h.awaitPageOut(t, 1)
@@ -70,15 +70,15 @@ func TestIdleSinceNotBeforeLastUse(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s, b := h.nodes[0].open(t), h.nodes[0].Broker
 	sample := func() { b.EachChangedQueue(100, func(*shard.QueueStats) {}) }
-	led := time.Now()
-	testwait.For(t, "the leader to be older than the queue", func() bool { return time.Since(led) > 5*time.Millisecond })
+	leaderStart := time.Now()
+	testwait.For(t, "the leader to be older than the queue", func() bool { return time.Since(leaderStart) > 5*time.Millisecond })
 	declaredMs := b.nowMs()
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	sample()
 	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < declaredMs {
 		t.Errorf("a queue that was declared at %d is idle since %d", declaredMs, got)
 	}
-	s.publishStamped(t, "q", 1)
+	s.publishWithTimestamp(t, "q", 1)
 	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got != 0 {
 		t.Errorf("idle since %d right after a publish, want 0", got)
 	}

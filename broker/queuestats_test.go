@@ -14,17 +14,17 @@ import (
 func (h *testCluster) checkLoad(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
-		if n.dead() {
+		if n.isCrashed() {
 			continue
 		}
 		for _, s := range n.allShards() {
 			testwait.For(t, "the sums to match the queues", func() bool {
 				v := n.View()
-				queues, held, _ := s.Load(v)
+				queues, depth, _ := s.Load(v)
 				if _, leads := s.Leading(); !leads {
 					return true
 				}
-				wantQueues, want, inVHosts := uint64(0), shard.Depth{}, shard.Depth{}
+				wantQueues, want, vhostSum := uint64(0), shard.Depth{}, shard.Depth{}
 				for q := range v.QueuesOf(s.Group()) {
 					if q.Role == meta.ClientQueue {
 						st := s.Stat(q.ID)
@@ -32,8 +32,8 @@ func (h *testCluster) checkLoad(t *testing.T) {
 						want.Add(shard.Depth{Ready: st.Ready, Unacked: st.Unacked})
 					}
 				}
-				s.VHostDepths(func(_ string, more shard.Depth) { inVHosts.Add(more) })
-				return queues == wantQueues && held == want && inVHosts == want
+				s.VHostDepths(func(_ string, delta shard.Depth) { vhostSum.Add(delta) })
+				return queues == wantQueues && depth == want && vhostSum == want
 			})
 		}
 	}
@@ -48,10 +48,10 @@ func TestChangedQueues(t *testing.T) {
 	}
 	leader := h.nodes[0].Shard(1)
 	leader.ChangedQueues(100)
-	done := newConfirms()
-	s.mustPublish(t, "busy", "a", done, 1)
-	s.mustPublish(t, "busy", "b", done, 2)
-	testwait.For(t, "both confirms", func() bool { return done.count() == 2 })
+	acks := newConfirms()
+	s.mustPublish(t, "busy", "a", acks, 1)
+	s.mustPublish(t, "busy", "b", acks, 2)
+	testwait.For(t, "both confirms", func() bool { return acks.count() == 2 })
 	if d, ok, err := s.Get(t.Context(), "busy", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	} else {
@@ -70,8 +70,8 @@ func TestChangedQueues(t *testing.T) {
 	if want := (mq.MessageStats{Publish: 2, Get: 1, Ack: 1}); last.Messages != want {
 		t.Fatalf("got %+v, want %+v", last.Messages, want)
 	}
-	if again := leader.ChangedQueues(100); len(again) != 0 {
-		t.Fatalf("second ChangedQueues = %+v, want none", again)
+	if changed := leader.ChangedQueues(100); len(changed) != 0 {
+		t.Fatalf("second ChangedQueues = %+v, want none", changed)
 	}
 }
 
@@ -80,11 +80,11 @@ func TestQueueBytes(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	done := newConfirms()
+	acks := newConfirms()
 	for i, body := range []string{"four", "eight888", "1"} {
-		s.mustPublish(t, "q", body, done, uint64(i+1))
+		s.mustPublish(t, "q", body, acks, uint64(i+1))
 	}
-	testwait.For(t, "all confirms", func() bool { return done.count() == 3 })
+	testwait.For(t, "all confirms", func() bool { return acks.count() == 3 })
 	if _, ok, err := s.Get(t.Context(), "q", false); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
@@ -107,23 +107,23 @@ func TestQueueBytes(t *testing.T) {
 // A queue's counters are dropped even if the node learns of the deletion only from a snapshot.
 func TestDeletedQueueCountersDropped(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	old, next := h.nodes[0], h.nodes[1]
-	h.setLeader(1, old)
+	oldLeader, newLeader := h.nodes[0], h.nodes[1]
+	h.setLeader(1, oldLeader)
 	s := h.nodes[2].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.publishBacklog(t, "q", 3)
 	id := h.nodes[0].View().Queue("/", "q").ID
-	h.setLeader(1, next)
-	if busy := old.Shard(1).ActiveQueueIDs(); len(busy) != 1 {
-		t.Fatalf("Busy = %v, want one queue", busy)
+	h.setLeader(1, newLeader)
+	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 1 {
+		t.Fatalf("Busy = %v, want one queue", activeIDs)
 	}
-	catchUp := h.lag(1, old)
+	catchUp := h.lag(1, oldLeader)
 	defer catchUp()
 	s.mustChange(t, mq.QueueDelete{Name: "q"})
-	testwait.For(t, "the group to delete the queue", func() bool { return next.state(t, 1).Queue(id) == nil })
-	h.restore(1, old, next)
-	old.Sweep()
-	if busy := old.Shard(1).ActiveQueueIDs(); len(busy) != 0 {
-		t.Errorf("Busy = %v after the deletion, want none", busy)
+	testwait.For(t, "the group to delete the queue", func() bool { return newLeader.state(t, 1).Queue(id) == nil })
+	h.restoreFromPeer(1, oldLeader, newLeader)
+	oldLeader.Sweep()
+	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 0 {
+		t.Errorf("Busy = %v after the deletion, want none", activeIDs)
 	}
 }

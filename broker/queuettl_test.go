@@ -21,7 +21,7 @@ func (h *testCluster) expiresAtMs(t *testing.T, name string) (ms int64) {
 	return ms
 }
 
-func (h *testCluster) isGone(name string) bool {
+func (h *testCluster) isQueueDeleted(name string) bool {
 	for _, n := range h.nodes {
 		if n.View().Queue("/", name) != nil {
 			return false
@@ -33,7 +33,7 @@ func (h *testCluster) isGone(name string) bool {
 func TestUnusedQueueExpires(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2)
-		withDeadLetters(t, h)
+		setUpDeadLettering(t, h)
 		for _, d := range []mq.QueueDeclare{
 			{Name: "durable", Durable: true, Args: args("x-expires", int32(30), "x-dead-letter-exchange", "dlx")},
 			{Name: "transient", Args: args("x-expires", int32(30))},
@@ -44,9 +44,9 @@ func TestUnusedQueueExpires(t *testing.T) {
 			if d.Durable {
 				s.mustPublish(t, d.Name, "m", nil, 0)
 			}
-			testwait.For(t, d.Name+" to expire", func() bool { return h.isGone(d.Name) })
+			testwait.For(t, d.Name+" to expire", func() bool { return h.isQueueDeleted(d.Name) })
 		}
-		if n := h.nodes[0].open(t).ready(t, "dead"); n > 0 {
+		if n := h.nodes[0].open(t).readyCount(t, "dead"); n > 0 {
 			t.Errorf("%d messages were dead-lettered", n)
 		}
 	})
@@ -91,12 +91,12 @@ func TestUseRestartsQueueTTL(t *testing.T) {
 func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
-		s, gone := h.nodes[1].open(t), h.nodes[1].open(t)
+		s, closingClient := h.nodes[1].open(t), h.nodes[1].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(200))})
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		gone.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		closingClient.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		testwait.For(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
-		if h.isGone("q") {
+		if h.isQueueDeleted("q") {
 			t.Fatal("the queue was deleted while it had consumers")
 		}
 		if err := s.Cancel(t.Context(), id); err != nil {
@@ -105,10 +105,10 @@ func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 		if h.expiresAtMs(t, "q") != 0 {
 			t.Error("the idle timer runs while a consumer remains")
 		}
-		if err := gone.Close(); err != nil {
+		if err := closingClient.Close(); err != nil {
 			t.Fatal(err)
 		}
-		testwait.For(t, "deletion", func() bool { return h.isGone("q") })
+		testwait.For(t, "deletion", func() bool { return h.isQueueDeleted("q") })
 	})
 }
 
@@ -123,7 +123,7 @@ func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
 	testwait.For(t, "the clock to advance", func() bool { return time.Now().UnixMilli() > now })
 	h.setLeader(1, h.nodes[1])
 	testwait.For(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
-	testwait.For(t, "the short-lived queue to expire", func() bool { return h.isGone("short") })
+	testwait.For(t, "the short-lived queue to expire", func() bool { return h.isQueueDeleted("short") })
 }
 
 func TestQueueTTLWaitsForResumes(t *testing.T) {
@@ -149,7 +149,7 @@ func TestQueueTTLWaitsForResumes(t *testing.T) {
 			return h.nodes[1].Shard(1).Stat(h.nodes[1].View().Queue("/", "q").ID).Consumers == 1
 		})
 		testwait.For(t, "the idle timer to stop", func() bool { return h.expiresAtMs(t, "q") == 0 })
-		if h.isGone("q") {
+		if h.isQueueDeleted("q") {
 			t.Error("deleted while it had a consumer")
 		}
 	})

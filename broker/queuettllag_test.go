@@ -14,15 +14,15 @@ import (
 func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		// The queue never had a consumer, so auto-delete must not delete it either.
-		s, late := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
+		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
 		h.administer(policyOf("^q$", "expires", int64(2000)))
-		catchUp := h.lag(mq.MetadataGroup, late)
+		catchUp := h.lag(mq.MetadataGroup, laggingNode)
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
-		h.setLeader(1, late)
+		h.setLeader(1, laggingNode)
 		<-time.After(5 * time.Second)
 		catchUp()
 		<-time.After(5 * time.Second)
-		if h.isGone("q") || s.ready(t, "q") != filledCount {
+		if h.isQueueDeleted("q") || s.readyCount(t, "q") != filledCount {
 			t.Error("the queue was deleted by a policy that had been cleared")
 		}
 	})
@@ -39,7 +39,7 @@ func TestPolicyClearOvertakesQueueExpiry(t *testing.T) {
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 		deliver()
 		<-time.After(5 * time.Second)
-		if h.isGone("q") {
+		if h.isQueueDeleted("q") {
 			t.Error("the queue was deleted after its policy had been cleared")
 		}
 	})
@@ -58,11 +58,11 @@ func TestQueueTTLIgnoresWallClockJumps(t *testing.T) {
 			s.publishTo(t, "", "ttl", "m", -1) // the message's expiry makes the leader read the clock
 			offsetMs.Store(jump.Milliseconds())
 			<-time.After(58 * time.Second)
-			if h.isGone("q") {
+			if h.isQueueDeleted("q") {
 				t.Errorf("jump of %v: the queue expired early", jump)
 			}
 			<-time.After(3 * time.Second)
-			if !h.isGone("q") {
+			if !h.isQueueDeleted("q") {
 				t.Errorf("jump of %v: the queue did not expire", jump)
 			}
 		})

@@ -61,8 +61,8 @@ func TestQueuesOfAVHostAreLimited(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	h.setLimit(t, meta.VHostLimits("/"), `{"max-queues":1}`)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
-	s.mustDeclare(t, durable) // it already exists
+	s.mustDeclare(t, durableQueue)
+	s.mustDeclare(t, durableQueue) // it already exists
 	_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "another"})
 	wantError(t, err, mq.PreconditionFailed, "cannot declare queue 'another': queue limit in vhost '/' (1) is reached")
 }

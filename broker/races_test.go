@@ -74,7 +74,7 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	h.disconnect(lead, home)
@@ -84,18 +84,18 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	for _, n := range h.nodes {
 		n.mu.Lock()
 		for _, p := range h.nodes {
-			n.linked[p.id] = p != n
+			n.connectedTo[p.id] = p != n
 		}
 		n.mu.Unlock()
 	}
 	// The term begins when the connection is up but its PeerUp is still pending.
-	held := home.pause()
+	resumeHome := home.pause()
 	h.setLeader(1, lead)
 	lead.drainInbox()
 	lead.drainInbox() // handles the leader's own resume
 	resume := lead.pause()
 	lead.PeerUp(home.id)
-	held()
+	resumeHome()
 	home.drainInbox()
 	resume()
 	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
@@ -109,18 +109,18 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 func TestAckBeforeCloseCounts(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	con, other := h.nodes[1].open(t), h.nodes[0].open(t)
-	con.mustDeclare(t, durable)
+	con.mustDeclare(t, durableQueue)
 	con.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
-	in, again := newInbox(), newInbox()
+	in, otherInbox := newInbox(), newInbox()
 	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 	con.mustPublish(t, "q", "m", nil, 0)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for all outstanding results
 		t.Fatal(err)
 	}
-	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, again)
+	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 	// Fill the node's pipeline, so that the ack is queued.
-	blocked, release := h.stall(1)
+	blocked, release := h.stallProposals(1)
 	pub := h.nodes[1].open(t)
 	for range 3 { // one more batch than can be in flight at once
 		pub.mustPublish(t, "busy", "x", nil, 0)
@@ -135,7 +135,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 	testwait.For(t, "settlement", func() bool {
 		return h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID) == peer.QueueStat{Consumers: 1}
 	})
-	if got := again.all(); len(got) != 0 {
+	if got := otherInbox.all(); len(got) != 0 {
 		t.Fatal("an acked message was redelivered")
 	}
 }
@@ -143,7 +143,7 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "got", Durable: true})
 	in, acks := newInbox(), newConfirms()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
@@ -176,14 +176,14 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 func TestFailedProposalsDoNotAccumulate(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	shard := h.nodes[0].Shard(1)
-	left, most := 20, 0
+	failuresLeft, maxQueuedBytes := 20, 0
 	h.groups[1].mu.Lock()
-	h.groups[1].refuse = func() bool {
-		most = max(most, shard.Status(0).GatheredBytes)
-		left--
-		return left >= 0
+	h.groups[1].shouldFail = func() bool {
+		maxQueuedBytes = max(maxQueuedBytes, shard.Status(0).GatheredBytes)
+		failuresLeft--
+		return failuresLeft >= 0
 	}
 	h.groups[1].mu.Unlock()
 	acks := newConfirms()
@@ -195,8 +195,8 @@ func TestFailedProposalsDoNotAccumulate(t *testing.T) {
 	testwait.For(t, "confirms", func() bool { return acks.count() == n })
 	h.groups[1].mu.Lock()
 	defer h.groups[1].mu.Unlock()
-	if most > 2*n*len(body) {
-		t.Errorf("%d bytes waited to be proposed, of %d that were published", most, n*len(body))
+	if maxQueuedBytes > 2*n*len(body) {
+		t.Errorf("%d bytes waited to be proposed, of %d that were published", maxQueuedBytes, n*len(body))
 	}
 	if st := shard.Stat(h.nodes[0].View().Queue("/", "q").ID); st.Ready != n {
 		t.Errorf("%d messages in the queue, want %d", st.Ready, n)
@@ -228,7 +228,7 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	lead, home := h.nodes[0], h.nodes[1]
 	s, other := home.open(t), lead.open(t)
-	other.mustDeclare(t, durable)
+	other.mustDeclare(t, durableQueue)
 	held := make(chan []byte, 1)
 	h.mu.Lock()
 	h.holdFrame = func(from, _ mq.NodeID, f []byte) bool {
@@ -240,22 +240,22 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 		return true
 	}
 	h.mu.Unlock()
-	in, consuming := newInbox(), make(chan error, 1)
+	in, consumeDone := newInbox(), make(chan error, 1)
 	go func() {
 		_, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in)
-		consuming <- err
+		consumeDone <- err
 	}()
 	request := <-held
 	if _, err := other.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
-	other.mustDeclare(t, durable)
+	other.mustDeclare(t, durableQueue)
 	home.Send(lead.id, request)
-	if err := <-consuming; err != nil {
+	if err := <-consumeDone; err != nil {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
-	cancelled := in.cancelled
+	cancelled := in.cancelErr
 	in.mu.Unlock()
 	if cancelled != nil {
 		t.Fatalf("the consumer was cancelled by the earlier queue's deletion: %v", cancelled)
@@ -268,7 +268,7 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	testwait.For(t, "the cancel", func() bool {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		return in.cancelled != nil
+		return in.cancelErr != nil
 	})
 }
 
@@ -285,18 +285,18 @@ func isCall(frame []byte, kind byte) bool {
 func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
-		s, kept := h.nodes[0].open(t), h.nodes[0].open(t)
+		s, openClient := h.nodes[0].open(t), h.nodes[0].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Exclusive: true})
-		kept.mustDeclare(t, mq.QueueDeclare{Name: "kept", Exclusive: true})
-		var down atomic.Bool
+		openClient.mustDeclare(t, mq.QueueDeclare{Name: "kept", Exclusive: true})
+		var metadataDown atomic.Bool
 		h.groups[mq.MetadataGroup].mu.Lock()
-		h.groups[mq.MetadataGroup].refuse = down.Load
+		h.groups[mq.MetadataGroup].shouldFail = metadataDown.Load
 		h.groups[mq.MetadataGroup].mu.Unlock()
-		down.Store(true)
+		metadataDown.Store(true)
 		if err := s.Close(); err == nil {
 			t.Fatal("Close succeeded while metadata proposals fail")
 		}
-		down.Store(false)
+		metadataDown.Store(false)
 		h.nodes[0].Sweep()
 		testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 		if h.nodes[0].View().Queue("/", "kept") == nil {
@@ -307,7 +307,7 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 
 func TestPendingDeadLettersThrottleQueue(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h)
+	setUpDeadLettering(t, h)
 	h.removeLeader(2)
 	s := h.nodes[0].open(t)
 	in, acks := newInbox(), newConfirms()
@@ -349,7 +349,7 @@ func TestConcurrentDeclareAndDelete(t *testing.T) {
 		s := h.nodes[i%2].open(t)
 		clients.Go(func() {
 			for n := range 100 {
-				if _, err := s.Change(t.Context(), durable); err != nil {
+				if _, err := s.Change(t.Context(), durableQueue); err != nil {
 					t.Errorf("declare: %v", err)
 					return
 				}
@@ -400,8 +400,8 @@ func TestOnlyActiveDeclareCancelsAutoDeleteRetry(t *testing.T) {
 				d.Passive = passive
 				s.mustDeclare(t, d)
 				advanceTime(time.Minute)
-				if gone := h.nodes[2].View().Queue("/", "q") == nil; gone != passive {
-					t.Errorf("queue deleted: %t, want %t", gone, passive)
+				if deleted := h.nodes[2].View().Queue("/", "q") == nil; deleted != passive {
+					t.Errorf("queue deleted: %t, want %t", deleted, passive)
 				}
 			})
 		})
@@ -432,14 +432,14 @@ func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 // A client ends its consumer, and another declares the queue before the leader learns of that.
 func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+		s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
-		former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		h.disconnect(h.nodes[0], h.nodes[2])
-		_ = former.Close() // times out, and continues in the background
-		held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+		_ = oldConsumer.Close() // times out, and continues in the background
+		delayedCall := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
 		h.reconnect(h.nodes[0], h.nodes[2])
-		detach := <-held
+		detach := <-delayedCall
 		if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
 			t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)
 		}
@@ -449,9 +449,9 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 		if h.nodes[0].View().Queue("/", "q") == nil {
 			t.Fatal("the queue was deleted after it was declared again")
 		}
-		next := former.node.open(t)
-		id := next.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
-		if err := next.Cancel(t.Context(), id); err != nil || h.nodes[0].View().Queue("/", "q") != nil {
+		newConsumer := oldConsumer.node.open(t)
+		id := newConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+		if err := newConsumer.Cancel(t.Context(), id); err != nil || h.nodes[0].View().Queue("/", "q") != nil {
 			t.Errorf("the queue has outlived its next consumer: %v", err)
 		}
 	})
@@ -461,14 +461,14 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-			s, former, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
+			s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 			s.mustDeclare(t, d)
-			former.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
+			oldConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 			h.disconnect(h.nodes[0], h.nodes[2])
-			_ = former.Close() // times out, and continues in the background
-			held := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
+			_ = oldConsumer.Close() // times out, and continues in the background
+			delayedCall := h.delayCall(peer.CallDetach, func(*fields.Reader) bool { return true })
 			h.reconnect(h.nodes[0], h.nodes[2])
-			<-held // the request is lost, and resent
+			<-delayedCall // the request is lost, and resent
 			if failover {
 				if r, err := s.Change(t.Context(), d); err != nil || r.Consumers != 0 {
 					t.Fatalf("the queue has %d consumers: %v", r.Consumers, err)

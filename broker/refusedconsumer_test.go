@@ -11,34 +11,34 @@ import (
 // A consumer resumes late and waits for an exclusive consumer that attached meanwhile.
 func TestRefusedConsumerKeepsCredit(t *testing.T) {
 	for name, c := range map[string]struct {
-		links  int
-		before func(t *testing.T, s *client, id mq.ConsumerID)
-		credit func(t *testing.T, s *client, id mq.ConsumerID)
+		linkMessages int
+		revokeCredit func(t *testing.T, s *client, id mq.ConsumerID)
+		grantCredit  func(t *testing.T, s *client, id mq.ConsumerID)
 	}{
 		"channel credit": {
-			before: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, mq.NoCredit) },
-			credit: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, 0) },
+			revokeCredit: func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, mq.NoCredit) },
+			grantCredit:  func(t *testing.T, s *client, id mq.ConsumerID) { s.Resize(t.Context(), id, 0, 0) },
 		},
 		"link credit": {
-			links:  1,
-			before: func(*testing.T, *client, mq.ConsumerID) {},
-			credit: func(_ *testing.T, s *client, id mq.ConsumerID) { s.Drained(id, 1, 100) },
+			linkMessages: 1,
+			revokeCredit: func(*testing.T, *client, mq.ConsumerID) {},
+			grantCredit:  func(_ *testing.T, s *client, id mq.ConsumerID) { s.Drained(id, 1, 100) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLimits(t, tuning.Limits{LinkMessages: c.links}, func(t *testing.T, h *testCluster) {
+			withLimits(t, tuning.Limits{LinkMessages: c.linkMessages}, func(t *testing.T, h *testCluster) {
 				p, s, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()
-				p.mustDeclare(t, durable)
+				p.mustDeclare(t, durableQueue)
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 				p.publishTo(t, "", "q", "1", -1)
 				wantDelivered(t, in, "1")
-				c.before(t, s, id)
+				c.revokeCredit(t, s, id)
 				h.disconnect(h.nodes[1], h.nodes[2])
 				h.setLeader(1, h.nodes[1])
 				exclusive := p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Exclusive: true, Credit: mq.NoCredit}, newInbox())
 				h.reconnect(h.nodes[1], h.nodes[2])
 				advanceTime(time.Second)
-				c.credit(t, s, id)
+				c.grantCredit(t, s, id)
 				advanceTime(time.Second)
 				p.cancelAsync(t, exclusive)()
 				p.publishTo(t, "", "q", "2", -1)

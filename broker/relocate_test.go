@@ -37,8 +37,8 @@ func iterations(n int) int {
 	return n
 }
 
-// group returns the group of a queue.
-func (h *testCluster) group(queue string) mq.GroupID {
+// groupOf returns the group of a queue.
+func (h *testCluster) groupOf(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
 
@@ -52,35 +52,35 @@ func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to
 
 // workload runs publishers and consumers of one queue on all nodes, and checks what they observe.
 type workload struct {
-	t    *testing.T
-	h    *testCluster
-	stop chan struct{}
-	work sync.WaitGroup
+	t          *testing.T
+	h          *testCluster
+	stop       chan struct{}
+	goroutines sync.WaitGroup
 
-	begun, done atomic.Int64 // numbers of messages published and settled
+	nPublished, nSettled atomic.Int64 // numbers of messages published and settled
 
-	mu      sync.Mutex
-	sent    int
-	refused int
-	settled map[string]bool
-	seen    map[string]bool
-	seqs    map[string]map[int]mq.Seq // seqs of each publisher's messages
-	faults  []string
-	ended   int // number of publishers that have ended
+	mu                 sync.Mutex
+	nSent              int
+	nUnconfirmed       int
+	settled            map[string]bool
+	seen               map[string]bool
+	seqs               map[string]map[int]mq.Seq // seqs of each publisher's messages
+	violations         []string
+	nStoppedPublishers int // number of publishers that have ended
 }
 
 func startQueueWorkload(t *testing.T, h *testCluster) *workload {
 	w := &workload{t: t, h: h, stop: make(chan struct{}), settled: map[string]bool{}, seen: map[string]bool{}, seqs: map[string]map[int]mq.Seq{}}
-	h.nodes[0].open(t).mustDeclare(t, durable)
+	h.nodes[0].open(t).mustDeclare(t, durableQueue)
 	for i, n := range h.nodes {
-		w.consume(n.open(t))
-		w.publish(n.open(t), fmt.Sprint("p", i))
+		w.startConsumer(n.open(t))
+		w.startPublisher(n.open(t), fmt.Sprint("p", i))
 	}
 	return w
 }
 
-func (w *workload) publish(c *client, name string) {
-	w.work.Go(func() {
+func (w *workload) startPublisher(c *client, name string) {
+	w.goroutines.Go(func() {
 		acks := newConfirms()
 		n := 0
 		for ; ; n++ {
@@ -89,47 +89,47 @@ func (w *workload) publish(c *client, name string) {
 				testwait.For(w.t, "all confirms", func() bool { return acks.count() == n })
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				w.sent, w.ended = w.sent+n, w.ended+1
+				w.nSent, w.nStoppedPublishers = w.nSent+n, w.nStoppedPublishers+1
 				for i := range n {
-					if o := acks.of(uint64(i + 1)); o != mq.Confirmed {
-						w.refused++
+					if o := acks.outcome(uint64(i + 1)); o != mq.Confirmed {
+						w.nUnconfirmed++
 					}
 				}
 				return
 			default:
 			}
-			w.begun.Add(1)
+			w.nPublished.Add(1)
 			c.mustPublish(w.t, "q", fmt.Sprintf("%s/%d", name, n), acks, uint64(n+1))
 			if n%10 == 9 {
-				testwait.For(w.t, "the consumers to catch up", func() bool { return acks.count() > n-100 && w.unsettled() < 300 })
+				testwait.For(w.t, "the consumers to catch up", func() bool { return acks.count() > n-100 && w.unsettledCount() < 300 })
 			}
 		}
 	})
 }
 
-// consume acks most deliveries and requeues the rest.
-func (w *workload) consume(c *client) {
+// startConsumer acks most deliveries and requeues the rest.
+func (w *workload) startConsumer(c *client) {
 	in := newInbox()
 	c.mustConsume(w.t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
-	w.work.Go(func() {
+	w.goroutines.Go(func() {
 		done := 0
 		for {
 			ds := in.all()
 			for _, d := range ds[done:] {
 				c.Drained(d.Consumer, 1, len(d.Content))
 				if rand.IntN(10) == 0 {
-					w.record(&d, false)
+					w.recordDelivery(&d, false)
 					c.settle(w.t, mq.Requeue, d)
 				} else {
-					w.record(&d, true)
+					w.recordDelivery(&d, true)
 					c.settle(w.t, mq.Ack, d)
 				}
 			}
 			done = len(ds)
 			select {
-			case <-in.more:
+			case <-in.changed:
 			case <-time.After(5 * time.Millisecond):
-				if w.finished() {
+				if w.isFinished() {
 					return
 				}
 			}
@@ -137,11 +137,11 @@ func (w *workload) consume(c *client) {
 	})
 }
 
-// unsettled returns how many messages are published and not settled.
-func (w *workload) unsettled() int { return int(w.begun.Load()) - int(w.done.Load()) }
+// unsettledCount returns how many messages are published and not settled.
+func (w *workload) unsettledCount() int { return int(w.nPublished.Load()) - int(w.nSettled.Load()) }
 
-// finished reports whether publishers have ended and everything was settled.
-func (w *workload) finished() bool {
+// isFinished reports whether publishers have ended and everything was settled.
+func (w *workload) isFinished() bool {
 	select {
 	case <-w.stop:
 	default:
@@ -149,10 +149,10 @@ func (w *workload) finished() bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.ended == len(w.h.nodes) && len(w.settled) == w.sent || len(w.faults) > 0
+	return w.nStoppedPublishers == len(w.h.nodes) && len(w.settled) == w.nSent || len(w.violations) > 0
 }
 
-func (w *workload) record(d *mq.Delivery, settles bool) {
+func (w *workload) recordDelivery(d *mq.Delivery, settles bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	body := string(d.Content.Body())
@@ -161,9 +161,9 @@ func (w *workload) record(d *mq.Delivery, settles bool) {
 	fmt.Sscan(number, &at)
 	switch {
 	case w.settled[body]:
-		w.faults = append(w.faults, fmt.Sprintf("%s redelivered after it was settled", body))
+		w.violations = append(w.violations, fmt.Sprintf("%s redelivered after it was settled", body))
 	case w.seen[body] && !d.Redelivered:
-		w.faults = append(w.faults, fmt.Sprintf("%s delivered twice without the redelivered flag", body))
+		w.violations = append(w.violations, fmt.Sprintf("%s delivered twice without the redelivered flag", body))
 	}
 	if w.seqs[name] == nil {
 		w.seqs[name] = map[int]mq.Seq{}
@@ -172,40 +172,40 @@ func (w *workload) record(d *mq.Delivery, settles bool) {
 	w.seen[body] = true
 	w.settled[body] = settles
 	if settles {
-		w.done.Add(1)
+		w.nSettled.Add(1)
 	} else {
 		delete(w.settled, body)
 	}
 }
 
-// finish stops the publishers, waits until all messages are settled, and reports any faults.
-func (w *workload) finish() {
+// stopAndVerify stops the publishers, waits until all messages are settled, and reports any faults.
+func (w *workload) stopAndVerify() {
 	w.t.Helper()
 	close(w.stop)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.work.Wait()
+		w.goroutines.Wait()
 	}()
 	select {
 	case <-done:
 	case <-time.After(20 * time.Second):
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.t.Fatalf("%d of %d messages were settled in time; %v", len(w.settled), w.sent, w.faults)
+		w.t.Fatalf("%d of %d messages were settled in time; %v", len(w.settled), w.nSent, w.violations)
 	}
-	if w.refused > 0 {
-		w.t.Errorf("%d of %d messages were not confirmed", w.refused, w.sent)
+	if w.nUnconfirmed > 0 {
+		w.t.Errorf("%d of %d messages were not confirmed", w.nUnconfirmed, w.nSent)
 	}
 	for name, seqs := range w.seqs {
 		for at := 1; at < len(seqs); at++ {
 			if seqs[at] <= seqs[at-1] {
-				w.faults = append(w.faults, fmt.Sprintf("%s/%d overtook its predecessor", name, at))
+				w.violations = append(w.violations, fmt.Sprintf("%s/%d overtook its predecessor", name, at))
 			}
 		}
 	}
-	if len(w.faults) > 0 {
-		w.t.Errorf("%d faults, the first: %s", len(w.faults), w.faults[0])
+	if len(w.violations) > 0 {
+		w.t.Errorf("%d faults, the first: %s", len(w.violations), w.violations[0])
 	}
 }
 
@@ -213,23 +213,23 @@ func TestRelocateUnderLoad(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
 	for i := range iterations(30) {
-		to := h.group("q")%3 + 1
+		to := h.groupOf("q")%3 + 1
 		if err := h.relocateQueue(t, h.nodes[i%3], "q", to); err != nil {
 			t.Fatal(err)
 		}
-		if got := h.group("q"); got != to {
+		if got := h.groupOf("q"); got != to {
 			t.Fatalf("group = %d, want %d", got, to)
 		}
 	}
-	w.finish()
+	w.stopAndVerify()
 }
 
 func TestRelocateDuringLeaderChanges(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
-	var changing sync.WaitGroup
+	var leaderChanger sync.WaitGroup
 	stop := make(chan struct{})
-	changing.Go(func() {
+	leaderChanger.Go(func() {
 		for i := 0; ; i++ {
 			select {
 			case <-stop:
@@ -239,40 +239,40 @@ func TestRelocateDuringLeaderChanges(t *testing.T) {
 			}
 		}
 	})
-	moved, stayed := 0, 0
+	succeeded, failed := 0, 0
 	for i := range iterations(40) {
-		if err := h.relocateQueue(t, h.nodes[i%3], "q", h.group("q")%3+1); err == nil {
-			moved++
+		if err := h.relocateQueue(t, h.nodes[i%3], "q", h.groupOf("q")%3+1); err == nil {
+			succeeded++
 		} else {
-			stayed++
+			failed++
 		}
 		for _, n := range h.nodes {
 			_ = n.EndAbandoned(t.Context()) // retried in the next round
 		}
 	}
 	close(stop)
-	changing.Wait()
+	leaderChanger.Wait()
 	testwait.For(t, "every attempt to end", func() bool {
 		for _, n := range h.nodes {
 			_ = n.EndAbandoned(t.Context())
 		}
 		return h.nodes[0].View().Queue("/", "q").Leaving == nil
 	})
-	w.finish()
-	t.Logf("%d relocations succeeded, %d failed", moved, stayed)
+	w.stopAndVerify()
+	t.Logf("%d relocations succeeded, %d failed", succeeded, failed)
 }
 
 func TestRelocateFailsWhileNodeUnreachable(t *testing.T) {
 	h := newRelocationCluster(t, 3, 2)
 	w := startQueueWorkload(t, h)
 	h.disconnect(h.nodes[0], h.nodes[2])
-	from := h.group("q")
-	if err := h.relocateQueue(t, h.nodes[0], "q", 3-from); err == nil || h.group("q") != from {
-		t.Errorf("relocated to group %d, although a node may have messages in transit: %v", h.group("q"), err)
+	from := h.groupOf("q")
+	if err := h.relocateQueue(t, h.nodes[0], "q", 3-from); err == nil || h.groupOf("q") != from {
+		t.Errorf("relocated to group %d, although a node may have messages in transit: %v", h.groupOf("q"), err)
 	}
 	h.reconnect(h.nodes[0], h.nodes[2])
 	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", 3-from) == nil })
-	w.finish()
+	w.stopAndVerify()
 }
 
 func TestRelocateKeepsMessageState(t *testing.T) {
@@ -333,7 +333,7 @@ func TestDeadLettersArriveOnceDuringRelocation(t *testing.T) {
 				return
 			default:
 				queue := []string{"q", "dead"}[i%2]
-				_ = h.relocateQueue(t, h.nodes[i%3], queue, h.group(queue)%3+1) // fails if dead letters take too long
+				_ = h.relocateQueue(t, h.nodes[i%3], queue, h.groupOf(queue)%3+1) // fails if dead letters take too long
 			}
 		}
 	}()
@@ -381,7 +381,7 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "amq.fanout")})
 		s.mustChange(t, mq.QueueBind{Queue: "dead", Exchange: "amq.fanout"}, mq.QueueBind{Queue: "copy", Exchange: "amq.fanout"})
 		for _, queue := range []string{"q", "copy"} {
-			if err := h.relocateQueue(t, h.nodes[0], queue, h.group("dead")); err != nil {
+			if err := h.relocateQueue(t, h.nodes[0], queue, h.groupOf("dead")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -389,8 +389,8 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 			s.publishTo(t, "", "full", "in the way", -1)
 			s.publishTo(t, "", "dead", "rejected", -1)
 			s.settle(t, mq.Discard, s.mustGet(t, "dead"))
-			ended := make(chan error, 1)
-			go func() { ended <- h.relocateQueue(t, h.nodes[0], "dead", h.group("dead")%3+1) }()
+			relocationDone := make(chan error, 1)
+			go func() { relocationDone <- h.relocateQueue(t, h.nodes[0], "dead", h.groupOf("dead")%3+1) }()
 			var want []string
 			for i := range 80 {
 				<-time.After(30 * time.Millisecond)
@@ -400,10 +400,10 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 					s.getAll(t, "full")
 				}
 			}
-			if err := <-ended; (err == nil) != succeeds {
+			if err := <-relocationDone; (err == nil) != succeeds {
 				t.Fatalf("want success = %v; got %v", succeeds, err)
 			}
-			testwait.For(t, "the source queue to be empty", func() bool { return s.ready(t, "q") == 0 })
+			testwait.For(t, "the source queue to be empty", func() bool { return s.readyCount(t, "q") == 0 })
 			for _, queue := range []string{"dead", "copy"} {
 				if got := s.getAll(t, queue); !slices.Equal(got, want) {
 					t.Errorf("relocated = %v: %s has %v", succeeds, queue, got)
@@ -418,59 +418,59 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 func TestLateRelocationStepIsHarmless(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
-	var late []byte
+	var delayedFrame []byte
 	var from, to mq.NodeID
 	h.mu.Lock()
 	h.dropFrame = func(a, b mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
-		if late != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.Arrive {
+		if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.Arrive {
 			return false
 		}
-		late, from, to = slices.Clone(f), a, b
+		delayedFrame, from, to = slices.Clone(f), a, b
 		return true
 	}
 	h.mu.Unlock()
-	next, began := h.group("q")%3+1, time.Now()
+	next, began := h.groupOf("q")%3+1, time.Now()
 	if err := h.relocateQueue(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
 		t.Errorf("clients waited for %s: %v", time.Since(began), err)
 	}
-	h.node(to).put(testFrame{from: from, frame: late})
+	h.node(to).enqueueFrame(testFrame{from: from, frame: delayedFrame})
 	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
-	w.finish()
+	w.stopAndVerify()
 }
 
 // The old group's leader applies no metadata while the queue is relocated and comes back.
 func TestRelocateBackImmediately(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)
-	first := h.group("q")
+	first := h.groupOf("q")
 	leader, _, _ := h.nodes[0].Leader(first)
 	for range 5 {
 		catchUp := h.lag(mq.MetadataGroup, h.node(leader))
-		gone := make(chan error, 1)
-		go func() { gone <- h.relocateQueue(t, h.nodes[0], "q", first%3+1) }()
+		relocationDone := make(chan error, 1)
+		go func() { relocationDone <- h.relocateQueue(t, h.nodes[0], "q", first%3+1) }()
 		<-time.After(time.Duration(rand.IntN(30)) * time.Millisecond) // a random point in the relocation
 		catchUp()
-		if err := <-gone; err != nil {
+		if err := <-relocationDone; err != nil {
 			t.Log(err)
 			continue
 		}
 		testwait.For(t, "the relocation back", func() bool { return h.relocateQueue(t, h.nodes[1], "q", first) == nil })
 	}
-	w.finish()
+	w.stopAndVerify()
 }
 
 func TestRelocateDoesNotFlagUndeliveredMessages(t *testing.T) {
 	h := newRelocationCluster(t, 2, 2)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	first, acks := newInbox(), newConfirms()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, first)
 	for i := range 10 {
 		s.mustPublish(t, "q", fmt.Sprint(i), acks, uint64(i+1))
 	}
 	testwait.For(t, "the first message", func() bool { return len(first.all()) == 1 })
-	if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")); err != nil {
+	if err := h.relocateQueue(t, h.nodes[0], "q", 3-h.groupOf("q")); err != nil {
 		t.Fatal(err)
 	}
 	rest := newInbox()
@@ -498,8 +498,8 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 		worker.settle(t, mq.Discard, in.all()[0]) // the pending dead letter blocks the relocation
 
-		stays := make(chan error, 1)
-		go func() { stays <- h.relocateQueue(t, h.nodes[0], "q", 3-h.group("q")) }()
+		relocationDone := make(chan error, 1)
+		go func() { relocationDone <- h.relocateQueue(t, h.nodes[0], "q", 3-h.groupOf("q")) }()
 		<-time.After(time.Second) // all nodes now hold back operations for the queue
 		worker.settle(t, mq.Ack, in.all()[1])
 		catchUp := h.lag(mq.MetadataGroup, home)
@@ -507,18 +507,18 @@ func TestAckDuringFailedRelocationSurvivesClose(t *testing.T) {
 		closed := make(chan error, 1)
 		go func() { closed <- worker.Close() }()
 		testwait.For(t, "the end of the attempt", func() bool { return h.nodes[0].View().Queue("/", "q").Leaving == nil })
-		again := newInbox()
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, again)
+		otherInbox := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 		<-time.After(time.Second)
 		catchUp()
 		if err := <-closed; err != nil {
 			t.Error(err)
 		}
-		if err := <-stays; err == nil {
+		if err := <-relocationDone; err == nil {
 			t.Error("the relocation succeeded")
 		}
 		<-time.After(time.Second)
-		for _, d := range again.all() {
+		for _, d := range otherInbox.all() {
 			t.Errorf("%q was redelivered", d.Content.Body())
 		}
 	})

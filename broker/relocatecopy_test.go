@@ -13,7 +13,7 @@ func TestCopyContinuesDuringRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 		s := h.declareFilled(t, mq.QueueDeclare{})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-		if h.group("to") != 3 {
+		if h.groupOf("to") != 3 {
 			if err := h.relocateQueue(t, h.nodes[0], "to", 3); err != nil {
 				t.Fatal(err)
 			}
@@ -28,7 +28,7 @@ func TestCopyContinuesDuringRelocation(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, filledCount, 0)
-		if n := s.ready(t, "to"); n != filledCount {
+		if n := s.readyCount(t, "to"); n != filledCount {
 			t.Errorf("%d copies of %d messages", n, filledCount)
 		}
 	})

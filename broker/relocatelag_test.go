@@ -40,7 +40,7 @@ func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
 	s := h.nodes[0].open(t)
 	d.Name, d.Durable = "q", true
 	s.mustDeclare(t, d)
-	if g := h.group("q"); g != 1 {
+	if g := h.groupOf("q"); g != 1 {
 		t.Fatalf("the queue is in group %d, want 1", g)
 	}
 	for i := range filledCount {
@@ -62,7 +62,7 @@ func (h *testCluster) delayCall(kind byte, matches func(p *fields.Reader) bool) 
 			return false
 		}
 		h.dropFrame, f = nil, slices.Clone(f)
-		held <- func() { h.node(to).put(testFrame{from: from, frame: f}) }
+		held <- func() { h.node(to).enqueueFrame(testFrame{from: from, frame: f}) }
 		return true
 	}
 	return held
@@ -78,21 +78,21 @@ func (h *testCluster) delayStep(step queue.Step) <-chan func() {
 
 // startRelocation moves "q" in the background.
 func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
-	ended, q := make(chan error, 1), at.View().Queue("/", "q")
-	go func() { ended <- at.RelocateQueue(t.Context(), q, to) }()
-	return ended
+	result, q := make(chan error, 1), at.View().Queue("/", "q")
+	go func() { result <- at.RelocateQueue(t.Context(), q, to) }()
+	return result
 }
 
 // relocateWithLag relocates "q". The node late learns that the relocation has ended only when catchUp is
 // called.
-func (h *testCluster) relocateWithLag(t *testing.T, late *testNode, to mq.GroupID) (catchUp func()) {
+func (h *testCluster) relocateWithLag(t *testing.T, laggingNode *testNode, to mq.GroupID) (catchUp func()) {
 	t.Helper()
-	held := h.delayStep(queue.Arrive)
-	ended := h.startRelocation(t, h.nodes[0], to)
-	deliver := <-held
-	catchUp = h.lag(mq.MetadataGroup, late)
+	delayedStep := h.delayStep(queue.Arrive)
+	relocationDone := h.startRelocation(t, h.nodes[0], to)
+	deliver := <-delayedStep
+	catchUp = h.lag(mq.MetadataGroup, laggingNode)
 	deliver()
-	if err := <-ended; err != nil {
+	if err := <-relocationDone; err != nil {
 		t.Fatal(err)
 	}
 	return catchUp
@@ -113,18 +113,18 @@ func (h *testCluster) runMaintenance(t *testing.T) {
 
 func TestSecondRelocationViaFormerGroup(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
-		catchUp := h.relocateWithLag(t, late, 2)
-		h.setLeader(1, late)
+		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		catchUp := h.relocateWithLag(t, laggingNode, 2)
+		h.setLeader(1, laggingNode)
 		<-time.After(100 * time.Millisecond)
-		second := h.startRelocation(t, late, 3)
+		second := h.startRelocation(t, laggingNode, 3)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
 		if err := <-second; err != nil {
 			t.Error(err)
 		}
 		h.runMaintenance(t)
-		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != filledCount {
+		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != filledCount {
 			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
 		}
 	})
@@ -136,9 +136,9 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 		s := h.declareFilled(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[2])
 		<-time.After(100 * time.Millisecond)
-		held := h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
-		slow := h.startRelocation(t, h.nodes[2], 3)
-		deliver := <-held
+		delayedCall := h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
+		slowRelocation := h.startRelocation(t, h.nodes[2], 3)
+		deliver := <-delayedCall
 		h.setLeader(1, h.nodes[0])
 		<-time.After(100 * time.Millisecond)
 		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
@@ -147,11 +147,11 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 		h.setLeader(1, h.nodes[2])
 		<-time.After(100 * time.Millisecond)
 		deliver()
-		if err := <-slow; err != nil {
+		if err := <-slowRelocation; err != nil {
 			t.Error(err)
 		}
 		h.runMaintenance(t)
-		if g, n := h.group("q"), s.ready(t, "q"); g != 3 || n != filledCount {
+		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != filledCount {
 			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
 		}
 	})
@@ -161,19 +161,19 @@ func TestRelocateBackWithStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
 		catchUp := h.relocateWithLag(t, h.nodes[1], 2) // this node leads group 2
-		back := h.startRelocation(t, h.nodes[0], 1)
+		relocationBack := h.startRelocation(t, h.nodes[0], 1)
 		<-time.After(100 * time.Millisecond)
 		catchUp()
-		if err := <-back; err != nil || h.group("q") != 1 {
-			t.Errorf("the queue is in group %d: %v", h.group("q"), err)
+		if err := <-relocationBack; err != nil || h.groupOf("q") != 1 {
+			t.Errorf("the queue is in group %d: %v", h.groupOf("q"), err)
 		}
 	})
 }
 
 func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 	for name, c := range map[string]struct {
-		declare mq.QueueDeclare
-		provoke func(t *testing.T, s *client)
+		declare         mq.QueueDeclare
+		triggerDeletion func(t *testing.T, s *client)
 	}{
 		"x-expires": {mq.QueueDeclare{Args: args("x-expires", int32(1000))}, func(*testing.T, *client) {}},
 		"auto-delete": {mq.QueueDeclare{AutoDelete: true}, func(t *testing.T, s *client) {
@@ -185,23 +185,23 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				s, far := h.declareFilled(t, c.declare), h.nodes[2].open(t)
-				id := far.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
+				s, remoteClient := h.declareFilled(t, c.declare), h.nodes[2].open(t)
+				id := remoteClient.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
 				catchUp := h.relocateWithLag(t, h.nodes[2], 2)
-				c.provoke(t, s)
+				c.triggerDeletion(t, s)
 				<-time.After(5 * time.Second) // dispatch does not wait that long for the node
 				catchUp()
 				<-time.After(5 * time.Second)
-				if h.isGone("q") {
+				if h.isQueueDeleted("q") {
 					t.Fatal("the queue was deleted while it had a consumer")
 				}
-				if err := far.Cancel(t.Context(), id); err != nil {
+				if err := remoteClient.Cancel(t.Context(), id); err != nil {
 					t.Fatal(err)
 				}
 				if name == "if-unused" {
-					c.provoke(t, s)
+					c.triggerDeletion(t, s)
 				}
-				testwait.For(t, "the deletion of the unused queue", func() bool { return h.isGone("q") })
+				testwait.For(t, "the deletion of the unused queue", func() bool { return h.isQueueDeleted("q") })
 			})
 		})
 	}
@@ -216,7 +216,7 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 		<-time.After(5 * time.Second)
 		catchUp()
 		<-time.After(5 * time.Second)
-		if h.isGone("q") {
+		if h.isQueueDeleted("q") {
 			t.Error("the queue was deleted while it had a consumer in its new group")
 		}
 	})
@@ -244,7 +244,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 		for _, vhost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, vhost %v", name, vhost), func(t *testing.T) {
 				runSimulated(t, func(t *testing.T) {
-					deleteDuringMove(t, vhost, func(h *testCluster, _ *client) func() func() { return at(h) })
+					deleteDuringRelocation(t, vhost, func(h *testCluster, _ *client) func() func() { return at(h) })
 				})
 			})
 		}
@@ -254,13 +254,13 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 // The queue's departure and its deletion are in one entry.
 func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	for _, vhost := range []bool{false, true} {
-		deleteDuringMove(t, vhost, func(h *testCluster, s *client) func() func() {
+		deleteDuringRelocation(t, vhost, func(h *testCluster, s *client) func() func() {
 			s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true})
 			s.publishTo(t, "", "other", "m", -1)
 			id := h.nodes[0].View().Queue("/", "q").ID
-			stuck, unblock := h.stall(1)
+			blocked, unblock := h.stallProposals(1)
 			go s.Change(t.Context(), mq.QueuePurge{Name: "other"})
-			<-stuck
+			<-blocked
 			return func() func() {
 				testwait.For(t, "the last step", func() bool { return h.nodes[0].Shard(1).Status(id).Gathered > 0 })
 				return unblock
@@ -269,13 +269,13 @@ func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	}
 }
 
-func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (unblock func()))) {
+func deleteDuringRelocation(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (unblock func()))) {
 	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
 	s := h.declareFilled(t, mq.QueueDeclare{})
 	id := h.nodes[0].View().Queue("/", "q").ID
 	reached := stop(h, s)
-	ended := h.startRelocation(t, h.nodes[0], 2)
+	relocationDone := h.startRelocation(t, h.nodes[0], 2)
 	unblock := reached()
 	var op meta.Op = meta.QueueDelete{IfID: id}
 	if vhost {
@@ -285,7 +285,7 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 		t.Fatal(err)
 	}
 	unblock()
-	wantCode(t, <-ended, mq.NotFound, "queue was deleted")
+	wantCode(t, <-relocationDone, mq.NotFound, "queue was deleted")
 	testwait.For(t, "both groups to drop the queue", func() bool {
 		for _, n := range h.nodes {
 			n.Sweep()
@@ -298,25 +298,25 @@ func deleteDuringMove(t *testing.T, vhost bool, stop func(*testCluster, *client)
 func TestQueueReturnsToStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
-		late, in := h.nodes[2], newInbox()
-		s := late.open(t)
+		laggingNode, in := h.nodes[2], newInbox()
+		s := laggingNode.open(t)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-		catchUp := h.relocateWithLag(t, late, 2)
-		held := h.delayStep(queue.Place)
-		back := h.startRelocation(t, h.nodes[1], 1)
-		deliver := <-held
-		h.setLeader(1, late)
+		catchUp := h.relocateWithLag(t, laggingNode, 2)
+		delayedStep := h.delayStep(queue.Place)
+		relocationBack := h.startRelocation(t, h.nodes[1], 1)
+		deliver := <-delayedStep
+		h.setLeader(1, laggingNode)
 		advanceTime(100 * time.Millisecond)
 		catchUp()
 		deliver()
-		if err := <-back; err != nil {
+		if err := <-relocationBack; err != nil {
 			t.Fatal(err)
 		}
 		for i := range filledCount {
 			testwait.For(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
 			s.settle(t, mq.Ack, in.all()[i])
 		}
-		wantRange(t, "deliveries", numbers(t, in.all()), 0, filledCount-1)
+		wantRange(t, "deliveries", bodyNumbers(t, in.all()), 0, filledCount-1)
 	})
 }
 
@@ -325,23 +325,23 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, leader, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
-		old, applied := leader.View().AppendTo(nil), int(leader.View().Index())
+		oldMetadata, applied := leader.View().AppendTo(nil), int(leader.View().Index())
 		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
 			t.Fatal(err)
 		}
 		home.open(t).holdAll(t, "q", filledCount)
 		other := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
-		held := h.delayStep(queue.Arrive)
-		back := h.startRelocation(t, h.nodes[0], 1)
-		arrive := <-held
+		delayedStep := h.delayStep(queue.Arrive)
+		relocationBack := h.startRelocation(t, h.nodes[0], 1)
+		arrive := <-delayedStep
 		catchUp := h.lag(mq.MetadataGroup, home)
 		arrive()
-		if err := <-back; err != nil {
+		if err := <-relocationBack; err != nil {
 			t.Fatal(err)
 		}
 		leaderCatchesUp := h.lag(mq.MetadataGroup, leader)
-		if err := leader.Metadata().Restore(bytes.NewReader(old)); err != nil {
+		if err := leader.Metadata().Restore(bytes.NewReader(oldMetadata)); err != nil {
 			t.Fatal(err)
 		}
 		h.groups[mq.MetadataGroup].applied[leader.id] = applied

@@ -21,7 +21,7 @@ func TestRelocationKeepsHighWaterMark(t *testing.T) {
 			return d
 		},
 		"message whose move failed": func(t *testing.T, h *testCluster, s *client) mq.Delivery {
-			s.mustChange(t, durable, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
+			s.mustChange(t, durableQueue, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 			s.publishNumbers(t, "q", 1)
 			if p := h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}}); p.Stayed != 1 {
 				t.Fatalf("the move ended with %+v", p)

@@ -25,8 +25,8 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 		if from != sender.id || f[0] != kind {
 			return false
 		}
-		h.node(to).put(testFrame{from: from, frame: f})
-		h.node(to).put(testFrame{from: to, do: func() { time.Sleep(10 * time.Millisecond) }})
+		h.node(to).enqueueFrame(testFrame{from: from, frame: f})
+		h.node(to).enqueueFrame(testFrame{from: to, do: func() { time.Sleep(10 * time.Millisecond) }})
 		return true
 	}
 }
@@ -34,20 +34,20 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 // duringRelocation runs a test for a relocation that succeeds, one that is cancelled, and one that a failover
 // ends. The queue "q" counts deliveries and has the messages 1 to 4. After the test calls hold, the client's
 // node holds back its operations for "q". finish ends the relocation.
-func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
+func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
 	for _, name := range []string{"moves", "stays", "failover"} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newRelocationCluster(t, 3, 2)
 				p := h.nodes[0].open(t)
-				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-delivery-limit", int32(5))...)})
+				p.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(extraArgs, "x-delivery-limit", int32(5))...)})
 				for i := range 4 {
 					p.publishTo(t, "", "q", strconv.Itoa(i+1), -1)
 				}
 				test(t, h.nodes[2].open(t), func() func() {
-					from, held := h.group("q"), h.delayStep(queue.Arrive)
-					ended := h.startRelocation(t, h.nodes[0], 3-from)
-					arrive := <-held
+					from, delayedStep := h.groupOf("q"), h.delayStep(queue.Arrive)
+					relocationDone := h.startRelocation(t, h.nodes[0], 3-from)
+					arrive := <-delayedStep
 					catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 					return func() {
 						synctest.Wait()
@@ -65,7 +65,7 @@ func duringRelocation(t *testing.T, more []any, test func(t *testing.T, s *clien
 						arrive()
 						time.Sleep(time.Second)
 						catchUp() // the client's node is the last to learn that the relocation has ended
-						if err := <-ended; (err == nil) != (name == "moves") {
+						if err := <-relocationDone; (err == nil) != (name == "moves") {
 							t.Errorf("the move ended with %v", err)
 						}
 						time.Sleep(time.Second)
@@ -107,19 +107,19 @@ func TestGetDuringRelocationSeesEarlierRequeue(t *testing.T) {
 
 func TestSuccessorGetsReturnsFromRelocation(t *testing.T) {
 	duringRelocation(t, []any{"x-single-active-consumer", true}, func(t *testing.T, s *client, hold func() func()) {
-		in, next := newInbox(), newInbox()
+		in, successorInbox := newInbox(), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 		wantBodies(t, in, "12")
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, successorInbox)
 		if err := s.Pause(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
 		finish := hold()
 		s.settle(t, mq.Fail, in.all()...)
-		cancelled := s.cancelAsync(t, id)
+		awaitCancel := s.cancelAsync(t, id)
 		finish()
-		cancelled()
-		wantBodies(t, next, "1234")
+		awaitCancel()
+		wantBodies(t, successorInbox, "1234")
 	})
 }
 
@@ -132,7 +132,7 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		s := home.open(t)
 		h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "there", Durable: true})
 		s.publishTo(t, "", "there", "m", -1) // the node has an outbox for group 2
-		s.publishWith(t, "", "q", "first", key)
+		s.publishWithHeaders(t, "", "q", "first", key)
 		first := s.mustGet(t, "q")
 
 		// A slow close callback keeps the node in that state.
@@ -140,32 +140,32 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		h.administer(meta.PermissionSet{User: "guest", VHost: "other"})
 		published := make(chan struct{})
 		if _, err := home.Open(t.Context(), mq.User{Name: "guest"}, "other", func(*mq.Error) {
-			go func() { defer close(published); s.publishWith(t, "", "q", "second", key) }()
+			go func() { defer close(published); s.publishWithHeaders(t, "", "q", "second", key) }()
 			time.Sleep(100 * time.Millisecond)
 		}); err != nil {
 			t.Fatal(err)
 		}
-		held := h.delayStep(queue.Arrive)
-		ended := h.startRelocation(t, h.nodes[0], 2)
-		deliver := <-held
+		delayedStep := h.delayStep(queue.Arrive)
+		relocationDone := h.startRelocation(t, h.nodes[0], 2)
+		deliver := <-delayedStep
 		s.settle(t, mq.Ack, first)
 		catchUp := h.lag(mq.MetadataGroup, home)
 		if _, err := h.nodes[0].Propose(t.Context(), meta.VHostDelete{Name: "other"}); err != nil {
 			t.Fatal(err)
 		}
 		deliver()
-		if err := <-ended; err != nil {
+		if err := <-relocationDone; err != nil {
 			t.Fatal(err)
 		}
-		home.Metadata().Apply(h.takeMissed(mq.MetadataGroup, home))
+		home.Metadata().Apply(h.takeUnappliedEntries(mq.MetadataGroup, home))
 		catchUp()
 		<-published
-		wantSame(t, s.getAll(t, "q"), []string{"second"})
+		wantSameElements(t, s.getAll(t, "q"), []string{"second"})
 	})
 }
 
-// takeMissed returns the entries that a lagging node has not applied, and counts them as applied.
-func (h *testCluster) takeMissed(g mq.GroupID, n *testNode) []peer.LogEntry {
+// takeUnappliedEntries returns the entries that a lagging node has not applied, and counts them as applied.
+func (h *testCluster) takeUnappliedEntries(g mq.GroupID, n *testNode) []peer.LogEntry {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,14 +180,14 @@ func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 		h.declareFilled(t, mq.QueueDeclare{})
 		s := h.nodes[2].open(t)
 		first := s.mustGet(t, "q")
-		held := h.delayStep(queue.Arrive) // the step is never delivered
-		ended := h.startRelocation(t, h.nodes[0], 2)
-		<-held
+		delayedStep := h.delayStep(queue.Arrive) // the step is never delivered
+		relocationDone := h.startRelocation(t, h.nodes[0], 2)
+		<-delayedStep
 		s.settle(t, mq.Ack, first)
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 		h.setCommitDelay(1, time.Second)
-		h.refuseProposal(1, 0)
-		if err := <-ended; err == nil {
+		h.failOneProposal(1, 0)
+		if err := <-relocationDone; err == nil {
 			t.Fatal("the queue has moved")
 		}
 		catchUp()

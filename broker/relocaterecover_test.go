@@ -10,18 +10,18 @@ import (
 	"warren/mq"
 )
 
-// loseArrival puts "q" in a state that "warren recover" can produce: the metadata show that its relocation to
+// simulateLostArrival puts "q" in a state that "warren recover" can produce: the metadata show that its relocation to
 // group 2 has completed, and that group's log has the messages but not the final Arrive step.
-func (h *testCluster) loseArrival(t *testing.T) {
+func (h *testCluster) simulateLostArrival(t *testing.T) {
 	t.Helper()
-	held := h.delayStep(queue.Arrive)
-	ended := h.startRelocation(t, h.nodes[0], 2)
-	<-held
+	delayedStep := h.delayStep(queue.Arrive)
+	relocationDone := h.startRelocation(t, h.nodes[0], 2)
+	<-delayedStep
 	q := h.nodes[0].View().Queue("/", "q")
 	if _, err := h.nodes[0].Propose(t.Context(), meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt}); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil {
+	if err := <-relocationDone; err != nil {
 		t.Fatal(err)
 	}
 }
@@ -29,7 +29,7 @@ func (h *testCluster) loseArrival(t *testing.T) {
 func TestLostArrivalServesCopiedMessages(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.declareFilled(t, mq.QueueDeclare{})
-		h.loseArrival(t)
+		h.simulateLostArrival(t)
 		s.publishTo(t, "", "q", fmt.Sprint(filledCount), -1)
 		for i := range filledCount + 1 {
 			if d := s.mustGet(t, "q"); string(d.Content.Body()) != fmt.Sprint(i) || d.Redelivered != (i < filledCount) {
@@ -45,15 +45,15 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 		s := h.declareFilled(t, mq.QueueDeclare{})
 		s.drain(t, "q")
 		s.publishTo(t, "", "q", "expires", 500)
-		h.loseArrival(t)
+		h.simulateLostArrival(t)
 		id := h.nodes[0].View().Queue("/", "q").ID
 		testwait.For(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).IsBare() })
 	})
 }
 
-// loseMove puts "q" in a state that "warren recover" can produce: the metadata show a relocation, but neither
+// simulateLostRelocation puts "q" in a state that "warren recover" can produce: the metadata show a relocation, but neither
 // group's log has any of its steps.
-func (h *testCluster) loseMove(t *testing.T, to mq.GroupID) mq.QueueID {
+func (h *testCluster) simulateLostRelocation(t *testing.T, to mq.GroupID) mq.QueueID {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", "q").ID
 	h.mustPropose(t, meta.QueueLeave{ID: id, To: to})
@@ -62,7 +62,7 @@ func (h *testCluster) loseMove(t *testing.T, to mq.GroupID) mq.QueueID {
 }
 
 func TestLostDepartureRemovesOldCopy(t *testing.T) {
-	for name, before := range map[string][]mq.GroupID{"first move": nil, "later move": {2, 1}} {
+	for name, earlierMoves := range map[string][]mq.GroupID{"first move": nil, "later move": {2, 1}} {
 		t.Run(name, func(t *testing.T) {
 			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 				move := func(to mq.GroupID) {
@@ -71,14 +71,14 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 					}
 				}
 				s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-dead-letter-exchange", "missing", "x-dead-letter-strategy", "at-least-once")})
-				for _, g := range before {
+				for _, g := range earlierMoves {
 					move(g)
 				}
 				s.drain(t, "q")
 				s.publishTo(t, "", "q", "waits for its exchange", 0)
 				s.publishTo(t, "", "q", "ready", -1)
 				h.runMaintenance(t)
-				id := h.loseMove(t, 2)
+				id := h.simulateLostRelocation(t, 2)
 				h.runMaintenance(t)
 				if old := h.nodes[1].state(t, 1).Queue(id); !old.IsBare() || old.HasHandovers() {
 					t.Fatalf("the former group keeps %d messages", old.Count())
@@ -96,12 +96,12 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 // To a leader with stale metadata, the queue's only copy looks like one left behind by a relocation.
 func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, late := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
 		h.setLeader(2, h.nodes[1])
-		catchUp := h.lag(mq.MetadataGroup, late)
-		h.loseMove(t, 2)
+		catchUp := h.lag(mq.MetadataGroup, laggingNode)
+		h.simulateLostRelocation(t, 2)
 		s.publishTo(t, "", "q", "new", -1)
-		h.setLeader(2, late)
+		h.setLeader(2, laggingNode)
 		h.runMaintenance(t)
 		catchUp()
 		h.runMaintenance(t)

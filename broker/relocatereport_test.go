@@ -23,7 +23,7 @@ func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
 		advanceTime(time.Second)
 		home.settle(t, mq.Requeue, held)
-		if n := home.ready(t, "q"); n != 1 {
+		if n := home.readyCount(t, "q"); n != 1 {
 			t.Errorf("%d messages are left, want the one that a client held during the purge", n)
 		}
 	})
@@ -62,23 +62,23 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 // before it admits a publish.
 func TestRelocatedQueueAdmissionAwaitsReports(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, catchUp := h.moveWithHeldMessage(t)
-		confirmed := newConfirms()
-		s.mustPublish(t, "q", "fits", confirmed, 1)
-		s.mustPublish(t, "q", "one too many", confirmed, 2)
+		s, catchUp := h.relocateWithHeldMessage(t)
+		acks := newConfirms()
+		s.mustPublish(t, "q", "fits", acks, 1)
+		s.mustPublish(t, "q", "one too many", acks, 2)
 		s.Flush()
 		advanceTime(100 * time.Millisecond)
 		catchUp()
 		advanceTime(100 * time.Millisecond)
-		if first, second := confirmed.of(1), confirmed.of(2); first != mq.Confirmed || second != mq.Refused {
+		if first, second := acks.outcome(1), acks.outcome(2); first != mq.Confirmed || second != mq.Refused {
 			t.Errorf("the outcomes are %v and %v, want the first message confirmed and the second refused", first, second)
 		}
 	})
 }
 
-// moveWithHeldMessage relocates a queue with a limit of one message, whose only message is held by a client
+// relocateWithHeldMessage relocates a queue with a limit of one message, whose only message is held by a client
 // of the third node. That node learns of the relocation at catchUp.
-func (h *testCluster) moveWithHeldMessage(t *testing.T) (s *client, catchUp func()) {
+func (h *testCluster) relocateWithHeldMessage(t *testing.T) (s *client, catchUp func()) {
 	t.Helper()
 	s = h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")})
@@ -91,16 +91,16 @@ func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 	for name, delay := range map[string]time.Duration{"before the resumes": 0, "after the resumes": 100 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				s, catchUp := h.moveWithHeldMessage(t)
-				confirmed := newConfirms()
+				s, catchUp := h.relocateWithHeldMessage(t)
+				acks := newConfirms()
 				time.AfterFunc(50*time.Millisecond, h.nodes[2].pause())
 				h.setLeader(2, h.nodes[0])
 				advanceTime(delay)
-				s.mustPublish(t, "q", "fits", confirmed, 1)
+				s.mustPublish(t, "q", "fits", acks, 1)
 				advanceTime(100 * time.Millisecond)
 				catchUp()
 				advanceTime(100 * time.Millisecond)
-				if got := confirmed.of(1); got != mq.Confirmed {
+				if got := acks.outcome(1); got != mq.Confirmed {
 					t.Errorf("the outcome is %v, want a confirm", got)
 				}
 			})
@@ -112,21 +112,21 @@ func TestNewLeaderAdmissionAwaitsReports(t *testing.T) {
 // report.
 func TestRelocatedQueueAwaitsNextIncarnation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, catchUp := h.moveWithHeldMessage(t)
+		s, catchUp := h.relocateWithHeldMessage(t)
 		defer catchUp()
-		confirmed, holder := newConfirms(), h.nodes[2]
-		s.mustPublish(t, "q", "waits", confirmed, 1)
+		acks, holder := newConfirms(), h.nodes[2]
+		s.mustPublish(t, "q", "waits", acks, 1)
 		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: holder.Broker.peers.IncarnationID()}); err != nil {
 			t.Fatal(err)
 		}
 		h.disconnect(h.nodes[1], holder)
 		h.reconnect(h.nodes[1], holder)
 		advanceTime(100 * time.Millisecond)
-		if confirmed.count() != 0 {
-			t.Fatalf("the outcome is %v before the holder has reported", confirmed.of(1))
+		if acks.count() != 0 {
+			t.Fatalf("the outcome is %v before the holder has reported", acks.outcome(1))
 		}
 		advanceTime(shard.ResumeWait)
-		if confirmed.count() != 1 {
+		if acks.count() != 1 {
 			t.Error("the message has no outcome after the wait for the reports")
 		}
 	})

@@ -26,7 +26,7 @@ func (k *token) Use(_, _, name, _ string) error {
 func (*token) Route(_, _, _, _ string) error { return nil }
 func (k *token) Until() time.Time            { return k.until }
 
-const expired = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
+const expiredReason = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
 
 func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 		login := func(exchange string) mq.User {
 			return mq.User{Name: "someone", Rights: &token{map[string]bool{exchange: true}, time.Now().Add(time.Minute)}}
 		}
-		s, err := h.nodes[0].Open(t.Context(), login("amq.direct"), "/", client.force)
+		s, err := h.nodes[0].Open(t.Context(), login("amq.direct"), "/", client.record)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,12 +55,12 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 			t.Error("the second login's rights are not in effect")
 		}
 		time.Sleep(50 * time.Second)
-		if client.is(expired)() {
+		if client.closedWith(expiredReason)() {
 			t.Error("the connection was closed before its expiry")
 		}
 		time.Sleep(11 * time.Second)
-		if !client.is(expired)() {
-			t.Errorf("close reasons after the expiry = %q", client.why)
+		if !client.closedWith(expiredReason)() {
+			t.Errorf("close reasons after the expiry = %q", client.reasons)
 		}
 	})
 }
@@ -71,11 +71,11 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		h.setLimit(t, meta.VHostLimits("/"), `{"max-connections":0}`)
 		var client closeRecorder
 		user := mq.User{Name: "someone", Rights: &token{until: time.Now().Add(time.Minute)}}
-		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.force); err == nil {
+		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.record); err == nil {
 			t.Fatal("a connection above the limit was accepted")
 		}
 		time.Sleep(2 * time.Minute)
-		if client.is(expired)() {
+		if client.closedWith(expiredReason)() {
 			t.Error("a refused connection was closed at its expiry")
 		}
 	})

@@ -21,14 +21,14 @@ func TestNewBindingGetsHistory(t *testing.T) {
 		mq.QueueDeclare{Name: "old", Durable: true},
 		mq.QueueBind{Queue: "old", Exchange: "news"})
 	for i := range 5 {
-		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
+		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
 	}
-	s.publishWith(t, "news", "k", "not for later", args(route.HistoryNoStore, true))
+	s.publishWithHeaders(t, "news", "k", "not for later", args(route.HistoryNoStore, true))
 	for i, n := range h.nodes {
 		queue := "new" + strconv.Itoa(i)
-		late := n.open(t)
-		late.mustChange(t, mq.QueueDeclare{Name: queue, Durable: true}, mq.QueueBind{Queue: queue, Exchange: "news"}, mq.QueueBind{Queue: queue, Exchange: "news"})
-		if got := late.getAll(t, queue); !slices.Equal(got, []string{"2", "3", "4"}) {
+		lateClient := n.open(t)
+		lateClient.mustChange(t, mq.QueueDeclare{Name: queue, Durable: true}, mq.QueueBind{Queue: queue, Exchange: "news"}, mq.QueueBind{Queue: queue, Exchange: "news"})
+		if got := lateClient.getAll(t, queue); !slices.Equal(got, []string{"2", "3", "4"}) {
 			t.Errorf("a queue bound later has %q", got)
 		}
 	}
@@ -42,7 +42,7 @@ func TestHistoryDefaultLength(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange})
 	for i := range 25 {
-		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
+		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
 	}
 	s.mustChange(t, mq.QueueDeclare{Name: "q"}, mq.QueueBind{Queue: "q", Exchange: "news"})
 	if got := s.getAll(t, "q"); len(got) != 20 || got[0] != "5" {
@@ -57,8 +57,8 @@ func TestHistoryThroughExchangeBinding(t *testing.T) {
 		mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange},
 		mq.ExchangeDeclare{Name: "x", Type: "direct"},
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "x", RoutingKey: "k"})
-	s.publishWith(t, "news", "k", "yes", nil)
-	s.publishWith(t, "news", "other", "no", nil)
+	s.publishWithHeaders(t, "news", "k", "yes", nil)
+	s.publishWithHeaders(t, "news", "other", "no", nil)
 	s.mustChange(t, mq.ExchangeBind{Source: "news", Destination: "x"})
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"yes"}) {
 		t.Errorf("history = %q, want [yes]", got)
@@ -80,10 +80,10 @@ func TestHistorySurvivesLeaderChange(t *testing.T) {
 	s := h.nodes[1].open(t)
 	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Args: args(arguments.HistoryLength, int32(2))})
 	for i := range 5 {
-		s.publishWith(t, "news", "k", strconv.Itoa(i), nil)
+		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
 	}
 	h.setLeader(1, h.nodes[2])
-	s.publishWith(t, "news", "k", "5", nil)
+	s.publishWithHeaders(t, "news", "k", "5", nil)
 	s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "news"})
 	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"4", "5"}) {
 		t.Errorf("history = %q, want [4 5]", got)
@@ -105,12 +105,12 @@ func TestBindAwaitsHistoryDuringRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true})
-		s.publishWith(t, "news", "k", "old", nil)
-		held := h.delayStep(queue.Arrive)
-		ended := h.startRelocation(t, h.nodes[0], 3-h.group("q"))
-		time.AfterFunc(100*time.Millisecond, <-held)
+		s.publishWithHeaders(t, "news", "k", "old", nil)
+		delayedStep := h.delayStep(queue.Arrive)
+		relocationDone := h.startRelocation(t, h.nodes[0], 3-h.groupOf("q"))
+		time.AfterFunc(100*time.Millisecond, <-delayedStep)
 		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})
-		if err := <-ended; err != nil {
+		if err := <-relocationDone; err != nil {
 			t.Fatal(err)
 		}
 		if got := h.nodes[2].open(t).getAll(t, "q"); !slices.Equal(got, []string{"old"}) {

@@ -34,7 +34,7 @@ func (n *testNode) awaitDelayed(t *testing.T, want int) {
 	testwait.For(t, strconv.Itoa(want)+" delayed messages", func() bool { return n.delayedCount() == want })
 }
 
-func (s *client) wantNone(t *testing.T) {
+func (s *client) wantNoReadyMessage(t *testing.T) {
 	t.Helper()
 	if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
 		t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
@@ -43,8 +43,8 @@ func (s *client) wantNone(t *testing.T) {
 
 func TestDelayedRetryTypes(t *testing.T) {
 	for _, c := range []struct {
-		kind            string
-		rejected, other bool // whether rejected messages, and messages returned in other ways, are delayed
+		kind                         string
+		delaysRejected, delaysOthers bool // whether rejected messages, and messages returned in other ways, are delayed
 	}{{"all", true, true}, {"failed", true, false}, {"returned", false, true}, {"disabled", false, false}} {
 		for _, durable := range []bool{true, false} {
 			for name, end := range map[string]func(*client, mq.Delivery){
@@ -53,9 +53,9 @@ func TestDelayedRetryTypes(t *testing.T) {
 				"the consumer's end":   func(s *client, _ mq.Delivery) { _ = s.Close() },
 				"reject without limit": func(s *client, d mq.Delivery) { s.settle(t, mq.Fail, d) },
 			} {
-				waits := c.rejected
+				wantDelayed := c.delaysRejected
 				if name == "nack" {
-					waits = c.other
+					wantDelayed = c.delaysOthers
 				}
 				t.Run(c.kind+" after "+name+"/durable="+strconv.FormatBool(durable), func(t *testing.T) {
 					h := newCluster(t, 1, 1)
@@ -66,15 +66,15 @@ func TestDelayedRetryTypes(t *testing.T) {
 					}
 					s.declareDelayedRetry(t, durable, c.kind, hourMs, hourMs, "x-delivery-limit", limit)
 					s.publishTo(t, "", "q", "m", -1)
-					end(con, con.get(t))
-					if !waits {
-						if d := s.get(t); !d.Redelivered {
+					end(con, con.awaitGet(t))
+					if !wantDelayed {
+						if d := s.awaitGet(t); !d.Redelivered {
 							t.Error("redelivered = false, want true")
 						}
 						return
 					}
 					h.nodes[0].awaitDelayed(t, 1)
-					s.wantNone(t)
+					s.wantNoReadyMessage(t)
 					st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 					if err != nil || st.Ready != 0 || st.Unacked != 1 {
 						t.Errorf("Stat = %+v, %v, want 0 ready and 1 unacked", st, err)
@@ -112,17 +112,17 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		for _, body := range []string{"a", "b", "c"} {
 			s.publishTo(t, "", "q", body, -1)
 		}
-		a := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
+		a := s.awaitGet(t)
+		start := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, a)
-		if d := s.get(t); string(d.Content.Body()) != "b" {
+		if d := s.awaitGet(t); string(d.Content.Body()) != "b" {
 			t.Fatalf("got %q while message a is delayed, want b", d.Content.Body())
 		}
-		testwait.For(t, "message a to be ready", func() bool { return s.ready(t, "q") == 2 })
-		if took := time.Since(begun); took < delay {
+		testwait.For(t, "message a to be ready", func() bool { return s.readyCount(t, "q") == 2 })
+		if took := time.Since(start); took < delay {
 			t.Errorf("delayed for only %v", took)
 		}
-		d := s.get(t)
+		d := s.awaitGet(t)
 		if string(d.Content.Body()) != "a" || !d.Redelivered {
 			t.Fatalf("got %q, redelivered=%v; want a, redelivered", d.Content.Body(), d.Redelivered)
 		}
@@ -150,19 +150,19 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 		s := h.nodes[2].open(t)
 		s.declareDelayedRetry(t, true, "failed", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", -1)
-		d := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
+		d := s.awaitGet(t)
+		start := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, d)
 		h.nodes[0].awaitDelayed(t, 1)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		for _, n := range []int{1, 0, 1} {
-			h.restart(1, h.nodes[n])
+			h.restoreFromOwnSnapshot(1, h.nodes[n])
 			h.setLeader(1, h.nodes[n])
 			h.nodes[n].awaitDelayed(t, 1)
 		}
 		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-		if took := time.Since(begun); took < delay || took > 3*delay {
+		if took := time.Since(start); took < delay || took > 3*delay {
 			t.Errorf("delayed for %v, want one to three times the configured delay", took)
 		}
 		wantCounts(t, in.all()[0], 1, 1)
@@ -179,12 +179,12 @@ func TestHeldMessageNotDelayedByNewLeader(t *testing.T) {
 	s := h.nodes[2].open(t)
 	s.declareDelayedRetry(t, true, "all", 20, 20)
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.get(t))
-	d := s.get(t)
-	behind := h.nodes[1].Shard(1)
+	s.settle(t, mq.Fail, s.awaitGet(t))
+	d := s.awaitGet(t)
+	slowClockShard := h.nodes[1].Shard(1)
 	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "dispatch", func() bool { st := behind.Status(d.Queue); return st.Open && st.Known })
-	if st := behind.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
+	testwait.For(t, "dispatch", func() bool { st := slowClockShard.Status(d.Queue); return st.Open && st.Known })
+	if st := slowClockShard.Stat(d.Queue); st.Unacked != 1 || h.nodes[1].delayedCount() != 0 {
 		t.Fatalf("Stat = %+v with %d delayed messages, want 1 unacked and none delayed", st, h.nodes[1].delayedCount())
 	}
 	s.settle(t, mq.Ack, d)
@@ -196,15 +196,15 @@ func TestDelayedRetryPolicy(t *testing.T) {
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.get(t))
-	d := s.get(t)
+	s.settle(t, mq.Fail, s.awaitGet(t))
+	d := s.awaitGet(t)
 	h.administer(policyOf("q", "delayed-retry-type", "failed", "delayed-retry-min", int64(hourMs)))
 	s.settle(t, mq.Fail, d)
 	h.nodes[0].awaitDelayed(t, 1)
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"}) // delayed messages stay delayed
 	h.setLeader(1, h.nodes[1])
 	h.nodes[1].awaitDelayed(t, 1)
-	s.wantNone(t)
+	s.wantNoReadyMessage(t)
 }
 
 func TestPurgeRemovesDelayedRetries(t *testing.T) {
@@ -213,7 +213,7 @@ func TestPurgeRemovesDelayedRetries(t *testing.T) {
 	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
 	for i := range 128 {
 		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
-		s.settle(t, mq.Fail, s.get(t))
+		s.settle(t, mq.Fail, s.awaitGet(t))
 	}
 	h.nodes[0].awaitDelayed(t, 128)
 	s.publishTo(t, "", "q", "ready", -1)
@@ -236,12 +236,12 @@ func TestDelayedRetriesCountForLengthLimit(t *testing.T) {
 			s := h.nodes[2].open(t)
 			s.declareDelayedRetry(t, true, "all", hourMs, hourMs, limit, int32(1), "x-overflow", overflow)
 			s.publishTo(t, "", "q", "1", -1)
-			s.settle(t, mq.Fail, s.get(t))
+			s.settle(t, mq.Fail, s.awaitGet(t))
 			h.nodes[0].awaitDelayed(t, 1)
 			acks := newConfirms()
 			s.mustPublish(t, "q", "2", acks, 1)
 			testwait.For(t, "an outcome", func() bool { return acks.count() == 1 })
-			if got := acks.of(1); got != want {
+			if got := acks.outcome(1); got != want {
 				t.Errorf("%s, %s: %v, want %v", overflow, limit, got, want)
 			}
 			testwait.For(t, "the newer message to be removed", func() bool {
@@ -260,11 +260,11 @@ func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
 		s := h.nodes[1].open(t)
 		s.declareDelayedRetry(t, true, "all", int32(delay.Milliseconds()), hourMs)
 		s.publishTo(t, "", "q", "m", 100)
-		d := s.get(t)
-		begun := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
+		d := s.awaitGet(t)
+		start := time.Now().Truncate(time.Millisecond) // the broker's clock resolution
 		s.settle(t, mq.Fail, d)
 		h.awaitQEmpty(t)
-		if took := time.Since(begun); took < delay || h.nodes[0].Shard(1).Stats().Expired != 1 {
+		if took := time.Since(start); took < delay || h.nodes[0].Shard(1).Stats().Expired != 1 {
 			t.Errorf("removed after %v, %d expired", took, h.nodes[0].Shard(1).Stats().Expired)
 		}
 	})
@@ -272,11 +272,11 @@ func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
 
 func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
 	h := newCluster(t, 3, 2)
-	withDeadLetters(t, h, "x-delivery-limit", int32(0), arguments.RetryType, "all", arguments.RetryMin, hourMs)
+	setUpDeadLettering(t, h, "x-delivery-limit", int32(0), arguments.RetryType, "all", arguments.RetryMin, hourMs)
 	s := h.nodes[2].open(t)
 	s.publishTo(t, "", "q", "poison", -1)
-	s.settle(t, mq.Fail, s.get(t))
-	testwait.For(t, "dead letter", func() bool { return s.ready(t, "dead") == 1 })
+	s.settle(t, mq.Fail, s.awaitGet(t))
+	testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
 	wantDeath(t, s.mustGet(t, "dead"), "q", address.DeliveryLimit, 1)
 	h.awaitQEmpty(t)
 }
@@ -299,7 +299,7 @@ func TestIfEmptyCountsDelayedRetries(t *testing.T) {
 	s := h.nodes[1].open(t)
 	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Fail, s.get(t))
+	s.settle(t, mq.Fail, s.awaitGet(t))
 	h.nodes[0].awaitDelayed(t, 1)
 	_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true})
 	wantText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")

@@ -15,8 +15,8 @@ func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (unblock func()) {
 	synctest.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refuse = func() bool {
-		l.refuse = nil
+	l.shouldFail = func() bool {
+		l.shouldFail = nil
 		l.mu.Unlock() // a goroutine that waits for a mutex keeps simulated time from advancing
 		<-release
 		l.mu.Lock()
@@ -27,12 +27,12 @@ func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (unblock func()) {
 	return unblock
 }
 
-// countingQueue declares "q" with a delivery limit and publishes the messages 1 to 4. It returns the cluster
+// setUpDeliveryLimitQueue declares "q" with a delivery limit and publishes the messages 1 to 4. It returns the cluster
 // and a client on a follower.
-func countingQueue(t *testing.T, more ...any) (*testCluster, *client) {
+func setUpDeliveryLimitQueue(t *testing.T, extraArgs ...any) (*testCluster, *client) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(more, "x-delivery-limit", int32(5))...)})
+	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(append(extraArgs, "x-delivery-limit", int32(5))...)})
 	for i := range 4 {
 		s.publishTo(t, "", "q", strconv.Itoa(i+1), -1)
 	}
@@ -42,7 +42,7 @@ func countingQueue(t *testing.T, more ...any) (*testCluster, *client) {
 func wantBodies(t *testing.T, in *inbox, want string) {
 	t.Helper()
 	synctest.Wait()
-	if got := bodies(in.all()); got != want {
+	if got := joinBodies(in.all()); got != want {
 		t.Fatalf("got the messages %q, want %q", got, want)
 	}
 }
@@ -51,7 +51,7 @@ func TestPendingReturnNotOvertaken(t *testing.T) {
 	for name, verdict := range map[string]mq.Verdict{"nack": mq.Requeue, "reject": mq.Fail} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
-				h, s := countingQueue(t)
+				h, s := setUpDeliveryLimitQueue(t)
 				in := newInbox()
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 				unblock := h.delayCommit(t, 1)
@@ -66,7 +66,7 @@ func TestPendingReturnNotOvertaken(t *testing.T) {
 
 func TestPendingReturnDoesNotBlockEarlierMessages(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		h, s := countingQueue(t)
+		h, s := setUpDeliveryLimitQueue(t)
 		first, second := s.mustGet(t, "q"), s.mustGet(t, "q")
 		s.settle(t, mq.Requeue, first)
 		h.delayCommit(t, 1)
@@ -83,7 +83,7 @@ func TestRequestSeesEarlierRequeue(t *testing.T) {
 		want    string
 	}{
 		"get":     {func(t *testing.T, s *client) string { return string(s.mustGet(t, "q").Content.Body()) }, "1"},
-		"declare": {func(t *testing.T, s *client) string { return strconv.Itoa(int(s.ready(t, "q"))) }, "4"},
+		"declare": {func(t *testing.T, s *client) string { return strconv.Itoa(int(s.readyCount(t, "q"))) }, "4"},
 		"purge": {func(t *testing.T, s *client) string {
 			r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
 			if err != nil {
@@ -92,10 +92,10 @@ func TestRequestSeesEarlierRequeue(t *testing.T) {
 			return strconv.Itoa(int(r.Messages))
 		}, "4"},
 	} {
-		for then, leaderChanges := range map[string]bool{"commit": false, "leader change": true} {
-			t.Run(name+"/"+then, func(t *testing.T) {
+		for event, leaderChanges := range map[string]bool{"commit": false, "leader change": true} {
+			t.Run(name+"/"+event, func(t *testing.T) {
 				runSimulated(t, func(t *testing.T) {
-					h, s := countingQueue(t)
+					h, s := setUpDeliveryLimitQueue(t)
 					d := s.mustGet(t, "q")
 					unblock := h.delayCommit(t, 1)
 					s.settle(t, mq.Requeue, d)
@@ -127,15 +127,15 @@ func TestSuccessorGetsCrashedConsumersMessagesFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
-				h, s := countingQueue(t, "x-single-active-consumer", true)
-				active, next := h.nodes[2].open(t), newInbox()
+				h, s := setUpDeliveryLimitQueue(t, "x-single-active-consumer", true)
+				active, successorInbox := h.nodes[2].open(t), newInbox()
 				active.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, newInbox())
-				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, next)
+				s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, successorInbox)
 				unblock := h.delayCommit(t, 1)
 				crash(t, h, active)
 				synctest.Wait()
 				unblock()
-				wantBodies(t, next, "1234")
+				wantBodies(t, successorInbox, "1234")
 			})
 		})
 	}

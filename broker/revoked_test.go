@@ -40,7 +40,7 @@ func TestStaleNodeRejectsRevokedAccess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newLeasedCluster(t, 3)
-				late := h.nodes[2]
+				laggingNode := h.nodes[2]
 				change := func(ops ...meta.Op) {
 					if _, err := h.nodes[0].Propose(t.Context(), ops...); err != nil {
 						t.Fatal(err)
@@ -48,14 +48,14 @@ func TestStaleNodeRejectsRevokedAccess(t *testing.T) {
 				}
 				change(meta.UserPut{Name: "ann", PasswordHash: meta.HashPassword([4]byte{1}, "old")},
 					meta.PermissionSet{User: "ann", VHost: "/", Configure: ".*", Write: ".*", Read: ".*"})
-				s := late.openAs(t, "ann", "/")
+				s := laggingNode.openAs(t, "ann", "/")
 				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-				catchUp := h.lag(mq.MetadataGroup, late)
+				catchUp := h.lag(mq.MetadataGroup, laggingNode)
 				change(meta.UserPassword{Name: "ann", PasswordHash: meta.HashPassword([4]byte{1}, "new")}, meta.PermissionClear{User: "ann", VHost: "/"})
 
 				time.AfterFunc(time.Second, catchUp)
-				var refused *mq.Error
-				if err := try(t, late, s); !errors.As(err, &refused) || refused.Code != mq.AccessRefused && refused.Code != mq.NotAllowed {
+				var mqErr *mq.Error
+				if err := try(t, laggingNode, s); !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused && mqErr.Code != mq.NotAllowed {
 					t.Errorf("got %v, want a refusal", err)
 				}
 			})

@@ -12,10 +12,10 @@ import (
 // higher-priority consumer attaches, the leader changes, or both.
 func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		verdict mq.Verdict
-		changes bool   // whether the leader changes
-		want    string // the bodies that the second consumer receives
+		name          string
+		verdict       mq.Verdict
+		leaderChanges bool   // whether the leader changes
+		want          string // the bodies that the second consumer receives
 	}{
 		{"acked", mq.Ack, false, "23"},
 		{"requeued", mq.Requeue, false, "12"},
@@ -34,7 +34,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 			}
 			testwait.For(t, "two deliveries", func() bool { return len(first.all()) == 2 })
 			h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2, Priority: 1}, second)
-			if c.changes {
+			if c.leaderChanges {
 				h.setLeader(1, h.nodes[2])
 			}
 			held := first.all()
@@ -45,7 +45,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 			}
 			s.settle(t, c.verdict, held[1])
 			testwait.For(t, "deliveries to the second consumer", func() bool { return len(second.all()) == 2 })
-			if got := bodies(second.all()); got != c.want {
+			if got := joinBodies(second.all()); got != c.want {
 				t.Errorf("the second got %s, want %s", got, c.want)
 			}
 			if n := len(first.all()); n != 2 {

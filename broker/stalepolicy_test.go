@@ -31,7 +31,7 @@ func (s *client) publishNumbers(t *testing.T, queue string, n int) (bodies []str
 
 func (s *client) wantReady(t *testing.T, queue string, want uint32) {
 	t.Helper()
-	if got := s.ready(t, queue); got != want {
+	if got := s.readyCount(t, queue); got != want {
 		t.Errorf("%s has %d messages, want %d", queue, got, want)
 	}
 }
@@ -103,7 +103,7 @@ func TestStaleLeaderIgnoresClearedDeadLetterPolicy(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.clearPolicyWithLag(t, "dead-letter-exchange", "", "dead-letter-routing-key", "dead")
 		h.setLeader(1, h.nodes[1])
-		s.discard(t, 1)
+		s.publishAndReject(t, 1)
 		advanceTime(100 * time.Millisecond)
 		catchUp()
 		h.awaitQEmpty(t)
@@ -159,7 +159,7 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 					s.settle(t, mq.Discard, all...)
 					advanceTime(lag)
 					catchUp()
-					wantSame(t, s.getUntilIdle(t, "dead"), want)
+					wantSameElements(t, s.getUntilIdle(t, "dead"), want)
 				})
 			})
 		}
@@ -169,7 +169,7 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 // The leader of "q" can confirm its policies only after lag. The queue's arguments refuse the third message,
 // and its policy, once confirmed, refuses the second.
 func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
-	for lag, taken := range map[time.Duration]int{100 * time.Millisecond: 1, time.Minute: 2} {
+	for lag, nAccepted := range map[time.Duration]int{100 * time.Millisecond: 1, time.Minute: 2} {
 		atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 			s := h.nodes[0].open(t)
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: rejectPublishArgs(2)})
@@ -180,8 +180,8 @@ func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
 			time.AfterFunc(lag, catchUp)
 			sent := s.publishNumbers(t, "q", 3)
 			advanceTime(lag)
-			if got := s.getAll(t, "q"); !slices.Equal(got, sent[:taken]) {
-				t.Errorf("%v behind: the queue has %q, want %q", lag, got, sent[:taken])
+			if got := s.getAll(t, "q"); !slices.Equal(got, sent[:nAccepted]) {
+				t.Errorf("%v behind: the queue has %q, want %q", lag, got, sent[:nAccepted])
 			}
 		})
 	}

@@ -22,15 +22,15 @@ func testDropCounters(t *testing.T) {
 		mq.QueueDeclare{Name: "slow", Durable: true, Args: args("x-consumer-timeout", int32(100))},
 		mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 	for range 3 {
-		s.publishWith(t, "", "once", "m", args(format.DedupHeader, "a"))
+		s.publishWithHeaders(t, "", "once", "m", args(format.DedupHeader, "a"))
 	}
 	acks := newConfirms()
 	s.mustPublish(t, "full", "m", acks, 1)
-	testwait.For(t, "the refusal", func() bool { return acks.of(1) == mq.Refused })
-	stuck := newRecallInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "slow", Prefetch: 1}, stuck)
+	testwait.For(t, "the refusal", func() bool { return acks.outcome(1) == mq.Refused })
+	stuckInbox := newRecallInbox()
+	s.mustConsume(t, mq.ConsumeSpec{Queue: "slow", Prefetch: 1}, stuckInbox)
 	s.publishTo(t, "", "slow", "m", -1)
-	testwait.For(t, "the recall", func() bool { return len(stuck.recalled()) > 0 })
+	testwait.For(t, "the recall", func() bool { return len(stuckInbox.recalled()) > 0 })
 	_, name, err := s.Replies(newInbox())
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	n := h.nodes[0]
 	s := n.open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for range 3 {
 		s.publishTo(t, "", "q", "m", -1)
 	}
@@ -64,7 +64,7 @@ func TestUncommittedSettlementsNotCounted(t *testing.T) {
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
 	h.groups[1].mu.Lock()
-	h.groups[1].refuse = func() bool { return true }
+	h.groups[1].shouldFail = func() bool { return true }
 	h.groups[1].mu.Unlock()
 	s.settle(t, mq.Ack, in.all()...)
 	testwait.For(t, "the third delivery", func() bool { return len(in.all()) == 3 })

@@ -40,7 +40,7 @@ func withTunedStreamCluster(t *testing.T, tune func(int, *Options), test func(*t
 		h, g := &streamCluster{testCluster: buildCluster(t, 3, 1, 0, tune)}, mq.FirstStreamGroup
 		h.awaitLevels(t)
 		h.raiseLevel(t)
-		h.groups[g] = &testLog{cluster: h.testCluster, group: g, applied: map[mq.NodeID]int{}, lags: map[mq.NodeID]bool{}}
+		h.groups[g] = &testLog{cluster: h.testCluster, group: g, applied: map[mq.NodeID]int{}, laggingNodes: map[mq.NodeID]bool{}}
 		add := meta.StreamGroupAdd{ID: g}
 		for _, n := range h.nodes {
 			disk := vfs.NewMem()
@@ -79,8 +79,8 @@ func numberedEntries(first uint64, count, size int) (all []mq.StreamEntry) {
 	return all
 }
 
-// add appends one chunk, or several if it is large, and waits for the confirm.
-func (h *streamCluster) add(first uint64, count, size int) {
+// appendMessages appends one chunk, or several if it is large, and waits for the confirm.
+func (h *streamCluster) appendMessages(first uint64, count, size int) {
 	h.t.Helper()
 	s, st := h.openStream(0)
 	acks := newConfirms()
@@ -88,11 +88,11 @@ func (h *streamCluster) add(first uint64, count, size int) {
 		h.t.Fatal(err)
 	}
 	s.Flush()
-	testwait.For(h.t, "the confirm", func() bool { return acks.of(1) == mq.Confirmed })
+	testwait.For(h.t, "the confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
 }
 
-// command applies a command that a leader would send.
-func (h *streamCluster) command(c mq.Content) {
+// applyCommand applies a command that a leader would send.
+func (h *streamCluster) applyCommand(c mq.Content) {
 	o, _ := h.nodes[0].Outboxes.Open(mq.FirstStreamGroup)
 	m := outbox.Message{Queues: []mq.QueueID{h.nodes[0].View().Queue("/", "s").ID}, Flags: queue.StreamCommand, Content: c}
 	if err := o.Forward(&m, outbox.Waiter{}); err != nil || o.AwaitResults(h.t.Context()) != nil {
@@ -100,7 +100,7 @@ func (h *streamCluster) command(c mq.Content) {
 	}
 }
 
-func (h *streamCluster) cursor(node int, start mq.StreamStart) mq.StreamCursor {
+func (h *streamCluster) openCursor(node int, start mq.StreamStart) mq.StreamCursor {
 	h.t.Helper()
 	_, st := h.openStream(node)
 	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
@@ -136,24 +136,24 @@ var fromFirst = mq.StreamStart{Kind: mq.StartFirst}
 
 func TestCursorReadsLargeChunksFromAnyReplica(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.command(stream.Configure(stream.Config{SegmentBytes: 600_000, FilterBytes: 16}))
+		h.applyCommand(stream.Configure(stream.Config{SegmentBytes: 600_000, FilterBytes: 16}))
 		catchUp := h.lag(mq.FirstStreamGroup, h.nodes[2])
-		own, remote := h.cursor(1, fromFirst), h.cursor(2, fromFirst)
-		h.add(0, 1000, 1000)
-		h.add(1000, 1, 1<<20)
-		h.add(1001, 3, 10)
-		wantOffsets(t, own, 0, 1004)
-		wantOffsets(t, remote, 0, 1004)
-		h.add(1004, 1, 10)
-		wantOffsets(t, remote, 1004, 1005)
+		localCursor, remoteCursor := h.openCursor(1, fromFirst), h.openCursor(2, fromFirst)
+		h.appendMessages(0, 1000, 1000)
+		h.appendMessages(1000, 1, 1<<20)
+		h.appendMessages(1001, 3, 10)
+		wantOffsets(t, localCursor, 0, 1004)
+		wantOffsets(t, remoteCursor, 0, 1004)
+		h.appendMessages(1004, 1, 10)
+		wantOffsets(t, remoteCursor, 1004, 1005)
 
 		catchUp()
-		h.add(1005, 1, 10)
+		h.appendMessages(1005, 1, 10)
 		h.mu.Lock()
 		h.dropFrame = func(_, _ mq.NodeID, frame []byte) bool { return isCall(frame, peer.CallStreamRead) }
 		h.mu.Unlock()
 		began := time.Now()
-		wantOffsets(t, remote, 1005, 1006)
+		wantOffsets(t, remoteCursor, 1005, 1006)
 		if time.Since(began) > 0 {
 			t.Error("the cursor did not return to its own node's replica")
 		}
@@ -163,7 +163,7 @@ func TestCursorReadsLargeChunksFromAnyReplica(t *testing.T) {
 func TestCursorLeavesDamagedReplica(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for i := range uint64(3) {
-			h.add(i, 1, 1000)
+			h.appendMessages(i, 1, 1000)
 		}
 		folders, _ := h.disks[1].List("/streams")
 		files, _ := h.disks[1].List(path.Join("/streams", folders[0]))
@@ -175,23 +175,23 @@ func TestCursorLeavesDamagedReplica(t *testing.T) {
 		if _, err := f.WriteAt([]byte("!"), 1700); err != nil {
 			t.Fatal(err)
 		}
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 3)
+		wantOffsets(t, h.openCursor(1, fromFirst), 0, 3)
 		testwait.For(t, "the replica to be marked", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Damaged() != nil })
 	})
 }
 
 func TestResolveStartOnLaggingReplica(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 2, 1)
+		h.appendMessages(0, 2, 1)
 		defer h.lag(mq.FirstStreamGroup, h.nodes[1])()
 		time.Sleep(time.Second)
-		between := time.Now().UnixMilli()
-		h.add(2, 2, 1)
+		betweenChunksMs := time.Now().UnixMilli()
+		h.appendMessages(2, 2, 1)
 		_, st := h.openStream(1)
 		for start, want := range map[mq.StreamStart]uint64{
 			{Kind: mq.StartNext}: 4, {Kind: mq.StartFirst}: 0, {Kind: mq.StartLast}: 2,
 			{Kind: mq.StartOffset, Offset: 1}: 1, {Kind: mq.StartOffset, Offset: 3}: 3, {Kind: mq.StartOffset, Offset: 9}: 4,
-			{Kind: mq.StartTime}: 0, {Kind: mq.StartTime, TimeMs: between}: 2, {Kind: mq.StartTime, TimeMs: 2 * between}: 4,
+			{Kind: mq.StartTime}: 0, {Kind: mq.StartTime, TimeMs: betweenChunksMs}: 2, {Kind: mq.StartTime, TimeMs: 2 * betweenChunksMs}: 4,
 		} {
 			if got, err := st.Resolve(t.Context(), start); got != want || err != nil {
 				t.Errorf("%+v: got %d, %v; want %d", start, got, err, want)
@@ -205,13 +205,13 @@ func TestCursorSkipsTrimmedData(t *testing.T) {
 		for _, n := range h.nodes {
 			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
-		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
+		h.applyCommand(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(4) {
-			h.add(i, 1, 200)
+			h.appendMessages(i, 1, 200)
 		}
-		c := h.cursor(1, fromFirst)
+		c := h.openCursor(1, fromFirst)
 		wantOffsets(t, c, 0, 1)
-		h.command(stream.Trim(3))
+		h.applyCommand(stream.Trim(3))
 		replica, id := h.nodes[1].streamReplica(mq.FirstStreamGroup), h.nodes[1].View().Queue("/", "s").ID
 		testwait.For(t, "the trim on the cursor's replica", func() bool { return replica.Extent(id).First == 3 })
 		wantOffsets(t, c, 3, 4)
@@ -221,11 +221,11 @@ func TestCursorSkipsTrimmedData(t *testing.T) {
 func TestDeletionEndsHandlesAndCursors(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		s, st := h.openStream(1)
-		c, ended := h.cursor(1, fromFirst), make(chan error)
-		go func() { _, err := c.Next(t.Context()); ended <- err }()
+		c, readErr := h.openCursor(1, fromFirst), make(chan error)
+		go func() { _, err := c.Next(t.Context()); readErr <- err }()
 		synctest.Wait()
 		s.mustChange(t, mq.QueueDelete{Name: "s"})
-		wantCode(t, <-ended, mq.NotFound, "no stream 's'")
+		wantCode(t, <-readErr, mq.NotFound, "no stream 's'")
 		<-st.Done()
 		wantCode(t, st.Append(t.Context(), "", numberedEntries(0, 1, 1), nil, 0), mq.NotFound, "no stream 's'")
 		c.Close()
@@ -275,8 +275,8 @@ func TestNoPublishStoredAfterLostPublish(t *testing.T) {
 				_ = st.Append(t.Context(), "p", numberedEntries(0, 1, size), acks, 1)
 				s.Flush()
 				_ = st.Append(t.Context(), "p", numberedEntries(1, 1, 0), acks, 2)
-				if id, known, err := st.Sequence(t.Context(), "p"); known || err != nil || acks.of(1) != mq.Rejected {
-					t.Errorf("got the sequence %d, %v, %v, and the outcome %v", id, known, err, acks.of(1))
+				if id, known, err := st.Sequence(t.Context(), "p"); known || err != nil || acks.outcome(1) != mq.Rejected {
+					t.Errorf("got the sequence %d, %v, %v, and the outcome %v", id, known, err, acks.outcome(1))
 				}
 			})
 		})

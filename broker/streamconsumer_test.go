@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	offsetFirst = mq.Field{Key: mq.StreamOffsetHeader, Value: "first"}
-	tracking    = mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true}
+	offsetFirst    = mq.Field{Key: mq.StreamOffsetHeader, Value: "first"}
+	offsetTracking = mq.Field{Key: "x-stream-automatic-offset-tracking", Value: true}
 )
 
 func (h *streamCluster) consume(node int, prefetch uint32, args ...mq.Field) (*client, mq.ConsumerID, *inbox) {
@@ -44,7 +44,7 @@ func wantDeliveredOffsets(t *testing.T, in *inbox, want ...int64) []mq.Delivery 
 
 func TestStreamSettlementsReturnCredit(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 9, 1)
+		h.appendMessages(0, 9, 1)
 		s, id, in := h.consume(1, 2, mq.Field{Key: mq.StreamOffsetHeader, Value: int32(1)})
 		got := wantDeliveredOffsets(t, in, 1, 2)
 		s.settle(t, mq.Requeue, got[1])
@@ -70,7 +70,7 @@ func TestStreamSettlementsReturnCredit(t *testing.T) {
 
 func TestStreamLinkCredit(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 4, dispatch.LinkBytes/2)
+		h.appendMessages(0, 4, dispatch.LinkBytes/2)
 		s, id, in := h.consume(1, 100, offsetFirst)
 		got := wantDeliveredOffsets(t, in, 0, 1)
 		s.Drained(id, 1, len(got[0].Content))
@@ -87,16 +87,16 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 3, 1)
-		h.add(3, 1, 200<<10)
+		h.appendMessages(0, 3, 1)
+		h.appendMessages(3, 1, 200<<10)
 		s, _, in := h.consume(0, 1, offsetFirst)
 		got, before := wantDeliveredOffsets(t, in, 0), liveBytes()
 		for range 64 {
 			h.consume(0, 1, offsetFirst)
 		}
 		time.Sleep(10 * time.Second)
-		if grown := liveBytes() - before; grown > 6<<20 {
-			t.Errorf("the consumers keep %d KiB", grown>>10)
+		if heapGrowth := liveBytes() - before; heapGrowth > 6<<20 {
+			t.Errorf("the consumers keep %d KiB", heapGrowth>>10)
 		}
 		s.settle(t, mq.Ack, got[0])
 		wantDeliveredOffsets(t, in, 0, 1)
@@ -105,12 +105,12 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 
 func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 2, 1)
-		s, _, _ := h.consume(1, 3, tracking)
+		h.appendMessages(0, 2, 1)
+		s, _, _ := h.consume(1, 3, offsetTracking)
 		s.Close() // no delivery was made, so the start offset must have been stored
-		h.add(2, 5, 1)
+		h.appendMessages(2, 5, 1)
 
-		s, _, in := h.consume(2, 3, tracking, offsetFirst)
+		s, _, in := h.consume(2, 3, offsetTracking, offsetFirst)
 		got := wantDeliveredOffsets(t, in, 2, 3, 4)
 		s.settle(t, mq.Discard, got[0])
 		s.settle(t, mq.Ack, got[2])
@@ -122,7 +122,7 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		}
 		h.crash(h.nodes[2])
 
-		s, id, in := h.consume(1, 9, tracking)
+		s, id, in := h.consume(1, 9, offsetTracking)
 		got = wantDeliveredOffsets(t, in, 3, 4, 5, 6)
 		h.setCommitDelay(mq.FirstStreamGroup, 100*time.Millisecond)
 		s.settle(t, mq.Ack, got[0])
@@ -132,15 +132,15 @@ func TestTrackedOffsetSkipsNoMessage(t *testing.T) {
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		_, _, in = h.consume(0, 9, tracking)
+		_, _, in = h.consume(0, 9, offsetTracking)
 		wantDeliveredOffsets(t, in, 5, 6)
 	})
 }
 
 func TestStreamConsumersWithoutLeader(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 1, 1)
-		s, id, before := h.consume(1, 9, offsetFirst)
+		h.appendMessages(0, 1, 1)
+		s, id, earlyInbox := h.consume(1, 9, offsetFirst)
 		wantConsumers := func(want uint32) {
 			t.Helper()
 			synctest.Wait()
@@ -152,12 +152,12 @@ func TestStreamConsumersWithoutLeader(t *testing.T) {
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
 		h.setLeader(1, h.nodes[1])
 		h.crash(h.nodes[0])
-		_, _, during := h.consume(2, 9, offsetFirst)
-		wantDeliveredOffsets(t, during, 0)
+		_, _, outageInbox := h.consume(2, 9, offsetFirst)
+		wantDeliveredOffsets(t, outageInbox, 0)
 
 		h.setLeader(mq.FirstStreamGroup, h.nodes[2])
 		s.mustPublish(t, "s", "m", nil, 0)
-		wantDeliveredOffsets(t, before, 0, 1)
+		wantDeliveredOffsets(t, earlyInbox, 0, 1)
 		wantConsumers(2)
 		if err := s.Cancel(t.Context(), id); err != nil {
 			t.Fatal(err)
@@ -165,7 +165,7 @@ func TestStreamConsumersWithoutLeader(t *testing.T) {
 		wantConsumers(1)
 		s.mustChange(t, mq.QueueDelete{Name: "s"})
 		synctest.Wait()
-		wantCode(t, during.cancelled, mq.NotFound, "no queue 's'")
+		wantCode(t, outageInbox.cancelErr, mq.NotFound, "no queue 's'")
 		if readers := h.nodes[2].Streams.Readers(); len(readers) > 0 {
 			t.Errorf("cursors are left: %v", readers)
 		}
@@ -175,18 +175,18 @@ func TestStreamConsumersWithoutLeader(t *testing.T) {
 func TestRefusedStreamConsumers(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		s := h.nodes[1].open(t)
-		with := func(key string, value any) mq.ConsumeSpec {
+		specWithArg := func(key string, value any) mq.ConsumeSpec {
 			return mq.ConsumeSpec{Prefetch: 1, Tag: "amq.ctag-x", Args: mq.Table{{Key: key, Value: value}}}
 		}
 		for text, spec := range map[string]mq.ConsumeSpec{
 			"prefetch count is not set":     {NoAck: true},
 			"automatic acknowledgement":     {NoAck: true, Prefetch: 1},
-			"invalid_stream_offset_arg":     with(mq.StreamOffsetHeader, "0s"),
-			"invalid arg 'x-stream-offset'": with(mq.StreamOffsetHeader, true),
-			"invalid arg 'x-stream-filter'": with("x-stream-filter", []any{}),
-			"invalid arg 'x-priority'":      with("x-priority", int32(1)),
-			"the client must choose one":    with(tracking.Key, true),
-			"expected true or false":        with(tracking.Key, "yes"),
+			"invalid_stream_offset_arg":     specWithArg(mq.StreamOffsetHeader, "0s"),
+			"invalid arg 'x-stream-offset'": specWithArg(mq.StreamOffsetHeader, true),
+			"invalid arg 'x-stream-filter'": specWithArg("x-stream-filter", []any{}),
+			"invalid arg 'x-priority'":      specWithArg("x-priority", int32(1)),
+			"the client must choose one":    specWithArg(offsetTracking.Key, true),
+			"expected true or false":        specWithArg(offsetTracking.Key, "yes"),
 		} {
 			spec.Queue = "s"
 			_, err := s.Consume(t.Context(), spec, newInbox())
@@ -203,31 +203,31 @@ func TestRefusedStreamConsumers(t *testing.T) {
 // When that command arrives, it must not raise the offset of a later consumer, which may have started at a
 // lower one.
 func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
-	for name, passed := range map[string]int{"first batch": 0, "second batch": 1} {
+	for name, batchesAllowed := range map[string]int{"first batch": 0, "second batch": 1} {
 		t.Run(name, func(t *testing.T) {
 			withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-				h.add(0, 3, 1)
-				left := passed
+				h.appendMessages(0, 3, 1)
+				batchesLeft := batchesAllowed
 				h.mu.Lock()
 				h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
 					if from != h.nodes[1].id || frame[0] != peer.FrameBatch {
 						return false
 					}
-					left--
-					return left < 0
+					batchesLeft--
+					return batchesLeft < 0
 				}
 				h.mu.Unlock()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				failed := h.nodes[1].open(t)
-				if _, err := failed.Consume(ctx, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: 9, Args: mq.Table{tracking}}, newInbox()); err == nil {
+				failingClient := h.nodes[1].open(t)
+				if _, err := failingClient.Consume(ctx, mq.ConsumeSpec{Queue: "s", Tag: "t", Prefetch: 9, Args: mq.Table{offsetTracking}}, newInbox()); err == nil {
 					t.Fatal("the consumer started without storing its offset")
 				}
-				s, _, in := h.consume(2, 9, tracking, offsetFirst)
+				s, _, in := h.consume(2, 9, offsetTracking, offsetFirst)
 				wantDeliveredOffsets(t, in, 0, 1, 2)
 				h.deliverLateCommands()
 				s.Close()
-				_, _, in = h.consume(2, 9, tracking, offsetFirst)
+				_, _, in = h.consume(2, 9, offsetTracking, offsetFirst)
 				wantDeliveredOffsets(t, in, 0, 1, 2)
 			})
 		})
@@ -238,8 +238,8 @@ func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 // undo an operator's reset.
 func TestLateStoreDoesNotUndoReset(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 3, 1)
-		s, _, in := h.consume(1, 9, tracking, offsetFirst)
+		h.appendMessages(0, 3, 1)
+		s, _, in := h.consume(1, 9, offsetTracking, offsetFirst)
 		got := wantDeliveredOffsets(t, in, 0, 1, 2)
 		h.mu.Lock()
 		h.dropFrame = func(from, _ mq.NodeID, frame []byte) bool {
@@ -251,22 +251,22 @@ func TestLateStoreDoesNotUndoReset(t *testing.T) {
 		h.resetOffset()
 
 		h.deliverLateCommands()
-		_, _, in = h.consume(1, 9, tracking)
+		_, _, in = h.consume(1, 9, offsetTracking)
 		wantDeliveredOffsets(t, in, 0, 1, 2)
 	})
 }
 
 func TestRunningConsumerStoresAfterResetAndSuccessor(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 3, 1)
-		s, _, in := h.consume(1, 9, tracking, offsetFirst)
+		h.appendMessages(0, 3, 1)
+		s, _, in := h.consume(1, 9, offsetTracking, offsetFirst)
 		got := wantDeliveredOffsets(t, in, 0, 1, 2)
 		h.resetOffset()
-		for i, left := range [][]int64{{1, 2}, {2}} {
+		for i, remaining := range [][]int64{{1, 2}, {2}} {
 			s.settle(t, mq.Ack, got[i])
 			time.Sleep(time.Second) // the first offset update is refused, and the leader may delay the retry
-			successor, _, in := h.consume(2, 9, tracking)
-			wantDeliveredOffsets(t, in, left...)
+			successor, _, in := h.consume(2, 9, offsetTracking)
+			wantDeliveredOffsets(t, in, remaining...)
 			successor.Close()
 		}
 	})

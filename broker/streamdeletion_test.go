@@ -18,9 +18,9 @@ func TestLateMessagesDoNotReuseDeletedStreamOffsets(t *testing.T) {
 
 func checkLateMessages(t *testing.T, staleLeader bool) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 3, 0)
-		finished, slow := h.cursor(2, fromFirst), h.cursor(2, fromFirst)
-		wantOffsets(t, finished, 0, 3)
+		h.appendMessages(0, 3, 0)
+		finishedCursor, slowCursor := h.openCursor(2, fromFirst), h.openCursor(2, fromFirst)
+		wantOffsets(t, finishedCursor, 0, 3)
 		publisher, st := h.openStream(2)
 		acks := newConfirms()
 		if err := st.Append(t.Context(), "", numberedEntries(100, 10, 0), acks, 1); err != nil {
@@ -38,7 +38,7 @@ func checkLateMessages(t *testing.T, staleLeader bool) {
 		h.setCommitDelay(mq.FirstStreamGroup, 10*time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		for name, c := range map[string]mq.StreamCursor{"finished": finished, "slow": slow} {
+		for name, c := range map[string]mq.StreamCursor{"finished": finishedCursor, "slow": slowCursor} {
 			go func() {
 				if next, err := c.Next(ctx); err == nil {
 					for offset, e := range next.Entries() {
@@ -51,7 +51,7 @@ func checkLateMessages(t *testing.T, staleLeader bool) {
 		publisher.Flush()
 		<-ctx.Done()
 		synctest.Wait()
-		if got := acks.of(1); got != mq.Confirmed {
+		if got := acks.outcome(1); got != mq.Confirmed {
 			t.Errorf("the late publish has the outcome %v", got)
 		}
 	})

@@ -26,7 +26,7 @@ func TestPartialImportDoesNotTrimStream(t *testing.T) {
 		}
 		s.mustDeclare(t, mq.QueueDeclare{Name: "s", Durable: true, Args: args})
 		for id := range uint64(3) {
-			h.add(id, 1, 2000)
+			h.appendMessages(id, 1, 2000)
 		}
 		var ops []meta.Op
 		for i := range 499 { // two changes each, so two more fit in the step
@@ -34,7 +34,7 @@ func TestPartialImportDoesNotTrimStream(t *testing.T) {
 		}
 		ops = append(ops, policy("all", 0, 1), policy("most", 1, 1), policy("exempt", 2, 1<<30))
 		log := h.groups[mq.MetadataGroup]
-		refuse := func(f func() bool) { log.mu.Lock(); defer log.mu.Unlock(); log.refuse = f }
+		refuse := func(f func() bool) { log.mu.Lock(); defer log.mu.Unlock(); log.shouldFail = f }
 		refuse(func() bool { return h.nodes[0].View().User("user0") != nil })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -43,6 +43,6 @@ func TestPartialImportDoesNotTrimStream(t *testing.T) {
 		}
 		refuse(nil)
 		<-time.After(time.Minute)
-		wantOffsets(t, h.cursor(0, fromFirst), 0, 3)
+		wantOffsets(t, h.openCursor(0, fromFirst), 0, 3)
 	})
 }

@@ -22,7 +22,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
 		const chunks, chunkBytes = 5, 200 << 10
 		for i := range uint64(chunks) {
-			h.add(2*i, 2, chunkBytes/2)
+			h.appendMessages(2*i, 2, chunkBytes/2)
 		}
 		before := liveHeap()
 		for range 100 {
@@ -36,8 +36,8 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		if used := account.Used(); used > account.Limit()+2*chunkBytes {
 			t.Errorf("the readers reserve %d bytes, and the limit is %d", used, account.Limit())
 		}
-		if grown := liveHeap() - before - 100*chunkBytes/2; grown > 8<<20 {
-			t.Errorf("the readers keep %d KiB beside their deliveries", grown>>10)
+		if heapGrowth := liveHeap() - before - 100*chunkBytes/2; heapGrowth > 8<<20 {
+			t.Errorf("the readers keep %d KiB beside their deliveries", heapGrowth>>10)
 		}
 		time.Sleep(5 * time.Second)
 		if used := account.Used(); used != 0 {
@@ -48,9 +48,9 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 
 func TestChunksLargerThanBudgetAreDelivered(t *testing.T) {
 	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
-		h.add(0, 1, 1)
-		h.add(1, 1, int(account.Limit())+1)
-		h.add(2, 1, 1)
+		h.appendMessages(0, 1, 1)
+		h.appendMessages(1, 1, int(account.Limit())+1)
+		h.appendMessages(2, 1, 1)
 		var all []*inbox
 		for range 4 {
 			s, id, in := h.consume(0, 3, offsetFirst)
@@ -66,12 +66,12 @@ func TestChunksLargerThanBudgetAreDelivered(t *testing.T) {
 
 func TestCursorWaitsForBudget(t *testing.T) {
 	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
-		h.add(0, 1, 1)
-		c := h.cursor(0, mq.StreamStart{Kind: mq.StartFirst})
+		h.appendMessages(0, 1, 1)
+		c := h.openCursor(0, mq.StreamStart{Kind: mq.StartFirst})
 		account.Add(account.Limit())
-		brief, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := c.Next(brief); err == nil {
+		if _, err := c.Next(ctx); err == nil {
 			t.Fatal("the cursor has read although the account is full")
 		}
 		account.Release(account.Limit())
@@ -87,7 +87,7 @@ func TestCursorWaitsForBudget(t *testing.T) {
 
 func TestReaderKeepsChunkDuringShortWait(t *testing.T) {
 	withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
-		h.add(0, 2, int(account.Limit()))
+		h.appendMessages(0, 2, int(account.Limit()))
 		h.consume(0, 1, offsetFirst)
 		synctest.Wait()
 		_, _, second := h.consume(0, 1, offsetFirst)
@@ -114,7 +114,7 @@ func TestReaderEvictionByAckDelay(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withSmallStreamReads(t, func(t *testing.T, h *streamCluster, account *budget.Account) {
-				h.add(0, messages, messageBytes)
+				h.appendMessages(0, messages, messageBytes)
 				s, _, first := h.consume(0, 1, offsetFirst)
 				synctest.Wait()
 				account.Add(account.Limit() - 1) // the second reader needs the buffer of the first

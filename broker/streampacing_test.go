@@ -14,8 +14,8 @@ import (
 // pacedBytes is the message size in these tests. Each message is one chunk, and takes two full reads.
 const pacedBytes = 512 << 10
 
-// contend simulates contention, so that a node limits its readers of old data to the minimum rate.
-func (h *streamCluster) contend(node int) {
+// simulateContention simulates contention, so that a node limits its readers of old data to the minimum rate.
+func (h *streamCluster) simulateContention(node int) {
 	pacer := streamclient.NewPacer(func() bool { return true })
 	pacer.Charge(0)
 	<-time.After(time.Second)
@@ -25,10 +25,10 @@ func (h *streamCluster) contend(node int) {
 func TestOldDataIsPacedUnderContention(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 8
-		h.add(0, messages, pacedBytes)
-		h.contend(1)
+		h.appendMessages(0, messages, pacedBytes)
+		h.simulateContention(1)
 		began := time.Now()
-		wantOffsets(t, h.cursor(1, fromFirst), 0, messages)
+		wantOffsets(t, h.openCursor(1, fromFirst), 0, messages)
 		if took, want := time.Since(began), messages*pacedBytes*time.Second/streamclient.RateMin; took < want/2 || took > 2*want {
 			t.Errorf("the read took %v, want about %v", took, want)
 		}
@@ -37,12 +37,12 @@ func TestOldDataIsPacedUnderContention(t *testing.T) {
 
 func TestLaggingReaderNotPaced(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 4, pacedBytes)
-		h.contend(1)
-		c := h.cursor(1, fromFirst)
+		h.appendMessages(0, 4, pacedBytes)
+		h.simulateContention(1)
+		c := h.openCursor(1, fromFirst)
 		wantOffsets(t, c, 0, 3)
-		h.add(4, 6, pacedBytes)
-		wantOffsets(t, h.cursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // waits until the replica has the messages
+		h.appendMessages(4, 6, pacedBytes)
+		wantOffsets(t, h.openCursor(1, mq.StreamStart{Kind: mq.StartOffset, Offset: 9}), 9, 10) // waits until the replica has the messages
 		began := time.Now()
 		wantOffsets(t, c, 3, 8)
 		if time.Since(began) > 0 {
@@ -58,19 +58,19 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 		for _, n := range h.nodes {
 			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
 		}
-		h.command(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
+		h.applyCommand(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(messages) {
-			h.add(i, 1, pacedBytes)
+			h.appendMessages(i, 1, pacedBytes)
 		}
-		h.command(stream.Trim(1))
-		h.contend(1)
-		c := h.cursor(1, fromFirst)
+		h.applyCommand(stream.Trim(1))
+		h.simulateContention(1)
+		c := h.openCursor(1, fromFirst)
 		var retention sync.WaitGroup
 		defer retention.Wait()
 		retention.Go(func() {
 			for first := uint64(2); first < messages; first++ {
 				<-time.After(pacedBytes * time.Second / streamclient.RateMin * 2 / 3)
-				h.command(stream.Trim(first))
+				h.applyCommand(stream.Trim(first))
 			}
 		})
 		wantOffsets(t, c, 1, messages)
@@ -79,10 +79,10 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 
 func TestNewestChunkIsNotPaced(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 1, 4*pacedBytes)
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 1) // waits until the replica has the message
-		h.contend(1)
-		c, began := h.cursor(1, fromFirst), time.Now()
+		h.appendMessages(0, 1, 4*pacedBytes)
+		wantOffsets(t, h.openCursor(1, fromFirst), 0, 1) // waits until the replica has the message
+		h.simulateContention(1)
+		c, began := h.openCursor(1, fromFirst), time.Now()
 		wantOffsets(t, c, 0, 1)
 		if time.Since(began) > 0 {
 			t.Errorf("a reader of the newest message waited %v", time.Since(began))
@@ -94,18 +94,18 @@ func TestNewestChunkIsNotPaced(t *testing.T) {
 // That charge must not stall other readers.
 func TestCancelledReadersDoNotStallOthers(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
-		h.add(0, 2, pacedBytes)
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 2) // waits until the replica has the messages
-		h.contend(1)
+		h.appendMessages(0, 2, pacedBytes)
+		wantOffsets(t, h.openCursor(1, fromFirst), 0, 2) // waits until the replica has the messages
+		h.simulateContention(1)
 		for range 600 {
-			c := h.cursor(1, fromFirst)
+			c := h.openCursor(1, fromFirst)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			_, _ = c.Next(ctx)
 			cancel()
 			c.Close()
 		}
 		began := time.Now()
-		wantOffsets(t, h.cursor(1, fromFirst), 0, 2)
+		wantOffsets(t, h.openCursor(1, fromFirst), 0, 2)
 		if time.Since(began) > 3*time.Second {
 			t.Errorf("the only reader waited %v", time.Since(began))
 		}

@@ -18,7 +18,7 @@ func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 	}
 	w := original.Writes[0]
 	parts := []stream.Part{{Chunk: chunk.Append(nil, w.Header, w.Records)}, {Step: 1, Names: saved.Stream(1).Names()[0]}}
-	for name, taken := range map[string]int{"before": 0, "during": 1, "after": 2} {
+	for name, partsBeforeQuery := range map[string]int{"before": 0, "during": 1, "after": 2} {
 		t.Run(name, func(t *testing.T) {
 			withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 				restore := func(parts []stream.Part) bool {
@@ -28,7 +28,7 @@ func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 					}
 					return complete
 				}
-				restore(parts[:taken])
+				restore(parts[:partsBeforeQuery])
 				var id uint64
 				var st mq.Stream
 				for node := range h.nodes { // the query can be repeated
@@ -38,10 +38,10 @@ func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if complete := restore(parts); complete != (taken == len(parts)) {
+				if complete := restore(parts); complete != (partsBeforeQuery == len(parts)) {
 					t.Errorf("the restore reported complete = %v", complete)
 				}
-				h.add(id+1, 1, 0)
+				h.appendMessages(id+1, 1, 0)
 				if stats, err := st.Stats(t.Context()); err != nil || stats.Next != 4 {
 					t.Errorf("the stream has %d messages (%v), want the 3 restored ones and the confirmed one", stats.Next, err)
 				}

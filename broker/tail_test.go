@@ -13,8 +13,8 @@ import (
 	"warren/mq/format"
 )
 
-// tailOf opens a tap on every node. The returned function lists the taps' new messages, sorted.
-func (h *testCluster) tailOf(t *testing.T, s tail.Subject) func() []string {
+// openTail opens a tap on every node. The returned function lists the taps' new messages, sorted.
+func (h *testCluster) openTail(t *testing.T, s tail.Subject) func() []string {
 	tokens := make([]uint64, len(h.nodes))
 	read := func() (all []string) {
 		synctest.Wait()
@@ -48,9 +48,9 @@ func TestQueueTailAcrossLeaderChange(t *testing.T) {
 		s, in := h.nodes[2].open(t), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		read := h.tailOf(t, tail.Subject{Queue: h.nodes[0].View().Queue("/", "q").ID})
+		read := h.openTail(t, tail.Subject{Queue: h.nodes[0].View().Queue("/", "q").ID})
 		for i, n := range h.nodes {
-			h.setLeader(h.group("q"), n)
+			h.setLeader(h.groupOf("q"), n)
 			s.mustPublish(t, "q", fmt.Sprint(i), nil, 0)
 			testwait.For(t, "the delivery", func() bool { return len(in.all()) > i })
 		}
@@ -75,10 +75,10 @@ func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
 		} {
 			s.mustChange(t, op)
 		}
-		of := func(name string) func() []string { return h.tailOf(t, tail.Subject{VHost: "/", Exchange: name}) }
-		outer, inner, later := of("outer"), of("inner"), of("later")
-		elsewhere := h.tailOf(t, tail.Subject{VHost: "other", Exchange: "outer"})
-		queue := h.tailOf(t, tail.Subject{Queue: h.nodes[1].View().Queue("/", "q").ID})
+		exchangeTail := func(name string) func() []string { return h.openTail(t, tail.Subject{VHost: "/", Exchange: name}) }
+		outer, inner, later := exchangeTail("outer"), exchangeTail("inner"), exchangeTail("later")
+		otherVHost := h.openTail(t, tail.Subject{VHost: "other", Exchange: "outer"})
+		queue := h.openTail(t, tail.Subject{Queue: h.nodes[1].View().Queue("/", "q").ID})
 		delay := format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "x-delay", Value: int32(10)}}}
 		for i, to := range [][2]string{{"outer", "bound"}, {"outer", "bound"}, {"outer", "other"}, {"outer", "none"}, {"", "dying"}, {"later", ""}} {
 			p := &mq.Publish{Content: format.Encode(to[0], to[1], delay, fmt.Append(nil, i)), ExpirationMs: -1}
@@ -92,6 +92,6 @@ func TestExchangeTailShowsRoutingOutcome(t *testing.T) {
 		wantTail(t, inner, "0 routed", "1 routed", "2 routed", "3 unroutable", "4 unroutable")
 		wantTail(t, later, "5 delayed", "5 routed")
 		wantTail(t, queue, "0 enqueued", "1 enqueued", "2 enqueued", "5 enqueued")
-		wantTail(t, elsewhere)
+		wantTail(t, otherVHost)
 	})
 }

@@ -42,7 +42,7 @@ func (h *testCluster) longestFrame(do func()) (longest int) {
 
 func TestTunedPartSize(t *testing.T) {
 	withLimits(t, tuning.Limits{PartBytes: 128, LendAboveBytes: 128, PieceBytes: 128}, func(t *testing.T, h *testCluster) {
-		h.nodes[0].open(t).mustDeclare(t, durable)
+		h.nodes[0].open(t).mustDeclare(t, durableQueue)
 		s, body := h.nodes[2].open(t), strings.Repeat("0123456789abcdef", 128)
 		h.setLeader(h.nodes[0].View().Queue("/", "q").Group, h.nodes[0])
 		longest := h.longestFrame(func() {
@@ -59,12 +59,12 @@ func TestTunedPartSize(t *testing.T) {
 
 func TestTunedBatchAndBackupPageSize(t *testing.T) {
 	withLimits(t, tuning.Limits{OutboxBytes: 1, BackupPageBytes: 1}, func(t *testing.T, h *testCluster) {
-		h.nodes[0].open(t).mustDeclare(t, durable)
+		h.nodes[0].open(t).mustDeclare(t, durableQueue)
 		home := h.nodes[2]
 		h.setLeader(home.View().Queue("/", "q").Group, h.nodes[0])
 		longest := h.longestFrame(func() {
 			home.open(t).publishBacklog(t, "q", 20)
-			wantRange(t, "backup", storedNumbers(t, home.readAll(t, home.mustCapture(t), "q")), 0, 19)
+			wantRange(t, "backup", storedNumbers(t, home.readBackup(t, home.mustCapture(t), "q")), 0, 19)
 		})
 		if longest > 400 {
 			t.Errorf("a frame has %d bytes, which is more than one message", longest)
@@ -75,7 +75,7 @@ func TestTunedBatchAndBackupPageSize(t *testing.T) {
 func TestTunedLinkCreditAndReservation(t *testing.T) {
 	withLimits(t, tuning.Limits{LinkMessages: 3, ReserveMessages: 2}, func(t *testing.T, h *testCluster) {
 		s, in := h.nodes[0].open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.publishBacklog(t, "q", 20)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) >= 3 })
@@ -106,7 +106,7 @@ func TestOrderUnderRandomLimits(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Logf("%+v", l)
 			withLimits(t, l, func(t *testing.T, h *testCluster) {
-				withDeadLetters(t, h, "x-message-ttl", int32(1))
+				setUpDeadLettering(t, h, "x-message-ttl", int32(1))
 				home := h.nodes[2]
 				s := home.open(t)
 				s.mustDeclare(t, mq.QueueDeclare{Name: "moved", Durable: true})
@@ -117,9 +117,9 @@ func TestOrderUnderRandomLimits(t *testing.T) {
 				if err := h.relocateQueue(t, home, "dead", home.View().Queue("/", "q").Group); err != nil {
 					t.Fatal(err)
 				}
-				wantRange(t, "backup", storedNumbers(t, home.readAll(t, home.mustCapture(t), "dead")), 0, count-1)
+				wantRange(t, "backup", storedNumbers(t, home.readBackup(t, home.mustCapture(t), "dead")), 0, count-1)
 				wantMoved(t, home.runMove(t, "dead", move.Order{To: browse.Destination{Queue: "moved"}}), move.Done, count, 0)
-				wantRange(t, "deliveries", numbers(t, s.takeAll(t, "moved", count)), 0, count-1)
+				wantRange(t, "deliveries", bodyNumbers(t, s.consumeAll(t, "moved", count)), 0, count-1)
 			})
 		})
 	}

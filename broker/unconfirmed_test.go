@@ -81,7 +81,7 @@ func TestHeldMandatoryPublishRejectedAfterUnbind(t *testing.T) {
 		h.nodes[0].open(t).mustChange(t, mq.QueueUnbind{Queue: "q", Exchange: "amq.fanout"})
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])
-		testwait.For(t, "the rejection", func() bool { return p.of(0) == mq.Rejected })
+		testwait.For(t, "the rejection", func() bool { return p.outcome(0) == mq.Rejected })
 	})
 }
 
@@ -92,8 +92,8 @@ func TestStopRejectsHeldPublishes(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		h.nodes[2].FinishPublishes(ctx)
-		if p.of(0) != mq.Rejected || p.of(1) != mq.Rejected {
-			t.Errorf("outcomes = %v and %v, want both Rejected", p.of(0), p.of(1))
+		if p.outcome(0) != mq.Rejected || p.outcome(1) != mq.Rejected {
+			t.Errorf("outcomes = %v and %v, want both Rejected", p.outcome(0), p.outcome(1))
 		}
 	})
 }

@@ -36,12 +36,12 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		h.raiseLevel(t)
 		h.awaitLeaders(t)
 		s, acks := h.nodes[1].open(t), newConfirms()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.mustPublish(t, "q", "a", acks, 1)
 		testwait.For(t, "a", func() bool { return len(in.all()) == 1 })
-		ended, cancel := context.WithCancel(t.Context())
+		cancelledCtx, cancel := context.WithCancel(t.Context())
 		cancel()
 		resume := h.nodes[0].pause()
 		defer resume()
@@ -49,7 +49,7 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
 		testwait.For(t, "message c to be sent", func() bool {
-			_, err := h.nodes[1].Stat(ended, h.nodes[1].View().Queue("/", "q")) // flushes the queued operations
+			_, err := h.nodes[1].Stat(cancelledCtx, h.nodes[1].View().Queue("/", "q")) // flushes the queued operations
 			return err != nil
 		})
 		s.settle(t, mq.Ack, in.all()...)
@@ -57,7 +57,7 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		resume()
 		testwait.For(t, "outcomes", func() bool { return acks.count() == 4 })
 		for tag, want := range map[uint64]mq.Outcome{1: mq.Confirmed, 2: mq.Confirmed, 3: mq.Rejected, 4: mq.Confirmed} {
-			if got := acks.of(tag); got != want {
+			if got := acks.outcome(tag); got != want {
 				t.Errorf("tag %d has outcome %v, want %v", tag, got, want)
 			}
 		}

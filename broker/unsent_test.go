@@ -28,14 +28,14 @@ func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
 	for _, step := range []struct {
 		redelivered bool
 		acquired    int64 // how often a client acquired the message before
-		then        mq.Verdict
+		verdict     mq.Verdict
 	}{{false, -1, mq.Unsent}, {false, -1, mq.Unsent}, {false, -1, mq.Requeue}, {true, 1, mq.Unsent}, {true, 1, mq.Ack}} {
-		d := s.get(t)
+		d := s.awaitGet(t)
 		if d.Redelivered != step.redelivered {
 			t.Errorf("redelivered: %v, want %v", d.Redelivered, step.redelivered)
 		}
 		wantCounts(t, d, -1, step.acquired)
-		s.settle(t, step.then, d)
+		s.settle(t, step.verdict, d)
 	}
 	h.awaitQEmpty(t)
 }
@@ -43,10 +43,10 @@ func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
 func TestUnsentRequeuedByOlderLeader(t *testing.T) {
 	h := newUnsentCluster(t, true)
 	s := h.nodes[2].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Unsent, s.get(t))
-	s.settle(t, mq.Ack, s.get(t))
+	s.settle(t, mq.Unsent, s.awaitGet(t))
+	s.settle(t, mq.Ack, s.awaitGet(t))
 	h.awaitQEmpty(t)
 }
 
@@ -67,25 +67,25 @@ func TestChannelCreditLimitsDeliveries(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			h := newUnsentCluster(t, c.older)
 			s := h.nodes[1].open(t)
-			s.mustDeclare(t, durable)
+			s.mustDeclare(t, durableQueue)
 			in := newInbox()
 			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: c.prefetch, Credit: c.credit}, in)
 			for range 9 {
 				s.mustPublish(t, "q", "m", nil, 0)
 			}
-			got := func(want int) {
+			awaitDeliveries := func(want int) {
 				t.Helper()
 				testwait.For(t, "deliveries", func() bool { return len(in.all()) >= want })
 				if st, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil || st.Unacked != uint64(want) {
 					t.Errorf("got %+v, %v; want %d delivered", st, err, want)
 				}
 			}
-			got(c.want)
+			awaitDeliveries(c.want)
 			s.Resize(t.Context(), id, c.prefetch, 0)
 			if c.prefetch == 0 {
-				got(9)
+				awaitDeliveries(9)
 			} else {
-				got(int(c.prefetch))
+				awaitDeliveries(int(c.prefetch))
 			}
 		})
 	}

@@ -10,18 +10,18 @@ import (
 func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newUnsentCluster(t, false)
-		s, closing, other := h.nodes[1].open(t), newInbox(), newInbox()
-		s.mustDeclare(t, durable)
+		s, closingInbox, otherInbox := h.nodes[1].open(t), newInbox(), newInbox()
+		s.mustDeclare(t, durableQueue)
 		s.publishNumbers(t, "q", 2)
-		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, closing)
-		wantBodies(t, closing, "0")
-		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, closingInbox)
+		wantBodies(t, closingInbox, "0")
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 		if err := s.Pause(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		s.settle(t, mq.Unsent, closing.all()...)
-		wantBodies(t, other, "10")
-		if !other.all()[1].Redelivered {
+		s.settle(t, mq.Unsent, closingInbox.all()...)
+		wantBodies(t, otherInbox, "10")
+		if !otherInbox.all()[1].Redelivered {
 			t.Error("a first delivery comes after that of a later message")
 		}
 	})
@@ -30,7 +30,7 @@ func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 func TestUnsentInOrderNotFlaggedRedelivered(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		s, in := newUnsentCluster(t, false).nodes[1].open(t), newInbox()
-		s.mustDeclare(t, durable)
+		s.mustDeclare(t, durableQueue)
 		s.publishNumbers(t, "q", 3)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		wantBodies(t, in, "012")

@@ -12,15 +12,15 @@ import (
 func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
 	for _, body := range []string{"a", "b", "c"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
 	first := s.mustGet(t, "q") // commits a delivered high-water mark
-	stuck, unblock := h.stall(1)
+	blocked, unblock := h.stallProposals(1)
 	h.nodes[0].open(t).mustPublish(t, "busy", "x", nil, 0)
-	<-stuck // nothing is committed from here on
+	<-blocked // nothing is committed from here on
 	s.settle(t, mq.Ack, first)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -39,15 +39,15 @@ func TestGetDoesNotWaitForSettlementCommit(t *testing.T) {
 func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durable)
+	s.mustDeclare(t, durableQueue)
 	for _, body := range []string{"a", "b"} {
 		s.publishTo(t, "", "q", body, -1)
 	}
 	a, b := s.mustGet(t, "q"), s.mustGet(t, "q")
 	held := []mq.Held{a.Held(), b.Held()}
-	stuck, unblock := h.stall(1)
+	blocked, unblock := h.stallProposals(1)
 	h.nodes[0].open(t).mustPublish(t, "q", "c", nil, 0)
-	<-stuck // the proposer is blocked, so later batches are queued
+	<-blocked // the proposer is blocked, so later batches are queued
 	acks := newConfirms()
 	for i, c := range []mq.Confirmer{nil, acks} {
 		if err := s.Settle(t.Context(), mq.Settlement{Verdict: mq.Ack, Held: held[i : i+1], Confirm: c}); err != nil {

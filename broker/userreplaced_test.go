@@ -18,7 +18,7 @@ func (h *testCluster) administerEach(t *testing.T, ops ...meta.Op) {
 	}
 }
 
-func userWith(name, password string) []meta.Op {
+func createUserOps(name, password string) []meta.Op {
 	return []meta.Op{
 		meta.UserPut{Name: name, PasswordHash: meta.HashPassword([4]byte{1}, password)},
 		meta.PermissionSet{User: name, VHost: "/", Configure: ".*", Write: ".*", Read: ".*"},
@@ -27,23 +27,23 @@ func userWith(name, password string) []meta.Op {
 
 func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		late, ended := h.nodes[2], map[string]bool{}
+		laggingNode, closed := h.nodes[2], map[string]bool{}
 		for _, name := range []string{"replaced", "imported", "changed"} {
-			h.administerEach(t, userWith(name, "old")...)
-			s, err := late.Open(t.Context(), mq.User{Name: name}, "/", func(*mq.Error) { ended[name] = true })
+			h.administerEach(t, createUserOps(name, "old")...)
+			s, err := laggingNode.Open(t.Context(), mq.User{Name: name}, "/", func(*mq.Error) { closed[name] = true })
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer s.Close()
 		}
-		h.lag(mq.MetadataGroup, late)
+		h.lag(mq.MetadataGroup, laggingNode)
 		h.administerEach(t, meta.UserDelete{Name: "replaced"}, meta.UserDelete{Name: "imported"}, meta.UserAdd{Name: "replaced"})
-		if _, err := h.nodes[0].Operator().AdministerAll(t.Context(), append(userWith("imported", "new"), userWith("changed", "new")...)); err != nil {
+		if _, err := h.nodes[0].Operator().AdministerAll(t.Context(), append(createUserOps("imported", "new"), createUserOps("changed", "new")...)); err != nil {
 			t.Fatal(err)
 		}
-		h.catchUpBySnapshot(t, late)
-		if !ended["replaced"] || !ended["imported"] || ended["changed"] {
-			t.Errorf("ended: %v, want the connections of the two deleted users", ended)
+		h.catchUpBySnapshot(t, laggingNode)
+		if !closed["replaced"] || !closed["imported"] || closed["changed"] {
+			t.Errorf("ended: %v, want the connections of the two deleted users", closed)
 		}
 	})
 }
@@ -51,7 +51,7 @@ func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
 func TestDeletedUsersLoginRejectedForRecreatedUser(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		login := func(password string) mq.User {
-			h.administerEach(t, userWith("ann", password)...)
+			h.administerEach(t, createUserOps("ann", password)...)
 			user, err := h.nodes[1].Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: password})
 			if err != nil {
 				t.Fatal(err)

@@ -31,8 +31,8 @@ func TestVHostDefaults(t *testing.T) {
 	if got := v.VHost("qa1").DefaultQueueType; got != "quorum" {
 		t.Errorf("queue type %q, want %q", got, "quorum")
 	}
-	if most, ok := v.VHostQueues("qa1"); !ok || most != 1 {
-		t.Errorf("%d queues (%v), want 1", most, ok)
+	if maxQueues, ok := v.VHostQueues("qa1"); !ok || maxQueues != 1 {
+		t.Errorf("%d queues (%v), want 1", maxQueues, ok)
 	}
 	if u := v.User("tester"); u == nil || u.PasswordHash != "first" || !slices.Equal(u.Tags, []string{"monitoring"}) || v.User("worker") != nil {
 		t.Errorf("users = %+v and %+v, want tester with its default settings and no worker", u, v.User("worker"))
@@ -57,18 +57,18 @@ func TestVHostDefaults(t *testing.T) {
 	if _, err := n.Operator().Administer(t.Context(), meta.VHostPut{Name: "qa1", Description: "changed"}); err != nil {
 		t.Fatal(err)
 	}
-	made, err := n.Operator().AdministerAll(t.Context(), []meta.Op{
+	nApplied, err := n.Operator().AdministerAll(t.Context(), []meta.Op{
 		meta.VHostPut{Name: "qa2", DefaultQueueType: "classic"}, meta.PermissionSet{User: "tester", VHost: "qa2"},
 	})
-	if made != 2 || err != nil {
-		t.Fatalf("made %d of 2: %v", made, err)
+	if nApplied != 2 || err != nil {
+		t.Fatalf("made %d of 2: %v", nApplied, err)
 	}
 	v = n.View()
-	if most, _ := v.VHostQueues("qa1"); most != 1 || v.User("tester").PasswordHash != "first" {
-		t.Errorf("%d queues, user %+v: changed by defaults", most, v.User("tester"))
+	if maxQueues, _ := v.VHostQueues("qa1"); maxQueues != 1 || v.User("tester").PasswordHash != "first" {
+		t.Errorf("%d queues, user %+v: changed by defaults", maxQueues, v.User("tester"))
 	}
-	if most, _ := v.VHostQueues("qa2"); most != 7 || v.VHost("qa2").DefaultQueueType != "classic" || v.Permission("tester", "qa2").Read != "" {
-		t.Errorf("%d queues in vhost %+v, permission %+v", most, v.VHost("qa2"), v.Permission("tester", "qa2"))
+	if maxQueues, _ := v.VHostQueues("qa2"); maxQueues != 7 || v.VHost("qa2").DefaultQueueType != "classic" || v.Permission("tester", "qa2").Read != "" {
+		t.Errorf("%d queues in vhost %+v, permission %+v", maxQueues, v.VHost("qa2"), v.Permission("tester", "qa2"))
 	}
 
 	_, err = n.Operator().AdministerAll(t.Context(), []meta.Op{meta.VHostPut{Name: "x"}, meta.VHostPut{Name: "y"}})

@@ -11,20 +11,20 @@ func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		vhost := []meta.Op{meta.VHostPut{Name: "v"}, meta.PermissionSet{User: "guest", VHost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
 		h.mustPropose(t, vhost...)
-		late, ended := h.nodes[2], map[string]bool{}
+		laggingNode, closed := h.nodes[2], map[string]bool{}
 		for _, name := range []string{"/", "v"} {
-			s, err := late.Open(t.Context(), mq.User{Name: "guest"}, name, func(*mq.Error) { ended[name] = true })
+			s, err := laggingNode.Open(t.Context(), mq.User{Name: "guest"}, name, func(*mq.Error) { closed[name] = true })
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer s.Close()
 		}
-		h.lag(mq.MetadataGroup, late)
+		h.lag(mq.MetadataGroup, laggingNode)
 		h.mustPropose(t, meta.VHostDelete{Name: "v"})
 		h.mustPropose(t, vhost...)
-		h.catchUpBySnapshot(t, late)
-		if !ended["v"] || ended["/"] {
-			t.Errorf("ended: %v, want the connection to v alone", ended)
+		h.catchUpBySnapshot(t, laggingNode)
+		if !closed["v"] || closed["/"] {
+			t.Errorf("ended: %v, want the connection to v alone", closed)
 		}
 	})
 }

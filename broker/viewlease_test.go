@@ -61,11 +61,11 @@ func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 		return x.o
 	}
 	testwait.For(t, "outcome", func() bool { return x.acks.count() == 1 })
-	return x.acks.of(1)
+	return x.acks.outcome(1)
 }
 
-// returned reports whether Publish has returned.
-func (x *asyncPublish) returned() bool {
+// hasReturned reports whether Publish has returned.
+func (x *asyncPublish) hasReturned() bool {
 	select {
 	case <-x.done:
 		return true
@@ -78,25 +78,25 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 	for _, mandatory := range []bool{false, true} {
 		runSimulated(t, func(t *testing.T) {
 			h := newLeasedCluster(t, 3)
-			at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
-			at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
-			at.publishTo(t, "", "old", "m", -1)
+			publisher, declarer := h.nodes[2].open(t), h.nodes[1].open(t)
+			publisher.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
+			publisher.publishTo(t, "", "old", "m", -1)
 			catchUp, unblock := h.lag(mq.MetadataGroup, h.nodes[2]), h.nodes[2].pause()
-			elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
-			x := at.startPublish(t, "", "new", mandatory)
-			if x.returned() {
+			declarer.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
+			x := publisher.startPublish(t, "", "new", mandatory)
+			if x.hasReturned() {
 				t.Fatalf("routed by a stale view: %v, %v", x.o, x.err)
 			}
 			unblock()
 			synctest.Wait()
-			if x.returned() {
+			if x.hasReturned() {
 				t.Fatalf("routed before catching up: %v, %v", x.o, x.err)
 			}
 			catchUp()
 			if o := x.outcome(t); o != mq.Confirmed {
 				t.Errorf("outcome = %v, want Confirmed", o)
 			}
-			if n := elsewhere.ready(t, "new"); n != 1 {
+			if n := declarer.readyCount(t, "new"); n != 1 {
 				t.Errorf("%d messages in the queue, want 1", n)
 			}
 		})
@@ -107,16 +107,16 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
-		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
-		at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
-		at.publishTo(t, "", "old", "m", -1)
+		publisher, declarer := h.nodes[2].open(t), h.nodes[1].open(t)
+		publisher.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
+		publisher.publishTo(t, "", "old", "m", -1)
 		defer h.lag(mq.MetadataGroup, h.nodes[2])()
 		h.disconnect(h.nodes[0], h.nodes[2])
 		if held, _ := h.nodes[2].meta.Lease.Check(); !held {
 			t.Fatal("the lease ended with the connection")
 		}
 		began := time.Now()
-		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
+		declarer.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if held, _ := h.nodes[2].meta.Lease.Check(); held {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
@@ -124,7 +124,7 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 			t.Errorf("declare took %v, want at most ViewLeaseTerm", took)
 		}
 		began = time.Now()
-		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "newer", Durable: true})
+		declarer.mustDeclare(t, mq.QueueDeclare{Name: "newer", Durable: true})
 		if took := time.Since(began); took > 0 {
 			t.Errorf("declare took %v although no node has a lease", took)
 		}
@@ -134,14 +134,14 @@ func TestChangeWaitsForLeaseOfDisconnectedNode(t *testing.T) {
 func TestNewMetadataLeaderWaitsForOldLeases(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
-		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
-		at.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
-		at.publishTo(t, "", "old", "m", -1)
+		publisher, declarer := h.nodes[2].open(t), h.nodes[1].open(t)
+		publisher.mustDeclare(t, mq.QueueDeclare{Name: "old", Durable: true})
+		publisher.publishTo(t, "", "old", "m", -1)
 		defer h.lag(mq.MetadataGroup, h.nodes[2])()
 		h.disconnect(h.nodes[0], h.nodes[2])
 		h.disconnect(h.nodes[1], h.nodes[2])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
-		elsewhere.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
+		declarer.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 		if held, _ := h.nodes[2].meta.Lease.Check(); held {
 			t.Error("the declare returned while a node holds a lease without the queue")
 		}
@@ -265,24 +265,24 @@ func TestLeaseRenewedWhileUsed(t *testing.T) {
 			t.Errorf("%d requests for 200 messages in 10 s, want %d", n, want)
 		}
 		time.Sleep(metadata.ViewLeaseIdleTimeout + time.Second)
-		rest := calls()
+		callsWhenIdle := calls()
 		time.Sleep(time.Hour)
-		if n := calls(); n != rest {
-			t.Errorf("%d requests from an idle node, want 0", n-rest)
+		if n := calls(); n != callsWhenIdle {
+			t.Errorf("%d requests from an idle node, want 0", n-callsWhenIdle)
 		}
 		p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: -1, Prompt: true}
 		if o := publish(p); o != mq.Postponed {
 			t.Errorf("outcome of a prompt publish without a lease = %v, want Postponed", o)
 		}
-		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != rest+1 {
-			t.Errorf("outcome = %v after %d lease requests, want Confirmed after 1", o, calls()-rest)
+		if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed || calls() != callsWhenIdle+1 {
+			t.Errorf("outcome = %v after %d lease requests, want Confirmed after 1", o, calls()-callsWhenIdle)
 		}
 	})
 }
 
 // delayLink delays the frames from one node to another, keeping their order.
-func (h *testCluster) delayLink(from, to *testNode, late time.Duration) {
-	var arriving sync.Mutex
+func (h *testCluster) delayLink(from, to *testNode, delay time.Duration) {
+	var mu sync.Mutex
 	inTransit := make(chan []byte, 1024)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -291,10 +291,10 @@ func (h *testCluster) delayLink(from, to *testNode, late time.Duration) {
 			return false
 		}
 		inTransit <- frame
-		time.AfterFunc(late, func() {
-			arriving.Lock()
-			defer arriving.Unlock()
-			to.put(testFrame{from: a, frame: <-inTransit})
+		time.AfterFunc(delay, func() {
+			mu.Lock()
+			defer mu.Unlock()
+			to.enqueueFrame(testFrame{from: a, frame: <-inTransit})
 		})
 		return true
 	}
@@ -318,21 +318,21 @@ func TestLeaseKeptWithSlowResponses(t *testing.T) {
 }
 
 func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
-	for _, late := range []time.Duration{metadata.ViewLeaseTerm, 2 * time.Second} {
+	for _, delay := range []time.Duration{metadata.ViewLeaseTerm, 2 * time.Second} {
 		runSimulated(t, func(t *testing.T) {
 			h := newLeasedCluster(t, 3)
 			s := h.nodes[2].open(t)
 			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 			s.publishTo(t, "", "q", "m", -1)
-			h.delayLink(h.nodes[0], h.nodes[2], late)
+			h.delayLink(h.nodes[0], h.nodes[2], delay)
 			time.Sleep(metadata.ViewLeaseTerm)
 			for range 10 {
 				began := time.Now()
 				if o := s.startPublish(t, "", "q", false).outcome(t); o != mq.Confirmed {
-					t.Errorf("response delay %v: outcome = %v, want Confirmed", late, o)
+					t.Errorf("response delay %v: outcome = %v, want Confirmed", delay, o)
 				}
-				if took := time.Since(began); took > 2*late+peer.CallRetryMin {
-					t.Errorf("response delay %v: confirm took too long: %v", late, took)
+				if took := time.Since(began); took > 2*delay+peer.CallRetryMin {
+					t.Errorf("response delay %v: confirm took too long: %v", delay, took)
 				}
 			}
 		})
@@ -365,22 +365,22 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 		h := newLeasedCluster(t, 3)
 		lead, s := h.nodes[1], h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(2000), "x-dead-letter-exchange", "amq.fanout")})
-		bound := func(queue string) {
+		declareAndBind := func(queue string) {
 			t.Helper()
 			s.mustDeclare(t, mq.QueueDeclare{Name: queue, Durable: true})
 			if _, err := s.Change(t.Context(), mq.QueueBind{Queue: queue, Exchange: "amq.fanout"}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		bound("one")
+		declareAndBind("one")
 		s.publishTo(t, "", "q", "m", -1)
 		catchUp := h.lag(mq.MetadataGroup, lead)
 		h.disconnect(h.nodes[0], lead)
-		bound("other")
+		declareAndBind("other")
 		time.Sleep(5 * time.Second)
 		h.reconnect(h.nodes[0], lead)
 		catchUp()
-		testwait.For(t, "dead letter", func() bool { return s.ready(t, "one") == 1 && s.ready(t, "other") == 1 })
+		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "one") == 1 && s.readyCount(t, "other") == 1 })
 	})
 }
 
@@ -395,14 +395,14 @@ func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			first.mustDeclare(t, durable)
+			first.mustDeclare(t, durableQueue)
 		}()
 		synctest.Wait()
-		second.mustDeclare(t, durable)
+		second.mustDeclare(t, durableQueue)
 		x := third.startPublish(t, "", "q", false)
 		synctest.Wait()
 		catchUp()
-		if o, n := x.outcome(t), second.ready(t, "q"); o != mq.Confirmed || n != 1 {
+		if o, n := x.outcome(t), second.readyCount(t, "q"); o != mq.Confirmed || n != 1 {
 			t.Errorf("outcome %v, and %d messages in the queue", o, n)
 		}
 		<-done
@@ -434,7 +434,7 @@ func TestRedeclareDoesNotWaitForLaterChanges(t *testing.T) {
 // A client whose declare succeeds may use the queue on any node, even if another client's declare is still in
 // progress.
 func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
-	for _, again := range []mq.Op{
+	for _, repeatedOp := range []mq.Op{
 		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueDeclare{Name: "q", Passive: true},
 		mq.ExchangeDeclare{Name: "x", Type: "fanout"}, mq.ExchangeDeclare{Name: "x", Passive: true},
 		mq.QueueBind{Queue: "q", Exchange: "x"}, mq.QueueDelete{Name: "gone"},
@@ -455,11 +455,11 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 				}
 			}()
 			synctest.Wait()
-			if _, err := second.Change(t.Context(), again); err != nil {
+			if _, err := second.Change(t.Context(), repeatedOp); err != nil {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took < metadata.VisibleWait {
-				t.Errorf("%T returned after %v, before all nodes applied the change", again, took)
+				t.Errorf("%T returned after %v, before all nodes applied the change", repeatedOp, took)
 			}
 			<-done
 		})
@@ -471,8 +471,8 @@ func TestIdempotentChangeWaitsForAllNodes(t *testing.T) {
 func TestDeclareUnderLeaseDuringDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
-		at, elsewhere := h.nodes[2].open(t), h.nodes[1].open(t)
-		at.mustDeclare(t, durable)
+		declarer, deleter := h.nodes[2].open(t), h.nodes[1].open(t)
+		declarer.mustDeclare(t, durableQueue)
 		synctest.Wait()
 		catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 		var clients sync.WaitGroup
@@ -484,11 +484,11 @@ func TestDeclareUnderLeaseDuringDeletion(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		change(elsewhere, mq.QueueDelete{Name: durable.Name})
-		change(at, durable)
+		change(deleter, mq.QueueDelete{Name: durableQueue.Name})
+		change(declarer, durableQueue)
 		catchUp()
 		clients.Wait()
-		if h.nodes[0].View().Queue("/", durable.Name) == nil {
+		if h.nodes[0].View().Queue("/", durableQueue.Name) == nil {
 			t.Error("the queue was not declared again")
 		}
 	})

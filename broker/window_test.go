@@ -36,7 +36,7 @@ func (s *client) consumeBacklogs(t *testing.T, queues, messages, bytes int) *inb
 	for i := range queues {
 		name := fmt.Sprint("backlog", i)
 		s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true})
-		s.fill(t, name, messages, strings.Repeat("m", bytes))
+		s.publishRepeated(t, name, messages, strings.Repeat("m", bytes))
 		s.mustConsume(t, mq.ConsumeSpec{Queue: name, NoAck: true}, in)
 	}
 	synctest.Wait()
@@ -54,8 +54,8 @@ func TestDeliveriesPauseWithoutMemory(t *testing.T) {
 					release := h.nodes[home].exhaustDeliveries()
 					in := h.nodes[home].open(t).consumeBacklogs(t, queues, messages, bytes)
 					sent := len(in.all()) + h.nodes[0].peers.Lent.Count()
-					if most := smallWindowBytes/bytes + 1; sent > most {
-						t.Errorf("%d messages were sent, want at most %d", sent, most)
+					if limit := smallWindowBytes/bytes + 1; sent > limit {
+						t.Errorf("%d messages were sent, want at most %d", sent, limit)
 					}
 					release()
 					testwait.For(t, "all deliveries", func() bool { return len(in.all()) == queues*messages })
@@ -72,16 +72,16 @@ func TestClosedWindowIsFairToQueues(t *testing.T) {
 		h.limitDeliveries()
 		s, release := h.nodes[1].open(t), h.nodes[1].exhaustDeliveries()
 		in := s.consumeBacklogs(t, queues, messages, 20_000)
-		s.mustDeclare(t, durable)
-		s.fill(t, "q", 1, "last to wait")
+		s.mustDeclare(t, durableQueue)
+		s.publishRepeated(t, "q", 1, "last to wait")
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		synctest.Wait()
 		before := len(in.all())
 		release()
 		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == queues*messages+1 })
 		for i, d := range in.all()[before:] {
-			if most := 4 * queues; d.Consumer == id && i > most { // a turn is four of these messages
-				t.Errorf("the short queue waited for %d deliveries, want at most %d", i, most)
+			if limit := 4 * queues; d.Consumer == id && i > limit { // a turn is four of these messages
+				t.Errorf("the short queue waited for %d deliveries, want at most %d", i, limit)
 			}
 		}
 	})
@@ -94,10 +94,10 @@ func TestClosedWindowDoesNotDelayConsumersOnOtherNodes(t *testing.T) {
 		defer h.nodes[1].exhaustDeliveries()()
 		throttled, other, in := h.nodes[1].open(t), h.nodes[0].open(t), newInbox()
 		throttled.consumeBacklogs(t, 1, 30, 50_000)
-		other.mustDeclare(t, durable)
+		other.mustDeclare(t, durableQueue)
 		throttled.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		other.fill(t, "q", 10, "m")
+		other.publishRepeated(t, "q", 10, "m")
 		testwait.For(t, "all messages at the other consumer", func() bool { return len(in.all()) == 10 })
 	})
 }
@@ -110,7 +110,7 @@ func TestClosedWindowDropsNoDeliverableMessage(t *testing.T) {
 		s.consumeBacklogs(t, 1, 30, 50_000)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-length", int32(1))})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 10}, in)
-		s.fill(t, "q", 10, "m")
+		s.publishRepeated(t, "q", 10, "m")
 		release()
 		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == 10 })
 	})
@@ -141,8 +141,8 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 		h.nodes[1].peers.Flow.SpooledBytes = func() int64 { return 1 << 30 }
 		s := h.nodes[1].open(t)
 		s.consumeBacklogs(t, 1, 30, 50_000) // the leader learns of the spooling from a response
-		s.mustDeclare(t, durable)
-		s.fill(t, "q", 100, strings.Repeat("m", 50_000))
+		s.mustDeclare(t, durableQueue)
+		s.publishRepeated(t, "q", 100, strings.Repeat("m", 50_000))
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		synctest.Wait()
@@ -150,8 +150,8 @@ func TestLinkCreditShrinksWhileOutputIsSpooled(t *testing.T) {
 			t.Errorf("%d messages of 50 kB are unread, want %d", got, want)
 		}
 		for done := 0; done < 100; synctest.Wait() {
-			if now := s.returnCredit(in, done, 1); now > done {
-				done = now
+			if newDone := s.returnCredit(in, done, 1); newDone > done {
+				done = newDone
 			} else {
 				t.Fatalf("deliveries stopped after %d", done)
 			}

@@ -8,47 +8,47 @@ import (
 )
 
 func TestRequeueTimedOut(t *testing.T) {
-	q, l := New(false), messages(4)
-	timed, untimed := key(1, 1), key(2, 1)
-	attach(t, q, Consumer{Key: timed, Timeout: 10, Prefetch: 1}, Consumer{Key: untimed, Prefetch: 2})
+	q, l := New(false), newLiveSet(4)
+	withTimeout, withoutTimeout := key(1, 1), key(2, 1)
+	attach(t, q, Consumer{Key: withTimeout, Timeout: 10, Prefetch: 1}, Consumer{Key: withoutTimeout, Prefetch: 2})
 	q.SetTime(1)
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
-	requeueAt := func(now uint32) (taken []mq.Seq, next uint32) {
+	requeueAt := func(now uint32) (requeued []mq.Seq, next uint32) {
 		q.SetTime(now)
 		next, _ = q.RequeueTimedOut(func(k Key, seq mq.Seq) {
-			if k != timed {
+			if k != withTimeout {
 				t.Errorf("requeued %d from %v, which has no timeout", seq, k)
 			}
-			taken = append(taken, seq)
+			requeued = append(requeued, seq)
 		})
-		return taken, next
+		return requeued, next
 	}
-	if taken, next := requeueAt(11); taken != nil || next != 12 {
-		t.Errorf("requeued %v, next = %d; want none, 12", taken, next)
+	if requeued, next := requeueAt(11); requeued != nil || next != 12 {
+		t.Errorf("requeued %v, next = %d; want none, 12", requeued, next)
 	}
-	if taken, next := requeueAt(12); !slices.Equal(taken, []mq.Seq{1}) || next != 0 {
-		t.Errorf("requeued %v, next = %d; want [1], 0", taken, next)
+	if requeued, next := requeueAt(12); !slices.Equal(requeued, []mq.Seq{1}) || next != 0 {
+		t.Errorf("requeued %v, next = %d; want [1], 0", requeued, next)
 	}
-	again := drain(q, l, noLimit)
-	wantSeqs(t, "again", again, 1)
-	if !again[0].redelivered {
+	redeliveries := drain(q, l, noLimit)
+	wantSeqs(t, "again", redeliveries, 1)
+	if !redeliveries[0].redelivered {
 		t.Error("redelivered = false, want true")
 	}
 	q.Settling(1)
-	if taken, _ := requeueAt(100); taken != nil {
-		t.Errorf("requeued settling messages %v", taken)
+	if requeued, _ := requeueAt(100); requeued != nil {
+		t.Errorf("requeued settling messages %v", requeued)
 	}
 }
 
 func TestTimeoutDeferredWhileSuspended(t *testing.T) {
-	q, l := New(false), messages(1)
+	q, l := New(false), newLiveSet(1)
 	attach(t, q, Consumer{Key: key(1, 1), Timeout: 1})
 	q.SetTime(1)
 	drain(q, l, noLimit)
 	q.Suspend(1, true)
 	q.SetTime(50)
-	if next, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("requeued while suspended") }); !waits || next != 51 {
-		t.Errorf("RequeueTimedOut = %d, %v, want 51, true", next, waits)
+	if next, pending := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("requeued while suspended") }); !pending || next != 51 {
+		t.Errorf("RequeueTimedOut = %d, %v, want 51, true", next, pending)
 	}
 	q.Suspend(1, false)
 	n := 0
@@ -59,10 +59,10 @@ func TestTimeoutDeferredWhileSuspended(t *testing.T) {
 }
 
 func TestNoCheckoutTimesBeforeSetTime(t *testing.T) {
-	q, l := New(false), messages(10)
+	q, l := New(false), newLiveSet(10)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
-	if _, waits := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("unexpected requeue") }); waits || q.checkoutTimes != nil {
+	if _, pending := q.RequeueTimedOut(func(Key, mq.Seq) { t.Error("unexpected requeue") }); pending || q.checkoutTimes != nil {
 		t.Error("checkout times recorded before SetTime")
 	}
 }

@@ -9,20 +9,20 @@ import (
 
 // countingLive contains the seqs 1..kept and from..last, and counts lookups and skipped seqs.
 type countingLive struct {
-	kept, from, last mq.Seq
-	steps            int
+	lastKept, firstAfterGap, last mq.Seq
+	steps                         int
 }
 
 func (l *countingLive) Next(from mq.Seq) (mq.Seq, bool) {
 	l.steps++
-	if from > l.kept && from < l.from {
-		l.steps += int(l.from - from)
-		from = l.from
+	if from > l.lastKept && from < l.firstAfterGap {
+		l.steps += int(l.firstAfterGap - from)
+		from = l.firstAfterGap
 	}
 	return from, from <= l.last
 }
 
-func alternatingRanks(n int) *Queue {
+func newAlternatingRanksQueue(n int) *Queue {
 	rankOf := func(seq mq.Seq) uint8 { return uint8(seq % 2) }
 	q := NewRanked(false, Ranks{N: 3, Default: 2, Of: rankOf})
 	for seq := range mq.Seq(n) {
@@ -33,11 +33,11 @@ func alternatingRanks(n int) *Queue {
 
 func TestPurgedRanksScannedOnce(t *testing.T) {
 	const n = 10_000
-	for _, later := range []mq.Seq{0, 1} {
-		q, live := alternatingRanks(n+int(later)), &countingLive{kept: 1, from: n + 1, last: n + later}
+	for _, nAfterPurged := range []mq.Seq{0, 1} {
+		q, live := newAlternatingRanksQueue(n+int(nAfterPurged)), &countingLive{lastKept: 1, firstAfterGap: n + 1, last: n + nAfterPurged}
 		q.Trim(live)
 		if live.steps > 4*n {
-			t.Errorf("%d steps for %d purged messages, with %d behind them", live.steps, n, later)
+			t.Errorf("%d steps for %d purged messages, with %d behind them", live.steps, n, nAfterPurged)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestClaimedMessagesScannedOnce(t *testing.T) {
 
 func TestRankedTakeIsLinear(t *testing.T) {
 	costtest.Linear(t, 200_000, func(n int) func() {
-		q, live := alternatingRanks(n), &liveRange{last: mq.Seq(n)}
+		q, live := newAlternatingRanksQueue(n), &liveRange{last: mq.Seq(n)}
 		return func() {
 			for range n {
 				q.Take(live, noLimit, key(1, 1), false)
@@ -81,8 +81,8 @@ func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
 	}
 }
 
-// withConsumers returns a queue with n consumers that each hold perConsumer deliveries.
-func withConsumers(t *testing.T, n, perConsumer int) *Queue {
+// newQueueWithConsumers returns a queue with n consumers that each hold perConsumer deliveries.
+func newQueueWithConsumers(t *testing.T, n, perConsumer int) *Queue {
 	q := New(false)
 	for i := range n {
 		attach(t, q, Consumer{Key: key(1, i), Prefetch: uint32(perConsumer)})
@@ -92,7 +92,7 @@ func withConsumers(t *testing.T, n, perConsumer int) *Queue {
 }
 
 func TestRemovingHoldersIsLinear(t *testing.T) {
-	for name, end := range map[string]func(q *Queue, k Key){
+	for name, removeHolder := range map[string]func(q *Queue, k Key){
 		"detach":      func(q *Queue, k Key) { q.Detach(k, true) },
 		"reconcile":   func(q *Queue, k Key) { q.Reconcile(k, nil) },
 		"withdraw":    func(q *Queue, k Key) { q.WithdrawAll(k, func(mq.Seq) {}) },
@@ -100,10 +100,10 @@ func TestRemovingHoldersIsLinear(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 3200, func(n int) func() {
-				q := withConsumers(t, n, 20)
+				q := newQueueWithConsumers(t, n, 20)
 				return func() {
 					for i := 0; i < n && q.Consumers() > 0; i++ {
-						end(q, key(1, i))
+						removeHolder(q, key(1, i))
 					}
 				}
 			})
@@ -132,7 +132,7 @@ func TestAttachingAndDetachingIsLinear(t *testing.T) {
 }
 
 func TestDeliveryCostIndependentOfIdleConsumers(t *testing.T) {
-	for name, other := range map[string]func(i int) Consumer{
+	for name, idleConsumer := range map[string]func(i int) Consumer{
 		"higher priorities without credit": func(i int) Consumer {
 			return Consumer{Key: key(2, i), Priority: int32(i + 1), Prefetch: mq.NoCredit}
 		},
@@ -143,7 +143,7 @@ func TestDeliveryCostIndependentOfIdleConsumers(t *testing.T) {
 				q, live := New(false), &liveRange{last: noLimit}
 				attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 				for i := range n {
-					attach(t, q, other(i))
+					attach(t, q, idleConsumer(i))
 				}
 				return func() {
 					for range 10 * n {

@@ -11,15 +11,15 @@ import (
 
 // liveSet is a queue's content for tests.
 type liveSet struct {
-	last mq.Seq
-	gone map[mq.Seq]bool
+	last    mq.Seq
+	removed map[mq.Seq]bool
 }
 
-func messages(n int) *liveSet { return &liveSet{last: mq.Seq(n), gone: map[mq.Seq]bool{}} }
+func newLiveSet(n int) *liveSet { return &liveSet{last: mq.Seq(n), removed: map[mq.Seq]bool{}} }
 
 func (l *liveSet) Next(from mq.Seq) (mq.Seq, bool) {
 	for seq := max(from, 1); seq <= l.last; seq++ {
-		if !l.gone[seq] {
+		if !l.removed[seq] {
 			return seq, true
 		}
 	}
@@ -29,7 +29,7 @@ func (l *liveSet) Next(from mq.Seq) (mq.Seq, bool) {
 // settle removes a message as a committed settlement does.
 func (l *liveSet) settle(q *Queue, seqs ...mq.Seq) {
 	for _, seq := range seqs {
-		l.gone[seq] = true
+		l.removed[seq] = true
 		q.Settled(seq, seq)
 	}
 }
@@ -70,7 +70,7 @@ func drain(q *Queue, l Live, limit mq.Seq) (all []delivery) {
 	}
 }
 
-func seqs(all []delivery) (s []mq.Seq) {
+func seqsOf(all []delivery) (s []mq.Seq) {
 	for _, g := range all {
 		s = append(s, g.seq)
 	}
@@ -79,13 +79,13 @@ func seqs(all []delivery) (s []mq.Seq) {
 
 func wantSeqs(t *testing.T, step string, all []delivery, want ...mq.Seq) {
 	t.Helper()
-	if got := seqs(all); !slices.Equal(got, want) {
+	if got := seqsOf(all); !slices.Equal(got, want) {
 		t.Errorf("%s: got %v, want %v", step, got, want)
 	}
 }
 
 func TestRoundRobin(t *testing.T) {
-	q, l := New(false), messages(7)
+	q, l := New(false), newLiveSet(7)
 	attach(t, q, Consumer{Key: key(1, 1)}, Consumer{Key: key(1, 2)}, Consumer{Key: key(2, 1)})
 	var order []Key
 	for _, g := range drain(q, l, noLimit) {
@@ -98,7 +98,7 @@ func TestRoundRobin(t *testing.T) {
 }
 
 func TestPrefetchCreditReturnedOnce(t *testing.T) {
-	q, l := New(false), messages(20)
+	q, l := New(false), newLiveSet(20)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 3})
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
@@ -121,7 +121,7 @@ func TestPrefetchCreditReturnedOnce(t *testing.T) {
 }
 
 func TestAutoAckHasNoPrefetch(t *testing.T) {
-	q, l := New(false), messages(5)
+	q, l := New(false), newLiveSet(5)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1, NoAck: true})
 	wantSeqs(t, "all", drain(q, l, noLimit), 1, 2, 3, 4, 5)
 	if q.Unacked() != 5 {
@@ -134,7 +134,7 @@ func TestAutoAckHasNoPrefetch(t *testing.T) {
 }
 
 func TestReturnedRedeliveredInOrder(t *testing.T) {
-	q, l := New(false), messages(10)
+	q, l := New(false), newLiveSet(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 5})
 	for _, g := range drain(q, l, noLimit) {
@@ -145,16 +145,16 @@ func TestReturnedRedeliveredInOrder(t *testing.T) {
 	q.Return(key(9, 9), []mq.Seq{1})
 	q.Return(k, []mq.Seq{5, 2, 4, 77})
 	l.settle(q, 4)
-	l.gone[5] = true // removed without a call of Settled
-	again := drain(q, l, noLimit)
-	wantSeqs(t, "returned and then fresh", again, 2, 6, 7)
-	if !again[0].redelivered || again[1].redelivered {
-		t.Errorf("deliveries = %v, want only the first redelivered", again)
+	l.removed[5] = true // removed without a call of Settled
+	redeliveries := drain(q, l, noLimit)
+	wantSeqs(t, "returned and then fresh", redeliveries, 2, 6, 7)
+	if !redeliveries[0].redelivered || redeliveries[1].redelivered {
+		t.Errorf("deliveries = %v, want only the first redelivered", redeliveries)
 	}
 }
 
 func TestDetachRequeue(t *testing.T) {
-	q, l := New(false), messages(6)
+	q, l := New(false), newLiveSet(6)
 	a, b := key(1, 1), key(1, 2)
 	attach(t, q, Consumer{Key: a, Prefetch: 2}, Consumer{Key: b, Prefetch: 2})
 	drain(q, l, noLimit)
@@ -180,7 +180,7 @@ func TestDetachRequeue(t *testing.T) {
 }
 
 func TestNoFreshDeliveryAboveLimit(t *testing.T) {
-	q, l := New(false), messages(10)
+	q, l := New(false), newLiveSet(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
 	wantSeqs(t, "up to the limit", drain(q, l, 4), 1, 2, 3, 4)
@@ -192,9 +192,9 @@ func TestNoFreshDeliveryAboveLimit(t *testing.T) {
 }
 
 func TestReserveFollowsTheFirstFreshMessage(t *testing.T) {
-	q, l := New(false), messages(100)
+	q, l := New(false), newLiveSet(100)
 	for seq := range mq.Seq(90) {
-		l.gone[seq] = true
+		l.removed[seq] = true
 	}
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1000})
 	drain(q, l, 0)
@@ -216,7 +216,7 @@ func TestReserveFollowsTheFirstFreshMessage(t *testing.T) {
 }
 
 func TestLinkCredit(t *testing.T) {
-	q, l := New(false), messages(3*LinkMessages)
+	q, l := New(false), newLiveSet(3*LinkMessages)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
 	if n := len(drain(q, l, noLimit)); n != LinkMessages {
@@ -242,13 +242,13 @@ func TestLinkCredit(t *testing.T) {
 	if n := len(drain(q, l, noLimit)); n != 3*LinkMessages-2*LinkMessages-7 {
 		t.Errorf("got %d messages after a resume", n)
 	}
-	if _, _, ok := q.Take(messages(3*LinkMessages+1), noLimit, key(1, 0), false); !ok {
+	if _, _, ok := q.Take(newLiveSet(3*LinkMessages+1), noLimit, key(1, 0), false); !ok {
 		t.Error("Take failed, although it needs no credit")
 	}
 }
 
 func TestPriorities(t *testing.T) {
-	q, l := New(false), messages(6)
+	q, l := New(false), newLiveSet(6)
 	low, high := key(1, 1), key(1, 2)
 	attach(t, q, Consumer{Key: low, Priority: -1}, Consumer{Key: high, Priority: 10, Prefetch: 2})
 	var order []Key
@@ -286,7 +286,7 @@ func TestExclusive(t *testing.T) {
 }
 
 func TestSuspendStopsDeliveries(t *testing.T) {
-	q, l := New(false), messages(10)
+	q, l := New(false), newLiveSet(10)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	wantSeqs(t, "before", drain(q, l, 1), 1)
 	q.Suspend(1, true)
@@ -305,10 +305,10 @@ func TestSuspendStopsDeliveries(t *testing.T) {
 }
 
 func TestSingleActiveConsumer(t *testing.T) {
-	q, l := New(true), messages(20)
+	q, l := New(true), newLiveSet(20)
 	a, b, c := key(1, 1), key(2, 1), key(2, 2)
 	attach(t, q, Consumer{Key: a, Prefetch: 2}, Consumer{Key: b, Prefetch: 2}, Consumer{Key: c, Prefetch: 2})
-	next := func(step string, k Key, want ...mq.Seq) {
+	wantDeliveries := func(step string, k Key, want ...mq.Seq) {
 		t.Helper()
 		all := drain(q, l, noLimit)
 		wantSeqs(t, step, all, want...)
@@ -318,25 +318,25 @@ func TestSingleActiveConsumer(t *testing.T) {
 			}
 		}
 	}
-	next("oldest consumer is active", a, 1, 2)
+	wantDeliveries("oldest consumer is active", a, 1, 2)
 	q.Detach(a, false)
-	next("successor does not wait for a cancelled consumer", b, 3, 4)
+	wantDeliveries("successor does not wait for a cancelled consumer", b, 3, 4)
 	l.settle(q, 1)
 	l.settle(q, 3)
 	q.Return(a, []mq.Seq{2})
-	next("returned message comes first", b, 2)
+	wantDeliveries("returned message comes first", b, 2)
 	l.settle(q, 4)
-	next("fresh message follows", b, 5)
+	wantDeliveries("fresh message follows", b, 5)
 	attach(t, q, Consumer{Key: key(3, 1), Prefetch: 1, Priority: 5})
 	l.settle(q, 2)
-	next("no deliveries during a priority switch", b)
+	wantDeliveries("no deliveries during a priority switch", b)
 	l.settle(q, 5)
-	next("higher priority takes over", key(3, 1), 6)
+	wantDeliveries("higher priority takes over", key(3, 1), 6)
 	q.DropIncarnation(3)
 	if k, _ := q.Active(); k != b {
 		t.Errorf("active is %v, want the oldest that is left", k)
 	}
-	next("successor does not wait for a dropped incarnation", b, 6, 7)
+	wantDeliveries("successor does not wait for a dropped incarnation", b, 6, 7)
 	q.DropIncarnation(2)
 	if _, ok := q.Active(); ok {
 		t.Error("a queue without consumers has an active one")
@@ -344,7 +344,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 }
 
 func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
-	q, l := New(true), messages(6)
+	q, l := New(true), newLiveSet(6)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 1})
 	wantSeqs(t, "only consumer", drain(q, l, noLimit), 1)
@@ -362,7 +362,7 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 }
 
 func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
-	q, l := New(true), messages(20)
+	q, l := New(true), newLiveSet(20)
 	a, b := key(1, 1), key(2, 1)
 	q.OpenAt(10)
 	attach(t, q, Consumer{Key: b}, Consumer{Key: a}) // b's node was first to resume
@@ -378,8 +378,8 @@ func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 }
 
 func TestClaim(t *testing.T) {
-	q, l := New(false), messages(20)
-	l.gone[3] = true
+	q, l := New(false), newLiveSet(20)
+	l.removed[3] = true
 	q.OpenAt(12)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 4})
@@ -410,7 +410,7 @@ func TestClaim(t *testing.T) {
 }
 
 func TestReturnedClaimIsRedelivered(t *testing.T) {
-	q, l := New(false), messages(5)
+	q, l := New(false), newLiveSet(5)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 9})
 	q.Claim(k, []mq.Seq{4}, l)
@@ -425,7 +425,7 @@ func TestReturnedClaimIsRedelivered(t *testing.T) {
 }
 
 func TestDetachKeepsSettlingMessages(t *testing.T) {
-	q, l := New(false), messages(3)
+	q, l := New(false), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
 	q.Settling(2)
@@ -438,14 +438,14 @@ func TestDetachKeepsSettlingMessages(t *testing.T) {
 }
 
 func TestReturnsHeapDropsSettled(t *testing.T) {
-	q, l := New(false), messages(2000)
+	q, l := New(false), newLiveSet(2000)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k})
-	all := seqs(drain(q, l, noLimit))
+	all := seqsOf(drain(q, l, noLimit))
 	q.Return(k, all)
 	q.Settled(1, 1990)
 	for seq := range mq.Seq(1990) {
-		l.gone[seq+1] = true
+		l.removed[seq+1] = true
 	}
 	q.Claim(k, []mq.Seq{1995}, l)
 	q.Return(k, []mq.Seq{1995})
@@ -459,7 +459,7 @@ func TestReturnsHeapDropsSettled(t *testing.T) {
 }
 
 func TestReconcileRequeuesLostDeliveries(t *testing.T) {
-	q, l := New(false), messages(6)
+	q, l := New(false), newLiveSet(6)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 6})
 	drain(q, l, noLimit)
@@ -474,7 +474,7 @@ func TestReconcileRequeuesLostDeliveries(t *testing.T) {
 }
 
 func TestGetHoldsUnderItsKey(t *testing.T) {
-	q, l := New(false), messages(3)
+	q, l := New(false), newLiveSet(3)
 	k := key(1, 0)
 	for want := mq.Seq(1); want <= 3; want++ {
 		if seq, redelivered, ok := q.Take(l, noLimit, k, want == 2); !ok || seq != want || redelivered {
@@ -493,7 +493,7 @@ func TestGetHoldsUnderItsKey(t *testing.T) {
 func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 	q := New(false)
 	n := 3 * slotsMax
-	l := messages(n)
+	l := newLiveSet(n)
 	k := key(1, 1)
 	for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
 		q.cursor = seq // the cursor is there already, but the test's Next is slow

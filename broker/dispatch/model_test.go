@@ -13,32 +13,32 @@ import (
 
 // model is a simple reference implementation of Queue. It applies each operation to a real Queue too.
 type model struct {
-	q         *Queue
-	single    bool
-	live      *liveSet
-	ranks     int // 1 for a queue without priorities
-	rank      map[mq.Seq]uint8
-	opened    mq.Seq
-	held      map[mq.Seq]*modelHeld
-	reported  map[mq.Seq]bool // as reported by OnHold
-	deferred  map[mq.Seq]bool
-	handed    map[mq.Seq]bool // handed out by this leader, or claimed
-	unsent    map[mq.Seq]bool // ready again, but never reached a client
-	fresh     map[mq.Seq]bool // handed out with redelivered=false
-	highest   mq.Seq          // of fresh
-	consumers map[Key]*modelConsumer
-	turns     []Key // consumers that can receive, in round-robin order
-	suspended map[mq.IncarnationID]bool
-	attaches  int
-	timed     bool // SetTime has been called
-	now       uint32
-	timeouts  map[Key]uint32 // of all holders
+	q                  *Queue
+	singleActive       bool
+	live               *liveSet
+	ranks              int // 1 for a queue without priorities
+	rank               map[mq.Seq]uint8
+	inheritedHighWater mq.Seq
+	held               map[mq.Seq]*modelHeld
+	onHoldSeqs         map[mq.Seq]bool // as reported by OnHold
+	deferred           map[mq.Seq]bool
+	handedOut          map[mq.Seq]bool // handed out by this leader, or claimed
+	unsent             map[mq.Seq]bool // ready again, but never reached a client
+	fresh              map[mq.Seq]bool // handed out with redelivered=false
+	highestFresh       mq.Seq          // of fresh
+	consumers          map[Key]*modelConsumer
+	ring               []Key // consumers that can receive, in round-robin order
+	suspended          map[mq.IncarnationID]bool
+	nAttaches          int
+	clockStarted       bool // SetTime has been called
+	now                uint32
+	timeouts           map[Key]uint32 // of all holders
 }
 
 type modelHeld struct {
 	k              Key
 	settling       bool
-	since          uint32
+	checkoutTime   uint32
 	maybeDelivered bool // a client may have received it before
 }
 
@@ -52,8 +52,8 @@ const modelDefaultRank = 2
 
 func newModel(single bool, ranks int) *model {
 	m := &model{
-		single: single, live: messages(0), ranks: ranks, rank: map[mq.Seq]uint8{},
-		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handed: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
+		singleActive: single, live: newLiveSet(0), ranks: ranks, rank: map[mq.Seq]uint8{},
+		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handedOut: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
 		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, timeouts: map[Key]uint32{},
 	}
 	m.q = m.trackHolds(m.newQueue())
@@ -62,14 +62,14 @@ func newModel(single bool, ranks int) *model {
 
 // trackHolds records the calls of q.OnHold.
 func (m *model) trackHolds(q *Queue) *Queue {
-	m.reported = map[mq.Seq]bool{}
+	m.onHoldSeqs = map[mq.Seq]bool{}
 	q.OnHold = func(seq mq.Seq, held bool) {
-		if m.reported[seq] == held {
+		if m.onHoldSeqs[seq] == held {
 			panic("duplicate OnHold call")
 		}
-		m.reported[seq] = held
+		m.onHoldSeqs[seq] = held
 		if !held {
-			delete(m.reported, seq)
+			delete(m.onHoldSeqs, seq)
 		}
 	}
 	return q
@@ -78,11 +78,11 @@ func (m *model) trackHolds(q *Queue) *Queue {
 // newQueue returns the Queue of a new leader.
 func (m *model) newQueue() *Queue {
 	if m.ranks == 1 {
-		return New(m.single)
+		return New(m.singleActive)
 	}
-	q := NewRanked(m.single, Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
+	q := NewRanked(m.singleActive, Ranks{N: m.ranks, Default: modelDefaultRank, Of: func(seq mq.Seq) uint8 { return m.rank[seq] }})
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
-		if !m.live.gone[seq] {
+		if !m.live.removed[seq] {
 			q.Enqueued(seq, m.rank[seq])
 		}
 	}
@@ -91,16 +91,16 @@ func (m *model) newQueue() *Queue {
 
 // newLeader simulates a leader change. Only the messages and the delivered high-water mark survive.
 func (m *model) newLeader(mark mq.Seq) {
-	m.q, m.opened = m.trackHolds(m.newQueue()), mark
+	m.q, m.inheritedHighWater = m.trackHolds(m.newQueue()), mark
 	m.q.OpenAt(mark)
 	clear(m.held)
 	clear(m.deferred)
-	clear(m.handed)
+	clear(m.handedOut)
 	clear(m.unsent)
 	clear(m.consumers)
 	clear(m.suspended)
 	clear(m.timeouts)
-	m.turns, m.timed, m.now = nil, false, 0
+	m.ring, m.clockStarted, m.now = nil, false, 0
 }
 
 func (m *model) canReceive(k Key) bool {
@@ -117,19 +117,19 @@ func (m *model) canReceive(k Key) bool {
 	return c.Prefetch != mq.NoCredit && (c.NoAck || c.Prefetch == 0 || unsettled < int(c.Prefetch))
 }
 
-// refresh updates turns. A consumer that regains credit goes to the end.
-func (m *model) refresh() {
-	m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
+// updateRing updates turns. A consumer that regains credit goes to the end.
+func (m *model) updateRing() {
+	m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
 	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].age - m.consumers[b].age })
 	for _, k := range ks {
-		if m.canReceive(k) && !slices.Contains(m.turns, k) {
-			m.turns = append(m.turns, k)
+		if m.canReceive(k) && !slices.Contains(m.ring, k) {
+			m.ring = append(m.ring, k)
 		}
 	}
-	maps.DeleteFunc(m.timeouts, func(k Key, _ uint32) bool { return m.consumers[k] == nil && !m.holds(k) })
+	maps.DeleteFunc(m.timeouts, func(k Key, _ uint32) bool { return m.consumers[k] == nil && !m.holdsMessages(k) })
 }
 
-func (m *model) holds(k Key) bool {
+func (m *model) holdsMessages(k Key) bool {
 	for _, h := range m.held {
 		if h.k == k {
 			return true
@@ -139,46 +139,46 @@ func (m *model) holds(k Key) bool {
 }
 
 // requeueTimedOut models Queue.RequeueTimedOut.
-func (m *model) requeueTimedOut() (taken []mq.Seq, next uint32, waits bool) {
+func (m *model) requeueTimedOut() (requeued []mq.Seq, next uint32, pending bool) {
 	for _, seq := range slices.Sorted(maps.Keys(m.held)) {
 		h := m.held[seq]
-		if h.settling || m.timeouts[h.k] == 0 || !m.timed {
+		if h.settling || m.timeouts[h.k] == 0 || !m.clockStarted {
 			continue
 		}
-		due := h.since + m.timeouts[h.k] + 1
+		due := h.checkoutTime + m.timeouts[h.k] + 1
 		if due <= m.now && !m.suspended[h.k.Incarnation] {
-			taken = append(taken, seq)
+			requeued = append(requeued, seq)
 			delete(m.held, seq)
 			continue
 		}
 		due = max(due, m.now+1)
-		if !waits || due < next {
-			next, waits = due, true
+		if !pending || due < next {
+			next, pending = due, true
 		}
 	}
-	m.refresh()
-	return taken, next, waits
+	m.updateRing()
+	return requeued, next, pending
 }
 
-func (m *model) ready() (mq.Seq, bool) { return m.readyFrom(0) }
+func (m *model) firstReady() (mq.Seq, bool) { return m.firstReadyFrom(0) }
 
-// readyFrom returns the first ready seq of the ranks at or after from.
-func (m *model) readyFrom(from int) (first mq.Seq, any bool) {
+// firstReadyFrom returns the first ready seq of the ranks at or after from.
+func (m *model) firstReadyFrom(from int) (first mq.Seq, found bool) {
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
-		if !m.live.gone[seq] && m.held[seq] == nil && !m.deferred[seq] && int(m.rank[seq]) >= from && (!any || m.rank[seq] < m.rank[first]) {
-			first, any = seq, true
+		if !m.live.removed[seq] && m.held[seq] == nil && !m.deferred[seq] && int(m.rank[seq]) >= from && (!found || m.rank[seq] < m.rank[first]) {
+			first, found = seq, true
 		}
 	}
-	return first, any
+	return first, found
 }
 
-func (m *model) next(t *rapid.T, limit mq.Seq) {
+func (m *model) checkNext(t *rapid.T, limit mq.Seq) {
 	top := int32(-1 << 31)
-	for _, k := range m.turns {
+	for _, k := range m.ring {
 		top = max(top, m.consumers[k].Priority)
 	}
-	may := slices.DeleteFunc(slices.Clone(m.turns), func(k Key) bool {
-		if !m.single {
+	candidates := slices.DeleteFunc(slices.Clone(m.ring), func(k Key) bool {
+		if !m.singleActive {
 			return m.consumers[k].Priority != top
 		}
 		a, ok := m.q.Active()
@@ -188,40 +188,40 @@ func (m *model) next(t *rapid.T, limit mq.Seq) {
 		}
 		return !ok || k != a
 	})
-	want, any := m.ready()
-	any = any && len(may) > 0 && (m.handed[want] || want <= limit)
+	want, wantOK := m.firstReady()
+	wantOK = wantOK && len(candidates) > 0 && (m.handedOut[want] || want <= limit)
 	seq, k, noAck, redelivered, ok := m.q.Next(m.live, limit)
-	if ok != any {
-		t.Fatalf("Next = %v (%d to %v), want %v (%d)", ok, seq, k, any, want)
+	if ok != wantOK {
+		t.Fatalf("Next = %v (%d to %v), want %v (%d)", ok, seq, k, wantOK, want)
 	}
 	if !ok {
 		return
 	}
-	if seq != want || !slices.Contains(may, k) || noAck != m.consumers[k].NoAck {
-		t.Fatalf("got %d for %v, want %d for one of %v", seq, k, want, may)
+	if seq != want || !slices.Contains(candidates, k) || noAck != m.consumers[k].NoAck {
+		t.Fatalf("got %d for %v, want %d for one of %v", seq, k, want, candidates)
 	}
 	m.checkOut(t, seq, k, noAck, redelivered)
 	m.consumers[k].messages--
 	bytes := rapid.SampledFrom([]int{0, 100, 3 << 20}).Draw(t, "bytes")
 	m.q.Sent(k, bytes, LinkBytes)
 	m.consumers[k].bytes -= bytes
-	i := slices.Index(m.turns, k)
-	m.turns = append(slices.Delete(m.turns, i, i+1), k)
-	m.refresh()
+	i := slices.Index(m.ring, k)
+	m.ring = append(slices.Delete(m.ring, i, i+1), k)
+	m.updateRing()
 }
 
 func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool) {
-	overtaken := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handed)))
-	if want := overtaken || !m.unsent[seq] && (m.handed[seq] || seq <= m.opened); redelivered != want {
+	overtaken := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handedOut)))
+	if want := overtaken || !m.unsent[seq] && (m.handedOut[seq] || seq <= m.inheritedHighWater); redelivered != want {
 		t.Fatalf("seq %d: redelivered = %v, but the model disagrees", seq, redelivered)
 	}
 	if !redelivered && !m.unsent[seq] {
-		if m.fresh[seq] || seq < m.highest && m.ranks == 1 {
-			t.Fatalf("%d is handed out as fresh after %d", seq, m.highest)
+		if m.fresh[seq] || seq < m.highestFresh && m.ranks == 1 {
+			t.Fatalf("%d is handed out as fresh after %d", seq, m.highestFresh)
 		}
-		m.fresh[seq], m.highest = true, seq
+		m.fresh[seq], m.highestFresh = true, seq
 	}
-	m.handed[seq] = true
+	m.handedOut[seq] = true
 	delete(m.unsent, seq)
 	m.held[seq] = &modelHeld{k, noAck, m.now, redelivered}
 }
@@ -230,26 +230,26 @@ func (m *model) withdraw(seq mq.Seq, k Key) {
 	m.held[seq] = &modelHeld{k, true, m.now, true}
 	delete(m.deferred, seq)
 	delete(m.unsent, seq)
-	m.refresh()
+	m.updateRing()
 }
 
 func (m *model) requeue(k Key, settling bool) {
 	maps.DeleteFunc(m.held, func(_ mq.Seq, h *modelHeld) bool { return h.k == k && (settling || !h.settling) })
 }
 
-// drop ends a session.
-func (m *model) drop(s int) {
+// dropIncarnation ends a session.
+func (m *model) dropIncarnation(s int) {
 	m.q.DropIncarnation(mq.IncarnationID(s))
 	delete(m.suspended, mq.IncarnationID(s))
 	for c := range 3 {
 		delete(m.consumers, key(s, c))
 		m.requeue(key(s, c), true)
 	}
-	m.refresh()
+	m.updateRing()
 }
 
-// rename transfers a session's state to another session.
-func (m *model) rename(from, to int) {
+// renameIncarnation transfers a session's state to another session.
+func (m *model) renameIncarnation(from, to int) {
 	m.q.RenameIncarnation(mq.IncarnationID(from), mq.IncarnationID(to))
 	if m.suspended[mq.IncarnationID(from)] {
 		delete(m.suspended, mq.IncarnationID(from))
@@ -270,8 +270,8 @@ func (m *model) rename(from, to int) {
 				h.k = next
 			}
 		}
-		if i := slices.Index(m.turns, old); i >= 0 {
-			m.turns[i] = next
+		if i := slices.Index(m.ring, old); i >= 0 {
+			m.ring[i] = next
 		}
 	}
 }
@@ -279,20 +279,20 @@ func (m *model) rename(from, to int) {
 // check compares the queue with the model.
 func (m *model) check(t *rapid.T) {
 	want := slices.Sorted(maps.Keys(m.held))
-	leaving := 0
+	nSettling := 0
 	m.q.slots.each(0, math.MaxUint64, func(_ mq.Seq, s slot) bool {
 		if i, held := s.holderIndex(); held && s&flagSettling != 0 && !m.q.holders[i].isLeader() {
-			leaving++
+			nSettling++
 		}
 		return true
 	})
-	if got := m.q.Leaving(); got != leaving {
-		t.Fatalf("%d are leaving, want %d", got, leaving)
+	if got := m.q.Leaving(); got != nSettling {
+		t.Fatalf("%d are leaving, want %d", got, nSettling)
 	}
 	if got := m.q.HeldSeqs(); !slices.Equal(got, want) || m.q.Unacked() != len(want) {
 		t.Fatalf("checked out: %v (%d), want %v", got, m.q.Unacked(), want)
 	}
-	if got := slices.Sorted(maps.Keys(m.reported)); !slices.Equal(got, want) {
+	if got := slices.Sorted(maps.Keys(m.onHoldSeqs)); !slices.Equal(got, want) {
 		t.Fatalf("OnHold reported %v, want %v", got, want)
 	}
 	for seq := range m.live.last + 2 {
@@ -318,7 +318,7 @@ func (m *model) check(t *rapid.T) {
 	if m.q.Withdrawn() != withdrawn || m.q.Expired() != expired {
 		t.Fatalf("%d withdrawn, %d expired, want %d, %d", m.q.Withdrawn(), m.q.Expired(), withdrawn, expired)
 	}
-	if a, ok := m.q.Active(); m.single {
+	if a, ok := m.q.Active(); m.singleActive {
 		if ok != (len(m.consumers) > 0) {
 			t.Fatalf("Active reports %v with %d consumers", ok, len(m.consumers))
 		}
@@ -338,7 +338,7 @@ func (m *model) check(t *rapid.T) {
 	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.nHeapEntries {
 		t.Fatalf("%d holders, want %d; %d returned, in heaps %d", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
 	}
-	if first, any := m.ready(); any && m.q.ranks.isSorted() && first > m.q.WantReserve() {
+	if first, found := m.firstReady(); found && m.q.ranks.isSorted() && first > m.q.WantReserve() {
 		t.Fatalf("%d comes next, and the mark is wanted at %d", first, m.q.WantReserve())
 	}
 }
@@ -354,14 +354,14 @@ func TestRankedQueueMatchesModel(t *testing.T) {
 func checkAgainstModel(t *testing.T, ranks int) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel(rapid.Bool().Draw(t, "single active"), ranks)
-		m.opened = mq.Seq(rapid.IntRange(0, 20).Draw(t, "opened"))
-		m.q.OpenAt(m.opened)
+		m.inheritedHighWater = mq.Seq(rapid.IntRange(0, 20).Draw(t, "opened"))
+		m.q.OpenAt(m.inheritedHighWater)
 		limit := mq.Seq(20)
 		k := rapid.Custom(func(t *rapid.T) Key {
 			return key(rapid.IntRange(1, 2).Draw(t, "session"), rapid.IntRange(0, 2).Draw(t, "consumer"))
 		})
 		seq := rapid.Custom(func(t *rapid.T) mq.Seq { return mq.Seq(rapid.IntRange(1, int(m.live.last)+1).Draw(t, "seq")) })
-		some := rapid.SliceOfN(seq, 0, 8)
+		seqList := rapid.SliceOfN(seq, 0, 8)
 		t.Repeat(map[string]func(*rapid.T){
 			"": m.check,
 			"publish": func(t *rapid.T) {
@@ -375,26 +375,26 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 				limit = max(limit, min(m.live.last, limit+mq.Seq(rapid.IntRange(0, 40).Draw(t, "reserved"))))
 			},
-			"next":    func(t *rapid.T) { m.next(t, limit) },
-			"next 20": func(t *rapid.T) { times(20, func() { m.next(t, limit) }) },
+			"next":    func(t *rapid.T) { m.checkNext(t, limit) },
+			"next 20": func(t *rapid.T) { repeat(20, func() { m.checkNext(t, limit) }) },
 			"take": func(t *rapid.T) {
 				k, noAck := k.Draw(t, "key"), rapid.Bool().Draw(t, "no ack")
-				want, any := m.ready()
-				any = any && (m.handed[want] || want <= limit)
+				want, wantOK := m.firstReady()
+				wantOK = wantOK && (m.handedOut[want] || want <= limit)
 				seq, redelivered, ok := m.q.Take(m.live, limit, k, noAck)
-				if ok != any || ok && seq != want {
-					t.Fatalf("Take = %d %v, want %d %v", seq, ok, want, any)
+				if ok != wantOK || ok && seq != want {
+					t.Fatalf("Take = %d %v, want %d %v", seq, ok, want, wantOK)
 				}
 				if ok {
 					m.checkOut(t, seq, k, noAck, redelivered)
-					m.refresh()
+					m.updateRing()
 				}
 			},
 			"withdraw first": func(t *rapid.T) {
-				want, any := m.ready()
+				want, wantOK := m.firstReady()
 				seq, ok := m.q.First(m.live)
-				if ok != any || ok && seq != want {
-					t.Fatalf("First = %d %v, want %d %v", seq, ok, want, any)
+				if ok != wantOK || ok && seq != want {
+					t.Fatalf("First = %d %v, want %d %v", seq, ok, want, wantOK)
 				}
 				if ok && rapid.Bool().Draw(t, "withdraw") {
 					m.q.Withdraw(seq)
@@ -403,10 +403,10 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"withdraw first of each rank": func(t *rapid.T) {
 				for from := 0; ; {
-					want, any := m.readyFrom(from)
+					want, wantOK := m.firstReadyFrom(from)
 					seq, rank, ok := m.q.FirstFrom(m.live, from)
-					if ok != any || ok && (seq != want || rank != int(m.rank[seq])) {
-						t.Fatalf("from %d, FirstFrom = %d of rank %d %v, want %d %v", from, seq, rank, ok, want, any)
+					if ok != wantOK || ok && (seq != want || rank != int(m.rank[seq])) {
+						t.Fatalf("from %d, FirstFrom = %d of rank %d %v, want %d %v", from, seq, rank, ok, want, wantOK)
 					}
 					if !ok {
 						break
@@ -422,7 +422,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"trim":          func(*rapid.T) { m.q.Trim(m.live) },
 			"leader change": func(t *rapid.T) { m.newLeader(limit) },
 			"withdraw held": func(t *rapid.T) {
-				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
+				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				var got []mq.Seq
 				m.q.WithdrawFrom(k, seqs, func(seq mq.Seq) { got = append(got, seq) })
 				var want []mq.Seq
@@ -437,30 +437,30 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 			},
 			"defer": func(t *rapid.T) {
-				for _, seq := range some.Draw(t, "seqs") {
+				for _, seq := range seqList.Draw(t, "seqs") {
 					h := m.held[seq]
-					if m.live.gone[seq] || seq > m.live.last {
+					if m.live.removed[seq] || seq > m.live.last {
 						continue
 					}
 					m.q.Defer(seq)
 					if h == nil || h.k.isLeader() {
 						delete(m.held, seq)
 						delete(m.unsent, seq)
-						m.deferred[seq], m.handed[seq] = true, true
+						m.deferred[seq], m.handedOut[seq] = true, true
 					}
 				}
-				m.refresh()
+				m.updateRing()
 			},
 			"restore": func(t *rapid.T) {
-				for _, seq := range some.Draw(t, "seqs") {
+				for _, seq := range seqList.Draw(t, "seqs") {
 					m.q.Restore(seq)
 					delete(m.deferred, seq)
 					if h := m.held[seq]; h != nil && h.k.isLeader() {
 						delete(m.held, seq)
-						m.handed[seq] = true
+						m.handedOut[seq] = true
 					}
 				}
-				m.refresh()
+				m.updateRing()
 			},
 			"attach": func(t *rapid.T) {
 				c := Consumer{Key: k.Draw(t, "key"), Prefetch: uint32(rapid.IntRange(0, 4).Draw(t, "prefetch")),
@@ -468,15 +468,15 @@ func checkAgainstModel(t *testing.T, ranks int) {
 					Timeout: rapid.SampledFrom([]uint32{0, 1, 10}).Draw(t, "timeout")}
 				attach(t, m.q, c)
 				// Reattaching moves the consumer to the end of the ring.
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return k == c.Key })
-				age := m.attaches
+				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return k == c.Key })
+				age := m.nAttaches
 				if old := m.consumers[c.Key]; old != nil {
 					age = old.age
 				}
-				m.attaches++
+				m.nAttaches++
 				m.consumers[c.Key] = &modelConsumer{c, LinkMessages, LinkBytes, age}
 				m.timeouts[c.Key] = c.Timeout
-				m.refresh()
+				m.updateRing()
 			},
 			"resize": func(t *rapid.T) {
 				k, prefetch := k.Draw(t, "key"), rapid.SampledFrom([]uint32{0, 1, 2, 3, 4, mq.NoCredit}).Draw(t, "prefetch")
@@ -484,8 +484,8 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if c := m.consumers[k]; c != nil {
 					c.Prefetch = prefetch
 				}
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
-				m.refresh()
+				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
+				m.updateRing()
 			},
 			"detach": func(t *rapid.T) {
 				k, requeue := k.Draw(t, "key"), rapid.Bool().Draw(t, "requeue")
@@ -496,21 +496,21 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if requeue {
 					m.requeue(k, false)
 				}
-				m.refresh()
+				m.updateRing()
 			},
-			"drop session": func(t *rapid.T) { m.drop(rapid.IntRange(1, 2).Draw(t, "session")) },
+			"drop session": func(t *rapid.T) { m.dropIncarnation(rapid.IntRange(1, 2).Draw(t, "session")) },
 			"next session": func(t *rapid.T) {
 				s := rapid.IntRange(1, 2).Draw(t, "session")
-				m.drop(3 - s)
-				m.rename(s, 3-s)
+				m.dropIncarnation(3 - s)
+				m.renameIncarnation(s, 3-s)
 			},
 			"time passes": func(t *rapid.T) {
 				m.now += uint32(rapid.IntRange(1, 5).Draw(t, "time"))
 				m.q.SetTime(m.now)
-				if !m.timed {
-					m.timed = true
+				if !m.clockStarted {
+					m.clockStarted = true
 					for _, h := range m.held {
-						h.since = m.now
+						h.checkoutTime = m.now
 					}
 				}
 			},
@@ -520,23 +520,23 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				for seq, h := range m.held {
 					holders[seq] = h.k
 				}
-				next, waits := m.q.RequeueTimedOut(func(k Key, seq mq.Seq) {
+				next, pending := m.q.RequeueTimedOut(func(k Key, seq mq.Seq) {
 					if holders[seq] != k {
 						t.Fatalf("seq %d was requeued from the wrong holder %v", seq, k)
 					}
 					got = append(got, seq)
 				})
-				want, wantNext, wantWaits := m.requeueTimedOut()
-				if !slices.Equal(got, want) || next != wantNext || waits != wantWaits {
-					t.Fatalf("requeued %v (next %d, %v), want %v (%d, %v)", got, next, waits, want, wantNext, wantWaits)
+				want, wantNext, wantPending := m.requeueTimedOut()
+				if !slices.Equal(got, want) || next != wantNext || pending != wantPending {
+					t.Fatalf("requeued %v (next %d, %v), want %v (%d, %v)", got, next, pending, want, wantNext, wantPending)
 				}
 			},
 			"suspend": func(t *rapid.T) {
 				s, on := mq.IncarnationID(rapid.IntRange(1, 2).Draw(t, "session")), rapid.Bool().Draw(t, "on")
 				m.q.Suspend(s, on)
 				m.suspended[s] = on
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
-				m.refresh()
+				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
+				m.updateRing()
 			},
 			"link": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
@@ -544,7 +544,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if c := m.consumers[k]; c != nil {
 					c.messages, c.bytes = min(LinkMessages, c.messages+1), min(LinkBytes, c.bytes+bytes)
 				}
-				m.refresh()
+				m.updateRing()
 			},
 			"unread": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
@@ -552,16 +552,16 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if c := m.consumers[k]; c != nil {
 					c.messages, c.bytes = c.messages-1, c.bytes-bytes
 				}
-				m.turns = slices.DeleteFunc(m.turns, func(k Key) bool { return !m.canReceive(k) })
-				m.refresh()
+				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
+				m.updateRing()
 			},
 			"settling": func(t *rapid.T) {
-				for _, seq := range some.Draw(t, "seqs") {
+				for _, seq := range seqList.Draw(t, "seqs") {
 					m.q.Settling(seq)
 					if h := m.held[seq]; h != nil {
 						h.settling = true
 					}
-					m.refresh()
+					m.updateRing()
 				}
 			},
 			"settled": func(t *rapid.T) {
@@ -573,7 +573,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				notified := rapid.IntRange(0, 9).Draw(t, "notified") > 0
 				for seq := first; seq <= last; seq++ {
 					if notified || m.held[seq] == nil { // a seq that is not held may be removed before Settled is called
-						m.live.gone[seq] = true
+						m.live.removed[seq] = true
 					}
 				}
 				if notified {
@@ -581,39 +581,39 @@ func checkAgainstModel(t *testing.T, ranks int) {
 					maps.DeleteFunc(m.held, func(seq mq.Seq, _ *modelHeld) bool { return seq >= first && seq <= last })
 					maps.DeleteFunc(m.deferred, func(seq mq.Seq, _ bool) bool { return seq >= first && seq <= last })
 				}
-				m.refresh()
+				m.updateRing()
 			},
 			"return": func(t *rapid.T) {
-				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
+				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				for _, seq := range seqs {
 					m.q.Return(k, []mq.Seq{seq})
 					if h := m.held[seq]; h != nil && h.k == k {
 						delete(m.held, seq)
 					}
-					m.refresh()
+					m.updateRing()
 				}
 			},
 			"unsent": func(t *rapid.T) {
-				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
+				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				for _, seq := range seqs {
 					m.q.Unsent(k, []mq.Seq{seq})
 					if h := m.held[seq]; h != nil && h.k == k {
 						delete(m.held, seq)
 						m.unsent[seq] = !h.maybeDelivered && !h.settling
 					}
-					m.refresh()
+					m.updateRing()
 				}
 			},
 			"claim": func(t *rapid.T) {
-				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
+				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				want := 0
 				for _, seq := range seqs {
 					h := m.held[seq]
-					if h == nil && seq <= m.live.last && !m.live.gone[seq] {
+					if h == nil && seq <= m.live.last && !m.live.removed[seq] {
 						c := m.consumers[k]
 						h = &modelHeld{k, c != nil && c.NoAck, m.now, true}
 						delete(m.unsent, seq)
-						m.held[seq], m.handed[seq] = h, true
+						m.held[seq], m.handedOut[seq] = h, true
 						delete(m.deferred, seq)
 					}
 					if h != nil && h.k == k {
@@ -623,21 +623,21 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				if got := m.q.Claim(k, seqs, m.live); got != want {
 					t.Fatalf("claimed %d, want %d", got, want)
 				}
-				m.refresh()
+				m.updateRing()
 			},
 			"reconcile": func(t *rapid.T) {
-				k, seqs := k.Draw(t, "key"), some.Draw(t, "seqs")
+				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				m.q.Reconcile(k, seqs)
 				maps.DeleteFunc(m.held, func(seq mq.Seq, h *modelHeld) bool {
 					return h.k == k && !h.settling && !slices.Contains(seqs, seq)
 				})
-				m.refresh()
+				m.updateRing()
 			},
 		})
 	})
 }
 
-func times(n int, f func()) {
+func repeat(n int, f func()) {
 	for range n {
 		f()
 	}
@@ -647,20 +647,20 @@ func TestRoundRobinIsFair(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		consumers := rapid.IntRange(1, 9).Draw(t, "consumers")
 		n := rapid.IntRange(0, 200).Draw(t, "messages")
-		q, l := New(false), messages(n)
+		q, l := New(false), newLiveSet(n)
 		for i := range consumers {
 			attach(t, q, Consumer{Key: key(1+i%2, i)})
 		}
-		had := map[Key]int{}
+		deliveryCounts := map[Key]int{}
 		for i, g := range drain(q, l, noLimit) {
 			if g.seq != mq.Seq(i+1) || g.redelivered {
 				t.Fatalf("message %d is %v", i, g)
 			}
-			had[g.k]++
+			deliveryCounts[g.k]++
 		}
 		least, most := n, 0
 		for i := range consumers {
-			c := had[key(1+i%2, i)]
+			c := deliveryCounts[key(1+i%2, i)]
 			least, most = min(least, c), max(most, c)
 		}
 		if most-least > 1 {
@@ -669,7 +669,7 @@ func TestRoundRobinIsFair(t *testing.T) {
 	})
 }
 
-func TestOutstandingMatchesMap(t *testing.T) {
+func TestSlotTableMatchesMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var o slotTable
 		want := map[mq.Seq]slot{}

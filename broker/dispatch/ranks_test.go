@@ -22,7 +22,7 @@ type rankedQueue struct {
 // newRanked returns a queue with messages of the given ranks, starting at seq 1. It has ten ranks; 5 is the
 // default.
 func newRanked(ranks ...uint8) *rankedQueue {
-	r := &rankedQueue{live: messages(0), rank: []uint8{0}}
+	r := &rankedQueue{live: newLiveSet(0), rank: []uint8{0}}
 	r.Queue = NewRanked(false, Ranks{N: 10, Default: 5, Of: func(seq mq.Seq) uint8 { return r.rank[seq] }})
 	r.publish(ranks...)
 	return r
@@ -81,10 +81,10 @@ func TestReturnKeepsPositionInRank(t *testing.T) {
 	wantSeqs(t, "the first three", drain(r.Queue, r.live, noLimit), 2, 4, 1)
 	r.publish(2, 1)
 	r.Return(k, []mq.Seq{1, 2, 4})
-	again := drain(r.Queue, r.live, noLimit)
-	wantSeqs(t, "higher priority, then returned", again, 7, 2, 4)
-	if again[0].redelivered || !again[1].redelivered || !again[2].redelivered {
-		t.Errorf("deliveries = %v, want all but the first redelivered", again)
+	redeliveries := drain(r.Queue, r.live, noLimit)
+	wantSeqs(t, "higher priority, then returned", redeliveries, 7, 2, 4)
+	if redeliveries[0].redelivered || !redeliveries[1].redelivered || !redeliveries[2].redelivered {
+		t.Errorf("deliveries = %v, want all but the first redelivered", redeliveries)
 	}
 	r.live.settle(r.Queue, 7, 2, 4)
 	rest := drain(r.Queue, r.live, noLimit)
@@ -165,7 +165,7 @@ func TestTrimDropsPurgedSpans(t *testing.T) {
 			r.publish(1, 5, 8)
 		}
 		for seq := from; seq <= r.live.last; seq++ {
-			r.live.gone[seq] = true
+			r.live.removed[seq] = true
 		}
 		r.Settled(from, r.live.last)
 		r.Trim(r.live)
@@ -256,7 +256,7 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 		}
 		r.DropIncarnation(1)
 		attach(t, r.Queue, Consumer{Key: key(2, 1)})
-		rest := seqs(drain(r.Queue, r.live, math.MaxUint64))
+		rest := seqsOf(drain(r.Queue, r.live, math.MaxUint64))
 		if !slices.IsSortedFunc(rest, func(a, b mq.Seq) int {
 			return cmp.Or(cmp.Compare(r.rank[a], r.rank[b]), cmp.Compare(a, b))
 		}) {

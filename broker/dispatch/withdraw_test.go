@@ -8,7 +8,7 @@ import (
 )
 
 func TestFirstPeeksHead(t *testing.T) {
-	q, l := New(false), messages(3)
+	q, l := New(false), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	for range 2 {
 		if seq, ok := q.First(l); seq != 1 || !ok {
@@ -30,7 +30,7 @@ func TestFirstPeeksHead(t *testing.T) {
 }
 
 func TestWithdrawnNotDelivered(t *testing.T) {
-	q, l := New(false), messages(4)
+	q, l := New(false), newLiveSet(4)
 	q.Withdraw(1) // a fresh message
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	drain(q, l, noLimit) // delivers 2 and 3
@@ -54,7 +54,7 @@ func TestWithdrawnNotDelivered(t *testing.T) {
 }
 
 func TestWithdrawingFreesPrefetch(t *testing.T) {
-	q, l := New(false), messages(3)
+	q, l := New(false), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 	drain(q, l, noLimit)
 	if q.CanDeliver() {
@@ -70,7 +70,7 @@ func TestWithdrawingFreesPrefetch(t *testing.T) {
 }
 
 func TestSingleActiveIgnoresWithdrawn(t *testing.T) {
-	q, l := New(true), messages(3)
+	q, l := New(true), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	q.Withdraw(1)
 	if got := drain(q, l, noLimit); len(got) != 2 {
@@ -79,15 +79,15 @@ func TestSingleActiveIgnoresWithdrawn(t *testing.T) {
 }
 
 func TestRestoreKeepsPosition(t *testing.T) {
-	q, l := New(false), messages(4)
+	q, l := New(false), newLiveSet(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 3})
 	drain(q, l, noLimit) // delivers 1 to 3
 	q.Settling(2)
-	var back []mq.Seq
-	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { back = append(back, seq) })
+	var withdrawn []mq.Seq
+	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { withdrawn = append(withdrawn, seq) })
 	q.WithdrawAll(key(9, 9), func(mq.Seq) { t.Error("callback called for an unknown key") })
-	if !slices.Equal(back, []mq.Seq{1, 3}) || q.Withdrawn() != 2 {
-		t.Fatalf("withdrew %v, want [1 3] because 2 is settling", back)
+	if !slices.Equal(withdrawn, []mq.Seq{1, 3}) || q.Withdrawn() != 2 {
+		t.Fatalf("withdrew %v, want [1 3] because 2 is settling", withdrawn)
 	}
 	for _, seq := range []mq.Seq{3, 1, 1, 2, 4} {
 		q.Restore(seq)
@@ -102,7 +102,7 @@ func TestRestoreKeepsPosition(t *testing.T) {
 
 func TestCredit(t *testing.T) {
 	for _, single := range []bool{false, true} {
-		q, l := New(single), messages(1000)
+		q, l := New(single), newLiveSet(1000)
 		if got := q.Credit(); got != 0 {
 			t.Errorf("credit without consumers = %d, want 0", got)
 		}
@@ -116,8 +116,8 @@ func TestCredit(t *testing.T) {
 				}
 				break
 			}
-			if now := q.Credit(); now != got-1 {
-				t.Errorf("single=%v: credit went from %d to %d after one delivery", single, got, now)
+			if creditAfter := q.Credit(); creditAfter != got-1 {
+				t.Errorf("single=%v: credit went from %d to %d after one delivery", single, got, creditAfter)
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func TestCredit(t *testing.T) {
 }
 
 func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
-	q, l := New(false), messages(3)
+	q, l := New(false), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	q.Defer(1)
 	if got := drain(q, l, noLimit); len(got) != 2 || got[0].seq != 2 || got[1].seq != 3 {
@@ -150,7 +150,7 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 }
 
 func TestDeferSkipsHeldMessages(t *testing.T) {
-	q, l := New(false), messages(2)
+	q, l := New(false), newLiveSet(2)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
 	q.Withdraw(2)
@@ -168,8 +168,8 @@ func TestDeferSkipsHeldMessages(t *testing.T) {
 	}
 }
 
-func TestKeepUndoesWithdraw(t *testing.T) {
-	q, l := New(false), messages(4)
+func TestCancelWithdrawal(t *testing.T) {
+	q, l := New(false), newLiveSet(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1})
 	drain(q, l, noLimit) // delivers 1
 	for seq := range mq.Seq(4) {
@@ -181,8 +181,8 @@ func TestKeepUndoesWithdraw(t *testing.T) {
 	for _, seq := range []mq.Seq{3, 1, 2, 4, 4} {
 		q.Keep(seq)
 	}
-	if _, _, again := q.DeliveryState(1); !again || q.Withdrawn() != 0 {
-		t.Errorf("Withdrawn = %d, first message redelivered = %v", q.Withdrawn(), again)
+	if _, _, redelivered := q.DeliveryState(1); !redelivered || q.Withdrawn() != 0 {
+		t.Errorf("Withdrawn = %d, first message redelivered = %v", q.Withdrawn(), redelivered)
 	}
 	attach(t, q, Consumer{Key: key(1, 2)})
 	got := drain(q, l, noLimit)

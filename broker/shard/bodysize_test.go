@@ -32,26 +32,26 @@ func TestTotalCountsOnlyPresentMessages(t *testing.T) {
 
 func TestHeldCountsCheckedOutMessages(t *testing.T) {
 	w := newBodySizes()
-	held := func(want int64) {
+	wantHeldBytes := func(want int64) {
 		t.Helper()
 		if w.Held != want {
 			t.Fatalf("%d bytes are checked out, want %d", w.Held, want)
 		}
 	}
 	w.Hold(1, true)
-	held(0) // the message's size is not known yet
+	wantHeldBytes(0) // the message's size is not known yet
 	w.Add(1, 10)
 	w.Add(2, 20)
-	held(10)
+	wantHeldBytes(10)
 	w.Hold(2, true)
 	w.Hold(2, true)
-	held(30)
+	wantHeldBytes(30)
 	w.Hold(1, false)
-	held(20)
+	wantHeldBytes(20)
 	w.Remove(1, 2) // the messages are settled first, and checked in afterwards
-	held(0)
+	wantHeldBytes(0)
 	w.Hold(2, false)
-	held(0)
+	wantHeldBytes(0)
 	if len(w.blocks) != 0 {
 		t.Errorf("%d blocks are left, want 0", len(w.blocks))
 	}

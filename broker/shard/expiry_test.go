@@ -8,8 +8,8 @@ import (
 
 func TestExpiryProceedsInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const queues, each = 48, expiryBatchMax / 16
-		log, _ := newFilledLeader(t, queues, each, time.Now().Add(time.Minute).UnixMilli(), nil)
+		const queues, messagesPerQueue = 48, expiryBatchMax / 16
+		log, _ := newFilledLeader(t, queues, messagesPerQueue, time.Now().Add(time.Minute).UnixMilli(), nil)
 		s := log.shard
 		s.withLeader(func(l *leader) {
 			s.nowMs = func() int64 { return time.Now().Add(time.Minute).UnixMilli() }
@@ -19,8 +19,8 @@ func TestExpiryProceedsInBatches(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Millisecond)
-		if expired := s.Stats().Expired; expired != queues*each {
-			t.Errorf("%d messages have expired, want %d", expired, queues*each)
+		if expired := s.Stats().Expired; expired != queues*messagesPerQueue {
+			t.Errorf("%d messages have expired, want %d", expired, queues*messagesPerQueue)
 		}
 	})
 }

@@ -9,9 +9,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// watchApply applies entries to a shard with little memory. It returns the peak memory used by bodies, and
+// applyAndMeasurePeaks applies entries to a shard with little memory. It returns the peak memory used by bodies, and
 // the peak number of messages in the pending effects.
-func watchApply(r *bareShard, entries []peer.LogEntry) (bodies int64, effects int) {
+func applyAndMeasurePeaks(r *followerShard, entries []peer.LogEntry) (bodies int64, effects int) {
 	flush := r.effects.Flush
 	r.effects.Flush = func() {
 		bodies, effects = max(bodies, r.pager.Stats().HotBytes), max(effects, len(r.effects.Enqueued))
@@ -30,7 +30,7 @@ func fanoutEntry(seq uint64, messages, queues int) peer.LogEntry {
 	}
 	var ops []byte
 	for i := range messages {
-		ops = queue.AppendEnqueue(ops, ids[i%2:], 0, 0, 0, stored("body"))
+		ops = queue.AppendEnqueue(ops, ids[i%2:], 0, 0, 0, encodeMessage("body"))
 	}
 	data := queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: seq}, ops)
 	return peer.LogEntry{Index: seq, Term: 1, Data: data}
@@ -40,12 +40,12 @@ func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
 	const messages, queues = 2000, 100
 	for name, count := range map[string]int{"one entry": 1, "many entries": 100} {
 		t.Run(name, func(t *testing.T) {
-			r := newBareShard(t, vfs.NewMem(), "/group")
+			r := newFollowerShard(t, vfs.NewMem(), "/group")
 			var entries []peer.LogEntry
 			for i := range count {
 				entries = append(entries, fanoutEntry(uint64(i+1), messages/count, queues))
 			}
-			if bodies, effects := watchApply(r, entries); bodies > tinyMemory+1<<20 || effects > 10_000 {
+			if bodies, effects := applyAndMeasurePeaks(r, entries); bodies > tinyMemory+1<<20 || effects > 10_000 {
 				t.Errorf("bodies took %d bytes, and the effects of %d messages were held", bodies, effects)
 			}
 			r.mu.Lock()

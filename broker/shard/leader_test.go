@@ -53,25 +53,25 @@ func TestTimerOfEarlierTermDoesNotFire(t *testing.T) {
 
 func TestEachWaitingRequestGetsOneResponse(t *testing.T) {
 	s, lane := newSingleNodeLeader(t), replyLane{responses: map[uint64]int{}}
-	const deleted, kept = 7, 8
+	const deletedQueue, keptQueue = 7, 8
 	id := func(q mq.QueueID, kind requestKind) uint64 { return uint64(q)<<8 | uint64(kind) }
-	all := map[uint64]int{}
+	wantAll := map[uint64]int{}
 	s.withLeader(func(l *leader) {
-		for _, q := range []mq.QueueID{deleted, kept} {
+		for _, q := range []mq.QueueID{deletedQueue, keptQueue} {
 			l.ensureQueue(&meta.Queue{ID: q, Group: 1})
 			for kind := range stepRequest + 1 {
 				l.requests.add(q, kind, request{Request: peer.Request{Lane: lane, ID: id(q, kind)}})
-				all[id(q, kind)] = 1
+				wantAll[id(q, kind)] = 1
 			}
 		}
-		l.forgetQueue(deleted)
+		l.forgetQueue(deletedQueue)
 	})
-	want := map[uint64]int{id(deleted, getRequest): 1, id(deleted, moveRequest): 1, id(deleted, listRequest): 1, id(deleted, cancelRequest): 1}
+	want := map[uint64]int{id(deletedQueue, getRequest): 1, id(deletedQueue, moveRequest): 1, id(deletedQueue, listRequest): 1, id(deletedQueue, cancelRequest): 1}
 	if !maps.Equal(lane.responses, want) {
 		t.Errorf("responses after the deletion: %v, want %v", lane.responses, want)
 	}
 	s.Follow()
-	if !maps.Equal(lane.responses, all) {
-		t.Errorf("responses after the term: %v, want %v", lane.responses, all)
+	if !maps.Equal(lane.responses, wantAll) {
+		t.Errorf("responses after the term: %v, want %v", lane.responses, wantAll)
 	}
 }

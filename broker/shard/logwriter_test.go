@@ -10,10 +10,10 @@ import (
 	"warren/mq"
 )
 
-// logWriter generates a random group log with every kind of part and operation, including meaningless ones,
+// logGenerator generates a random group log with every kind of part and operation, including meaningless ones,
 // and batches that are duplicated, late or from an ended incarnation. It applies each entry to compute the
 // state expected of replicas.
-type logWriter struct {
+type logGenerator struct {
 	t       *testing.T
 	rng     *rand.Rand
 	index   uint64
@@ -36,19 +36,19 @@ type body struct {
 	content         string
 }
 
-func newLogWriter(t *testing.T, seed uint64) *logWriter {
-	return &logWriter{
+func newLogGenerator(t *testing.T, seed uint64) *logGenerator {
+	return &logGenerator{
 		t: t, rng: rand.New(rand.NewPCG(seed, 1)), term: 1, nowMs: 1, state: queue.New(),
 		bodies: map[bodyKey]body{}, origins: map[uint32]*queue.Origin{},
 	}
 }
 
-func (w *logWriter) oneIn(n int) bool { return w.rng.IntN(n) == 0 }
+func (w *logGenerator) oneIn(n int) bool { return w.rng.IntN(n) == 0 }
 
-func (w *logWriter) queue() mq.QueueID { return mq.QueueID(1 + w.rng.IntN(4)) }
+func (w *logGenerator) randomQueue() mq.QueueID { return mq.QueueID(1 + w.rng.IntN(4)) }
 
-// seq returns a random seq, usually one that is in the queue.
-func (w *logWriter) seq(id mq.QueueID) mq.Seq {
+// randomSeq returns a random seq, usually one that is in the queue.
+func (w *logGenerator) randomSeq(id mq.QueueID) mq.Seq {
 	q := w.state.Queue(id)
 	if q == nil || q.Count() == 0 || w.oneIn(10) {
 		return mq.Seq(w.rng.IntN(4000))
@@ -60,24 +60,24 @@ func (w *logWriter) seq(id mq.QueueID) mq.Seq {
 	return first + mq.Seq(w.rng.Uint64N(uint64(q.Last()-first)+2))
 }
 
-// next generates one entry. It sometimes skips indexes, as Raft's own entries do.
-func (w *logWriter) next() peer.LogEntry {
+// nextEntry generates one entry. It sometimes skips indexes, as Raft's own entries do.
+func (w *logGenerator) nextEntry() peer.LogEntry {
 	w.index++
 	if w.oneIn(50) {
 		w.index += uint64(w.rng.IntN(1500))
 		w.term++
 	}
 	w.nowMs += int64(w.rng.IntN(3))
-	decided := w.term
+	decisionTerm := w.term
 	if w.oneIn(20) {
-		decided-- // a stale term makes its decisions void
+		decisionTerm-- // a stale term makes its decisions void
 	}
-	b := queue.AppendEntry(nil, decided, w.nowMs)
+	b := queue.AppendEntry(nil, decisionTerm, w.nowMs)
 	for range 1 + w.rng.IntN(3) {
-		b = w.part(b)
+		b = w.appendRandomPart(b)
 	}
 	if w.oneIn(60) {
-		b = queue.AppendDelete(b, w.queue()) // must be last; see proposer.Part.Last
+		b = queue.AppendDelete(b, w.randomQueue()) // must be last; see proposer.Part.Last
 	}
 	e := peer.LogEntry{Index: w.index, Term: w.term, Data: b}
 	w.apply(e)
@@ -85,9 +85,9 @@ func (w *logWriter) next() peer.LogEntry {
 	return e
 }
 
-func (w *logWriter) part(b []byte) []byte {
-	q := w.queue()
-	first := w.seq(q)
+func (w *logGenerator) appendRandomPart(b []byte) []byte {
+	q := w.randomQueue()
+	first := w.randomSeq(q)
 	last := first + mq.Seq(w.rng.IntN(1+w.rng.IntN(40)))
 	switch w.rng.IntN(16) {
 	case 0:
@@ -96,22 +96,22 @@ func (w *logWriter) part(b []byte) []byte {
 		return queue.AppendReserve(b, q, first)
 	case 2:
 		if w.oneIn(5) {
-			return queue.AppendPurge(b, q, last, []mq.Seq{first, w.seq(q)}, 7)
+			return queue.AppendPurge(b, q, last, []mq.Seq{first, w.randomSeq(q)}, 7)
 		}
 		return queue.AppendReserve(b, q, last)
 	case 3, 4:
-		return queue.AppendReturn(b, q, w.returns(q, first, last))
+		return queue.AppendReturn(b, q, w.randomReturns(q, first, last))
 	case 5, 6:
-		return queue.AppendReturnLater(b, q, w.returns(q, first, last))
+		return queue.AppendReturnLater(b, q, w.randomReturns(q, first, last))
 	case 7, 8:
-		ops := w.ops()
-		return queue.AppendRefusing(b, w.origin(), w.refusals(), ops)
+		ops := w.randomOps()
+		return queue.AppendRefusing(b, w.randomOrigin(), w.randomRefusals(), ops)
 	default:
-		return queue.AppendBatch(b, w.origin(), w.ops())
+		return queue.AppendBatch(b, w.randomOrigin(), w.randomOps())
 	}
 }
 
-func (w *logWriter) returns(q mq.QueueID, first, last mq.Seq) (out []queue.Returned) {
+func (w *logGenerator) randomReturns(q mq.QueueID, first, last mq.Seq) (out []queue.Returned) {
 	for seq := max(first, 1); seq <= last; seq += mq.Seq(1 + w.rng.IntN(5)) {
 		failed := uint32(w.rng.IntN(4))
 		out = append(out, queue.Returned{Queue: q, Seq: seq, Failed: failed, Acquired: failed + uint32(1+w.rng.IntN(2)), DueMs: int64(w.rng.IntN(3)) * w.nowMs})
@@ -119,7 +119,7 @@ func (w *logWriter) returns(q mq.QueueID, first, last mq.Seq) (out []queue.Retur
 	return out
 }
 
-func (w *logWriter) refusals() (out []queue.Refusal) {
+func (w *logGenerator) randomRefusals() (out []queue.Refusal) {
 	for message := range uint32(12) {
 		for position := range uint32(3) {
 			if w.oneIn(4) {
@@ -130,9 +130,9 @@ func (w *logWriter) refusals() (out []queue.Refusal) {
 	return out
 }
 
-// origin usually returns the next batch of a random node, and sometimes a duplicate, a premature batch or one
+// randomOrigin usually returns the next batch of a random node, and sometimes a duplicate, a premature batch or one
 // from an ended incarnation.
-func (w *logWriter) origin() queue.Origin {
+func (w *logGenerator) randomOrigin() queue.Origin {
 	node := uint32(1 + w.rng.IntN(3))
 	o := w.origins[node]
 	if o == nil {
@@ -151,11 +151,11 @@ func (w *logWriter) origin() queue.Origin {
 	return *o
 }
 
-func (w *logWriter) ops() (ops []byte) {
+func (w *logGenerator) randomOps() (ops []byte) {
 	for range w.rng.IntN(10) {
-		q := w.queue()
+		q := w.randomQueue()
 		if w.oneIn(3) {
-			first := w.seq(q)
+			first := w.randomSeq(q)
 			ops = queue.AppendSettle(ops, q, first, first+mq.Seq(w.rng.IntN(1+w.rng.IntN(30))))
 			continue
 		}
@@ -166,7 +166,7 @@ func (w *logWriter) ops() (ops []byte) {
 			}
 		}
 		flags, priority, expiry := uint8(w.rng.IntN(2)), uint8(w.rng.IntN(3)), int64(w.rng.IntN(2))*w.nowMs
-		content := w.content()
+		content := w.randomContent()
 		if !w.oneIn(5) {
 			ops = queue.AppendEnqueue(ops, queues, flags, priority, expiry, content)
 			continue
@@ -177,7 +177,7 @@ func (w *logWriter) ops() (ops []byte) {
 	return ops
 }
 
-func (w *logWriter) content() []byte {
+func (w *logGenerator) randomContent() []byte {
 	n := w.rng.IntN(300)
 	if w.oneIn(100) {
 		n = 40 << 10 // too large to be copied
@@ -186,7 +186,7 @@ func (w *logWriter) content() []byte {
 }
 
 // apply applies the entry to the expected state.
-func (w *logWriter) apply(e peer.LogEntry) {
+func (w *logGenerator) apply(e peer.LogEntry) {
 	var fx queue.Effects
 	if err := w.state.Apply(e.Term, e.Data, &fx); err != nil {
 		w.t.Fatalf("entry %d: %v", e.Index, err)

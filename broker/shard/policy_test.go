@@ -16,14 +16,14 @@ import (
 // racingHost changes its metadata immediately after confirming them.
 type racingHost struct {
 	Host
-	view   *meta.View
-	change func()
+	view           *meta.View
+	changeMetadata func()
 }
 
 func (h *racingHost) View() *meta.View { return h.view }
 
 func (h *racingHost) Leased(context.Context) (meta.Current, error) {
-	defer h.change()
+	defer h.changeMetadata()
 	return meta.Certify(h.view), nil
 }
 
@@ -45,7 +45,7 @@ func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
 		s := New(1, Options{Lane: peertest.Isolated{}, Flow: peer.New(peertest.Isolated{}, nil).Flow, Host: host, NowMs: func() int64 { return 0 }, Log: slog.New(slog.DiscardHandler)})
 		s.StartLocal(1)
 		defer s.Follow()
-		host.change = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }
+		host.changeMetadata = func() { s.QueuesChanged([]*meta.Queue{apply(meta.PolicyClear{VHost: "/", Name: "p"})}) }
 		s.mu.Lock()
 		if s.leader.lengths.refusingQueue(rec.ID, queue.Refusable) == nil {
 			t.Error("the policy has no effect")

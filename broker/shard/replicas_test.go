@@ -17,12 +17,12 @@ import (
 // testReplica is one of several shards that apply the same log.
 type testReplica struct {
 	*Replica
-	t     *testing.T
-	pager *segment.Pager
-	runs  int // number of resets
-	// saved is the latest snapshot, and entries is the number of log entries that it covers.
-	saved   []byte
-	entries int
+	t       *testing.T
+	pager   *segment.Pager
+	nResets int // number of resets
+	// lastSnapshot is the latest snapshot, and entries is the number of log entries that it covers.
+	lastSnapshot    []byte
+	snapshotEntries int
 }
 
 func newTestReplica(t *testing.T) *testReplica {
@@ -38,16 +38,16 @@ func (w *testReplica) reset() {
 	if w.Replica != nil {
 		w.Close()
 	}
-	w.runs++
-	folder, err := w.pager.Folder(fmt.Sprint("/segments", w.runs))
+	w.nResets++
+	folder, err := w.pager.Folder(fmt.Sprint("/segments", w.nResets))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.Replica = New(1, Options{NowMs: func() int64 { return 0 }, Folder: folder, Log: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 }
 
-// save takes a snapshot that covers the given number of entries.
-func (w *testReplica) save(entries int) {
+// saveSnapshot takes a snapshot that covers the given number of entries.
+func (w *testReplica) saveSnapshot(entries int) {
 	snap, err := w.Snapshot()
 	if err != nil {
 		w.t.Fatal(err)
@@ -57,11 +57,11 @@ func (w *testReplica) save(entries int) {
 	if _, err := snap.WriteTo(&b); err != nil {
 		w.t.Fatal(err)
 	}
-	w.saved, w.entries = b.Bytes(), entries
+	w.lastSnapshot, w.snapshotEntries = b.Bytes(), entries
 }
 
-// load restores a snapshot and applies the entries after it.
-func (w *testReplica) load(snapshot []byte, after []peer.LogEntry) {
+// restoreAndReplay restores a snapshot and applies the entries after it.
+func (w *testReplica) restoreAndReplay(snapshot []byte, after []peer.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {
 			w.t.Fatal(err)
@@ -99,10 +99,10 @@ func (w *testReplica) wantBodies(want map[bodyKey]body) {
 func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			log := newLogWriter(t, seed)
+			log := newLogGenerator(t, seed)
 			replicas := []*testReplica{newTestReplica(t), newTestReplica(t), newTestReplica(t)}
 			for n := 1; n <= 500; n++ {
-				e := log.next()
+				e := log.nextEntry()
 				hash, digest := log.state.Hash(), log.state.Digest()
 				for i, w := range replicas {
 					w.Apply([]peer.LogEntry{e})
@@ -113,22 +113,22 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 				w, other := replicas[log.rng.IntN(3)], replicas[log.rng.IntN(3)]
 				switch log.rng.IntN(60) {
 				case 0:
-					w.save(n)
+					w.saveSnapshot(n)
 				case 1: // a restart
 					w.reset()
-					w.load(w.saved, log.entries[w.entries:])
+					w.restoreAndReplay(w.lastSnapshot, log.entries[w.snapshotEntries:])
 				case 2: // install another replica's snapshot
-					if other.saved != nil {
-						w.load(other.saved, log.entries[other.entries:])
+					if other.lastSnapshot != nil {
+						w.restoreAndReplay(other.lastSnapshot, log.entries[other.snapshotEntries:])
 					}
 				case 3:
 					w.wantBodies(log.bodies)
 				}
 			}
-			out := uint64(0)
+			chunksPagedOut := uint64(0)
 			for i, w := range replicas {
 				w.wantBodies(log.bodies)
-				out += w.pager.Stats().ChunksOut
+				chunksPagedOut += w.pager.Stats().ChunksOut
 				for _, m := range w.Consistency().Digests {
 					for _, other := range replicas[0].Consistency().Digests {
 						if m.Index == other.Index && m != other {
@@ -137,8 +137,8 @@ func TestReplicasAgreeAtEveryIndex(t *testing.T) {
 					}
 				}
 			}
-			if out == 0 || len(replicas[0].Consistency().Digests) == 0 {
-				t.Errorf("%d chunks were paged out, digests are %v", out, replicas[0].Consistency().Digests)
+			if chunksPagedOut == 0 || len(replicas[0].Consistency().Digests) == 0 {
+				t.Errorf("%d chunks were paged out, digests are %v", chunksPagedOut, replicas[0].Consistency().Digests)
 			}
 		})
 	}

@@ -23,8 +23,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// bareShard is a shard without a leader, with its own files.
-type bareShard struct {
+// followerShard is a shard without a leader, with its own files.
+type followerShard struct {
 	*Replica
 	fs        vfs.FS
 	pager     *segment.Pager
@@ -33,10 +33,10 @@ type bareShard struct {
 	batches   uint64
 }
 
-func newBareShard(t testing.TB, fs vfs.FS, dir string) *bareShard {
+func newFollowerShard(t testing.TB, fs vfs.FS, dir string) *followerShard {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
-	r := &bareShard{fs: fs, dir: dir, pager: segment.NewPager(fs, tinyMemory, math.MaxInt64, BodySense(), log)}
+	r := &followerShard{fs: fs, dir: dir, pager: segment.NewPager(fs, tinyMemory, math.MaxInt64, BodySense(), log)}
 	t.Cleanup(r.pager.Close)
 	if err := fs.MkdirAll(dir); err != nil {
 		t.Fatal(err)
@@ -53,35 +53,35 @@ func newBareShard(t testing.TB, fs vfs.FS, dir string) *bareShard {
 	return r
 }
 
-// stored returns the stored form of a message.
-func stored(body string) []byte {
+// encodeMessage returns the stored form of a message.
+func encodeMessage(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
 
 // enqueue applies one entry that puts messages first to last into a queue.
-func (r *bareShard) enqueue(q mq.QueueID, first, last int) {
+func (r *followerShard) enqueue(q mq.QueueID, first, last int) {
 	var ops []byte
 	for i := first; i <= last; i++ {
 		priority := uint8(0)
 		if q == 2 {
 			priority = uint8(i % 3)
 		}
-		ops = queue.AppendEnqueue(ops, []mq.QueueID{q}, 0, priority, -1, stored(fmt.Sprintf("%d of queue %d, %0200d", i, q, i)))
+		ops = queue.AppendEnqueue(ops, []mq.QueueID{q}, 0, priority, -1, encodeMessage(fmt.Sprintf("%d of queue %d, %0200d", i, q, i)))
 	}
 	r.batches++
 	r.apply(queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: r.batches}, ops))
 }
 
-func (r *bareShard) drop(q mq.QueueID, first, last mq.Seq) {
+func (r *followerShard) drop(q mq.QueueID, first, last mq.Seq) {
 	r.apply(queue.AppendDrop(queue.AppendEntry(nil, 1, 0), q, first, last))
 }
 
-func (r *bareShard) apply(entry []byte) {
+func (r *followerShard) apply(entry []byte) {
 	r.Apply([]peer.LogEntry{{Index: r.applied + 1, Term: 1, Data: entry}})
 }
 
-// save takes a snapshot, and returns its id.
-func (r *bareShard) save(t testing.TB) string {
+// saveSnapshot takes a snapshot, and returns its id.
+func (r *followerShard) saveSnapshot(t testing.TB) string {
 	t.Helper()
 	snap, err := r.Snapshot()
 	if err != nil {
@@ -101,8 +101,8 @@ func (r *bareShard) save(t testing.TB) string {
 	return k.ID()
 }
 
-// load restores one of the shard's own snapshots.
-func (r *bareShard) load(t testing.TB, id string) error {
+// loadSnapshot restores one of the shard's own snapshots.
+func (r *followerShard) loadSnapshot(t testing.TB, id string) error {
 	t.Helper()
 	in, err := r.snapshots.LocalOpen(id)
 	if err != nil {
@@ -112,24 +112,24 @@ func (r *bareShard) load(t testing.TB, id string) error {
 	return r.Restore(in)
 }
 
-// content returns a dump of all messages, loading them from disk if necessary.
-func (r *bareShard) content(t testing.TB) string {
+// dumpMessages returns a dump of all messages, loading them from disk if necessary.
+func (r *followerShard) dumpMessages(t testing.TB) string {
 	t.Helper()
 	var b strings.Builder
 	for _, id := range r.state.Queues() {
 		for seq, ok := r.state.Queue(id).Next(1); ok; seq, ok = r.state.Queue(id).Next(seq + 1) {
 			var rec segment.Record
-			var there bool
+			var found bool
 			testwait.For(t, "a message to be loaded", func() bool {
 				r.mu.Lock() // the message may be paged out again after the unlock
 				defer r.mu.Unlock()
 				if r.damageErr == nil && !r.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 					return false
 				}
-				rec, there = r.bodies.Get(uint64(id), uint64(seq))
+				rec, found = r.bodies.Get(uint64(id), uint64(seq))
 				return true
 			})
-			if there {
+			if found {
 				fmt.Fprintf(&b, "%d/%d %d %q\n", id, seq, rec.Priority, rec.Body)
 			}
 		}
@@ -138,8 +138,8 @@ func (r *bareShard) content(t testing.TB) string {
 }
 
 // newFilledShard returns a replica with three queues, partly on disk.
-func newFilledShard(t testing.TB) *bareShard {
-	r := newBareShard(t, vfs.NewMem(), "/data/1")
+func newFilledShard(t testing.TB) *followerShard {
+	r := newFollowerShard(t, vfs.NewMem(), "/data/1")
 	for q := mq.QueueID(1); q <= 3; q++ {
 		r.enqueue(q, 1, 2500)
 	}
@@ -153,44 +153,44 @@ func TestCloseRemovesSegments(t *testing.T) {
 	r := newFilledShard(t)
 	segments := path.Join(r.dir, "segments")
 	testwait.For(t, "bodies to be paged out", func() bool { names, _ := r.fs.List(segments); return len(names) > 0 })
-	r.save(t) // the snapshot keeps its own file
+	r.saveSnapshot(t) // the snapshot keeps its own file
 	r.Close()
 	testwait.For(t, "the segments to be removed", func() bool { names, err := r.fs.List(segments); return err == nil && len(names) == 0 })
 }
 
 func TestLinkedSnapshotRoundTrip(t *testing.T) {
 	r := newFilledShard(t)
-	want, state := r.content(t), r.state.AppendTo(nil)
-	id := r.save(t)
+	want, state := r.dumpMessages(t), r.state.AppendTo(nil)
+	id := r.saveSnapshot(t)
 	r.drop(1, 1, 2500)
 	r.drop(2, 1, 2500)
-	again := newBareShard(t, r.fs, r.dir) // this empties the segment folder
-	if err := again.load(t, id); err != nil {
+	reopened := newFollowerShard(t, r.fs, r.dir) // this empties the segment folder
+	if err := reopened.loadSnapshot(t, id); err != nil {
 		t.Fatal(err)
 	}
-	if got := again.content(t); got != want {
+	if got := reopened.dumpMessages(t); got != want {
 		t.Error("the messages differ")
 	}
-	if !bytes.Equal(again.state.AppendTo(nil), state) {
+	if !bytes.Equal(reopened.state.AppendTo(nil), state) {
 		t.Error("the state differs")
 	}
-	if !again.prioritizedQueues[2] || again.prioritizedQueues[1] {
-		t.Errorf("prioritized = %v, want queue 2 and not queue 1", again.prioritizedQueues)
+	if !reopened.prioritizedQueues[2] || reopened.prioritizedQueues[1] {
+		t.Errorf("prioritized = %v, want queue 2 and not queue 1", reopened.prioritizedQueues)
 	}
-	again.batches = r.batches
-	again.enqueue(1, 2501, 2600)
-	if got := again.content(t); !strings.Contains(got, "2600 of queue 1") {
+	reopened.batches = r.batches
+	reopened.enqueue(1, 2501, 2600)
+	if got := reopened.dumpMessages(t); !strings.Contains(got, "2600 of queue 1") {
 		t.Error("a message enqueued after the restore is missing")
 	}
 }
 
 func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 	fs := vfs.NewMem()
-	r := newBareShard(t, fs, "/data/1")
+	r := newFollowerShard(t, fs, "/data/1")
 	for i := range 20 {
 		r.enqueue(1, i*1000+1, i*1000+1000)
 	}
-	r.save(t)
+	r.saveSnapshot(t)
 	r.pager.Close() // it may still be writing bodies that the snapshot has also written
 	written, read := 0, 0
 	count := func(op vfs.Op, name string) error {
@@ -203,9 +203,9 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 		return nil
 	}
 	fs.Inject(count)
-	id := r.save(t)
-	again := newBareShard(t, fs, r.dir)
-	if err := again.load(t, id); err != nil {
+	id := r.saveSnapshot(t)
+	reopened := newFollowerShard(t, fs, r.dir)
+	if err := reopened.loadSnapshot(t, id); err != nil {
 		t.Fatal(err)
 	}
 	fs.Inject(nil)
@@ -213,7 +213,7 @@ func TestLinkedSnapshotDoesNoBodyIO(t *testing.T) {
 	if err != nil || written > 0 || read > len(list) { // one read per segment header
 		t.Errorf("%d writes, %d reads of %d segments, %v", written, read, len(list), err)
 	}
-	if got := again.pager.Stats(); got.HotBytes != 0 {
+	if got := reopened.pager.Stats(); got.HotBytes != 0 {
 		t.Errorf("%d bytes of bodies are in memory", got.HotBytes)
 	}
 }
@@ -256,37 +256,37 @@ func transferSnapshot(in *snapshot.Reader, to *snapshot.Store) (id string, err e
 
 func TestTransferredSnapshotIncludesSegments(t *testing.T) {
 	r := newFilledShard(t)
-	want := r.content(t)
-	in, err := r.snapshots.LocalOpen(r.save(t))
+	want := r.dumpMessages(t)
+	in, err := r.snapshots.LocalOpen(r.saveSnapshot(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	other := newBareShard(t, vfs.NewMem(), "/data/2")
+	other := newFollowerShard(t, vfs.NewMem(), "/data/2")
 	other.enqueue(7, 1, 10)
 	id, err := transferSnapshot(in, other.snapshots)
 	if err == nil {
-		err = other.load(t, id)
+		err = other.loadSnapshot(t, id)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if other.content(t) != want {
+	if other.dumpMessages(t) != want {
 		t.Error("the messages differ")
 	}
-	id = other.save(t) // a local snapshot
-	last := newBareShard(t, other.fs, other.dir)
-	if err := last.load(t, id); err != nil {
+	id = other.saveSnapshot(t) // a local snapshot
+	reopened := newFollowerShard(t, other.fs, other.dir)
+	if err := reopened.loadSnapshot(t, id); err != nil {
 		t.Fatal(err)
 	}
-	if last.content(t) != want {
+	if reopened.dumpMessages(t) != want {
 		t.Error("after a snapshot of its own the messages differ")
 	}
 }
 
 func TestInlineSnapshotRoundTrip(t *testing.T) {
 	r := newFilledShard(t)
-	want := r.content(t)
+	want := r.dumpMessages(t)
 	snap, err := r.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -296,11 +296,11 @@ func TestInlineSnapshotRoundTrip(t *testing.T) {
 	if _, err := snap.WriteTo(&b); err != nil || b.Bytes()[0] != snapformat.VersionInline {
 		t.Fatalf("format version = %d, err = %v, want the inline version", b.Bytes()[0], err)
 	}
-	other := newBareShard(t, vfs.NewMem(), "/data/2")
+	other := newFollowerShard(t, vfs.NewMem(), "/data/2")
 	if err := other.Restore(&b); err != nil {
 		t.Fatal(err)
 	}
-	if other.content(t) != want {
+	if other.dumpMessages(t) != want {
 		t.Error("the messages differ")
 	}
 }
@@ -308,10 +308,10 @@ func TestInlineSnapshotRoundTrip(t *testing.T) {
 func TestCorruptSegmentMarksReplicaDamaged(t *testing.T) {
 	r := newFilledShard(t)
 	want := map[string]bool{}
-	for _, line := range strings.Split(r.content(t), "\n") {
+	for _, line := range strings.Split(r.dumpMessages(t), "\n") {
 		want[line] = true
 	}
-	id := r.save(t)
+	id := r.saveSnapshot(t)
 	files, err := r.snapshots.Files(id)
 	if err != nil || len(files) == 0 {
 		t.Fatalf("snapshot files = %v, %v, want at least one", files, err)
@@ -328,36 +328,36 @@ func TestCorruptSegmentMarksReplicaDamaged(t *testing.T) {
 	if _, err := f.WriteAt(b[:], files[0].Bytes/2); err != nil {
 		t.Fatal(err)
 	}
-	again := newBareShard(t, r.fs, r.dir)
-	if err := again.load(t, id); err != nil {
+	reopened := newFollowerShard(t, r.fs, r.dir)
+	if err := reopened.loadSnapshot(t, id); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range strings.Split(again.content(t), "\n") {
+	for _, line := range strings.Split(reopened.dumpMessages(t), "\n") {
 		if !want[line] {
 			t.Fatalf("the shard returned the corrupt message %q", line)
 		}
 	}
-	if err := again.Damaged(); !errors.Is(err, segment.ErrDamaged) {
+	if err := reopened.Damaged(); !errors.Is(err, segment.ErrDamaged) {
 		t.Errorf("Damaged = %v, want ErrDamaged", err)
 	}
-	if _, err := again.Snapshot(); !errors.Is(err, segment.ErrDamaged) {
+	if _, err := reopened.Snapshot(); !errors.Is(err, segment.ErrDamaged) {
 		t.Errorf("Snapshot of a damaged replica = %v, want ErrDamaged", err)
 	}
 }
 
 func TestRestoreDetectsBodyMismatch(t *testing.T) {
-	for _, corrupt := range []func(*bareShard){
-		func(r *bareShard) { r.bodies.Drop(1, 2000, 2000) },
-		func(r *bareShard) { r.bodies.Put(1, 9000, 0, 0, -1, stored("x")) },
-		func(r *bareShard) { r.bodies.Put(9, 1, 0, 0, -1, stored("x")) },
+	for _, corrupt := range []func(*followerShard){
+		func(r *followerShard) { r.bodies.Drop(1, 2000, 2000) },
+		func(r *followerShard) { r.bodies.Put(1, 9000, 0, 0, -1, encodeMessage("x")) },
+		func(r *followerShard) { r.bodies.Put(9, 1, 0, 0, -1, encodeMessage("x")) },
 	} {
 		r := newFilledShard(t)
 		r.mu.Lock()
 		corrupt(r)
 		r.mu.Unlock()
-		id := r.save(t)
-		other := newBareShard(t, r.fs, r.dir)
-		if err := other.load(t, id); err == nil {
+		id := r.saveSnapshot(t)
+		other := newFollowerShard(t, r.fs, r.dir)
+		if err := other.loadSnapshot(t, id); err == nil {
 			t.Error("Restore succeeded although state and bodies differ")
 		}
 	}
@@ -365,19 +365,19 @@ func TestRestoreDetectsBodyMismatch(t *testing.T) {
 
 func TestFailedRestoreLeavesShardUnchanged(t *testing.T) {
 	fs := vfs.NewMem()
-	r := newBareShard(t, fs, "/data/1")
+	r := newFollowerShard(t, fs, "/data/1")
 	r.enqueue(1, 1, 2500)
-	id := r.save(t)
+	id := r.saveSnapshot(t)
 	r.drop(1, 1, 1000)
 	r.enqueue(2, 1, 500)
-	want, state := r.content(t), r.state.AppendTo(nil)
+	want, state := r.dumpMessages(t), r.state.AppendTo(nil)
 	for _, op := range []vfs.Op{vfs.OpLink, vfs.OpOpen, vfs.OpRead} {
 		in, err := r.snapshots.LocalOpen(id)
 		if err != nil {
 			t.Fatal(err)
 		}
-		fs.Inject(func(now vfs.Op, _ string) error {
-			if now == op {
+		fs.Inject(func(called vfs.Op, _ string) error {
+			if called == op {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -388,14 +388,14 @@ func TestFailedRestoreLeavesShardUnchanged(t *testing.T) {
 		if !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("with a failing %s: err = %v, want ENOSPC", op, err)
 		}
-		if r.content(t) != want || !bytes.Equal(r.state.AppendTo(nil), state) || r.Damaged() != nil {
+		if r.dumpMessages(t) != want || !bytes.Equal(r.state.AppendTo(nil), state) || r.Damaged() != nil {
 			t.Fatalf("shard changed after a failed %s: %v", op, r.Damaged())
 		}
 	}
-	if err := r.load(t, id); err != nil {
+	if err := r.loadSnapshot(t, id); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.content(t); got == want || !strings.Contains(got, "2500 of queue 1") {
+	if got := r.dumpMessages(t); got == want || !strings.Contains(got, "2500 of queue 1") {
 		t.Error("the final restore had no effect")
 	}
 }
@@ -409,9 +409,9 @@ type truncatedSnapshot struct {
 func (c truncatedSnapshot) Folder() string { return c.folder }
 
 func TestRestoreRejectsTruncatedSnapshot(t *testing.T) {
-	r := newBareShard(t, vfs.NewMem(), "/data/1")
+	r := newFollowerShard(t, vfs.NewMem(), "/data/1")
 	r.enqueue(1, 1, 30)
-	in, err := r.snapshots.LocalOpen(r.save(t))
+	in, err := r.snapshots.LocalOpen(r.saveSnapshot(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -420,7 +420,7 @@ func TestRestoreRejectsTruncatedSnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := newBareShard(t, r.fs, "/data/2")
+	other := newFollowerShard(t, r.fs, "/data/2")
 	for n := range whole {
 		if n > 300 && n%97 != 0 && n != len(whole)-1 {
 			continue
@@ -447,12 +447,12 @@ func BenchmarkCapture(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			r := &bareShard{Replica: New(1, Options{NowMs: func() int64 { return 0 }, Folder: folder, Log: log})}
+			r := &followerShard{Replica: New(1, Options{NowMs: func() int64 { return 0 }, Folder: folder, Log: log})}
 			defer r.Close()
 			for i := range count / run {
 				var ops []byte
 				for range run {
-					ops = queue.AppendEnqueue(ops, []mq.QueueID{mq.QueueID(i%queues + 1)}, 0, 0, -1, stored(""))
+					ops = queue.AppendEnqueue(ops, []mq.QueueID{mq.QueueID(i%queues + 1)}, 0, 0, -1, encodeMessage(""))
 				}
 				r.apply(queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: r.applied + 1}, ops))
 			}

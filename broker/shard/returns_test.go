@@ -36,12 +36,12 @@ func TestCommittingManyReturnsIsLinear(t *testing.T) {
 // returnCountingLog records the most returns that one entry had.
 type returnCountingLog struct {
 	localLog
-	most int
+	maxReturns int
 }
 
 func (l *returnCountingLog) Propose(entry []byte, done func(any, error)) {
 	l.localLog.Propose(entry, done)
-	l.shard.withLeader(func(*leader) { l.most = max(l.most, len(l.shard.effects.Returned)) })
+	l.shard.withLeader(func(*leader) { l.maxReturns = max(l.maxReturns, len(l.shard.effects.Returned)) })
 }
 
 // currentHost has metadata that never change.
@@ -104,8 +104,8 @@ func TestReturnsSplitAcrossEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, q := returnAllMessages(t, 2*returnsBatchMax+1, args("x-queue-type", "quorum", "x-delivery-limit", int64(5)))
 		log.shard.withLeader(func(*leader) {
-			if log.most != returnsBatchMax || q.dispatcher.Unacked() != 0 {
-				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.most, returnsBatchMax, q.dispatcher.Unacked())
+			if log.maxReturns != returnsBatchMax || q.dispatcher.Unacked() != 0 {
+				t.Errorf("an entry had %d returns, want %d; %d messages are not ready", log.maxReturns, returnsBatchMax, q.dispatcher.Unacked())
 			}
 		})
 	})

@@ -14,7 +14,7 @@ import (
 )
 
 func TestStagingLimitSerializesFollowers(t *testing.T) {
-	content := stored(strings.Repeat("x", 1000))
+	content := encodeMessage(strings.Repeat("x", 1000))
 	first := queue.AppendPart(nil, 0, len(content), content[:500])
 	rest := queue.AppendWhole(queue.AppendPart(nil, 500, len(content), content[500:]), len(content), 1000, queue.AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil))
 	apply := func(s *Replica, seq uint64, ops []byte) {
@@ -36,8 +36,8 @@ func TestStagingLimitSerializesFollowers(t *testing.T) {
 				}
 				apply(b, 2, rest)
 				a.Close()
-				if turns, counted := o.Staging.Used(), o.Budget.Account(budget.RaftLog).Used(); turns != 0 || counted != 0 {
-					t.Errorf("%d bytes remain reserved for staging and %d in the budget, want 0", turns, counted)
+				if reservedBytes, chargedBytes := o.Staging.Used(), o.Budget.Account(budget.RaftLog).Used(); reservedBytes != 0 || chargedBytes != 0 {
+					t.Errorf("%d bytes remain reserved for staging and %d in the budget, want 0", reservedBytes, chargedBytes)
 				}
 			})
 		})

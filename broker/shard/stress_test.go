@@ -27,17 +27,17 @@ import (
 // stressGroup simulates a group on two nodes with little memory and faulty disks. Each node applies the
 // shared log at its own pace, takes and installs snapshots, crashes and replays, while consumers read.
 type stressGroup struct {
-	t          *testing.T
-	rand       *rand.Rand // used only by the test goroutine
-	nodes      [2]*stressNode
-	ids        mq.QueueID // last assigned queue id
-	liveQueues []mq.QueueID
+	t           *testing.T
+	rand        *rand.Rand // used only by the test goroutine
+	nodes       [2]*stressNode
+	lastQueueID mq.QueueID // last assigned queue id
+	liveQueues  []mq.QueueID
 
-	mu      sync.Mutex // guards the following, which consumers read
-	log     []peer.LogEntry
-	want    *queue.State
-	digests []uint64 // by index
-	sent    map[messageKey]queue.Enqueued
+	mu        sync.Mutex // guards the following, which consumers read
+	log       []peer.LogEntry
+	want      *queue.State
+	digests   []uint64 // by index
+	published map[messageKey]queue.Enqueued
 }
 
 const (
@@ -47,31 +47,31 @@ const (
 
 // stressNode is a node across its restarts.
 type stressNode struct {
-	*bareShard
-	p            *stressGroup
-	dir          string
-	appliedIndex uint64
-	stopped      chan struct{}
-	readers      sync.WaitGroup
-	saving       sync.WaitGroup
+	*followerShard
+	group           *stressGroup
+	dir             string
+	appliedIndex    uint64
+	stopped         chan struct{}
+	readers         sync.WaitGroup
+	snapshotWriters sync.WaitGroup
 
 	mu               sync.Mutex // guards the following fault injection state
 	disk             *vfs.Mem
 	rand             *rand.Rand
 	failOneIn        int    // one in this many calls fails; 0 disables failures
-	failed           bool   // a call has failed since the last restart
-	full             bool   // writes fail
+	callFailed       bool   // a call has failed since the last restart
+	diskFull         bool   // writes fail
 	crashAfter       int    // calls left before the crash; 0 if none is scheduled
-	compacted        uint64 // a snapshot covers the log up to this index
-	crashed          *vfs.Mem
+	compactedIndex   uint64 // a snapshot covers the log up to this index
+	crashedDisk      *vfs.Mem
 	compactedAtCrash uint64
 	reads            int // messages read by consumers
 }
 
 var errInjected = errors.New("injected fault")
 
-// inject returns the fault injector of a node's disk.
-func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
+// faultInjector returns the fault injector of a node's disk.
+func (n *stressNode) faultInjector(disk *vfs.Mem) func(op vfs.Op, name string) error {
 	return func(op vfs.Op, _ string) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -81,19 +81,19 @@ func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 		if n.crashAfter > 0 {
 			n.crashAfter--
 			if n.crashAfter == 0 {
-				n.crashed, n.compactedAtCrash = disk.CrashTorn(n.rand), n.compacted
+				n.crashedDisk, n.compactedAtCrash = disk.CrashTorn(n.rand), n.compactedIndex
 			}
 		}
 		switch op {
 		case vfs.OpRead: // a failed read would count as corruption
 			return nil
 		case vfs.OpCreate, vfs.OpWrite, vfs.OpLink, vfs.OpMkdir:
-			if n.full {
+			if n.diskFull {
 				return errInjected
 			}
 		}
 		if n.failOneIn > 0 && n.rand.IntN(n.failOneIn) == 0 {
-			n.failed = true
+			n.callFailed = true
 			return errInjected
 		}
 		return nil
@@ -102,9 +102,9 @@ func (n *stressNode) inject(disk *vfs.Mem) func(op vfs.Op, name string) error {
 
 // open starts a node on a disk.
 func (n *stressNode) open(disk *vfs.Mem) {
-	t, log := n.p.t, slog.New(slog.DiscardHandler)
+	t, log := n.group.t, slog.New(slog.DiscardHandler)
 	n.mu.Lock()
-	n.disk, n.failOneIn, n.full, n.crashAfter, n.failed, n.crashed = disk, 0, false, 0, false, nil
+	n.disk, n.failOneIn, n.diskFull, n.crashAfter, n.callFailed, n.crashedDisk = disk, 0, false, 0, false, nil
 	n.mu.Unlock()
 	for _, err := range []error{disk.MkdirAll(n.dir), disk.SyncDir(path.Dir(n.dir)), disk.SyncDir("/")} {
 		if err != nil {
@@ -116,15 +116,15 @@ func (n *stressNode) open(disk *vfs.Mem) {
 		t.Fatal(err)
 	}
 	snapshots.CheckFiles(segment.CheckFile)
-	disk.Inject(n.inject(disk))
+	disk.Inject(n.faultInjector(disk))
 	pager := segment.NewPager(disk, stressBudget, stressMax, BodySense(), log)
-	n.bareShard = &bareShard{fs: disk, dir: n.dir, pager: pager, snapshots: snapshots}
+	n.followerShard = &followerShard{fs: disk, dir: n.dir, pager: pager, snapshots: snapshots}
 	n.openShard()
 }
 
 // openShard creates the node's shard from its newest snapshot.
 func (n *stressNode) openShard() {
-	t := n.p.t
+	t := n.group.t
 	folder, err := n.pager.Folder(path.Join(n.dir, "segments"))
 	if err != nil {
 		t.Fatal(err)
@@ -145,17 +145,17 @@ func (n *stressNode) openShard() {
 	if n.appliedIndex < n.compactedAtCrash {
 		t.Errorf("newest snapshot is at %d, but the log was compacted to %d", n.appliedIndex, n.compactedAtCrash)
 	}
-	n.compacted = n.appliedIndex
+	n.compactedIndex = n.appliedIndex
 	n.mu.Unlock()
 	n.stopped = make(chan struct{})
 	for i := range uint64(2) {
-		s, stopped, r := n.Replica, n.stopped, rand.New(rand.NewPCG(n.p.rand.Uint64(), i))
+		s, stopped, r := n.Replica, n.stopped, rand.New(rand.NewPCG(n.group.rand.Uint64(), i))
 		n.readers.Go(func() { n.consume(s, stopped, r) })
 	}
 }
 
 func (n *stressNode) closeShard() {
-	n.saving.Wait()
+	n.snapshotWriters.Wait()
 	close(n.stopped)
 	n.readers.Wait()
 	n.Close()
@@ -164,7 +164,7 @@ func (n *stressNode) closeShard() {
 // restart simulates a crash and recovery.
 func (n *stressNode) restart(disk *vfs.Mem) {
 	n.mu.Lock()
-	n.full = false // unblock writers that wait for free space
+	n.diskFull = false // unblock writers that wait for free space
 	n.mu.Unlock()
 	n.closeShard()
 	n.pager.Close()
@@ -205,9 +205,9 @@ func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) 
 		if !s.bodies.ResidentOrPrefetch(uint64(id), uint64(seq)) {
 			return
 		}
-		rec, there := s.bodies.Get(uint64(id), uint64(seq))
-		if !there {
-			n.p.t.Errorf("message %d of queue %d is missing", seq, id)
+		rec, found := s.bodies.Get(uint64(id), uint64(seq))
+		if !found {
+			n.group.t.Errorf("message %d of queue %d is missing", seq, id)
 			return
 		}
 		n.checkRecord(id, seq, rec)
@@ -218,34 +218,34 @@ func (n *stressNode) readRun(s *Replica, id mq.QueueID, from mq.Seq, count int) 
 
 func (n *stressNode) fetchOne(s *Replica, id mq.QueueID, from mq.Seq) {
 	seq, ok := s.state.Queue(id).Next(from)
-	if _, away := s.bodies.PagedOutSize(uint64(id), uint64(seq)); ok && away {
+	if _, pagedOut := s.bodies.PagedOutSize(uint64(id), uint64(seq)); ok && pagedOut {
 		s.bodies.Fetch(uint64(id), uint64(seq), func(r segment.Record) { n.checkRecord(id, seq, r) })
 	}
 }
 
 func (n *stressNode) checkRecord(id mq.QueueID, seq mq.Seq, r segment.Record) {
-	n.p.mu.Lock()
-	want := n.p.sent[messageKey{id, seq}]
-	n.p.mu.Unlock()
+	n.group.mu.Lock()
+	want := n.group.published[messageKey{id, seq}]
+	n.group.mu.Unlock()
 	if !bytes.Equal(r.Body, want.Content) || r.Flags != want.Flags || r.Priority != want.Priority || r.ExpiryMs != want.ExpiryMs {
-		n.p.t.Errorf("message %d of queue %d is not what was published", seq, id)
+		n.group.t.Errorf("message %d of queue %d is not what was published", seq, id)
 	}
 }
 
 // scanAll checks that a scan visits, once and in order, every message that is live throughout it.
 func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
-	var before, visited []mq.Seq
+	var liveAtStart, visited []mq.Seq
 	for seq, ok := s.state.Queue(id).Next(1); ok; seq, ok = s.state.Queue(id).Next(seq + 1) {
-		before = append(before, seq)
+		liveAtStart = append(liveAtStart, seq)
 	}
 	s.bodies.Scan(uint64(id), func(seq uint64, _ segment.Record) { visited = append(visited, mq.Seq(seq)) }, func() {
 		if !slices.IsSorted(visited) || len(slices.Compact(slices.Clone(visited))) != len(visited) {
-			n.p.t.Errorf("a scan of queue %d is out of order", id)
+			n.group.t.Errorf("a scan of queue %d is out of order", id)
 		}
 		st := s.state.Queue(id)
-		for _, seq := range before {
+		for _, seq := range liveAtStart {
 			if _, found := slices.BinarySearch(visited, seq); !found && st != nil && st.Live(seq) {
-				n.p.t.Errorf("a scan of queue %d skipped %d", id, seq)
+				n.group.t.Errorf("a scan of queue %d skipped %d", id, seq)
 				return
 			}
 		}
@@ -258,11 +258,11 @@ func (p *stressGroup) publish() {
 	entry := queue.AppendEntry(nil, 1, 0)
 	switch {
 	case len(p.liveQueues) == 0 || len(p.liveQueues) < 4 && r.IntN(10) == 0:
-		p.ids++
-		p.liveQueues = append(p.liveQueues, p.ids)
+		p.lastQueueID++
+		p.liveQueues = append(p.liveQueues, p.lastQueueID)
 		fallthrough
 	case r.IntN(10) < 5:
-		entry = queue.AppendBatch(entry, queue.Origin{Node: 1, Incarnation: 1, Seq: uint64(len(p.log) + 1)}, p.messages())
+		entry = queue.AppendBatch(entry, queue.Origin{Node: 1, Incarnation: 1, Seq: uint64(len(p.log) + 1)}, p.randomBatchOps())
 	case len(p.liveQueues) > 1 && r.IntN(30) == 0:
 		i := r.IntN(len(p.liveQueues))
 		entry = queue.AppendDelete(entry, p.liveQueues[i])
@@ -280,19 +280,19 @@ func (p *stressGroup) publish() {
 	p.commit(entry)
 }
 
-// messages returns the operations of a random batch, with varied sizes and queues.
-func (p *stressGroup) messages() (ops []byte) {
+// randomBatchOps returns the operations of a random batch, with varied sizes and queues.
+func (p *stressGroup) randomBatchOps() (ops []byte) {
 	r := p.rand
 	sizes := [][]int{{0, 30, 200}, {200}, {3000}, {70 << 10}, {500 << 10}}[min(r.IntN(40)/9, r.IntN(5), 4)]
-	left := 1 + r.IntN(128<<10)
-	for n := 1 + r.IntN(700); n > 0 && left > 0; n-- {
+	bytesLeft := 1 + r.IntN(128<<10)
+	for n := 1 + r.IntN(700); n > 0 && bytesLeft > 0; n-- {
 		body := bytes.Repeat([]byte{byte(r.IntN(256))}, sizes[r.IntN(len(sizes))])
-		left -= len(body)
+		bytesLeft -= len(body)
 		to := []mq.QueueID{p.liveQueues[r.IntN(len(p.liveQueues))]}
 		if other := p.liveQueues[r.IntN(len(p.liveQueues))]; other != to[0] && r.IntN(3) == 0 {
 			to = append(to, other)
 		}
-		content := stored(fmt.Sprintf("%d %d %s", len(p.log), n, body))
+		content := encodeMessage(fmt.Sprintf("%d %d %s", len(p.log), n, body))
 		ops = queue.AppendEnqueue(ops, to, uint8(r.IntN(2)), uint8(r.IntN(3)), int64(r.IntN(2)*n), content)
 	}
 	return ops
@@ -307,7 +307,7 @@ func (p *stressGroup) commit(entry []byte) {
 	}
 	for i := range fx.Enqueued {
 		m := &fx.Enqueued[i]
-		p.sent[messageKey{m.Queue, m.Seq}] = *m
+		p.published[messageKey{m.Queue, m.Seq}] = *m
 	}
 	p.log = append(p.log, peer.LogEntry{Index: uint64(len(p.log) + 1), Term: 1, Data: entry})
 	p.digests = append(p.digests, p.want.Digest())
@@ -315,7 +315,7 @@ func (p *stressGroup) commit(entry []byte) {
 
 // catchUp applies up to limit entries and checks the node's state.
 func (n *stressNode) catchUp(limit int) {
-	t, p := n.p.t, n.p
+	t, p := n.group.t, n.group
 	for ; n.appliedIndex < uint64(len(p.log)) && limit > 0; limit-- {
 		n.Apply(p.log[n.appliedIndex : n.appliedIndex+1])
 		n.appliedIndex++
@@ -333,18 +333,18 @@ func (n *stressNode) catchUp(limit int) {
 	}
 }
 
-// snapshot captures a snapshot and writes it in the background.
-func (n *stressNode) snapshot() {
+// startSnapshot captures a snapshot and writes it in the background.
+func (n *stressNode) startSnapshot() {
 	if n.appliedIndex == 0 {
 		return
 	}
-	n.saving.Wait()
+	n.snapshotWriters.Wait()
 	snap, err := n.Snapshot()
 	if err != nil {
-		n.p.t.Fatal(err)
+		n.group.t.Fatal(err)
 	}
-	at, s := n.appliedIndex, n.bareShard
-	n.saving.Go(func() {
+	at, s := n.appliedIndex, n.followerShard
+	n.snapshotWriters.Go(func() {
 		defer snap.Release()
 		k, err := s.snapshots.Create(1, at, 1, new(snapshot.Reader).Meta().Configuration, 0, nil)
 		if err != nil {
@@ -362,7 +362,7 @@ func (n *stressNode) snapshot() {
 
 func (n *stressNode) markCompacted(at uint64) {
 	n.mu.Lock()
-	n.compacted = max(n.compacted, at)
+	n.compactedIndex = max(n.compactedIndex, at)
 	n.mu.Unlock()
 }
 
@@ -395,7 +395,7 @@ func (n *stressNode) installSnapshot(from *stressNode) {
 	n.appliedIndex = at
 }
 
-// restore is bareShard.load on a disk that may fail.
+// restore is followerShard.load on a disk that may fail.
 func (n *stressNode) restore(id string) error {
 	in, err := n.snapshots.LocalOpen(id)
 	if err != nil {
@@ -446,7 +446,7 @@ func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Receiver, l snap
 			return err
 		}
 		off += int64(len(part))
-		if n.p.rand.IntN(200) == 0 {
+		if n.group.rand.IntN(200) == 0 {
 			return errInjected
 		}
 	}
@@ -455,7 +455,7 @@ func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Receiver, l snap
 
 // injectFault enables a random disk fault.
 func (n *stressNode) injectFault() {
-	r := n.p.rand
+	r := n.group.rand
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch r.IntN(6) {
@@ -464,20 +464,20 @@ func (n *stressNode) injectFault() {
 	case 3:
 		n.crashAfter = 1 + r.IntN(300)
 	default:
-		n.full = true
+		n.diskFull = true
 		disk := n.disk
 		time.AfterFunc(time.Duration(1+r.IntN(10_000))*time.Millisecond, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			if n.disk == disk {
-				n.full = false
+				n.diskFull = false
 			}
 		})
 	}
 }
 
-// step performs one random action.
-func (p *stressGroup) step() {
+// runRandomAction performs one random action.
+func (p *stressGroup) runRandomAction() {
 	i := p.rand.IntN(2)
 	n, other := p.nodes[i], p.nodes[1-i]
 	switch p.rand.IntN(15) {
@@ -489,9 +489,9 @@ func (p *stressGroup) step() {
 	case 5, 6:
 		n.catchUp(20)
 	case 7, 8:
-		n.snapshot()
+		n.startSnapshot()
 	case 9:
-		n.lag(other)
+		n.lagAndInstallSnapshots(other)
 	case 10, 14:
 		n.injectFault()
 	case 11:
@@ -512,22 +512,22 @@ func (p *stressGroup) step() {
 		p.t.Errorf("%d bytes of bodies are in memory", hot)
 	}
 	n.mu.Lock()
-	crashed := n.crashed
+	crashed := n.crashedDisk
 	n.mu.Unlock()
 	if crashed != nil {
 		n.restart(crashed)
 	}
 }
 
-// lag makes a node fall behind the other and catch up from its snapshots.
-func (n *stressNode) lag(other *stressNode) {
-	for range 1 + n.p.rand.IntN(3) {
-		n.p.publish()
-		other.catchUp(len(n.p.log))
-		other.snapshot()
-		other.saving.Wait()
-		if n.p.rand.IntN(2) == 0 {
-			n.p.publish()
+// lagAndInstallSnapshots makes a node fall behind the other and catch up from its snapshots.
+func (n *stressNode) lagAndInstallSnapshots(other *stressNode) {
+	for range 1 + n.group.rand.IntN(3) {
+		n.group.publish()
+		other.catchUp(len(n.group.log))
+		other.startSnapshot()
+		other.snapshotWriters.Wait()
+		if n.group.rand.IntN(2) == 0 {
+			n.group.publish()
 			other.catchUp(1) // its files now contain more than its snapshot
 		}
 		n.installSnapshot(other)
@@ -537,17 +537,17 @@ func (n *stressNode) lag(other *stressNode) {
 func (n *stressNode) hasFault() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.failOneIn > 0 || n.full || n.crashAfter > 0
+	return n.failOneIn > 0 || n.diskFull || n.crashAfter > 0
 }
 
-// finish clears all faults and checks that every message is readable, that memory is within budget, and that
+// verifyAndClose clears all faults and checks that every message is readable, that memory is within budget, and that
 // closing leaves nothing behind.
-func (n *stressNode) finish() {
-	t := n.p.t
+func (n *stressNode) verifyAndClose() {
+	t := n.group.t
 	n.mu.Lock()
-	n.failOneIn, n.full, n.crashAfter = 0, false, 0
+	n.failOneIn, n.diskFull, n.crashAfter = 0, false, 0
 	n.mu.Unlock()
-	n.catchUp(len(n.p.log))
+	n.catchUp(len(n.group.log))
 	for _, id := range n.state.Queues() {
 		st := n.state.Queue(id)
 		for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
@@ -560,13 +560,13 @@ func (n *stressNode) finish() {
 			})
 		}
 	}
-	n.saving.Wait()
+	n.snapshotWriters.Wait()
 	testwait.For(t, "memory to be within its budget", func() bool { return n.pager.Stats().HotBytes <= stressBudget })
 	n.closeShard()
 	segments := path.Join(n.dir, "segments")
 	testwait.For(t, "the segments to be removed", func() bool {
 		left, err := n.disk.List(segments)
-		return err == nil && (n.failed || len(left) <= 2) // the active segments may remain
+		return err == nil && (n.callFailed || len(left) <= 2) // the active segments may remain
 	})
 	if hot := n.pager.Stats().HotBytes; hot != 0 {
 		t.Errorf("HotBytes = %d after Close, want 0", hot)
@@ -583,9 +583,9 @@ func TestNoLossUnderMemoryPressureAndDiskFaults(t *testing.T) {
 }
 
 func runStress(t *testing.T, seed uint64) {
-	p := &stressGroup{t: t, rand: rand.New(rand.NewPCG(seed, 11)), want: queue.New(), digests: []uint64{0}, sent: map[messageKey]queue.Enqueued{}}
+	p := &stressGroup{t: t, rand: rand.New(rand.NewPCG(seed, 11)), want: queue.New(), digests: []uint64{0}, published: map[messageKey]queue.Enqueued{}}
 	for i := range p.nodes {
-		n := &stressNode{p: p, dir: fmt.Sprintf("/data/%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+		n := &stressNode{group: p, dir: fmt.Sprintf("/data/%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		p.nodes[i] = n
 		n.open(vfs.NewMem())
 	}
@@ -593,9 +593,9 @@ func runStress(t *testing.T, seed uint64) {
 		if t.Failed() {
 			break
 		}
-		p.step()
+		p.runRandomAction()
 	}
 	for _, n := range p.nodes {
-		n.finish()
+		n.verifyAndClose()
 	}
 }

@@ -52,9 +52,9 @@ func newProposer(g mq.GroupID, resend func()) *Proposer {
 	return New(Options{Mu: new(sync.Mutex), Local: local, NowMs: func() int64 { return 0 }, Logger: slog.New(slog.DiscardHandler), Resend: resend})
 }
 
-// pacedProposer returns a Proposer that has just committed an entry of two batches. commit is the duration of
+// newPacedProposer returns a Proposer that has just committed an entry of two batches. commit is the duration of
 // that commit.
-func pacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
+func newPacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
 	p := newProposer(g, nil)
 	p.Add(batchOf(1))
 	p.Add(batchOf(2))
@@ -72,7 +72,7 @@ func batchOf(node uint32) Part {
 
 func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		p.Add(batchOf(1))
 		if entry, _ := p.nextEntry(); entry != nil {
 			t.Fatal("proposed the first batch without waiting for the second")
@@ -86,7 +86,7 @@ func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
 
 func TestEntryWaitsAtMostItsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		p.Add(batchOf(1))
 		<-p.kick
 		began := time.Now()
@@ -104,7 +104,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 		commit time.Duration
 	}{{1, quickCommit}, {mq.LocalGroup(1), entryPace / 4}} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pacedProposer(c.group, c.commit)
+			p := newPacedProposer(c.group, c.commit)
 			for i := range entriesInFlightDefault {
 				p.Add(batchOf(1))
 				if entry, _ := p.nextEntry(); entry == nil {
@@ -117,7 +117,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 
 func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		settlements := batchOf(1)
 		settlements.Idle = true
 		for i := range 2 { // the second round follows an entry without urgent batches
@@ -139,7 +139,7 @@ func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
 
 func TestPaceIsOffAfterFullEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		del := Part{Ops: queue.AppendDelete(nil, 5), Own: true, Last: true}
 		for range entriesInFlightDefault {
 			p.Add(del)
@@ -154,7 +154,7 @@ func TestPaceIsOffAfterFullEntry(t *testing.T) {
 
 func TestLargeBatchDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		large := batchOf(1)
 		large.Ops = make([]byte, paceBytes)
 		p.Add(large)
@@ -166,7 +166,7 @@ func TestLargeBatchDoesNotWait(t *testing.T) {
 
 func TestOwnPartDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true})
 		if entry, _ := p.nextEntry(); entry == nil {
 			t.Fatal("the leader's own part was delayed to wait for batches")
@@ -189,14 +189,14 @@ func TestRetriesBackOff(t *testing.T) {
 			}
 			return time.Since(began)
 		}
-		refusal := errors.New("leadership is being handed over")
+		errRefused := errors.New("leadership is being handed over")
 		for i, want := range []time.Duration{proposeRetry, 2 * proposeRetry, 4 * proposeRetry} {
-			if got := propose(refusal); got != want {
+			if got := propose(errRefused); got != want {
 				t.Errorf("after refusal %d the resend delay is %v, want %v", i+1, got, want)
 			}
 		}
 		propose(nil)
-		if got := propose(refusal); got != proposeRetry {
+		if got := propose(errRefused); got != proposeRetry {
 			t.Errorf("after a success and a refusal the resend delay is %v", got)
 		}
 	})
@@ -204,7 +204,7 @@ func TestRetriesBackOff(t *testing.T) {
 
 func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, entryPace/4)
+		p := newPacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendReserve(nil, 5, 1000), Own: true, Idle: true})
 		if entry, _ := p.nextEntry(); entry != nil {
 			t.Fatal("an idle part was proposed at once")
@@ -219,10 +219,10 @@ func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 
 func TestOwnPartsRetriedInOrder(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
-	for failing := range pipeline.DepthMax {
+	for failingEntry := range pipeline.DepthMax {
 		synctest.Test(t, func(t *testing.T) {
 			resends := 0
-			p := pacedProposer(1, roundTrip)
+			p := newPacedProposer(1, roundTrip)
 			p.o.Resend = func() { resends++ }
 			var added, applied []int
 			var inFlight [][]Part
@@ -238,7 +238,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 			}
 			for i, own := range inFlight {
 				var err error
-				if i == failing {
+				if i == failingEntry {
 					err = errors.New("refused")
 				}
 				p.finishEntry(own, time.Now().Add(-roundTrip), err)
@@ -247,7 +247,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 			_, own := p.nextEntry()
 			p.finishEntry(own, time.Now(), nil)
 			if !slices.Equal(applied, added) || resends != 1 {
-				t.Errorf("entry %d failed: applied %v, with %d resends", failing, applied, resends)
+				t.Errorf("entry %d failed: applied %v, with %d resends", failingEntry, applied, resends)
 			}
 		})
 	}
@@ -255,7 +255,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 
 func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pacedProposer(1, pipeline.Slow/2)
+		p := newPacedProposer(1, pipeline.Slow/2)
 		p.Add(batchOf(1))
 		p.nextEntry()
 		p.finishEntry(nil, time.Now().Add(-10*pipeline.Slow), nil)

@@ -43,7 +43,7 @@ func (r *replica) settle(ms int64, id mq.QueueID, first, last mq.Seq) {
 	r.apply(queue.AppendDrop(queue.AppendEntry(nil, 1, ms), id, first, last))
 }
 
-func (r *replica) expect(id mq.QueueID, seq mq.Seq, wantMs int64, wantExact bool) {
+func (r *replica) wantTime(id mq.QueueID, seq mq.Seq, wantMs int64, wantExact bool) {
 	r.t.Helper()
 	if ms, exact := r.At(id, seq); ms != wantMs || exact != wantExact {
 		r.t.Errorf("message %d of queue %d: %+d ms, exact %v; want %+d ms, exact %v", seq, id, ms-start, exact, wantMs-start, wantExact)
@@ -55,22 +55,22 @@ func TestEnqueueTimeFromEntry(t *testing.T) {
 	r.publish(start, 2, 1, 2)
 	r.publish(start+5000, 1, 2)
 	r.publish(start-9000, 1, 1) // a new leader's clock is behind
-	r.expect(1, 2, start, true)
-	r.expect(1, 3, start-9000, true)
-	r.expect(2, 2, start, true)
-	r.expect(2, 3, start+5000, true)
+	r.wantTime(1, 2, start, true)
+	r.wantTime(1, 3, start-9000, true)
+	r.wantTime(2, 2, start, true)
+	r.wantTime(2, 3, start+5000, true)
 }
 
 func TestRestoredTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
 	r.publish(start, 1, 1, 2)
 	r.Timeline = Restored(start + 90_000)
-	r.expect(1, 1, start+90_000, false)
+	r.wantTime(1, 1, start+90_000, false)
 	r.publish(start+2000, 1, 1) // the log is replayed
 	r.publish(start+4000, 1, 1)
-	r.expect(1, 1, start+2000, false)
-	r.expect(2, 1, start+2000, false)
-	r.expect(1, 3, start+4000, true)
+	r.wantTime(1, 1, start+2000, false)
+	r.wantTime(2, 1, start+2000, false)
+	r.wantTime(1, 3, start+4000, true)
 }
 
 func TestRelocatedTimesAreUpperBounds(t *testing.T) {
@@ -78,7 +78,7 @@ func TestRelocatedTimesAreUpperBounds(t *testing.T) {
 	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start), queue.Expect, 1, 1, nil))
 	message := queue.AppendPlaced(nil, 0, 7, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
 	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start+10), queue.Place, 1, 1, message))
-	r.expect(1, 7, start+10, false)
+	r.wantTime(1, 7, start+10, false)
 }
 
 func TestOldMessageKeepsExactTime(t *testing.T) {
@@ -88,16 +88,16 @@ func TestOldMessageKeepsExactTime(t *testing.T) {
 		r.publish(start+(i+1)*2000, 1, 1)
 		r.settle(start+(i+1)*2000, 1, 2, mq.Seq(i+1))
 	}
-	r.expect(1, 1, start, true)
-	r.expect(1, 3*spansMax+1, start+3*spansMax*2000, true)
+	r.wantTime(1, 1, start, true)
+	r.wantTime(1, 3*spansMax+1, start+3*spansMax*2000, true)
 }
 
 func TestLongBacklogAccuracy(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, tt := range []struct {
-		name      string
-		pause     func() int64
-		exactPart float64
+		name             string
+		pause            func() int64
+		minExactFraction float64
 	}{
 		{"even", func() int64 { return 700 }, 1},
 		{"random", func() int64 { return int64(random.ExpFloat64() * 700) }, 0.95},
@@ -109,18 +109,18 @@ func TestLongBacklogAccuracy(t *testing.T) {
 			r.publish(now, 1, 1)
 			times = append(times, now)
 		}
-		exacts := 0
+		nExact := 0
 		for i, want := range times {
 			ms, exact := r.At(1, mq.Seq(i+1))
 			if exact && distance(ms, want) > max(resolutionMs, (now-want)/toleranceDivisor) || !exact && ms < want {
 				t.Fatalf("%s: message %d is %d ms old, reported as %d ms, exact %v", tt.name, i+1, now-want, now-ms, exact)
 			}
 			if exact {
-				exacts++
+				nExact++
 			}
 		}
-		if part := float64(exacts) / float64(len(times)); part < tt.exactPart || len(r.queues[1].spans) > spansMax {
-			t.Errorf("%s: %.2f of the times are exact, in %d spans", tt.name, part, len(r.queues[1].spans))
+		if fraction := float64(nExact) / float64(len(times)); fraction < tt.minExactFraction || len(r.queues[1].spans) > spansMax {
+			t.Errorf("%s: %.2f of the times are exact, in %d spans", tt.name, fraction, len(r.queues[1].spans))
 		}
 	}
 }
