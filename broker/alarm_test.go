@@ -18,7 +18,7 @@ import (
 	"warren/mq"
 )
 
-// publishAsync starts a publish that is expected to block. waits receives the reason, and done the result.
+// publishAsync starts a publish that is expected to block. done receives its result.
 func (s *client) publishAsync(ctx context.Context, queue string) (blockReason chan string, done chan error) {
 	blockReason, done = make(chan string, 1), make(chan error, 1)
 	go func() {
@@ -135,8 +135,7 @@ func TestAlarmSurvivesLossOfOwnLane(t *testing.T) {
 	}
 }
 
-// interruptedLane calls its inside function before it sends its first frame, so that another frame can
-// overtake the first.
+// interruptedLane calls beforeFirstSend, so that another frame can overtake its first frame.
 type interruptedLane struct {
 	peertest.Counting
 	firstSendStarted atomic.Bool

@@ -55,7 +55,7 @@ type testNode struct {
 	cond           *sync.Cond
 	inbox          []testFrame
 	connectedTo    map[mq.NodeID]bool
-	disconnectedAt map[mq.NodeID]time.Time // when each node was disconnected
+	disconnectedAt map[mq.NodeID]time.Time
 	crashed        bool
 }
 
@@ -217,7 +217,7 @@ type testLog struct {
 	failAfterCommit func() bool        // if set, reports whether the next proposal commits but returns an error
 
 	commitDelay    time.Duration
-	delayedCommits []func() // delayed commits, in order
+	delayedCommits []func() // in order
 }
 
 // testReplica is one node's handle on a testLog.
@@ -341,7 +341,7 @@ func (h *testCluster) restoreFromPeer(g mq.GroupID, n, from *testNode) {
 	l.applied[n.id] = l.applied[from.id]
 }
 
-// restoreFromOwnSnapshot restores a follower's replica from its own snapshot.
+// restoreFromOwnSnapshot simulates a restart of a follower's replica.
 func (h *testCluster) restoreFromOwnSnapshot(g mq.GroupID, n *testNode) {
 	h.t.Helper()
 	h.restoreFromPeer(g, n, n)

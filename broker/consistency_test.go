@@ -45,7 +45,7 @@ func (n *testNode) corruptState(t *testing.T, g mq.GroupID) {
 	s.Apply([]peer.LogEntry{{Index: s.Applied(), Term: 1, Data: queue.AppendReserve(queue.AppendEntry(nil, 1, 1), 77, 1)}})
 }
 
-// compareReplicas runs Compare on all live nodes.
+// compareReplicas compares the replicas on all live nodes.
 func (h *testCluster) compareReplicas(t *testing.T) {
 	for _, n := range h.nodes {
 		if !n.isCrashed() {

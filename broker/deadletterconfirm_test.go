@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// setUpLimitedDeadLettering is like setUpDeadLettering, but "dead" refuses messages beyond limit, and a second
-// destination, "copy", has no limit.
+// setUpLimitedDeadLettering declares "q", whose dead letters go to two queues: "dead", which refuses messages
+// beyond limit, and "copy", which has no limit.
 func setUpLimitedDeadLettering(t *testing.T, h *testCluster, limit int32) *client {
 	t.Helper()
 	h.awaitLeaders(t)

@@ -25,7 +25,8 @@ func (n *testNode) pause() (resume func()) {
 	return resume
 }
 
-// stallProposals blocks all proposals to a group until unblock is called. stuck is closed when the first one blocks.
+// stallProposals blocks all proposals to a group until unblock is called. blocked is closed when the first
+// one blocks.
 func (h *testCluster) stallProposals(g mq.GroupID) (blocked <-chan struct{}, unblock func()) {
 	wait, blocked, unblock := h.newGate()
 	l := h.groups[g]

@@ -291,8 +291,8 @@ func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
 }
 
 // moveToExchangeAcrossFailover moves 100 messages to the exchange "x", which routes to the queues "a" and
-// "b". The source leader receives no confirms. It loses its leadership after the operations in meanwhile have
-// been applied.
+// "b". The source leader receives no confirms, and loses its leadership after opsBeforeFailover have been
+// applied.
 func moveToExchangeAcrossFailover(t *testing.T, h *testCluster, kind, key string, opsBeforeFailover ...mq.Op) {
 	s, other := h.nodes[0].open(t), h.nodes[1].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})

@@ -141,7 +141,7 @@ func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 }
 
 // partitionAndHeal isolates two of five nodes until their incarnations have ended, and then reconnects them.
-// One of the two leads a queue and the other consumes from it. copies is the inbox of a consumer on the
+// One of the two leads a queue and the other consumes from it. otherInbox belongs to a consumer on the
 // majority side, which receives any redelivery.
 func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testCluster, catchUp func())) (h *testCluster, otherInbox *inbox) {
 	h = newCluster(t, 5, 1)
@@ -158,7 +158,7 @@ func partitionAndHeal(t *testing.T, q mq.QueueDeclare, afterHeal func(h *testClu
 		a.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 	}
 	for _, n := range []*testNode{d, e} {
-		go func() { // as node.keepRun
+		go func() { // a running node does the same when it loses its incarnation
 			select {
 			case <-n.IncarnationLost():
 				if err := n.BeginIncarnation(context.Background(), string(n.id), "addr"); err != nil {

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// publishRepeated puts messages into a queue.
+// publishRepeated publishes the same body count times and waits for the confirms.
 func (s *client) publishRepeated(t *testing.T, queue string, count int, body string) {
 	t.Helper()
 	acks := newConfirms()

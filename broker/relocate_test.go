@@ -37,7 +37,6 @@ func iterations(n int) int {
 	return n
 }
 
-// groupOf returns the group of a queue.
 func (h *testCluster) groupOf(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
@@ -57,7 +56,7 @@ type workload struct {
 	stop       chan struct{}
 	goroutines sync.WaitGroup
 
-	nPublished, nSettled atomic.Int64 // numbers of messages published and settled
+	nPublished, nSettled atomic.Int64
 
 	mu                 sync.Mutex
 	nSent              int
@@ -66,7 +65,7 @@ type workload struct {
 	seen               map[string]bool
 	seqs               map[string]map[int]mq.Seq // seqs of each publisher's messages
 	violations         []string
-	nStoppedPublishers int // number of publishers that have ended
+	nStoppedPublishers int
 }
 
 func startQueueWorkload(t *testing.T, h *testCluster) *workload {
@@ -107,7 +106,7 @@ func (w *workload) startPublisher(c *client, name string) {
 	})
 }
 
-// startConsumer acks most deliveries and requeues the rest.
+// startConsumer starts a consumer that acks most deliveries and requeues the rest.
 func (w *workload) startConsumer(c *client) {
 	in := newInbox()
 	c.mustConsume(w.t, mq.ConsumeSpec{Queue: "q", Prefetch: 20}, in)
@@ -178,7 +177,7 @@ func (w *workload) recordDelivery(d *mq.Delivery, settles bool) {
 	}
 }
 
-// stopAndVerify stops the publishers, waits until all messages are settled, and reports any faults.
+// stopAndVerify stops the publishers, waits until all messages are settled, and reports any violations.
 func (w *workload) stopAndVerify() {
 	w.t.Helper()
 	close(w.stop)

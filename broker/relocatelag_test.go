@@ -83,7 +83,7 @@ func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID)
 	return result
 }
 
-// relocateWithLag relocates "q". The node late learns that the relocation has ended only when catchUp is
+// relocateWithLag relocates "q". laggingNode learns that the relocation has ended only when catchUp is
 // called.
 func (h *testCluster) relocateWithLag(t *testing.T, laggingNode *testNode, to mq.GroupID) (catchUp func()) {
 	t.Helper()

@@ -14,7 +14,7 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		verdict       mq.Verdict
-		leaderChanges bool   // whether the leader changes
+		leaderChanges bool
 		want          string // the bodies that the second consumer receives
 	}{
 		{"acked", mq.Ack, false, "23"},

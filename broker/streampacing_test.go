@@ -14,7 +14,7 @@ import (
 // pacedBytes is the message size in these tests. Each message is one chunk, and takes two full reads.
 const pacedBytes = 512 << 10
 
-// simulateContention simulates contention, so that a node limits its readers of old data to the minimum rate.
+// simulateContention makes a node limit its readers of old data to the minimum rate.
 func (h *streamCluster) simulateContention(node int) {
 	pacer := streamclient.NewPacer(func() bool { return true })
 	pacer.Charge(0)

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-// countingLive contains the seqs 1..kept and from..last, and counts lookups and skipped seqs.
+// countingLive contains the seqs 1..lastKept and firstAfterGap..last, and counts lookups and skipped seqs.
 type countingLive struct {
 	lastKept, firstAfterGap, last mq.Seq
 	steps                         int

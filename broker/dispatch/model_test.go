@@ -25,7 +25,7 @@ type model struct {
 	handedOut          map[mq.Seq]bool // handed out by this leader, or claimed
 	unsent             map[mq.Seq]bool // ready again, but never reached a client
 	fresh              map[mq.Seq]bool // handed out with redelivered=false
-	highestFresh       mq.Seq          // of fresh
+	highestFresh       mq.Seq
 	consumers          map[Key]*modelConsumer
 	ring               []Key // consumers that can receive, in round-robin order
 	suspended          map[mq.IncarnationID]bool
@@ -117,7 +117,7 @@ func (m *model) canReceive(k Key) bool {
 	return c.Prefetch != mq.NoCredit && (c.NoAck || c.Prefetch == 0 || unsettled < int(c.Prefetch))
 }
 
-// updateRing updates turns. A consumer that regains credit goes to the end.
+// updateRing recomputes ring. A consumer that regains credit goes to the end.
 func (m *model) updateRing() {
 	m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
 	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].age - m.consumers[b].age })
@@ -237,7 +237,6 @@ func (m *model) requeue(k Key, settling bool) {
 	maps.DeleteFunc(m.held, func(_ mq.Seq, h *modelHeld) bool { return h.k == k && (settling || !h.settling) })
 }
 
-// dropIncarnation ends a session.
 func (m *model) dropIncarnation(s int) {
 	m.q.DropIncarnation(mq.IncarnationID(s))
 	delete(m.suspended, mq.IncarnationID(s))
@@ -248,7 +247,6 @@ func (m *model) dropIncarnation(s int) {
 	m.updateRing()
 }
 
-// renameIncarnation transfers a session's state to another session.
 func (m *model) renameIncarnation(from, to int) {
 	m.q.RenameIncarnation(mq.IncarnationID(from), mq.IncarnationID(to))
 	if m.suspended[mq.IncarnationID(from)] {

@@ -19,8 +19,8 @@ type testReplica struct {
 	*Replica
 	t       *testing.T
 	pager   *segment.Pager
-	nResets int // number of resets
-	// lastSnapshot is the latest snapshot, and entries is the number of log entries that it covers.
+	nResets int
+	// lastSnapshot covers the first snapshotEntries entries of the log.
 	lastSnapshot    []byte
 	snapshotEntries int
 }

@@ -23,7 +23,7 @@ import (
 	"warren/storage/vfs"
 )
 
-// followerShard is a shard without a leader, with its own files.
+// followerShard is a shard that never leads, with its own files.
 type followerShard struct {
 	*Replica
 	fs        vfs.FS

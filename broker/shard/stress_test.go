@@ -30,7 +30,7 @@ type stressGroup struct {
 	t           *testing.T
 	rand        *rand.Rand // used only by the test goroutine
 	nodes       [2]*stressNode
-	lastQueueID mq.QueueID // last assigned queue id
+	lastQueueID mq.QueueID
 	liveQueues  []mq.QueueID
 
 	mu        sync.Mutex // guards the following, which consumers read
@@ -395,7 +395,7 @@ func (n *stressNode) installSnapshot(from *stressNode) {
 	n.appliedIndex = at
 }
 
-// restore is followerShard.load on a disk that may fail.
+// restore loads one of the node's own snapshots, and returns any error of the faulty disk.
 func (n *stressNode) restore(id string) error {
 	in, err := n.snapshots.LocalOpen(id)
 	if err != nil {
@@ -476,7 +476,6 @@ func (n *stressNode) injectFault() {
 	}
 }
 
-// runRandomAction performs one random action.
 func (p *stressGroup) runRandomAction() {
 	i := p.rand.IntN(2)
 	n, other := p.nodes[i], p.nodes[1-i]
