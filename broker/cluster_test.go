@@ -133,8 +133,8 @@ func (n *testNode) SendOwned(to mq.NodeID, frame []byte) bool {
 
 func (n *testNode) Buffers() *buffer.Pool { return &n.buffers }
 
-// copyToPool copies b into a pooled buffer. With the race detector, released buffers are overwritten at once, so
-// every test also detects use after release.
+// copyToPool copies b into a pooled buffer. With the race detector, released buffers are overwritten at once,
+// so every test also detects use after release.
 func (n *testNode) copyToPool(b []byte) []byte { return append(n.buffers.Get(len(b)), b...) }
 
 // intercept runs the frame hooks and reports whether the frame is held or dropped.

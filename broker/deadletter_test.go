@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// setUpDeadLettering declares "q" in group 1 and "dead" in group 2. The dead letters of "q" go to "dead" through
-// the exchange "dlx".
+// setUpDeadLettering declares "q" in group 1 and "dead" in group 2. The dead letters of "q" go to "dead"
+// through the exchange "dlx".
 func setUpDeadLettering(t *testing.T, h *testCluster, extraArgs ...any) {
 	t.Helper()
 	h.awaitLeaders(t)

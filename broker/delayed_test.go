@@ -42,8 +42,8 @@ func (s *client) mustChange(t *testing.T, ops ...mq.Op) {
 	}
 }
 
-// setUpDelayedExchange declares the delayed direct exchange "later" in group 1, and binds the queue "q" in group 2 to
-// it with the key "k".
+// setUpDelayedExchange declares the delayed direct exchange "later" in group 1, and binds the queue "q" in
+// group 2 to it with the key "k".
 func setUpDelayedExchange(t *testing.T, h *testCluster) {
 	t.Helper()
 	h.awaitLeaders(t)

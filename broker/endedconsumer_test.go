@@ -12,8 +12,8 @@ import (
 
 // Tests of consumers that end while their queue's leader serves no requests for it.
 
-// stallRelocation begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue answers no
-// request until the returned function cancels the relocation.
+// stallRelocation begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue
+// answers no request until the returned function cancels the relocation.
 func (h *testCluster) stallRelocation(t *testing.T) (cancelRelocation func()) {
 	t.Helper()
 	delayedStep := h.delayStep(queue.Arrive)

@@ -14,9 +14,9 @@ import (
 	"warren/mq"
 )
 
-// mixedHandoverTest hands over messages from "q" as dead letters, as delayed messages and by moves. Each message
-// goes to "all" and to either "a" or "b", which are often full. Each seed selects different features and
-// faults.
+// mixedHandoverTest hands over messages from "q" as dead letters, as delayed messages and by moves. Each
+// message goes to "all" and to either "a" or "b", which are often full. Each seed selects different features
+// and faults.
 type mixedHandoverTest struct {
 	*testing.T
 	*rand.Rand

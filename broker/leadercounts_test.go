@@ -21,8 +21,8 @@ func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 	}
 }
 
-// deposeLeader makes old the leader of group 1 and then replaces it with the first node. old learns of the change
-// one second later.
+// deposeLeader makes old the leader of group 1 and then replaces it with the first node. old learns of the
+// change one second later.
 func (h *testCluster) deposeLeader(old *testNode) {
 	h.setLeader(1, old)
 	advanceTime(time.Second)

@@ -25,8 +25,8 @@ func newPartsCluster(t *testing.T, n, groups int) *testCluster {
 	return h
 }
 
-// failProposalsAfter lets a group commit the given number of entries, and fails all later proposals until unblock is
-// called. stopped is closed at the first failure.
+// failProposalsAfter lets a group commit the given number of entries, and fails all later proposals until
+// unblock is called. stopped is closed at the first failure.
 func (h *testCluster) failProposalsAfter(g mq.GroupID, entries int) (stopped <-chan struct{}, unblock func()) {
 	l, stop := h.groups[g], make(chan struct{})
 	l.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// simulateLostArrival puts "q" in a state that "warren recover" can produce: the metadata show that its relocation to
-// group 2 has completed, and that group's log has the messages but not the final Arrive step.
+// simulateLostArrival puts "q" in a state that "warren recover" can produce: the metadata show that its
+// relocation to group 2 has completed, and that group's log has the messages but not the final Arrive step.
 func (h *testCluster) simulateLostArrival(t *testing.T) {
 	t.Helper()
 	delayedStep := h.delayStep(queue.Arrive)
@@ -51,8 +51,8 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 	})
 }
 
-// simulateLostRelocation puts "q" in a state that "warren recover" can produce: the metadata show a relocation, but neither
-// group's log has any of its steps.
+// simulateLostRelocation puts "q" in a state that "warren recover" can produce: the metadata show a
+// relocation, but neither group's log has any of its steps.
 func (h *testCluster) simulateLostRelocation(t *testing.T, to mq.GroupID) mq.QueueID {
 	t.Helper()
 	id := h.nodes[0].View().Queue("/", "q").ID

@@ -27,8 +27,8 @@ func (h *testCluster) delayCommit(t *testing.T, g mq.GroupID) (unblock func()) {
 	return unblock
 }
 
-// setUpDeliveryLimitQueue declares "q" with a delivery limit and publishes the messages 1 to 4. It returns the cluster
-// and a client on a follower.
+// setUpDeliveryLimitQueue declares "q" with a delivery limit and publishes the messages 1 to 4. It returns
+// the cluster and a client on a follower.
 func setUpDeliveryLimitQueue(t *testing.T, extraArgs ...any) (*testCluster, *client) {
 	h := newCluster(t, 3, 1)
 	s := h.nodes[1].open(t)

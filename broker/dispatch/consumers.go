@@ -67,7 +67,7 @@ type holder struct {
 	served         bool // has received a delivery from this leader
 	attachOrder    uint64
 	latestSeq      mq.Seq // see Queue.latestOf
-	previousLatest Latest // its latest delivery under earlier leaders; see Queue.WasServed
+	previousLatest Latest // its latest delivery under earlier leaders; see Queue.RecordLatestDelivery
 	nHeld          int    // number of messages checked out to it
 	nUnsettled     int    // held messages that count against its prefetch
 	linkMessages   int    // link credit

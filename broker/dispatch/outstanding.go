@@ -12,7 +12,7 @@ type slot uint32
 const (
 	slotNone     slot = 0
 	slotReturned slot = 1 // ready again; redelivered when handed out
-	slotUnsent   slot = 2 // ready again, but never reached a client; see Unsent
+	slotUnsent   slot = 2 // ready again, but never reached a client; see ReturnUnsent
 	slotDeferred slot = 3 // neither held nor ready; see Defer
 	holderBase   slot = 4 // holder h is slot holderBase+h
 

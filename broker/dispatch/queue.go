@@ -170,8 +170,8 @@ func (q *Queue) firstFresh(live Live) (seq mq.Seq, ok bool) {
 	return seq, ok
 }
 
-// pickReturned pops the top of a heap, which must be ready. A seq that Keep requeued may never have been
-// delivered, so it is subject to limit like a fresh seq.
+// pickReturned pops the top of a heap, which must be ready. A seq that CancelWithdrawal requeued may never
+// have been delivered, so it is subject to limit like a fresh seq.
 func (q *Queue) pickReturned(h *returnHeap, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
 	seq = (*h)[0]
 	redelivered = q.slots.get(seq) != slotUnsent

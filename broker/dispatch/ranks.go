@@ -70,7 +70,8 @@ func (q *Queue) Enqueued(seq mq.Seq, rank uint8) {
 	r.addFresh(rank, seq, seq)
 }
 
-// startSorting makes the queue sorted: the fresh messages from cursor to last become a span of the default rank.
+// startSorting makes the queue sorted: the fresh messages from cursor to last become a span of the default
+// rank.
 func (r *ranks) startSorting(cursor, last mq.Seq) {
 	if r.sorted {
 		return
@@ -85,8 +86,8 @@ func (r *ranks) startSorting(cursor, last mq.Seq) {
 	}
 }
 
-// addFresh adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs in
-// between are removed or also of that rank.
+// addFresh adds fresh seqs to a rank. If the previous seqs had the same rank, it extends their span: any seqs
+// in between are removed or also of that rank.
 func (r *ranks) addFresh(rank uint8, first, last mq.Seq) {
 	fresh := &r.byRank[rank].fresh
 	if x := fresh.last(); x != nil && r.lastRank == rank {
@@ -121,8 +122,8 @@ func (r *ranks) hasNonDefault() bool {
 	return others != [len(others)]uint64{}
 }
 
-// maybeStopSorting leaves the sorted state if only the default rank remains. The cursor moves to that rank's first
-// span: all its fresh seqs are at or after it, and no seq of another rank is ready there.
+// maybeStopSorting leaves the sorted state if only the default rank remains. The cursor moves to that rank's
+// first span: all its fresh seqs are at or after it, and no seq of another rank is ready there.
 func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 	if r.hasNonDefault() {
 		return
@@ -170,8 +171,8 @@ func (r *ranks) clearReturns() {
 	}
 }
 
-// firstOfRank returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the rank's
-// first span starts at its first fresh seq, if any.
+// firstOfRank returns the next seq of one rank of a sorted queue, and whether it was requeued. Afterwards the
+// rank's first span starts at its first fresh seq, if any.
 func (q *Queue) firstOfRank(rank int, live Live) (seq mq.Seq, requeued, ok bool) {
 	h := q.ranks.heap(rank)
 	q.trimReturns(h, live)

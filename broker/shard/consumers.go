@@ -47,9 +47,9 @@ func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 	return err
 }
 
-// pauseIfNoCredit stops the deliveries to a consumer if a CallAttach sets its prefetch to mq.NoCredit. It applies to
-// attached and refused consumers and to those in deferred reports, even if the request itself must be
-// retried. The reason is that the consumer's node may stop waiting for the response, and a message sent
+// pauseIfNoCredit stops the deliveries to a consumer if a CallAttach sets its prefetch to mq.NoCredit. It
+// applies to attached and refused consumers and to those in deferred reports, even if the request itself must
+// be retried. The reason is that the consumer's node may stop waiting for the response, and a message sent
 // without ack after that would be lost.
 func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())

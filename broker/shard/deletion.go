@@ -175,8 +175,8 @@ func (q *leaderQueue) endedSinceDeclare(rec *meta.Queue) bool {
 	return rec != nil && q.deletion.consumerEndIndex >= rec.Redeclared
 }
 
-// autoDeleteIfUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported their
-// consumers. It also restarts the x-expires timer.
+// autoDeleteIfUnused deletes an auto-delete queue whose last consumer has ended, once all nodes have reported
+// their consumers. It also restarts the x-expires timer.
 func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	ds.l.consumers.attachRefused(q)
 	if v := ds.host.View(); q.rec.AutoDelete && q.deletion.consumerEnded && !q.deletion.inProgress && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {

@@ -346,8 +346,8 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, seq mq.Seq, r
 	}
 }
 
-// advanceHighWater commits the delivered high-water mark ahead of dispatch, so that after a failover every message
-// that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
+// advanceHighWater commits the delivered high-water mark ahead of dispatch, so that after a failover every
+// message that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
 func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue) {
 	if q.dispatcher.Consumers() == 0 && len(dv.l.requests.list(q.id, getRequest)) == 0 {
 		return
@@ -364,8 +364,8 @@ func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue) {
 	}
 }
 
-// maxInlineBytes returns the size of the largest message that is sent in one frame. The body of a larger message
-// is lent: the receiving node gets a reference and fetches the body.
+// maxInlineBytes returns the size of the largest message that is sent in one frame. The body of a larger
+// message is lent: the receiving node gets a reference and fetches the body.
 func (c *core) maxInlineBytes() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
 
 // sendsByReference reports whether a node gets a reference to a message's body instead of the body.

@@ -143,8 +143,8 @@ func (xs *exits) decide(c meta.Current, q *leaderQueue, confirmation uint64) {
 	}
 }
 
-// decideWithRecord drops or dead-letters the messages that were withdrawn before the given confirmation
-// began, according to the queue's record rec.
+// decideBy drops or dead-letters the messages that were withdrawn before the given confirmation began,
+// according to the queue's record rec.
 func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) {
 	if rec != q.rec {
 		xs.l.policies.applyRecord(q, rec)

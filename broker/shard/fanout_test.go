@@ -9,8 +9,8 @@ import (
 	"warren/storage/vfs"
 )
 
-// applyAndMeasurePeaks applies entries to a shard with little memory. It returns the peak memory used by bodies, and
-// the peak number of messages in the pending effects.
+// applyAndMeasurePeaks applies entries to a shard with little memory. It returns the peak memory used by
+// bodies, and the peak number of messages in the pending effects.
 func applyAndMeasurePeaks(r *followerShard, entries []peer.LogEntry) (bodies int64, effects int) {
 	flush := r.effects.Flush
 	r.effects.Flush = func() {

@@ -130,8 +130,8 @@ func (w *logGenerator) randomRefusals() (out []queue.Refusal) {
 	return out
 }
 
-// randomOrigin usually returns the next batch of a random node, and sometimes a duplicate, a premature batch or one
-// from an ended incarnation.
+// randomOrigin usually returns the next batch of a random node, and sometimes a duplicate, a premature batch
+// or one from an ended incarnation.
 func (w *logGenerator) randomOrigin() queue.Origin {
 	node := uint32(1 + w.rng.IntN(3))
 	o := w.origins[node]

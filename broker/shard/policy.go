@@ -20,7 +20,8 @@ type policies struct {
 	timedOut           bool               // the confirmation in progress is older than confirmTimeout
 	cancel             context.CancelFunc // cancels the confirmation in progress; nil if there is none
 	waitingQueues      map[*leaderQueue]bool
-	// confirmedBatches is, for each node, the last batch that had arrived before the latest completed confirmation began.
+	// confirmedBatches is, for each node, the last batch that had arrived before the latest completed
+	// confirmation began.
 	confirmedBatches map[mq.NodeID]queue.Origin
 }
 

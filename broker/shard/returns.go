@@ -37,7 +37,8 @@ type pendingReturns struct {
 	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
 	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
 	lastProposal        uint64
-	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery limit.
+	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery
+	// limit.
 	needsLimitCheck bool
 }
 
@@ -107,8 +108,8 @@ func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed b
 	}
 }
 
-// countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node does not count
-// as a failed attempt.
+// countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node
+// does not count as a failed attempt.
 func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.IncarnationID) {
 	if !q.rules.Counts() {
 		return

@@ -66,8 +66,8 @@ func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.Q
 	if leaderState != nil {
 		nSettling := leaderState.dispatcher.Leaving() // clients have settled these
 		st.Ready -= min(uint64(nSettling), st.Ready)
-		// An expired message counts as ready until its dead letter has arrived. A client that sees an empty queue
-		// therefore finds all messages at their destination.
+		// An expired message counts as ready until its dead letter has arrived. A client that sees an empty
+		// queue therefore finds all messages at their destination.
 		st.Unacked = min(uint64(leaderState.dispatcher.Unacked()-leaderState.dispatcher.Expired()-nSettling+leaderState.dispatcher.Deferred()), st.Ready)
 		st.Ready -= st.Unacked
 		st.Consumers = uint32(leaderState.dispatcher.Consumers())

@@ -539,8 +539,8 @@ func (n *stressNode) hasFault() bool {
 	return n.failOneIn > 0 || n.diskFull || n.crashAfter > 0
 }
 
-// verifyAndClose clears all faults and checks that every message is readable, that memory is within budget, and that
-// closing leaves nothing behind.
+// verifyAndClose clears all faults and checks that every message is readable, that memory is within budget,
+// and that closing leaves nothing behind.
 func (n *stressNode) verifyAndClose() {
 	t := n.group.t
 	n.mu.Lock()

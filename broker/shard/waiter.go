@@ -82,8 +82,8 @@ func (ws *waiters) beforeDeletion(q *leaderQueue, proceed, cancel func()) {
 	}
 }
 
-// hasUndecidedExits reports whether a message that was withdrawn before the waiter reached the awaitExits stage still
-// awaits a decision.
+// hasUndecidedExits reports whether a message that was withdrawn before the waiter reached the awaitExits
+// stage still awaits a decision.
 func (w *waiter) hasUndecidedExits(q *leaderQueue) bool {
 	return len(q.exits.undecided) > 0 && q.exits.undecided[0].confirmationNumber <= w.confirmationNumber
 }

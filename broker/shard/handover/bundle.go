@@ -10,7 +10,7 @@ import (
 // by its address and seq, so many of them are stored as a bundle: one Transfer that holds a list of seqs, in
 // a pending list or a retry queue.
 //
-// Settled does not search bundles. Removed messages are skipped when they are unbundled.
+// ApplySettled does not search bundles. Removed messages are skipped when they are unbundled.
 
 // unbundleMax is how many transfers are taken out of a pending bundle at once.
 const unbundleMax = 32

@@ -96,8 +96,8 @@ func (ls *pendingLists) schedule(id mq.QueueID) {
 	}
 }
 
-// scheduleIfHeadRemoved schedules a queue's list if its first message is among the removed seqs first..last, because a read
-// of that message would never complete. It reports whether it scheduled the list.
+// scheduleIfHeadRemoved schedules a queue's list if its first message is among the removed seqs first..last,
+// because a read of that message would never complete. It reports whether it scheduled the list.
 func (ls *pendingLists) scheduleIfHeadRemoved(id mq.QueueID, first, last mq.Seq) bool {
 	pq := ls.lists[id]
 	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {

@@ -20,9 +20,9 @@ import (
 const (
 	// entryBytes is the size at which an entry is full.
 	entryBytes = 768 << 10
-	// entriesInFlightDefault is the number of entries in flight, unless the path to the followers is slow. Parts that arrive
-	// meanwhile share the next entry. Safety does not depend on the number: outcomes arrive in order, and
-	// after one failure all later parts are repeated.
+	// entriesInFlightDefault is the number of entries in flight, unless the path to the followers is slow.
+	// Parts that arrive meanwhile share the next entry. Safety does not depend on the number: outcomes arrive
+	// in order, and after one failure all later parts are repeated.
 	entriesInFlightDefault = 2
 	// settleWait is how long idle parts wait to share an entry. Settlements outside a transaction are
 	// idle, because their credit is returned before the commit. With an enqueue they cost no extra fsync.

@@ -52,8 +52,8 @@ func newProposer(g mq.GroupID, resend func()) *Proposer {
 	return New(Options{Mu: new(sync.Mutex), Local: local, NowMs: func() int64 { return 0 }, Logger: slog.New(slog.DiscardHandler), Resend: resend})
 }
 
-// newPacedProposer returns a Proposer that has just committed an entry of two batches. commit is the duration of
-// that commit.
+// newPacedProposer returns a Proposer that has just committed an entry of two batches. commit is the duration
+// of that commit.
 func newPacedProposer(g mq.GroupID, commit time.Duration) *Proposer {
 	p := newProposer(g, nil)
 	p.Add(batchOf(1))
