@@ -95,8 +95,8 @@ func (m *Message) Append(b []byte, bodyBytes uint64) []byte {
 	}
 	b = fields.AppendBool(b, m.Redelivered)
 	b = fields.AppendUint(fields.AppendUint(b, uint64(m.Deliveries)), uint64(m.BodyBytes))
-	cut := len(m.Content) - m.BodyBytes + int(min(bodyBytes, uint64(m.BodyBytes)))
-	return fields.AppendBytes(b, m.Content[:cut])
+	end := len(m.Content) - m.BodyBytes + int(min(bodyBytes, uint64(m.BodyBytes)))
+	return fields.AppendBytes(b, m.Content[:end])
 }
 
 // Page is the response to a Query.
@@ -107,9 +107,9 @@ type Page struct {
 }
 
 // ReadPage decodes a response: Next, Scanned and the messages.
-func ReadPage(b []byte) (g Page, err error) {
+func ReadPage(b []byte) (page Page, err error) {
 	p := fields.Read(b)
-	g.Next, g.Scanned = mq.Seq(p.Uint()), p.Uint()
+	page.Next, page.Scanned = mq.Seq(p.Uint()), p.Uint()
 	for p.More() && p.Err() == nil {
 		m := Message{Seq: mq.Seq(p.Uint()), State: State(p.Byte())}
 		m.State, m.DeadLetter = m.State&^stateDeadLetter, m.State&stateDeadLetter != 0
@@ -119,12 +119,12 @@ func ReadPage(b []byte) (g Page, err error) {
 		m.Redelivered, m.Deliveries, m.BodyBytes = p.Bool(), uint32(p.Uint()), int(p.Uint())
 		c, valid := mq.ParseContent(p.Bytes())
 		if !valid {
-			return g, fmt.Errorf("message %d of an answer is malformed", m.Seq)
+			return page, fmt.Errorf("message %d of an answer is malformed", m.Seq)
 		}
 		m.Content = c
-		g.Messages = append(g.Messages, m)
+		page.Messages = append(page.Messages, m)
 	}
-	return g, p.Err()
+	return page, p.Err()
 }
 
 // Match reports whether text occurs in a message's routing key, properties, headers or body. It is

@@ -56,24 +56,24 @@ type Cause struct{ Origin, Reason string }
 // If there is none, it returns the latest by currentQueue. It does not verify who wrote the x-death header:
 // see Message.DeadLetter.
 func Death(c mq.Content, currentQueue string) (cause Cause, atMs int64, ok bool) {
-	deaths, at := format.ReadDeaths(format.Headers(c)), -1
+	deaths, index := format.ReadDeaths(format.Headers(c)), -1
 	for i := range deaths {
 		if name := deaths.Queue(i); name != "" && name != currentQueue {
-			at = i
+			index = i
 			break
-		} else if name != "" && at < 0 {
-			at = i
+		} else if name != "" && index < 0 {
+			index = i
 		}
 	}
-	if at < 0 {
+	if index < 0 {
 		return cause, 0, false
 	}
-	entry, _ := deaths[at].(mq.Table)
+	entry, _ := deaths[index].(mq.Table)
 	value, _ := entry.Get("time")
 	if t, ok := value.(time.Time); ok {
 		atMs = t.UnixMilli()
 	}
-	return Cause{deaths.Queue(at), deaths.Reason(at)}, atMs, true
+	return Cause{deaths.Queue(index), deaths.Reason(index)}, atMs, true
 }
 
 // DeadLetters selects the dead letters with one cause between two positions of a queue. A later arrival has a
@@ -101,12 +101,12 @@ func ReturnsWith(c mq.Content, queue string) (exchange, key string) {
 		if deaths.Queue(i) != queue {
 			continue
 		}
-		x, k, ok := deaths.Address(i)
-		if !ok || len(x) > maxNameBytes {
+		deathExchange, deathKey, ok := deaths.Address(i)
+		if !ok || len(deathExchange) > maxNameBytes {
 			break
 		}
-		if first, ok := k.(string); ok && len(first) <= maxNameBytes {
-			return x, first
+		if firstKey, ok := deathKey.(string); ok && len(firstKey) <= maxNameBytes {
+			return deathExchange, firstKey
 		}
 	}
 	return string(c.Exchange()), string(c.RoutingKey())

@@ -18,19 +18,19 @@ import (
 func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 	const messages, bodyBytes, settlements = 200, 100_000, 200_000
 	g := newFakeGroup(t)
-	g.b.Leaderless("node")
+	g.sender.Leaderless("node")
 	var want []string
 	for range messages {
 		want = append(want, string(g.content(bodyBytes).Body()))
-		if err := g.b.Forward(g.message(bodyBytes), Waiter{Confirm: g.acks, Tag: g.tags, NoDeadline: true}); err != nil {
+		if err := g.sender.Forward(g.message(bodyBytes), Waiter{Confirm: g.acks, Tag: g.nextTag, NoDeadline: true}); err != nil {
 			t.Fatal(err)
 		}
-		g.tags++
+		g.nextTag++
 	}
 	for i := range mq.Seq(settlements) {
-		g.b.Settle(2, 2*i+1, 2*i+1, Waiter{})
+		g.sender.Settle(2, 2*i+1, 2*i+1, Waiter{})
 	}
-	g.b.Lead("node", 2)
+	g.sender.Lead("node", 2)
 	for len(g.frames) > 0 {
 		if n := len(g.frames[0]); n > 2*batchBytes+bodyBytes {
 			t.Fatalf("frame of %d bytes exceeds the size limit", n)
@@ -43,8 +43,8 @@ func TestFramesStaySmallAfterAnOutage(t *testing.T) {
 	g.checkDrained()
 }
 
-// fill enqueues small messages until the outbox makes its publisher wait.
-func fill(t *testing.T, b *Sender, w Waiter) {
+// fillOutbox enqueues small messages until the outbox makes its publisher wait.
+func fillOutbox(t *testing.T, b *Sender, w Waiter) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -64,7 +64,7 @@ func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 		b := New(mq.LocalGroup(1), Origin{1, 1}, &peertest.Counting{}, noParts)
 		b.setAccount(budget.NewAccount(limit))
 		defer b.End(mq.Gone)
-		fill(t, b, Waiter{})
+		fillOutbox(t, b, Waiter{})
 		if b.PendingBytes() > limit/10 {
 			t.Errorf("outbox accepted %d bytes, want at most a tenth of the limit", b.PendingBytes())
 		}
@@ -75,11 +75,11 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, groups = 1 << 20, 10
 		account := budget.NewAccount(limit)
-		var all []*Sender
+		var senders []*Sender
 		for g := range mq.GroupID(groups) {
 			b := New(g+1, Origin{1, 1}, &peertest.Counting{}, noParts)
-			b.memory.Account, all = account, append(all, b)
-			fill(t, b, Waiter{})
+			b.memory.Account, senders = account, append(senders, b)
+			fillOutbox(t, b, Waiter{})
 			if b.PendingBytes() < guaranteedBytes {
 				t.Errorf("group %d accepted %d bytes while other groups were stalled, want at least guaranteedBytes", g+1, b.PendingBytes())
 			}
@@ -87,7 +87,7 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 		if used := account.Used(); used < limit || used > limit+groups*(guaranteedBytes+8<<10) {
 			t.Errorf("%d bytes are reserved, want the limit plus at most each group's guaranteed bytes", used)
 		}
-		for _, b := range all {
+		for _, b := range senders {
 			b.End(mq.Gone)
 		}
 		if used := account.Used(); used != 0 {
@@ -99,11 +99,11 @@ func TestOutboxesShareOneAccount(t *testing.T) {
 // holdCounter is the Confirmer of a publisher without confirms.
 type holdCounter struct {
 	*confirmRecorder
-	begun, ended int // guarded by Sender.mu
+	holdsBegun, holdsEnded int // guarded by Sender.mu
 }
 
-func (h *holdCounter) BeginHold(string) { h.begun++ }
-func (h *holdCounter) EndHold()         { h.ended++ }
+func (h *holdCounter) BeginHold(string) { h.holdsBegun++ }
+func (h *holdCounter) EndHold()         { h.holdsEnded++ }
 
 func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -118,12 +118,12 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 		b.Flush()
 		const outage = 10 * peer.ResponseTimeout
 		time.Sleep(outage)
-		if age := b.backlog().Age; age != outage || h.count() != 0 || h.begun != 1 || h.ended != 0 {
-			t.Fatalf("in the outage: age %v, %d outcomes, %d holds begun, %d ended", age, h.count(), h.begun, h.ended)
+		if age := b.backlog().Age; age != outage || h.count() != 0 || h.holdsBegun != 1 || h.holdsEnded != 0 {
+			t.Fatalf("in the outage: age %v, %d outcomes, %d holds begun, %d ended", age, h.count(), h.holdsBegun, h.holdsEnded)
 		}
 		b.Result(1, queue.Applied, nil)
-		if left := b.backlog(); left.Bytes != 0 || h.count() != 3 || h.ended != 1 {
-			t.Errorf("after the outage: %+v, %d outcomes, %d holds ended", left, h.count(), h.ended)
+		if backlog := b.backlog(); backlog.Bytes != 0 || h.count() != 3 || h.holdsEnded != 1 {
+			t.Errorf("after the outage: %+v, %d outcomes, %d holds ended", backlog, h.count(), h.holdsEnded)
 		}
 	})
 }
@@ -158,15 +158,15 @@ func TestAwaitIgnoresLaterMessages(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				const earlier = maxBatchesInFlight + 2
-				for range earlier {
+				const earlierBatches = maxBatchesInFlight + 2
+				for range earlierBatches {
 					forwardBatch()
 				}
 				done := make(chan error, 1)
 				go func() { done <- wait(b, t.Context()) }()
-				for seq := uint64(1); seq <= earlier+maxBatchesInFlight; seq++ {
+				for seq := uint64(1); seq <= earlierBatches+maxBatchesInFlight; seq++ {
 					synctest.Wait()
-					if seq <= earlier && len(done) > 0 {
+					if seq <= earlierBatches && len(done) > 0 {
 						t.Fatalf("the wait ended before the result of batch %d", seq)
 					}
 					forwardBatch()

@@ -9,24 +9,24 @@ import (
 
 // confirmRecorder records outcomes by tag.
 type confirmRecorder struct {
-	mu   sync.Mutex
-	got  map[uint64]mq.Outcome
-	more chan struct{}
+	mu       sync.Mutex
+	outcomes map[uint64]mq.Outcome
+	changed  chan struct{}
 }
 
 func newConfirmRecorder() *confirmRecorder {
-	return &confirmRecorder{got: map[uint64]mq.Outcome{}, more: make(chan struct{}, 1)}
+	return &confirmRecorder{outcomes: map[uint64]mq.Outcome{}, changed: make(chan struct{}, 1)}
 }
 
 func (c *confirmRecorder) Confirm(tag uint64, o mq.Outcome) {
 	c.mu.Lock()
-	if _, twice := c.got[tag]; twice {
+	if _, duplicate := c.outcomes[tag]; duplicate {
 		panic("confirmed twice")
 	}
-	c.got[tag] = o
+	c.outcomes[tag] = o
 	c.mu.Unlock()
 	select {
-	case c.more <- struct{}{}:
+	case c.changed <- struct{}{}:
 	default:
 	}
 }
@@ -34,13 +34,13 @@ func (c *confirmRecorder) Confirm(tag uint64, o mq.Outcome) {
 func (c *confirmRecorder) outcome(tag uint64) mq.Outcome {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.got[tag]
+	return c.outcomes[tag]
 }
 
 func (c *confirmRecorder) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.got)
+	return len(c.outcomes)
 }
 
 func newContent(body string) []byte {
@@ -48,9 +48,9 @@ func newContent(body string) []byte {
 }
 
 // formatOutcomes returns one character per outcome: + for Confirmed, - for Refused and ! for Rejected.
-func formatOutcomes(os []mq.Outcome) string {
+func formatOutcomes(outcomes []mq.Outcome) string {
 	var b strings.Builder
-	for _, o := range os {
+	for _, o := range outcomes {
 		b.WriteString(map[mq.Outcome]string{mq.Confirmed: "+", mq.Refused: "-", mq.Rejected: "!"}[o])
 	}
 	return b.String()

@@ -39,7 +39,7 @@ func (b *Sender) registerWaiter(w Waiter) Waiter {
 
 // recordProgress records that a leader has made progress. Runs with mu held.
 func (b *Sender) recordProgress() {
-	b.progressed, b.unresponsive = true, false
+	b.leaderProgressed, b.leaderUnresponsive = true, false
 	b.endStall()
 }
 
@@ -48,24 +48,24 @@ func (b *Sender) recordProgress() {
 func (b *Sender) checkDeadlines(now time.Time) {
 	b.mu.Lock()
 	b.checkCount++
-	if b.progressed || b.ended {
-		b.checkpoints, b.progressed = nil, false
+	if b.leaderProgressed || b.ended {
+		b.checkpoints, b.leaderProgressed = nil, false
 	} else if b.pendingBytes > 0 {
 		b.beginStall()
 	}
-	var late checkpoint
+	var overdue checkpoint
 	for len(b.checkpoints) > 0 && now.Sub(b.checkpoints[0].at) >= peer.ResponseTimeout {
-		late, b.checkpoints = b.checkpoints[0], b.checkpoints[1:]
-		b.unresponsive = true
+		overdue, b.checkpoints = b.checkpoints[0], b.checkpoints[1:]
+		b.leaderUnresponsive = true
 	}
-	if b.unresponsive {
-		b.capacity.Broadcast()
+	if b.leaderUnresponsive {
+		b.stateChanged.Broadcast()
 	}
 	var expired []Waiter
-	if late.number > 0 {
-		expired = b.takeWaiters(func(w *Waiter) bool { return !w.NoDeadline && !w.Unconfirmed && w.arrivalCheck < late.number })
+	if overdue.number > 0 {
+		expired = b.takeWaiters(func(w *Waiter) bool { return !w.NoDeadline && !w.Unconfirmed && w.arrivalCheck < overdue.number })
 	}
-	b.timerArmed = !b.ended && len(b.window)+b.pendingBytes+len(b.large.waiting) > 0
+	b.timerArmed = !b.ended && len(b.window)+b.pendingBytes+len(b.largeQueue.messages) > 0
 	if b.timerArmed {
 		b.checkpoints = append(b.checkpoints, checkpoint{now, b.checkCount})
 		b.deadlineTimer.Reset(peer.DeadlineCheckInterval)

@@ -28,7 +28,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 			lane := &peertest.Counting{}
 			b := New(c.group, Origin{1, 1}, lane, noParts)
 			b.Lead("node", 1)
-			put := func() {
+			sendMessage := func() {
 				m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 				if err := b.Enqueue(t.Context(), m, Waiter{}); err != nil {
 					t.Fatal(err)
@@ -36,13 +36,13 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 				b.Flush()
 			}
 			for i, latency := range c.latencies {
-				put()
+				sendMessage()
 				time.Sleep(latency)
 				b.Result(uint64(i+1), queue.Applied, nil)
 			}
 			lane.Sent = 0
 			for range 2 * pipeline.DepthMax {
-				put()
+				sendMessage()
 			}
 			if lane.Sent != c.want {
 				t.Errorf("group %d with latencies %v: %d batches in flight, want %d", c.group, c.latencies, lane.Sent, c.want)

@@ -18,9 +18,9 @@ var ErrRelocated = errors.New("a queue has moved to another group")
 
 // hold buffers the traffic of a queue that is about to be relocated.
 type hold struct {
-	attempt  uint64
-	settled  []Settled
-	deferred []func()
+	attempt     uint64
+	settlements []Settled
+	callbacks   []func()
 }
 
 // Settled is a range of settled messages.
@@ -43,7 +43,7 @@ func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 		b.holds[q] = &hold{attempt: attempt}
 	}
 	err := b.waitWhile(ctx, func() bool { // wait for partly sent large messages
-		return slices.ContainsFunc(b.large.waiting, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
+		return slices.ContainsFunc(b.largeQueue.messages, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
 	})
 	b.mu.Unlock()
 	if err != nil {
@@ -59,7 +59,7 @@ func (b *Sender) DeferIfHeld(q mq.QueueID, do func()) bool {
 	defer b.mu.Unlock()
 	h := b.holds[q]
 	if h != nil {
-		h.deferred = append(h.deferred, do)
+		h.callbacks = append(h.callbacks, do)
 	}
 	return h != nil
 }
@@ -74,12 +74,12 @@ func (b *Sender) Release(q mq.QueueID, attempt uint64) (deferred []func()) {
 		return nil
 	}
 	delete(b.holds, q)
-	for _, s := range h.settled {
-		b.settle(q, s)
+	for _, s := range h.settlements {
+		b.appendSettlement(q, s)
 	}
-	b.send(false)
-	b.capacity.Broadcast()
-	return h.deferred
+	b.sendBatches(false)
+	b.stateChanged.Broadcast()
+	return h.callbacks
 }
 
 // QueueLeft records that a queue has moved to another group, and returns what its hold buffered. Further
@@ -88,11 +88,11 @@ func (b *Sender) QueueLeft(q mq.QueueID) (settled []Settled, deferred []func()) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.holds[q]; h != nil {
-		settled, deferred = h.settled, h.deferred
+		settled, deferred = h.settlements, h.callbacks
 		delete(b.holds, q)
 	}
 	b.markAbsent(q)
-	b.capacity.Broadcast()
+	b.stateChanged.Broadcast()
 	return settled, deferred
 }
 
@@ -105,10 +105,10 @@ func (b *Sender) ExpectQueue(q mq.QueueID) {
 
 // markAbsent records that a queue is not in this group. Runs with mu held.
 func (b *Sender) markAbsent(q mq.QueueID) {
-	if b.absent == nil {
-		b.absent = map[mq.QueueID]bool{}
+	if b.absentQueues == nil {
+		b.absentQueues = map[mq.QueueID]bool{}
 	}
-	b.absent[q] = true
+	b.absentQueues[q] = true
 }
 
 // EachHeldSettlement calls f for every buffered settlement. A new leader must be told that those messages are
@@ -117,8 +117,8 @@ func (b *Sender) EachHeldSettlement(f func(q mq.QueueID, s *Settled)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for q, h := range b.holds {
-		for i := range h.settled {
-			f(q, &h.settled[i])
+		for i := range h.settlements {
+			f(q, &h.settlements[i])
 		}
 	}
 }
@@ -126,8 +126,8 @@ func (b *Sender) EachHeldSettlement(f func(q mq.QueueID, s *Settled)) {
 // QueueArrived records that a queue is in this group.
 func (b *Sender) QueueArrived(q mq.QueueID) {
 	b.mu.Lock()
-	delete(b.absent, q)
-	b.capacity.Broadcast()
+	delete(b.absentQueues, q)
+	b.stateChanged.Broadcast()
 	b.mu.Unlock()
 }
 
@@ -136,23 +136,23 @@ func (b *Sender) Forget(q mq.QueueID) {
 	b.mu.Lock()
 	h := b.holds[q]
 	delete(b.holds, q)
-	delete(b.absent, q)
-	b.capacity.Broadcast()
+	delete(b.absentQueues, q)
+	b.stateChanged.Broadcast()
 	b.mu.Unlock()
 	if h != nil {
-		h.notify(mq.Confirmed)
+		h.notifySettlements(mq.Confirmed)
 	}
 }
 
-func (h *hold) notify(o mq.Outcome) {
-	for _, s := range h.settled {
+func (h *hold) notifySettlements(o mq.Outcome) {
+	for _, s := range h.settlements {
 		notifyWaiters([]Waiter{s.W}, o)
 	}
 }
 
 // anyRelocating reports whether any of the queues is held, or is not in this group. Runs with mu held.
 func (b *Sender) anyRelocating(queues []mq.QueueID) bool {
-	return len(b.holds)+len(b.absent) > 0 && slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.absent[q] || b.holds[q] != nil })
+	return len(b.holds)+len(b.absentQueues) > 0 && slices.ContainsFunc(queues, func(q mq.QueueID) bool { return b.absentQueues[q] || b.holds[q] != nil })
 }
 
 // awaitHolds waits until none of the queues is held. Runs with mu held.

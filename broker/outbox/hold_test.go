@@ -28,12 +28,12 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 		if err := b.Forward(&Message{Queues: []mq.QueueID{7}}, Waiter{}); !errors.Is(err, ErrRelocated) {
 			t.Errorf("Forward = %v, want ErrRelocated", err)
 		}
-		before := b.PendingBytes()
+		bytesBefore := b.PendingBytes()
 		b.Settle(7, 1, 3, Waiter{})
-		kept := 0
-		b.EachHeldSettlement(func(q mq.QueueID, s *Settled) { kept += int(s.Last-s.First) + 1 })
-		if kept != 3 || b.PendingBytes() != before {
-			t.Errorf("%d settlements were buffered and %d bytes sent, want 3 and 0", kept, b.PendingBytes()-before)
+		buffered := 0
+		b.EachHeldSettlement(func(q mq.QueueID, s *Settled) { buffered += int(s.Last-s.First) + 1 })
+		if buffered != 3 || b.PendingBytes() != bytesBefore {
+			t.Errorf("%d settlements were buffered and %d bytes sent, want 3 and 0", buffered, b.PendingBytes()-bytesBefore)
 		}
 		b.Release(7, 2) // a different attempt
 		synctest.Wait()

@@ -17,7 +17,7 @@ func (b *Sender) Lead(node mq.NodeID, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.leader, b.term, b.path = node, term, pipeline.Path{}
-	b.resend(0)
+	b.resendAfter(0)
 	b.sealAll()
 }
 
@@ -37,9 +37,9 @@ func (b *Sender) Leaderless(node mq.NodeID) {
 	b.mu.Unlock()
 }
 
-func (b *Sender) resend(after uint64) {
+func (b *Sender) resendAfter(seq uint64) {
 	for i := range b.window {
-		if b.window[i].seq > after {
+		if b.window[i].seq > seq {
 			b.transmit(&b.window[i])
 		}
 	}
@@ -54,7 +54,7 @@ func (b *Sender) HandleGap(term uint64, last uint64) {
 		b.recordProgress()
 	}
 	if term == b.term {
-		b.resend(last)
+		b.resendAfter(last)
 	}
 }
 
@@ -69,13 +69,13 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	b.recordProgress()
 	done := b.completeBatch(seq, refused)
 	b.sendParts()
-	b.send(false)
-	b.capacity.Broadcast()
+	b.sendBatches(false)
+	b.stateChanged.Broadcast()
 	b.mu.Unlock()
 	for i := range done {
 		done[i].notify()
 	}
-	b.recycle(done)
+	b.recycleBuffers(done)
 }
 
 // completeBatch records a batch's result, and returns the batches that leave the window. A commit implies
@@ -111,11 +111,11 @@ func (b *Sender) completeBatch(seq uint64, refused []queue.Span) (done []sentBat
 
 // releaseBatch removes a batch from the in-flight accounting. Runs with mu held.
 func (b *Sender) releaseBatch(s *sentBatch) {
-	b.charge(-s.size())
-	b.large.inFlight -= s.parts
-	if s.count > 0 {
+	b.addPendingBytes(-s.size())
+	b.largeQueue.partsInFlight -= s.partCount
+	if s.messageCount > 0 {
 		b.messageBatches--
-		b.latency = time.Since(s.sent)
+		b.latency = time.Since(s.sentAt)
 		b.path.Observe(b.latency)
 	}
 }
@@ -125,12 +125,12 @@ func (s *sentBatch) notify() {
 	notifyWaiters(s.settleWaiters, mq.Confirmed)
 	ranges := s.refused
 	for _, w := range s.messageWaiters { // waiters and ranges are both in message order
-		for len(ranges) > 0 && ranges[0].Last < w.message {
+		for len(ranges) > 0 && ranges[0].Last < w.messageIndex {
 			ranges = ranges[1:]
 		}
 		switch {
 		case w.Confirm == nil: // already timed out
-		case len(ranges) > 0 && ranges[0].First <= w.message:
+		case len(ranges) > 0 && ranges[0].First <= w.messageIndex:
 			w.Confirm.Confirm(w.Tag, mq.Refused)
 		default:
 			w.Confirm.Confirm(w.Tag, mq.Confirmed)
@@ -138,12 +138,12 @@ func (s *sentBatch) notify() {
 	}
 }
 
-func (b *Sender) recycle(done []sentBatch) {
+func (b *Sender) recycleBuffers(done []sentBatch) {
 	b.mu.Lock()
 	for i := range done {
-		if w := done[i].messageWaiters; cap(w) > 0 && cap(w) <= 4096 && len(b.free) < 4 {
+		if w := done[i].messageWaiters; cap(w) > 0 && cap(w) <= 4096 && len(b.freeWaiterSlices) < 4 {
 			clear(w)
-			b.free = append(b.free, w[:0])
+			b.freeWaiterSlices = append(b.freeWaiterSlices, w[:0])
 		}
 		b.lane.Buffers().Put(done[i].messages) // frames hold their own copies
 	}
@@ -159,29 +159,29 @@ func (b *Sender) End(o mq.Outcome) {
 		return
 	}
 	b.ended = true
-	var all []batch
-	b.eachBatch(func(x *batch) { all = append(all, *x) })
-	queuedLarge := b.endLarge()
-	b.window, b.queued, b.batch = nil, nil, batch{}
-	b.charge(-b.pendingBytes)
+	var batches []batch
+	b.eachBatch(func(x *batch) { batches = append(batches, *x) })
+	queuedLarge := b.dropAllLarge()
+	b.window, b.queuedBatches, b.batch = nil, nil, batch{}
+	b.addPendingBytes(-b.pendingBytes)
 	b.endStall()
 	holds := b.holds
 	b.holds = nil
 	if b.deadlineTimer != nil {
 		b.deadlineTimer.Stop()
 	}
-	b.capacity.Broadcast()
+	b.stateChanged.Broadcast()
 	b.mu.Unlock()
-	settled := o
+	settleOutcome := o
 	if o == mq.Gone {
-		settled = mq.Confirmed
+		settleOutcome = mq.Confirmed
 	}
-	for i := range all {
-		notifyWaiters(all[i].settleWaiters, settled)
-		notifyWaiters(all[i].messageWaiters, o)
+	for i := range batches {
+		notifyWaiters(batches[i].settleWaiters, settleOutcome)
+		notifyWaiters(batches[i].messageWaiters, o)
 	}
 	notifyWaiters(queuedLarge, o)
 	for _, h := range holds {
-		h.notify(settled)
+		h.notifySettlements(settleOutcome)
 	}
 }

@@ -30,14 +30,14 @@ const (
 // partsQueue is the FIFO of messages that are sent in parts. It needs no limit of its own: each publisher
 // blocks on its one message, and the senders of dead letters bound their bytes in flight.
 type partsQueue struct {
-	waiting     []*largeMessage
-	total       uint64 // messages ever queued
-	unsentBytes int    // not yet added to batches
-	inFlight    int    // parts without a result
-	// forwarded counts the waiting messages that Sender.Forward queued.
-	forwarded int
-	supported func() bool // reports whether all nodes support parts
-	partBytes int         // PartBytes, or a lower limit
+	messages      []*largeMessage
+	enqueuedCount uint64 // messages ever queued
+	unsentBytes   int    // not yet added to batches
+	partsInFlight int    // parts without a result
+	// forwardedCount counts the waiting messages that Sender.Forward queued.
+	forwardedCount int
+	supported      func() bool // reports whether all nodes support parts
+	partBytes      int         // PartBytes, or a lower limit
 }
 
 // largeMessage is a message that is sent in parts, or one that must stay behind such a message.
@@ -46,7 +46,7 @@ type largeMessage struct {
 	queues    []mq.QueueID
 	offset    int    // bytes already added to batches
 	finalOp   []byte // the operation that follows its last part
-	w         Waiter
+	waiter    Waiter
 	forwarded bool
 	done      bool // fully added to batches, or dropped
 }
@@ -59,11 +59,11 @@ func (l *partsQueue) needsParts(m *Message) bool {
 // remove dequeues a message. The state machine discards its incomplete parts when the next message starts or
 // the incarnation ends. Runs with Sender.mu held.
 func (l *partsQueue) remove(x *largeMessage) {
-	if i := slices.Index(l.waiting, x); i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+	if i := slices.Index(l.messages, x); i >= 0 {
+		l.messages = slices.Delete(l.messages, i, i+1)
 		l.unsentBytes -= len(x.content) - x.offset
 		if x.forwarded {
-			l.forwarded--
+			l.forwardedCount--
 		}
 	}
 	x.done, x.content = true, nil
@@ -75,11 +75,11 @@ func (l *partsQueue) remove(x *largeMessage) {
 func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 	x := b.queueLarge(m, w)
 	b.sendParts()
-	b.send(false)
+	b.sendBatches(false)
 	if err := b.waitWhile(ctx, func() bool { return !x.done }); err != nil {
-		b.large.remove(x)
+		b.largeQueue.remove(x)
 		b.sendParts()
-		b.send(false)
+		b.sendBatches(false)
 		return err
 	}
 	return nil // if the outbox has ended, w has been notified
@@ -87,9 +87,9 @@ func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 
 // queueLarge adds a message to the parts queue. The caller must then call sendParts. Runs with mu held.
 func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
-	l := &b.large
-	l.total++
-	x := &largeMessage{queues: m.Queues, w: w}
+	l := &b.largeQueue
+	l.enqueuedCount++
+	x := &largeMessage{queues: m.Queues, waiter: w}
 	if l.needsParts(m) {
 		x.content = m.Content
 		x.finalOp = queue.AppendWhole(nil, len(m.Content), len(m.Content.Body()), appendMessage(nil, m, nil))
@@ -97,58 +97,58 @@ func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 		x.finalOp = appendMessage(nil, m, m.Content)
 	}
 	x.finalOp = appendHistory(x.finalOp, m)
-	l.waiting = append(l.waiting, x)
+	l.messages = append(l.messages, x)
 	l.unsentBytes += len(x.content)
 	if w.Confirm != nil {
-		x.w = b.registerWaiter(w)
+		x.waiter = b.registerWaiter(w)
 	}
 	return x
 }
 
 // sendParts adds parts to batches, up to maxPartsInFlight. Runs with mu held.
 func (b *Sender) sendParts() {
-	l := &b.large
-	for len(l.waiting) > 0 && l.inFlight < maxPartsInFlight {
-		x, before := l.waiting[0], b.size()
+	l := &b.largeQueue
+	for len(l.messages) > 0 && l.partsInFlight < maxPartsInFlight {
+		x, sizeBefore := l.messages[0], b.size()
 		if n := min(l.partBytes, len(x.content)-x.offset); n > 0 {
 			b.growBuffer(n)
 			b.messages = queue.AppendPart(b.messages, x.offset, len(x.content), x.content[x.offset:x.offset+n])
 			x.offset += n
 			l.unsentBytes -= n
-			l.inFlight++
-			b.parts++
+			l.partsInFlight++
+			b.partCount++
 		}
 		if x.offset == len(x.content) {
 			b.messages = append(b.messages, x.finalOp...)
-			b.countMessage(x.w)
+			b.countMessage(x.waiter)
 			l.remove(x)
-			b.capacity.Broadcast()
+			b.stateChanged.Broadcast()
 		}
-		b.afterAppend(before)
+		b.afterAppend(sizeBefore)
 	}
 }
 
 // dropLarge removes the queued messages whose waiters match, and returns the waiters. Runs with mu held.
 func (b *Sender) dropLarge(match func(*Waiter) bool) (dropped []Waiter) {
-	for _, x := range slices.Clone(b.large.waiting) {
-		if x.w.Confirm != nil && match(&x.w) {
-			dropped = append(dropped, x.w)
-			b.large.remove(x)
+	for _, x := range slices.Clone(b.largeQueue.messages) {
+		if x.waiter.Confirm != nil && match(&x.waiter) {
+			dropped = append(dropped, x.waiter)
+			b.largeQueue.remove(x)
 		}
 	}
 	if len(dropped) > 0 {
 		b.sendParts()
-		b.send(false)
-		b.capacity.Broadcast()
+		b.sendBatches(false)
+		b.stateChanged.Broadcast()
 	}
 	return dropped
 }
 
-// endLarge empties the parts queue and returns its waiters. Runs with mu held.
-func (b *Sender) endLarge() (dropped []Waiter) {
-	for _, x := range slices.Clone(b.large.waiting) {
-		dropped = append(dropped, x.w)
-		b.large.remove(x)
+// dropAllLarge empties the parts queue and returns its waiters. Runs with mu held.
+func (b *Sender) dropAllLarge() (dropped []Waiter) {
+	for _, x := range slices.Clone(b.largeQueue.messages) {
+		dropped = append(dropped, x.waiter)
+		b.largeQueue.remove(x)
 	}
 	return dropped
 }

@@ -21,18 +21,18 @@ import (
 type fakeGroup struct {
 	peertest.Isolated
 	t        *testing.T
-	b        *Sender
+	sender   *Sender
 	state    *queue.State
 	frames   [][]byte // sent but not yet applied
 	enqueued []string // bodies in queue order
 	acks     *confirmRecorder
-	tags     uint64
+	nextTag  uint64
 }
 
 func newFakeGroup(t *testing.T) *fakeGroup {
 	g := &fakeGroup{t: t, state: queue.New(), acks: newConfirmRecorder()}
-	g.b = New(1, Origin{1, 1}, g, func() bool { return true })
-	g.b.Lead("node", 1)
+	g.sender = New(1, Origin{1, 1}, g, func() bool { return true })
+	g.sender.Lead("node", 1)
 	return g
 }
 
@@ -42,7 +42,7 @@ func (g *fakeGroup) message(n int) *Message {
 	return &Message{Queues: []mq.QueueID{1}, Content: g.content(n)}
 }
 
-func (g *fakeGroup) nextLetter() (body string) { return string(rune('a' + g.tags%26)) }
+func (g *fakeGroup) nextLetter() (body string) { return string(rune('a' + g.nextTag%26)) }
 
 func (g *fakeGroup) content(n int) mq.Content { return newContent(strings.Repeat(g.nextLetter(), n)) }
 
@@ -52,18 +52,18 @@ func (g *fakeGroup) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// put adds a message with a body of n bytes, without blocking.
-func (g *fakeGroup) put(n int) (tag uint64) {
+// addMessage adds a message with a body of n bytes, without blocking.
+func (g *fakeGroup) addMessage(n int) (tag uint64) {
 	g.t.Helper()
-	w := Waiter{Confirm: g.acks, Tag: g.tags}
-	put := func(m *Message) error { return g.b.Forward(m, w) }
+	w := Waiter{Confirm: g.acks, Tag: g.nextTag}
+	put := func(m *Message) error { return g.sender.Forward(m, w) }
 	if n < PartBytes {
-		put = func(m *Message) error { return g.b.Enqueue(g.t.Context(), m, w) }
+		put = func(m *Message) error { return g.sender.Enqueue(g.t.Context(), m, w) }
 	}
 	if err := put(g.message(n)); err != nil {
 		g.t.Fatal(err)
 	}
-	g.tags++
+	g.nextTag++
 	return w.Tag
 }
 
@@ -71,10 +71,10 @@ func (g *fakeGroup) put(n int) (tag uint64) {
 // cannot decode the frame.
 func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	g.t.Helper()
-	g.b.mu.Lock()
+	g.sender.mu.Lock()
 	p := fields.Read(g.frames[0][1:])
 	g.frames = g.frames[1:]
-	g.b.mu.Unlock()
+	g.sender.mu.Unlock()
 	p.Uint()
 	p.Uint()
 	o := queue.Origin{Node: uint32(p.Uint()), Incarnation: mq.IncarnationID(p.Uint()), Seq: p.Uint()}
@@ -82,7 +82,7 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 		g.t.Fatal(err)
 	}
 	if unreadable && !g.state.Seen(o) {
-		g.b.Unreadable(o.Seq)
+		g.sender.Unreadable(o.Seq)
 		return
 	}
 	var fx queue.Effects
@@ -95,27 +95,27 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	switch r := fx.Results[0]; {
 	case lost:
 	case r.Code == queue.Gap:
-		g.b.HandleGap(1, r.Last)
+		g.sender.HandleGap(1, r.Last)
 	default:
-		g.b.Result(r.Seq, r.Code, r.Refused)
+		g.sender.Result(r.Seq, r.Code, r.Refused)
 	}
 }
 
 // applyAll applies frames until none is left.
 func (g *fakeGroup) applyAll() {
-	for g.b.SendAll(); len(g.frames) > 0; g.b.SendAll() {
+	for g.sender.SendAll(); len(g.frames) > 0; g.sender.SendAll() {
 		g.applyNext(false, false)
 	}
 }
 
 func (g *fakeGroup) checkDrained() {
 	g.t.Helper()
-	g.b.mu.Lock()
-	defer g.b.mu.Unlock()
-	b := g.b
-	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 || b.large.unsentBytes != 0 || b.large.inFlight != 0 || len(b.large.waiting) != 0 {
+	g.sender.mu.Lock()
+	defer g.sender.mu.Unlock()
+	b := g.sender
+	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 || b.largeQueue.unsentBytes != 0 || b.largeQueue.partsInFlight != 0 || len(b.largeQueue.messages) != 0 {
 		g.t.Errorf("outbox not drained: %d bytes, %d message batches, %d batches in the window; parts queue: %d messages, %d bytes, %d parts",
-			b.pendingBytes, b.messageBatches, len(b.window), len(b.large.waiting), b.large.unsentBytes, b.large.inFlight)
+			b.pendingBytes, b.messageBatches, len(b.window), len(b.largeQueue.messages), b.largeQueue.unsentBytes, b.largeQueue.partsInFlight)
 	}
 }
 
@@ -133,21 +133,21 @@ func (g *fakeGroup) checkOutcomes(want map[uint64]mq.Outcome) {
 
 func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 	g := newFakeGroup(t)
-	big := g.put(20 * PartBytes)
+	largeTag := g.addMessage(20 * PartBytes)
 	if n := len(g.frames); n != maxPartsInFlight {
 		t.Fatalf("%d parts are in flight, want maxPartsInFlight", n)
 	}
-	small := g.put(1)
-	g.b.Flush()
+	smallTag := g.addMessage(1)
+	g.sender.Flush()
 	if n := len(g.frames); n != maxPartsInFlight+1 {
 		t.Fatal("small message is delayed by parts in flight")
 	}
 	for range 3 {
 		g.applyNext(false, false)
 	}
-	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed})
+	g.checkOutcomes(map[uint64]mq.Outcome{smallTag: mq.Confirmed})
 	for len(g.frames) > 0 {
-		if n := g.b.large.inFlight; n > maxPartsInFlight {
+		if n := g.sender.largeQueue.partsInFlight; n > maxPartsInFlight {
 			t.Fatalf("%d parts are in flight, want at most maxPartsInFlight", n)
 		}
 		for _, f := range g.frames {
@@ -157,7 +157,7 @@ func TestSmallMessagesInterleaveWithParts(t *testing.T) {
 		}
 		g.applyNext(false, false)
 	}
-	g.checkOutcomes(map[uint64]mq.Outcome{small: mq.Confirmed, big: mq.Confirmed})
+	g.checkOutcomes(map[uint64]mq.Outcome{smallTag: mq.Confirmed, largeTag: mq.Confirmed})
 	if want := []string{"b", strings.Repeat("a", 20*PartBytes)}; !slices.Equal(g.enqueued, want) {
 		t.Errorf("%d messages enqueued, want the small and then the large one", len(g.enqueued))
 	}
@@ -171,10 +171,10 @@ func TestPartsReassembleDespiteLoss(t *testing.T) {
 		for range 50 {
 			switch r.IntN(6) {
 			case 0:
-				g.put(PartBytes + 1 + r.IntN(2*PartBytes))
+				g.addMessage(PartBytes + 1 + r.IntN(2*PartBytes))
 			case 1:
-				g.put(r.IntN(9))
-				g.b.Flush()
+				g.addMessage(r.IntN(9))
+				g.sender.Flush()
 			case 2, 3, 4:
 				if len(g.frames) > 0 {
 					g.applyNext(r.IntN(4) == 0, false)
@@ -183,36 +183,36 @@ func TestPartsReassembleDespiteLoss(t *testing.T) {
 				if r.IntN(2) == 0 {
 					g.frames = nil
 				}
-				g.b.Lead("node", 1)
+				g.sender.Lead("node", 1)
 			}
 		}
-		g.b.Lead("node", 1)
+		g.sender.Lead("node", 1)
 		g.applyAll()
 		g.checkDrained()
 		want := map[uint64]mq.Outcome{}
-		for tag := range g.tags {
+		for tag := range g.nextTag {
 			want[tag] = mq.Confirmed
 		}
 		g.checkOutcomes(want)
-		if uint64(len(g.enqueued)) != g.tags {
-			t.Fatalf("seed %d: %d of %d messages enqueued", seed, len(g.enqueued), g.tags)
+		if uint64(len(g.enqueued)) != g.nextTag {
+			t.Fatalf("seed %d: %d of %d messages enqueued", seed, len(g.enqueued), g.nextTag)
 		}
 	}
 }
 
 func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
-	for unreadable := range 5 {
+	for unreadableFrame := range 5 {
 		g := newFakeGroup(t)
-		g.put(4 * PartBytes)
-		g.put(1)
-		g.b.Flush()
+		g.addMessage(4 * PartBytes)
+		g.addMessage(1)
+		g.sender.Flush()
 		for i := 0; len(g.frames) > 0; i++ {
-			g.applyNext(false, i == unreadable)
+			g.applyNext(false, i == unreadableFrame)
 		}
-		g.put(2 * PartBytes)
+		g.addMessage(2 * PartBytes)
 		g.applyAll()
 		want := map[uint64]mq.Outcome{0: mq.Refused, 1: mq.Confirmed, 2: mq.Confirmed}
-		if unreadable == 2 { // the small message's batch
+		if unreadableFrame == 2 { // the small message's batch
 			want = map[uint64]mq.Outcome{0: mq.Confirmed, 1: mq.Rejected, 2: mq.Confirmed}
 		}
 		g.checkOutcomes(want)
@@ -220,24 +220,24 @@ func TestUnreadablePartFailsOnlyItsMessage(t *testing.T) {
 	}
 }
 
-// publish calls Enqueue in a goroutine, and returns once the message is queued.
-func (g *fakeGroup) publish(ctx context.Context, n int) (returned <-chan error) {
-	w := Waiter{Confirm: g.acks, Tag: g.tags}
+// enqueueAsync calls Enqueue in a goroutine, and returns once the message is queued.
+func (g *fakeGroup) enqueueAsync(ctx context.Context, n int) (returned <-chan error) {
+	w := Waiter{Confirm: g.acks, Tag: g.nextTag}
 	m := g.message(n)
-	g.tags++
-	done, before := make(chan error, 1), g.b.large.total
-	go func() { done <- g.b.Enqueue(ctx, m, w) }()
+	g.nextTag++
+	done, before := make(chan error, 1), g.sender.largeQueue.enqueuedCount
+	go func() { done <- g.sender.Enqueue(ctx, m, w) }()
 	testwait.For(g.t, "the message to be queued", func() bool {
-		g.b.mu.Lock()
-		defer g.b.mu.Unlock()
-		return g.b.large.total > before
+		g.sender.mu.Lock()
+		defer g.sender.mu.Unlock()
+		return g.sender.largeQueue.enqueuedCount > before
 	})
 	return done
 }
 
 func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
 	g := newFakeGroup(t)
-	done := g.publish(t.Context(), 4*PartBytes)
+	done := g.enqueueAsync(t.Context(), 4*PartBytes)
 	for range 3 {
 		select {
 		case err := <-done:
@@ -249,7 +249,7 @@ func TestEnqueueLargeBlocksUntilLastPart(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	g.put(1)
+	g.addMessage(1)
 	g.applyAll()
 	if len(g.enqueued) != 2 || g.enqueued[1] != "b" {
 		t.Error("a later message overtook the large one")
@@ -260,17 +260,17 @@ func TestCanceledLargeMessageIsDropped(t *testing.T) {
 	for appliedParts := range 3 {
 		g := newFakeGroup(t)
 		ctx, cancel := context.WithCancel(t.Context())
-		done := g.publish(ctx, 5*PartBytes)
+		done := g.enqueueAsync(ctx, 5*PartBytes)
 		for range appliedParts {
 			g.applyNext(false, false)
 		}
-		next := g.publish(t.Context(), 5*PartBytes)
+		nextDone := g.enqueueAsync(t.Context(), 5*PartBytes)
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Fatalf("Enqueue = %v, want context.Canceled", err)
 		}
 		g.applyAll()
-		if err := <-next; err != nil {
+		if err := <-nextDone; err != nil {
 			t.Fatal(err)
 		}
 		g.applyAll()
@@ -284,41 +284,41 @@ func TestCanceledLargeMessageIsDropped(t *testing.T) {
 
 func TestEndNotifiesQueuedLargeMessages(t *testing.T) {
 	g := newFakeGroup(t)
-	a, b := g.publish(t.Context(), 5*PartBytes), g.publish(t.Context(), 5*PartBytes)
-	g.put(2 * PartBytes)
+	firstDone, secondDone := g.enqueueAsync(t.Context(), 5*PartBytes), g.enqueueAsync(t.Context(), 5*PartBytes)
+	g.addMessage(2 * PartBytes)
 	g.applyNext(false, false)
-	g.b.End(mq.Gone)
-	if err := errors.Join(<-a, <-b); err != nil {
+	g.sender.End(mq.Gone)
+	if err := errors.Join(<-firstDone, <-secondDone); err != nil {
 		t.Fatal(err)
 	}
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Gone, 1: mq.Gone, 2: mq.Gone})
-	if err := g.b.Enqueue(t.Context(), g.message(2*PartBytes), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
+	if err := g.sender.Enqueue(t.Context(), g.message(2*PartBytes), Waiter{}); !errors.Is(err, peer.ErrGroupGone) {
 		t.Errorf("Enqueue after End = %v, want ErrGroupGone", err)
 	}
 }
 
 func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 	g, t0 := newFakeGroup(t), time.Now()
-	g.b.Leaderless("node")
-	a := g.publish(t.Context(), 5*PartBytes)
+	g.sender.Leaderless("node")
+	firstDone := g.enqueueAsync(t.Context(), 5*PartBytes)
 	deadLetterAcks := newConfirmRecorder()
-	if err := g.b.Forward(g.message(5*PartBytes), Waiter{Confirm: deadLetterAcks, NoDeadline: true}); err != nil {
+	if err := g.sender.Forward(g.message(5*PartBytes), Waiter{Confirm: deadLetterAcks, NoDeadline: true}); err != nil {
 		t.Fatal(err)
 	}
-	g.b.checkDeadlines(t0)
-	later := g.publish(t.Context(), 5*PartBytes)
-	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout - time.Second))
+	g.sender.checkDeadlines(t0)
+	laterDone := g.enqueueAsync(t.Context(), 5*PartBytes)
+	g.sender.checkDeadlines(t0.Add(peer.ResponseTimeout - time.Second))
 	if g.acks.count() > 0 {
 		t.Fatal("waiter timed out too early")
 	}
-	g.b.checkDeadlines(t0.Add(peer.ResponseTimeout))
-	if err := <-a; err != nil {
+	g.sender.checkDeadlines(t0.Add(peer.ResponseTimeout))
+	if err := <-firstDone; err != nil {
 		t.Fatal(err)
 	}
 	g.checkOutcomes(map[uint64]mq.Outcome{0: mq.Rejected})
-	g.b.Lead("node", 2)
+	g.sender.Lead("node", 2)
 	g.applyAll()
-	if err := <-later; err != nil {
+	if err := <-laterDone; err != nil {
 		t.Fatal(err)
 	}
 	g.applyAll()
@@ -327,8 +327,8 @@ func TestQueuedLargeMessageTimesOutUnlessNoDeadline(t *testing.T) {
 		t.Errorf("%d dead letter outcomes and %d enqueued messages, want 1 and 2", deadLetterAcks.count(), len(g.enqueued))
 	}
 	g.checkDrained()
-	g.b.checkDeadlines(t0.Add(time.Hour))
-	if g.b.timerArmed {
+	g.sender.checkDeadlines(t0.Add(time.Hour))
+	if g.sender.timerArmed {
 		t.Error("deadline timer still armed with nothing pending")
 	}
 }
@@ -337,9 +337,9 @@ func TestOfferBoundsPartsQueue(t *testing.T) {
 	g := newFakeGroup(t)
 	m := g.message(outboxBytes / 4)
 	for range 10 {
-		g.b.Offer(m)
+		g.sender.Offer(m)
 	}
-	if n := len(g.b.large.waiting); n > 5 {
+	if n := len(g.sender.largeQueue.messages); n > 5 {
 		t.Errorf("%d messages are queued, want at most 5", n)
 	}
 }

@@ -62,37 +62,37 @@ type Sender struct {
 	lane   peer.Lane
 	limits limits
 
-	mu             sync.Mutex
-	capacity       *sync.Cond // signaled when pendingBytes falls or the outbox ends
-	ended          bool
-	leader         mq.NodeID // "" while there is none
-	term           uint64
-	next           uint64        // number of the next batch
-	batch                        // the batch being filled
-	queued         []batch       // complete batches of messages that wait for a number, in order
-	takeCount      uint64        // calls of takeMessages
-	window         []sentBatch   // sent batches, from the oldest without a result
-	messageBatches int           // batches in window that hold messages, not only parts
-	latency        time.Duration // from sending the latest such batch to its result
-	path           pipeline.Path // to the leader
-	pendingBytes   int           // in the current batch, queued and window; changed by charge
-	memory         budget.Meter  // the same bytes, in the node's budget
-	large          partsQueue
-	dropCount      uint64               // how often all unanswered messages were dropped
-	free           [][]Waiter           // slices for reuse
-	lastBatchBytes int                  // message bytes only
-	holds          map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
-	absent         map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
+	mu               sync.Mutex
+	stateChanged     *sync.Cond // signaled when pendingBytes falls or the outbox ends
+	ended            bool
+	leader           mq.NodeID // "" while there is none
+	term             uint64
+	nextSeq          uint64        // number of the next batch
+	batch                          // the batch being filled
+	queuedBatches    []batch       // complete batches of messages that wait for a number, in order
+	takeCount        uint64        // calls of takeMessages
+	window           []sentBatch   // sent batches, from the oldest without a result
+	messageBatches   int           // batches in window that hold messages, not only parts
+	latency          time.Duration // from sending the latest such batch to its result
+	path             pipeline.Path // to the leader
+	pendingBytes     int           // in the current batch, queued and window; changed by charge
+	memory           budget.Meter  // the same bytes, in the node's budget
+	largeQueue       partsQueue
+	dropCount        uint64               // how often all unanswered messages were dropped
+	freeWaiterSlices [][]Waiter           // slices for reuse
+	lastBatchBytes   int                  // message bytes only
+	holds            map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
+	absentQueues     map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
 
-	stalled       bool                         // no leader has responded for a whole check interval
-	listeners     map[mq.HoldListener]struct{} // notified of the stall
-	checkCount    uint32                       // deadline checks so far
-	timerArmed    bool                         // deadlineTimer is pending
-	deadlineTimer *time.Timer                  // created on first use
-	progressed    bool                         // a leader has responded since the last check
-	unresponsive  bool                         // no leader has responded for peer.ResponseTimeout
-	lastGap       uint64                       // the group's last applied batch at the latest gap
-	checkpoints   []checkpoint                 // oldest first; at most peer.ResponseTimeout / peer.DeadlineCheckInterval + 1
+	stalled            bool                         // no leader has responded for a whole check interval
+	stallListeners     map[mq.HoldListener]struct{} // notified of the stall
+	checkCount         uint32                       // deadline checks so far
+	timerArmed         bool                         // deadlineTimer is pending
+	deadlineTimer      *time.Timer                  // created on first use
+	leaderProgressed   bool                         // a leader has responded since the last check
+	leaderUnresponsive bool                         // no leader has responded for peer.ResponseTimeout
+	lastGap            uint64                       // the group's last applied batch at the latest gap
+	checkpoints        []checkpoint                 // oldest first; at most peer.ResponseTimeout / peer.DeadlineCheckInterval + 1
 }
 
 // batch holds settlements and messages. They are separate because settlements may be sent without the
@@ -102,9 +102,9 @@ type batch struct {
 	settleWaiters  []Waiter
 	messages       []byte
 	messageWaiters []Waiter
-	count          uint32    // of messages
-	parts          int       // parts of large messages
-	since          time.Time // when its first operation was added
+	messageCount   uint32    // of messages
+	partCount      int       // parts of large messages
+	startedAt      time.Time // when its first operation was added
 }
 
 func (b *batch) size() int { return len(b.settles) + len(b.messages) }
@@ -112,7 +112,7 @@ func (b *batch) size() int { return len(b.settles) + len(b.messages) }
 type sentBatch struct {
 	batch
 	seq       uint64
-	sent      time.Time // if it has messages
+	sentAt    time.Time // if it has messages
 	hasResult bool
 	refused   []queue.Span // its refused messages, from the result
 }
@@ -126,9 +126,9 @@ func (s *sentBatch) urgentFlag() uint64 {
 }
 
 // New returns a Sender for a group. parts reports whether all nodes support messages in parts.
-func New(g mq.GroupID, o Origin, lane peer.Lane, parts func() bool) *Sender {
-	b := &Sender{group: g, Origin: o, lane: lane, next: 1, large: partsQueue{supported: parts}}
-	b.capacity = sync.NewCond(&b.mu)
+func New(g mq.GroupID, o Origin, lane peer.Lane, supportsParts func() bool) *Sender {
+	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1, largeQueue: partsQueue{supported: supportsParts}}
+	b.stateChanged = sync.NewCond(&b.mu)
 	b.Tune(tuning.Limits{})
 	return b
 }
@@ -140,7 +140,7 @@ func (b *Sender) Tune(l tuning.Limits) {
 		batchBytes:         tuning.Lower(l.BatchBytes, batchBytes),
 		maxBatchesInFlight: tuning.Lower(l.BatchesInFlight, maxBatchesInFlight),
 	}
-	b.large.partBytes = tuning.Lower(l.PartBytes, PartBytes)
+	b.largeQueue.partBytes = tuning.Lower(l.PartBytes, PartBytes)
 }
 
 // setAccount makes the outbox count in an account. It must be called after Tune, before the outbox is used.
@@ -152,7 +152,7 @@ func (b *Sender) setAccount(a *budget.Account) {
 }
 
 // Large reports whether a content is too large for one batch.
-func (b *Sender) Large(c mq.Content) bool { return len(c) > b.large.partBytes }
+func (b *Sender) Large(c mq.Content) bool { return len(c) > b.largeQueue.partBytes }
 
 // Message is a message for queues of the group.
 type Message struct {
@@ -173,7 +173,7 @@ type Message struct {
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.full() {
+	if b.isFull() {
 		if err := b.awaitCapacity(ctx, w); err != nil {
 			return err
 		}
@@ -183,23 +183,23 @@ func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 			return err
 		}
 	}
-	if m.Chain != nil && !m.Chain.extend(b.dropCount) {
+	if m.Chain != nil && !m.Chain.tryExtend(b.dropCount) {
 		return ErrBroken
 	}
-	if !b.ended && b.large.needsParts(m) {
+	if !b.ended && b.largeQueue.needsParts(m) {
 		return b.enqueueLarge(ctx, m, w)
 	}
-	return b.put(m, w)
+	return b.addMessage(m, w)
 }
 
-// full reports whether publishers must wait. A full outbox always has pending bytes, so its own next result
+// isFull reports whether publishers must wait. A full outbox always has pending bytes, so its own next result
 // ends the wait, regardless of other outboxes. Runs with mu held.
-func (b *Sender) full() bool {
+func (b *Sender) isFull() bool {
 	return b.pendingBytes >= b.limits.outboxBytes || b.pendingBytes >= guaranteedBytes && b.memory.Account.Full()
 }
 
-// charge adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
-func (b *Sender) charge(bytes int) {
+// addPendingBytes adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
+func (b *Sender) addPendingBytes(bytes int) {
 	b.pendingBytes += bytes
 	if bytes >= 0 {
 		b.memory.Add(int64(bytes))
@@ -216,13 +216,13 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 	if b.anyRelocating(m.Queues) {
 		return ErrRelocated
 	}
-	if !b.ended && (b.large.needsParts(m) || b.large.forwarded > 0) {
+	if !b.ended && (b.largeQueue.needsParts(m) || b.largeQueue.forwardedCount > 0) {
 		b.queueLarge(m, w).forwarded = true
-		b.large.forwarded++
+		b.largeQueue.forwardedCount++
 		b.sendParts()
 		return nil
 	}
-	return b.put(m, w)
+	return b.addMessage(m, w)
 }
 
 // Offer enqueues a message that may be lost. It returns false if the outbox is full, or if the
@@ -230,24 +230,24 @@ func (b *Sender) Forward(m *Message, w Waiter) error {
 func (b *Sender) Offer(m *Message) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.pendingBytes+b.large.unsentBytes < b.limits.outboxBytes && !b.full() && !b.anyRelocating(m.Queues) && b.put(m, Waiter{}) == nil
+	return b.pendingBytes+b.largeQueue.unsentBytes < b.limits.outboxBytes && !b.isFull() && !b.anyRelocating(m.Queues) && b.addMessage(m, Waiter{}) == nil
 }
 
-// put adds a message without checking for space. Runs with mu held.
-func (b *Sender) put(m *Message, w Waiter) error {
+// addMessage adds a message without checking for space. Runs with mu held.
+func (b *Sender) addMessage(m *Message, w Waiter) error {
 	if b.ended {
 		return peer.ErrGroupGone
 	}
-	if b.large.needsParts(m) {
+	if b.largeQueue.needsParts(m) {
 		b.queueLarge(m, w)
 		b.sendParts()
 		return nil
 	}
-	before := b.size()
+	sizeBefore := b.size()
 	b.growBuffer(len(m.Content))
 	b.messages = appendHistory(appendMessage(b.messages, m, m.Content), m)
 	b.countMessage(w)
-	b.afterAppend(before)
+	b.afterAppend(sizeBefore)
 	return nil
 }
 
@@ -283,10 +283,10 @@ func appendHistory(dst []byte, m *Message) []byte {
 // countMessage counts an appended message and registers its waiter. Runs with mu held.
 func (b *Sender) countMessage(w Waiter) {
 	if w.Confirm != nil {
-		w.message = b.count
+		w.messageIndex = b.messageCount
 		b.messageWaiters = append(b.messageWaiters, b.registerWaiter(w))
 	}
-	b.count++
+	b.messageCount++
 }
 
 // Settle adds a range of acknowledged messages.
@@ -303,16 +303,16 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 		return false
 	}
 	if h := b.holds[q]; h != nil {
-		h.settled = append(h.settled, s)
+		h.settlements = append(h.settlements, s)
 	} else {
-		b.settle(q, s)
+		b.appendSettlement(q, s)
 	}
 	return true
 }
 
-// settle is Add for a queue that is not held. Runs with mu held.
-func (b *Sender) settle(q mq.QueueID, s Settled) {
-	before := b.size()
+// appendSettlement is Add for a queue that is not held. Runs with mu held.
+func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
+	sizeBefore := b.size()
 	if s.Rejected {
 		b.settles = queue.AppendReject(b.settles, q, s.First, s.Last)
 	} else {
@@ -321,22 +321,22 @@ func (b *Sender) settle(q mq.QueueID, s Settled) {
 	if s.W.Confirm != nil {
 		b.settleWaiters = append(b.settleWaiters, b.registerWaiter(s.W))
 	}
-	b.afterAppend(before)
+	b.afterAppend(sizeBefore)
 }
 
 // afterAppend accounts for an appended operation, and completes the current batch if it is full. Runs with mu
 // held.
-func (b *Sender) afterAppend(before int) {
-	if before == 0 {
-		b.since = time.Now()
+func (b *Sender) afterAppend(sizeBefore int) {
+	if sizeBefore == 0 {
+		b.startedAt = time.Now()
 	}
-	b.charge(b.size() - before)
+	b.addPendingBytes(b.size() - sizeBefore)
 	if b.size() < b.limits.batchBytes {
 		return
 	}
-	b.send(true)
+	b.sendBatches(true)
 	if len(b.messages) >= b.limits.batchBytes {
-		b.queued = append(b.queued, b.takeMessages())
+		b.queuedBatches = append(b.queuedBatches, b.takeMessages())
 	}
 	if len(b.settles) >= batchBytes {
 		b.sealOne()
@@ -345,11 +345,11 @@ func (b *Sender) afterAppend(before int) {
 
 // takeMessages removes the messages from the current batch. Runs with mu held.
 func (b *Sender) takeMessages() batch {
-	x := batch{messages: b.messages, messageWaiters: b.messageWaiters, count: b.count, parts: b.parts, since: b.since}
-	b.messages, b.messageWaiters, b.count, b.parts = nil, nil, 0, 0
+	x := batch{messages: b.messages, messageWaiters: b.messageWaiters, messageCount: b.messageCount, partCount: b.partCount, startedAt: b.startedAt}
+	b.messages, b.messageWaiters, b.messageCount, b.partCount = nil, nil, 0, 0
 	b.takeCount++
-	if n := len(b.free); n > 0 {
-		b.messageWaiters, b.free = b.free[n-1], b.free[:n-1]
+	if n := len(b.freeWaiterSlices); n > 0 {
+		b.messageWaiters, b.freeWaiterSlices = b.freeWaiterSlices[n-1], b.freeWaiterSlices[:n-1]
 	}
 	b.lastBatchBytes = min(len(x.messages), 3*b.limits.batchBytes/2)
 	return x
@@ -364,7 +364,7 @@ func (b *Sender) watchUnsent() (unsent func() bool) {
 		last++
 	}
 	return func() bool {
-		return b.takeCount-uint64(len(b.queued)) < last && len(b.messages)+len(b.queued) > 0 // the second test covers dropped messages
+		return b.takeCount-uint64(len(b.queuedBatches)) < last && len(b.messages)+len(b.queuedBatches) > 0 // the second test covers dropped messages
 	}
 }
 
@@ -373,8 +373,8 @@ func (b *Sender) eachBatch(f func(*batch)) {
 	for i := range b.window {
 		f(&b.window[i].batch)
 	}
-	for i := range b.queued {
-		f(&b.queued[i])
+	for i := range b.queuedBatches {
+		f(&b.queuedBatches[i])
 	}
 	f(&b.batch)
 }
@@ -382,7 +382,7 @@ func (b *Sender) eachBatch(f func(*batch)) {
 // Flush sends the current batch, unless enough batches are in flight. The next result then sends it.
 func (b *Sender) Flush() {
 	b.mu.Lock()
-	b.send(false)
+	b.sendBatches(false)
 	b.mu.Unlock()
 }
 
@@ -393,21 +393,21 @@ func (b *Sender) SendAll() {
 	b.mu.Unlock()
 }
 
-// send sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with mu
+// sendBatches sends the queued batches and the current batch, as far as the in-flight limits allow. Runs with mu
 // held.
-func (b *Sender) send(full bool) {
-	for len(b.queued) > 0 && len(b.window) < b.limits.maxBatchesInFlight {
+func (b *Sender) sendBatches(batchFull bool) {
+	for len(b.queuedBatches) > 0 && len(b.window) < b.limits.maxBatchesInFlight {
 		b.sealOne()
 	}
-	if len(b.window) < b.limits.maxBatchesInFlight && (full || len(b.messages) == 0 || b.messageBatches < b.inFlightLimit()) {
+	if len(b.window) < b.limits.maxBatchesInFlight && (batchFull || len(b.messages) == 0 || b.messageBatches < b.inFlightLimit()) {
 		b.sealOne()
 	}
 }
 
 // inFlightLimit returns the current limit on message batches in flight. Runs with mu held.
 func (b *Sender) inFlightLimit() int {
-	switch _, memory := b.group.Local(); {
-	case memory:
+	switch _, inMemory := b.group.Local(); {
+	case inMemory:
 		return baseBatchesInFlight
 	case b.latency < fastResultLatency:
 		return fastBatchesInFlight
@@ -417,7 +417,7 @@ func (b *Sender) inFlightLimit() int {
 
 // sealAll implements SendAll. Runs with mu held.
 func (b *Sender) sealAll() {
-	for len(b.queued) > 0 && b.messageBatches < b.limits.maxBatchesInFlight {
+	for len(b.queuedBatches) > 0 && b.messageBatches < b.limits.maxBatchesInFlight {
 		b.sealOne()
 	}
 	b.sealOne()
@@ -426,12 +426,12 @@ func (b *Sender) sealAll() {
 // sealOne numbers and sends one batch. It contains all settlements, and the oldest unsent messages if the
 // hard limit allows. Runs with mu held.
 func (b *Sender) sealOne() {
-	s := sentBatch{seq: b.next, batch: batch{since: b.since}}
+	s := sentBatch{seq: b.nextSeq, batch: batch{startedAt: b.startedAt}}
 	switch {
 	case b.messageBatches >= b.limits.maxBatchesInFlight:
-	case len(b.queued) > 0:
-		s.batch, b.queued[0] = b.queued[0], batch{}
-		b.queued = b.queued[1:]
+	case len(b.queuedBatches) > 0:
+		s.batch, b.queuedBatches[0] = b.queuedBatches[0], batch{}
+		b.queuedBatches = b.queuedBatches[1:]
 	case len(b.messages) > 0:
 		s.batch = b.takeMessages()
 	}
@@ -440,11 +440,11 @@ func (b *Sender) sealOne() {
 	if s.size() == 0 {
 		return
 	}
-	if s.count > 0 { // parts cannot be refused and have no waiters
+	if s.messageCount > 0 { // parts cannot be refused and have no waiters
 		b.messageBatches++
-		s.sent = time.Now()
+		s.sentAt = time.Now()
 	}
-	b.next++
+	b.nextSeq++
 	b.window = append(b.window, s)
 	b.transmit(&s)
 }

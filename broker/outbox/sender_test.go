@@ -15,10 +15,10 @@ func TestEachBatchNeedsItsOwnResult(t *testing.T) {
 	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	acks := newConfirmRecorder()
-	to := Message{Queues: []mq.QueueID{1}, Flags: queue.Refusable, Content: mq.NewContent("", "q", nil, 0)}
+	msg := Message{Queues: []mq.QueueID{1}, Flags: queue.Refusable, Content: mq.NewContent("", "q", nil, 0)}
 	for i := range 3 {
 		for k := range 2 {
-			if err := b.Enqueue(t.Context(), &to, Waiter{Confirm: acks, Tag: uint64(2*i + k)}); err != nil {
+			if err := b.Enqueue(t.Context(), &msg, Waiter{Confirm: acks, Tag: uint64(2*i + k)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -47,9 +47,9 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	acks := newConfirmRecorder()
-	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
+	msg := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 	put := func(tag uint64) {
-		if err := b.Forward(&to, Waiter{Confirm: acks, Tag: tag}); err != nil {
+		if err := b.Forward(&msg, Waiter{Confirm: acks, Tag: tag}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -68,17 +68,17 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 	if withMessages != maxBatchesInFlight || len(b.window) != n || len(b.settles) > 0 {
 		t.Fatalf("%d of %d batches in flight have messages, want maxBatchesInFlight", withMessages, len(b.window))
 	}
-	waited := make(chan error, 1)
-	go func() { waited <- b.AwaitResults(t.Context()) }()
+	done := make(chan error, 1)
+	go func() { done <- b.AwaitResults(t.Context()) }()
 	for seq := uint64(1); seq <= n+1; seq++ {
 		testwait.For(t, "the batch to be sent", func() bool {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			return b.next > seq
+			return b.nextSeq > seq
 		})
 		b.Result(seq, queue.Applied, nil)
 	}
-	if err := <-waited; err != nil || acks.count() != 2*n {
+	if err := <-done; err != nil || acks.count() != 2*n {
 		t.Fatalf("AwaitResults = %v with %d outcomes, want nil with %d", err, acks.count(), 2*n)
 	}
 	if b.pendingBytes != 0 || b.messageBatches != 0 || len(b.window) != 0 {
@@ -91,25 +91,25 @@ func TestEachMessageConfirmedOnce(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
-		acks, to := newConfirmRecorder(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
+		acks, msg := newConfirmRecorder(), Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 		var expected []mq.Outcome // by tag
 		sendResult := func(seq uint64) {
-			var runs []queue.Span
+			var refused []queue.Span
 			s := &b.window[seq-b.window[0].seq]
 			for _, w := range s.messageWaiters {
 				expected[w.Tag] = mq.Confirmed
 				if r.IntN(2) == 0 {
 					expected[w.Tag] = mq.Refused
-					runs = append(runs, queue.Span{First: w.message, Last: w.message})
+					refused = append(refused, queue.Span{First: w.messageIndex, Last: w.messageIndex})
 				}
 			}
-			b.Result(seq, queue.Applied, runs)
+			b.Result(seq, queue.Applied, refused)
 		}
 		for range 200 {
 			switch r.IntN(5) {
 			case 0, 1:
 				w := Waiter{Confirm: acks, Tag: uint64(len(expected))}
-				if err := b.Forward(&to, w); err != nil {
+				if err := b.Forward(&msg, w); err != nil {
 					t.Fatal(err)
 				}
 				expected = append(expected, mq.Pending)

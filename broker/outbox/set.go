@@ -21,19 +21,19 @@ var errUnregistered = errors.New("this node has not registered with the cluster 
 
 // Set holds a node's Senders, one for each group that the node has sent to.
 type Set struct {
-	peers    *peer.Peers
-	meta     *metadata.Replica
-	limits   tuning.Limits
-	account  *budget.Account
-	resuming sync.Locker
+	peers      *peer.Peers
+	meta       *metadata.Replica
+	limits     tuning.Limits
+	account    *budget.Account
+	resumeLock sync.Locker
 
 	mu      sync.RWMutex
 	senders map[mq.GroupID]*Sender
 }
 
 // NewSet returns an empty Set. The caller holds resuming while it handles a leader's announcement.
-func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resuming sync.Locker) *Set {
-	return &Set{peers: peers, meta: m, limits: l, account: a, resuming: resuming, senders: map[mq.GroupID]*Sender{}}
+func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resumeLock sync.Locker) *Set {
+	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock, senders: map[mq.GroupID]*Sender{}}
 }
 
 // Get returns a group's Sender, or nil.
@@ -48,8 +48,8 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if o := s.Get(g); o != nil {
 		return o, nil
 	}
-	s.resuming.Lock() // an announcement either comes later and finds the Sender, or came earlier and is read below
-	defer s.resuming.Unlock()
+	s.resumeLock.Lock() // an announcement either comes later and finds the Sender, or came earlier and is read below
+	defer s.resumeLock.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.senders[g]; o != nil {
@@ -65,8 +65,8 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	o := New(g, Origin{Node: number, Incarnation: id}, s.peers, func() bool { return s.meta.View().Level() >= meta.LevelParts })
 	o.Tune(s.limits)
 	o.setAccount(s.account)
-	if k, ok := s.peers.Leader(g); ok {
-		o.Lead(k.Node, k.Term)
+	if leader, ok := s.peers.Leader(g); ok {
+		o.Lead(leader.Node, leader.Term)
 	}
 	s.senders[g] = o
 	return o, nil
@@ -92,7 +92,7 @@ func (s *Set) Forget(q mq.QueueID) {
 	}
 }
 
-func (s *Set) all() []*Sender {
+func (s *Set) allSenders() []*Sender {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return slices.Collect(maps.Values(s.senders))
@@ -100,7 +100,7 @@ func (s *Set) all() []*Sender {
 
 // Bytes returns the size of all batches that await a result.
 func (s *Set) Bytes() (bytes int) {
-	for _, o := range s.all() {
+	for _, o := range s.allSenders() {
 		bytes += o.PendingBytes()
 	}
 	return bytes
@@ -108,7 +108,7 @@ func (s *Set) Bytes() (bytes int) {
 
 // Results handles a peer.FrameResults, and leaves p failed if the frame is malformed. It calls
 // unreadable after dropping a batch that the leader could not read.
-func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
+func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	o := s.Get(g)
 	gap, lastApplied := false, uint64(0) // one retransmission covers all gaps of a frame
@@ -127,7 +127,7 @@ func (s *Set) Results(p *fields.Reader, unreadable func(mq.GroupID)) {
 			gap, lastApplied = true, last
 		case code == peer.BatchUnreadable:
 			o.Unreadable(seq)
-			unreadable(g)
+			onUnreadable(g)
 		default:
 			o.Result(seq, queue.Code(code&^peer.SomeRefused), refused)
 		}

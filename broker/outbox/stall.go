@@ -17,7 +17,7 @@ func (b *Sender) beginStall() {
 	}
 	b.stalled = true
 	b.eachMessageWaiter(b.reportStall)
-	b.capacity.Broadcast() // wake blocked publishers, so that they are notified too
+	b.stateChanged.Broadcast() // wake blocked publishers, so that they are notified too
 }
 
 // eachMessageWaiter calls f for the waiters of all messages. Runs with mu held.
@@ -27,8 +27,8 @@ func (b *Sender) eachMessageWaiter(f func(Waiter)) {
 			f(w)
 		}
 	})
-	for _, x := range b.large.waiting {
-		f(x.w)
+	for _, x := range b.largeQueue.messages {
+		f(x.waiter)
 	}
 }
 
@@ -38,16 +38,16 @@ func (b *Sender) reportStall(w Waiter) {
 		return
 	}
 	for j, joined := w.Confirm.(*joinedConfirmer); joined; j, joined = w.Confirm.(*joinedConfirmer) {
-		w = j.to
+		w = j.target
 	}
-	l, listens := w.Confirm.(mq.HoldListener)
-	if _, notified := b.listeners[l]; !listens || notified {
+	l, isListener := w.Confirm.(mq.HoldListener)
+	if _, notified := b.stallListeners[l]; !isListener || notified {
 		return
 	}
-	if b.listeners == nil {
-		b.listeners = map[mq.HoldListener]struct{}{}
+	if b.stallListeners == nil {
+		b.stallListeners = map[mq.HoldListener]struct{}{}
 	}
-	b.listeners[l] = struct{}{}
+	b.stallListeners[l] = struct{}{}
 	l.BeginHold(fmt.Sprintf("queue group %d has no leader that responds; messages are held until it has one", uint64(b.group)))
 }
 
@@ -56,10 +56,10 @@ func (b *Sender) endStall() {
 	if !b.stalled {
 		return
 	}
-	for l := range b.listeners {
+	for l := range b.stallListeners {
 		l.EndHold()
 	}
-	b.stalled, b.listeners = false, nil
+	b.stalled, b.stallListeners = false, nil
 }
 
 // Backlog describes an outbox that is not empty.
@@ -73,31 +73,31 @@ type Backlog struct {
 func (b *Sender) backlog() Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all, now := Backlog{Group: b.group, Bytes: b.pendingBytes + b.large.unsentBytes}, time.Now()
+	backlog, now := Backlog{Group: b.group, Bytes: b.pendingBytes + b.largeQueue.unsentBytes}, time.Now()
 	b.eachBatch(func(x *batch) {
 		if x.size() > 0 {
-			all.Age = max(all.Age, now.Sub(x.since))
+			backlog.Age = max(backlog.Age, now.Sub(x.startedAt))
 		}
 	})
-	return all
+	return backlog
 }
 
 // Backlogs lists the outboxes that are not empty, by group.
-func (s *Set) Backlogs() (all []Backlog) {
-	for _, o := range s.all() {
+func (s *Set) Backlogs() (backlogs []Backlog) {
+	for _, o := range s.allSenders() {
 		if b := o.backlog(); b.Bytes > 0 {
-			all = append(all, b)
+			backlogs = append(backlogs, b)
 		}
 	}
-	slices.SortFunc(all, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
-	return all
+	slices.SortFunc(backlogs, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
+	return backlogs
 }
 
 // FinishUnconfirmed waits for the results of all publishes without confirms. When ctx ends, it reports the
 // remaining ones to their publishers as rejected, and returns their number, counted once for each group.
 // A node calls it before it stops.
 func (s *Set) FinishUnconfirmed(ctx context.Context) (abandoned int) {
-	for _, o := range s.all() {
+	for _, o := range s.allSenders() {
 		abandoned += o.finishUnconfirmed(ctx)
 	}
 	return abandoned

@@ -12,15 +12,15 @@ var ErrBroken = errors.New("an earlier message may have been dropped")
 // Chain links one publisher's messages to a stream group: none is committed after an earlier one was
 // dropped with an unreadable batch. The zero value is an empty Chain. Sender.mu guards it.
 type Chain struct {
-	begun  bool
-	losses uint64 // Sender.dropCount when the first message was added
+	started   bool
+	dropCount uint64 // Sender.dropCount when the first message was added
 }
 
-func (c *Chain) extend(losses uint64) bool {
-	if !c.begun {
-		c.begun, c.losses = true, losses
+func (c *Chain) tryExtend(dropCount uint64) bool {
+	if !c.started {
+		c.started, c.dropCount = true, dropCount
 	}
-	return c.losses == losses
+	return c.dropCount == dropCount
 }
 
 // Unreadable handles a batch that the leader cannot decode. It rejects the batch's operations, and sends an
@@ -38,8 +38,8 @@ func (b *Sender) Unreadable(seq uint64) {
 	}
 	// If the batch contained a part, the state machine refuses the incomplete message.
 	b.sendParts()
-	b.send(false)
-	b.capacity.Broadcast()
+	b.sendBatches(false)
+	b.stateChanged.Broadcast()
 	b.mu.Unlock()
 	notifyWaiters(dropped, mq.Rejected)
 }
@@ -63,11 +63,11 @@ func (b *Sender) dropFrom(i int) (waiters []Waiter) {
 	for ; i < len(b.window); i++ {
 		waiters = append(waiters, b.clearBatch(&b.window[i])...)
 	}
-	for _, x := range append(b.queued, b.batch) {
+	for _, x := range append(b.queuedBatches, b.batch) {
 		waiters = append(append(waiters, x.settleWaiters...), x.messageWaiters...)
-		b.charge(-x.size())
-		b.large.inFlight -= x.parts
+		b.addPendingBytes(-x.size())
+		b.largeQueue.partsInFlight -= x.partCount
 	}
-	b.queued, b.batch = nil, batch{}
-	return append(waiters, b.endLarge()...)
+	b.queuedBatches, b.batch = nil, batch{}
+	return append(waiters, b.dropAllLarge()...)
 }

@@ -13,20 +13,20 @@ var ErrLeaderUnresponsive = errors.New("the publish buffer is full, and the grou
 // data that only this caller would send. A publisher with confirms times out together with the earlier
 // waiters. A publisher without confirms cannot be nacked, so it keeps waiting. Runs with mu held.
 func (b *Sender) awaitCapacity(ctx context.Context, w Waiter) error {
-	b.send(true)
+	b.sendBatches(true)
 	stop := b.broadcastOnDone(ctx)
 	defer stop()
-	for b.full() && !b.ended {
+	for b.isFull() && !b.ended {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if b.unresponsive && w.Confirm != nil && !w.NoDeadline && !w.Unconfirmed {
+		if b.leaderUnresponsive && w.Confirm != nil && !w.NoDeadline && !w.Unconfirmed {
 			return ErrLeaderUnresponsive
 		}
 		if b.stalled {
 			b.reportStall(w)
 		}
-		b.capacity.Wait()
+		b.stateChanged.Wait()
 	}
 	return nil
 }
@@ -38,7 +38,7 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 	defer b.mu.Unlock()
 	unsent := b.watchUnsent()
 	err := b.waitWhile(ctx, func() bool { b.sealAll(); return unsent() }) // waits only if too many batches are in flight
-	last := b.next - 1
+	last := b.nextSeq - 1
 	if err != nil {
 		return err
 	}
@@ -51,12 +51,12 @@ func (b *Sender) AwaitResults(ctx context.Context) error {
 func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	unsent, next := b.watchUnsent(), b.next // the next batch takes all settlements
-	err := b.waitWhile(ctx, func() bool {   // waits only if too many batches are in flight
-		b.send(true)
-		return unsent() || len(b.settles) > 0 && b.next == next
+	unsent, next := b.watchUnsent(), b.nextSeq // the next batch takes all settlements
+	err := b.waitWhile(ctx, func() bool {      // waits only if too many batches are in flight
+		b.sendBatches(true)
+		return unsent() || len(b.settles) > 0 && b.nextSeq == next
 	})
-	last := b.next - 1
+	last := b.nextSeq - 1
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		b.capacity.Wait()
+		b.stateChanged.Wait()
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func (b *Sender) waitWhile(ctx context.Context, cond func() bool) error {
 func (b *Sender) broadcastOnDone(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		b.mu.Lock()
-		b.capacity.Broadcast()
+		b.stateChanged.Broadcast()
 		b.mu.Unlock()
 	})
 }

@@ -13,19 +13,19 @@ func TestAwaitPublishes(t *testing.T) {
 	lane := &peertest.Counting{}
 	b := New(1, Origin{1, 1}, lane, noParts)
 	b.Lead("node", 1)
-	ended, cancel := context.WithCancel(t.Context())
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel() // a call that would block fails immediately
 	check := func(what string, wantBlock bool, wantSent int) {
 		t.Helper()
-		if err := b.AwaitPublishes(ended); (err != nil) != wantBlock || lane.Sent != wantSent {
+		if err := b.AwaitPublishes(canceledCtx); (err != nil) != wantBlock || lane.Sent != wantSent {
 			t.Fatalf("%s: AwaitPublishes = %v with %d batches sent", what, err, lane.Sent)
 		}
 	}
-	to := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
+	msg := Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, 0)}
 	check("empty outbox", false, 0)
 	b.Settle(1, 1, 1, Waiter{})
 	check("only a settlement is pending", false, 1)
-	if err := b.Enqueue(t.Context(), &to, Waiter{}); err != nil {
+	if err := b.Enqueue(t.Context(), &msg, Waiter{}); err != nil {
 		t.Fatal(err)
 	}
 	check("a message is pending", true, 2)

@@ -10,7 +10,7 @@ import (
 type Waiter struct {
 	Confirm      mq.Confirmer
 	Tag          uint64
-	message      uint32 // index of its message in the batch
+	messageIndex uint32 // index of its message in the batch
 	arrivalCheck uint32 // Sender.checkCount at its arrival
 	// NoDeadline disables the timeout. Dead letters set it, because they would only be resent to the same
 	// outbox.
@@ -30,40 +30,40 @@ func notifyWaiters(ws []Waiter, o mq.Outcome) {
 // joinedConfirmer combines the confirms of several groups. As in RabbitMQ, a queue that has ended with its
 // node is ignored if there are others.
 type joinedConfirmer struct {
-	remaining atomic.Int32
-	rejected  atomic.Bool
-	refused   atomic.Bool
-	confirmed atomic.Bool // by a queue that still exists
-	to        Waiter
+	remaining    atomic.Int32
+	anyRejected  atomic.Bool
+	anyRefused   atomic.Bool
+	anyConfirmed atomic.Bool // by a queue that still exists
+	target       Waiter
 }
 
 // Join returns a Waiter for use with n groups. It notifies to once, after all n outcomes.
-func Join(n int, to Waiter) Waiter {
-	j := &joinedConfirmer{to: to}
+func Join(n int, target Waiter) Waiter {
+	j := &joinedConfirmer{target: target}
 	j.remaining.Store(int32(n))
-	return Waiter{Confirm: j, NoDeadline: to.NoDeadline, Unconfirmed: to.Unconfirmed}
+	return Waiter{Confirm: j, NoDeadline: target.NoDeadline, Unconfirmed: target.Unconfirmed}
 }
 
 // Confirm records one group's outcome.
 func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	switch o {
 	case mq.Rejected:
-		j.rejected.Store(true)
+		j.anyRejected.Store(true)
 	case mq.Refused:
-		j.refused.Store(true)
+		j.anyRefused.Store(true)
 	case mq.Confirmed:
-		j.confirmed.Store(true)
+		j.anyConfirmed.Store(true)
 	}
 	if j.remaining.Add(-1) > 0 {
 		return
 	}
 	switch {
-	case j.rejected.Load():
+	case j.anyRejected.Load():
 		o = mq.Rejected
-	case j.refused.Load():
+	case j.anyRefused.Load():
 		o = mq.Refused
-	case j.confirmed.Load():
+	case j.anyConfirmed.Load():
 		o = mq.Confirmed
 	}
-	j.to.Confirm.Confirm(j.to.Tag, o)
+	j.target.Confirm.Confirm(j.target.Tag, o)
 }

@@ -57,7 +57,7 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 		return nil
 	}
 	if c.spec.NoAck {
-		c.setFlag(&c.leaving)
+		c.setFlag(&c.cancelling)
 	}
 	err := queueclient.IgnoreNotFound(c.sendSettings(ctx)) // a leader applies this even while it refuses to detach
 	if err == nil && c.spec.NoAck {
@@ -75,7 +75,7 @@ func (c *consumer) drain(ctx context.Context) error {
 	if err := c.detach(ctx, keepHeld); err != nil {
 		return err
 	}
-	if c.resumed.Load() { // the response is a barrier only for the current leader's deliveries
+	if c.wasResumed.Load() { // the response is a barrier only for the current leader's deliveries
 		c.awaitSenders(ctx)
 	}
 	return c.awaitPending(ctx)
@@ -84,9 +84,9 @@ func (c *consumer) drain(ctx context.Context) error {
 // awaitSenders waits for the frames sent so far by all nodes that may have delivered to the consumer.
 func (c *consumer) awaitSenders(ctx context.Context) {
 	peers, g := c.session.home.peers, c.group()
-	leader, led := peers.Leader(g)
+	leader, hasLeader := peers.Leader(g)
 	senders := []mq.NodeID{leader.Node}
-	if !led || c.resumed.Load() {
+	if !hasLeader || c.wasResumed.Load() {
 		senders = append(peers.Peers(), peers.Self())
 	}
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
@@ -111,7 +111,7 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 	}
 	err := s.Pause(ctx, id)
 	if !c.spec.NoAck {
-		c.setFlag(&c.leaving)
+		c.setFlag(&c.cancelling)
 		if detachErr := c.detach(ctx, keepHeld); detachErr != nil {
 			c.leaderUnreachable.Store(true)
 			err = detachErr
@@ -121,8 +121,8 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 	if c.leaderUnreachable.Load() {
 		s.home.detacher.detachLater(c.asEnded(), keepHeld)
 	}
-	if c.idle() {
-		s.forget(c)
+	if c.isIdle() {
+		s.removeConsumer(c)
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func (c *consumer) endWithSession(ctx context.Context) {
 		return
 	}
 	mode := requeueHeld
-	if !c.idle() {
+	if !c.isIdle() {
 		mode = failHeld
 	}
 	// If the leader was unreachable before, do not wait for it again. A new leader will not learn of this
@@ -148,14 +148,14 @@ func (c *consumer) endWithSession(ctx context.Context) {
 // deletion, and reach its sink first.
 func (c *consumer) endWithQueue() {
 	end := func() {
-		if c.session.forget(c) { // a consumer that is still being attached gets a 404 instead
+		if c.session.removeConsumer(c) { // a consumer that is still being attached gets a 404 instead
 			c.sink.Cancelled(meta.NoQueue(c.queue.VHost, c.queue.Name))
 		}
 	}
 	switch {
 	case !c.spec.NoAck:
 		end()
-	case c.hasFlag(&c.leaving): // drain is running; its detach deleted the auto-delete queue
+	case c.hasFlag(&c.cancelling): // drain is running; its detach deleted the auto-delete queue
 	default: // the deletion may have overtaken the consumer's deliveries, even if this node is the leader
 		go func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
@@ -172,11 +172,11 @@ func (c *consumer) detach(ctx context.Context, mode detachMode) error {
 
 // detacher removes ended consumers from their leaders, and retries until a leader responds.
 type detacher struct {
-	queues   *queueclient.Client
-	outboxes *outbox.Set
-	slog     *slog.Logger
-	closed   func() bool
-	retrying sync.Map // the requests of detachLater that are in progress
+	queues        *queueclient.Client
+	outboxes      *outbox.Set
+	slog          *slog.Logger
+	isClosed      func() bool
+	activeRetries sync.Map // the requests of detachLater that are in progress
 }
 
 // detachMode selects how a leader treats a detached consumer's unacknowledged messages.
@@ -190,11 +190,11 @@ const (
 
 // endedConsumer is a consumer that has ended on this node, but may still be attached at its leader.
 type endedConsumer struct {
-	queue      *meta.Queue
-	consumer   mq.ConsumerID
-	endedAt    uint64 // the metadata index when the consumer ended; 0 if unknown
-	attached   bool   // a leader is known to have attached it
-	background bool   // the request is sent in the background, any time after the end
+	queue       *meta.Queue
+	consumer    mq.ConsumerID
+	endIndex    uint64 // the metadata index when the consumer ended; 0 if unknown
+	wasAttached bool   // a leader is known to have attached it
+	background  bool   // the request is sent in the background, any time after the end
 }
 
 // detach sends a peer.CallDetach. If held messages are requeued, earlier settlements are sent first.
@@ -209,9 +209,9 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 	_, err := d.queues.CallQueueFunc(ctx, peer.CallDetach, x.queue, func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(x.queue.ID)), uint64(incarnation))
 		body = fields.AppendBool(fields.AppendUint(body, uint64(x.consumer)), mode != keepHeld)
-		body = fields.AppendBool(body, x.attached)
+		body = fields.AppendBool(body, x.wasAttached)
 		body = fields.AppendBool(fields.AppendBool(body, mode == failHeld), x.background) // an older leader ignores these
-		return fields.AppendUint(body, x.endedAt)
+		return fields.AppendUint(body, x.endIndex)
 	}, nil)
 	return err
 }
@@ -223,14 +223,14 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 		mq.ConsumerID
 		detachMode
 		endedAt uint64 // 0 in tracker.refuse's request, which alone would not delete an auto-delete queue
-	}{x.consumer, mode, x.endedAt}
-	if _, running := d.retrying.LoadOrStore(key, true); running {
+	}{x.consumer, mode, x.endIndex}
+	if _, running := d.activeRetries.LoadOrStore(key, true); running {
 		return
 	}
 	x.background = true
 	go func() { // ends with a leader's response, or with the node
-		defer d.retrying.Delete(key)
-		for !d.closed() {
+		defer d.activeRetries.Delete(key)
+		for !d.isClosed() {
 			start := time.Now()
 			err := d.detach(context.Background(), x, mode)
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // Consume starts a consumer.
-func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	if err := s.refuseReplyName(ctx, spec.Queue, mq.PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'"); err != nil {
 		return 0, err
 	}
@@ -21,7 +21,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 			return 0, err
 		}
 		if q.Group.Streams() {
-			id, err := s.consumeStream(ctx, q, spec, to)
+			id, err := s.consumeStream(ctx, q, spec, sink)
 			if s.topology.WasDeleted(q, err) {
 				continue
 			}
@@ -34,7 +34,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, to mq.Sink) 
 		if err != nil {
 			return 0, err
 		}
-		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to, timeoutMs: timeoutMs, settingsSem: make(chan struct{}, 1)})
+		id, err := s.attach(ctx, &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink, timeoutMs: timeoutMs, settingsSem: make(chan struct{}, 1)})
 		if !s.topology.WasDeleted(q, err) {
 			return id, err
 		} // the queue may have been declared again meanwhile
@@ -48,7 +48,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	h.tracker.add(c)
 	q := h.meta.View().QueueByID(c.queue.ID)
 	if q == nil { // Home.Changed may have handled the deletion before the consumer was added
-		s.forget(c)
+		s.removeConsumer(c)
 		return 0, meta.NoQueue(c.queue.VHost, c.queue.Name)
 	}
 	c.refreshTimeout(q) // the consumer is registered, so later policy changes reach it
@@ -65,7 +65,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 		}
 		return c.id, nil
 	}
-	s.forget(c)
+	s.removeConsumer(c)
 	if closed {
 		err = errSessionClosed
 	}
@@ -88,11 +88,11 @@ func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 		call = h.Queues.CallQueueUnordered
 	}
 	for {
-		before := h.tracker.epochOf(c)
+		sentEpoch := h.tracker.epochOf(c)
 		if _, err := call(ctx, peer.CallAttach, c.queue, request, nil); err != nil {
 			return err
 		}
-		if done, err := h.tracker.confirmAttach(c, before, updateOnly); done {
+		if done, err := h.tracker.confirmAttach(c, sentEpoch, updateOnly); done {
 			return err
 		}
 	}
@@ -107,7 +107,7 @@ func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, credit
 	c.mu.Lock()
 	c.prefetch, c.credit = prefetch, credit
 	if c.stream != nil {
-		c.stream.SetLimit(c.limitLocked())
+		c.stream.SetLimit(c.prefetchLimitLocked())
 	}
 	c.mu.Unlock()
 	if c.stream == nil {
@@ -152,9 +152,9 @@ func (s *Session) consumer(id mq.ConsumerID) *consumer {
 	return s.consumers[id]
 }
 
-// forget ends a consumer on this node. It returns true if the consumer was attached and had not
+// removeConsumer ends a consumer on this node. It returns true if the consumer was attached and had not
 // ended before; only then may its sink be cancelled.
-func (s *Session) forget(c *consumer) bool {
+func (s *Session) removeConsumer(c *consumer) bool {
 	ended := c.end()
 	s.home.consumers.remove(c)
 	s.mu.Lock()
@@ -166,10 +166,10 @@ func (s *Session) forget(c *consumer) bool {
 	return ended
 }
 
-// forgetIfIdle forgets a cancelled consumer that holds no more messages. c may be nil.
-func (c *consumer) forgetIfIdle() {
-	if c != nil && c.sink != nil && c.idle() {
-		c.session.forget(c)
+// removeIfIdle forgets a cancelled consumer that holds no more messages. c may be nil.
+func (c *consumer) removeIfIdle() {
+	if c != nil && c.sink != nil && c.isIdle() {
+		c.session.removeConsumer(c)
 	}
 }
 

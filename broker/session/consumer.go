@@ -27,27 +27,27 @@ type consumer struct {
 
 	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
 	retryingSettings  atomic.Bool   // its settings are being sent in the background
-	resumed           atomic.Bool   // more than one leader may have delivered to it
+	wasResumed        atomic.Bool   // more than one leader may have delivered to it
 	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
 	// unreadSince is the arrival time of the first delivery since the last socket write, in Unix nanoseconds,
 	// or 0.
 	unreadSince atomic.Int64
 
-	mu           sync.Mutex
-	timeoutMs    uint64                        // how long it may hold a delivery; 0 is unlimited
-	prefetch     uint32                        // spec.Prefetch, until Resize
-	credit       uint32                        // its share of the channel's limit: spec.Credit, until Resize
-	unacked      ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
-	pending      peer.InboundQueue             // deliveries that wait because a body is being fetched
-	receiving    chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
-	unread       peer.InboundCount             // pending, or in the sink and not yet written to the socket
-	lastDelivery dispatch.Latest
-	endedAt      uint64 // the metadata index at which it began to end
-	attached     bool   // a leader has accepted it, so later leaders must too
-	ended        bool   // no delivery may reach the sink any more
-	paused       bool   // about to end: its leader must send nothing more
-	stopped      bool   // paused, and it accepts no more deliveries
-	leaving      bool   // being cancelled: a new leader need not attach it
+	mu                sync.Mutex
+	timeoutMs         uint64                        // how long it may hold a delivery; 0 is unlimited
+	prefetch          uint32                        // spec.Prefetch, until Resize
+	credit            uint32                        // its share of the channel's limit: spec.Credit, until Resize
+	unacked           ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
+	pending           peer.InboundQueue             // deliveries that wait because a body is being fetched
+	receiverDone      chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
+	unread            peer.InboundCount             // pending, or in the sink and not yet written to the socket
+	lastDelivery      dispatch.Latest
+	endIndex          uint64 // the metadata index at which it began to end
+	attached          bool   // a leader has accepted it, so later leaders must too
+	ended             bool   // no delivery may reach the sink any more
+	paused            bool   // about to end: its leader must send nothing more
+	refusesDeliveries bool   // paused, and it accepts no more deliveries
+	cancelling        bool   // being cancelled: a new leader need not attach it
 
 	// sinkMu is held while a pending delivery is passed to the sink, so that a recall cannot fall between its
 	// entry in unacked and its delivery.
@@ -109,8 +109,8 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 		return false
 	}
 	c.pending.Add(peer.NewInboundDelivery(d, body, h.peers))
-	if c.receiving == nil {
-		c.receiving = make(chan struct{})
+	if c.receiverDone == nil {
+		c.receiverDone = make(chan struct{})
 		go h.tracker.receivePending(c)
 	}
 	return true
@@ -118,7 +118,7 @@ func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool 
 
 // acceptLocked counts a delivery. It returns false if the consumer accepts no more.
 func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
-	if c.ended || c.stopped || c.sink == nil {
+	if c.ended || c.refusesDeliveries || c.sink == nil {
 		return false
 	}
 	if d.Group != c.group() {
@@ -150,8 +150,8 @@ func (c *consumer) nextPending() *peer.InboundDelivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending.Len() == 0 {
-		close(c.receiving)
-		c.receiving = nil
+		close(c.receiverDone)
+		c.receiverDone = nil
 	}
 	return c.pending.First()
 }
@@ -159,7 +159,7 @@ func (c *consumer) nextPending() *peer.InboundDelivery {
 // awaitPending waits until no delivery is pending, or ctx ends.
 func (c *consumer) awaitPending(ctx context.Context) error {
 	c.mu.Lock()
-	done := c.receiving
+	done := c.receiverDone
 	c.mu.Unlock()
 	if done == nil {
 		return nil
@@ -172,8 +172,8 @@ func (c *consumer) awaitPending(ctx context.Context) error {
 	}
 }
 
-// release removes settled messages from unacked.
-func (c *consumer) release(first, last mq.Seq) {
+// removeUnacked removes settled messages from unacked.
+func (c *consumer) removeUnacked(first, last mq.Seq) {
 	c.mu.Lock()
 	c.unacked.DeleteRange(first, last)
 	c.mu.Unlock()
@@ -197,10 +197,10 @@ func (c *consumer) hasFlag(flag *bool) bool {
 func (c *consumer) pause() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := c.paused || c.ended
+	alreadyEnding := c.paused || c.ended
 	c.paused = true
 	c.recordEndLocked()
-	return !before
+	return !alreadyEnding
 }
 
 // end stops deliveries, and reports whether this call ended an attached consumer. It drops the
@@ -219,8 +219,8 @@ func (c *consumer) end() (ended bool) {
 // recordEndLocked records the metadata index at which the consumer began to end. The index tells whether a
 // declaration of the queue came before or after the end.
 func (c *consumer) recordEndLocked() {
-	if c.endedAt == 0 {
-		c.endedAt = c.session.home.meta.View().Index()
+	if c.endIndex == 0 {
+		c.endIndex = c.session.home.meta.View().Index()
 	}
 }
 
@@ -232,14 +232,14 @@ func (c *consumer) markAttached() bool {
 	return !c.ended
 }
 
-// idle reports whether the consumer has ended and holds no messages.
-func (c *consumer) idle() bool {
+// isIdle reports whether the consumer has ended and holds no messages.
+func (c *consumer) isIdle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.ended && c.unsettledLocked() == 0
+	return c.ended && c.unsettledCountLocked() == 0
 }
 
-func (c *consumer) unsettledLocked() int {
+func (c *consumer) unsettledCountLocked() int {
 	if c.stream != nil {
 		return c.stream.Unsettled()
 	}
@@ -251,13 +251,13 @@ func (c *consumer) attachment() peer.Attachment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a := peer.Attachment{Queue: c.queue.ID, TimeoutMs: c.timeoutMs, UnreadMessages: c.unread.Messages, UnreadBytes: c.unread.Bytes, Latest: c.lastDelivery}
-	a.Key.Consumer, a.Prefetch = c.id, c.limitLocked()
+	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
 	return a
 }
 
-// limitLocked returns how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
-func (c *consumer) limitLocked() uint32 {
+// prefetchLimitLocked returns how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
+func (c *consumer) prefetchLimitLocked() uint32 {
 	switch {
 	case c.paused: // regardless of the feature level, which is 1 in a new cluster; if an older leader still delivers, this node refuses the messages
 		return mq.NoCredit
@@ -273,14 +273,16 @@ func (c *consumer) limitLocked() uint32 {
 	return min(c.prefetch, c.credit)
 }
 
-// activeLocked reports whether a new leader has to attach the consumer.
-func (c *consumer) activeLocked() bool { return c.sink != nil && c.attached && !c.ended && !c.leaving }
+// isActiveLocked reports whether a new leader has to attach the consumer.
+func (c *consumer) isActiveLocked() bool {
+	return c.sink != nil && c.attached && !c.ended && !c.cancelling
+}
 
 // prepareResume returns whether a new leader has to attach the consumer, and its unacknowledged messages. It
 // drops the pending deliveries, because the new leader resends them. Pending no-ack deliveries are kept,
 // because they have already left the queue.
 func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
-	c.resumed.Store(true)
+	c.wasResumed.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.spec.NoAck {
@@ -288,12 +290,12 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 			c.unread.Sub(1, d.Bytes())
 		}
 	}
-	return c.activeLocked(), c.unacked.Keys()
+	return c.isActiveLocked(), c.unacked.Keys()
 }
 
 // asEnded returns the arguments of its detach request.
 func (c *consumer) asEnded() endedConsumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return endedConsumer{queue: c.queue, consumer: c.id, attached: c.attached, endedAt: c.endedAt}
+	return endedConsumer{queue: c.queue, consumer: c.id, wasAttached: c.attached, endIndex: c.endIndex}
 }

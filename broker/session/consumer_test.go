@@ -19,10 +19,10 @@ func TestOneHeldMessageDoesNotSlowLaterAcks(t *testing.T) {
 			for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
 				c.deliver(mq.Delivery{Seq: seq}, 1)
 				if seq > window+1 {
-					c.release(seq-window, seq-window)
+					c.removeUnacked(seq-window, seq-window)
 				}
 			}
-			if held := c.unsettledLocked(); held != window+1 {
+			if held := c.unsettledCountLocked(); held != window+1 {
 				t.Fatalf("%d messages are held, want %d", held, window+1)
 			}
 		}

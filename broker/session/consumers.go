@@ -17,20 +17,20 @@ type consumers struct {
 	mu      sync.RWMutex
 	lastID  mq.ConsumerID
 	byID    map[mq.ConsumerID]*consumer
-	byGroup index[mq.GroupID]
-	byQueue index[mq.QueueID]
+	byGroup consumerIndex[mq.GroupID]
+	byQueue consumerIndex[mq.QueueID]
 }
 
-type index[Key comparable] map[Key]map[mq.ConsumerID]*consumer
+type consumerIndex[Key comparable] map[Key]map[mq.ConsumerID]*consumer
 
-func (x index[Key]) add(key Key, c *consumer) {
+func (x consumerIndex[Key]) add(key Key, c *consumer) {
 	if x[key] == nil {
 		x[key] = map[mq.ConsumerID]*consumer{}
 	}
 	x[key][c.id] = c
 }
 
-func (x index[Key]) remove(key Key, c *consumer) {
+func (x consumerIndex[Key]) remove(key Key, c *consumer) {
 	delete(x[key], c.id)
 	if len(x[key]) == 0 {
 		delete(x, key)
@@ -72,7 +72,7 @@ func (r *consumers) joinGroupLocked(c *consumer, q *meta.Queue) {
 func (r *consumers) relocateQueue(q *meta.Queue) []*consumer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	moved := oldestFirst(r.byQueue[q.ID], nil)
+	moved := sortOldestFirst(r.byQueue[q.ID], nil)
 	for _, c := range moved {
 		r.byGroup.remove(c.group(), c)
 		r.joinGroupLocked(c, q)
@@ -92,30 +92,30 @@ func (r *consumers) count() uint64 {
 	return uint64(len(r.byID))
 }
 
-// matching lists the consumers that match. A nil match selects all.
-func (r *consumers) matching(match func(*consumer) bool) []*consumer {
+// listMatching lists the consumers that match. A nil match selects all.
+func (r *consumers) listMatching(match func(*consumer) bool) []*consumer {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return oldestFirst(r.byID, match)
+	return sortOldestFirst(r.byID, match)
 }
 
-// inGroup is matching for the consumers of one group's queues.
-func (r *consumers) inGroup(g mq.GroupID, match func(*consumer) bool) []*consumer {
+// listByGroup is matching for the consumers of one group's queues.
+func (r *consumers) listByGroup(g mq.GroupID, match func(*consumer) bool) []*consumer {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return oldestFirst(r.byGroup[g], match)
+	return sortOldestFirst(r.byGroup[g], match)
 }
 
-// ofQueue lists the consumers of one queue.
-func (r *consumers) ofQueue(id mq.QueueID) []*consumer {
+// listByQueue lists the consumers of one queue.
+func (r *consumers) listByQueue(id mq.QueueID) []*consumer {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return oldestFirst(r.byQueue[id], nil)
+	return sortOldestFirst(r.byQueue[id], nil)
 }
 
-// oldestFirst returns the matching consumers, sorted by age. A resume lists them in this order, so a new
+// sortOldestFirst returns the matching consumers, sorted by age. A resume lists them in this order, so a new
 // leader also picks the oldest one as the next single active consumer.
-func oldestFirst(all map[mq.ConsumerID]*consumer, match func(*consumer) bool) (sorted []*consumer) {
+func sortOldestFirst(all map[mq.ConsumerID]*consumer, match func(*consumer) bool) (sorted []*consumer) {
 	for _, c := range all {
 		if match == nil || match(c) {
 			sorted = append(sorted, c)
@@ -143,20 +143,20 @@ type Consumer struct {
 
 // Consumers lists this node's consumers in a vhost, or of one queue if it is named, by ID. It asks
 // leaders for their single active consumers. If a leader does not respond, none is active.
-func (h *Home) Consumers(ctx context.Context, vhost, queue string) (all []Consumer) {
-	for _, c := range h.consumers.matching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) }) {
-		single := arguments.SingleActive(c.queue)
+func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consumer) {
+	for _, c := range h.consumers.listMatching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) }) {
+		singleActive := arguments.SingleActive(c.queue)
 		c.mu.Lock()
-		if c.activeLocked() && !c.paused {
-			all = append(all, Consumer{
+		if c.isActiveLocked() && !c.paused {
+			list = append(list, Consumer{
 				ID: c.id, Queue: c.queue, NoAck: c.spec.NoAck, Prefetch: c.prefetch, Args: c.spec.Args, Waiting: c.pending.Len(),
-				Active: !single, Exclusive: c.spec.Exclusive, Single: single, TimeoutMs: c.timeoutMs, Unacked: c.unsettledLocked(),
+				Active: !singleActive, Exclusive: c.spec.Exclusive, Single: singleActive, TimeoutMs: c.timeoutMs, Unacked: c.unsettledCountLocked(),
 			})
 		}
 		c.mu.Unlock()
 	}
 	incarnation, stats := h.peers.IncarnationID(), map[mq.QueueID]peer.QueueStat{}
-	for i, c := range all {
+	for i, c := range list {
 		if !c.Single {
 			continue
 		}
@@ -165,7 +165,7 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (all []Consum
 			st, _ = h.Queues.Stat(ctx, c.Queue)
 			stats[c.Queue.ID] = st
 		}
-		all[i].Active = st.Active(incarnation, c.ID)
+		list[i].Active = st.Active(incarnation, c.ID)
 	}
-	return all
+	return list
 }

@@ -14,7 +14,7 @@ import (
 // updateTimeouts recomputes the timeouts of the consumers that match, and sends changes to their
 // leaders. It takes at most ChangeWait for each consumer.
 func (h *Home) updateTimeouts(match func(*consumer) bool) {
-	for _, c := range h.consumers.matching(match) {
+	for _, c := range h.consumers.listMatching(match) {
 		if q := h.meta.View().QueueByID(c.queue.ID); q == nil || !c.refreshTimeout(q) {
 			continue
 		}
@@ -32,9 +32,9 @@ func (c *consumer) refreshTimeout(q *meta.Queue) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := c.timeoutMs
+	oldMs := c.timeoutMs
 	c.timeoutMs = ms
-	return before != ms
+	return oldMs != ms
 }
 
 // handleRecall handles a peer.FrameRecall, with which a leader takes back deliveries that have timed out. A
@@ -47,8 +47,8 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 		t.slog.Warn("dropped a malformed consumer timeout notice", "peer", from)
 		return
 	}
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	if t.isFormerLeader(g, from, term) {
 		return // the resume to the current leader listed them as held
 	}
@@ -58,8 +58,8 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 			continue
 		}
 		t.recallLocked(c, u.Seqs)
-		if c.idle() {
-			c.session.forget(c)
+		if c.isIdle() {
+			c.session.removeConsumer(c)
 		}
 	}
 }
@@ -74,15 +74,15 @@ func (t *tracker) recallLocked(c *consumer, seqs []mq.Seq) {
 		_, found := slices.BinarySearch(seqs, d.Seq)
 		return found
 	})
-	gone := make([]mq.Seq, 0, len(seqs))
+	recalled := make([]mq.Seq, 0, len(seqs))
 	for _, seq := range seqs {
 		if c.unacked.Delete(seq) {
-			gone = append(gone, seq)
+			recalled = append(recalled, seq)
 		}
 	}
 	c.mu.Unlock()
 	t.creditDroppedLocked(c, dropped)
-	if to, ok := c.sink.(mq.Recaller); ok && len(gone) > 0 {
-		to.Recalled(gone)
+	if recaller, ok := c.sink.(mq.Recaller); ok && len(recalled) > 0 {
+		recaller.Recalled(recalled)
 	}
 }

@@ -13,7 +13,7 @@ func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
 	for seq := range mq.Seq(5) {
 		c.deliver(mq.Delivery{Seq: seq + 1}, 1)
 	}
-	c.release(2, 3)
+	c.removeUnacked(2, 3)
 	new(tracker).recallLocked(c, []mq.Seq{1, 2, 4, 9})
 	new(tracker).recallLocked(c, []mq.Seq{4})
 	if got := sink.recalled; !slices.Equal(got, []mq.Seq{1, 4}) {

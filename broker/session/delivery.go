@@ -16,9 +16,9 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	memory := t.peers.Buffers().Share(frame)
 	defer memory.Release()
 	g, term := mq.GroupID(p.Uint()), p.Uint()
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
-	former := t.isFormerLeader(g, from, term)
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	fromFormerLeader := t.isFormerLeader(g, from, term)
 	var refused []peer.Unacked
 	var c *consumer
 	now := time.Now()
@@ -33,7 +33,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		if c == nil || c.id != id {
 			c = t.consumers.get(id)
 		}
-		late := former || c != nil && c.group() != g
+		late := fromFormerLeader || c != nil && c.group() != g
 		if late && !c.acceptsLate() {
 			continue // the resume to the queue's current leader did not list it
 		}
@@ -46,7 +46,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		}
 		if (c == nil || !c.deliver(d, term)) && !late {
 			refused = append(refused, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
-			t.refuse(c, &d)
+			t.detachRefusingConsumer(c, &d)
 		}
 	}
 	if len(refused) > 0 {
@@ -63,8 +63,8 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 		t.slog.Error("dropped a malformed delivery", "peer", from, "group", g)
 		return
 	}
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	c := t.consumers.get(d.Consumer)
 	late := t.isFormerLeader(g, from, term) || c != nil && c.group() != g
 	d.Redelivered = d.Redelivered || late
@@ -74,13 +74,13 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	t.peers.Release(body)
 	if !late {
 		t.sendReturn(peer.FrameReturn, g, peer.Leader{Node: from, Term: term}, peer.Unacked{Queue: d.Queue, Consumer: d.Consumer, Seqs: []mq.Seq{d.Seq}})
-		t.refuse(c, &d)
+		t.detachRefusingConsumer(c, &d)
 	}
 }
 
-// refuse detaches a consumer that receives deliveries it does not accept. c is nil if this node no longer has
+// detachRefusingConsumer detaches a consumer that receives deliveries it does not accept. c is nil if this node no longer has
 // the consumer, in which case no client can settle its messages.
-func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
+func (t *tracker) detachRefusingConsumer(c *consumer, d *mq.Delivery) {
 	if t.meta.View().IsDeleted(d.Queue) {
 		return // detaching would requeue messages that the client still has, and a leader that has not seen the deletion would expire them
 	}
@@ -88,16 +88,16 @@ func (t *tracker) refuse(c *consumer, d *mq.Delivery) {
 	if c == nil {
 		mode = requeueHeld
 	}
-	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, attached: true}, mode)
+	t.detacher.detachLater(endedConsumer{queue: &meta.Queue{ID: d.Queue, Group: d.Group}, consumer: d.Consumer, wasAttached: true}, mode)
 }
 
 // recordGetHeld records a basic.get message as held. It returns false if the leader has changed or the queue has left
 // g: the resume to the new leader did not list the message, so it may be redelivered. A node never sends a
 // response of an earlier term after announcing a later one.
 func (t *tracker) recordGetHeld(c *consumer, g mq.GroupID, from mq.NodeID, seq mq.Seq) bool {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
-	if k, _ := t.peers.Leader(g); k.Node != from || c.group() != g {
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	if leader, _ := t.peers.Leader(g); leader.Node != from || c.group() != g {
 		return false
 	}
 	c.mu.Lock()
@@ -118,8 +118,8 @@ func (t *tracker) receivePending(c *consumer) {
 // passPending passes the first pending delivery to the sink, unless it was dropped. The message counts as
 // unacknowledged only from this point.
 func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
 	c.mu.Lock()
@@ -141,8 +141,8 @@ func (t *tracker) passPending(c *consumer, d *peer.InboundDelivery) {
 // abandonPending handles a failed fetch. It requeues the message and all later ones, which would otherwise
 // overtake it. For a no-ack consumer only this message is lost, as it would be on a connection failure.
 func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	c.mu.Lock()
 	var dropped []*peer.InboundDelivery
 	if c.pending.First() == d {
@@ -160,12 +160,12 @@ func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error
 // stopReceiving requeues a consumer's pending deliveries, and refuses later ones. If end is set, it also
 // marks the consumer as ended, so that a new leader does not attach it.
 func (t *tracker) stopReceiving(c *consumer, end bool) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	c.sinkMu.Lock()
 	defer c.sinkMu.Unlock()
 	c.mu.Lock()
-	c.stopped, c.ended = true, c.ended || end
+	c.refusesDeliveries, c.ended = true, c.ended || end
 	dropped := c.pending.Drop(nil)
 	c.mu.Unlock()
 	t.returnDroppedLocked(c, dropped)
@@ -173,7 +173,7 @@ func (t *tracker) stopReceiving(c *consumer, end bool) {
 
 // returnDroppedLocked requeues dropped pending deliveries, unless they are no-ack.
 func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
-	k, ok := t.peers.Leader(c.group())
+	leader, ok := t.peers.Leader(c.group())
 	if !ok || len(dropped) == 0 || c.spec.NoAck {
 		return // the next resume does not list them
 	}
@@ -182,7 +182,7 @@ func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 		seqs[i] = d.Seq
 	}
 	slices.Sort(seqs)
-	t.sendReturn(peer.FrameReturn, c.group(), k, peer.Unacked{Queue: c.queue.ID, Consumer: c.id, Seqs: seqs})
+	t.sendReturn(peer.FrameReturn, c.group(), leader, peer.Unacked{Queue: c.queue.ID, Consumer: c.id, Seqs: seqs})
 }
 
 // creditDroppedLocked returns the link credit of deliveries that did not reach the sink.
@@ -199,8 +199,8 @@ func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 // returnCredit returns link credit to the leader. It holds resuming, so a new leader receives the credit only
 // if its resume counted the messages as unread.
 func (t *tracker) returnCredit(c *consumer, messages, bytes int) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
 	t.returnCreditLocked(c, messages, bytes)
 }
 
@@ -210,15 +210,15 @@ func (t *tracker) returnCreditLocked(c *consumer, messages, bytes int) {
 	c.mu.Unlock()
 	c.unreadSince.Store(0)
 	g := c.group()
-	k, ok := t.peers.Leader(g)
+	leader, ok := t.peers.Leader(g)
 	if !ok {
 		return
 	}
 	f := fields.AppendUint(append(make([]byte, 0, 48), peer.FrameCredit), uint64(g))
-	f = fields.AppendUint(f, k.Term)
+	f = fields.AppendUint(f, leader.Term)
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
 	f = fields.AppendUint(f, uint64(c.queue.ID))
 	f = fields.AppendUint(f, uint64(c.id))
 	f = fields.AppendUint(f, uint64(messages))
-	t.peers.Send(k.Node, fields.AppendUint(f, uint64(bytes)))
+	t.peers.Send(leader.Node, fields.AppendUint(f, uint64(bytes)))
 }

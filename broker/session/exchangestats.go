@@ -39,13 +39,13 @@ func newExchangeCounters() *ExchangeCounters {
 	return &ExchangeCounters{byName: map[exchangeKey]*exchangeCounter{}}
 }
 
-func (cs *ExchangeCounters) get(n exchangeKey) *exchangeCounter {
+func (cs *ExchangeCounters) getOrCreate(key exchangeKey) *exchangeCounter {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.byName[n] == nil {
-		cs.byName[n] = &exchangeCounter{}
+	if cs.byName[key] == nil {
+		cs.byName[key] = &exchangeCounter{}
 	}
-	return cs.byName[n]
+	return cs.byName[key]
 }
 
 // ExchangeStats returns the counts of one exchange.
@@ -72,14 +72,14 @@ func (cs *ExchangeCounters) ExchangeUnroutable(vhost, exchange string) (dropped,
 func (cs *ExchangeCounters) EachExchange(v *meta.View) (all []ExchangeStats) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for n, c := range cs.byName {
-		if v.Exchange(n.vhost, n.exchange) == nil {
-			delete(cs.byName, n)
+	for key, c := range cs.byName {
+		if v.Exchange(key.vhost, key.exchange) == nil {
+			delete(cs.byName, key)
 			c.removed.Store(true)
 			continue
 		}
 		all = append(all, ExchangeStats{
-			VHost: n.vhost, Name: n.exchange, In: c.in.Load(), Out: c.out.Load(), Dropped: c.dropped.Load(), Returned: c.returned.Load(), First: !c.listed,
+			VHost: key.vhost, Name: key.exchange, In: c.in.Load(), Out: c.out.Load(), Dropped: c.dropped.Load(), Returned: c.returned.Load(), First: !c.listed,
 		})
 		c.listed = true
 	}
@@ -90,39 +90,39 @@ const maxCachedExchanges = 64
 
 // exchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
 type exchangeCounterCache struct {
-	known atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
+	counters atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
 }
 
 // Names returns the cached exchanges, sorted. It does not block Count.
 func (k *exchangeCounterCache) Names() []string {
-	if known := k.known.Load(); known != nil {
-		return slices.Sorted(maps.Keys(*known))
+	if cached := k.counters.Load(); cached != nil {
+		return slices.Sorted(maps.Keys(*cached))
 	}
 	return nil
 }
 
 // Count adds a routed message to cs. All calls on one cache must use the same vhost.
-func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, to []route.Target) {
+func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchange []byte, targets []route.Target) {
 	var c *exchangeCounter
-	known := k.known.Load()
-	if known != nil {
-		c = (*known)[string(exchange)]
+	cached := k.counters.Load()
+	if cached != nil {
+		c = (*cached)[string(exchange)]
 	}
 	if c == nil || c.removed.Load() {
-		n := exchangeKey{vhost, string(exchange)}
-		c = cs.get(n)
+		key := exchangeKey{vhost, string(exchange)}
+		c = cs.getOrCreate(key)
 		next := map[string]*exchangeCounter{}
-		if known != nil && len(*known) < maxCachedExchanges {
-			maps.Copy(next, *known)
+		if cached != nil && len(*cached) < maxCachedExchanges {
+			maps.Copy(next, *cached)
 		}
-		next[n.exchange] = c
-		k.known.Store(&next) // a concurrent store costs one more lookup
+		next[key.exchange] = c
+		k.counters.Store(&next) // a concurrent store costs one more lookup
 	}
 	c.in.Add(1)
 	out := 0
-	for i := range to {
-		if to[i].KeepMs == 0 { // otherwise the target is an exchange's internal queue
-			out += len(to[i].Queues)
+	for i := range targets {
+		if targets[i].KeepMs == 0 { // otherwise the target is an exchange's internal queue
+			out += len(targets[i].Queues)
 		}
 	}
 	c.out.Add(uint64(out))
@@ -131,7 +131,7 @@ func (k *exchangeCounterCache) Count(cs *ExchangeCounters, vhost string, exchang
 // CountUnroutable records that the message just passed to Count reached no queue. It misses the message if a
 // concurrent Count has evicted the exchange.
 func (k *exchangeCounterCache) CountUnroutable(exchange []byte, mandatory bool) {
-	switch c := (*k.known.Load())[string(exchange)]; {
+	switch c := (*k.counters.Load())[string(exchange)]; {
 	case c == nil:
 	case mandatory:
 		c.returned.Add(1)

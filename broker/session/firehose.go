@@ -42,11 +42,11 @@ type firehoseTracer struct {
 	// LowOnMemory reports whether a group's leader has a memory alarm.
 	LowOnMemory func(mq.GroupID) bool
 
-	mu      sync.Mutex
-	waiting []traceEvent
-	bytes   int // of the events that wait or are being published
-	running bool
-	dropped uint64
+	mu           sync.Mutex
+	pending      []traceEvent
+	bytes        int // of the events that wait or are being published
+	running      bool
+	droppedCount uint64
 }
 
 // Trace queues an event. It does not block.
@@ -56,24 +56,24 @@ func (t *firehoseTracer) Trace(e traceEvent) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.waiting) >= maxTraceEvents || int64(t.bytes) >= min(maxTraceBytes, t.Account.Limit()/2) {
-		t.dropped++
+	if len(t.pending) >= maxTraceEvents || int64(t.bytes) >= min(maxTraceBytes, t.Account.Limit()/2) {
+		t.droppedCount++
 		return
 	}
-	t.waiting = append(t.waiting, e)
+	t.pending = append(t.pending, e)
 	t.bytes += len(e.Content)
 	t.Account.Add(int64(len(e.Content)))
 	if !t.running {
 		t.running = true
-		go t.publishWaiting() // ends when no event waits
+		go t.publishPending() // ends when no event waits
 	}
 }
 
-func (t *firehoseTracer) publishWaiting() {
+func (t *firehoseTracer) publishPending() {
 	for {
 		t.mu.Lock()
-		batch, dropped := t.waiting, t.dropped
-		t.waiting, t.dropped = nil, 0
+		batch, dropped := t.pending, t.droppedCount
+		t.pending, t.droppedCount = nil, 0
 		t.running = len(batch) > 0
 		t.mu.Unlock()
 		if dropped > 0 {
@@ -86,12 +86,12 @@ func (t *firehoseTracer) publishWaiting() {
 			if err := t.publish(&batch[i]); err != nil {
 				t.Log.Debug("traced message not published", "vhost", batch[i].VHost, "err", err)
 			}
-			t.release(&batch[i])
+			t.releaseEvent(&batch[i])
 		}
 	}
 }
 
-func (t *firehoseTracer) release(e *traceEvent) {
+func (t *firehoseTracer) releaseEvent(e *traceEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.bytes -= len(e.Content)

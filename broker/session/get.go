@@ -39,7 +39,7 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	}
 	for {
 		r, err := s.requestGet(ctx, q, noAck)
-		if err != nil || !r.ok {
+		if err != nil || !r.found {
 			return d, false, err
 		}
 		if err := s.fetchBody(ctx, &r, noAck); err != nil {
@@ -49,33 +49,33 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 			continue // the connection was lost, and the message is requeued
 		}
 		if s.traced.Load() {
-			s.traceDelivery(q.Name, &r.d)
+			s.traceDelivery(q.Name, &r.delivery)
 		}
-		return r.d, true, nil
+		return r.delivery, true, nil
 	}
 }
 
 // getResult is a leader's response to a peer.CallGet.
 type getResult struct {
-	ok   bool // there was a message
-	d    mq.Delivery
-	body *peer.Body // nil if d has the content
+	found    bool // there was a message
+	delivery mq.Delivery
+	body     *peer.Body // nil if d has the content
 }
 
 // requestGet asks the leader for one message, and records it as held.
 func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r getResult, err error) {
-	h, c := s.home, s.getter(q)
+	h, c := s.home, s.ensureGetter(q)
 	requestGroup := c.group()
 	request := func(incarnation mq.IncarnationID) []byte {
 		requestGroup = c.group()
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(q.ID)), uint64(incarnation))
 		return fields.AppendBool(fields.AppendUint(body, uint64(c.id)), noAck)
 	}
-	var malformed error
-	on := &peer.OnReply{
+	var parseErr error
+	callbacks := &peer.OnReply{
 		Accept: func(from mq.NodeID, response []byte) bool {
-			r, malformed = readGetResult(c, from, response)
-			valid := !r.ok || noAck || h.tracker.recordGetHeld(c, requestGroup, from, r.d.Seq)
+			r, parseErr = readGetResult(c, from, response)
+			valid := !r.found || noAck || h.tracker.recordGetHeld(c, requestGroup, from, r.delivery.Seq)
 			if !valid && r.body != nil {
 				h.peers.Release(r.body)
 			}
@@ -85,18 +85,18 @@ func (s *Session) requestGet(ctx context.Context, q *meta.Queue, noAck bool) (r 
 			if r, err := readGetResult(c, from, response); err == nil {
 				// A former leader's response is void and must not be undone: c may hold the same message from
 				// the current leader.
-				r.ok = r.ok && !noAck && h.tracker.recordGetHeld(c, requestGroup, from, r.d.Seq)
+				r.found = r.found && !noAck && h.tracker.recordGetHeld(c, requestGroup, from, r.delivery.Seq)
 				s.undoGet(c, &r, noAck)
 			}
 		},
 	}
 	if noAck {
-		on.Withdraw = q.ID
+		callbacks.Withdraw = q.ID
 	}
-	if _, err = h.peers.CallLeaderOf(ctx, peer.CallGet, c.group, request, on); err != nil {
+	if _, err = h.peers.CallLeaderOf(ctx, peer.CallGet, c.group, request, callbacks); err != nil {
 		return getResult{}, err
 	}
-	return r, malformed
+	return r, parseErr
 }
 
 // fetchBody completes a result whose body is on another node. After a failure the message is requeued or,
@@ -110,9 +110,9 @@ func (s *Session) fetchBody(ctx context.Context, r *getResult, noAck bool) (err 
 		ctx, stop = withoutDeadline(ctx)
 		defer stop()
 	}
-	if err = s.home.peers.FetchDelivery(ctx, r.body, func(c mq.Content) { r.d.Content = c }); err != nil {
+	if err = s.home.peers.FetchDelivery(ctx, r.body, func(c mq.Content) { r.delivery.Content = c }); err != nil {
 		s.home.slog.Debug("large message not fetched", "err", err)
-		s.undoGet(s.home.consumers.get(r.d.Consumer), r, noAck)
+		s.undoGet(s.home.consumers.get(r.delivery.Consumer), r, noAck)
 	}
 	return err
 }
@@ -133,8 +133,8 @@ func (s *Session) undoGet(c *consumer, r *getResult, noAck bool) {
 	if r.body != nil {
 		s.home.peers.Release(r.body)
 	}
-	if r.ok && !noAck {
-		s.home.tracker.returnMessages(returnBatch{peer.FrameReturn, c, []mq.Held{r.d.Held()}})
+	if r.found && !noAck {
+		s.home.tracker.returnMessages(returnBatch{peer.FrameReturn, c, []mq.Held{r.delivery.Held()}})
 	}
 }
 
@@ -144,20 +144,20 @@ func readGetResult(c *consumer, from mq.NodeID, response []byte) (r getResult, e
 	if kind == peer.GotNothing {
 		return r, p.Err()
 	}
-	r.d = mq.Delivery{Consumer: c.id, Group: c.group(), Queue: c.queue.ID, Seq: mq.Seq(p.Uint()), Redelivered: p.Bool(), Remaining: uint32(min(p.Uint(), math.MaxUint32))}
+	r.delivery = mq.Delivery{Consumer: c.id, Group: c.group(), Queue: c.queue.ID, Seq: mq.Seq(p.Uint()), Redelivered: p.Bool(), Remaining: uint32(min(p.Uint(), math.MaxUint32))}
 	if kind == peer.GotLent {
-		r.body, r.ok = peer.ReadBody(from, &p), true
+		r.body, r.found = peer.ReadBody(from, &p), true
 	} else {
-		r.d.Content, r.ok = mq.ParseContent(p.Rest())
+		r.delivery.Content, r.found = mq.ParseContent(p.Rest())
 	}
-	if p.Err() != nil || !r.ok {
+	if p.Err() != nil || !r.found {
 		return getResult{}, peer.ErrFrame
 	}
 	return r, nil
 }
 
-// getter returns the consumer that holds this session's basic.get messages from q.
-func (s *Session) getter(q *meta.Queue) *consumer {
+// ensureGetter returns the consumer that holds this session's basic.get messages from q.
+func (s *Session) ensureGetter(q *meta.Queue) *consumer {
 	s.mu.Lock()
 	c := s.getters[q.ID]
 	s.mu.Unlock()

@@ -40,15 +40,15 @@ type Home struct {
 
 	StreamGroups *streamactive.Client
 
-	sessions  *registry
-	consumers *consumers
-	tracker   *tracker
-	unrouted  *unroutedSet
-	detacher  *detacher
-	tracer    *firehoseTracer
-	replays   *budget.Account // the histories that are being replayed
-	router    *route.Router
-	passwords *topology.PasswordChecker
+	sessions      *registry
+	consumers     *consumers
+	tracker       *tracker
+	unrouted      *unroutedSet
+	detacher      *detacher
+	tracer        *firehoseTracer
+	replayAccount *budget.Account // the histories that are being replayed
+	router        *route.Router
+	passwords     *topology.PasswordChecker
 
 	peers          *peer.Peers
 	meta           *metadata.Replica
@@ -91,17 +91,17 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
 	h.sessions = &registry{peers: peers, meta: m, slog: o.Log, byConn: map[uint64]*Session{}, counts: map[scope]int64{}}
-	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: index[mq.GroupID]{}, byQueue: index[mq.QueueID]{}}
-	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumes: map[mq.GroupID]uint64{}}
-	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resuming)
+	h.consumers = &consumers{byID: map[mq.ConsumerID]*consumer{}, byGroup: consumerIndex[mq.GroupID]{}, byQueue: consumerIndex[mq.QueueID]{}}
+	h.tracker = &tracker{peers: peers, meta: m, slog: o.Log, consumers: h.consumers, resumeCounts: map[mq.GroupID]uint64{}}
+	h.Outboxes = outbox.NewSet(peers, m, o.Limits, o.Budget.Account(budget.Outboxes), &h.tracker.resumeMu)
 	h.unrouted = newUnroutedSet(o.Budget.Account(budget.Outboxes))
 	h.Alarms, h.Exchanges, h.Replies = alarm.New(peers), newExchangeCounters(), directreply.New(peers, m.View, o.Log, o.Limits)
-	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.keptReturns.has)
-	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, closed: h.sessions.isClosed}
+	h.Queues = queueclient.New(peers, m, h.Outboxes, h.Alarms, o.NowMs, h.tracker.bufferedReturns.has)
+	h.detacher = &detacher{queues: h.Queues, outboxes: h.Outboxes, slog: o.Log, isClosed: h.sessions.isClosed}
 	h.tracker.outboxes, h.tracker.detacher = h.Outboxes, h.detacher
 	h.StreamGroups = streamactive.NewClient(peers, h.Outboxes.AwaitResults)
 	h.Placer = &Placer{peers: peers, view: m.View, watch: m.Watch, rules: &h.rules, addStreamGroups: o.AddStreamGroups}
-	h.router = route.New(o.NowMs, h.Placer.locate)
+	h.router = route.New(o.NowMs, h.Placer.queueLocality)
 	h.Streams = streamclient.New(streamclient.Options{
 		Peers: peers, Meta: m, Outboxes: h.Outboxes, Alarms: h.Alarms, Replicas: o.Streams, Pacer: o.Pacer, Log: o.Log,
 		Account: o.Budget.Account(budget.StreamReads),
@@ -112,7 +112,7 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 		View: m.View, NodeName: h.nodeName, Forwarder: h.Forwarder, Log: o.Log,
 		Account: o.Budget.Account(budget.Handovers), LowOnMemory: h.Alarms.LowOnMemory,
 	}
-	h.replays = budget.NewAccount(replayBytesMax)
+	h.replayAccount = budget.NewAccount(replayBytesMax)
 	return h
 }
 
@@ -184,18 +184,18 @@ func (h *Home) Frame(from mq.NodeID, kind byte, frame []byte, p *fields.Reader) 
 }
 
 // Serve responds to a request for the client side, and returns false for any other.
-func (h *Home) Serve(a peer.Request, kind byte, p *fields.Reader) bool {
+func (h *Home) Serve(req peer.Request, kind byte, p *fields.Reader) bool {
 	switch kind {
 	case peer.CallRequester:
-		h.Replies.ServeExists(a, p)
+		h.Replies.ServeExists(req, p)
 	case peer.CallStreamActive:
-		h.StreamGroups.Serve(a, p)
+		h.StreamGroups.Serve(req, p)
 	case peer.CallCount:
-		h.sessions.serveCount(a, p)
+		h.sessions.serveCount(req, p)
 	case peer.CallStreamRead:
-		h.Streams.Serve(a, p)
+		h.Streams.Serve(req, p)
 	case peer.CallHold:
-		h.tracker.serveHold(a, p)
+		h.tracker.serveHold(req, p)
 	default:
 		return false
 	}
@@ -211,23 +211,23 @@ func (h *Home) Changed(c meta.Change) {
 		q := c.Queue
 		h.Outboxes.Forget(q.ID)
 		h.Streams.Deleted(q.ID)
-		h.tracker.keptReturns.take(q.ID)
-		for _, c := range h.consumers.ofQueue(q.ID) {
+		h.tracker.bufferedReturns.take(q.ID)
+		for _, c := range h.consumers.listByQueue(q.ID) {
 			c.endWithQueue()
 		}
 		h.sessions.queueDeleted(q)
 	case meta.QueueRelocated:
-		h.tracker.moveEnded(&c)
+		h.tracker.handleMoveEnded(&c)
 	case meta.IncarnationEnded:
 		h.peers.Forget(mq.LocalGroup(c.Incarnation))
 		h.Outboxes.End(mq.LocalGroup(c.Incarnation))
 	case meta.TracingChanged:
 		v := h.meta.View()
-		h.sessions.each(func(s *Session) { s.traced.Store(v.Tracing(s.vhost)) })
+		h.sessions.forEach(func(s *Session) { s.traced.Store(v.Tracing(s.vhost)) })
 	case meta.VHostDeleted:
 		h.sessions.closeMatching(func(s *Session) bool { return s.vhost == c.Name }, "vhost '%s' is down", c.Name)
 	case meta.UserDeleted:
-		h.sessions.closeMatching(func(s *Session) bool { return s.user == c.Name && !s.external.Load() }, "user '%s' is deleted", c.Name)
+		h.sessions.closeMatching(func(s *Session) bool { return s.user == c.Name && !s.externalUser.Load() }, "user '%s' is deleted", c.Name)
 	}
 }
 
@@ -244,7 +244,7 @@ func (h *Home) Stats() Stats {
 }
 
 // Sweep deletes the exclusive queues of connections that closed while the metadata were unavailable.
-func (h *Home) Sweep() { h.sessions.sweep() }
+func (h *Home) Sweep() { h.sessions.sweepOrphans() }
 
 // Close refuses further sessions, and ends retries in the background.
 func (h *Home) Close() {
@@ -260,13 +260,13 @@ func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 
 // Open starts a session in a vhost. The broker calls forced, at most once, when it has to close the session's
 // connection.
-func (h *Home) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (*Session, error) {
+func (h *Home) Open(ctx context.Context, user mq.User, vhost string, closeConn func(*mq.Error)) (*Session, error) {
 	if err := topology.CheckVHost(ctx, h.meta, user, vhost); err != nil {
 		return nil, err
 	}
 	s := &Session{
-		home: h, vhost: vhost, user: user.Name, closeConn: forced,
-		consumers: map[mq.ConsumerID]*consumer{}, getters: map[mq.QueueID]*consumer{}, exclusive: map[mq.QueueID]struct{}{},
+		home: h, vhost: vhost, user: user.Name, closeConn: closeConn,
+		consumers: map[mq.ConsumerID]*consumer{}, getters: map[mq.QueueID]*consumer{}, exclusiveQueues: map[mq.QueueID]struct{}{},
 	}
 	if err := h.sessions.add(s, user); err != nil {
 		return nil, err
@@ -287,9 +287,9 @@ func (h *Home) Path(vhost string, c mq.Content) (steps []route.Step, more bool, 
 	if x == nil {
 		return nil, false, meta.NoExchange(vhost, string(c.Exchange()))
 	}
-	also, err := format.ReadSenderKeys(c)
+	senderKeys, err := format.ReadSenderKeys(c)
 	if err != nil {
 		return nil, false, err
 	}
-	return h.router.Path(v, x, c, append([][]byte{c.RoutingKey()}, also.Keys...))
+	return h.router.Path(v, x, c, append([][]byte{c.RoutingKey()}, senderKeys.Keys...))
 }

@@ -24,7 +24,7 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 	if p.Mark == nil || p.Mark.Claim.Key == [16]byte{} {
 		return nil
 	}
-	p.Mark.Claim.Owner = s.owner
+	p.Mark.Claim.Owner = s.claimOwnerID
 	if s.home.meta.View().Level() < meta.LevelRefusals { // some replicas may be unable to apply it
 		p.Mark.Claim.Evidence = mq.Evidence{}
 	}
@@ -41,8 +41,8 @@ func linkFlag(p *mq.Publish, targets []route.Target) uint8 {
 }
 
 // isReply reports whether a publish is addressed to a consumer of direct replies.
-func isReply(p *mq.Publish, more [][]byte) bool {
-	return directreply.IsReply(p.Content, more) && !p.Direct()
+func isReply(p *mq.Publish, extraKeys [][]byte) bool {
+	return directreply.IsReply(p.Content, extraKeys) && !p.Direct()
 }
 
 // exchangeOf returns the exchange that routes a publish. A publish that names its queue directly uses the

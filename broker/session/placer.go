@@ -69,18 +69,18 @@ func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
 	if len(groups) == 0 {
 		return 0
 	}
-	groups = p.prefer(groups, func(leader mq.NodeID) bool { return leader != "" })
+	groups = p.preferGroups(groups, func(leader mq.NodeID) bool { return leader != "" })
 	if locator, _ := args.String("x-queue-leader-locator"); locator != "balanced" {
-		groups = p.prefer(groups, func(leader mq.NodeID) bool { return leader == p.peers.Self() })
+		groups = p.preferGroups(groups, func(leader mq.NodeID) bool { return leader == p.peers.Self() })
 	}
 	return groups[int(counter.Add(1))%len(groups)].ID
 }
 
-// prefer returns the groups whose leader matches, or all groups if none does.
-func (p *Placer) prefer(groups []meta.Group, match func(leader mq.NodeID) bool) []meta.Group {
+// preferGroups returns the groups whose leader matches, or all groups if none does.
+func (p *Placer) preferGroups(groups []meta.Group, match func(leader mq.NodeID) bool) []meta.Group {
 	preferred := slices.DeleteFunc(slices.Clone(groups), func(g meta.Group) bool {
-		k, _ := p.peers.Leader(g.ID)
-		return !match(k.Node)
+		leader, _ := p.peers.Leader(g.ID)
+		return !match(leader.Node)
 	})
 	if len(preferred) == 0 {
 		return groups
@@ -88,15 +88,15 @@ func (p *Placer) prefer(groups []meta.Group, match func(leader mq.NodeID) bool) 
 	return preferred
 }
 
-// locate reports where a queue is, relative to this node.
-func (p *Placer) locate(q *meta.Queue) exchange.Locality {
+// queueLocality reports where a queue is, relative to this node.
+func (p *Placer) queueLocality(q *meta.Queue) exchange.Locality {
 	if q.Owner != 0 {
 		if q.Owner == p.peers.IncarnationID() {
 			return exchange.Here
 		}
 		return exchange.Elsewhere
 	}
-	if k, ok := p.peers.Leader(q.Group); ok && k.Node == p.peers.Self() {
+	if leader, ok := p.peers.Leader(q.Group); ok && leader.Node == p.peers.Self() {
 		return exchange.Here
 	}
 	return exchange.Anywhere

@@ -22,20 +22,20 @@ const maxCachedRoutes = 1024
 
 // routeCache caches a session's routing results until the metadata changes.
 type routeCache struct {
-	mu    sync.Mutex
-	view  *meta.View
-	known map[string]route.Result // by keyOf
-	key   []byte                  // scratch
+	mu      sync.Mutex
+	view    *meta.View
+	results map[string]route.Result // by keyOf
+	key     []byte                  // scratch
 }
 
 func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.view != v {
-		c.view, c.known = v, nil
+		c.view, c.results = v, nil
 		return route.Result{}, false
 	}
-	t, ok := c.known[string(c.keyOf(p))]
+	t, ok := c.results[string(c.keyOf(p))]
 	return t, ok
 }
 
@@ -55,7 +55,7 @@ func (c *routeCache) keyOf(p *mq.Publish) []byte {
 func (c *routeCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.view, c.known = nil, nil
+	c.view, c.results = nil, nil
 }
 
 func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
@@ -64,18 +64,18 @@ func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
 	if c.view != v {
 		return
 	}
-	if len(c.known) >= maxCachedRoutes || c.known == nil {
-		c.known = map[string]route.Result{}
+	if len(c.results) >= maxCachedRoutes || c.results == nil {
+		c.results = map[string]route.Result{}
 	}
-	c.known[string(c.keyOf(p))] = t
+	c.results[string(c.keyOf(p))] = t
 }
 
 // Publish routes a message and puts it into the outbox of every group that it
 // reaches.
 func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	ok, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
+	leaseValid, upToDate := s.home.meta.Lease.CheckAndKeepAlive()
 	switch {
-	case ok && !s.unrouted.active.Load():
+	case leaseValid && !s.unrouted.nonEmpty.Load():
 		return s.publish(ctx, p, upToDate, true)
 	case p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
 		return mq.Postponed, nil
@@ -96,13 +96,13 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 // awaitRouting waits until a message with a confirm may be routed. It returns metadata.ErrNoView if a leader
 // does not respond in time.
 func (s *Session) awaitRouting(ctx context.Context) error {
-	if s.unrouted.active.Load() {
+	if s.unrouted.nonEmpty.Load() {
 		if err := s.home.meta.Lease.Await(ctx); err != nil {
 			return err
 		}
 		limited, cancel := context.WithTimeout(ctx, peer.ResponseTimeout)
 		defer cancel()
-		if s.unrouted.await(limited) != nil {
+		if s.unrouted.awaitEmpty(limited) != nil {
 			return cmp.Or(ctx.Err(), metadata.ErrNoView)
 		}
 	}
@@ -112,7 +112,7 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 // publish is Publish once the node may route. upToDate is the second result of ViewLease.CheckAndKeepAlive; see route. If
 // blockable is false, alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
-	routed, more, err := s.route(ctx, p, upToDate)
+	routed, senderKeys, err := s.route(ctx, p, upToDate)
 	if err != nil {
 		return 0, err
 	}
@@ -124,17 +124,17 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 		}
 	}
 	s.exchanges.Count(s.home.Exchanges, s.vhost, exchangeOf(p), targets)
-	whole := p.Content
-	p.Content = more.Strip(whole)
+	withBCC := p.Content
+	p.Content = senderKeys.Strip(withBCC)
 	if s.home.Tails.Active() {
 		s.home.Tails.OfferRouted(&routed, p.Content)
 	}
-	traced, replies := s.traced.Load(), isReply(p, more.Keys)
+	traced, isDirectReply := s.traced.Load(), isReply(p, senderKeys.Keys)
 	if traced {
 		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
 	}
-	if replies {
-		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, more.Keys); err != nil {
+	if isDirectReply {
+		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, senderKeys.Keys); err != nil {
 			return 0, err
 		} else if sent && len(targets) == 0 {
 			return mq.Confirmed, nil
@@ -158,41 +158,41 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	}
 	for i := range targets {
 		m.Content = p.Content
-		if len(whole) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBCC) {
-			m.Content = whole // its BCC keys are needed to route it after a delay, or as a dead letter
+		if len(withBCC) != len(p.Content) && (targets[i].KeepMs > 0 || s.home.meta.View().Level() >= meta.LevelBCC) {
+			m.Content = withBCC // its BCC keys are needed to route it after a delay, or as a dead letter
 		}
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
 		}
-		if err := s.send(ctx, &targets[i], &m, w); err != nil {
+		if err := s.sendToTarget(ctx, &targets[i], &m, w); err != nil {
 			return 0, err
 		}
 	}
 	if historyOnly {
 		return mq.Unroutable, nil
 	}
-	p.Copied = !traced && !replies // tracing and direct replies retain the content
+	p.Copied = !traced && !isDirectReply // tracing and direct replies retain the content
 	return mq.Pending, nil
 }
 
 // awaitAlarms waits until no alarm blocks a message for targets. blocked may be nil.
-func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, blocked func(reason string)) error {
+func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	return s.home.Alarms.AwaitAlarms(ctx, targets, func(reason string) {
 		s.Flush() // earlier messages must not wait for this one
-		if blocked != nil {
-			blocked(reason)
+		if onBlocked != nil {
+			onBlocked(reason)
 		}
 	})
 }
 
-func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
+func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
 	o, err := s.home.Outboxes.Open(t.Group)
 	if err == nil && o.Large(m.Content) {
 		s.Flush() // earlier messages must not wait for this one
 	}
 	if err == nil {
-		to := forward.ToTarget(m, t, s.home.nowMs)
-		err = o.Enqueue(ctx, &to, w)
+		msg := forward.ToTarget(m, t, s.home.nowMs)
+		err = o.Enqueue(ctx, &msg, w)
 	}
 	if errors.Is(err, outbox.ErrRelocated) {
 		return s.sendSplit(ctx, t, m, w)
@@ -207,7 +207,7 @@ func (s *Session) send(ctx context.Context, t *route.Target, m *route.Message, w
 	case err != nil:
 		return s.home.peers.ClientError(ctx, t.Group, err)
 	default:
-		s.touch(o)
+		s.markForFlush(o)
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 	}
 	parts, w := forward.Split(s.home.meta.View(), t, w)
 	for i := range parts {
-		if err := s.send(ctx, &parts[i], m, w); err != nil {
+		if err := s.sendToTarget(ctx, &parts[i], m, w); err != nil {
 			return err
 		}
 	}
@@ -229,40 +229,40 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 // route returns the groups and queues that a message reaches, and its CC and BCC keys. It checks, in
 // RabbitMQ's order, the user's permissions, the exchange, and the message's properties. Unless upToDate is
 // set, the metadata leader must confirm that a mandatory message is unroutable.
-func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (t route.Result, more format.SenderKeys, err error) {
+func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
 	v := s.home.meta.View()
-	t, known := s.routes.get(v, p)
-	if !known { // a cached route was admitted under this View
-		if v, err = s.admit(ctx, v, string(exchangeOf(p))); err != nil {
-			return t, more, err
+	result, cached := s.routes.get(v, p)
+	if !cached { // a cached route was admitted under this View
+		if v, err = s.checkExchange(ctx, v, string(exchangeOf(p))); err != nil {
+			return result, senderKeys, err
 		}
 	}
-	if more, err = s.checkPublish(v, p, known); err != nil {
-		return t, more, err
+	if senderKeys, err = s.checkPublish(v, p, cached); err != nil {
+		return result, senderKeys, err
 	}
-	if !known || len(more.Keys) > 0 {
-		t, err = s.findRoute(v, p, more.Keys)
+	if !cached || len(senderKeys.Keys) > 0 {
+		result, err = s.findRoute(v, p, senderKeys.Keys)
 	}
-	if err != nil || len(t.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, more.Keys) {
-		return t, more, err
+	if err != nil || len(result.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, senderKeys.Keys) {
+		return result, senderKeys, err
 	}
 	if err := s.home.meta.ReadIndex(ctx); err != nil {
-		return t, more, err
+		return result, senderKeys, err
 	}
-	if v, err = s.admit(ctx, s.home.meta.View(), string(exchangeOf(p))); err != nil {
-		return t, more, err
+	if v, err = s.checkExchange(ctx, s.home.meta.View(), string(exchangeOf(p))); err != nil {
+		return result, senderKeys, err
 	}
-	if more, err = s.checkPublish(v, p, false); err != nil {
-		return t, more, err
+	if senderKeys, err = s.checkPublish(v, p, false); err != nil {
+		return result, senderKeys, err
 	}
-	t, err = s.findRoute(v, p, more.Keys)
-	return t, more, err
+	result, err = s.findRoute(v, p, senderKeys.Keys)
+	return result, senderKeys, err
 }
 
 // findRoute routes a message from its exchange, which must exist. more holds additional routing keys. The
 // message must have passed its checks under v, because the route is cached, and a cache hit skips the checks
 // of the exchange and the routing key.
-func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.Result, error) {
+func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
 	if p.Direct() {
 		key = []byte(p.Mark.Queue)
@@ -271,11 +271,11 @@ func (s *Session) findRoute(v *meta.View, p *mq.Publish, more [][]byte) (route.R
 	if p.Mark != nil {
 		seed = p.Mark.Claim.Key
 	}
-	t, byKey, err := s.home.router.RouteSeeded(v, x, p.Content, append([][]byte{key}, more...), seed)
+	t, byKey, err := s.home.router.RouteSeeded(v, x, p.Content, append([][]byte{key}, extraKeys...), seed)
 	if err != nil {
 		return t, err
 	}
-	if byKey && len(more) == 0 {
+	if byKey && len(extraKeys) == 0 {
 		s.routes.put(v, p, t)
 	}
 	return t, nil

@@ -11,9 +11,9 @@ import (
 	"warren/mq/format"
 )
 
-// admit checks with permit.Exchange that the session may publish to an exchange. If the exchange is not
+// checkExchange checks with permit.Exchange that the session may publish to an exchange. If the exchange is not
 // found, admit catches up with the metadata leader and checks again. It returns the View that it used last.
-func (s *Session) admit(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
+func (s *Session) checkExchange(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
 	err := permit.Exchange(s.topology.Access(), v, exchange)
 	if err == nil {
 		return v, nil
@@ -45,7 +45,7 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (fo
 // Check returns the error that Publish would return now, for a message that is deferred until a transaction
 // commits.
 func (s *Session) Check(ctx context.Context, p *mq.Publish) error {
-	v, err := s.admit(ctx, s.home.meta.View(), string(exchangeOf(p)))
+	v, err := s.checkExchange(ctx, s.home.meta.View(), string(exchangeOf(p)))
 	if err == nil {
 		_, err = s.checkPublish(v, p, false)
 	}

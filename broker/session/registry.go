@@ -47,7 +47,7 @@ func (r *registry) add(s *Session, user mq.User) error {
 	}
 	s.traced.Store(v.Tracing(s.vhost))
 	r.byConn[s.conn] = s
-	r.countLocked(s, false, 1)
+	r.addCountLocked(s, false, 1)
 	return nil
 }
 
@@ -56,8 +56,8 @@ func (r *registry) remove(s *Session) {
 	defer r.mu.Unlock()
 	if r.byConn[s.conn] == s {
 		delete(r.byConn, s.conn)
-		r.countLocked(s, false, -1)
-		r.countLocked(s, true, -s.channels)
+		r.addCountLocked(s, false, -1)
+		r.addCountLocked(s, true, -s.channels)
 	}
 }
 
@@ -67,7 +67,7 @@ func (r *registry) addChannels(s *Session, n int64) {
 	defer r.mu.Unlock()
 	if r.byConn[s.conn] == s {
 		s.channels += n
-		r.countLocked(s, true, n)
+		r.addCountLocked(s, true, n)
 	}
 }
 
@@ -83,8 +83,8 @@ func (r *registry) size() uint64 {
 	return uint64(len(r.byConn))
 }
 
-// each calls visit for every session, with mu held for reading.
-func (r *registry) each(visit func(*Session)) {
+// forEach calls visit for every session, with mu held for reading.
+func (r *registry) forEach(visit func(*Session)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, s := range r.byConn {
@@ -94,7 +94,7 @@ func (r *registry) each(visit func(*Session)) {
 
 // closeMatching closes the connections of the sessions that match. format is RabbitMQ's error text.
 func (r *registry) closeMatching(match func(*Session) bool, format, name string) {
-	r.each(func(s *Session) {
+	r.forEach(func(s *Session) {
 		if match(s) {
 			s.forceClose(mq.Errorf(mq.ConnectionForced, format, name))
 		}
@@ -119,8 +119,8 @@ type scope struct {
 	channels    bool
 }
 
-// countLocked adds connections or channels to every scope that selects a session.
-func (r *registry) countLocked(s *Session, channels bool, n int64) {
+// addCountLocked adds connections or channels to every scope that selects a session.
+func (r *registry) addCountLocked(s *Session, channels bool, n int64) {
 	for _, vhost := range slices.Compact([]string{"", s.vhost}) {
 		for _, user := range slices.Compact([]string{"", s.user}) {
 			key := scope{vhost, user, channels}
@@ -165,13 +165,13 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 }
 
 // serveCount responds to a peer.CallCount.
-func (r *registry) serveCount(a peer.Request, p *fields.Reader) {
+func (r *registry) serveCount(req peer.Request, p *fields.Reader) {
 	key := scope{p.Text(), p.Text(), p.Bool()}
 	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
-	a.OK(fields.AppendUint(nil, uint64(max(0, r.count(key)))))
+	req.OK(fields.AppendUint(nil, uint64(max(0, r.count(key)))))
 }
 
 // queueCreated assigns an exclusive queue to its session. If the declare timed out and the session has
@@ -192,8 +192,8 @@ func (r *registry) queueDeleted(q *meta.Queue) {
 	}
 }
 
-// sweep deletes the exclusive queues that have no session.
-func (r *registry) sweep() {
+// sweepOrphans deletes the exclusive queues that have no session.
+func (r *registry) sweepOrphans() {
 	local := mq.LocalGroup(r.peers.IncarnationID())
 	var orphans []mq.QueueID
 	r.mu.RLock()

@@ -52,11 +52,11 @@ func TestCheckingLimitsDoesNotSlowWithOtherConnections(t *testing.T) {
 
 func TestChannelCountReleasedOnceOnRemove(t *testing.T) {
 	h := newHome(peertest.Isolated{}, Rules{})
-	ending, other := addSession(t, h), addSession(t, h)
-	h.sessions.addChannels(ending, 2)
+	removed, other := addSession(t, h), addSession(t, h)
+	h.sessions.addChannels(removed, 2)
 	h.sessions.addChannels(other, 3)
-	h.sessions.remove(ending)
-	ending.CloseChannel()
+	h.sessions.remove(removed)
+	removed.CloseChannel()
 	for key, want := range map[scope]int64{{}: 1, {vhost: "/"}: 1, {user: "other"}: 0, {channels: true}: 3, {user: "guest", channels: true}: 3} {
 		if got := h.sessions.count(key); got != want {
 			t.Errorf("count(%+v) = %d, want %d", key, got, want)

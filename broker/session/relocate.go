@@ -27,22 +27,22 @@ func isMoving(q *meta.Queue, attempt uint64) bool {
 // serveHold responds to a peer.CallHold from the group that a queue is about to leave. After a successful
 // response, this node sends that group nothing more for the queue. It has also received the results of its
 // earlier batches, and all deliveries.
-func (t *tracker) serveHold(a peer.Request, p *fields.Reader) {
+func (t *tracker) serveHold(req peer.Request, p *fields.Reader) {
 	id, attempt := mq.QueueID(p.Uint()), p.Uint()
 	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
 	go func() { // ends after HoldWait at the latest
-		if err := t.holdBack(id, attempt); err != nil {
-			a.Fail(err) // the leader cancels the attempt, which releases the hold
+		if err := t.holdQueueTraffic(id, attempt); err != nil {
+			req.Fail(err) // the leader cancels the attempt, which releases the hold
 		} else {
-			a.OK(nil)
+			req.OK(nil)
 		}
 	}()
 }
 
-func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
+func (t *tracker) holdQueueTraffic(id mq.QueueID, attempt uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.HoldWait)
 	defer cancel()
 	err := t.meta.Await(ctx, meta.AttemptedAt(attempt))
@@ -63,7 +63,7 @@ func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
 		_, err = t.peers.CallLeader(ctx, peer.CallBarrier, q.Group, fields.AppendUint(nil, uint64(id)))
 	}
 	if !isMoving(t.meta.View().QueueByID(id), attempt) {
-		t.releaseHold(o, id, attempt) // moveEnded may have run before Hold
+		t.releaseHold(o, id, attempt) // handleMoveEnded may have run before Hold
 	}
 	return err
 }
@@ -72,123 +72,123 @@ func (t *tracker) holdBack(id mq.QueueID, attempt uint64) error {
 // the held-back settlements. The View shows the new group slightly before that. Without the block, a publish
 // could overtake an acknowledgement, and be discarded as a duplicate of the acknowledged message.
 func (t *tracker) blockDestination(q *meta.Queue) error {
-	next, err := t.outboxes.Open(q.Leaving.To)
+	destination, err := t.outboxes.Open(q.Leaving.To)
 	if err != nil {
 		return err
 	}
-	t.resuming.RLock() // either followQueue runs later, or the View shows that the attempt has ended
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock() // either followQueue runs later, or the View shows that the attempt has ended
+	defer t.resumeMu.RUnlock()
 	if isMoving(t.meta.View().QueueByID(q.ID), q.Leaving.Attempt) {
-		next.ExpectQueue(q.ID)
+		destination.ExpectQueue(q.ID)
 	}
 	return nil
 }
 
 // releaseHold sends everything that was held back for a queue that stays, atomically with respect to resumes.
 func (t *tracker) releaseHold(o *outbox.Sender, id mq.QueueID, attempt uint64) {
-	t.resuming.Lock()
-	for _, r := range t.keptReturns.take(id) {
+	t.resumeMu.Lock()
+	for _, r := range t.bufferedReturns.take(id) {
 		t.sendReturnedLocked(r)
 	}
 	deferred := o.Release(id, attempt)
-	t.resuming.Unlock()
+	t.resumeMu.Unlock()
 	for _, do := range deferred {
 		do()
 	}
 }
 
-// moveEnded handles the end of an attempt, whether the queue has moved or stays.
-func (t *tracker) moveEnded(c *meta.QueueRelocated) {
-	old, _ := t.outboxes.Open(c.From)
+// handleMoveEnded handles the end of an attempt, whether the queue has moved or stays.
+func (t *tracker) handleMoveEnded(c *meta.QueueRelocated) {
+	source, _ := t.outboxes.Open(c.From)
 	if c.Queue.Group == c.From {
-		if old != nil {
-			t.releaseHold(old, c.Queue.ID, c.Attempt)
+		if source != nil {
+			t.releaseHold(source, c.Queue.ID, c.Attempt)
 		}
 		return
 	}
-	next, _ := t.outboxes.Open(c.Queue.Group)
-	for _, do := range t.followQueue(c.Queue, old, next) {
+	destination, _ := t.outboxes.Open(c.Queue.Group)
+	for _, do := range t.followQueue(c.Queue, source, destination) {
 		do()
 	}
 }
 
 // followQueue resumes a moved queue's consumers in its new group. It returns callbacks that the caller must
 // run without holding t.resuming.
-func (t *tracker) followQueue(q *meta.Queue, old, next *outbox.Sender) (deferred []func()) {
-	t.resuming.Lock()
-	defer t.resuming.Unlock()
+func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender) (deferred []func()) {
+	t.resumeMu.Lock()
+	defer t.resumeMu.Unlock()
 	moved := t.consumers.relocateQueue(q)
 	t.lastRelocation = max(t.lastRelocation, q.Arrived)
-	t.resumes[q.Group]++ // concurrent attach requests are repeated
-	kept := t.keptReturns.take(q.ID)
-	returns := fields.AppendUint(nil, uint64(len(kept)))
-	for _, r := range kept {
+	t.resumeCounts[q.Group]++ // concurrent attach requests are repeated
+	buffered := t.bufferedReturns.take(q.ID)
+	returns := fields.AppendUint(nil, uint64(len(buffered)))
+	for _, r := range buffered {
 		returns = r.release().Append(fields.AppendUint(append(returns, r.kind), 1)) // a list of one
 	}
-	if old == nil || next == nil {
+	if source == nil || destination == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle
 	}
-	settled, deferred := old.QueueLeft(q.ID)
+	settled, deferred := source.QueueLeft(q.ID)
 	for _, s := range settled {
-		next.Add(q.ID, s)
+		destination.Add(q.ID, s)
 	}
-	next.QueueArrived(q.ID)
-	next.SendAll() // ahead of the resume, which does not list settled messages
-	if k, ok := t.peers.Leader(q.Group); ok {
+	destination.QueueArrived(q.ID)
+	destination.SendAll() // ahead of the resume, which does not list settled messages
+	if leader, ok := t.peers.Leader(q.Group); ok {
 		f := fields.AppendUint([]byte{peer.FrameRelocated}, uint64(q.Group))
-		f = fields.AppendUint(fields.AppendUint(f, k.Term), uint64(q.ID))
+		f = fields.AppendUint(fields.AppendUint(f, leader.Term), uint64(q.ID))
 		f, unread, tail := t.appendHeldLocked(f, moved, nil)
 		// An older leader ignores the returns: it finds the messages ready, and counts no attempt.
-		t.peers.Send(k.Node, slices.Concat(f, unread, returns, tail))
+		t.peers.Send(leader.Node, slices.Concat(f, unread, returns, tail))
 	}
 	return deferred
 }
 
-// keepReturnLocked keeps a return if its queue is about to move, and reports whether it did.
-func (t *tracker) keepReturnLocked(r returnBatch) bool {
-	id, o := r.held[0].Queue, t.outboxes.Get(t.groupOfHeld(r.c, &r.held[0]))
+// bufferReturnLocked keeps a return if its queue is about to move, and reports whether it did.
+func (t *tracker) bufferReturnLocked(r returnBatch) bool {
+	id, o := r.held[0].Queue, t.outboxes.Get(t.groupOfHeld(r.consumer, &r.held[0]))
 	switch {
 	case o == nil:
 		return false
 	case r.kind == peer.FrameReject: // the order of a reject does not matter, and an older leader would ignore it in a FrameRelocated
 		return o.DeferIfHeld(id, func() {
 			t.returnMessages(r)
-			r.c.forgetIfIdle()
+			r.consumer.removeIfIdle()
 		})
-	case !o.DeferIfHeld(id, r.c.forgetIfIdle):
+	case !o.DeferIfHeld(id, r.consumer.removeIfIdle):
 		return false
 	}
-	t.keptReturns.add(id, r)
+	t.bufferedReturns.add(id, r)
 	return true
 }
 
-// keptReturns buffers the returns to queues that are about to leave their group, whose log accepts no more
+// bufferedReturns buffers the returns to queues that are about to leave their group, whose log accepts no more
 // delivery counts. The messages stay held until the move ends. The returns then reach the queue's leader
 // ahead of any later settlements, publishes and requests.
-type keptReturns struct {
-	mu sync.Mutex
-	of map[mq.QueueID][]returnBatch
+type returnBuffer struct {
+	mu      sync.Mutex
+	byQueue map[mq.QueueID][]returnBatch
 }
 
-func (k *keptReturns) add(id mq.QueueID, r returnBatch) {
+func (k *returnBuffer) add(id mq.QueueID, r returnBatch) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.of == nil {
-		k.of = map[mq.QueueID][]returnBatch{}
+	if k.byQueue == nil {
+		k.byQueue = map[mq.QueueID][]returnBatch{}
 	}
-	k.of[id] = append(k.of[id], r)
+	k.byQueue[id] = append(k.byQueue[id], r)
 }
 
-func (k *keptReturns) has(id mq.QueueID) bool {
+func (k *returnBuffer) has(id mq.QueueID) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.of[id]) > 0
+	return len(k.byQueue[id]) > 0
 }
 
-func (k *keptReturns) take(id mq.QueueID) []returnBatch {
+func (k *returnBuffer) take(id mq.QueueID) []returnBatch {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	kept := k.of[id]
-	delete(k.of, id)
-	return kept
+	batches := k.byQueue[id]
+	delete(k.byQueue, id)
+	return batches
 }

@@ -23,7 +23,7 @@ const (
 
 // replay publishes the latest messages of an exchange through a new binding,
 // and returns when they have arrived.
-func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding) error {
+func (s *Session) replay(ctx context.Context, x *meta.Exchange, binding meta.Binding) error {
 	history := s.home.meta.View().InternalQueueOf(x.VHost, x.Name)
 	if history == nil {
 		return nil
@@ -31,13 +31,13 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 	if err := s.home.Outboxes.AwaitResults(ctx, history.Group); err != nil { // so that the history includes this client's earlier publishes
 		return err
 	}
-	if err := s.home.replays.Reserve(ctx, historyBytesMax); err != nil {
+	if err := s.home.replayAccount.Reserve(ctx, historyBytesMax); err != nil {
 		return err
 	}
 	r, err := s.home.peers.CallLeader(ctx, peer.CallRecent, history.Group, fields.AppendUint(nil, uint64(history.ID)))
-	s.home.replays.Add(int64(len(r)))
-	s.home.replays.Release(historyBytesMax)
-	defer s.home.replays.Release(int64(len(r)))
+	s.home.replayAccount.Add(int64(len(r)))
+	s.home.replayAccount.Release(historyBytesMax)
+	defer s.home.replayAccount.Release(int64(len(r)))
 	if err != nil {
 		return err
 	}
@@ -49,13 +49,13 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, to meta.Binding)
 			return peer.ErrFrame
 		}
 		m.Content, m.TTLMs = content, format.TTL(content)
-		targets, err := s.home.router.Through(s.home.meta.View(), &to, content)
+		targets, err := s.home.router.Through(s.home.meta.View(), &binding, content)
 		if err != nil {
 			return err
 		}
 		m.NowMs = s.home.nowMs()
 		for i := range targets {
-			if err := s.send(ctx, &targets[i], &m, outbox.Waiter{}); err != nil {
+			if err := s.sendToTarget(ctx, &targets[i], &m, outbox.Waiter{}); err != nil {
 				return err
 			}
 			for _, id := range targets[i].Queues {

@@ -11,7 +11,7 @@ import (
 )
 
 // Replies starts a consumer of direct replies and returns its reply-to name.
-func (s *Session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
+func (s *Session) Replies(sink mq.Sink) (mq.ConsumerID, string, error) {
 	id := s.home.consumers.nextID()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -22,7 +22,7 @@ func (s *Session) Replies(to mq.Sink) (mq.ConsumerID, string, error) {
 		s.requesters = map[mq.ConsumerID]struct{}{}
 	}
 	s.requesters[id] = struct{}{}
-	return id, s.home.Replies.Add(id, s.vhost, s.user, to), nil
+	return id, s.home.Replies.Add(id, s.vhost, s.user, sink), nil
 }
 
 // removeRequester ends a consumer of direct replies, if it belongs to this session.

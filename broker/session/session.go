@@ -23,9 +23,9 @@ type Session struct {
 	home         *Home
 	vhost        string
 	user         string
-	external     atomic.Bool // the user comes from a backend outside the cluster
+	externalUser atomic.Bool // the user comes from a backend outside the cluster
 	conn         uint64
-	owner        uint64 // owner ID of its claims
+	claimOwnerID uint64 // owner ID of its claims
 	topology     *topology.Editor
 	closeConn    func(*mq.Error) // closes the connection
 	closeOnce    sync.Once
@@ -34,24 +34,24 @@ type Session struct {
 	exchanges    exchangeCounterCache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
-	rejects      atomic.Int64 // see pace
-	requeues     atomic.Int64
+	rejectCount  atomic.Int64 // see pace
+	requeueCount atomic.Int64
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
-	mu         sync.Mutex
-	expiry     *time.Timer      // of the user's login; nil if it does not expire
-	touched    []*outbox.Sender // by Publish and Settle since the last Flush
-	consumers  map[mq.ConsumerID]*consumer
-	getters    map[mq.QueueID]*consumer   // hold the messages of basic.get
-	requesters map[mq.ConsumerID]struct{} // consumers of direct replies
-	exclusive  map[mq.QueueID]struct{}    // its queues; nil once Close deletes them
-	closed     bool
+	mu              sync.Mutex
+	expiry          *time.Timer      // of the user's login; nil if it does not expire
+	toFlush         []*outbox.Sender // by Publish and Settle since the last Flush
+	consumers       map[mq.ConsumerID]*consumer
+	getters         map[mq.QueueID]*consumer   // hold the messages of basic.get
+	requesters      map[mq.ConsumerID]struct{} // consumers of direct replies
+	exclusiveQueues map[mq.QueueID]struct{}    // its queues; nil once Close deletes them
+	closed          bool
 }
 
 // start completes a new session, before any other goroutine can find it.
 func (s *Session) start(conn uint64, user mq.User) {
 	h := s.home
-	s.conn, s.owner = conn, claimOwner(user.Name)
+	s.conn, s.claimOwnerID = conn, claimOwner(user.Name)
 	identity := topology.Identity{User: user, VHost: s.vhost, Conn: conn, Incarnation: h.peers.IncarnationID}
 	s.topology = topology.New(h.meta, h.Queues, h.Placer, identity, s.replay)
 	s.topology.LimitBy(func() (int, int) { q := h.rules.Load().Quota; return q.Queues, q.Exchanges })
@@ -80,7 +80,7 @@ func (s *Session) CheckConsumer(id mq.ConsumerID) error {
 
 func (s *Session) setPermissions(user mq.User) {
 	s.topology.Access().Renew(user)
-	s.external.Store(user.Rights != nil)
+	s.externalUser.Store(user.Rights != nil)
 	s.routes.reset()
 }
 
@@ -162,45 +162,45 @@ func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 func (s *Session) addExclusive(id mq.QueueID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.exclusive == nil {
+	if s.exclusiveQueues == nil {
 		return false
 	}
-	s.exclusive[id] = struct{}{}
+	s.exclusiveQueues[id] = struct{}{}
 	return true
 }
 
 func (s *Session) removeExclusive(id mq.QueueID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.exclusive, id)
+	delete(s.exclusiveQueues, id)
 }
 
-// touch records an outbox for Flush.
-func (s *Session) touch(o *outbox.Sender) {
+// markForFlush records an outbox for Flush.
+func (s *Session) markForFlush(o *outbox.Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.Contains(s.touched, o) {
-		s.touched = append(s.touched, o)
+	if !slices.Contains(s.toFlush, o) {
+		s.toFlush = append(s.toFlush, o)
 	}
 }
 
 // Flush sends the batches that Publish and Settle have filled.
 func (s *Session) Flush() {
 	s.mu.Lock()
-	if len(s.touched) == 0 {
+	if len(s.toFlush) == 0 {
 		s.mu.Unlock()
 		return
 	}
-	touched := s.touched
-	s.touched = nil
+	toFlush := s.toFlush
+	s.toFlush = nil
 	s.mu.Unlock()
-	for _, o := range touched {
+	for _, o := range toFlush {
 		o.Flush()
 	}
 	s.mu.Lock()
-	if s.touched == nil {
-		clear(touched)
-		s.touched = touched[:0]
+	if s.toFlush == nil {
+		clear(toFlush)
+		s.toFlush = toFlush[:0]
 	}
 	s.mu.Unlock()
 }
@@ -216,7 +216,7 @@ func (s *Session) Close() error {
 	if s.expiry != nil {
 		s.expiry.Stop()
 	}
-	ending := slices.Collect(maps.Values(s.consumers))
+	consumers := slices.Collect(maps.Values(s.consumers))
 	requesters := slices.Collect(maps.Keys(s.requesters))
 	s.mu.Unlock()
 	for _, id := range requesters {
@@ -225,13 +225,13 @@ func (s *Session) Close() error {
 	s.Flush()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	var detaching sync.WaitGroup
-	for _, c := range ending {
+	var wg sync.WaitGroup
+	for _, c := range consumers {
 		c.end()
 		s.home.consumers.remove(c)
-		detaching.Go(func() { c.endWithSession(ctx) })
+		wg.Go(func() { c.endWithSession(ctx) })
 	}
-	detaching.Wait() // so that the next client sees the messages requeued and auto-delete queues deleted
+	wg.Wait() // so that the next client sees the messages requeued and auto-delete queues deleted
 	err := s.deleteExclusive(ctx)
 	s.home.sessions.remove(s)
 	return err
@@ -242,17 +242,17 @@ func (s *Session) deleteExclusive(ctx context.Context) error {
 	h := s.home
 	err := h.meta.AwaitNotified(ctx) // a queue can be in the View before addExclusive is called
 	s.mu.Lock()
-	own := slices.Collect(maps.Keys(s.exclusive))
-	s.exclusive = nil
+	queues := slices.Collect(maps.Keys(s.exclusiveQueues))
+	s.exclusiveQueues = nil
 	s.mu.Unlock()
-	if err != nil || len(own) == 0 {
+	if err != nil || len(queues) == 0 {
 		return err
 	}
 	// The deletion must not overtake rejects: they may become dead letters.
 	if err := h.Outboxes.AwaitResults(ctx, mq.LocalGroup(h.peers.IncarnationID())); err != nil {
 		h.slog.Debug("settlements not answered before exclusive queues are deleted", "err", err)
 	}
-	return h.sessions.deleteQueues(ctx, own)
+	return h.sessions.deleteQueues(ctx, queues)
 }
 
 // ID returns the session's number, which is unique on this node and never 0.

@@ -20,7 +20,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	if s.readsStreams.Load() {
 		st = s.settleStreams(st)
 	}
-	kind := s.returnFrame(st.Verdict)
+	kind := s.returnFrameKind(st.Verdict)
 	if kind != 0 {
 		s.requeue(ctx, kind, st.Held)
 	}
@@ -37,7 +37,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
 		if o := s.settleRange(st.Verdict, rest[:n], w); o != nil && st.Verdict == mq.Discard {
-			s.pace(ctx, &s.rejects, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.AwaitResults(ctx) })
+			s.throttleSettlements(ctx, &s.rejectCount, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.AwaitResults(ctx) })
 		}
 		rest = rest[n:]
 	}
@@ -48,14 +48,14 @@ const (
 	// maxRangeLength is how many deliveries are settled as one range, and how many a session rejects or
 	// requeues before it waits for their leader.
 	maxRangeLength = 1 << 13
-	// paceTimeout bounds that wait, because settlements must proceed if the leader hangs.
-	paceTimeout = time.Second
+	// throttleTimeout bounds that wait, because settlements must proceed if the leader hangs.
+	throttleTimeout = time.Second
 )
 
-// pace limits the rate of rejects and requeues, which are cheap to send but which the shard handles one by
+// throttleSettlements limits the rate of rejects and requeues, which are cheap to send but which the shard handles one by
 // one while other clients wait. It adds the messages in held, all of one consumer, to count. Whenever count
 // reaches maxRangeLength, it calls wait with the queue's leader, if there is one.
-func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
+func (s *Session) throttleSettlements(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
 	if count.Add(int64(len(held))) < maxRangeLength {
 		return
 	}
@@ -63,7 +63,7 @@ func (s *Session) pace(ctx context.Context, count *atomic.Int64, held []mq.Held,
 	h := s.home
 	g := h.tracker.groupOfHeld(h.consumers.get(held[0].Consumer), &held[0])
 	if leader, ok := h.peers.Leader(g); ok {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), paceTimeout) // a closing connection has a short deadline
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), throttleTimeout) // a closing connection has a short deadline
 		defer cancel()
 		wait(ctx, leader.Node, g)
 	}
@@ -97,11 +97,11 @@ func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *ou
 		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, W: w})
 	}
 	if o != nil {
-		s.touch(o)
+		s.markForFlush(o)
 	} else if w.Confirm != nil {
 		w.Confirm.Confirm(w.Tag, mq.Confirmed)
 	}
-	c.forgetIfIdle()
+	c.removeIfIdle()
 	return o
 }
 
@@ -111,20 +111,20 @@ func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *ou
 func (t *tracker) settle(c *consumer, first *mq.Held, r outbox.Settled) *outbox.Sender {
 	g := t.groupOfHeld(c, first)
 	o, err := t.outboxes.Open(g)
-	t.resuming.RLock()
+	t.resumeMu.RLock()
 	for current := t.groupOfHeld(c, first); current != g; current = t.groupOfHeld(c, first) { // the queue has moved
-		t.resuming.RUnlock()
+		t.resumeMu.RUnlock()
 		g = current
 		o, err = t.outboxes.Open(g)
-		t.resuming.RLock()
+		t.resumeMu.RLock()
 	}
 	if err != nil || !o.Add(first.Queue, r) {
 		o = nil
 	}
 	if c != nil {
-		c.release(r.First, r.Last)
+		c.removeUnacked(r.First, r.Last)
 	}
-	t.resuming.RUnlock()
+	t.resumeMu.RUnlock()
 	return o
 }
 
@@ -151,14 +151,14 @@ func (s *Session) mayDeadLetter(id mq.QueueID) bool {
 	return q != nil && arguments.RulesOf(q).DeadLetter
 }
 
-// returnFrame returns the kind of frame for a verdict that requeues, and 0 for any other verdict.
-func (s *Session) returnFrame(v mq.Verdict) byte {
+// returnFrameKind returns the kind of frame for a verdict that requeues, and 0 for any other verdict.
+func (s *Session) returnFrameKind(verdict mq.Verdict) byte {
 	switch {
-	case v == mq.Unsent && s.home.meta.View().Level() >= meta.LevelUnsent:
+	case verdict == mq.Unsent && s.home.meta.View().Level() >= meta.LevelUnsent:
 		return peer.FrameUnsent
-	case v == mq.Unsent, v == mq.Requeue:
+	case verdict == mq.Unsent, verdict == mq.Requeue:
 		return peer.FrameReturn
-	case v == mq.Fail:
+	case verdict == mq.Fail:
 		return peer.FrameFail
 	}
 	return 0
@@ -179,17 +179,17 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 		}
 		c := s.home.consumers.get(held[0].Consumer)
 		s.home.tracker.returnMessages(returnBatch{kind, c, held[:n]})
-		c.forgetIfIdle()
-		s.pace(ctx, &s.requeues, held[:n], s.home.peers.Barrier)
+		c.removeIfIdle()
+		s.throttleSettlements(ctx, &s.requeueCount, held[:n], s.home.peers.Barrier)
 		held = held[n:]
 	}
 }
 
 // returnBatch holds messages that one consumer returns, and the frame kind to use. c may be nil.
 type returnBatch struct {
-	kind byte
-	c    *consumer
-	held []mq.Held
+	kind     byte
+	consumer *consumer
+	held     []mq.Held
 }
 
 // release ends the consumer's hold on the messages, and lists them for their leader.
@@ -197,8 +197,8 @@ func (r returnBatch) release() peer.Unacked {
 	seqs := make([]mq.Seq, len(r.held))
 	for i := range r.held {
 		seqs[i] = r.held[i].Seq
-		if r.c != nil {
-			r.c.release(seqs[i], seqs[i])
+		if r.consumer != nil {
+			r.consumer.removeUnacked(seqs[i], seqs[i])
 		}
 	}
 	return peer.Unacked{Queue: r.held[0].Queue, Consumer: r.held[0].Consumer, Seqs: seqs}
@@ -208,17 +208,17 @@ func (r returnBatch) release() peer.Unacked {
 // no leader, or the frame is lost, the next resume does not list them and they become ready again. A rejected
 // message is then redelivered rather than lost.
 func (t *tracker) returnMessages(r returnBatch) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
-	if !t.keepReturnLocked(r) {
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	if !t.bufferReturnLocked(r) {
 		t.sendReturnedLocked(r)
 	}
 }
 
 func (t *tracker) sendReturnedLocked(r returnBatch) {
-	u, g := r.release(), t.groupOfHeld(r.c, &r.held[0])
-	if k, ok := t.peers.Leader(g); ok {
-		t.sendReturn(r.kind, g, k, u)
+	u, g := r.release(), t.groupOfHeld(r.consumer, &r.held[0])
+	if leader, ok := t.peers.Leader(g); ok {
+		t.sendReturn(r.kind, g, leader, u)
 	}
 }
 

@@ -23,7 +23,7 @@ func TestSettlePacingTimesOut(t *testing.T) {
 			h.peers.SetLeader(1, "node", 1)
 			defer h.Outboxes.End(1)
 			s, q := addSession(t, h), h.meta.View().Queue("/", "q")
-			c := s.getter(q)
+			c := s.ensureGetter(q)
 			var held []mq.Held
 			for seq := range mq.Seq(n) {
 				c.unacked.Set(seq+1, struct{}{})
@@ -32,10 +32,10 @@ func TestSettlePacingTimesOut(t *testing.T) {
 			go s.Settle(t.Context(), mq.Settlement{Verdict: verdict, Held: held})
 			for want := n - perStep; want >= 0; want -= perStep {
 				synctest.Wait()
-				if _, left := c.prepareResume(); len(left) != want {
-					t.Errorf("verdict %v: %d messages are still unsettled, want %d", verdict, len(left), want)
+				if _, unsettled := c.prepareResume(); len(unsettled) != want {
+					t.Errorf("verdict %v: %d messages are still unsettled, want %d", verdict, len(unsettled), want)
 				}
-				time.Sleep(paceTimeout)
+				time.Sleep(throttleTimeout)
 			}
 		})
 	}

@@ -34,11 +34,11 @@ func (s *Session) FindStream(ctx context.Context, name string) ([]string, error)
 }
 
 func (s *Session) streamUser() streamclient.User {
-	return streamclient.User{Conn: s.conn, Access: s.topology.Access(), Touch: s.touch, Flush: s.Flush}
+	return streamclient.User{Conn: s.conn, Access: s.topology.Access(), Touch: s.markForFlush, Flush: s.Flush}
 }
 
-// countWait is how long the start or end of a stream's consumer waits for the leader to count it.
-const countWait = time.Second
+// streamLeaderWait is how long the start or end of a stream's consumer waits for the leader to count it.
+const streamLeaderWait = time.Second
 
 // streamReader is the part of a consumer that reads a stream. The consumer is also attached to the stream's
 // leader, but only to be counted, so it can start and end while there is no leader.
@@ -57,26 +57,26 @@ func (r *streamReader) stop() {
 }
 
 // consumeStream is Consume for a stream.
-func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, to mq.Sink) (mq.ConsumerID, error) {
+func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	h := s.home
 	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), h.Streams.Unpacker, q, &spec, h.nowMs())
 	if err != nil {
 		return 0, err
 	}
 	spec.Exclusive = false // RabbitMQ ignores it too
-	attaching, cancel := context.WithCancel(context.Background())
-	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: to}
+	attachCtx, cancel := context.WithCancel(context.Background())
+	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink}
 	c.stream = &streamReader{reader, cancel, make(chan struct{})}
-	reader.SetLimit(c.limitLocked())
+	reader.SetLimit(c.prefetchLimitLocked())
 	s.readsStreams.Store(true)
 	if err := s.addStreamConsumer(c); err != nil {
 		close(c.stream.attachEnded)
-		s.forget(c)
+		s.removeConsumer(c)
 		return 0, err
 	}
 	go func() { // ends with a leader's response, or with the consumer
 		defer close(c.stream.attachEnded)
-		_ = c.requestAttach(attaching, false)
+		_ = c.requestAttach(attachCtx, false)
 	}()
 	reader.Start(c.id, h.peers.Flow, c.passToSink)
 	ctx, stop := c.withLeaderTimeout(ctx)
@@ -104,19 +104,19 @@ func (s *Session) addStreamConsumer(c *consumer) error {
 	return nil
 }
 
-// withLeaderTimeout limits a wait for the stream's leader to countWait, or to zero if no leader is known.
+// withLeaderTimeout limits a wait for the stream's leader to streamLeaderWait, or to zero if no leader is known.
 func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, known := c.session.home.peers.Leader(c.group()); !known {
 		return context.WithTimeout(ctx, 0)
 	}
-	return context.WithTimeout(ctx, countWait)
+	return context.WithTimeout(ctx, streamLeaderWait)
 }
 
 // cancelStream is Cancel for a consumer of a stream.
 func (c *consumer) cancelStream(ctx context.Context) {
 	c.end()
 	c.leaveStream(ctx)
-	c.forgetIfIdle()
+	c.removeIfIdle()
 }
 
 // leaveStream detaches an ended consumer. It first waits for its last stored offset, which a successor
@@ -149,11 +149,11 @@ func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 		} else if c := s.home.consumers.get(held[0].Consumer); c != nil && c.stream != nil {
 			c.stream.Settle(st.Verdict, held[:n])
 			if st.Confirm != nil && c.spec.OffsetName != "" {
-				both := outbox.Join(2, outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
-				st.Confirm, st.Tag = both.Confirm, both.Tag
-				c.stream.Store(both.Confirm, both.Tag)
+				joined := outbox.Join(2, outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
+				st.Confirm, st.Tag = joined.Confirm, joined.Tag
+				c.stream.Store(joined.Confirm, joined.Tag)
 			}
-			c.forgetIfIdle()
+			c.removeIfIdle()
 		}
 		held = held[n:]
 	}

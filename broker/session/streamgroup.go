@@ -39,8 +39,8 @@ func (s *Session) RouteToStreams(ctx context.Context, superStream, key string) (
 		return nil, err
 	}
 	noProperties := []byte{0, 0}
-	to, _, err := s.home.router.Route(v, x, mq.NewContent(x.Name, key, noProperties, 0), [][]byte{[]byte(key)})
-	for _, target := range to.Targets {
+	routed, _, err := s.home.router.Route(v, x, mq.NewContent(x.Name, key, noProperties, 0), [][]byte{[]byte(key)})
+	for _, target := range routed.Targets {
 		for _, id := range target.Queues {
 			if q := v.QueueByID(id); q != nil && q.Group.Streams() {
 				names = append(names, q.Name)

@@ -20,19 +20,19 @@ import (
 // A method with the suffix Locked requires the resuming lock. A read lock is enough unless the method's
 // comment states otherwise.
 type tracker struct {
-	peers       *peer.Peers
-	meta        *metadata.Replica
-	slog        *slog.Logger
-	consumers   *consumers
-	outboxes    *outbox.Set
-	detacher    *detacher
-	keptReturns keptReturns
+	peers           *peer.Peers
+	meta            *metadata.Replica
+	slog            *slog.Logger
+	consumers       *consumers
+	outboxes        *outbox.Set
+	detacher        *detacher
+	bufferedReturns returnBuffer
 
-	// resuming is held for writing while a resume is built and sent, and for reading while a delivery,
+	// resumeMu is held for writing while a resume is built and sent, and for reading while a delivery,
 	// settlement or return changes the held messages. A new leader therefore learns of each message
 	// exactly once, as either held or settled.
-	resuming       sync.RWMutex
-	resumes        map[mq.GroupID]uint64 // how many were sent to each group
+	resumeMu       sync.RWMutex
+	resumeCounts   map[mq.GroupID]uint64 // how many were sent to each group
 	lastRelocation uint64                // the metadata index of the last move whose consumers were resumed
 }
 
@@ -40,10 +40,10 @@ type tracker struct {
 // with all known leaders. A leader that announces itself meanwhile gets one resume, and no client
 // settles under an incarnation that leaders do not know.
 func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
-	t.resuming.Lock()
-	defer t.resuming.Unlock()
+	t.resumeMu.Lock()
+	defer t.resumeMu.Unlock()
 	t.peers.BeginIncarnation(number, id)
-	for _, c := range t.consumers.matching(nil) {
+	for _, c := range t.consumers.listMatching(nil) {
 		c.mu.Lock()
 		c.lastDelivery.Lapsed = c.lastDelivery.Seq > 0 // it was delivered in an earlier incarnation
 		c.mu.Unlock()
@@ -57,29 +57,29 @@ func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 
 // add registers a consumer under its queue's current group.
 func (t *tracker) add(c *consumer) {
-	t.resuming.RLock() // a concurrent move either finds the consumer, or is in the View
-	defer t.resuming.RUnlock()
+	t.resumeMu.RLock() // a concurrent move either finds the consumer, or is in the View
+	defer t.resumeMu.RUnlock()
 	t.consumers.add(c, cmp.Or(t.meta.View().QueueByID(c.queue.ID), c.queue))
 }
 
-// epoch changes whenever a resume is sent for a consumer's queue.
-type epoch struct {
+// resumeEpoch changes whenever a resume is sent for a consumer's queue.
+type resumeEpoch struct {
 	group   mq.GroupID
 	resumes uint64
 }
 
-func (t *tracker) epochOf(c *consumer) epoch {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
-	return epoch{c.group(), t.resumes[c.group()]}
+func (t *tracker) epochOf(c *consumer) resumeEpoch {
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	return resumeEpoch{c.group(), t.resumeCounts[c.group()]}
 }
 
 // confirmAttach completes an attach request that was sent in an epoch. It returns false if a resume
 // has been sent since.
-func (t *tracker) confirmAttach(c *consumer, sent epoch, updateOnly bool) (done bool, err error) {
-	t.resuming.RLock()
-	defer t.resuming.RUnlock()
-	done = sent == epoch{c.group(), t.resumes[c.group()]}
+func (t *tracker) confirmAttach(c *consumer, sentEpoch resumeEpoch, updateOnly bool) (done bool, err error) {
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	done = sentEpoch == resumeEpoch{c.group(), t.resumeCounts[c.group()]}
 	if done && !updateOnly && !c.markAttached() { // a settings update can complete before the response to the attach
 		err = meta.NoQueue(c.queue.VHost, c.queue.Name)
 	}
@@ -93,8 +93,8 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	if p.Err() != nil {
 		return
 	}
-	t.resuming.Lock()
-	defer t.resuming.Unlock()
+	t.resumeMu.Lock()
+	defer t.resumeMu.Unlock()
 	if !t.peers.IsCurrentTerm(g, term) {
 		return
 	}
@@ -104,10 +104,10 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 		}
 		t.sendResumeLocked(g, from, term)
 	}
-	last, known := t.peers.Leader(g)
+	previous, known := t.peers.Leader(g)
 	t.peers.SetLeader(g, from, term)
 	if g == mq.MetadataGroup {
-		if known && last.Node != from {
+		if known && previous.Node != from {
 			t.meta.Lease.LeaderChanged() // only now do requests stop going to the former leader
 		}
 		t.meta.ReportApplied(t.meta.View().Index())
@@ -117,40 +117,40 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 // handleResend resends the pending batches to the current leader.
 func (t *tracker) handleResend(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
-	t.resuming.Lock()
-	defer t.resuming.Unlock()
+	t.resumeMu.Lock()
+	defer t.resumeMu.Unlock()
 	if o := t.outboxes.Get(g); o != nil && p.Err() == nil && !t.isFormerLeader(g, from, term) {
 		o.Lead(from, term)
 	}
 }
 
 func (t *tracker) isFormerLeader(g mq.GroupID, node mq.NodeID, term uint64) bool {
-	k, ok := t.peers.Leader(g)
-	return !ok || k.Node != node || k.Term != term
+	leader, ok := t.peers.Leader(g)
+	return !ok || leader.Node != node || leader.Term != term
 }
 
 // resume sends another resume to a node, if it leads the group.
 func (t *tracker) resume(g mq.GroupID, to mq.NodeID) {
-	t.resuming.Lock()
-	defer t.resuming.Unlock()
+	t.resumeMu.Lock()
+	defer t.resumeMu.Unlock()
 	t.resumeLocked(g, to)
 }
 
 // resumeLocked is resume for a caller that holds t.resuming for writing.
 func (t *tracker) resumeLocked(g mq.GroupID, to mq.NodeID) {
-	if k, ok := t.peers.Leader(g); ok && k.Node == to && g != mq.MetadataGroup {
-		t.sendResumeLocked(g, to, k.Term)
+	if leader, ok := t.peers.Leader(g); ok && leader.Node == to && g != mq.MetadataGroup {
+		t.sendResumeLocked(g, to, leader.Term)
 	}
 }
 
 // sendResumeLocked builds and sends a resume. The caller must hold t.resuming for writing.
 func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
-	t.resumes[g]++
+	t.resumeCounts[g]++
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
 	f = fields.AppendUint(f, term)
-	consumers := t.consumers.inGroup(g, nil)
+	consumers := t.consumers.listByGroup(g, nil)
 	for _, c := range consumers { // as with any return lost in a failover, the messages become ready
-		for _, r := range t.keptReturns.take(c.queue.ID) {
+		for _, r := range t.bufferedReturns.take(c.queue.ID) {
 			r.release()
 		}
 	}
@@ -187,31 +187,31 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 // The results unread and tail belong at the end of the frame, which an older leader does not read. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
 // the timeouts of those that hold messages, and each consumer's latest delivery.
-func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (to, unread, tail []byte) {
+func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attach, holds, served, timeouts, latest, senders, lapsed []byte
-	attached, holders := 0, 0
+	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags []byte
+	attachedCount, holderCount := 0, 0
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
 		a := c.attachment()
 		if active {
-			attach = a.Append(fields.AppendUint(attach, uint64(a.Queue)))
-			unread, served = a.AppendUnread(unread), fields.AppendBool(served, a.Latest.Seq > 0)
-			latest = fields.AppendUint(latest, uint64(a.Latest.Seq))
-			senders = fields.AppendUint(fields.AppendUint(senders, a.Latest.Arrived), a.Latest.Term)
-			lapsed = fields.AppendBool(lapsed, a.Latest.Lapsed)
-			attached++
+			attachments = a.Append(fields.AppendUint(attachments, uint64(a.Queue)))
+			unread, servedFlags = a.AppendUnread(unread), fields.AppendBool(servedFlags, a.Latest.Seq > 0)
+			latestSeqs = fields.AppendUint(latestSeqs, uint64(a.Latest.Seq))
+			latestTerms = fields.AppendUint(fields.AppendUint(latestTerms, a.Latest.Arrived), a.Latest.Term)
+			lapsedFlags = fields.AppendBool(lapsedFlags, a.Latest.Lapsed)
+			attachedCount++
 		}
 		if len(seqs) > 0 {
-			holds = peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs}.Append(holds)
+			heldLists = peer.Unacked{Queue: a.Queue, Consumer: c.id, Seqs: seqs}.Append(heldLists)
 			timeouts = fields.AppendUint(timeouts, a.TimeoutMs)
-			holders++
+			holderCount++
 		}
 	}
 	for _, u := range unsent {
-		holds, timeouts = u.Append(holds), fields.AppendUint(timeouts, 0)
-		holders++
+		heldLists, timeouts = u.Append(heldLists), fields.AppendUint(timeouts, 0)
+		holderCount++
 	}
-	f = append(fields.AppendUint(f, uint64(attached)), attach...)
-	return append(fields.AppendUint(f, uint64(holders)), holds...), unread, slices.Concat(served, timeouts, latest, senders, lapsed)
+	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
+	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags)
 }

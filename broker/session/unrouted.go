@@ -32,17 +32,17 @@ const (
 
 // unroutedQueue contains the held messages of one session.
 type unroutedQueue struct {
-	active atomic.Bool // some message is held; read for every publish
+	nonEmpty atomic.Bool // some message is held; read for every publish
 
 	mu      sync.Mutex
-	waiting []*mq.Publish // not yet taken by routeHeld
+	pending []*mq.Publish // not yet taken by routeHeld
 	bytes   int64         // of all held messages
 	drained chan struct{} // closed when active becomes false
 }
 
-// await returns once no message is held. A session's requests call it so as not to overtake its publishes.
-func (q *unroutedQueue) await(ctx context.Context) error {
-	if !q.active.Load() {
+// awaitEmpty returns once no message is held. A session's requests call it so as not to overtake its publishes.
+func (q *unroutedQueue) awaitEmpty(ctx context.Context) error {
+	if !q.nonEmpty.Load() {
 		return nil
 	}
 	q.mu.Lock()
@@ -56,16 +56,16 @@ func (q *unroutedQueue) await(ctx context.Context) error {
 	}
 }
 
-// take returns the waiting messages. If there are none, the queue becomes inactive.
-func (q *unroutedQueue) take() (all []*mq.Publish) {
+// takePending returns the waiting messages. If there are none, the queue becomes inactive.
+func (q *unroutedQueue) takePending() (pending []*mq.Publish) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	all, q.waiting = q.waiting, nil
-	if all == nil {
-		q.active.Store(false)
+	pending, q.pending = q.pending, nil
+	if pending == nil {
+		q.nonEmpty.Store(false)
 		close(q.drained)
 	}
-	return all
+	return pending
 }
 
 func heldBytes(p *mq.Publish) int64 { return int64(cap(p.Content) + unroutedOverhead) }
@@ -87,10 +87,10 @@ func newUnroutedSet(a *budget.Account) *unroutedSet {
 	return set
 }
 
-func (set *unroutedSet) track(q *unroutedQueue, change int) {
+func (set *unroutedSet) addRoutingGoroutines(q *unroutedQueue, delta int) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	set.queues[q] += change
+	set.queues[q] += delta
 	if set.queues[q] == 0 {
 		delete(set.queues, q)
 	}
@@ -103,7 +103,7 @@ func (set *unroutedSet) finish(ctx context.Context) int {
 	all := slices.Collect(maps.Keys(set.queues))
 	set.mu.Unlock()
 	for _, q := range all {
-		_ = q.await(context.Background()) // cancel ends it
+		_ = q.awaitEmpty(context.Background()) // cancel ends it
 	}
 	return int(set.abandoned.Load())
 }
@@ -111,7 +111,7 @@ func (set *unroutedSet) finish(ctx context.Context) int {
 // publishOrHold publishes a message without a confirm, while the lease has lapsed or earlier messages are held.
 func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	lease := s.home.meta.Lease
-	if !s.unrouted.active.Load() {
+	if !s.unrouted.nonEmpty.Load() {
 		waitCtx, cancel := context.WithTimeout(ctx, holdAfter)
 		err := lease.Await(waitCtx)
 		cancel()
@@ -124,7 +124,7 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 			return mq.Pending, err
 		}
 	}
-	if err := s.unrouted.await(ctx); err != nil {
+	if err := s.unrouted.awaitEmpty(ctx); err != nil {
 		return 0, err
 	}
 	if err := s.awaitLease(ctx, p); err != nil {
@@ -164,11 +164,11 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 	if p.Mark != nil {
 		kept.Mark = new(*p.Mark)
 	}
-	q.waiting, q.bytes = append(q.waiting, &kept), q.bytes+heldBytes(p)
-	if !q.active.Load() {
+	q.pending, q.bytes = append(q.pending, &kept), q.bytes+heldBytes(p)
+	if !q.nonEmpty.Load() {
 		q.drained = make(chan struct{})
-		q.active.Store(true)
-		set.track(q, 1)
+		q.nonEmpty.Store(true)
+		set.addRoutingGoroutines(q, 1)
 		go s.routeHeld()
 	}
 	return true, nil
@@ -178,8 +178,8 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 // began, so it is routed by metadata that were current after its arrival.
 func (s *Session) routeHeld() {
 	q, set := &s.unrouted, s.home.unrouted
-	defer set.track(q, -1)
-	for all := q.take(); all != nil; all = q.take() {
+	defer set.addRoutingGoroutines(q, -1)
+	for all := q.takePending(); all != nil; all = q.takePending() {
 		_ = s.awaitLease(set.ctx, all[0]) // publishHeld checks set.ctx
 		for i, p := range all {
 			bytes := heldBytes(p)
@@ -238,7 +238,7 @@ func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 
 // awaitHeld is unroutedQueue.await with an error for the client.
 func (s *Session) awaitHeld(ctx context.Context) error {
-	return s.home.peers.ClientError(ctx, mq.MetadataGroup, s.unrouted.await(ctx))
+	return s.home.peers.ClientError(ctx, mq.MetadataGroup, s.unrouted.awaitEmpty(ctx))
 }
 
 // FinishPublishes waits until the publishes without confirms are stored or ctx ends, and logs how many

@@ -26,9 +26,9 @@ const (
 
 // Table holds the alarms of this node and its connected peers.
 type Table struct {
-	peers   *peer.Peers
-	raised  atomic.Bool // read for every publish
-	sending sync.Mutex  // held from reading the local reason until it is sent, so the last frame is the newest
+	peers     *peer.Peers
+	anyRaised atomic.Bool // read for every publish
+	sendMu    sync.Mutex  // held from reading the local reason until it is sent, so the last frame is the newest
 
 	mu      sync.Mutex
 	reasons map[mq.NodeID]string
@@ -52,13 +52,13 @@ func (t *Table) set(node mq.NodeID, reason string) {
 	if reason == "" {
 		delete(t.reasons, node)
 	}
-	t.raised.Store(len(t.reasons) > 0)
+	t.anyRaised.Store(len(t.reasons) > 0)
 	close(t.changed)
 	t.changed = make(chan struct{})
 }
 
 // Raised reports whether any node has an alarm. It takes no lock.
-func (t *Table) Raised() bool { return t.raised.Load() }
+func (t *Table) Raised() bool { return t.anyRaised.Load() }
 
 // Alarm returns the reason of a node's alarm, or "".
 func (t *Table) Alarm(node mq.NodeID) string {
@@ -72,8 +72,8 @@ func (t *Table) LowOnMemory(g mq.GroupID) bool {
 	if !t.Raised() {
 		return false
 	}
-	k, known := t.peers.Leader(g)
-	return known && strings.Contains(t.Alarm(k.Node), "memory")
+	leader, known := t.peers.Leader(g)
+	return known && strings.Contains(t.Alarm(leader.Node), "memory")
 }
 
 // AnyAlarm returns the reason of one of the alarms, or "".
@@ -96,8 +96,8 @@ func (t *Table) SetAlarm(reason string) {
 
 // SendAlarm sends this node's alarm state to a peer.
 func (t *Table) SendAlarm(to mq.NodeID) {
-	t.sending.Lock()
-	defer t.sending.Unlock()
+	t.sendMu.Lock()
+	defer t.sendMu.Unlock()
 	t.peers.Send(to, fields.AppendString([]byte{peer.FrameAlarm}, t.Alarm(t.peers.Self())))
 }
 
@@ -117,14 +117,14 @@ func (t *Table) ForgetAlarm(node mq.NodeID) {
 
 // AwaitAlarms waits until no alarm blocks a message for targets, or ctx ends. If it has to
 // wait, it first calls blocked, once.
-func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, blocked func(reason string)) error {
+func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	for first := true; ; first = false {
-		reason, changed := t.blocking(targets)
+		reason, changed := t.blockingReason(targets)
 		if reason == "" {
 			return nil
 		}
 		if first {
-			blocked(reason)
+			onBlocked(reason)
 		}
 		select {
 		case <-changed:
@@ -137,14 +137,14 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, blocked
 	}
 }
 
-// blocking returns the alarm of this node or of a target's leader.
-func (t *Table) blocking(targets []route.Target) (reason string, changed <-chan struct{}) {
+// blockingReason returns the alarm of this node or of a target's leader.
+func (t *Table) blockingReason(targets []route.Target) (reason string, changed <-chan struct{}) {
 	t.mu.Lock()
 	reason, changed = t.reasons[t.peers.Self()], t.changed
 	t.mu.Unlock()
 	for i := 0; reason == "" && i < len(targets); i++ {
-		if k, known := t.peers.Leader(targets[i].Group); known {
-			reason = t.Alarm(k.Node)
+		if leader, known := t.peers.Leader(targets[i].Group); known {
+			reason = t.Alarm(leader.Node)
 		}
 	}
 	return reason, changed

@@ -24,7 +24,7 @@ type Forwarder struct {
 	tails    *tail.Hub
 	view     func() *meta.View
 	nowMs    func() int64
-	closed   func() bool
+	isClosed func() bool
 
 	mu        sync.Mutex
 	postponed map[mq.QueueID][]transfer // by source queue; a key stays until the source's last transfer is in an outbox
@@ -32,7 +32,7 @@ type Forwarder struct {
 
 // New returns a Forwarder, which stops retrying once closed returns true.
 func New(r *route.Router, outboxes *outbox.Set, tails *tail.Hub, view func() *meta.View, nowMs func() int64, closed func() bool) *Forwarder {
-	return &Forwarder{router: r, outboxes: outboxes, tails: tails, view: view, nowMs: nowMs, closed: closed, postponed: map[mq.QueueID][]transfer{}}
+	return &Forwarder{router: r, outboxes: outboxes, tails: tails, view: view, nowMs: nowMs, isClosed: closed, postponed: map[mq.QueueID][]transfer{}}
 }
 
 // Pack routes a message that leaves its queue for other queues.
@@ -51,25 +51,25 @@ func shouldTail(x *route.Handover, p *route.Parcel) bool {
 }
 
 // Forward sends each parcel to all of its targets, and reports its outcome.
-func (f *Forwarder) Forward(parcels []route.Parcel, to route.ParcelConfirmer) {
-	var touched []*outbox.Sender
+func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfirmer) {
+	var toFlush []*outbox.Sender
 	for i := range parcels {
 		p := &parcels[i]
-		w := outbox.Waiter{Confirm: to, Tag: p.Tag, NoDeadline: true}
+		w := outbox.Waiter{Confirm: confirmer, Tag: p.Tag, NoDeadline: true}
 		if len(p.Targets) > 1 {
-			w = outbox.Waiter{NoDeadline: true, Confirm: &parcelConfirms{to: to, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
+			w = outbox.Waiter{NoDeadline: true, Confirm: &parcelConfirms{confirmer: confirmer, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
 		}
 		for j := range p.Targets {
 			if len(p.Targets) > 1 {
 				w.Tag = uint64(j)
 			}
 			t := transfer{p.Targets[j], p.Message, w}
-			if f.hasPostponed(p.Source) || !f.enqueue(&t, &touched) {
+			if f.hasPostponed(p.Source) || !f.enqueue(&t, &toFlush) {
 				f.postpone(p.Source, t)
 			}
 		}
 	}
-	for _, o := range touched {
+	for _, o := range toFlush {
 		o.Flush()
 	}
 }
@@ -83,7 +83,7 @@ type transfer struct {
 
 // enqueue puts a transfer into its outbox, and adds the outbox to touched. It returns false, and
 // does nothing, if one of the queues is moving to another group or has moved.
-func (f *Forwarder) enqueue(t *transfer, touched *[]*outbox.Sender) bool {
+func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
 	o, err := f.outboxes.Open(t.target.Group)
 	if err == nil {
 		m := ToTarget(&t.message, &t.target, f.nowMs)
@@ -94,8 +94,8 @@ func (f *Forwarder) enqueue(t *transfer, touched *[]*outbox.Sender) bool {
 		return false
 	case err != nil: // the queues have ended with their node
 		t.waiter.Confirm.Confirm(t.waiter.Tag, mq.Gone)
-	case !slices.Contains(*touched, o):
-		*touched = append(*touched, o)
+	case !slices.Contains(*toFlush, o):
+		*toFlush = append(*toFlush, o)
 	}
 	return true
 }
@@ -110,25 +110,25 @@ func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags ui
 
 // OfferExcept is Offer that drops the copies for the groups for which skip returns true.
 func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
-	to, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
+	routed, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
 	if err != nil {
 		return err
 	}
 	if f.tails.Active() {
-		f.tails.OfferRouted(&to, c)
+		f.tails.OfferRouted(&routed, c)
 	}
 	m := route.Message{Flags: flags, TTLMs: -1, Content: c}
-	for i := range to.Targets {
-		if skip(to.Targets[i].Group) {
+	for i := range routed.Targets {
+		if skip(routed.Targets[i].Group) {
 			err = errDropped
 			continue
 		}
-		o, failed := f.outboxes.Open(to.Targets[i].Group)
-		if failed != nil {
-			err = failed
+		o, openErr := f.outboxes.Open(routed.Targets[i].Group)
+		if openErr != nil {
+			err = openErr
 			continue
 		}
-		if !o.Offer(new(ToTarget(&m, &to.Targets[i], f.nowMs))) {
+		if !o.Offer(new(ToTarget(&m, &routed.Targets[i], f.nowMs))) {
 			err = errDropped
 		}
 		o.Flush()
@@ -152,14 +152,14 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 
 // parcelConfirms combines the confirms of a parcel's targets.
 type parcelConfirms struct {
-	to      route.ParcelConfirmer
-	tag     uint64
-	targets []route.Target
+	confirmer route.ParcelConfirmer
+	tag       uint64
+	targets   []route.Target
 
 	mu          sync.Mutex
 	remaining   int
-	accepted    bool       // by at least one target
-	failed      mq.Outcome // Rejected if any target rejected, else Refused if any refused, else 0
+	anyAccepted bool       // by at least one target
+	failure     mq.Outcome // Rejected if any target rejected, else Refused if any refused, else 0
 	undelivered []mq.QueueID
 }
 
@@ -168,11 +168,11 @@ func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 	p.mu.Lock()
 	if o.Nacked() {
 		p.undelivered = append(p.undelivered, p.targets[i].Queues...)
-		if p.failed != mq.Rejected {
-			p.failed = o
+		if p.failure != mq.Rejected {
+			p.failure = o
 		}
 	} else {
-		p.accepted = true
+		p.anyAccepted = true
 	}
 	p.remaining--
 	last := p.remaining == 0
@@ -180,11 +180,11 @@ func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 	switch {
 	case !last:
 	case len(p.undelivered) == 0:
-		p.to.Confirm(p.tag, mq.Confirmed)
-	case p.accepted:
-		p.to.Owed(p.tag, p.failed, p.undelivered)
+		p.confirmer.Confirm(p.tag, mq.Confirmed)
+	case p.anyAccepted:
+		p.confirmer.Owed(p.tag, p.failure, p.undelivered)
 	default:
-		p.to.Confirm(p.tag, p.failed)
+		p.confirmer.Confirm(p.tag, p.failure)
 	}
 }
 

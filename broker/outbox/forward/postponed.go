@@ -53,7 +53,7 @@ func (f *Forwarder) takePostponed(source mq.QueueID) []transfer {
 // retryLater retries pending and then the source's other transfers, until none is left or the node closes.
 func (f *Forwarder) retryLater(source mq.QueueID, pending []transfer) {
 	time.AfterFunc(retryInterval, func() {
-		for !f.closed() {
+		for !f.isClosed() {
 			pending = f.enqueueInOrder(pending)
 			if len(pending) > 0 {
 				f.retryLater(source, pending)
@@ -96,12 +96,12 @@ func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target
 		if q == nil {
 			continue
 		}
-		at := slices.IndexFunc(parts, func(p route.Target) bool { return p.Group == q.Group })
-		if at < 0 {
-			at, parts = len(parts), append(parts, *t)
-			parts[at].Group, parts[at].Queues = q.Group, nil
+		i := slices.IndexFunc(parts, func(p route.Target) bool { return p.Group == q.Group })
+		if i < 0 {
+			i, parts = len(parts), append(parts, *t)
+			parts[i].Group, parts[i].Queues = q.Group, nil
 		}
-		parts[at].Queues = append(parts[at].Queues, id)
+		parts[i].Queues = append(parts[i].Queues, id)
 	}
 	switch {
 	case w.Confirm == nil:

@@ -57,8 +57,8 @@ func (a *address) append(f []byte, vhost string) []byte {
 }
 
 // IsReply reports whether a message's routing key, or one of the additional keys in more, is a reply-to name.
-func IsReply(c mq.Content, more [][]byte) bool {
-	return len(c.Exchange()) == 0 && (isReplyKey(c.RoutingKey()) || slices.ContainsFunc(more, isReplyKey))
+func IsReply(c mq.Content, extraKeys [][]byte) bool {
+	return len(c.Exchange()) == 0 && (isReplyKey(c.RoutingKey()) || slices.ContainsFunc(extraKeys, isReplyKey))
 }
 
 func isReplyKey(key []byte) bool {

@@ -12,8 +12,8 @@ func FuzzAddressRoundTrip(f *testing.F) {
 	f.Add(Prefix)
 	f.Fuzz(func(t *testing.T, name string) {
 		if a, ok := parseAddress(name); ok {
-			if again, ok := parseAddress(a.String()); !ok || again != a {
-				t.Errorf("%q parses as %+v, but after a round trip as %+v", name, a, again)
+			if reparsed, ok := parseAddress(a.String()); !ok || reparsed != a {
+				t.Errorf("%q parses as %+v, but after a round trip as %+v", name, a, reparsed)
 			}
 		}
 	})

@@ -21,19 +21,19 @@ const (
 
 // flow is the flow control of replies between this node and its peers.
 type flow struct {
-	lane      peer.Lane
-	whenSpace func(func())  // see peer.Flow
-	dropped   atomic.Uint64 // replies
+	lane           peer.Lane
+	whenSpace      func(func())  // see peer.Flow
+	droppedReplies atomic.Uint64 // replies
 
-	mu         sync.Mutex
-	credit     *sync.Cond        // on mu: inFlight has fallen
-	inFlight   map[mq.NodeID]int // bytes that a peer has not reported
-	unreported map[mq.NodeID]int // bytes from a peer that were not reported to it
+	mu              sync.Mutex
+	creditFreed     *sync.Cond        // on mu: inFlight has fallen
+	inFlight        map[mq.NodeID]int // bytes that a peer has not reported
+	unreportedBytes map[mq.NodeID]int // bytes from a peer that were not reported to it
 }
 
 func newFlow(lane peer.Lane, whenSpace func(func())) *flow {
-	f := &flow{lane: lane, whenSpace: whenSpace, inFlight: map[mq.NodeID]int{}, unreported: map[mq.NodeID]int{}}
-	f.credit = sync.NewCond(&f.mu)
+	f := &flow{lane: lane, whenSpace: whenSpace, inFlight: map[mq.NodeID]int{}, unreportedBytes: map[mq.NodeID]int{}}
+	f.creditFreed = sync.NewCond(&f.mu)
 	return f
 }
 
@@ -43,11 +43,11 @@ func (f *flow) send(ctx context.Context, to mq.NodeID, frame []byte, bytes int) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.inFlight[to] >= inFlightBytesMax && !f.awaitCreditLocked(ctx, to) {
-		f.dropped.Add(1)
+		f.droppedReplies.Add(1)
 		return false, ctx.Err()
 	}
 	if !f.lane.Send(to, frame) {
-		f.dropped.Add(1)
+		f.droppedReplies.Add(1)
 		return false, nil
 	}
 	f.inFlight[to] += bytes
@@ -59,7 +59,7 @@ func (f *flow) awaitCreditLocked(ctx context.Context, to mq.NodeID) bool {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() {
 		f.mu.Lock()
-		f.credit.Broadcast()
+		f.creditFreed.Broadcast()
 		f.mu.Unlock()
 	})
 	defer stop()
@@ -67,7 +67,7 @@ func (f *flow) awaitCreditLocked(ctx context.Context, to mq.NodeID) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		f.credit.Wait()
+		f.creditFreed.Wait()
 	}
 	return true
 }
@@ -77,9 +77,9 @@ func (f *flow) awaitCreditLocked(ctx context.Context, to mq.NodeID) bool {
 func (f *flow) countReceived(from mq.NodeID, bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.unreported[from] += bytes
-	if n := f.unreported[from]; n >= reportBytes {
-		f.unreported[from] = 0
+	f.unreportedBytes[from] += bytes
+	if n := f.unreportedBytes[from]; n >= reportBytes {
+		f.unreportedBytes[from] = 0
 		f.whenSpace(func() { f.lane.Send(from, fields.AppendUint([]byte{peer.FrameDirectTaken}, uint64(n))) })
 	}
 }
@@ -92,7 +92,7 @@ func (f *flow) readReport(from mq.NodeID, p *fields.Reader) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.inFlight[from] -= int(min(n, uint64(f.inFlight[from]))) // bounded: a peer's numbers must not overflow
-	f.credit.Broadcast()
+	f.creditFreed.Broadcast()
 }
 
 // InFlight returns the bytes of replies that a node has not reported as received.
@@ -107,6 +107,6 @@ func (f *flow) PeerDown(node mq.NodeID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.inFlight, node)
-	delete(f.unreported, node)
-	f.credit.Broadcast()
+	delete(f.unreportedBytes, node)
+	f.creditFreed.Broadcast()
 }

@@ -29,8 +29,8 @@ type Hub struct {
 	lendAbove int
 	*flow
 
-	backlogBytes atomic.Int64  // the sum of backlog.charged
-	dropped      atomic.Uint64 // replies
+	backlogBytes   atomic.Int64  // the sum of backlog.charged
+	droppedReplies atomic.Uint64 // replies
 
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*requester
@@ -45,10 +45,10 @@ func New(peers *peer.Peers, view func() *meta.View, log *slog.Logger, l tuning.L
 }
 
 // Add starts a requester and returns its reply-to name.
-func (h *Hub) Add(id mq.ConsumerID, vhost, user string, to mq.Sink) string {
+func (h *Hub) Add(id mq.ConsumerID, vhost, user string, sink mq.Sink) string {
 	number, _ := h.peers.Incarnation()
-	r := &requester{hub: h, addr: address{node: number, consumer: id}, vhost: vhost, user: user, sink: to}
-	r.backlog = backlog{account: h.peers.Flow.Account, total: &h.backlogBytes}
+	r := &requester{hub: h, addr: address{node: number, consumer: id}, vhost: vhost, user: user, sink: sink}
+	r.backlog = backlog{account: h.peers.Flow.Account, totalCharged: &h.backlogBytes}
 	_, _ = rand.Read(r.addr.key[:]) // crypto/rand never fails
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,8 +73,8 @@ func (h *Hub) get(id mq.ConsumerID) *requester {
 	return h.byID[id]
 }
 
-// find returns the requester of an address in a vhost, or nil.
-func (h *Hub) find(vhost string, id mq.ConsumerID, key []byte) *requester {
+// findRequester returns the requester of an address in a vhost, or nil.
+func (h *Hub) findRequester(vhost string, id mq.ConsumerID, key []byte) *requester {
 	r := h.get(id)
 	if r == nil || r.vhost != vhost || subtle.ConstantTimeCompare(r.addr.key[:], key) == 0 {
 		return nil
@@ -85,12 +85,12 @@ func (h *Hub) find(vhost string, id mq.ConsumerID, key []byte) *requester {
 // Drained returns the credit of replies that a requester's socket has taken.
 func (h *Hub) Drained(id mq.ConsumerID, messages, bytes int) {
 	if r := h.get(id); r != nil {
-		r.drained(messages, bytes)
+		r.markWritten(messages, bytes)
 	}
 }
 
-// resolve returns the address in a reply-to name and its node, or "" if it names no member.
-func (h *Hub) resolve(name string) (address, mq.NodeID) {
+// resolveName returns the address in a reply-to name and its node, or "" if it names no member.
+func (h *Hub) resolveName(name string) (address, mq.NodeID) {
 	a, ok := parseAddress(name)
 	if !ok {
 		return a, ""
@@ -105,18 +105,18 @@ func (h *Hub) resolve(name string) (address, mq.NodeID) {
 
 // Routable reports whether a reply-to name belongs to a member of the cluster.
 func (h *Hub) Routable(name string) bool {
-	_, node := h.resolve(name)
+	_, node := h.resolveName(name)
 	return node != ""
 }
 
 // Exists asks the node of a reply-to name whether it has the requester. It returns false on a timeout.
 func (h *Hub) Exists(ctx context.Context, vhost, name string) bool {
-	a, node := h.resolve(name)
+	a, node := h.resolveName(name)
 	switch node {
 	case "":
 		return false
 	case h.peers.Self():
-		return h.find(vhost, a.consumer, a.key[:]) != nil
+		return h.findRequester(vhost, a.consumer, a.key[:]) != nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
@@ -125,17 +125,17 @@ func (h *Hub) Exists(ctx context.Context, vhost, name string) bool {
 }
 
 // ServeExists responds to a peer.CallRequester.
-func (h *Hub) ServeExists(a peer.Request, p *fields.Reader) {
-	a.OK(fields.AppendBool(nil, h.readRequester(p) != nil))
+func (h *Hub) ServeExists(req peer.Request, p *fields.Reader) {
+	req.OK(fields.AppendBool(nil, h.readRequester(p) != nil))
 }
 
 // Send sends a message to the requesters named by its routing key and by the additional keys in more. As in
 // RabbitMQ since 4.2, a reply counts as routed and confirmed if the requester's node exists, even if the
 // requester does not.
-func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, more [][]byte) (routed bool, err error) {
-	keys := append([][]byte{c.RoutingKey()}, more...)
+func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, extraKeys [][]byte) (routed bool, err error) {
+	keys := append([][]byte{c.RoutingKey()}, extraKeys...)
 	for i, key := range keys {
-		a, node := h.resolve(string(key))
+		a, node := h.resolveName(string(key))
 		if node == "" || slices.ContainsFunc(keys[:i], func(k []byte) bool { return string(k) == string(key) }) {
 			continue
 		}
@@ -144,7 +144,7 @@ func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, more [][]byt
 			if err := h.sendTo(ctx, node, vhost, &a, c); err != nil {
 				return true, err
 			}
-		} else if r := h.find(vhost, a.consumer, a.key[:]); r != nil {
+		} else if r := h.findRequester(vhost, a.consumer, a.key[:]); r != nil {
 			if err := h.peers.Flow.Account.WithSpace(ctx, int64(len(c)), func() { r.deliver(c, nil) }); err != nil {
 				return true, err
 			}
@@ -176,7 +176,7 @@ func (h *Hub) readRequester(p *fields.Reader) *requester {
 	if p.Err() != nil {
 		return nil
 	}
-	return h.find(vhost, id, key)
+	return h.findRequester(vhost, id, key)
 }
 
 // Frame handles a peer.FrameDirect, FrameDirectBodyRef or FrameDirectTaken of the given size.
@@ -200,14 +200,14 @@ func (h *Hub) Frame(from mq.NodeID, kind byte, bytes int, p *fields.Reader) {
 	if r != nil {
 		r.deliver(c, body)
 	} else {
-		h.drop(body)
+		h.dropReply(body)
 	}
 	h.flow.countReceived(from, bytes)
 }
 
-// drop counts a dropped reply and releases its body, which may be nil.
-func (h *Hub) drop(body *peer.Body) {
-	h.dropped.Add(1)
+// dropReply counts a dropped reply and releases its body, which may be nil.
+func (h *Hub) dropReply(body *peer.Body) {
+	h.droppedReplies.Add(1)
 	if body != nil {
 		h.peers.Release(body)
 	}
@@ -224,10 +224,10 @@ type Stats struct {
 func (h *Hub) Stats() Stats {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	n := Stats{Requesters: uint64(len(h.byID)), RepliesDropped: h.dropped.Load() + h.flow.dropped.Load()}
+	stats := Stats{Requesters: uint64(len(h.byID)), RepliesDropped: h.droppedReplies.Load() + h.flow.droppedReplies.Load()}
 	for _, r := range h.byID {
-		n.Replies += uint64(max(0, r.messages.Load()))
-		n.ReplyBytes += uint64(max(0, r.bytes.Load()))
+		stats.Replies += uint64(max(0, r.unreadMessages.Load()))
+		stats.ReplyBytes += uint64(max(0, r.unreadBytes.Load()))
 	}
-	return n
+	return stats
 }

@@ -31,14 +31,14 @@ type requester struct {
 	vhost, user string
 	sink        mq.Sink
 
-	messages, bytes atomic.Int64 // in the backlog and the sink
+	unreadMessages, unreadBytes atomic.Int64 // in the backlog and the sink
 
-	mu       sync.Mutex // held around Deliver: replies come from several nodes at once
-	backlog  backlog
-	fetching bool        // the first body of the backlog is being fetched
-	stall    *time.Timer // set while the requester is beyond its credit
-	stalled  bool        // the socket has taken nothing for stallTimeout
-	ended    bool
+	mu         sync.Mutex // held around Deliver: replies come from several nodes at once
+	backlog    backlog
+	fetching   bool        // the first body of the backlog is being fetched
+	stallTimer *time.Timer // set while the requester is beyond its credit
+	stalled    bool        // the socket has taken nothing for stallTimeout
+	ended      bool
 }
 
 // deliver passes a reply to the sink, behind the backlog. Either c or body is nil.
@@ -49,35 +49,35 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	within := r.messages.Load() < creditMessages && r.bytes.Load() < creditBytes
-	if r.ended || r.stalled || !within && r.backlog.isFull() || r.bytes.Load()+r.messages.Load()*overheadBytes >= unreadBytesMax {
-		r.hub.drop(body)
+	withinCredit := r.unreadMessages.Load() < creditMessages && r.unreadBytes.Load() < creditBytes
+	if r.ended || r.stalled || !withinCredit && r.backlog.isFull() || r.unreadBytes.Load()+r.unreadMessages.Load()*overheadBytes >= unreadBytesMax {
+		r.hub.dropReply(body)
 		return
 	}
-	if !within {
+	if !withinCredit {
 		r.startStallTimerLocked()
 	}
-	r.countLocked(1, bytes)
+	r.addUnreadLocked(1, bytes)
 	if body == nil && r.backlog.isEmpty() {
 		r.sink.Deliver(d)
 		return
 	}
 	r.backlog.add(peer.NewInboundDelivery(d, body, r.hub.peers))
-	r.advanceLocked()
+	r.deliverBacklogLocked()
 }
 
-// countLocked changes the count of unread replies.
-func (r *requester) countLocked(messages, bytes int) {
-	r.messages.Add(int64(messages))
-	r.bytes.Add(int64(bytes))
+// addUnreadLocked changes the count of unread replies.
+func (r *requester) addUnreadLocked(messages, bytes int) {
+	r.unreadMessages.Add(int64(messages))
+	r.unreadBytes.Add(int64(bytes))
 }
 
-// advanceLocked passes replies on until a body has to be fetched.
-func (r *requester) advanceLocked() {
+// deliverBacklogLocked passes replies on until a body has to be fetched.
+func (r *requester) deliverBacklogLocked() {
 	for !r.backlog.isEmpty() && !r.fetching {
 		if d := r.backlog.first(); d.Body != nil {
 			r.fetching = true
-			go r.fetch(d) // ends with the requester, or after peer.PieceTimeout without progress
+			go r.fetchFirst(d) // ends with the requester, or after peer.PieceTimeout without progress
 		} else {
 			r.sink.Deliver(r.backlog.shift().Delivery)
 		}
@@ -87,12 +87,12 @@ func (r *requester) advanceLocked() {
 func (r *requester) dropFirstLocked() {
 	d := r.backlog.shift()
 	d.Discard()
-	r.countLocked(-1, -d.Bytes())
-	r.hub.dropped.Add(1)
+	r.addUnreadLocked(-1, -d.Bytes())
+	r.hub.droppedReplies.Add(1)
 }
 
-// fetch completes the first reply. It drops the reply if the publisher's node is lost.
-func (r *requester) fetch(d *peer.InboundDelivery) {
+// fetchFirst completes the first reply. It drops the reply if the publisher's node is lost.
+func (r *requester) fetchFirst(d *peer.InboundDelivery) {
 	err := d.Fetch(func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -107,39 +107,39 @@ func (r *requester) fetch(d *peer.InboundDelivery) {
 		r.hub.slog.Warn("dropped a large direct reply that could not be fetched", "peer", d.Body.Lender, "bytes", d.Bytes(), "err", err)
 	}
 	r.fetching = false
-	r.advanceLocked()
+	r.deliverBacklogLocked()
 }
 
 // startStallTimerLocked drops further replies unless the socket takes one within stallTimeout.
 func (r *requester) startStallTimerLocked() {
-	if r.stall != nil {
+	if r.stallTimer != nil {
 		return
 	}
-	var stall *time.Timer
-	stall = time.AfterFunc(stallTimeout, func() {
+	var timer *time.Timer
+	timer = time.AfterFunc(stallTimeout, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.stall == stall {
+		if r.stallTimer == timer {
 			r.hub.slog.Warn("dropping direct replies because the requesting client is not reading them", "vhost", r.vhost, "user", r.user)
 			r.stalled = true
 		}
 	})
-	r.stall = stall
+	r.stallTimer = timer
 }
 
 func (r *requester) stopStallTimerLocked() {
-	if r.stall != nil {
-		r.stall.Stop()
-		r.stall = nil
+	if r.stallTimer != nil {
+		r.stallTimer.Stop()
+		r.stallTimer = nil
 	}
 }
 
-// drained counts replies that the socket has taken.
-func (r *requester) drained(messages, bytes int) {
+// markWritten counts replies that the socket has taken.
+func (r *requester) markWritten(messages, bytes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.ended {
-		r.countLocked(-messages, -bytes)
+		r.addUnreadLocked(-messages, -bytes)
 		r.stalled = false
 		r.stopStallTimerLocked()
 	}

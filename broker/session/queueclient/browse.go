@@ -23,12 +23,12 @@ var errOldLeader = errors.New("the queue's leader runs an older version that can
 
 // Browse returns messages of a queue without affecting its consumers. It requests pages until it
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
-func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (all browse.Page, err error) {
+func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (result browse.Page, err error) {
 	if q.IsStream() {
-		return all, q.NotForStreams(mq.NotImplemented, "basic.get")
+		return result, q.NotForStreams(mq.NotImplemented, "basic.get")
 	}
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
-		return all, err
+		return result, err
 	}
 	if query.Newest && query.From == 0 {
 		query.From = ^mq.Seq(0)
@@ -37,16 +37,16 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 	for {
 		page, err := c.browsePage(ctx, q, &query)
 		if err != nil {
-			return all, err
+			return result, err
 		}
-		all.Messages, all.Next, all.Scanned = append(all.Messages, page.Messages...), page.Next, all.Scanned+page.Scanned
+		result.Messages, result.Next, result.Scanned = append(result.Messages, page.Messages...), page.Next, result.Scanned+page.Scanned
 		for i := range page.Messages {
 			bytes += len(page.Messages[i].Content)
 		}
-		if all.Next == 0 || uint64(len(all.Messages)) >= wanted || bytes >= browseBytes || time.Since(start) >= browseTime {
-			return all, nil
+		if result.Next == 0 || uint64(len(result.Messages)) >= wanted || bytes >= browseBytes || time.Since(start) >= browseTime {
+			return result, nil
 		}
-		query.From, query.Skip, query.Count = page.Next, 0, wanted-uint64(len(all.Messages))
+		query.From, query.Skip, query.Count = page.Next, 0, wanted-uint64(len(result.Messages))
 	}
 }
 

@@ -18,18 +18,18 @@ import (
 
 // Client sends one node's requests. It has no state of its own.
 type Client struct {
-	peers       *peer.Peers
-	meta        *metadata.Replica
-	outboxes    *outbox.Set
-	alarms      *alarm.Table
-	nowMs       func() int64
-	returnsKept func(mq.QueueID) bool
+	peers              *peer.Peers
+	meta               *metadata.Replica
+	outboxes           *outbox.Set
+	alarms             *alarm.Table
+	nowMs              func() int64
+	hasBufferedReturns func(mq.QueueID) bool
 }
 
-// New returns a Client. returnsKept reports whether this node is buffering requeued messages for a queue
+// New returns a Client. hasBufferedReturns reports whether this node is buffering requeued messages for a queue
 // until the queue's move to another group ends.
-func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *alarm.Table, nowMs func() int64, returnsKept func(mq.QueueID) bool) *Client {
-	return &Client{peers, m, outboxes, alarms, nowMs, returnsKept}
+func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *alarm.Table, nowMs func() int64, hasBufferedReturns func(mq.QueueID) bool) *Client {
+	return &Client{peers, m, outboxes, alarms, nowMs, hasBufferedReturns}
 }
 
 // GroupOf returns a queue's current group, which may have changed since q was looked up.
@@ -40,7 +40,7 @@ func (c *Client) GroupOf(q *meta.Queue) mq.GroupID {
 // AwaitReturns waits until this node has sent the requeued messages that it buffered while q was moving to
 // another group.
 func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
-	if !c.returnsKept(q.ID) {
+	if !c.hasBufferedReturns(q.ID) {
 		return nil
 	}
 	g := c.GroupOf(q)
@@ -52,30 +52,30 @@ func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 
 // CallQueueFunc is peer.Peers.CallLeaderOf for a queue. The request is sent after the queue's buffered
 // returns.
-func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
+func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
 	if err := c.AwaitReturns(ctx, q); err != nil {
 		return nil, err
 	}
-	return c.CallQueueUnordered(ctx, kind, q, request, on)
+	return c.CallQueueUnordered(ctx, kind, q, request, callbacks)
 }
 
 // CallQueueUnordered is CallQueueFunc for a request that may overtake the buffered returns.
-func (c *Client) CallQueueUnordered(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, on *peer.OnReply) ([]byte, error) {
-	return c.peers.CallLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, on)
+func (c *Client) CallQueueUnordered(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
+	return c.peers.CallLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, callbacks)
 }
 
 // CallQueue is CallQueueFunc for a request that consists of the queue's ID followed by more.
-func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, more []byte) ([]byte, error) {
-	request := append(fields.AppendUint(nil, uint64(q.ID)), more...)
+func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, args []byte) ([]byte, error) {
+	request := append(fields.AppendUint(nil, uint64(q.ID)), args...)
 	return c.CallQueueFunc(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
 }
 
 // callAfterResults is CallQueue for a request that must see this node's publishes and settlements.
-func (c *Client) callAfterResults(ctx context.Context, kind byte, q *meta.Queue, more []byte) (fields.Reader, error) {
+func (c *Client) callAfterResults(ctx context.Context, kind byte, q *meta.Queue, args []byte) (fields.Reader, error) {
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
 		return fields.Reader{}, err
 	}
-	r, err := c.CallQueue(ctx, kind, q, more)
+	r, err := c.CallQueue(ctx, kind, q, args)
 	return fields.Read(r), err
 }
 

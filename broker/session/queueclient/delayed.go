@@ -29,12 +29,12 @@ func (c *Client) NextDue(ctx context.Context, vhost, exchange string) ([]Delayed
 	return readDelayed(c.callDelayed(ctx, peer.CallNextDue, vhost, exchange, nil))
 }
 
-func readDelayed(response []byte, err error) (all []Delayed, _ error) {
+func readDelayed(response []byte, err error) (messages []Delayed, _ error) {
 	p := fields.Read(response)
 	for p.More() && p.Err() == nil {
-		all = append(all, Delayed{mq.Seq(p.Uint()), p.Int(), p.Text(), p.Text(), p.Uint()})
+		messages = append(messages, Delayed{mq.Seq(p.Uint()), p.Int(), p.Text(), p.Text(), p.Uint()})
 	}
-	return all, cmp.Or(err, p.Err())
+	return messages, cmp.Or(err, p.Err())
 }
 
 // SendDelayed routes a delayed message before it is due, and reports whether it was still waiting.
@@ -54,7 +54,7 @@ func (c *Client) takeDelayed(ctx context.Context, kind byte, vhost, exchange str
 }
 
 // callDelayed calls the queue that stores a delayed exchange's messages. A missing exchange is a 404.
-func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange string, more []byte) ([]byte, error) {
+func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange string, args []byte) ([]byte, error) {
 	v := c.meta.View()
 	if v.Exchange(vhost, exchange) == nil {
 		return nil, meta.NoExchange(vhost, exchange)
@@ -63,5 +63,5 @@ func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange str
 	if q == nil || q.Role != meta.RoleDelayed {
 		return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' does not store such messages", exchange, vhost)
 	}
-	return c.CallQueue(ctx, kind, q, more)
+	return c.CallQueue(ctx, kind, q, args)
 }

@@ -15,39 +15,39 @@ import (
 // Relocate asks a queue's leader to move messages to a destination. If copied is set they are copied instead,
 // and if remove is set they are deleted. seqs must be in ascending order. Relocate returns when the outcome
 // of every message is known.
-func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, copied bool, to browse.Destination, seqs []mq.Seq) (got move.Outcome, err error) {
-	if copied {
+func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, asCopy bool, to browse.Destination, seqs []mq.Seq) (result move.Outcome, err error) {
+	if asCopy {
 		to.Copy = 1 // any nonzero value: the leader replaces it with the request's ID
 	}
 	b := fields.AppendUint(nil, rand.Uint64()|1)
 	b = to.Append(fields.AppendBool(b, remove))
-	before := mq.Seq(0)
+	prevSeq := mq.Seq(0)
 	for _, seq := range seqs {
-		b = fields.AppendUint(b, uint64(seq-before))
-		before = seq
+		b = fields.AppendUint(b, uint64(seq-prevSeq))
+		prevSeq = seq
 	}
-	first, _ := c.peers.Leader(c.GroupOf(q))
+	leaderBefore, _ := c.peers.Leader(c.GroupOf(q))
 	r, err := c.CallQueue(ctx, peer.CallMove, q, b)
 	if err != nil {
-		return got, err
+		return result, err
 	}
-	last, _ := c.peers.Leader(c.GroupOf(q))
+	leaderAfter, _ := c.peers.Leader(c.GroupOf(q))
 	for _, outcome := range r {
 		switch {
 		case outcome == peer.MessageMoved,
-			outcome == peer.MessageGone && !copied && first != last: // presumably moved by the former leader
-			got.Moved++
+			outcome == peer.MessageGone && !asCopy && leaderBefore != leaderAfter: // presumably moved by the former leader
+			result.Moved++
 		case outcome == peer.MessageGone:
-			got.Taken++
+			result.Taken++
 		case outcome == peer.MessageHeld:
-			got.Held++
+			result.Held++
 		case outcome == peer.MessageRefused:
-			got.Full++
+			result.Full++
 		case outcome == peer.MessageWaits:
-			got.Waiting++
+			result.Waiting++
 		default:
-			got.Nowhere++
+			result.Nowhere++
 		}
 	}
-	return got, nil
+	return result, nil
 }

@@ -20,14 +20,14 @@ var (
 	errMoved          = errors.New("the queue moved to another group during the restore")
 )
 
-var errNoQueue = errors.New("the messages of a queue cannot be restored into a stream")
+var errNotQueue = errors.New("the messages of a queue cannot be restored into a stream")
 
 // Restore enqueues messages from a backup directly, in order, and returns how many entered the queue once
 // they are committed. It bypasses exchanges, length-limit refusals and new TTLs.
 //
 // from identifies the source queue. The destination remembers the last position of about 60 recent sources,
 // so that a message enters once, even if it is restored repeatedly.
-func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []mq.Stored) (entered int, err error) {
+func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, messages []mq.Stored) (restored int, err error) {
 	if c.meta.View().Level() < meta.LevelBackups {
 		return 0, mq.Errorf(mq.PreconditionFailed, "messages cannot be restored until all nodes are upgraded")
 	}
@@ -35,10 +35,10 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 		q = current
 	}
 	if q.IsStream() {
-		return 0, errNoQueue
+		return 0, errNotQueue
 	}
-	entered, err = c.enqueueAll(ctx, q, len(all), func(i int) outbox.Message {
-		m := restoredMessage(from, &all[i])
+	restored, err = c.enqueueAll(ctx, q, len(messages), func(i int) outbox.Message {
+		m := restoredMessage(sourceID, &messages[i])
 		if c.meta.View().Level() < meta.LevelBCC { // an older leader would deliver the BCC keys to consumers
 			m.Content = format.HideBlindKeys(m.Content)
 		}
@@ -46,9 +46,9 @@ func (c *Client) Restore(ctx context.Context, q *meta.Queue, from uint64, all []
 		return m
 	})
 	if err != nil {
-		return entered, err
+		return restored, err
 	}
-	return entered, c.checkRestored(ctx, q, entered < len(all))
+	return restored, c.checkRestored(ctx, q, restored < len(messages))
 }
 
 // enqueueAll sends n messages to a queue, waits for their outcomes, and returns how many were confirmed.
@@ -81,16 +81,16 @@ func (c *Client) enqueueAll(ctx context.Context, q *meta.Queue, n int, message f
 		return 0, ctx.Err()
 	}
 	if result.failed {
-		return result.entered, errRestoreTimeout
+		return result.confirmedCount, errRestoreTimeout
 	}
-	return result.entered, nil
+	return result.confirmedCount, nil
 }
 
 // checkRestored verifies that a group's results mean that the messages are in the queue. A group accepts
 // messages for a deleted queue, and refuses those for a relocated queue just as it refuses duplicates.
-func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool) error {
+func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bool) error {
 	locate := c.meta.Current
-	if refused {
+	if anyRefused {
 		locate = c.meta.Located
 	}
 	current, err := locate(ctx)
@@ -100,7 +100,7 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool)
 	switch latest := current.View().QueueByID(q.ID); {
 	case latest == nil:
 		return meta.NoQueue(q.VHost, q.Name)
-	case refused && latest.Arrived != q.Arrived:
+	case anyRefused && latest.Arrived != q.Arrived:
 		return errMoved
 	}
 	return nil
@@ -110,14 +110,14 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, refused bool)
 const restoreWindowBit = 1 << 63
 
 // restoredMessage converts a stored message to an outbox message.
-func restoredMessage(from uint64, x *mq.Stored) outbox.Message {
+func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: x.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: x.Priority, ExpiryMs: x.ExpiryMs, Content: x.Content,
-		Windows: []queue.Window{{ID: from | restoreWindowBit, Term: uint64(x.Seq)}},
+		Flags: stored.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
+		Windows: []queue.Window{{ID: sourceID | restoreWindowBit, Term: uint64(stored.Seq)}},
 	}
-	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(x.Seq))
-	if x.Delivered {
-		m.Past = &queue.DeliveryHistory{Delivered: true, Failed: x.Failed, Acquired: x.Acquired, DueMs: x.DueMs}
+	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
+	if stored.Delivered {
+		m.Past = &queue.DeliveryHistory{Delivered: true, Failed: stored.Failed, Acquired: stored.Acquired, DueMs: stored.DueMs}
 	}
 	return m
 }
@@ -126,10 +126,10 @@ func restoredMessage(from uint64, x *mq.Stored) outbox.Message {
 type restoreConfirmer struct {
 	done chan struct{}
 
-	mu        sync.Mutex
-	remaining int
-	entered   int
-	failed    bool
+	mu             sync.Mutex
+	remaining      int
+	confirmedCount int
+	failed         bool
 }
 
 // Confirm implements mq.Confirmer. A refused message is a duplicate, unless the queue has moved.
@@ -138,7 +138,7 @@ func (c *restoreConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	defer c.mu.Unlock()
 	switch o {
 	case mq.Confirmed:
-		c.entered++
+		c.confirmedCount++
 	case mq.Refused:
 	default:
 		c.failed = true

@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-var errNoStream = errors.New("the parts of a stream cannot be restored into a queue")
+var errNotStream = errors.New("the parts of a stream cannot be restored into a queue")
 
 // RestoreStream imports consecutive parts of a backup into a stream, and returns how many messages
 // entered it. source names the backup's stream. A part enters once, however often it is restored.
@@ -21,9 +21,9 @@ var errNoStream = errors.New("the parts of a stream cannot be restored into a qu
 // complete is true if the stream's leader, under its lease, reports all parts up to the last as taken.
 // It is false if the stream cannot take them, because it has other messages, lacks earlier parts, or has
 // told a publisher that its reference is unknown.
-func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (entered int, complete bool, err error) {
+func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (restored int, complete bool, err error) {
 	if !q.IsStream() {
-		return 0, false, errNoStream
+		return 0, false, errNotStream
 	}
 	before, next, err := c.importProgress(ctx, q)
 	if err != nil {
@@ -52,11 +52,11 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	}
 	for _, p := range parts {
 		if after.Source != source || p.Step >= after.Steps {
-			return entered, false, nil
+			return restored, false, nil
 		}
-		entered += p.Messages()
+		restored += p.Messages()
 	}
-	return entered, true, nil
+	return restored, true, nil
 }
 
 // importProgress returns the progress of a stream's restore, and its next offset.
@@ -65,6 +65,6 @@ func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.Impo
 	if err != nil {
 		return stream.Imported{}, 0, err
 	}
-	x, err := streamlog.ParseResponse(b)
-	return x.Imported, x.Stats.Next, err
+	response, err := streamlog.ParseResponse(b)
+	return response.Imported, response.Stats.Next, err
 }
