@@ -80,7 +80,7 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 	for i := range 2 + peer.ResponseTimeout/peer.DeadlineCheckInterval {
 		g.sender.checkDeadlines(t0.Add(i * peer.DeadlineCheckInterval))
 		g.sender.Settle(1, mq.Seq(i+1), mq.Seq(i+1), Waiter{})
-		g.sender.SendAll() // sends the settlement without the late message
+		g.sender.SendAll() // sends the settlement without that message
 	}
 	if got := g.acks.outcome(unsentTag); got != mq.Rejected {
 		t.Errorf("last outcome = %v, want Rejected (%d outcomes)", got, g.acks.count())

@@ -2,8 +2,8 @@
 // retained until the group's leader reports it as committed, and is resent after a leader change or a lost
 // connection. The package is independent of routing, of clients, and of how a leader handles a batch.
 //
-// A Set holds one Sender per group. Sender.mu guards all of a Sender's state. The lock order is the resuming
-// lock passed to NewSet, then Set.mu, then Sender.mu. Waiters are notified after Sender.mu is released, but
+// A Set holds one Sender per group. Sender.mu guards all of a Sender's state. The lock order is
+// Set.resumeLock, then Set.mu, then Sender.mu. Waiters are notified after Sender.mu is released, but
 // mq.HoldListener is called with it held.
 //
 // Invariants:

@@ -34,7 +34,7 @@ type partsQueue struct {
 	enqueuedCount uint64 // messages ever queued
 	unsentBytes   int    // not yet added to batches
 	partsInFlight int    // parts without a result
-	// forwardedCount counts the waiting messages that Sender.Forward queued.
+	// forwardedCount is the number of queued messages that came from Sender.Forward.
 	forwardedCount int
 	supported      func() bool // reports whether all nodes support parts
 	partBytes      int         // PartBytes, or a lower limit
@@ -69,9 +69,9 @@ func (l *partsQueue) remove(x *largeMessage) {
 	x.done, x.content = true, nil
 }
 
-// enqueueLarge is Enqueue for a message that is sent in parts. It returns once the final operation is in a
-// batch, so that the publisher's later messages follow it. If ctx ends first, the message is dropped. Runs
-// with mu held.
+// enqueueLarge enqueues a message that is sent in parts. It returns once the final operation is in a batch,
+// so that the publisher's later messages follow it. If ctx ends first, the message is dropped. Runs with mu
+// held.
 func (b *Sender) enqueueLarge(ctx context.Context, m *Message, w Waiter) error {
 	x := b.queueLarge(m, w)
 	b.sendParts()

@@ -75,11 +75,11 @@ type Sender struct {
 	messageBatches   int           // batches in window that hold messages, not only parts
 	latency          time.Duration // from sending the latest such batch to its result
 	path             pipeline.Path // to the leader
-	pendingBytes     int           // in the current batch, queued and window; changed by charge
+	pendingBytes     int           // in the current batch, queuedBatches and window; changed by addPendingBytes
 	memory           budget.Meter  // the same bytes, in the node's budget
 	largeQueue       partsQueue
-	dropCount        uint64               // how often all unanswered messages were dropped
-	freeWaiterSlices [][]Waiter           // slices for reuse
+	dropCount        uint64 // how often all unanswered messages were dropped
+	freeWaiterSlices [][]Waiter
 	lastBatchBytes   int                  // message bytes only
 	holds            map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
 	absentQueues     map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
@@ -102,7 +102,7 @@ type batch struct {
 	settleWaiters  []Waiter
 	messages       []byte
 	messageWaiters []Waiter
-	messageCount   uint32    // of messages
+	messageCount   uint32
 	partCount      int       // parts of large messages
 	startedAt      time.Time // when its first operation was added
 }
@@ -112,7 +112,7 @@ func (b *batch) size() int { return len(b.settles) + len(b.messages) }
 type sentBatch struct {
 	batch
 	seq       uint64
-	sentAt    time.Time // if it has messages
+	sentAt    time.Time // set only if the batch has messages
 	hasResult bool
 	refused   []queue.Span // its refused messages, from the result
 }
@@ -125,7 +125,7 @@ func (s *sentBatch) urgentFlag() uint64 {
 	return 0
 }
 
-// New returns a Sender for a group. parts reports whether all nodes support messages in parts.
+// New returns a Sender for a group. supportsParts reports whether all nodes support messages in parts.
 func New(g mq.GroupID, o Origin, lane peer.Lane, supportsParts func() bool) *Sender {
 	b := &Sender{group: g, Origin: o, lane: lane, nextSeq: 1, largeQueue: partsQueue{supported: supportsParts}}
 	b.stateChanged = sync.NewCond(&b.mu)
@@ -208,8 +208,8 @@ func (b *Sender) addPendingBytes(bytes int) {
 	}
 }
 
-// Forward is Enqueue that never blocks; its callers enforce their own limit. Forwarded messages keep their
-// order, so a small one queues behind a large one.
+// Forward adds one message like Enqueue, but never blocks; its callers enforce their own limit. Forwarded
+// messages keep their order, so a small one queues behind a large one.
 func (b *Sender) Forward(m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -310,7 +310,7 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 	return true
 }
 
-// appendSettlement is Add for a queue that is not held. Runs with mu held.
+// appendSettlement adds a settlement of a queue that is not held to the current batch. Runs with mu held.
 func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	sizeBefore := b.size()
 	if s.Rejected {

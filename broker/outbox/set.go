@@ -31,7 +31,7 @@ type Set struct {
 	senders map[mq.GroupID]*Sender
 }
 
-// NewSet returns an empty Set. The caller holds resuming while it handles a leader's announcement.
+// NewSet returns an empty Set. The caller holds resumeLock while it handles a leader's announcement.
 func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resumeLock sync.Locker) *Set {
 	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock, senders: map[mq.GroupID]*Sender{}}
 }
@@ -43,7 +43,7 @@ func (s *Set) Get(g mq.GroupID) *Sender {
 	return s.senders[g]
 }
 
-// Open returns a group's Sender, and creates it if necessary. The caller must not hold resuming.
+// Open returns a group's Sender, and creates it if necessary. The caller must not hold resumeLock.
 func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if o := s.Get(g); o != nil {
 		return o, nil
@@ -106,8 +106,8 @@ func (s *Set) Bytes() (bytes int) {
 	return bytes
 }
 
-// Results handles a peer.FrameResults, and leaves p failed if the frame is malformed. It calls
-// unreadable after dropping a batch that the leader could not read.
+// Results handles a peer.FrameResults, and leaves p failed if the frame is malformed. It calls onUnreadable
+// after dropping a batch that the leader could not read.
 func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	o := s.Get(g)
@@ -148,7 +148,7 @@ func readRefused(p *fields.Reader) []queue.Span {
 	return ranges
 }
 
-// AwaitResults waits for the results of all that this node has sent to a group, so that a client's
+// AwaitResults waits for the results of all operations that this node has sent to a group, so that a client's
 // request sees the client's earlier publishes.
 func (s *Set) AwaitResults(ctx context.Context, g mq.GroupID) error {
 	if o := s.Get(g); o != nil {

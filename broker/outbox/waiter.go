@@ -37,7 +37,7 @@ type joinedConfirmer struct {
 	target       Waiter
 }
 
-// Join returns a Waiter for use with n groups. It notifies to once, after all n outcomes.
+// Join returns a Waiter for use with n groups. It notifies target once, after all n outcomes.
 func Join(n int, target Waiter) Waiter {
 	j := &joinedConfirmer{target: target}
 	j.remaining.Store(int32(n))

@@ -216,13 +216,13 @@ func (d *detacher) detach(ctx context.Context, x endedConsumer, mode detachMode)
 	return err
 }
 
-// detachLater is detach in the background. It retries indefinitely, because a paused consumer gets no
+// detachLater calls detach in the background. It retries indefinitely, because a paused consumer gets no
 // delivery that would reveal that it is still attached.
 func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 	key := struct {
 		mq.ConsumerID
 		detachMode
-		endedAt uint64 // 0 in tracker.refuse's request, which alone would not delete an auto-delete queue
+		endedAt uint64 // 0 in the request of tracker.detachRefusingConsumer, which alone would not delete an auto-delete queue
 	}{x.consumer, mode, x.endIndex}
 	if _, running := d.activeRetries.LoadOrStore(key, true); running {
 		return

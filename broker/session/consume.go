@@ -166,7 +166,7 @@ func (s *Session) removeConsumer(c *consumer) bool {
 	return ended
 }
 
-// removeIfIdle forgets a cancelled consumer that holds no more messages. c may be nil.
+// removeIfIdle removes a cancelled consumer that holds no more messages. c may be nil.
 func (c *consumer) removeIfIdle() {
 	if c != nil && c.sink != nil && c.isIdle() {
 		c.session.removeConsumer(c)

@@ -22,7 +22,7 @@ type consumer struct {
 	spec              mq.ConsumeSpec
 	sink              mq.Sink       // nil for the pseudo-consumer of basic.get
 	stream            *streamReader // nil unless its queue is a stream
-	groupID           atomic.Uint64 // its queue's group; changes with tracker.resuming held
+	groupID           atomic.Uint64 // its queue's group; changes with tracker.resumeMu held
 	queueArrivalIndex atomic.Uint64 // the metadata index of the queue's last relocation, or 0; changes with groupID
 
 	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
@@ -46,8 +46,8 @@ type consumer struct {
 	attached          bool   // a leader has accepted it, so later leaders must too
 	ended             bool   // no delivery may reach the sink any more
 	paused            bool   // about to end: its leader must send nothing more
-	refusesDeliveries bool   // paused, and it accepts no more deliveries
-	cancelling        bool   // being cancelled: a new leader need not attach it
+	refusesDeliveries bool
+	cancelling        bool // a new leader need not attach it
 
 	// sinkMu is held while a pending delivery is passed to the sink, so that a recall cannot fall between its
 	// entry in unacked and its delivery.
@@ -91,7 +91,8 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	return accepted
 }
 
-// deliverRef is deliver for a message whose body has to be fetched.
+// deliverRef delivers a message whose body has to be fetched. It returns false if the consumer accepts no
+// more deliveries.
 func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool {
 	h := c.session.home
 	c.mu.Lock()
@@ -172,7 +173,6 @@ func (c *consumer) awaitPending(ctx context.Context) error {
 	}
 }
 
-// removeUnacked removes settled messages from unacked.
 func (c *consumer) removeUnacked(first, last mq.Seq) {
 	c.mu.Lock()
 	c.unacked.DeleteRange(first, last)

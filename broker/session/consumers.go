@@ -99,14 +99,13 @@ func (r *consumers) listMatching(match func(*consumer) bool) []*consumer {
 	return sortOldestFirst(r.byID, match)
 }
 
-// listByGroup is matching for the consumers of one group's queues.
+// listByGroup lists the consumers of one group's queues that match. A nil match selects all.
 func (r *consumers) listByGroup(g mq.GroupID, match func(*consumer) bool) []*consumer {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return sortOldestFirst(r.byGroup[g], match)
 }
 
-// listByQueue lists the consumers of one queue.
 func (r *consumers) listByQueue(id mq.QueueID) []*consumer {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

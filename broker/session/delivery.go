@@ -54,7 +54,8 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 	}
 }
 
-// handleBodyRef is handleDeliver for the one message of a peer.FrameBodyRef.
+// handleBodyRef handles a peer.FrameBodyRef, which delivers one message whose body has to be fetched. A
+// refused message is sent back to the leader.
 func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	d := mq.Delivery{Group: g, Queue: mq.QueueID(p.Uint()), Consumer: mq.ConsumerID(p.Uint()), Seq: mq.Seq(p.Uint()), Redelivered: p.Bool()}
@@ -196,7 +197,7 @@ func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 	}
 }
 
-// returnCredit returns link credit to the leader. It holds resuming, so a new leader receives the credit only
+// returnCredit returns link credit to the leader. It holds resumeMu, so a new leader receives the credit only
 // if its resume counted the messages as unread.
 func (t *tracker) returnCredit(c *consumer, messages, bytes int) {
 	t.resumeMu.RLock()

@@ -6,8 +6,8 @@
 // This node owns the record of its consumers and their unacknowledged messages. That record outlives queue
 // leaders: tracker sends it to each new leader in a resume.
 //
-// The lock order is tracker.resuming, consumer.sinkMu, consumer.mu. The outboxes' locks and consumers.mu also
-// follow tracker.resuming. A sink's Deliver is never called with consumer.mu held.
+// The lock order is tracker.resumeMu, consumer.sinkMu, consumer.mu. The outboxes' locks and consumers.mu also
+// follow tracker.resumeMu. A sink's Deliver is never called with consumer.mu held.
 //
 // Invariants:
 //   - A new leader learns of each delivered message exactly once, as either held or settled.

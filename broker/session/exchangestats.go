@@ -90,7 +90,7 @@ const maxCachedExchanges = 64
 
 // exchangeCounterCache lets one session count without a lock. Most clients publish to few exchanges.
 type exchangeCounterCache struct {
-	counters atomic.Pointer[map[string]*exchangeCounter] // by exchange; the map is immutable
+	counters atomic.Pointer[map[string]*exchangeCounter] // by exchange name; the map is immutable
 }
 
 // Names returns the cached exchanges, sorted. It does not block Count.

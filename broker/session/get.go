@@ -57,9 +57,9 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 
 // getResult is a leader's response to a peer.CallGet.
 type getResult struct {
-	found    bool // there was a message
+	found    bool
 	delivery mq.Delivery
-	body     *peer.Body // nil if d has the content
+	body     *peer.Body // nil if delivery has the content
 }
 
 // requestGet asks the leader for one message, and records it as held.
@@ -156,7 +156,8 @@ func readGetResult(c *consumer, from mq.NodeID, response []byte) (r getResult, e
 	return r, nil
 }
 
-// ensureGetter returns the consumer that holds this session's basic.get messages from q.
+// ensureGetter returns the consumer that holds this session's basic.get messages from q. It creates the
+// consumer on first use.
 func (s *Session) ensureGetter(q *meta.Queue) *consumer {
 	s.mu.Lock()
 	c := s.getters[q.ID]

@@ -46,7 +46,7 @@ type Home struct {
 	unrouted      *unroutedSet
 	detacher      *detacher
 	tracer        *firehoseTracer
-	replayAccount *budget.Account // the histories that are being replayed
+	replayAccount *budget.Account // memory for the histories that are being replayed
 	router        *route.Router
 	passwords     *topology.PasswordChecker
 
@@ -258,8 +258,8 @@ func (h *Home) Login(ctx context.Context, c mq.Credentials) (mq.User, error) {
 	return topology.Login(ctx, h.meta, h.passwords, c, h.LoopbackUsers())
 }
 
-// Open starts a session in a vhost. The broker calls forced, at most once, when it has to close the session's
-// connection.
+// Open starts a session in a vhost. The broker calls closeConn, at most once, when it has to close the
+// session's connection.
 func (h *Home) Open(ctx context.Context, user mq.User, vhost string, closeConn func(*mq.Error)) (*Session, error) {
 	if err := topology.CheckVHost(ctx, h.meta, user, vhost); err != nil {
 		return nil, err

@@ -109,8 +109,8 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 	return s.home.meta.Lease.Await(ctx)
 }
 
-// publish is Publish once the node may route. upToDate is the second result of ViewLease.CheckAndKeepAlive; see route. If
-// blockable is false, alarms do not delay the message.
+// publish routes and enqueues a message once the node may route. upToDate is the second result of
+// ViewLease.CheckAndKeepAlive; see route. If blockable is false, alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
 	routed, senderKeys, err := s.route(ctx, p, upToDate)
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	return mq.Pending, nil
 }
 
-// awaitAlarms waits until no alarm blocks a message for targets. blocked may be nil.
+// awaitAlarms waits until no alarm blocks a message for targets. onBlocked may be nil.
 func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	return s.home.Alarms.AwaitAlarms(ctx, targets, func(reason string) {
 		s.Flush() // earlier messages must not wait for this one
@@ -232,7 +232,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
 	v := s.home.meta.View()
 	result, cached := s.routes.get(v, p)
-	if !cached { // a cached route was admitted under this View
+	if !cached { // a cached route has passed checkExchange under this View
 		if v, err = s.checkExchange(ctx, v, string(exchangeOf(p))); err != nil {
 			return result, senderKeys, err
 		}
@@ -259,9 +259,8 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 	return result, senderKeys, err
 }
 
-// findRoute routes a message from its exchange, which must exist. more holds additional routing keys. The
-// message must have passed its checks under v, because the route is cached, and a cache hit skips the checks
-// of the exchange and the routing key.
+// findRoute routes a message from its exchange, which must exist. The message must have passed its checks
+// under v, because the route is cached, and a cache hit skips the checks of the exchange and the routing key.
 func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
 	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
 	if p.Direct() {

@@ -11,8 +11,8 @@ import (
 	"warren/mq/format"
 )
 
-// checkExchange checks with permit.Exchange that the session may publish to an exchange. If the exchange is not
-// found, admit catches up with the metadata leader and checks again. It returns the View that it used last.
+// checkExchange checks with permit.Exchange that the session may publish to an exchange. If the exchange is
+// not found, it catches up with the metadata leader and checks again. It returns the View that it used last.
 func (s *Session) checkExchange(ctx context.Context, v *meta.View, exchange string) (*meta.View, error) {
 	err := permit.Exchange(s.topology.Access(), v, exchange)
 	if err == nil {
@@ -28,7 +28,8 @@ func (s *Session) checkExchange(ctx context.Context, v *meta.View, exchange stri
 	return v, permit.Exchange(s.topology.Access(), v, exchange)
 }
 
-// checkPublish checks a message whose exchange is admitted: its form, its size, and permit.Message.
+// checkPublish checks the form and size of a message that has passed checkExchange, and applies
+// permit.Message.
 func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (format.SenderKeys, error) {
 	if p.Fault != nil {
 		return format.SenderKeys{}, p.Fault

@@ -113,7 +113,7 @@ func (t *tracker) handleMoveEnded(c *meta.QueueRelocated) {
 }
 
 // followQueue resumes a moved queue's consumers in its new group. It returns callbacks that the caller must
-// run without holding t.resuming.
+// run without holding t.resumeMu.
 func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender) (deferred []func()) {
 	t.resumeMu.Lock()
 	defer t.resumeMu.Unlock()
@@ -144,7 +144,8 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	return deferred
 }
 
-// bufferReturnLocked keeps a return if its queue is about to move, and reports whether it did.
+// bufferReturnLocked buffers requeued or rejected messages if their queue is about to move, and reports
+// whether it did.
 func (t *tracker) bufferReturnLocked(r returnBatch) bool {
 	id, o := r.held[0].Queue, t.outboxes.Get(t.groupOfHeld(r.consumer, &r.held[0]))
 	switch {

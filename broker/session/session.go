@@ -25,7 +25,7 @@ type Session struct {
 	user         string
 	externalUser atomic.Bool // the user comes from a backend outside the cluster
 	conn         uint64
-	claimOwnerID uint64 // owner ID of its claims
+	claimOwnerID uint64
 	topology     *topology.Editor
 	closeConn    func(*mq.Error) // closes the connection
 	closeOnce    sync.Once
@@ -34,17 +34,17 @@ type Session struct {
 	exchanges    exchangeCounterCache
 	traced       atomic.Bool  // copies of its messages go to the firehose
 	channels     int64        // guarded by registry.mu
-	rejectCount  atomic.Int64 // see pace
+	rejectCount  atomic.Int64 // see throttleSettlements
 	requeueCount atomic.Int64
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
 	mu              sync.Mutex
 	expiry          *time.Timer      // of the user's login; nil if it does not expire
-	toFlush         []*outbox.Sender // by Publish and Settle since the last Flush
+	toFlush         []*outbox.Sender // the outboxes that Publish and Settle have used since the last Flush
 	consumers       map[mq.ConsumerID]*consumer
 	getters         map[mq.QueueID]*consumer   // hold the messages of basic.get
 	requesters      map[mq.ConsumerID]struct{} // consumers of direct replies
-	exclusiveQueues map[mq.QueueID]struct{}    // its queues; nil once Close deletes them
+	exclusiveQueues map[mq.QueueID]struct{}    // nil once Close deletes them
 	closed          bool
 }
 
@@ -175,7 +175,6 @@ func (s *Session) removeExclusive(id mq.QueueID) {
 	delete(s.exclusiveQueues, id)
 }
 
-// markForFlush records an outbox for Flush.
 func (s *Session) markForFlush(o *outbox.Sender) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

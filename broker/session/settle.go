@@ -185,7 +185,7 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 	}
 }
 
-// returnBatch holds messages that one consumer returns, and the frame kind to use. c may be nil.
+// returnBatch holds messages that one consumer returns, and the frame kind to use. The consumer may be nil.
 type returnBatch struct {
 	kind     byte
 	consumer *consumer

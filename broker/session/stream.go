@@ -56,7 +56,7 @@ func (r *streamReader) stop() {
 	}
 }
 
-// consumeStream is Consume for a stream.
+// consumeStream starts a consumer of a stream.
 func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	h := s.home
 	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), h.Streams.Unpacker, q, &spec, h.nowMs())
@@ -104,7 +104,8 @@ func (s *Session) addStreamConsumer(c *consumer) error {
 	return nil
 }
 
-// withLeaderTimeout limits a wait for the stream's leader to streamLeaderWait, or to zero if no leader is known.
+// withLeaderTimeout limits a wait for the stream's leader to streamLeaderWait, or to zero if no leader is
+// known.
 func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, known := c.session.home.peers.Leader(c.group()); !known {
 		return context.WithTimeout(ctx, 0)
@@ -112,7 +113,7 @@ func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, cont
 	return context.WithTimeout(ctx, streamLeaderWait)
 }
 
-// cancelStream is Cancel for a consumer of a stream.
+// cancelStream ends and detaches a consumer of a stream.
 func (c *consumer) cancelStream(ctx context.Context) {
 	c.end()
 	c.leaveStream(ctx)

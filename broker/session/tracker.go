@@ -17,8 +17,8 @@ import (
 // tracker keeps the leaders' records of this node's unacknowledged messages consistent with the node's own
 // record, through deliveries, settlements, elections and moves of queues.
 //
-// A method with the suffix Locked requires the resuming lock. A read lock is enough unless the method's
-// comment states otherwise.
+// A method with the suffix Locked requires resumeMu. A read lock is enough unless the method's comment states
+// otherwise.
 type tracker struct {
 	peers           *peer.Peers
 	meta            *metadata.Replica
@@ -136,14 +136,14 @@ func (t *tracker) resume(g mq.GroupID, to mq.NodeID) {
 	t.resumeLocked(g, to)
 }
 
-// resumeLocked is resume for a caller that holds t.resuming for writing.
+// resumeLocked implements resume. The caller must hold t.resumeMu for writing.
 func (t *tracker) resumeLocked(g mq.GroupID, to mq.NodeID) {
 	if leader, ok := t.peers.Leader(g); ok && leader.Node == to && g != mq.MetadataGroup {
 		t.sendResumeLocked(g, to, leader.Term)
 	}
 }
 
-// sendResumeLocked builds and sends a resume. The caller must hold t.resuming for writing.
+// sendResumeLocked builds and sends a resume. The caller must hold t.resumeMu for writing.
 func (t *tracker) sendResumeLocked(g mq.GroupID, to mq.NodeID, term uint64) {
 	t.resumeCounts[g]++
 	f := fields.AppendUint([]byte{peer.FrameResume}, uint64(g))
@@ -182,7 +182,7 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 }
 
 // appendHeldLocked appends this node's incarnation, the consumers, their held messages, and the unsent
-// settlements to f. The caller must hold t.resuming for writing.
+// settlements to f. The caller must hold t.resumeMu for writing.
 //
 // The results unread and tail belong at the end of the frame, which an older leader does not read. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,

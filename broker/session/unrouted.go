@@ -32,12 +32,12 @@ const (
 
 // unroutedQueue contains the held messages of one session.
 type unroutedQueue struct {
-	nonEmpty atomic.Bool // some message is held; read for every publish
+	nonEmpty atomic.Bool // read for every publish
 
 	mu      sync.Mutex
 	pending []*mq.Publish // not yet taken by routeHeld
 	bytes   int64         // of all held messages
-	drained chan struct{} // closed when active becomes false
+	drained chan struct{} // closed when nonEmpty becomes false
 }
 
 // awaitEmpty returns once no message is held. A session's requests call it so as not to overtake its publishes.
@@ -56,7 +56,7 @@ func (q *unroutedQueue) awaitEmpty(ctx context.Context) error {
 	}
 }
 
-// takePending returns the waiting messages. If there are none, the queue becomes inactive.
+// takePending returns the pending messages. If there are none, it marks the queue as empty.
 func (q *unroutedQueue) takePending() (pending []*mq.Publish) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -115,8 +115,8 @@ func (t *Table) ForgetAlarm(node mq.NodeID) {
 	}
 }
 
-// AwaitAlarms waits until no alarm blocks a message for targets, or ctx ends. If it has to
-// wait, it first calls blocked, once.
+// AwaitAlarms waits until no alarm blocks a message for targets, or ctx ends. If it has to wait, it first
+// calls onBlocked, once.
 func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlocked func(reason string)) error {
 	for first := true; ; first = false {
 		reason, changed := t.blockingReason(targets)

@@ -81,8 +81,8 @@ type transfer struct {
 	waiter  outbox.Waiter
 }
 
-// enqueue puts a transfer into its outbox, and adds the outbox to touched. It returns false, and
-// does nothing, if one of the queues is moving to another group or has moved.
+// enqueue puts a transfer into its outbox, and adds the outbox to toFlush. It returns false, and does
+// nothing, if one of the queues is moving to another group or has moved.
 func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
 	o, err := f.outboxes.Open(t.target.Group)
 	if err == nil {
@@ -108,7 +108,7 @@ func (f *Forwarder) Offer(v *meta.View, x *meta.Exchange, c mq.Content, flags ui
 	return f.OfferExcept(func(mq.GroupID) bool { return false }, v, x, c, flags)
 }
 
-// OfferExcept is Offer that drops the copies for the groups for which skip returns true.
+// OfferExcept is like Offer, but drops the copies for the groups for which skip returns true.
 func (f *Forwarder) OfferExcept(skip func(mq.GroupID) bool, v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error {
 	routed, _, err := f.router.Route(v, x, c, [][]byte{c.RoutingKey()})
 	if err != nil {
@@ -158,7 +158,7 @@ type parcelConfirms struct {
 
 	mu          sync.Mutex
 	remaining   int
-	anyAccepted bool       // by at least one target
+	anyAccepted bool       // at least one target accepted the message
 	failure     mq.Outcome // Rejected if any target rejected, else Refused if any refused, else 0
 	undelivered []mq.QueueID
 }
@@ -188,7 +188,7 @@ func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 	}
 }
 
-// ForDownstream is route.Router.ForDownstream.
+// ForDownstream calls route.Router.ForDownstream on the Forwarder's router.
 func (f *Forwarder) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
 	return f.router.ForDownstream(v, q, c)
 }

@@ -56,7 +56,7 @@ func (a *address) append(f []byte, vhost string) []byte {
 	return fields.AppendBytes(f, a.key[:])
 }
 
-// IsReply reports whether a message's routing key, or one of the additional keys in more, is a reply-to name.
+// IsReply reports whether a message's routing key, or one of extraKeys, is a reply-to name.
 func IsReply(c mq.Content, extraKeys [][]byte) bool {
 	return len(c.Exchange()) == 0 && (isReplyKey(c.RoutingKey()) || slices.ContainsFunc(extraKeys, isReplyKey))
 }

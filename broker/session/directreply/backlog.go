@@ -15,7 +15,7 @@ import (
 // space in the account.
 type backlog struct {
 	account      *budget.Account
-	totalCharged *atomic.Int64 // the sum of charged over the node's backlogs
+	totalCharged *atomic.Int64 // the sum of chargedBytes over the node's backlogs
 
 	replies      peer.InboundQueue
 	bytes        int64 // in memory

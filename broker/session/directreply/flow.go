@@ -22,8 +22,8 @@ const (
 // flow is the flow control of replies between this node and its peers.
 type flow struct {
 	lane           peer.Lane
-	whenSpace      func(func())  // see peer.Flow
-	droppedReplies atomic.Uint64 // replies
+	whenSpace      func(func()) // see peer.Flow
+	droppedReplies atomic.Uint64
 
 	mu              sync.Mutex
 	creditFreed     *sync.Cond        // on mu: inFlight has fallen

@@ -29,8 +29,8 @@ type Hub struct {
 	lendAbove int
 	*flow
 
-	backlogBytes   atomic.Int64  // the sum of backlog.charged
-	droppedReplies atomic.Uint64 // replies
+	backlogBytes   atomic.Int64 // the sum of backlog.chargedBytes
+	droppedReplies atomic.Uint64
 
 	mu   sync.RWMutex
 	byID map[mq.ConsumerID]*requester
@@ -129,9 +129,8 @@ func (h *Hub) ServeExists(req peer.Request, p *fields.Reader) {
 	req.OK(fields.AppendBool(nil, h.readRequester(p) != nil))
 }
 
-// Send sends a message to the requesters named by its routing key and by the additional keys in more. As in
-// RabbitMQ since 4.2, a reply counts as routed and confirmed if the requester's node exists, even if the
-// requester does not.
+// Send sends a message to the requesters named by its routing key and by extraKeys. As in RabbitMQ since 4.2,
+// a reply counts as routed and confirmed if the requester's node exists, even if the requester does not.
 func (h *Hub) Send(ctx context.Context, vhost string, c mq.Content, extraKeys [][]byte) (routed bool, err error) {
 	keys := append([][]byte{c.RoutingKey()}, extraKeys...)
 	for i, key := range keys {

@@ -66,7 +66,6 @@ func (r *requester) deliver(c mq.Content, body *peer.Body) {
 	r.deliverBacklogLocked()
 }
 
-// addUnreadLocked changes the count of unread replies.
 func (r *requester) addUnreadLocked(messages, bytes int) {
 	r.unreadMessages.Add(int64(messages))
 	r.unreadBytes.Add(int64(bytes))

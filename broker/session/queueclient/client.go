@@ -26,8 +26,8 @@ type Client struct {
 	hasBufferedReturns func(mq.QueueID) bool
 }
 
-// New returns a Client. hasBufferedReturns reports whether this node is buffering requeued messages for a queue
-// until the queue's move to another group ends.
+// New returns a Client. hasBufferedReturns reports whether this node is buffering requeued messages for a
+// queue until the queue's move to another group ends.
 func New(peers *peer.Peers, m *metadata.Replica, outboxes *outbox.Set, alarms *alarm.Table, nowMs func() int64, hasBufferedReturns func(mq.QueueID) bool) *Client {
 	return &Client{peers, m, outboxes, alarms, nowMs, hasBufferedReturns}
 }
@@ -50,8 +50,8 @@ func (c *Client) AwaitReturns(ctx context.Context, q *meta.Queue) error {
 	return nil
 }
 
-// CallQueueFunc is peer.Peers.CallLeaderOf for a queue. The request is sent after the queue's buffered
-// returns.
+// CallQueueFunc sends a request to a queue's leader, after the queue's buffered returns. See
+// peer.Peers.CallLeaderOf for the arguments.
 func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
 	if err := c.AwaitReturns(ctx, q); err != nil {
 		return nil, err
@@ -59,18 +59,18 @@ func (c *Client) CallQueueFunc(ctx context.Context, kind byte, q *meta.Queue, re
 	return c.CallQueueUnordered(ctx, kind, q, request, callbacks)
 }
 
-// CallQueueUnordered is CallQueueFunc for a request that may overtake the buffered returns.
+// CallQueueUnordered is like CallQueueFunc, but the request may overtake the buffered returns.
 func (c *Client) CallQueueUnordered(ctx context.Context, kind byte, q *meta.Queue, request func(mq.IncarnationID) []byte, callbacks *peer.OnReply) ([]byte, error) {
 	return c.peers.CallLeaderOf(ctx, kind, func() mq.GroupID { return c.GroupOf(q) }, request, callbacks)
 }
 
-// CallQueue is CallQueueFunc for a request that consists of the queue's ID followed by more.
+// CallQueue sends a queue's leader a request that consists of the queue's ID followed by args.
 func (c *Client) CallQueue(ctx context.Context, kind byte, q *meta.Queue, args []byte) ([]byte, error) {
 	request := append(fields.AppendUint(nil, uint64(q.ID)), args...)
 	return c.CallQueueFunc(ctx, kind, q, func(mq.IncarnationID) []byte { return request }, nil)
 }
 
-// callAfterResults is CallQueue for a request that must see this node's publishes and settlements.
+// callAfterResults waits for the results of this node's publishes and settlements, and then calls CallQueue.
 func (c *Client) callAfterResults(ctx context.Context, kind byte, q *meta.Queue, args []byte) (fields.Reader, error) {
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
 		return fields.Reader{}, err
@@ -84,12 +84,13 @@ func (c *Client) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error
 	return c.stat(ctx, q, statReason{})
 }
 
-// Declared is Stat for a redeclaration, which counts as a use of the queue.
+// Declared returns a queue's counts for a redeclaration, which counts as a use of the queue.
 func (c *Client) Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error) {
 	return c.stat(ctx, q, statReason{declare: true, passive: passive})
 }
 
-// Deleting is Stat before a deletion. The leader responds only once the queue's dead letters are in the log.
+// Deleting returns a queue's counts before its deletion. The leader responds only once the queue's dead
+// letters are in the log.
 func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return c.stat(ctx, q, statReason{deleting: true})
 }

@@ -12,7 +12,7 @@ import (
 	"warren/mq"
 )
 
-// Relocate asks a queue's leader to move messages to a destination. If copied is set they are copied instead,
+// Relocate asks a queue's leader to move messages to a destination. If asCopy is set they are copied instead,
 // and if remove is set they are deleted. seqs must be in ascending order. Relocate returns when the outcome
 // of every message is known.
 func (c *Client) Relocate(ctx context.Context, q *meta.Queue, remove, asCopy bool, to browse.Destination, seqs []mq.Seq) (result move.Outcome, err error) {

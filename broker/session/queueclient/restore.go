@@ -25,8 +25,8 @@ var errNotQueue = errors.New("the messages of a queue cannot be restored into a 
 // Restore enqueues messages from a backup directly, in order, and returns how many entered the queue once
 // they are committed. It bypasses exchanges, length-limit refusals and new TTLs.
 //
-// from identifies the source queue. The destination remembers the last position of about 60 recent sources,
-// so that a message enters once, even if it is restored repeatedly.
+// sourceID identifies the source queue. The destination remembers the last position of about 60 recent
+// sources, so that a message enters once, even if it is restored repeatedly.
 func (c *Client) Restore(ctx context.Context, q *meta.Queue, sourceID uint64, messages []mq.Stored) (restored int, err error) {
 	if c.meta.View().Level() < meta.LevelBackups {
 		return 0, mq.Errorf(mq.PreconditionFailed, "messages cannot be restored until all nodes are upgraded")
