@@ -18,57 +18,57 @@ import (
 // key matches the same bindings of the link. If the link's relay exchange has lost all bindings, the message
 // is marked; see format.AwaitsBindings.
 func (r *Router) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Content {
-	hidden, headers := format.HideBlindKeys(c), format.Headers(c)
-	blind, relays := format.BlindKeys(headers), format.RelaysOf(q.Name)
-	x, relayed := sourceOf(v, q.VHost, relays)
-	if x == nil && relayed && len(blind) > 0 {
-		return format.AwaitingBindings(hidden)
+	withoutBCC, headers := format.HideBlindKeys(c), format.Headers(c)
+	bccKeys, relays := format.BlindKeys(headers), format.RelaysOf(q.Name)
+	x, hasRelay := findRelaySource(v, q.VHost, relays)
+	if x == nil && hasRelay && len(bccKeys) > 0 {
+		return format.AwaitingBindings(withoutBCC)
 	}
 	if x == nil {
-		return hidden
+		return withoutBCC
 	}
 	compiled, err := r.exchanges.get(x)
 	if err != nil || compiled.rules.kind != "direct" && compiled.rules.kind != "topic" {
-		return hidden
+		return withoutBCC
 	}
-	covered := map[*meta.Binding]bool{}
-	// cover adds the bindings of the link that keys match, and returns their words.
-	cover := func(keys ...[]byte) (words []string) {
-		compiled.matchKeys(r.walk(v, q.VHost, c, keys), func(b *meta.Binding) {
+	matched := map[*meta.Binding]bool{}
+	// addMatches adds the bindings of the link that keys match, and returns their words.
+	addMatches := func(keys ...[]byte) (words []string) {
+		compiled.matchKeys(r.newWalk(v, q.VHost, c, keys), func(b *meta.Binding) {
 			if b.ToExchange && slices.Contains(relays, b.Destination) {
-				covered[b], words = true, append(words, strings.Split(b.Key, ".")...)
+				matched[b], words = true, append(words, strings.Split(b.Key, ".")...)
 			}
 		})
 		return words
 	}
-	cover(format.RoutingKeys(c, headers)...)
-	var shown []any
-	for _, key := range blind {
-		before := len(covered)
-		if words := cover(key); len(covered) > before {
-			shown = append(shown, mask(string(key), words))
+	addMatches(format.RoutingKeys(c, headers)...)
+	var maskedKeys []any
+	for _, key := range bccKeys {
+		countBefore := len(matched)
+		if words := addMatches(key); len(matched) > countBefore {
+			maskedKeys = append(maskedKeys, maskKey(string(key), words))
 		}
 	}
-	return format.WithBlindKeys(hidden, shown)
+	return format.WithBlindKeys(withoutBCC, maskedKeys)
 }
 
-// sourceOf returns the exchange that a link's relay exchanges are bound to, or nil, and whether any relay
+// findRelaySource returns the exchange that a link's relay exchanges are bound to, or nil, and whether any relay
 // exists. The message's own exchange cannot be used, because it may have been published to a different one.
-func sourceOf(v *meta.View, vhost string, relays []string) (_ *meta.Exchange, relayed bool) {
+func findRelaySource(v *meta.View, vhost string, relays []string) (_ *meta.Exchange, hasRelay bool) {
 	for _, relay := range relays {
 		for b := range v.BindingsToExchange(vhost, relay) {
 			return v.Exchange(vhost, b.Source), true
 		}
-		relayed = relayed || v.Exchange(vhost, relay) != nil
+		hasRelay = hasRelay || v.Exchange(vhost, relay) != nil
 	}
-	return nil, relayed
+	return nil, hasRelay
 }
 
-// mask replaces each word of key that is not in known with "*", which only a wildcard matches.
-func mask(key string, known []string) string {
+// maskKey replaces each word of key that is not in known with "*", which only a wildcard matches.
+func maskKey(key string, knownWords []string) string {
 	words := strings.Split(key, ".")
 	for i, word := range words {
-		if word != "" && !slices.Contains(known, word) {
+		if word != "" && !slices.Contains(knownWords, word) {
 			words[i] = "*"
 		}
 	}

@@ -20,11 +20,11 @@ type exchangeName struct{ vhost, name string }
 
 // router is an immutable compiled exchange.
 type router struct {
-	exchange *meta.Exchange // the version that was compiled
-	rules    routingRules
-	match    exchange.Matcher[*meta.Binding]
-	byKey    bool // routing depends only on the keys
-	costly   costlyMatchCache
+	exchange      *meta.Exchange // the version that was compiled
+	rules         routingRules
+	matcher       exchange.Matcher[*meta.Binding]
+	byKey         bool // routing depends only on the keys
+	costlyMatches costlyMatchCache
 }
 
 // routingRules holds the settings, other than bindings, that affect an exchange's routing. They can change if
@@ -46,12 +46,12 @@ const maxCachedRouters = 10000
 func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	key := exchangeName{x.VHost, x.Name}
 	cached, known := r.byName.Load(key)
-	last, _ := cached.(*router)
-	if known && last.exchange.Version == x.Version {
-		return last, nil
+	previous, _ := cached.(*router)
+	if known && previous.exchange.Version == x.Version {
+		return previous, nil
 	}
-	next, err := compile(x, last)
-	if err != nil || known && last.exchange.Version > x.Version {
+	next, err := compile(x, previous)
+	if err != nil || known && previous.exchange.Version > x.Version {
 		return next, err
 	}
 	if !known && r.count.Add(1) > maxCachedRouters {
@@ -63,16 +63,16 @@ func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 }
 
 // compile builds the router of x. last is an earlier router of the same exchange, or nil.
-func compile(x *meta.Exchange, last *router) (next *router, err error) {
+func compile(x *meta.Exchange, previous *router) (next *router, err error) {
 	next = &router{exchange: x, rules: routingRulesOf(x), byKey: exchange.ByKey(arguments.RoutedAs(x), x.Args)}
-	var since *meta.Exchange
-	if last != nil && last.rules == next.rules {
-		since, next.match = last.exchange, last.match
-	} else if next.match, err = exchange.New(next.rules.kind, x.Args, meta.CompareBindings); err != nil {
+	var base *meta.Exchange
+	if previous != nil && previous.rules == next.rules {
+		base, next.matcher = previous.exchange, previous.matcher
+	} else if next.matcher, err = exchange.New(next.rules.kind, x.Args, meta.CompareBindings); err != nil {
 		return nil, err
 	}
-	next.match = next.match.Change(func(yield func(exchange.Binding[*meta.Binding], bool) bool) {
-		for b, bound := range x.BindingsSince(since) {
+	next.matcher = next.matcher.Change(func(yield func(exchange.Binding[*meta.Binding], bool) bool) {
+		for b, bound := range x.BindingsSince(base) {
 			if !yield(exchange.Binding[*meta.Binding]{Key: b.Key, Args: b.Args, Dest: b, To: destinationName(b)}, bound) {
 				return
 			}

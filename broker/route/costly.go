@@ -25,23 +25,23 @@ type costlyMatchCache struct {
 }
 
 // matchKeys is Matcher.Match with caching of expensive keys.
-func (r *router) matchKeys(m exchange.Message[*meta.Binding], hit func(*meta.Binding)) {
-	patterns, ok := r.match.(exchange.Patterns[*meta.Binding])
+func (r *router) matchKeys(m exchange.Message[*meta.Binding], onMatch func(*meta.Binding)) {
+	patterns, ok := r.matcher.(exchange.Patterns[*meta.Binding])
 	if !ok {
-		r.match.Match(m, hit)
+		r.matcher.Match(m, onMatch)
 		return
 	}
 	for _, key := range m.Keys() {
-		if !r.costly.lookup(key, hit) && patterns.MatchKey(key, hit) >= costlyVisits {
+		if !r.costlyMatches.lookup(key, onMatch) && patterns.MatchKey(key, onMatch) >= costlyVisits {
 			var dests []*meta.Binding
 			patterns.MatchKey(key, func(b *meta.Binding) { dests = append(dests, b) })
-			r.costly.store(key, dests)
+			r.costlyMatches.store(key, dests)
 		}
 	}
 }
 
 // lookup calls hit for the cached destinations of key, and reports whether key was cached.
-func (c *costlyMatchCache) lookup(key []byte, hit func(*meta.Binding)) bool {
+func (c *costlyMatchCache) lookup(key []byte, onMatch func(*meta.Binding)) bool {
 	if !c.nonEmpty.Load() {
 		return false
 	}
@@ -49,7 +49,7 @@ func (c *costlyMatchCache) lookup(key []byte, hit func(*meta.Binding)) bool {
 	dests, ok := c.entries[string(key)]
 	c.mu.RUnlock()
 	for _, dest := range dests {
-		hit(dest)
+		onMatch(dest)
 	}
 	return ok
 }

@@ -25,7 +25,7 @@ func (s *slowPatterns) MatchKey(key []byte, hit func(*meta.Binding)) int {
 func TestCostlyMatchIsCached(t *testing.T) {
 	for visits, want := range map[int]int{costlyVisits - 1: 5, costlyVisits: 2} {
 		slow := &slowPatterns{visits: visits, calls: map[string]int{}}
-		r := &router{match: slow}
+		r := &router{matcher: slow}
 		for range 5 {
 			var got []string
 			r.matchKeys(&walk{keys: [][]byte{[]byte("a"), []byte("bcd")}}, func(b *meta.Binding) { got = append(got, b.Key) })
@@ -40,11 +40,11 @@ func TestCostlyMatchIsCached(t *testing.T) {
 }
 
 func TestCostlyMatchCacheIsBounded(t *testing.T) {
-	var l costlyMatchCache
+	var cache costlyMatchCache
 	for i := range 100 {
-		l.store([]byte(fmt.Sprint(i)), make([]*meta.Binding, maxCostlyCacheSize/10))
+		cache.store([]byte(fmt.Sprint(i)), make([]*meta.Binding, maxCostlyCacheSize/10))
 	}
-	if n := len(l.entries); n > 10 || !l.lookup([]byte("99"), func(*meta.Binding) {}) {
+	if n := len(cache.entries); n > 10 || !cache.lookup([]byte("99"), func(*meta.Binding) {}) {
 		t.Errorf("%d keys are cached, want at most 10 including the latest", n)
 	}
 }

@@ -55,7 +55,7 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	// they do not apply in a queue that the message has already been in. A moved message may have been in any
 	// queue.
 	windows, x := w.windows, w.handover
-	if x != nil && (x.Why == address.Moved || q.Role == meta.ClientQueue && len(windows) > 0 && w.diedIn(q)) {
+	if x != nil && (x.Why == address.Moved || q.Role == meta.ClientQueue && len(windows) > 0 && w.wasDeadLetteredFrom(q)) {
 		windows = nil
 	}
 	// The queue's own window never applies to a dead letter, whose original may still be in the queue that it
@@ -70,15 +70,15 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	if !ok {
 		return windows
 	}
-	own := queue.Window{ID: queue.OwnWindow, Key: k}
+	queueWindow := queue.Window{ID: queue.OwnWindow, Key: k}
 	if w.view.Level() >= meta.LevelFenced {
-		own.Keys = queue.KeysMax // 80 MiB
+		queueWindow.Keys = queue.KeysMax // 80 MiB
 	}
-	return append(slices.Clip(windows), own)
+	return append(slices.Clip(windows), queueWindow)
 }
 
-// diedIn reports whether the message was dead-lettered from q, even before it entered a delayed exchange.
-func (w *walk) diedIn(q *meta.Queue) bool {
+// wasDeadLetteredFrom reports whether the message was dead-lettered from q, even before it entered a delayed exchange.
+func (w *walk) wasDeadLetteredFrom(q *meta.Queue) bool {
 	deaths := w.deaths
 	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.TrustedDeathHeaders != 0 {
 		deaths = format.ReadDeaths(w.Headers())

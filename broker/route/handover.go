@@ -97,14 +97,14 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	if v.VHostIsNewer(x.VHost, x.Source) {
 		return p, nil
 	}
-	var m republished
+	var m rewrittenMessage
 	switch {
 	case x.To != nil:
-		m, err = republishMoved(x.To, x.Flags, x.Content)
+		m, err = buildMovedMessage(x.To, x.Flags, x.Content)
 	case x.Why == address.DelayOver:
-		m, err = undelay(x.Queue, x.Flags, x.Content)
+		m, err = buildDelayedMessage(x.Queue, x.Flags, x.Content)
 	default:
-		m, err = republish(x.Address, x.Flags, x.Content, r.nowMs())
+		m, err = buildDeadLetter(x.Address, x.Flags, x.Content, r.nowMs())
 	}
 	if err != nil {
 		return p, err
@@ -119,9 +119,9 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 		}
 	}
 	if x.Owed != nil {
-		w.restrict(x.Owed)
+		w.restrictTargets(x.Owed)
 	}
-	p = Parcel{Message: m.outgoing(x.Priority), Targets: splitRefusable(w.targets), Trail: w.trail, Source: x.Source}
+	p = Parcel{Message: m.toMessage(x.Priority), Targets: splitRefusable(w.targets), Trail: w.trail, Source: x.Source}
 	if (x.Why == address.Moved || x.AtLeastOnce) && HistoryOnly(p.Targets) {
 		p.Targets = nil // a history keeps only its latest messages, and this one must not be dropped
 	}
@@ -129,24 +129,24 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	return p, nil
 }
 
-func (r *Router) handoverWalk(v *meta.View, x *Handover, m *republished) *walk {
-	w := r.walk(v, x.VHost, m.content, m.keys)
-	w.avoid = func(queue string) bool { return isCycle(m.deaths, queue) }
+func (r *Router) handoverWalk(v *meta.View, x *Handover, m *rewrittenMessage) *walk {
+	w := r.newWalk(v, x.VHost, m.content, m.keys)
+	w.skipQueue = func(queue string) bool { return isCycle(m.deaths, queue) }
 	w.handover, w.deaths = x, m.deaths
 	w.seed(x.identity())
 	return w
 }
 
-// restrict makes the walk's targets exactly the given queues that still exist.
-func (w *walk) restrict(queues []mq.QueueID) {
+// restrictTargets makes the walk's targets exactly the given queues that still exist.
+func (w *walk) restrictTargets(queues []mq.QueueID) {
 	w.windows = nil // no filter applies to a queue that is no longer bound
-	missing := make(map[mq.QueueID]bool, len(queues))
+	allowed := make(map[mq.QueueID]bool, len(queues))
 	for _, id := range queues {
-		missing[id] = true
+		allowed[id] = true
 	}
 	for i := range w.targets {
 		t := &w.targets[i]
-		t.Queues = slices.DeleteFunc(t.Queues, func(id mq.QueueID) bool { return !missing[id] })
+		t.Queues = slices.DeleteFunc(t.Queues, func(id mq.QueueID) bool { return !allowed[id] })
 	}
 	for _, id := range queues {
 		if q := w.view.QueueByID(id); q != nil && q.Role == meta.ClientQueue {

@@ -17,8 +17,8 @@ const (
 // applies the exchange's deduplication. It reports whether the message is delayed and must not be routed
 // further.
 func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
-	k := arguments.InternalQueue(x.Type)
-	if k == meta.ClientQueue {
+	role := arguments.InternalQueue(x.Type)
+	if role == meta.ClientQueue {
 		return false
 	}
 	w.byKey = false // the result depends on headers
@@ -26,7 +26,7 @@ func (w *walk) applyInternalQueue(x *meta.Exchange) (delayed bool) {
 	if q == nil {
 		return false
 	}
-	switch k {
+	switch role {
 	case meta.RoleDelayed:
 		if delayMs, ok := format.Delay(w.Headers()); ok {
 			w.addInternalQueue(q, delayMs)
@@ -52,8 +52,8 @@ func (w *walk) addInternalQueue(q *meta.Queue, keepMs int64) {
 // hasNoStoreHeader reports whether HistoryNoStore is set to true.
 func hasNoStoreHeader(headers mq.Table) bool {
 	v, _ := headers.Get(HistoryNoStore)
-	no, _ := v.(bool)
-	return no
+	noStore, _ := v.(bool)
+	return noStore
 }
 
 // HistoryNoStore is the header that excludes a message from a history exchange.

@@ -20,13 +20,13 @@ import (
 // and both must arrive.
 const copyWindowBit = 1 << 62
 
-// republishMoved builds the message that arrives at d.
-func republishMoved(d *browse.Destination, flags uint8, c mq.Content) (republished, error) {
+// buildMovedMessage builds the message that arrives at d.
+func buildMovedMessage(d *browse.Destination, flags uint8, c mq.Content) (rewrittenMessage, error) {
 	p, err := format.Decode(c)
 	if err != nil {
-		return republished{}, fmt.Errorf("properties of a message that is moved: %w", err)
+		return rewrittenMessage{}, fmt.Errorf("properties of a message that is moved: %w", err)
 	}
-	b := republished{flags: flags &^ queue.TrustedDeathHeaders, ttlMs: format.TTL(c)}
+	b := rewrittenMessage{flags: flags &^ queue.TrustedDeathHeaders, ttlMs: format.TTL(c)}
 	exchange, key := string(c.Exchange()), string(c.RoutingKey())
 	switch {
 	case d.Queue != "":

@@ -35,7 +35,7 @@ const maxPathSteps = 1000
 // Path routes a message like Route, and returns each step. more reports whether steps beyond maxPathSteps
 // were omitted.
 func (r *Router) Path(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (steps []Step, more bool, err error) {
-	w := r.walk(v, x.VHost, c, keys)
+	w := r.newWalk(v, x.VHost, c, keys)
 	w.isEvent = x.Name == meta.EventExchange
 	w.onStep = func(s Step) {
 		if len(steps) == maxPathSteps {

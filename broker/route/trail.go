@@ -11,20 +11,20 @@ type Result struct {
 // Trail records the exchanges that a message has passed, and how it left each of them. It
 // allocates only for a message that passes several.
 type Trail struct {
-	first  *meta.Exchange
-	why    Why            // how the message left the first exchange
-	others map[string]Why // how it left the other exchanges, by name
+	firstExchange *meta.Exchange
+	firstReason   Why            // how the message left the first exchange
+	otherReasons  map[string]Why // how it left the other exchanges, by name
 }
 
 // At reports whether the message has passed an exchange, and how it left it.
 func (t *Trail) At(vhost, exchange string) (why Why, passed bool) {
 	switch {
-	case t.first == nil || t.first.VHost != vhost:
+	case t.firstExchange == nil || t.firstExchange.VHost != vhost:
 		return "", false
-	case t.first.Name == exchange:
-		return t.why, true
+	case t.firstExchange.Name == exchange:
+		return t.firstReason, true
 	}
-	why, passed = t.others[exchange]
+	why, passed = t.otherReasons[exchange]
 	return why, passed
 }
 
@@ -33,8 +33,8 @@ func (t *Trail) enter(x *meta.Exchange) bool {
 	if _, passed := t.At(x.VHost, x.Name); passed {
 		return false
 	}
-	if t.first == nil {
-		t.first = x
+	if t.firstExchange == nil {
+		t.firstExchange = x
 	}
 	t.leave(x, ByBinding) // the default, which a later call of leave may replace
 	return true
@@ -43,11 +43,11 @@ func (t *Trail) enter(x *meta.Exchange) bool {
 // leave records how the message left an exchange that it has entered.
 func (t *Trail) leave(x *meta.Exchange, why Why) {
 	switch {
-	case t.first.Name == x.Name:
-		t.why = why
-	case t.others == nil:
-		t.others = map[string]Why{x.Name: why}
+	case t.firstExchange.Name == x.Name:
+		t.firstReason = why
+	case t.otherReasons == nil:
+		t.otherReasons = map[string]Why{x.Name: why}
 	default:
-		t.others[x.Name] = why
+		t.otherReasons[x.Name] = why
 	}
 }

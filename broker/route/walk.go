@@ -39,42 +39,42 @@ func New(nowMs func() int64, locality func(*meta.Queue) exchange.Locality) *Rout
 
 // Route finds the queues that a message with the given keys reaches from x. byKey reports that the result
 // depends only on the View, the exchange and the keys.
-func (r *Router) Route(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (to Result, byKey bool, err error) {
+func (r *Router) Route(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte) (result Result, byKey bool, err error) {
 	return r.RouteSeeded(v, x, c, keys, [16]byte{})
 }
 
 // RouteSeeded is Route for a message that may be published again. Random exchanges make the same
 // choices for the same seed, unless it is zero.
-func (r *Router) RouteSeeded(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte, seed [16]byte) (to Result, byKey bool, err error) {
-	w := r.walk(v, x.VHost, c, keys)
+func (r *Router) RouteSeeded(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte, seed [16]byte) (result Result, byKey bool, err error) {
+	w := r.newWalk(v, x.VHost, c, keys)
 	if seed != [16]byte{} {
 		w.seed(seed)
 	}
 	w.isEvent = x.Name == meta.EventExchange // it is internal, so no client publishes to it
 	if err := w.run(x); err != nil {
-		return to, false, err
+		return result, false, err
 	}
 	return Result{w.targets, w.trail}, w.byKey, nil
 }
 
 // Through finds the queues that a message reaches through one binding.
 func (r *Router) Through(v *meta.View, b *meta.Binding, c mq.Content) ([]Target, error) {
-	w := r.walk(v, b.VHost, c, [][]byte{c.RoutingKey()})
-	err := errors.Join(w.follow(b), w.visitFiltered())
+	w := r.newWalk(v, b.VHost, c, [][]byte{c.RoutingKey()})
+	err := errors.Join(w.followBinding(b), w.visitFiltered())
 	return w.targets, err
 }
 
 // walk is the state of routing one message. It follows exchange-to-exchange bindings, visiting each exchange
 // once, and falls back to an exchange's alternate if nothing matches. It implements exchange.Message.
 type walk struct {
-	router  *Router
-	view    *meta.View
-	vhost   string
-	keys    [][]byte // the routing key, then CC and BCC keys
-	content mq.Content
-	avoid   func(queue string) bool // excludes bound queues; may be nil
-	byKey   bool                    // the result depends only on exchange and keys, and may be cached
-	isEvent bool                    // the broker published the message to the event exchange
+	router    *Router
+	view      *meta.View
+	vhost     string
+	keys      [][]byte // the routing key, then CC and BCC keys
+	content   mq.Content
+	skipQueue func(queue string) bool // excludes bound queues; may be nil
+	byKey     bool                    // the result depends only on exchange and keys, and may be cached
+	isEvent   bool                    // the broker published the message to the event exchange
 
 	windows   []queue.Window  // of the exchanges on the current path
 	filters   []pendingFilter // see visitFiltered
@@ -88,7 +88,7 @@ type walk struct {
 	onStep    func(Step)            // set only by Path
 }
 
-func (r *Router) walk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *walk {
+func (r *Router) newWalk(v *meta.View, vhost string, c mq.Content, keys [][]byte) *walk {
 	return &walk{
 		router: r, view: v, vhost: vhost, keys: keys, content: c, byKey: true,
 		seenQueue: map[mq.QueueID]bool{},
@@ -128,7 +128,7 @@ func (w *walk) visit(x *meta.Exchange) error {
 		return nil
 	}
 	if x.Name == meta.EventExchange && !w.isEvent { // only the broker may publish events; a binding, alternate exchange or dead letter could forge one
-		w.leave(x, NoMatch, "")
+		w.leaveExchange(x, NoMatch, "")
 		return nil
 	}
 	if x.Name == "" {
@@ -142,15 +142,15 @@ func (w *walk) visit(x *meta.Exchange) error {
 		}
 		return nil
 	}
-	before := w.windows
+	outerWindows := w.windows
 	if w.applyInternalQueue(x) {
-		w.leave(x, HeldForDelay, "")
+		w.leaveExchange(x, HeldForDelay, "")
 		return nil
 	}
-	if len(w.windows) == len(before) {
+	if len(w.windows) == len(outerWindows) {
 		return w.followBindings(x)
 	}
-	w.filters, w.windows = append(w.filters, pendingFilter{x, w.windows}), before
+	w.filters, w.windows = append(w.filters, pendingFilter{x, w.windows}), outerWindows
 	return nil
 }
 
@@ -161,23 +161,23 @@ func (w *walk) followBindings(x *meta.Exchange) error {
 		return err
 	}
 	w.byKey = w.byKey && r.byKey
-	hit := false
+	matched := false
 	r.matchKeys(w, func(b *meta.Binding) {
-		hit = true
+		matched = true
 		if w.onStep != nil {
 			w.onStep(Step{From: x, Why: ByBinding, Binding: b, To: b.Destination, ToExchange: b.ToExchange})
 		}
-		if e := w.follow(b); e != nil {
+		if e := w.followBinding(b); e != nil {
 			err = e
 		}
 	})
-	if err == nil && !hit {
+	if err == nil && !matched {
 		err = w.followAlternate(x)
 	}
 	return err
 }
 
-func (w *walk) follow(b *meta.Binding) error {
+func (w *walk) followBinding(b *meta.Binding) error {
 	if b.ToExchange {
 		if x := w.view.Exchange(w.vhost, b.Destination); x != nil {
 			return w.visit(x)
@@ -195,25 +195,25 @@ func (w *walk) follow(b *meta.Binding) error {
 func (w *walk) followAlternate(x *meta.Exchange) error {
 	name, ok := x.Effective().String("alternate-exchange")
 	if !ok {
-		w.leave(x, NoMatch, "")
+		w.leaveExchange(x, NoMatch, "")
 		return nil
 	}
 	if ae := w.view.Exchange(w.vhost, name); ae != nil {
-		w.leave(x, ByAlternate, name)
+		w.leaveExchange(x, ByAlternate, name)
 		return w.visit(ae)
 	}
-	w.leave(x, NoAlternate, name)
+	w.leaveExchange(x, NoAlternate, name)
 	return nil
 }
 
-// leave records that the message follows no binding of x.
-func (w *walk) leave(x *meta.Exchange, why Why, to string) {
+// leaveExchange records that the message follows no binding of x.
+func (w *walk) leaveExchange(x *meta.Exchange, why Why, to string) {
 	w.trail.leave(x, why)
 	w.traceStep(x, why, to)
 }
 
 func (w *walk) addQueue(q *meta.Queue) {
-	if w.seenQueue[q.ID] || w.avoid != nil && w.avoid(q.Name) {
+	if w.seenQueue[q.ID] || w.skipQueue != nil && w.skipQueue(q.Name) {
 		return
 	}
 	w.seenQueue[q.ID] = true

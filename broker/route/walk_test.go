@@ -36,15 +36,15 @@ func newFixture(t rapid.TB) *fixture {
 // apply commits operations, as one entry.
 func (r *fixture) apply(ops ...meta.Op) {
 	r.t.Helper()
-	for i, result := range r.try(ops...) {
+	for i, result := range r.tryApply(ops...) {
 		if err := result.Error(); err != nil {
 			r.t.Fatalf("%+v: %v", ops[i], err)
 		}
 	}
 }
 
-// try is apply for operations that may be refused.
-func (r *fixture) try(ops ...meta.Op) []meta.Result {
+// tryApply is apply for operations that may be refused.
+func (r *fixture) tryApply(ops ...meta.Op) []meta.Result {
 	r.t.Helper()
 	r.index++
 	results, _, err := r.state.Apply(r.index, 1, meta.AppendEntry(nil, 1, 0, ops...))
@@ -56,11 +56,11 @@ func (r *fixture) try(ops ...meta.Op) []meta.Result {
 
 // route routes a message from exchange e, which must exist.
 func (r *fixture) route(v *meta.View, key []byte) []Target {
-	to, _, err := r.router.Route(v, v.Exchange("/", "e"), mq.NewContent("e", string(key), []byte{0, 0}, 0), [][]byte{key})
+	result, _, err := r.router.Route(v, v.Exchange("/", "e"), mq.NewContent("e", string(key), []byte{0, 0}, 0), [][]byte{key})
 	if err != nil {
 		r.t.Error(err)
 	}
-	return to.Targets
+	return result.Targets
 }
 
 // queuesByKey returns the queues reached by each of a fixed set of keys.
@@ -140,7 +140,7 @@ func TestIncrementalRouterEqualsRebuiltRouter(t *testing.T) {
 			for range rapid.IntRange(1, 8).Draw(t, "changes") {
 				ops = append(ops, drawChange(t))
 			}
-			r.try(ops...)
+			r.tryApply(ops...)
 			if rapid.IntRange(0, 9).Draw(t, "restart") == 0 {
 				if err := r.state.Restore(r.state.AppendTo(nil)); err != nil {
 					t.Fatal(err)
@@ -186,7 +186,7 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		first.match = countedMatcher{first.match, &changes}
+		first.matcher = countedMatcher{first.matcher, &changes}
 		checkChanges := func(after string, want int) {
 			t.Helper()
 			r.route(r.state.View(), key)
@@ -203,11 +203,11 @@ func TestRouterAppliesOnlyChangedBindings(t *testing.T) {
 		checkChanges("a queue deletion", 1)
 		r.apply(meta.ExchangeDeclare{VHost: "/", Name: "other", Type: kind})
 		checkChanges("a change elsewhere", 0)
-		var many []meta.Op
+		var unbinds []meta.Op
 		for i := range 20 {
-			many = append(many, meta.Unbind{Binding: nthBinding(kind, 10+i)})
+			unbinds = append(unbinds, meta.Unbind{Binding: nthBinding(kind, 10+i)})
 		}
-		r.apply(many...)
+		r.apply(unbinds...)
 		r.apply(meta.Bind{Binding: nthBinding(kind, 10)})
 		checkChanges("many unbinds and a bind", 19)
 	}
@@ -292,14 +292,14 @@ func BenchmarkBind(b *testing.B) {
 			b.Run(fmt.Sprintf("%s-%d", kind, n), func(b *testing.B) {
 				r := newFixture(b)
 				r.bindMany(kind, n)
-				more, key := nthBinding(kind, n), []byte("device.7.state")
+				extraBinding, key := nthBinding(kind, n), []byte("device.7.state")
 				r.route(r.state.View(), key)
 				b.ReportAllocs()
 				for i := 0; b.Loop(); i++ {
 					if i%2 == 0 {
-						r.apply(meta.Bind{Binding: more})
+						r.apply(meta.Bind{Binding: extraBinding})
 					} else {
-						r.apply(meta.Unbind{Binding: more})
+						r.apply(meta.Unbind{Binding: extraBinding})
 					}
 					r.route(r.state.View(), key)
 				}

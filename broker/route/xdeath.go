@@ -9,8 +9,8 @@ import (
 	"warren/mq/format"
 )
 
-// republished is a message rewritten for a handover.
-type republished struct {
+// rewrittenMessage is a message rewritten for a handover.
+type rewrittenMessage struct {
 	content  mq.Content
 	exchange string   // the exchange that routes it
 	keys     [][]byte // all of its routing keys
@@ -19,30 +19,30 @@ type republished struct {
 	ttlMs    int64 // per-message TTL; negative means none
 }
 
-// outgoing returns the message to enqueue, with the persistence and priority of the original.
-func (b *republished) outgoing(priority uint8) Message {
+// toMessage returns the message to enqueue, with the persistence and priority of the original.
+func (b *rewrittenMessage) toMessage(priority uint8) Message {
 	return Message{Flags: b.flags & (queue.Persistent | queue.ExplicitPriority | queue.TrustedDeathHeaders), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
 }
 
-// republish builds the dead letter of a message.
-func republish(to *address.Address, flags uint8, c mq.Content, atMs int64) (republished, error) {
+// buildDeadLetter builds the dead letter of a message.
+func buildDeadLetter(to *address.Address, flags uint8, c mq.Content, atMs int64) (rewrittenMessage, error) {
 	letter, err := format.WithDeath(c, &format.Death{
 		Queue: to.Queue, Reason: string(to.Why), AtMs: atMs, Exchange: to.Exchange, Key: to.Key, Rekey: to.Rekey,
 		Trusted: flags&queue.TrustedDeathHeaders != 0,
 	})
 	if err != nil {
-		return republished{}, fmt.Errorf("properties of a dead letter: %w", err)
+		return rewrittenMessage{}, fmt.Errorf("properties of a dead letter: %w", err)
 	}
-	return republished{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.TrustedDeathHeaders, ttlMs: -1}, nil
+	return rewrittenMessage{content: letter.Content, exchange: to.Exchange, keys: letter.Keys, deaths: letter.Deaths, flags: flags | queue.TrustedDeathHeaders, ttlMs: -1}, nil
 }
 
-// undelay builds the message that leaves a delayed exchange. Its TTL starts then.
-func undelay(exchange string, flags uint8, c mq.Content) (republished, error) {
+// buildDelayedMessage builds the message that leaves a delayed exchange. Its TTL starts then.
+func buildDelayedMessage(exchange string, flags uint8, c mq.Content) (rewrittenMessage, error) {
 	content, keys, err := format.WithElapsedDelay(c)
 	if err != nil {
-		return republished{}, fmt.Errorf("properties of a delayed message: %w", err)
+		return rewrittenMessage{}, fmt.Errorf("properties of a delayed message: %w", err)
 	}
-	return republished{content: content, exchange: exchange, keys: keys, flags: flags, ttlMs: format.TTL(c)}, nil
+	return rewrittenMessage{content: content, exchange: exchange, keys: keys, flags: flags, ttlMs: format.TTL(c)}, nil
 }
 
 // isCycle reports whether a message would return to a queue that dead-lettered it, with no rejection since.

@@ -21,11 +21,11 @@ func deathEntry(count int64, why, queue, exchange string, keys ...any) mq.Table 
 	return args("count", count, "reason", why, "queue", queue, "time", deathTime, "exchange", exchange, "routing-keys", keys)
 }
 
-func deadLetterQueue(name string, more ...any) *meta.Queue {
-	return &meta.Queue{VHost: "/", Name: name, Args: args(append([]any{"x-dead-letter-exchange", "dlx"}, more...)...)}
+func deadLetterQueue(name string, extraArgs ...any) *meta.Queue {
+	return &meta.Queue{VHost: "/", Name: name, Args: args(append([]any{"x-dead-letter-exchange", "dlx"}, extraArgs...)...)}
 }
 
-func content(exchange, key string, p format.Properties) mq.Content {
+func newContent(exchange, key string, p format.Properties) mq.Content {
 	return append(mq.NewContent(exchange, key, format.AppendProperties(nil, p), 4), "body"...)
 }
 
@@ -33,8 +33,8 @@ func withHeaders(kv ...any) format.Properties {
 	return format.Properties{Present: format.HasHeaders, Headers: args(kv...)}
 }
 
-func TestRepublishDeadLetter(t *testing.T) {
-	byBroker := queue.TrustedDeathHeaders | queue.Persistent
+func TestBuildDeadLetter(t *testing.T) {
+	trustedFlags := queue.TrustedDeathHeaders | queue.Persistent
 	firstDeathHeaders := func(q, why, x string) []any {
 		return []any{"x-first-death-queue", q, "x-first-death-reason", why, "x-first-death-exchange", x,
 			"x-last-death-queue", q, "x-last-death-reason", why, "x-last-death-exchange", x}
@@ -52,14 +52,14 @@ func TestRepublishDeadLetter(t *testing.T) {
 	}{
 		{
 			name: "first death", queue: deadLetterQueue("q"), why: address.Rejected,
-			content: content("x", "k", format.Properties{}),
+			content: newContent("x", "k", format.Properties{}),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...),
 			present: format.HasHeaders,
 		},
 		{
 			name: "other properties stay, expiration is recorded", queue: deadLetterQueue("q"), why: address.TimedOut,
-			content: content("", "q", format.Properties{
+			content: newContent("", "q", format.Properties{
 				Present: format.HasExpiration | format.HasHeaders | format.HasPriority, Expiration: "250", Priority: 3, Headers: args("mine", "yes"),
 			}),
 			key: "q", keys: []string{"q"},
@@ -69,7 +69,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 		},
 		{
 			name: "CC and BCC route, and x-death shows CC only", queue: deadLetterQueue("q"), why: address.MaxLength,
-			content: content("x", "k", withHeaders("CC", []any{"c1", "c2"}, "BCC", []any{"b"})),
+			content: newContent("x", "k", withHeaders("CC", []any{"c1", "c2"}, "BCC", []any{"b"})),
 			key:     "k", keys: []string{"k", "c1", "c2", "b"},
 			headers: args(append(append([]any{"CC", []any{"c1", "c2"}, "BCC", []any{"b"}}, firstDeathHeaders("q", "maxlen", "x")...), "x-death",
 				[]any{deathEntry(1, "maxlen", "q", "x", "k", "c1", "c2")})...),
@@ -77,14 +77,14 @@ func TestRepublishDeadLetter(t *testing.T) {
 		},
 		{
 			name: "dead-letter routing key replaces all keys", queue: deadLetterQueue("q", "x-dead-letter-routing-key", "dead"), why: address.Rejected,
-			content: content("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
+			content: newContent("x", "k", withHeaders("CC", []any{"c1"}, "BCC", []any{"b"})),
 			key:     "dead", keys: []string{"dead"},
 			headers: args(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k", "c1")})...),
 			present: format.HasHeaders,
 		},
 		{
-			name: "death in a second queue is listed first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: byBroker,
-			content: content("dlx", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(2, "rejected", "q", "x", "k")})...)),
+			name: "death in a second queue is listed first", queue: deadLetterQueue("r"), why: address.TimedOut, flags: trustedFlags,
+			content: newContent("dlx", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "r", "x-last-death-reason", "expired", "x-last-death-exchange", "dlx",
@@ -92,8 +92,8 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "repeated death increments its count and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: byBroker,
-			content: content("back", "k2", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death",
+			name: "repeated death increments its count and moves to the front", queue: deadLetterQueue("q"), why: address.Rejected, flags: trustedFlags,
+			content: newContent("back", "k2", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death",
 				[]any{deathEntry(1, "expired", "r", "dlx", "k"), deathEntry(2, "rejected", "q", "x", "k")})...)),
 			key: "k2", keys: []string{"k2"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
@@ -102,8 +102,8 @@ func TestRepublishDeadLetter(t *testing.T) {
 			present: format.HasHeaders,
 		},
 		{
-			name: "different reason in the same queue adds an entry", queue: deadLetterQueue("q"), why: address.TimedOut, flags: byBroker,
-			content: content("x", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...)),
+			name: "different reason in the same queue adds an entry", queue: deadLetterQueue("q"), why: address.TimedOut, flags: trustedFlags,
+			content: newContent("x", "k", withHeaders(append(firstDeathHeaders("q", "rejected", "x"), "x-death", []any{deathEntry(1, "rejected", "q", "x", "k")})...)),
 			key:     "k", keys: []string{"k"},
 			headers: args("x-first-death-queue", "q", "x-first-death-reason", "rejected", "x-first-death-exchange", "x",
 				"x-last-death-queue", "q", "x-last-death-reason", "expired", "x-last-death-exchange", "x",
@@ -112,14 +112,14 @@ func TestRepublishDeadLetter(t *testing.T) {
 		},
 		{
 			name: "client-supplied x-death is not trusted", queue: deadLetterQueue("q"), why: address.TimedOut,
-			content: content("x", "k", withHeaders("x-death", []any{deathEntry(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
+			content: newContent("x", "k", withHeaders("x-death", []any{deathEntry(9, "expired", "q", "x", "k")}, "x-first-death-queue", "forged", "x-last-death-queue", "forged")),
 			key:     "k", keys: []string{"k"},
 			headers: args(append(firstDeathHeaders("q", "expired", "x"), "x-death", []any{deathEntry(1, "expired", "q", "x", "k")})...),
 			present: format.HasHeaders,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := republish(address.DeadLetter(c.queue, c.why), c.flags, c.content, deathMs)
+			got, err := buildDeadLetter(address.DeadLetter(c.queue, c.why), c.flags, c.content, deathMs)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -143,7 +143,7 @@ func TestRepublishDeadLetter(t *testing.T) {
 			if p.Present != c.present || !reflect.DeepEqual(p.Headers, c.headers) {
 				t.Errorf("flags %x, headers\n%v\nwant %x\n%v", p.Present, p.Headers, c.present, c.headers)
 			}
-			if m := got.outgoing(3); m.Flags&^queue.Persistent != queue.TrustedDeathHeaders || m.Flags&queue.Persistent != c.flags&queue.Persistent || m.TTLMs >= 0 {
+			if m := got.toMessage(3); m.Flags&^queue.Persistent != queue.TrustedDeathHeaders || m.Flags&queue.Persistent != c.flags&queue.Persistent || m.TTLMs >= 0 {
 				t.Errorf("outgoing message has flags %d, ttl %d", m.Flags, m.TTLMs)
 			}
 		})
@@ -173,8 +173,8 @@ func TestIsCycle(t *testing.T) {
 }
 
 func TestDeadLetterKeepsExplicitPriorityZero(t *testing.T) {
-	b := republished{flags: queue.Persistent | queue.ExplicitPriority}
-	if m := b.outgoing(0); m.Flags&queue.ExplicitPriority == 0 {
+	b := rewrittenMessage{flags: queue.Persistent | queue.ExplicitPriority}
+	if m := b.toMessage(0); m.Flags&queue.ExplicitPriority == 0 {
 		t.Error("ExplicitPriority flag was lost")
 	}
 }

@@ -33,7 +33,7 @@ func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	if c == nil || c.stream != nil { // a stream keeps its messages for the next consumer
 		return nil
 	}
-	if err := s.awaitHeld(ctx); err != nil {
+	if err := s.awaitHeldPublishes(ctx); err != nil {
 		return err
 	}
 	if err := h.Outboxes.AwaitPublishes(ctx, c.group()); err != nil {

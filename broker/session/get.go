@@ -15,7 +15,7 @@ import (
 // Get takes one message from a queue.
 func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Delivery, ok bool, err error) {
 	h := s.home
-	if err := s.awaitHeld(ctx); err != nil {
+	if err := s.awaitHeldPublishes(ctx); err != nil {
 		return d, false, err
 	}
 	if err := s.refuseReplyName(ctx, queue, mq.NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'"); err != nil {

@@ -142,7 +142,7 @@ func (s *Session) Exchanges() []string { return s.exchanges.Names() }
 
 // Change executes a topology change.
 func (s *Session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
-	if err := s.awaitHeld(ctx); err != nil {
+	if err := s.awaitHeldPublishes(ctx); err != nil {
 		return mq.Reply{}, err
 	}
 	if r, handled, err := s.changeReplyQueue(ctx, op); handled {

@@ -96,13 +96,13 @@ func (set *unroutedSet) addRoutingGoroutines(q *unroutedQueue, delta int) {
 	}
 }
 
-// finish waits until the held messages are routed or ctx ends, and returns how many it had to drop.
-func (set *unroutedSet) finish(ctx context.Context) int {
+// awaitAllRouted waits until the held messages are routed or ctx ends, and returns how many it had to drop.
+func (set *unroutedSet) awaitAllRouted(ctx context.Context) int {
 	defer context.AfterFunc(ctx, set.cancel)()
 	set.mu.Lock()
-	all := slices.Collect(maps.Keys(set.queues))
+	queues := slices.Collect(maps.Keys(set.queues))
 	set.mu.Unlock()
-	for _, q := range all {
+	for _, q := range queues {
 		_ = q.awaitEmpty(context.Background()) // cancel ends it
 	}
 	return int(set.abandoned.Load())
@@ -120,7 +120,7 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 		}
 	}
 	if ok, _ := lease.Check(); !ok {
-		if held, err := s.hold(ctx, p); held || err != nil {
+		if held, err := s.holdMessage(ctx, p); held || err != nil {
 			return mq.Pending, err
 		}
 	}
@@ -133,18 +133,18 @@ func (s *Session) publishOrHold(ctx context.Context, p *mq.Publish) (mq.Outcome,
 	return s.publish(ctx, p, true, true)
 }
 
-// hold queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
+// holdMessage queues a message for routeHeld. It returns false if there is no memory for it, or if the last known
 // metadata would refuse or return it; the publisher must then wait for the result.
-func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
+func (s *Session) holdMessage(ctx context.Context, p *mq.Publish) (bool, error) {
 	v := s.home.meta.View()
 	if permit.Exchange(s.topology.Access(), v, string(exchangeOf(p))) != nil {
 		return false, nil
 	}
-	more, err := s.checkPublish(v, p, false)
+	senderKeys, err := s.checkPublish(v, p, false)
 	if err != nil {
 		return false, nil
 	}
-	routed, err := s.findRoute(v, p, more.Keys)
+	routed, err := s.findRoute(v, p, senderKeys.Keys)
 	if err != nil || p.Mandatory && len(routed.Targets) == 0 {
 		return false, nil
 	}
@@ -159,12 +159,12 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 	if q.bytes >= unroutedBytesMax || !set.account.TryReserve(heldBytes(p)) {
 		return false, nil
 	}
-	kept := *p
-	kept.Waits = nil
+	held := *p
+	held.Waits = nil
 	if p.Mark != nil {
-		kept.Mark = new(*p.Mark)
+		held.Mark = new(*p.Mark)
 	}
-	q.pending, q.bytes = append(q.pending, &kept), q.bytes+heldBytes(p)
+	q.pending, q.bytes = append(q.pending, &held), q.bytes+heldBytes(p)
 	if !q.nonEmpty.Load() {
 		q.drained = make(chan struct{})
 		q.nonEmpty.Store(true)
@@ -179,14 +179,14 @@ func (s *Session) hold(ctx context.Context, p *mq.Publish) (bool, error) {
 func (s *Session) routeHeld() {
 	q, set := &s.unrouted, s.home.unrouted
 	defer set.addRoutingGoroutines(q, -1)
-	for all := q.takePending(); all != nil; all = q.takePending() {
-		_ = s.awaitLease(set.ctx, all[0]) // publishHeld checks set.ctx
-		for i, p := range all {
+	for batch := q.takePending(); batch != nil; batch = q.takePending() {
+		_ = s.awaitLease(set.ctx, batch[0]) // publishHeld checks set.ctx
+		for i, p := range batch {
 			bytes := heldBytes(p)
 			if o := s.publishHeld(p); o != mq.Pending {
 				p.Confirm.Confirm(p.Tag, o)
 			}
-			all[i] = nil
+			batch[i] = nil
 			set.account.Release(bytes)
 			q.mu.Lock()
 			q.bytes -= bytes
@@ -220,15 +220,15 @@ func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 // holdNoticeAfter.
 func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 	lease := s.home.meta.Lease
-	if l, listens := p.Confirm.(mq.HoldListener); listens {
-		begun := make(chan struct{})
+	if l, isListener := p.Confirm.(mq.HoldListener); isListener {
+		holdBegun := make(chan struct{})
 		notice := time.AfterFunc(holdNoticeAfter, func() {
 			l.BeginHold(noMetadataLeader)
-			close(begun)
+			close(holdBegun)
 		})
 		defer func() {
 			if !notice.Stop() {
-				<-begun
+				<-holdBegun
 				l.EndHold()
 			}
 		}()
@@ -236,15 +236,15 @@ func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 	return lease.AwaitWithoutDeadline(ctx)
 }
 
-// awaitHeld is unroutedQueue.await with an error for the client.
-func (s *Session) awaitHeld(ctx context.Context) error {
+// awaitHeldPublishes is unroutedQueue.await with an error for the client.
+func (s *Session) awaitHeldPublishes(ctx context.Context) error {
 	return s.home.peers.ClientError(ctx, mq.MetadataGroup, s.unrouted.awaitEmpty(ctx))
 }
 
 // FinishPublishes waits until the publishes without confirms are stored or ctx ends, and logs how many
 // may be lost. A node that stops calls it after its connections have ended.
 func (h *Home) FinishPublishes(ctx context.Context) {
-	if n := h.unrouted.finish(ctx) + h.Outboxes.FinishUnconfirmed(ctx); n > 0 {
+	if n := h.unrouted.awaitAllRouted(ctx) + h.Outboxes.FinishUnconfirmed(ctx); n > 0 {
 		h.slog.Warn("the node stops before a leader has stored messages that were published without confirms; they may be lost", "messages", n)
 	}
 }

@@ -103,26 +103,26 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 				c.releaseChunk()
 				break
 			}
-			at := c.seq
+			seq := c.seq
 			c.seq++
-			if c.chunk.Has(uint64(at)) && !c.queues[c.queue].notes[at].Buried { // skip messages that were refused to their publisher
-				return c.queue, c.message(at), true, nil
+			if c.chunk.Has(uint64(seq)) && !c.queues[c.queue].notes[seq].Buried { // skip messages that were refused to their publisher
+				return c.queue, c.message(seq), true, nil
 			}
 		}
-		l, at, found := c.bodies.UncachedRead(uint64(c.queue), uint64(c.seq))
+		read, firstSeq, found := c.bodies.UncachedRead(uint64(c.queue), uint64(c.seq))
 		if !found {
 			return 0, m, false, nil
 		}
-		if _, ours := c.queues[mq.QueueID(l.Queue())]; !ours {
-			c.queue, c.seq = mq.QueueID(l.Queue())+1, 0
-			l.Release()
+		if _, captured := c.queues[mq.QueueID(read.Queue())]; !captured {
+			c.queue, c.seq = mq.QueueID(read.Queue())+1, 0
+			read.Release()
 			continue
 		}
-		if err := c.reportDamage(l.Load()); err != nil {
-			l.Release()
+		if err := c.reportDamage(read.Load()); err != nil {
+			read.Release()
 			return 0, m, false, err
 		}
-		c.chunk, c.queue, c.seq = l, mq.QueueID(l.Queue()), mq.Seq(at)
+		c.chunk, c.queue, c.seq = read, mq.QueueID(read.Queue()), mq.Seq(firstSeq)
 	}
 }
 

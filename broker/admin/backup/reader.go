@@ -85,8 +85,8 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 }
 
 // anyRelocated reports whether a queue has moved to another group since a View.
-func anyRelocated(since, now *meta.View) bool {
-	for q := range now.AllQueues() {
+func anyRelocated(since, latest *meta.View) bool {
+	for q := range latest.AllQueues() {
 		if q.Arrived > since.Index() {
 			return true
 		}
@@ -170,23 +170,23 @@ func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error)
 		if c.group.Streams() {
 			continue
 		}
-		own := func(id mq.QueueID, m *mq.Stored) error {
+		yieldIfInGroup := func(id mq.QueueID, m *mq.Stored) error {
 			if q := r.view.QueueByID(id); q != nil && q.Group != c.group {
 				return nil // a copy of a queue that lives in another group
 			}
 			return f(id, m)
 		}
-		at, lastProgress := position{}, time.Now()
+		pos, lastProgress := position{}, time.Now()
 		for {
-			response, err := r.fetchPage(ctx, c, at)
+			response, err := r.fetchPage(ctx, c, pos)
 			if err == nil && len(response) == 0 {
 				break
 			}
-			before := at
+			prevPos := pos
 			if err == nil {
-				err = r.readPage(ctx, c.node, response, &at, own)
+				err = r.readPage(ctx, c.node, response, &pos, yieldIfInGroup)
 			}
-			if at != before {
+			if pos != prevPos {
 				lastProgress = time.Now()
 			}
 			if err = r.backOff(ctx, err, lastProgress); err != nil {
@@ -216,9 +216,9 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 }
 
 // fetchPage requests the messages from a position on.
-func (r *Reader) fetchPage(ctx context.Context, c captureRef, at position) ([]byte, error) {
+func (r *Reader) fetchPage(ctx context.Context, c captureRef, pos position) ([]byte, error) {
 	request := fields.AppendUint([]byte{opPage}, c.number)
-	request = fields.AppendUint(fields.AppendUint(request, uint64(at.queue)), uint64(at.seq))
+	request = fields.AppendUint(fields.AppendUint(request, uint64(pos.queue)), uint64(pos.seq))
 	b, err := r.peers.Call(ctx, c.node, peer.CallBackup, request)
 	return b, classifyError(err)
 }
@@ -232,7 +232,7 @@ func classifyError(err error) error {
 }
 
 // readPage calls f with each message of a response, and advances at past it.
-func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, at *position, f func(mq.QueueID, *mq.Stored) error) error {
+func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, pos *position, f func(mq.QueueID, *mq.Stored) error) error {
 	for p := fields.Read(response); p.More(); {
 		q := mq.QueueID(p.Uint())
 		m, rest, ok := mq.ParseStored(p.Rest())
@@ -255,7 +255,7 @@ func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, 
 		if err := f(q, &m); err != nil {
 			return err
 		}
-		*at = position{q, m.Seq + 1}
+		*pos = position{q, m.Seq + 1}
 	}
 	return nil
 }

@@ -37,8 +37,8 @@ var (
 
 // Server holds this node's captures, and serves their pages to the node that runs a backup.
 type Server struct {
-	capture func(mq.GroupID) (*Capture, error)
-	lent    *peer.Bodies
+	capture    func(mq.GroupID) (*Capture, error)
+	lentBodies *peer.Bodies
 	// pageBytes and lendAbove are the constants, or lower limits.
 	pageBytes, lendAbove int
 
@@ -47,8 +47,8 @@ type Server struct {
 }
 
 type heldCapture struct {
-	group mq.GroupID
-	idle  *time.Timer
+	group     mq.GroupID
+	idleTimer *time.Timer
 
 	mu      sync.Mutex // held during reads, including disk I/O
 	capture *Capture   // nil once it is released
@@ -57,18 +57,18 @@ type heldCapture struct {
 
 // NewServer returns a Server without captures. capture captures a group that this node leads, and lent holds
 // the node's lent bodies.
-func NewServer(capture func(mq.GroupID) (*Capture, error), lent *peer.Bodies, l tuning.Limits) *Server {
+func NewServer(capture func(mq.GroupID) (*Capture, error), lentBodies *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
-		capture: capture, lent: lent, captures: map[uint64]*heldCapture{},
+		capture: capture, lentBodies: lentBodies, captures: map[uint64]*heldCapture{},
 		pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
 	}
 }
 
 // Serve handles a peer.CallBackup for group g.
-func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
+func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	kind := p.Byte()
 	if kind == opCapture {
-		go s.serveCapture(a, g) // may block on disk I/O
+		go s.serveCapture(req, g) // may block on disk I/O
 		return
 	}
 	number := p.Uint()
@@ -77,36 +77,36 @@ func (s *Server) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
 		q, seq = mq.QueueID(p.Uint()), mq.Seq(p.Uint())
 	}
 	if p.Err() != nil || kind > opRelease {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
-	switch x := s.touch(number); {
+	switch held := s.renewCapture(number); {
 	case kind == opRelease:
 		go func() { // may wait for a page read, if the operator cancels during one
 			s.release(number)
-			a.OK(nil)
+			req.OK(nil)
 		}()
-	case x == nil:
-		a.Fail(errCaptureGone)
+	case held == nil:
+		req.Fail(errCaptureGone)
 	case kind == opKeepAlive:
-		a.OK(nil)
+		req.OK(nil)
 	default:
-		go s.servePage(a, x, q, seq) // may block on disk I/O
+		go s.servePage(req, held, q, seq) // may block on disk I/O
 	}
 }
 
-// touch returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
-func (s *Server) touch(number uint64) *heldCapture {
+// renewCapture returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
+func (s *Server) renewCapture(number uint64) *heldCapture {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x := s.captures[number]; x != nil && x.idle.Reset(idleTimeout) {
+	if x := s.captures[number]; x != nil && x.idleTimer.Reset(idleTimeout) {
 		return x
 	}
 	return nil
 }
 
 // serveCapture captures a group.
-func (s *Server) serveCapture(a peer.Request, g mq.GroupID) {
+func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 	s.mu.Lock()
 	count := 0
 	for _, x := range s.captures {
@@ -116,58 +116,58 @@ func (s *Server) serveCapture(a peer.Request, g mq.GroupID) {
 	}
 	s.mu.Unlock()
 	if count >= maxCapturesPerGroup {
-		a.Fail(errTooManyBackups)
+		req.Fail(errTooManyBackups)
 		return
 	}
 	c, err := s.capture(g)
 	switch {
 	case errors.Is(err, ErrNotLeader):
-		a.NotLeader()
+		req.NotLeader()
 		return
 	case err != nil:
-		a.Fail(err)
+		req.Fail(err)
 		return
 	}
 	if err := c.prepare(); err != nil {
 		c.release()
-		a.Fail(err)
+		req.Fail(err)
 		return
 	}
 	var b [8]byte
 	rand.Read(b[:]) // never fails
 	number := binary.LittleEndian.Uint64(b[:])
 	s.mu.Lock()
-	s.captures[number] = &heldCapture{group: g, capture: c, idle: time.AfterFunc(idleTimeout, func() { s.release(number) })}
+	s.captures[number] = &heldCapture{group: g, capture: c, idleTimer: time.AfterFunc(idleTimeout, func() { s.release(number) })}
 	s.mu.Unlock()
-	if !a.OK(fields.AppendUint(fields.AppendString(nil, string(a.Lane.Self())), number)) {
+	if !req.OK(fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)) {
 		s.release(number)
 	}
 }
 
 func (s *Server) release(number uint64) {
 	s.mu.Lock()
-	x := s.captures[number]
+	held := s.captures[number]
 	delete(s.captures, number)
 	s.mu.Unlock()
-	if x == nil {
+	if held == nil {
 		return
 	}
-	x.idle.Stop()
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.capture.release()
-	x.capture = nil
+	held.idleTimer.Stop()
+	held.mu.Lock()
+	defer held.mu.Unlock()
+	held.capture.release()
+	held.capture = nil
 }
 
 // Close releases all captures.
 func (s *Server) Close() {
 	s.mu.Lock()
-	all := make([]uint64, 0, len(s.captures))
+	numbers := make([]uint64, 0, len(s.captures))
 	for number := range s.captures {
-		all = append(all, number)
+		numbers = append(numbers, number)
 	}
 	s.mu.Unlock()
-	for _, number := range all {
+	for _, number := range numbers {
 		s.release(number)
 	}
 }
@@ -177,26 +177,26 @@ func (s *Server) Close() {
 //	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
 //
 // An empty response marks the end.
-func (s *Server) servePage(a peer.Request, x *heldCapture, q mq.QueueID, seq mq.Seq) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.capture == nil || x.capture.streams != nil {
-		a.Fail(errCaptureGone)
+func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq) {
+	held.mu.Lock()
+	defer held.mu.Unlock()
+	if held.capture == nil || held.capture.streams != nil {
+		req.Fail(errCaptureGone)
 		return
 	}
-	x.capture.seek(q, seq)
-	out, lent := x.page[:0], uint64(0)
-	for len(out) < s.pageBytes && lent == 0 {
-		q, m, ok, err := x.capture.next()
+	held.capture.seek(q, seq)
+	out, bodyNumber := held.page[:0], uint64(0)
+	for len(out) < s.pageBytes && bodyNumber == 0 {
+		q, m, ok, err := held.capture.next()
 		if err != nil {
-			a.Fail(err)
+			req.Fail(err)
 			return
 		}
 		if !ok {
 			break
 		}
 		if len(out) > 0 && len(out)+len(m.Content) > s.pageBytes {
-			x.capture.unread()
+			held.capture.unread()
 			break
 		}
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))
@@ -204,15 +204,15 @@ func (s *Server) servePage(a peer.Request, x *heldCapture, q mq.QueueID, seq mq.
 			out = fields.AppendBytes(append(out, peer.GotWhole), m.Content)
 			continue
 		}
-		lent = s.lent.Lend(a.From, m.Content)
-		b := peer.Body{Number: lent, Head: m.Content.Head(), BodyBytes: len(m.Content.Body())}
+		bodyNumber = s.lentBodies.Lend(req.From, m.Content)
+		b := peer.Body{Number: bodyNumber, Head: m.Content.Head(), BodyBytes: len(m.Content.Body())}
 		out = b.Append(append(out, peer.GotLent))
 	}
-	if !a.OK(out) && lent != 0 {
-		s.lent.Release(a.From, lent)
+	if !req.OK(out) && bodyNumber != 0 {
+		s.lentBodies.Release(req.From, bodyNumber)
 	}
-	x.page = out
+	held.page = out
 	if len(out) == 0 {
-		x.page = nil // the capture has been read to its end
+		held.page = nil // the capture has been read to its end
 	}
 }

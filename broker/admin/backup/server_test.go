@@ -26,18 +26,18 @@ func (l signalLane) Send(mq.NodeID, []byte) bool               { l.sent <- struc
 func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewServer(nil, nil, tuning.Limits{})
-		x := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idle: time.AfterFunc(time.Hour, func() {})}
-		s.captures[7] = x
-		x.mu.Lock() // simulates a page read
+		held := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idleTimer: time.AfterFunc(time.Hour, func() {})}
+		s.captures[7] = held
+		held.mu.Lock() // simulates a page read
 		l := signalLane{sent: make(chan struct{}, 1)}
 		request := fields.Read(fields.AppendUint([]byte{opRelease}, 7))
 		s.Serve(peer.Request{Lane: l, From: "b"}, 1, &request)
 		if len(l.sent) > 0 {
 			t.Error("capture was released during a read")
 		}
-		x.mu.Unlock()
+		held.mu.Unlock()
 		<-l.sent
-		if x.capture != nil {
+		if held.capture != nil {
 			t.Error("capture was not released")
 		}
 	})

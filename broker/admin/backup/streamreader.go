@@ -132,18 +132,18 @@ func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error
 }
 
 // emitOffsets emits the stored offsets, and returns the publishing IDs, of which there are at most stream.NamesMax.
-func (s *streamReader) emitOffsets(ctx context.Context) (rest []stream.Names, _ error) {
+func (s *streamReader) emitOffsets(ctx context.Context) (publishingIDs []stream.Names, _ error) {
 	for i := int64(0); ; i++ {
 		names, err := s.call(ctx, opNames, i)
 		if err != nil || len(names) == 0 {
-			return rest, err
+			return publishingIDs, err
 		}
 		sequences, offsets, ok := stream.Names(names).Split()
 		if !ok {
 			return nil, peer.ErrFrame
 		}
 		if len(sequences) > 0 {
-			rest = append(rest, sequences)
+			publishingIDs = append(publishingIDs, sequences)
 		}
 		if len(offsets) > 0 {
 			if err := s.emit(stream.Part{Names: offsets}); err != nil {

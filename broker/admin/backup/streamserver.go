@@ -29,44 +29,44 @@ func NewStreamCapture(index uint64, streams *streamlog.Export) *Capture {
 }
 
 // ServeStreams responds to a peer.CallStreamBackup.
-func (s *Server) ServeStreams(a peer.Request, p *fields.Reader) {
+func (s *Server) ServeStreams(req peer.Request, p *fields.Reader) {
 	op, number, id, position := p.Byte(), p.Uint(), mq.QueueID(p.Uint()), int64(p.UpTo(math.MaxInt64/2))
 	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
-	x := s.touch(number)
-	if x == nil {
-		a.Fail(errCaptureGone)
+	held := s.renewCapture(number)
+	if held == nil {
+		req.Fail(errCaptureGone)
 		return
 	}
 	go func() { // may block on disk I/O
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		if x.capture == nil || x.capture.streams == nil {
-			a.Fail(errCaptureGone)
-		} else if response, err := s.readStreams(x.capture.streams, op, id, position); err != nil {
-			a.Fail(err)
+		held.mu.Lock()
+		defer held.mu.Unlock()
+		if held.capture == nil || held.capture.streams == nil {
+			req.Fail(errCaptureGone)
+		} else if response, err := s.readStreams(held.capture.streams, op, id, position); err != nil {
+			req.Fail(err)
 		} else {
-			a.OK(response)
+			req.OK(response)
 		}
 	}()
 }
 
-func (s *Server) readStreams(x *streamlog.Export, op byte, id mq.QueueID, position int64) ([]byte, error) {
-	i := sort.Search(len(x.Streams), func(i int) bool { return x.Streams[i].ID >= id })
-	if op == opStream && i == len(x.Streams) {
+func (s *Server) readStreams(export *streamlog.Export, op byte, id mq.QueueID, position int64) ([]byte, error) {
+	i := sort.Search(len(export.Streams), func(i int) bool { return export.Streams[i].ID >= id })
+	if op == opStream && i == len(export.Streams) {
 		return nil, nil
 	}
-	if i == len(x.Streams) || op != opStream && x.Streams[i].ID != id {
+	if i == len(export.Streams) || op != opStream && export.Streams[i].ID != id {
 		return nil, peer.ErrFrame
 	}
-	switch st := &x.Streams[i]; op {
+	switch st := &export.Streams[i]; op {
 	case opStream:
 		return fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, uint64(st.ID)), st.First), st.Next), nil
 	case opChunks:
 		b := make([]byte, s.pageBytes)
-		n, err := x.ReadAt(st, position, b)
+		n, err := export.ReadAt(st, position, b)
 		return b[:n], err
 	case opNames:
 		if position >= int64(len(st.Names)) {
@@ -74,7 +74,7 @@ func (s *Server) readStreams(x *streamlog.Export, op byte, id mq.QueueID, positi
 		}
 		return st.Names[position], nil
 	case opVerify:
-		return nil, x.Verify(st, position)
+		return nil, export.Verify(st, position)
 	}
 	return nil, peer.ErrFrame
 }

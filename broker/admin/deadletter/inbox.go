@@ -34,8 +34,8 @@ type Queues interface {
 // Inbox keeps an index of each queue that was scanned recently. It is safe for concurrent use, and does no
 // work between scans.
 type Inbox struct {
-	queues  Queues
-	entries atomic.Int64 // of all indexes
+	queues     Queues
+	entryCount atomic.Int64 // of all indexes
 
 	mu      sync.Mutex
 	indexes map[mq.QueueID]*index
@@ -82,24 +82,24 @@ type Sample struct {
 func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq.QueueID]bool) []Report {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
-	until := time.Now().Add(scanTime)
+	deadline := time.Now().Add(scanTime)
 	reports, byGroup := make([]Report, len(queues)), map[mq.GroupID][]*Report{}
 	for i, q := range queues {
 		reports[i] = Report{Queue: q, Listed: isTarget[q.ID]}
 		byGroup[q.Group] = append(byGroup[q.Group], &reports[i])
 	}
 	// One goroutine per Raft group: a group without a leader delays only its own queues.
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, group := range byGroup {
-		work.Go(func() { in.scanGroup(ctx, group, until) })
+		wg.Go(func() { in.scanGroup(ctx, group, deadline) })
 	}
-	work.Wait()
+	wg.Wait()
 	return reports
 }
 
 // scanGroup fills in the reports of one Raft group. Destinations of dead letters come first, and then the
 // queues that have waited longest, so that a large queue cannot starve the others.
-func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, until time.Time) {
+func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, deadline time.Time) {
 	type task struct {
 		report *Report
 		rank   int
@@ -111,27 +111,27 @@ func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, until time.Ti
 		if r.Listed {
 			tasks[i].rank = 0
 		}
-		if x := in.index(r.Queue.ID, false); x != nil {
+		if x := in.acquireIndex(r.Queue.ID, false); x != nil {
 			tasks[i].lastNs = x.updatedNs.Load()
 		}
 	}
 	slices.SortStableFunc(tasks, func(a, b task) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.lastNs, b.lastNs)) })
-	var timedOut error // the leader did not respond, so the earlier reports of its other queues are outdated
+	var timeoutErr error // the leader did not respond, so the earlier reports of its other queues are outdated
 	for _, t := range tasks {
 		r := t.report
-		if x := in.index(r.Queue.ID, time.Now().Before(until)); x != nil {
-			x.report(ctx, r, until)
+		if x := in.acquireIndex(r.Queue.ID, time.Now().Before(deadline)); x != nil {
+			x.fillReport(ctx, r, deadline)
 		}
-		if timedOut != nil {
-			*r = Report{Queue: r.Queue, Listed: r.Listed, Err: timedOut}
+		if timeoutErr != nil {
+			*r = Report{Queue: r.Queue, Listed: r.Listed, Err: timeoutErr}
 		} else if ctx.Err() != nil {
-			timedOut = r.Err
+			timeoutErr = r.Err
 		}
 	}
 }
 
-// index returns the index of a queue and postpones its removal. It returns nil if there is none and create is false.
-func (in *Inbox) index(id mq.QueueID, create bool) *index {
+// acquireIndex returns the index of a queue and postpones its removal. It returns nil if there is none and create is false.
+func (in *Inbox) acquireIndex(id mq.QueueID, create bool) *index {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	x := in.indexes[id]
@@ -142,12 +142,12 @@ func (in *Inbox) index(id mq.QueueID, create bool) *index {
 		return nil
 	default:
 		x = &index{inbox: in, sem: make(chan struct{}, 1)}
-		x.expiry, in.indexes[id] = time.AfterFunc(indexTTL, func() { in.drop(id, x) }), x
+		x.expiry, in.indexes[id] = time.AfterFunc(indexTTL, func() { in.dropIndex(id, x) }), x
 	}
 	return x
 }
 
-func (in *Inbox) drop(id mq.QueueID, x *index) {
+func (in *Inbox) dropIndex(id mq.QueueID, x *index) {
 	in.mu.Lock()
 	if in.indexes[id] == x {
 		delete(in.indexes, id)

@@ -23,12 +23,12 @@ type fakeQueues struct {
 	view        *meta.View
 	isOldLeader bool // ignores Query.Stored
 
-	mu        sync.Mutex
-	messages  map[string][]browse.Message
-	last      mq.Seq
-	read      int    // messages whose content was requested
-	listed    int    // messages whose position was requested
-	bodyBytes uint64 // bytes of bodies that were requested
+	mu            sync.Mutex
+	messages      map[string][]browse.Message
+	lastSeq       mq.Seq
+	contentReads  int    // messages whose content was requested
+	positionReads int    // messages whose position was requested
+	bodyBytes     uint64 // bytes of bodies that were requested
 }
 
 func newFakeQueues(t *testing.T) *fakeQueues {
@@ -49,14 +49,14 @@ func newFakeQueues(t *testing.T) *fakeQueues {
 	return &fakeQueues{view: s.View(), messages: map[string][]browse.Message{}}
 }
 
-// add appends n dead letters to a queue, one second apart.
-func (l *fakeQueues) add(queue, origin, reason string, n int) {
+// addDeadLetters appends n dead letters to a queue, one second apart.
+func (l *fakeQueues) addDeadLetters(queue, origin, reason string, n int) {
 	death := mq.Table{{Key: "queue", Value: origin}, {Key: "reason", Value: reason}, {Key: "time"}}
 	for range n {
-		l.last++
-		death[2].Value = time.Unix(int64(l.last), 0)
+		l.lastSeq++
+		death[2].Value = time.Unix(int64(l.lastSeq), 0)
 		c := format.Encode("", "k", format.Properties{Present: format.HasHeaders, Headers: mq.Table{{Key: "x-death", Value: []any{death}}}}, nil)
-		l.messages[queue] = append(l.messages[queue], browse.Message{Seq: l.last, DeadLetter: true, Content: c})
+		l.messages[queue] = append(l.messages[queue], browse.Message{Seq: l.lastSeq, DeadLetter: true, Content: c})
 	}
 }
 
@@ -71,30 +71,30 @@ func (l *fakeQueues) Browse(ctx context.Context, q *meta.Queue, query browse.Que
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	all := l.messages[q.Name]
+	messages := l.messages[q.Name]
 	if query.Newest {
-		return browse.Page{Messages: all[max(0, len(all)-1):]}, nil
+		return browse.Page{Messages: messages[max(0, len(messages)-1):]}, nil
 	}
-	at, _ := slices.BinarySearchFunc(all, query.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
-	all = all[at:]
-	if uint64(len(all)) > query.Count {
-		all, page.Next = all[:query.Count], all[query.Count].Seq
+	start, _ := slices.BinarySearchFunc(messages, query.From, func(m browse.Message, seq mq.Seq) int { return int(m.Seq) - int(seq) })
+	messages = messages[start:]
+	if uint64(len(messages)) > query.Count {
+		messages, page.Next = messages[:query.Count], messages[query.Count].Seq
 	}
-	for _, m := range all {
+	for _, m := range messages {
 		m.DeadLetter = query.Stored && !l.isOldLeader
 		page.Messages = append(page.Messages, m)
 	}
-	l.bodyBytes += query.BodyBytes * uint64(len(all))
+	l.bodyBytes += query.BodyBytes * uint64(len(messages))
 	if query.Bare {
-		l.listed += len(all)
+		l.positionReads += len(messages)
 	} else {
-		l.read += len(all)
+		l.contentReads += len(messages)
 	}
 	return page, nil
 }
 
 func (l *fakeQueues) scan(t *testing.T, in *Inbox, names ...string) []Report {
-	l.read, l.listed, l.bodyBytes = 0, 0, 0
+	l.contentReads, l.positionReads, l.bodyBytes = 0, 0, 0
 	var queues []*meta.Queue
 	for _, name := range names {
 		queues = append(queues, l.view.Queue("/", name))
@@ -102,7 +102,7 @@ func (l *fakeQueues) scan(t *testing.T, in *Inbox, names ...string) []Report {
 	return in.Scan(t.Context(), queues, address.DeadLetterTargets(l.view, slices.Values(queues)))
 }
 
-func wantGroups(t *testing.T, r Report, complete bool, want ...string) {
+func checkGroups(t *testing.T, r Report, complete bool, want ...string) {
 	t.Helper()
 	var got []string
 	for _, g := range r.Groups {
@@ -120,29 +120,29 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		in := New(l)
-		l.add("dead", "a", "expired", 5)
-		l.add("dead", "a", "rejected", 2500)
-		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
+		l.addDeadLetters("dead", "a", "expired", 5)
+		l.addDeadLetters("dead", "a", "rejected", 2500)
+		checkGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
 		if l.bodyBytes != 2*samplesMax*sampleBytes {
 			t.Errorf("%d bytes of bodies were requested, more than the samples need", l.bodyBytes)
 		}
 
-		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
-		if l.read+l.listed > 0 {
-			t.Errorf("an unchanged queue: %d messages were read and %d listed", l.read, l.listed)
+		checkGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
+		if l.contentReads+l.positionReads > 0 {
+			t.Errorf("an unchanged queue: %d messages were read and %d listed", l.contentReads, l.positionReads)
 		}
 
 		l.messages["dead"] = slices.Delete(l.messages["dead"], 100, 101) // the number of messages stays the same
-		l.add("dead", "a", "expired", 1)
-		wantGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2499 at 6-2505", "a expired: 6 at 1-2506")
-		if l.read != 1 {
-			t.Errorf("%d messages were read for one arrival", l.read)
+		l.addDeadLetters("dead", "a", "expired", 1)
+		checkGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2499 at 6-2505", "a expired: 6 at 1-2506")
+		if l.contentReads != 1 {
+			t.Errorf("%d messages were read for one arrival", l.contentReads)
 		}
 
 		time.Sleep(indexTTL + time.Second)
 		synctest.Wait()
-		if len(in.indexes) > 0 || in.entries.Load() != 0 {
-			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entries.Load())
+		if len(in.indexes) > 0 || in.entryCount.Load() != 0 {
+			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entryCount.Load())
 		}
 	})
 }
@@ -150,15 +150,15 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 func TestLimitsMakeReportIncomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
-		l.add("dead", "a", "rejected", queueEntriesMax+1)
-		wantGroups(t, l.scan(t, New(l), "dead")[0], false, "a rejected: 100000 at 1-100000")
+		l.addDeadLetters("dead", "a", "rejected", queueEntriesMax+1)
+		checkGroups(t, l.scan(t, New(l), "dead")[0], false, "a rejected: 100000 at 1-100000")
 
-		full := New(l)
-		full.entries.Store(nodeEntriesMax)
-		wantGroups(t, l.scan(t, full, "dead")[0], false, "a rejected: 1000 at 1-1000")
+		fullInbox := New(l)
+		fullInbox.entryCount.Store(nodeEntriesMax)
+		checkGroups(t, l.scan(t, fullInbox, "dead")[0], false, "a rejected: 1000 at 1-1000")
 
 		for i := range causesMax + 1 {
-			l.add("other", fmt.Sprint(i), "expired", 1)
+			l.addDeadLetters("other", fmt.Sprint(i), "expired", 1)
 		}
 		if r := l.scan(t, New(l), "other")[0]; r.Complete || len(r.Groups) != causesMax {
 			t.Errorf("%d groups, complete: %v", len(r.Groups), r.Complete)
@@ -169,12 +169,12 @@ func TestLimitsMakeReportIncomplete(t *testing.T) {
 func TestUnavailableQueueDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
-		l.add("dead", "a", "rejected", 2)
+		l.addDeadLetters("dead", "a", "rejected", 2)
 		reports := l.scan(t, New(l), "silent", "dead")
 		if r := reports[0]; r.Err == nil || r.Complete || !r.Listed {
 			t.Errorf("the unavailable queue: %+v", r)
 		}
-		wantGroups(t, reports[1], true, "a rejected: 2 at 1-2")
+		checkGroups(t, reports[1], true, "a rejected: 2 at 1-2")
 	})
 }
 
@@ -185,13 +185,13 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 		if r := l.scan(t, in, "other")[0]; r.Listed || !r.Complete {
 			t.Errorf("an empty queue: %+v", r)
 		}
-		l.add("other", "a", "maxlen", 20)
+		l.addDeadLetters("other", "a", "maxlen", 20)
 		l.scan(t, in, "other")
-		if l.read > 0 {
-			t.Errorf("%d messages were read before the next probe was due", l.read)
+		if l.contentReads > 0 {
+			t.Errorf("%d messages were read before the next probe was due", l.contentReads)
 		}
 		time.Sleep(probeInterval)
-		wantGroups(t, l.scan(t, in, "other")[0], true, "a maxlen: 20 at 1-20")
+		checkGroups(t, l.scan(t, in, "other")[0], true, "a maxlen: 20 at 1-20")
 	})
 }
 
@@ -199,7 +199,7 @@ func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		l.isOldLeader = true
-		l.add("dead", "a", "rejected", 2)
+		l.addDeadLetters("dead", "a", "rejected", 2)
 		if r := l.scan(t, New(l), "dead")[0]; len(r.Groups) > 0 || r.Unverified != 2 {
 			t.Errorf("report = %+v, want no groups and 2 unverified messages", r)
 		}

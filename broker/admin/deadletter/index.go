@@ -45,17 +45,17 @@ const (
 
 // entry is one message.
 type entry struct {
-	seq                 mq.Seq
-	diedMs              int64
-	cause               unique.Handle[browse.Cause]
-	isDeadLetter        bool // diedMs and cause are set
-	unverified, leaving bool
+	seq                     mq.Seq
+	diedMs                  int64
+	cause                   unique.Handle[browse.Cause]
+	isDeadLetter            bool // diedMs and cause are set
+	isUnverified, isLeaving bool
 }
 
-// extent summarises a queue. If it is unchanged, the queue has the same messages.
-type extent struct {
-	newest   mq.Seq
-	messages uint64
+// queueExtent summarises a queue. If it is unchanged, the queue has the same messages.
+type queueExtent struct {
+	newestSeq    mq.Seq
+	messageCount uint64
 }
 
 // index describes the oldest messages of one queue.
@@ -66,14 +66,14 @@ type index struct {
 
 	sem        chan struct{} // a lock for the other fields
 	entries    []entry       // by position, without omissions
-	extent     extent        // the queue's extent when the entries were last verified
+	extent     queueExtent   // the queue's extent when the entries were last verified
 	complete   bool          // the entries reach extent.newest
-	last       Report
+	lastReport Report
 	nextUpdate time.Time
 }
 
-// report updates the index if that is due and there is time, and fills in r.
-func (x *index) report(ctx context.Context, r *Report, until time.Time) {
+// fillReport updates the index if that is due and there is time, and fills in r.
+func (x *index) fillReport(ctx context.Context, r *Report, deadline time.Time) {
 	select {
 	case x.sem <- struct{}{}:
 	default:
@@ -85,12 +85,12 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 	}
 	defer func() { <-x.sem }()
 	q, isTarget, start := r.Queue, r.Listed, time.Now()
-	if start.Before(until) && (!start.Before(x.nextUpdate) || isTarget && !x.last.Listed) {
-		next := x.update(ctx, q, isTarget, until)
+	if start.Before(deadline) && (!start.Before(x.nextUpdate) || isTarget && !x.lastReport.Listed) {
+		next := x.update(ctx, q, isTarget, deadline)
 		if next.Err != nil && ctx.Err() == context.Canceled {
 			return // the caller canceled; the queue may well be available
 		}
-		x.last = next
+		x.lastReport = next
 		x.updatedNs.Store(start.UnixNano())
 		switch took := time.Since(start); {
 		case !next.Listed && next.Err == nil:
@@ -101,14 +101,14 @@ func (x *index) report(ctx context.Context, r *Report, until time.Time) {
 			x.nextUpdate = time.Time{}
 		}
 	}
-	if x.last.Listed || !isTarget {
-		*r = x.last
+	if x.lastReport.Listed || !isTarget {
+		*r = x.lastReport
 		r.Queue = q
 	}
 }
 
 // update returns a new report. After an error the entries remain valid for the next update.
-func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until time.Time) Report {
+func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, deadline time.Time) Report {
 	isDeadLetter := func(e entry) bool { return e.isDeadLetter }
 	if !isTarget && !slices.ContainsFunc(x.entries, isDeadLetter) {
 		x.setEntries(nil)
@@ -117,38 +117,38 @@ func (x *index) update(ctx context.Context, q *meta.Queue, isTarget bool, until 
 			return Report{Complete: err == nil, Err: err}
 		}
 	}
-	if err := x.synchronize(ctx, q, until); err != nil {
+	if err := x.syncEntries(ctx, q, deadline); err != nil {
 		return Report{Listed: true, Err: err}
 	}
 	r := x.summarize()
-	if err := x.sample(ctx, q, r.Groups, until); err != nil {
+	if err := x.fillSamples(ctx, q, r.Groups, deadline); err != nil {
 		return Report{Listed: true, Err: err}
 	}
 	return r
 }
 
-// synchronize removes the entries of messages that have left, and adds those of further messages.
-func (x *index) synchronize(ctx context.Context, q *meta.Queue, until time.Time) error {
+// syncEntries removes the entries of messages that have left, and adds those of further messages.
+func (x *index) syncEntries(ctx context.Context, q *meta.Queue, deadline time.Time) error {
 	page, err := x.inbox.queues.Browse(ctx, q, browse.Query{Newest: true, Count: 1, Bare: true})
 	if err != nil {
 		return err
 	}
 	if len(page.Messages) == 0 {
 		x.setEntries(nil)
-		x.extent, x.complete = extent{}, true
+		x.extent, x.complete = queueExtent{}, true
 		return nil
 	}
 	st, err := x.inbox.queues.Stat(ctx, q)
 	if err != nil {
 		return err
 	}
-	if current := (extent{page.Messages[0].Seq, st.Ready + st.Unacked}); current != x.extent {
-		if err := x.prune(ctx, q); err != nil {
+	if current := (queueExtent{page.Messages[0].Seq, st.Ready + st.Unacked}); current != x.extent {
+		if err := x.pruneEntries(ctx, q); err != nil {
 			return err
 		}
 		x.extent = current
 	}
-	return x.extend(ctx, q, until)
+	return x.appendNewEntries(ctx, q, deadline)
 }
 
 func (x *index) lastSeq() mq.Seq {
@@ -159,13 +159,13 @@ func (x *index) lastSeq() mq.Seq {
 }
 
 func (x *index) setEntries(entries []entry) {
-	x.inbox.entries.Add(int64(len(entries) - len(x.entries)))
+	x.inbox.entryCount.Add(int64(len(entries) - len(x.entries)))
 	x.entries = entries
 }
 
-// prune keeps the entries of the messages that are still in the queue. It requests only positions, so the
+// pruneEntries keeps the entries of the messages that are still in the queue. It requests only positions, so the
 // leader reads no message content.
-func (x *index) prune(ctx context.Context, q *meta.Queue) error {
+func (x *index) pruneEntries(ctx context.Context, q *meta.Queue) error {
 	var kept []entry
 	for rest := x.entries; len(rest) > 0; {
 		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: rest[0].seq, Count: uint64(min(len(rest), positionsPage)), Bare: true})
@@ -175,7 +175,7 @@ func (x *index) prune(ctx context.Context, q *meta.Queue) error {
 		for _, m := range page.Messages {
 			if at, ok := slices.BinarySearchFunc(rest, m.Seq, compareSeq); ok {
 				kept = append(kept, rest[at])
-				kept[len(kept)-1].leaving = m.State == browse.Leaving
+				kept[len(kept)-1].isLeaving = m.State == browse.Leaving
 			}
 		}
 		if page.Next == 0 {
@@ -190,9 +190,9 @@ func (x *index) prune(ctx context.Context, q *meta.Queue) error {
 
 func compareSeq(e entry, seq mq.Seq) int { return cmp.Compare(e.seq, seq) }
 
-// extend reads the headers of the messages after the last entry, up to extent.newest or a bound.
-func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) error {
-	x.complete = x.lastSeq() >= x.extent.newest
+// appendNewEntries reads the headers of the messages after the last entry, up to extent.newest or a bound.
+func (x *index) appendNewEntries(ctx context.Context, q *meta.Queue, deadline time.Time) error {
+	x.complete = x.lastSeq() >= x.extent.newestSeq
 	if x.complete {
 		return nil
 	}
@@ -202,14 +202,14 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 			causes[e.cause] = true
 		}
 	}
-	for first := true; !x.complete && len(causes) <= causesMax && x.remainingCapacity() > 0 && (first || time.Now().Before(until)); first = false {
+	for first := true; !x.complete && len(causes) <= causesMax && x.remainingCapacity() > 0 && (first || time.Now().Before(deadline)); first = false {
 		page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: x.lastSeq() + 1, Count: uint64(x.remainingCapacity()), Stored: true})
 		if err != nil {
 			return err
 		}
 		for i := range page.Messages {
 			e := newEntry(&page.Messages[i], q.Name)
-			if e.seq > x.extent.newest {
+			if e.seq > x.extent.newestSeq {
 				break
 			}
 			if e.isDeadLetter {
@@ -220,51 +220,51 @@ func (x *index) extend(ctx context.Context, q *meta.Queue, until time.Time) erro
 			}
 			x.setEntries(append(x.entries, e))
 		}
-		x.complete = page.Next == 0 || page.Next > x.extent.newest
+		x.complete = page.Next == 0 || page.Next > x.extent.newestSeq
 	}
 	return nil
 }
 
 // remainingCapacity returns the number of entries that the next request may add.
 func (x *index) remainingCapacity() int {
-	if x.inbox.entries.Load() >= nodeEntriesMax {
+	if x.inbox.entryCount.Load() >= nodeEntriesMax {
 		return headersPage - len(x.entries)
 	}
 	return min(headersPage, queueEntriesMax-len(x.entries))
 }
 
 func newEntry(m *browse.Message, queue string) entry {
-	e := entry{seq: m.Seq, leaving: m.State == browse.Leaving}
+	e := entry{seq: m.Seq, isLeaving: m.State == browse.Leaving}
 	switch cause, diedMs, ok := browse.Death(m.Content, queue); {
 	case ok && m.DeadLetter:
 		e.isDeadLetter, e.cause, e.diedMs = true, unique.Make(cause), diedMs
 	case ok:
-		e.unverified = true
+		e.isUnverified = true
 	}
 	return e
 }
 
 // summarize groups the entries. Its samples have only a position and a time.
 func (x *index) summarize() Report {
-	r := Report{Listed: true, Complete: x.complete, Messages: x.extent.messages}
+	r := Report{Listed: true, Complete: x.complete, Messages: x.extent.messageCount}
 	groups := map[unique.Handle[browse.Cause]]int{}
 	for _, e := range x.entries {
-		if e.leaving {
+		if e.isLeaving {
 			continue
 		}
 		r.Scanned++
-		if e.unverified {
+		if e.isUnverified {
 			r.Unverified++
 		}
 		if !e.isDeadLetter {
 			continue
 		}
-		at, known := groups[e.cause]
+		i, known := groups[e.cause]
 		if !known {
-			at, groups[e.cause] = len(r.Groups), len(r.Groups)
+			i, groups[e.cause] = len(r.Groups), len(r.Groups)
 			r.Groups = append(r.Groups, Group{DeadLetters: browse.DeadLetters{Cause: e.cause.Value(), First: e.seq}, FirstMs: e.diedMs})
 		}
-		g := &r.Groups[at]
+		g := &r.Groups[i]
 		g.Count, g.Last, g.FirstMs, g.LastMs = g.Count+1, e.seq, min(g.FirstMs, e.diedMs), max(g.LastMs, e.diedMs)
 		if len(g.Samples) < samplesMax {
 			g.Samples = append(g.Samples, Sample{Seq: e.seq, DiedMs: e.diedMs})
@@ -274,26 +274,26 @@ func (x *index) summarize() Report {
 	return r
 }
 
-// sample completes the samples of groups, from the last report where possible. It omits a sample whose
+// fillSamples completes the samples of groups, from the last report where possible. It omits a sample whose
 // message has left, or for which there is no time.
-func (x *index) sample(ctx context.Context, q *meta.Queue, groups []Group, until time.Time) error {
-	known := map[mq.Seq]Sample{}
-	for _, g := range x.last.Groups {
+func (x *index) fillSamples(ctx context.Context, q *meta.Queue, groups []Group, deadline time.Time) error {
+	previous := map[mq.Seq]Sample{}
+	for _, g := range x.lastReport.Groups {
 		for _, s := range g.Samples {
-			known[s.Seq] = s
+			previous[s.Seq] = s
 		}
 	}
-	until = until.Add(scanTime / 2) // a long count must leave time for samples
+	deadline = deadline.Add(scanTime / 2) // a long count must leave time for samples
 	for i := range groups {
 		g := &groups[i]
 		wanted := g.Samples
 		g.Samples = nil
 		for _, s := range wanted {
-			if old, ok := known[s.Seq]; ok {
+			if old, ok := previous[s.Seq]; ok {
 				g.Samples = append(g.Samples, old)
 				continue
 			}
-			if !time.Now().Before(until) {
+			if !time.Now().Before(deadline) {
 				continue
 			}
 			page, err := x.inbox.queues.Browse(ctx, q, browse.Query{From: s.Seq, Count: 1, BodyBytes: sampleBytes})

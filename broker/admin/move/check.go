@@ -60,18 +60,18 @@ func (o *Order) checkMessage(g *permit.Grant, m *browse.Message, to *browse.Dest
 	return g.Publish(to.Exchange, to.Key, m.Content)
 }
 
-// permitted returns the messages of a batch that may be moved now, and reports the others to onSkip. An error
+// filterPermitted returns the messages of a batch that may be moved now, and reports the others to onSkip. An error
 // ends the order.
-func (o *Order) permitted(ctx context.Context, p *batch, onSkip func(count uint64, why string)) (seqs []mq.Seq, err error) {
+func (o *Order) filterPermitted(ctx context.Context, b *batch, onSkip func(count uint64, why string)) (seqs []mq.Seq, err error) {
 	var g *permit.Grant
 	if o.Permit != nil {
 		if g, err = o.Check(ctx); err != nil {
 			return nil, err
 		}
 	}
-	for _, m := range p.messages {
+	for _, m := range b.messages {
 		if o.checksMessages() {
-			if err := o.checkMessage(g, m, &p.to); err != nil {
+			if err := o.checkMessage(g, m, &b.to); err != nil {
 				onSkip(1, errorText(err))
 				continue
 			}

@@ -40,7 +40,7 @@ type Mover struct {
 
 	mu         sync.Mutex
 	lastNumber uint64
-	orders     []*job // the oldest first
+	jobs       []*job // the oldest first
 }
 
 type job struct {
@@ -68,7 +68,7 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	running := 0
-	for _, x := range m.orders {
+	for _, x := range m.jobs {
 		if x.State == Running {
 			running++
 		}
@@ -78,7 +78,7 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	}
 	m.lastNumber++
 	x := &job{Progress: Progress{Number: m.lastNumber, Order: o, State: Running, Total: o.Expected, Began: time.Now()}, cancelled: make(chan struct{})}
-	m.orders = append(m.orders, x)
+	m.jobs = append(m.jobs, x)
 	m.pruneLocked()
 	m.wg.Go(func() { m.run(x) }) // ends when the order is complete, or with ctx
 	return x.Number, nil
@@ -86,17 +86,17 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 
 // pruneLocked drops finished orders that are too old or too many.
 func (m *Mover) pruneLocked() {
-	ended := 0
-	for _, x := range slices.Backward(m.orders) {
+	finishedCount := 0
+	for _, x := range slices.Backward(m.jobs) {
 		if x.State != Running {
-			ended++
+			finishedCount++
 		}
 	}
-	m.orders = slices.DeleteFunc(m.orders, func(x *job) bool {
-		if x.State == Running || ended <= maxFinishedOrders && time.Since(x.Ended) < finishedOrderTTL {
+	m.jobs = slices.DeleteFunc(m.jobs, func(x *job) bool {
+		if x.State == Running || finishedCount <= maxFinishedOrders && time.Since(x.Ended) < finishedOrderTTL {
 			return false
 		}
-		ended--
+		finishedCount--
 		return true
 	})
 }
@@ -106,7 +106,7 @@ func (m *Mover) All() (all []Progress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pruneLocked()
-	for _, x := range slices.Backward(m.orders) {
+	for _, x := range slices.Backward(m.jobs) {
 		all = append(all, x.Progress)
 	}
 	return all
@@ -116,7 +116,7 @@ func (m *Mover) All() (all []Progress) {
 func (m *Mover) Cancel(number uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, x := range m.orders {
+	for _, x := range m.jobs {
 		if x.Number == number {
 			if x.State == Running && !x.isCancelled() {
 				close(x.cancelled)
@@ -177,13 +177,13 @@ func (m *Mover) execute(x *job) error {
 		if !x.Order.Delete && !m.awaitAlarms(x) {
 			return nil
 		}
-		start, before := time.Now(), m.movedCount(x)
+		start, movedBefore := time.Now(), m.movedCount(x)
 		for _, p := range x.Order.groupByDestination(m.queues.View(), messages, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) }) {
-			if err := m.step(x, p); err != nil {
+			if err := m.moveBatch(x, p); err != nil {
 				return err
 			}
 		}
-		m.throttle(x, m.movedCount(x)-before, time.Since(start))
+		m.throttle(x, m.movedCount(x)-movedBefore, time.Since(start))
 		if m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
@@ -196,11 +196,11 @@ func (m *Mover) awaitAlarms(x *job) bool {
 	ticker := time.NewTicker(alarmPollInterval)
 	defer ticker.Stop()
 	for {
-		why := m.queues.AnyAlarm()
+		alarm := m.queues.AnyAlarm()
 		m.mu.Lock()
-		x.Waits = why
+		x.Waits = alarm
 		m.mu.Unlock()
-		if why == "" {
+		if alarm == "" {
 			return true
 		}
 		select {
@@ -213,44 +213,44 @@ func (m *Mover) awaitAlarms(x *job) bool {
 	}
 }
 
-// step moves a batch of messages to one destination. It returns errNoProgress if the destination accepts
+// moveBatch moves a batch of messages to one destination. It returns errNoProgress if the destination accepts
 // none.
-func (m *Mover) step(x *job, p batch) error {
+func (m *Mover) moveBatch(x *job, b batch) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()
 	o := x.Order
-	seqs, err := o.permitted(ctx, &p, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) })
+	seqs, err := o.filterPermitted(ctx, &b, func(n uint64, why string) { m.recordOutcome(x, Outcome{}, n, why) })
 	if err != nil || len(seqs) == 0 {
 		return err
 	}
-	got, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, p.to, seqs)
+	outcome, err := m.queues.Relocate(ctx, o.Queue, o.Delete, o.Copy, b.to, seqs)
 	if err != nil {
 		return err
 	}
-	why := ""
+	reason := ""
 	switch {
-	case got.Full > 0:
-		why = "a destination queue is full"
-	case got.Nowhere > 0:
-		why = "there is no destination queue"
-	case got.Waiting > 0:
-		why = "a destination queue is full: the messages will arrive when it has room"
-	case got.Held > 0:
-		why = "the messages are delivered to consumers and not yet acknowledged"
+	case outcome.Full > 0:
+		reason = "a destination queue is full"
+	case outcome.Nowhere > 0:
+		reason = "there is no destination queue"
+	case outcome.Waiting > 0:
+		reason = "a destination queue is full: the messages will arrive when it has room"
+	case outcome.Held > 0:
+		reason = "the messages are delivered to consumers and not yet acknowledged"
 	}
-	m.recordOutcome(x, got, got.Held+got.Full+got.Nowhere+got.Waiting, why)
-	if got.Full+got.Nowhere+got.Waiting > 0 && got.Moved == 0 && !o.Origin {
+	m.recordOutcome(x, outcome, outcome.Held+outcome.Full+outcome.Nowhere+outcome.Waiting, reason)
+	if outcome.Full+outcome.Nowhere+outcome.Waiting > 0 && outcome.Moved == 0 && !o.Origin {
 		return errNoProgress // later messages would fail too
 	}
 	return nil
 }
 
-func (m *Mover) recordOutcome(x *job, got Outcome, stayed uint64, why string) {
+func (m *Mover) recordOutcome(x *job, outcome Outcome, stayed uint64, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	x.Moved, x.Taken, x.Stayed = x.Moved+got.Moved, x.Taken+got.Taken, x.Stayed+stayed
+	x.Moved, x.Taken, x.Stayed = x.Moved+outcome.Moved, x.Taken+outcome.Taken, x.Stayed+stayed
 	x.Total = max(x.Total, x.Moved+x.Taken+x.Stayed)
-	x.Reason = cmp.Or(x.Reason, why)
+	x.Reason = cmp.Or(x.Reason, reason)
 }
 
 func (m *Mover) movedCount(x *job) uint64 {
@@ -289,11 +289,11 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 		return m.selectBySeq(x), nil
 	}
 	// Exclude later arrivals, which may be messages moved to the same queue.
-	newest, err := m.browsePage(o, browse.Query{Newest: true, Count: 1, Bare: true})
-	if err != nil || len(newest.Messages) == 0 {
+	newestPage, err := m.browsePage(o, browse.Query{Newest: true, Count: 1, Bare: true})
+	if err != nil || len(newestPage.Messages) == 0 {
 		return func() ([]browse.Message, error) { return nil, err }, err
 	}
-	last, from := newest.Messages[0].Seq, mq.Seq(1)
+	last, from := newestPage.Messages[0].Seq, mq.Seq(1)
 	switch {
 	case o.DeadLetters != nil:
 		last, from = min(last, o.DeadLetters.Last), o.DeadLetters.First

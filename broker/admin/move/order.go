@@ -91,9 +91,9 @@ type batch struct {
 }
 
 // groupByDestination splits messages into batches, and reports those without a destination to onSkip.
-func (o *Order) groupByDestination(v *meta.View, all []browse.Message, onSkip func(count uint64, why string)) (batches []batch) {
-	for i := range all {
-		m := &all[i]
+func (o *Order) groupByDestination(v *meta.View, messages []browse.Message, onSkip func(count uint64, why string)) (batches []batch) {
+	for i := range messages {
+		m := &messages[i]
 		to := o.To
 		if o.Origin {
 			to.Queue, to.Returns = browse.Origin(m.Content, o.Queue.Name), true
@@ -106,11 +106,11 @@ func (o *Order) groupByDestination(v *meta.View, all []browse.Message, onSkip fu
 				continue
 			}
 		}
-		at := slices.IndexFunc(batches, func(p batch) bool { return p.to == to })
-		if at < 0 {
-			at, batches = len(batches), append(batches, batch{to: to})
+		index := slices.IndexFunc(batches, func(p batch) bool { return p.to == to })
+		if index < 0 {
+			index, batches = len(batches), append(batches, batch{to: to})
 		}
-		batches[at].messages = append(batches[at].messages, m)
+		batches[index].messages = append(batches[index].messages, m)
 	}
 	return batches
 }

@@ -14,9 +14,9 @@ import (
 
 var errSuperseded = errors.New("a later attempt to move the queue has superseded this one")
 
-// transfer copies the whole queue to its new group. On success the copy is complete and the source no longer
+// transferQueue copies the whole queue to its new group. On success the copy is complete and the source no longer
 // changes, so the move may be committed.
-func (t *relocationAttempt) transfer() error {
+func (t *relocationAttempt) transferQueue() error {
 	if err := t.commitStep(queue.Expect, nil); err != nil {
 		return err
 	}
@@ -37,10 +37,10 @@ func (t *relocationAttempt) transfer() error {
 	}
 	defer t.shard.Unpause(t.queue)
 	t.pausedAt = time.Now()
-	if err := t.holdAll(); err != nil {
+	if err := t.holdOnAllNodes(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(t.r.ctx, pausedStepTimeout)
+	ctx, cancel := context.WithTimeout(t.relocator.ctx, pausedStepTimeout)
 	defer cancel()
 	state, err := t.shard.Leave(ctx, t.queue, t.attempt)
 	if err != nil {
@@ -56,7 +56,7 @@ func (t *relocationAttempt) transfer() error {
 func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 	for {
 		start := time.Now()
-		messages, next, err := t.shard.Copy(t.queue, t.next)
+		messages, next, err := t.shard.Copy(t.queue, t.nextSeq)
 		if err != nil {
 			return bytes, err
 		}
@@ -67,7 +67,7 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 			return bytes, err
 		}
 		bytes += len(messages)
-		t.next = next
+		t.nextSeq = next
 		if throttle {
 			t.sleep(time.Duration(len(messages))*time.Second/bytesPerSecond - time.Since(start))
 		}
@@ -80,10 +80,10 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	if !t.pausedAt.IsZero() {
 		timeout = pausedStepTimeout
 	}
-	ctx, cancel := context.WithTimeout(t.r.ctx, timeout)
+	ctx, cancel := context.WithTimeout(t.relocator.ctx, timeout)
 	defer cancel()
 	request := queue.AppendStep(fields.AppendUint(nil, uint64(t.queue)), s, t.queue, t.attempt, payload)
-	response, err := t.r.peers.CallLeader(ctx, peer.CallStep, t.to, request)
+	response, err := t.relocator.peers.CallLeader(ctx, peer.CallStep, t.to, request)
 	if err != nil {
 		return err
 	}
@@ -93,18 +93,18 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	return nil
 }
 
-// holdAll makes all nodes hold back the queue's traffic. A node that does not respond may have traffic in
+// holdOnAllNodes makes all nodes hold back the queue's traffic. A node that does not respond may have traffic in
 // flight, so the move requires every node.
-func (t *relocationAttempt) holdAll() error {
-	ctx, cancel := context.WithTimeout(t.r.ctx, peer.HoldWait)
+func (t *relocationAttempt) holdOnAllNodes() error {
+	ctx, cancel := context.WithTimeout(t.relocator.ctx, peer.HoldWait)
 	defer cancel()
 	request := fields.AppendUint(fields.AppendUint(nil, uint64(t.queue)), t.attempt)
-	nodes := t.r.host.View().Nodes()
+	nodes := t.relocator.host.View().Nodes()
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
-			if _, err := t.r.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
+			if _, err := t.relocator.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
 				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue: %w", n.Name, err)
 			}
 		})
@@ -122,6 +122,6 @@ func (t *relocationAttempt) sleep(d time.Duration) {
 	defer wait.Stop()
 	select {
 	case <-wait.C:
-	case <-t.r.ctx.Done():
+	case <-t.relocator.ctx.Done():
 	}
 }

@@ -86,30 +86,30 @@ func (r *Relocator) Close() {
 
 // Serve handles a peer.CallRelocate, and responds when the relocation has ended. The request may be repeated
 // meanwhile.
-func (r *Relocator) Serve(a peer.Request, g mq.GroupID, p *fields.Reader) {
+func (r *Relocator) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	id, to := mq.QueueID(p.Uint()), mq.GroupID(p.Uint())
 	shard := r.host.Leads(g)
 	switch {
 	case p.Err() != nil:
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	case shard == nil:
-		a.NotLeader()
+		req.NotLeader()
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if w := r.active[id]; w != nil {
-		if w.to == to {
-			w.requests = append(w.requests, a)
+	if existing := r.active[id]; existing != nil {
+		if existing.to == to {
+			existing.requests = append(existing.requests, req)
 		} else {
-			a.Fail(mq.Errorf(mq.PreconditionFailed, "the queue is already being moved to group %d", uint64(w.to)))
+			req.Fail(mq.Errorf(mq.PreconditionFailed, "the queue is already being moved to group %d", uint64(existing.to)))
 		}
 		return
 	}
-	w := &relocation{to: to, requests: []peer.Request{a}}
-	r.active[id] = w
-	r.wg.Go(func() { r.run(id, g, w, shard) }) // ends with its steps, or with ctx
+	move := &relocation{to: to, requests: []peer.Request{req}}
+	r.active[id] = move
+	r.wg.Go(func() { r.run(id, g, move, shard) }) // ends with its steps, or with ctx
 }
 
 var (
@@ -119,29 +119,29 @@ var (
 )
 
 // run relocates a queue and responds to the waiting requests.
-func (r *Relocator) run(id mq.QueueID, from mq.GroupID, w *relocation, s Shard) {
-	q, err := r.begin(id, from, w.to)
+func (r *Relocator) run(id mq.QueueID, from mq.GroupID, move *relocation, s Shard) {
+	q, err := r.beginAttempt(id, from, move.to)
 	if q != nil {
 		err = r.relocate(q, s)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.active, id)
-	for _, a := range w.requests {
+	for _, req := range move.requests {
 		switch {
 		case err == nil:
-			a.OK(nil)
+			req.OK(nil)
 		case errors.Is(err, errMoved):
-			a.TryAgain() // the requester looks the group up again
+			req.TryAgain() // the requester looks the group up again
 		default:
-			a.Fail(err)
+			req.Fail(err)
 		}
 	}
 }
 
-// begin opens an attempt to move a queue between two groups, and returns the queue's record with that
+// beginAttempt opens an attempt to move a queue between two groups, and returns the queue's record with that
 // attempt. It returns nil and no error if the queue is already in the target group.
-func (r *Relocator) begin(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
+func (r *Relocator) beginAttempt(id mq.QueueID, from, to mq.GroupID) (*meta.Queue, error) {
 	current, err := r.host.Current(r.ctx)
 	if err != nil {
 		return nil, err
@@ -187,9 +187,9 @@ func queueToMove(v *meta.View, id mq.QueueID, from, to mq.GroupID) (*meta.Queue,
 // relocate executes q's open attempt. The metadata alone determines the outcome: after any error or crash,
 // the queue is complete in exactly one group.
 func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
-	t := &relocationAttempt{r: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
-	err := t.transfer()
-	switch moved := r.finish(t, err != nil); {
+	t := &relocationAttempt{relocator: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
+	err := t.transferQueue()
+	switch moved := r.finishAttempt(t, err != nil); {
 	case moved: // even if the response was lost
 		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
 		return nil
@@ -203,8 +203,8 @@ func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
 	return err
 }
 
-// finish commits the attempt's outcome unless one is already recorded, and reports whether the queue moved.
-func (r *Relocator) finish(t *relocationAttempt, abort bool) (moved bool) {
+// finishAttempt commits the attempt's outcome unless one is already recorded, and reports whether the queue moved.
+func (r *Relocator) finishAttempt(t *relocationAttempt, abort bool) (moved bool) {
 	for r.ctx.Err() == nil {
 		if q := r.host.View().QueueByID(t.queue); q == nil || q.Leaving == nil || q.Leaving.Attempt != t.attempt {
 			return q != nil && q.Group == t.to
@@ -228,9 +228,9 @@ func (r *Relocator) EndAbandoned(ctx context.Context) error {
 		}
 		for q := range v.LeavingOf(g.ID) {
 			r.mu.Lock()
-			ours := r.active[q.ID] != nil
+			runningHere := r.active[q.ID] != nil
 			r.mu.Unlock()
-			if ours {
+			if runningHere {
 				continue
 			}
 			if _, err := r.host.Propose(ctx, meta.QueueRelocate{ID: q.ID, Attempt: q.Leaving.Attempt, Abort: true}); err != nil {
@@ -243,11 +243,11 @@ func (r *Relocator) EndAbandoned(ctx context.Context) error {
 
 // relocationAttempt is the state of one attempt.
 type relocationAttempt struct {
-	r        *Relocator
-	queue    mq.QueueID
-	from, to mq.GroupID
-	attempt  uint64
-	shard    Shard
-	next     mq.Seq    // the first message that has not been copied
-	pausedAt time.Time // when the clients were paused
+	relocator *Relocator
+	queue     mq.QueueID
+	from, to  mq.GroupID
+	attempt   uint64
+	shard     Shard
+	nextSeq   mq.Seq    // the first message that has not been copied
+	pausedAt  time.Time // when the clients were paused
 }

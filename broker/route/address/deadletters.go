@@ -11,23 +11,23 @@ import (
 // DeadLetterTargets returns the queues that dead letters can reach in the vhosts of some queues. It ignores
 // binding keys, so it can return too many.
 func DeadLetterTargets(v *meta.View, queues iter.Seq[*meta.Queue]) map[mq.QueueID]bool {
-	found, done := map[mq.QueueID]bool{}, map[string]bool{}
+	targets, seenVHosts := map[mq.QueueID]bool{}, map[string]bool{}
 	for q := range queues {
-		if !done[q.VHost] {
-			done[q.VHost] = true
-			addDeadLetterTargets(found, v, q.VHost)
+		if !seenVHosts[q.VHost] {
+			seenVHosts[q.VHost] = true
+			addDeadLetterTargets(targets, v, q.VHost)
 		}
 	}
-	return found
+	return targets
 }
 
-func addDeadLetterTargets(found map[mq.QueueID]bool, v *meta.View, vhost string) {
+func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost string) {
 	var exchanges []string
 	seen := map[string]bool{"": true}
-	reach := func(name string, isExchange bool) {
+	addDestination := func(name string, isExchange bool) {
 		if !isExchange {
 			if q := v.Queue(vhost, name); q != nil {
-				found[q.ID] = true
+				targets[q.ID] = true
 			}
 		} else if !seen[name] {
 			seen[name], exchanges = true, append(exchanges, name)
@@ -37,19 +37,19 @@ func addDeadLetterTargets(found map[mq.QueueID]bool, v *meta.View, vhost string)
 		switch name, ok := q.Effective().String(arguments.DeadLetterExchange); {
 		case !ok:
 		case name != "":
-			reach(name, true)
+			addDestination(name, true)
 		default:
 			key, _ := q.Effective().String(arguments.DeadLetterRoutingKey)
-			reach(key, false)
+			addDestination(key, false)
 		}
 	}
 	for i := 0; i < len(exchanges); i++ {
 		for b := range v.BindingsFrom(vhost, exchanges[i]) {
-			reach(b.Destination, b.ToExchange)
+			addDestination(b.Destination, b.ToExchange)
 		}
 		if x := v.Exchange(vhost, exchanges[i]); x != nil {
 			alternate, _ := x.Effective().String("alternate-exchange")
-			reach(alternate, true)
+			addDestination(alternate, true)
 		}
 	}
 }

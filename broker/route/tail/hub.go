@@ -97,13 +97,13 @@ func stateOf(why route.Why, targets []route.Target) State {
 
 // OfferEnqueued offers committed messages to the taps of their queues. It skips messages that a queue has
 // refused and stores only in order to dead-letter them.
-func (h *Hub) OfferEnqueued(all []queue.Enqueued) {
+func (h *Hub) OfferEnqueued(messages []queue.Enqueued) {
 	for _, t := range h.openTaps() {
 		if t.subject.Queue == 0 {
 			continue
 		}
-		for i := range all {
-			if m := &all[i]; m.Queue == t.subject.Queue && !m.Buried {
+		for i := range messages {
+			if m := &messages[i]; m.Queue == t.subject.Queue && !m.Buried {
 				t.offer(m.Content, m.Seq, Enqueued, h.nowMs)
 			}
 		}
@@ -128,8 +128,8 @@ func (h *Hub) Read(r Request) (Batch, error) {
 	case r.Close:
 		h.closeTap(r.Owner)
 	default:
-		t.expires = time.Now().Add(Lease)
-		t.lease.Reset(Lease)
+		t.expiresAt = time.Now().Add(Lease)
+		t.leaseTimer.Reset(Lease)
 	}
 	return t.read(r.Token), nil
 }
@@ -144,11 +144,11 @@ func (h *Hub) openTap(r Request) (Batch, error) {
 	}
 	// Tokens start at a random value, so that a token from an expired tap is not mistaken for one of this
 	// tap.
-	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, lastToken: r.Token, last: Batch{Token: rand.Uint64()>>1 + 1}}
-	t.expires, t.lease = time.Now().Add(Lease), time.AfterFunc(Lease, func() { h.expire(r.Owner) })
+	t := &tap{subject: r.Subject, filter: r.Filter, matcher: matcher, lastToken: r.Token, lastBatch: Batch{Token: rand.Uint64()>>1 + 1}}
+	t.expiresAt, t.leaseTimer = time.Now().Add(Lease), time.AfterFunc(Lease, func() { h.closeIfExpired(r.Owner) })
 	h.taps[r.Owner] = t
 	h.publishSnapshot()
-	return t.last, nil
+	return t.lastBatch, nil
 }
 
 func (h *Hub) checkLimits(user string) error {
@@ -167,16 +167,16 @@ func (h *Hub) checkLimits(user string) error {
 	return nil
 }
 
-func (h *Hub) expire(o Owner) {
+func (h *Hub) closeIfExpired(o Owner) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if t := h.taps[o]; t != nil && !time.Now().Before(t.expires) { // a read may have renewed the lease after the timer fired
+	if t := h.taps[o]; t != nil && !time.Now().Before(t.expiresAt) { // a read may have renewed the lease after the timer fired
 		h.closeTap(o)
 	}
 }
 
 func (h *Hub) closeTap(o Owner) {
-	h.taps[o].lease.Stop()
+	h.taps[o].leaseTimer.Stop()
 	delete(h.taps, o)
 	h.publishSnapshot()
 }

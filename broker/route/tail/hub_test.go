@@ -23,7 +23,7 @@ type reader struct {
 	Request
 }
 
-func open(t testing.TB, f Filter) *reader {
+func openReader(t testing.TB, f Filter) *reader {
 	r := &reader{t, New(func() int64 { return 1 }), Request{Owner: Owner{"ann", 1}, Subject: Subject{Queue: tailedQueue}, Filter: f}}
 	r.read()
 	return r
@@ -39,18 +39,18 @@ func (r *reader) read() Batch {
 	return b
 }
 
-func entry(key, body string, headers mq.Table) []queue.Enqueued {
+func newEnqueued(key, body string, headers mq.Table) []queue.Enqueued {
 	c := format.Encode("x", key, format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
 	return []queue.Enqueued{{Queue: tailedQueue, Seq: 1, Content: c}}
 }
 
 func TestFilterSelectsByPatternAndText(t *testing.T) {
-	m := entry("order.paid.eu", "for acme"+strings.Repeat(" ", BodyBytesMax)+"late", mq.Table{{Key: "h", Value: "blue"}, {Key: "BCC", Value: []any{"secret"}}})
+	m := newEnqueued("order.paid.eu", "for acme"+strings.Repeat(" ", BodyBytesMax)+"late", mq.Table{{Key: "h", Value: "blue"}, {Key: "BCC", Value: []any{"secret"}}})
 	for f, want := range map[Filter]int{
 		{}: 1, {Pattern: "order.#"}: 1, {Pattern: "order.*"}: 0, {Pattern: "*.*.eu", Text: "acme"}: 1, {Pattern: "#.us", Text: "acme"}: 0,
 		{Text: "blue"}: 1, {Text: "paid"}: 1, {Text: "late"}: 0, {Text: "secret"}: 0,
 	} {
-		r := open(t, f)
+		r := openReader(t, f)
 		r.hub.OfferEnqueued(m)
 		if b := r.read(); len(b.Messages) != want || b.Skipped != 0 {
 			t.Errorf("%+v: %d messages, %d skipped, want %d", f, len(b.Messages), b.Skipped, want)
@@ -69,9 +69,9 @@ func TestExpensiveFiltersAreRefused(t *testing.T) {
 func readErr(_ Batch, err error) error { return err }
 
 func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
-	r := open(t, Filter{})
+	r := openReader(t, Filter{})
 	for _, headers := range []mq.Table{nil, {{Key: "BCC", Value: []any{"secret"}}}, {{Key: "secret", Value: strings.Repeat("h", propertiesBytesMax)}}} {
-		m := entry("k", strings.Repeat("b", 1<<20), headers)
+		m := newEnqueued("k", strings.Repeat("b", 1<<20), headers)
 		r.hub.OfferEnqueued(m)
 		clear(m[0].Content) // simulates the reuse of a pooled buffer
 	}
@@ -90,27 +90,27 @@ func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
 }
 
 func TestMessagesOverLimitCountedAsSkipped(t *testing.T) {
-	const publishers, each = 4, 1000
+	const publishers, perPublisher = 4, 1000
 	large := strings.Repeat("b", BodyBytesMax)
 	for name, c := range map[string]struct {
-		text, body string
-		kept       int
+		text, body    string
+		wantKeptCount int
 	}{"messages": {"", "", batchMax}, "bytes": {"", large, batchBytesMax / BodyBytesMax}, "search": {"absent", large, 0}} {
-		r, m := open(t, Filter{Text: c.text}), entry("k", c.body, nil)
-		var all sync.WaitGroup
+		r, m := openReader(t, Filter{Text: c.text}), newEnqueued("k", c.body, nil)
+		var wg sync.WaitGroup
 		for range publishers {
-			all.Go(func() {
-				for range each {
+			wg.Go(func() {
+				for range perPublisher {
 					r.hub.OfferEnqueued(m)
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 		b := r.read()
-		if examined := publishers*each - int(b.Skipped); len(b.Messages) != c.kept || c.text == "" && examined != c.kept || examined > searchedMax/BodyBytesMax+publishers {
+		if examined := publishers*perPublisher - int(b.Skipped); len(b.Messages) != c.wantKeptCount || c.text == "" && examined != c.wantKeptCount || examined > searchedBytesMax/BodyBytesMax+publishers {
 			t.Errorf("%s: kept %d, skipped %d", name, len(b.Messages), b.Skipped)
 		}
-		r.hub.OfferEnqueued(entry("k", "absent", nil))
+		r.hub.OfferEnqueued(newEnqueued("k", "absent", nil))
 		if b := r.read(); len(b.Messages) != 1 || b.Skipped != 0 {
 			t.Errorf("%s: after a read, kept %d and skipped %d", name, len(b.Messages), b.Skipped)
 		}
@@ -118,7 +118,7 @@ func TestMessagesOverLimitCountedAsSkipped(t *testing.T) {
 }
 
 func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
-	r, other, refused := open(t, Filter{}), entry("k", "", nil), entry("k", "", nil)
+	r, other, refused := openReader(t, Filter{}), newEnqueued("k", "", nil), newEnqueued("k", "", nil)
 	other[0].Queue++
 	refused[0].Buried = true
 	r.hub.OfferEnqueued(append(other, refused...))
@@ -128,11 +128,11 @@ func TestOtherQueuesAndRefusedMessagesAreNotShown(t *testing.T) {
 }
 
 func TestRepeatedReadReturnsSameBatch(t *testing.T) {
-	r := open(t, Filter{})
-	r.hub.OfferEnqueued(entry("first", "", nil))
+	r := openReader(t, Filter{})
+	r.hub.OfferEnqueued(newEnqueued("first", "", nil))
 	token := r.Token
 	r.read()
-	r.hub.OfferEnqueued(entry("second", "", nil))
+	r.hub.OfferEnqueued(newEnqueued("second", "", nil))
 	r.Token = token // the response was lost
 	for _, want := range []string{"first", "second"} {
 		if b := r.read(); len(b.Messages) != 1 || string(b.Messages[0].Content.RoutingKey()) != want || !b.Continues {
@@ -143,8 +143,8 @@ func TestRepeatedReadReturnsSameBatch(t *testing.T) {
 
 func TestTokenBoundToUserAndSubject(t *testing.T) {
 	for name, change := range map[string]func(*Request){"user": func(r *Request) { r.User = "bob" }, "queue": func(r *Request) { r.Queue++ }} {
-		r := open(t, Filter{})
-		r.hub.OfferEnqueued(entry("k", "", nil))
+		r := openReader(t, Filter{})
+		r.hub.OfferEnqueued(newEnqueued("k", "", nil))
 		change(&r.Request)
 		if b := r.read(); len(b.Messages) != 0 || b.Continues {
 			t.Errorf("another %s read %+v", name, b)
@@ -154,7 +154,7 @@ func TestTokenBoundToUserAndSubject(t *testing.T) {
 
 func TestTapExpiresWithLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := open(t, Filter{})
+		r := openReader(t, Filter{})
 		for range 3 {
 			time.Sleep(Lease - time.Second)
 			if !r.read().Continues {
@@ -194,20 +194,20 @@ func BenchmarkMessage(b *testing.B) {
 	for _, c := range []struct {
 		name string
 		Filter
-		closed, unread bool
+		closed, skipReads bool
 	}{
-		{name: "no tail", closed: true}, {name: "kept"}, {name: "skipped", unread: true},
+		{name: "no tail", closed: true}, {name: "kept"}, {name: "skipped", skipReads: true},
 		{name: "other key", Filter: Filter{Pattern: "#.us"}}, {name: "other text", Filter: Filter{Text: "acme"}},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			r, m := open(b, c.Filter), entry("order.paid.eu", strings.Repeat(`{"amount": 1234}`, 64), nil)
+			r, m := openReader(b, c.Filter), newEnqueued("order.paid.eu", strings.Repeat(`{"amount": 1234}`, 64), nil)
 			r.Close = c.closed
 			r.read()
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				if r.hub.Active() {
 					r.hub.OfferEnqueued(m)
-					if i%batchMax == 0 && !c.unread {
+					if i%batchMax == 0 && !c.skipReads {
 						r.read()
 					}
 				}

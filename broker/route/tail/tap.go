@@ -16,9 +16,9 @@ const (
 	propertiesBytesMax = 16 << 10 // larger properties are omitted
 
 	// Between two reads, a tap keeps and searches at most this much. It skips further messages.
-	batchMax      = 250
-	batchBytesMax = 512 << 10
-	searchedMax   = 16 << 20
+	batchMax         = 250
+	batchBytesMax    = 512 << 10
+	searchedBytesMax = 16 << 20
 )
 
 // State is the result of routing a message.
@@ -60,18 +60,18 @@ type tap struct {
 	matcher Matcher
 
 	// Guarded by Hub.mu.
-	lease     *time.Timer
-	expires   time.Time
-	lastToken uint64 // the token of the last read
-	last      Batch  // its result, for a reader that did not receive it
+	leaseTimer *time.Timer
+	expiresAt  time.Time
+	lastToken  uint64 // the token of the last read
+	lastBatch  Batch  // its result, for a reader that did not receive it
 
-	full     atomic.Bool
-	searched atomic.Int64
-	skipped  atomic.Uint64
+	full          atomic.Bool
+	searchedBytes atomic.Int64
+	skippedCount  atomic.Uint64
 
-	mu      sync.Mutex // held only to append to waiting, or to swap it
-	waiting []Message
-	bytes   int
+	mu       sync.Mutex // held only to append to waiting, or to swap it
+	messages []Message
+	bytes    int
 }
 
 // offer keeps a copy of c if it passes the filter. c may be pooled memory.
@@ -80,12 +80,12 @@ func (t *tap) offer(c mq.Content, seq mq.Seq, state State, nowMs func() int64) {
 		return
 	}
 	if t.full.Load() {
-		t.skipped.Add(1)
+		t.skippedCount.Add(1)
 		return
 	}
 	m := Message{Seq: seq, State: state, BodyBytes: len(c.Body())}
 	m.Content, m.NoProperties = visiblePart(c)
-	if t.filter.Text != "" && t.searched.Add(int64(len(m.Content))) > searchedMax {
+	if t.filter.Text != "" && t.searchedBytes.Add(int64(len(m.Content))) > searchedBytesMax {
 		t.full.Store(true)
 	}
 	if !t.matcher.matchText(m.Content) {
@@ -96,16 +96,16 @@ func (t *tap) offer(c mq.Content, seq mq.Seq, state State, nowMs func() int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.atLimit() { // a concurrent publisher filled the batch
-		t.skipped.Add(1)
+		t.skippedCount.Add(1)
 		return
 	}
-	t.waiting, t.bytes = append(t.waiting, m), t.bytes+len(m.Content)
+	t.messages, t.bytes = append(t.messages, m), t.bytes+len(m.Content)
 	if t.atLimit() {
 		t.full.Store(true)
 	}
 }
 
-func (t *tap) atLimit() bool { return len(t.waiting) >= batchMax || t.bytes >= batchBytesMax }
+func (t *tap) atLimit() bool { return len(t.messages) >= batchMax || t.bytes >= batchBytesMax }
 
 // visiblePart returns the part of a message that is searched and kept. It may share c's memory.
 func visiblePart(c mq.Content) (part mq.Content, noProperties bool) {
@@ -119,15 +119,15 @@ func visiblePart(c mq.Content) (part mq.Content, noProperties bool) {
 // read returns the messages since the last read. A repeated token returns the last result again.
 func (t *tap) read(token uint64) Batch {
 	if token == t.lastToken {
-		return t.last
+		return t.lastBatch
 	}
-	b := Batch{Continues: token == t.last.Token, Token: t.last.Token + 1}
+	b := Batch{Continues: token == t.lastBatch.Token, Token: t.lastBatch.Token + 1}
 	t.mu.Lock()
-	b.Messages, t.waiting, t.bytes = t.waiting, nil, 0
-	t.searched.Store(0)
+	b.Messages, t.messages, t.bytes = t.messages, nil, 0
+	t.searchedBytes.Store(0)
 	t.full.Store(false)
 	t.mu.Unlock()
-	b.Skipped = t.skipped.Swap(0)
-	t.lastToken, t.last = token, b
+	b.Skipped = t.skippedCount.Swap(0)
+	t.lastToken, t.lastBatch = token, b
 	return b
 }

@@ -90,7 +90,7 @@ func (k *Keeper) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := k.check(ctx); err != nil && ctx.Err() == nil {
+		if err := k.checkStreams(ctx); err != nil && ctx.Err() == nil {
 			k.log.Info("failed to apply the settings of streams; retrying later", "group", uint64(k.id), "err", err)
 		}
 		select {
@@ -101,17 +101,17 @@ func (k *Keeper) run(ctx context.Context) {
 	}
 }
 
-// check sends the commands that are due.
+// checkStreams sends the commands that are due.
 //
 // A trim is irreversible, so the order matters. The segments and the time are observed first, and the
 // metadata are confirmed afterwards. A message is therefore never judged by a policy that was removed
 // before it was published. A trim names an offset, so it removes no more if it is applied late, or
 // after this node has lost the leadership.
-func (k *Keeper) check(ctx context.Context) error {
+func (k *Keeper) checkStreams(ctx context.Context) error {
 	if !k.group.Leads() {
 		return nil
 	}
-	candidates := k.observe()
+	candidates := k.findCandidates()
 	if len(candidates) == 0 {
 		return nil
 	}
@@ -129,8 +129,8 @@ func (k *Keeper) check(ctx context.Context) error {
 	return k.group.AwaitSent(ctx)
 }
 
-// observe returns the streams that need a command according to this node's View, which may be old.
-func (k *Keeper) observe() (candidates []observation) {
+// findCandidates returns the streams that need a command according to this node's View, which may be old.
+func (k *Keeper) findCandidates() (candidates []observation) {
 	nowMs := k.nowMs()
 	for q := range k.meta.View().QueuesOf(k.id) {
 		settings := arguments.OfStream(q)

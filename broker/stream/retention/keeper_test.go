@@ -28,17 +28,17 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, metadata: meta.New(), streams: stream.New(), onCurrent: func() error { return nil }}
 	f.keeper = Keeper{id: mq.FirstStreamGroup, group: f, meta: f, nowMs: func() int64 { return f.nowMs }, log: slog.Default()}
-	f.change(meta.VHostPut{Name: "/"})
-	f.change(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n"}})
-	f.change(meta.QueueDeclare{VHost: "/", Name: "s", Durable: true, Group: mq.FirstStreamGroup, Args: mq.Table{
+	f.applyOp(meta.VHostPut{Name: "/"})
+	f.applyOp(meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n"}})
+	f.applyOp(meta.QueueDeclare{VHost: "/", Name: "s", Durable: true, Group: mq.FirstStreamGroup, Args: mq.Table{
 		{Key: "x-queue-type", Value: "stream"}, {Key: "x-stream-max-segment-size-bytes", Value: int64(1)},
 	}})
 	f.id = f.View().Queue("/", "s").ID
-	f.check()
+	f.runKeeper()
 	return f
 }
 
-func (f *fixture) change(op meta.Op) {
+func (f *fixture) applyOp(op meta.Op) {
 	f.index++
 	if r, _, err := f.metadata.Apply(f.index, 1, meta.AppendEntry(nil, 1, 0, op)); err != nil || r[0].Err != nil {
 		f.t.Fatal(err, r)
@@ -46,10 +46,10 @@ func (f *fixture) change(op meta.Op) {
 }
 
 func (f *fixture) setPolicy(key string, value any) {
-	f.change(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToStreams, Definition: mq.Table{{Key: key, Value: value}}}})
+	f.applyOp(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToStreams, Definition: mq.Table{{Key: key, Value: value}}}})
 }
 
-func (f *fixture) entry() stream.LogEntry {
+func (f *fixture) nextEntry() stream.LogEntry {
 	f.index++
 	return stream.LogEntry{Term: 1, Index: f.index, NowMs: f.nowMs}
 }
@@ -57,16 +57,16 @@ func (f *fixture) entry() stream.LogEntry {
 // publish appends count messages, one second apart.
 func (f *fixture) publish(count int) {
 	for range count {
-		f.streams.Add(f.entry(), f.id, append(mq.ContentIn(nil, "", "", nil), "body"...), new(stream.Effects))
+		f.streams.Add(f.nextEntry(), f.id, append(mq.ContentIn(nil, "", "", nil), "body"...), new(stream.Effects))
 		f.nowMs += 1000
 	}
 }
 
-func (f *fixture) check() { _ = f.keeper.check(f.t.Context()) }
+func (f *fixture) runKeeper() { _ = f.keeper.checkStreams(f.t.Context()) }
 
-func (f *fixture) wantFirst(want uint64) {
+func (f *fixture) checkFirstOffset(want uint64) {
 	f.t.Helper()
-	f.check()
+	f.runKeeper()
 	if f.streams.Stream(f.id).Stats().First != want {
 		f.t.Errorf("got %+v, want the first offset %d", f.streams.Stream(f.id).Stats(), want)
 	}
@@ -79,7 +79,7 @@ func (f *fixture) AwaitSent(context.Context) error                { return nil }
 func (f *fixture) View() *meta.View                               { return f.metadata.View() }
 
 func (f *fixture) Send(id mq.QueueID, command mq.Content) error {
-	return f.streams.Command(f.entry(), id, command, new(stream.Effects))
+	return f.streams.Command(f.nextEntry(), id, command, new(stream.Effects))
 }
 
 func (f *fixture) Current(context.Context) (meta.Current, error) {
@@ -94,20 +94,20 @@ func TestTrimsToTheSizeLimit(t *testing.T) {
 	s := f.streams.Stream(f.id).Segments()
 	lastThreeBytes := s[2].Bytes + s[3].Bytes + s[4].Bytes
 	f.setPolicy("max-length-bytes", lastThreeBytes)
-	f.wantFirst(2)
+	f.checkFirstOffset(2)
 	f.setPolicy("max-length-bytes", lastThreeBytes-1)
-	f.wantFirst(3)
+	f.checkFirstOffset(3)
 	f.setPolicy("max-length-bytes", int64(0))
-	f.wantFirst(4)
+	f.checkFirstOffset(4)
 }
 
 func TestTrimsByAge(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("max-age", "3s")
 	f.publish(5)
-	f.wantFirst(2)
+	f.checkFirstOffset(2)
 	f.nowMs += 1_000_000
-	f.wantFirst(4)
+	f.checkFirstOffset(4)
 }
 
 func TestTrimRequiresCurrentMetadata(t *testing.T) {
@@ -115,9 +115,9 @@ func TestTrimRequiresCurrentMetadata(t *testing.T) {
 	f.setPolicy("max-age", "1s")
 	f.publish(5)
 	f.onCurrent = func() error { return errors.New("no metadata leader") }
-	f.wantFirst(0)
-	f.onCurrent = func() error { f.change(meta.PolicyClear{VHost: "/", Name: "p"}); return nil }
-	f.wantFirst(0)
+	f.checkFirstOffset(0)
+	f.onCurrent = func() error { f.applyOp(meta.PolicyClear{VHost: "/", Name: "p"}); return nil }
+	f.checkFirstOffset(0)
 }
 
 // Segments that are sealed while the Keeper waits for current metadata must be kept, because the policy may
@@ -127,13 +127,13 @@ func TestTrimKeepsSegmentsSealedDuringMetadataRequest(t *testing.T) {
 	f.setPolicy("max-length-bytes", int64(0))
 	f.publish(3)
 	f.onCurrent = func() error { f.publish(3); return nil }
-	f.wantFirst(2)
+	f.checkFirstOffset(2)
 }
 
 func TestConfiguresByPolicy(t *testing.T) {
 	f := newFixture(t)
 	f.setPolicy("stream-filter-size-bytes", int64(32))
-	f.check()
+	f.runKeeper()
 	if f.streams.Stream(f.id).Config() != (stream.Config{SegmentBytes: 1, FilterBytes: 32}) {
 		t.Errorf("config = %+v, want the policy's filter size", f.streams.Stream(f.id).Config())
 	}
@@ -144,9 +144,9 @@ func TestNoMetadataRequestWithoutWork(t *testing.T) {
 	f.setPolicy("max-age", "1h")
 	f.publish(3)
 	f.currentCalls = 0
-	f.check()
+	f.runKeeper()
 	f.isFollower, f.nowMs = true, 1e9
-	f.check()
+	f.runKeeper()
 	if f.currentCalls != 0 {
 		t.Errorf("%d requests to the metadata leader, want 0", f.currentCalls)
 	}

@@ -38,7 +38,7 @@ func (cl *Client) Close() { cl.stop() }
 
 // Join adds a consumer of a stream in g, and returns when the leader has given it its rank.
 func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.StreamMember, error) {
-	m := &member{Consumer: c, client: cl, joined: make(chan error, 1), turns: make(chan context.Context, 1)}
+	m := &member{Consumer: c, client: cl, joinResult: make(chan error, 1), turns: make(chan context.Context, 1)}
 	cl.mu.Lock()
 	m.reporter = cl.reportNowLocked(g)
 	m.reporter.members = append(m.reporter.members, m)
@@ -47,7 +47,7 @@ func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.Stream
 	defer cancel()
 	var err error
 	select {
-	case err = <-m.joined:
+	case err = <-m.joinResult:
 	case <-ctx.Done():
 		err = cl.peers.ClientError(ctx, g, ctx.Err())
 	}
@@ -59,16 +59,16 @@ func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.Stream
 }
 
 // Serve responds to a leader's request for a report.
-func (cl *Client) Serve(a peer.Request, p *fields.Reader) {
+func (cl *Client) Serve(req peer.Request, p *fields.Reader) {
 	kind, g := p.Byte(), mq.GroupID(p.Uint())
 	if p.Err() != nil || kind != callWake {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	cl.reportNowLocked(g)
-	a.OK(nil)
+	req.OK(nil)
 }
 
 // Group is the consumers of one stream that have the same name, in the order in which they joined.
@@ -107,21 +107,21 @@ func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) ([]Gro
 // reporter sends the reports for one stream group, one at a time. It exists while there are members
 // or a report is due.
 type reporter struct {
-	client  *Client
-	group   mq.GroupID
-	due     chan struct{} // cap 1
-	members []*member
+	client    *Client
+	group     mq.GroupID
+	reportDue chan struct{} // cap 1
+	members   []*member
 }
 
 func (cl *Client) reportNowLocked(g mq.GroupID) *reporter {
 	r := cl.reporters[g]
 	if r == nil {
-		r = &reporter{client: cl, group: g, due: make(chan struct{}, 1)}
+		r = &reporter{client: cl, group: g, reportDue: make(chan struct{}, 1)}
 		cl.reporters[g] = r
 		go r.run()
 	}
 	select {
-	case r.due <- struct{}{}:
+	case r.reportDue <- struct{}{}:
 	default:
 	}
 	return r
@@ -130,49 +130,49 @@ func (cl *Client) reportNowLocked(g mq.GroupID) *reporter {
 func (r *reporter) run() {
 	for pause := reportInterval; ; {
 		select {
-		case <-r.due:
+		case <-r.reportDue:
 		case <-time.After(pause):
 		case <-r.client.ctx.Done():
 			return
 		}
 		pause = reportInterval
-		if !r.report() {
+		if !r.sendReport() {
 			pause = peer.CallRetryMin
 		}
-		if r.retire() {
+		if r.removeIfIdle() {
 			return
 		}
 	}
 }
 
-// retire removes a reporter that has nothing to report. If its last report was lost, the leader drops the
+// removeIfIdle removes a reporter that has nothing to report. If its last report was lost, the leader drops the
 // previous one when its lease expires.
-func (r *reporter) retire() bool {
+func (r *reporter) removeIfIdle() bool {
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
-	if len(r.members) > 0 || len(r.due) > 0 {
+	if len(r.members) > 0 || len(r.reportDue) > 0 {
 		return false
 	}
 	delete(r.client.reporters, r.group)
 	return true
 }
 
-// report sends one report and applies the response. The response to an abandoned report is never applied.
+// sendReport sends one report and applies the response. The response to an abandoned report is never applied.
 // Each report therefore includes every earlier grant that this node will ever use.
-func (r *reporter) report() (responded bool) {
+func (r *reporter) sendReport() (responded bool) {
 	cl := r.client
 	ctx, cancel := context.WithTimeout(cl.ctx, reportTimeout)
 	defer cancel()
-	var sent time.Time
+	var sentAt time.Time
 	var members []*member
 	response, err := cl.peers.CallLeaderFunc(ctx, peer.CallStreamActive, r.group, func(mq.IncarnationID) []byte {
 		cl.mu.Lock()
 		defer cl.mu.Unlock()
-		sent, members = time.Now(), slices.Clone(r.members)
+		sentAt, members = time.Now(), slices.Clone(r.members)
 		body := []byte{callReport}
 		for _, m := range members {
-			m.expireLocked()
-			m.reported, body = m.phase, appendConsumer(body, &m.Consumer)
+			m.expireTurnLocked()
+			m.reportedPhase, body = m.phase, appendConsumer(body, &m.Consumer)
 		}
 		return body
 	}, nil)
@@ -184,7 +184,7 @@ func (r *reporter) report() (responded bool) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	for i, m := range members {
-		m.applyLocked(verdicts[i], sent.Add(leaseDuration))
+		m.applyVerdictLocked(verdicts[i], sentAt.Add(leaseDuration))
 	}
 	return true
 }

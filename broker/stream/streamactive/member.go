@@ -15,64 +15,64 @@ var errOtherPartition = mq.Errorf(mq.PreconditionFailed, "the consumers of a gro
 // the member is the active one of its group; it is represented by a context that ends with the turn.
 type member struct {
 	Consumer
-	client   *Client
-	reporter *reporter
-	joined   chan error           // cap 1; receives the outcome of the first response
-	turns    chan context.Context // cap 1; receives each turn as it begins
+	client     *Client
+	reporter   *reporter
+	joinResult chan error           // cap 1; receives the outcome of the first response
+	turns      chan context.Context // cap 1; receives each turn as it begins
 
-	reported phase // in the latest report
-	left     bool
-	endTurn  context.CancelFunc
-	until    time.Time   // the end of the lease
-	expiry   *time.Timer // calls endTurn at until
+	reportedPhase phase // in the latest report
+	hasLeft       bool
+	endTurn       context.CancelFunc
+	leaseEnd      time.Time   // the end of the lease
+	leaseTimer    *time.Timer // calls endTurn at until
 }
 
-// applyLocked applies a verdict whose lease ends at until.
-func (m *member) applyLocked(v verdict, until time.Time) {
-	if m.left {
+// applyVerdictLocked applies a verdict whose lease ends at until.
+func (m *member) applyVerdictLocked(v verdict, leaseEnd time.Time) {
+	if m.hasLeft {
 		return
 	}
 	if m.rank == 0 {
 		m.rank = v.rank
 		if v.rank == 0 {
-			m.joined <- errOtherPartition
+			m.joinResult <- errOtherPartition
 			m.removeLocked()
 			return
 		}
-		m.joined <- nil
+		m.joinResult <- nil
 	}
-	m.expireLocked()
-	remains := time.Until(until)
+	m.expireTurnLocked()
+	remaining := time.Until(leaseEnd)
 	switch {
-	case m.phase == active && v.granted && m.expiry.Stop():
-		m.until = until
-		m.expiry.Reset(remains)
-	case m.phase == active:
-		m.stopLocked()
-	case v.granted && m.reported == waiting && remains > 0:
+	case m.phase == phaseActive && v.granted && m.leaseTimer.Stop():
+		m.leaseEnd = leaseEnd
+		m.leaseTimer.Reset(remaining)
+	case m.phase == phaseActive:
+		m.endTurnLocked()
+	case v.granted && m.reportedPhase == phaseWaiting && remaining > 0:
 		// The grant for a member that was reported as active only renews a lease. It starts no turn,
 		// because another leader may have chosen a successor since that lease ran out.
 		turn, end := context.WithCancel(m.client.ctx)
-		m.phase, m.endTurn, m.until, m.expiry = active, end, until, time.AfterFunc(remains, end)
+		m.phase, m.endTurn, m.leaseEnd, m.leaseTimer = phaseActive, end, leaseEnd, time.AfterFunc(remaining, end)
 		m.turns <- turn
 	}
 }
 
-// expireLocked ends a turn whose lease is over. After a pause of the process, the timer may be late.
-func (m *member) expireLocked() {
-	if m.phase == active && !time.Now().Before(m.until) {
-		m.stopLocked()
+// expireTurnLocked ends a turn whose lease is over. After a pause of the process, the timer may be late.
+func (m *member) expireTurnLocked() {
+	if m.phase == phaseActive && !time.Now().Before(m.leaseEnd) {
+		m.endTurnLocked()
 	}
 }
 
-func (m *member) stopLocked() {
-	m.phase = stopping
-	m.expiry.Stop()
+func (m *member) endTurnLocked() {
+	m.phase = phaseStopping
+	m.leaseTimer.Stop()
 	m.endTurn()
 }
 
 func (m *member) removeLocked() {
-	m.left = true
+	m.hasLeft = true
 	m.reporter.members = slices.DeleteFunc(m.reporter.members, func(other *member) bool { return other == m })
 	m.client.reportNowLocked(m.reporter.group)
 }
@@ -83,9 +83,9 @@ func (m *member) AwaitTurn(ctx context.Context) (context.Context, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case turn := <-m.turns:
-		both, cancel := context.WithCancel(ctx)
+		turnCtx, cancel := context.WithCancel(ctx)
 		context.AfterFunc(turn, cancel)
-		return both, nil
+		return turnCtx, nil
 	}
 }
 
@@ -93,10 +93,10 @@ func (m *member) AwaitTurn(ctx context.Context) (context.Context, error) {
 func (m *member) Release() {
 	m.client.mu.Lock()
 	defer m.client.mu.Unlock()
-	m.stopLocked()
+	m.endTurnLocked()
 	go m.afterCommit(func() {
-		if !m.left {
-			m.phase = waiting
+		if !m.hasLeft {
+			m.phase = phaseWaiting
 			m.client.reportNowLocked(m.reporter.group)
 		}
 	})
@@ -107,12 +107,12 @@ func (m *member) Leave() {
 	m.client.mu.Lock()
 	defer m.client.mu.Unlock()
 	switch {
-	case m.left:
-	case m.phase == waiting:
+	case m.hasLeft:
+	case m.phase == phaseWaiting:
 		m.removeLocked()
 	default:
-		m.left = true
-		m.stopLocked()
+		m.hasLeft = true
+		m.endTurnLocked()
 		go m.afterCommit(m.removeLocked)
 	}
 }

@@ -15,24 +15,24 @@ const removalGracePeriod = 2 * leaseWithMargin
 
 // removals records when this node learnt of each removed node. It is safe for concurrent use.
 type removals struct {
-	mu    sync.Mutex
-	noted map[mq.NodeID]time.Time
+	mu        sync.Mutex
+	firstSeen map[mq.NodeID]time.Time
 }
 
-// note records the removals in v, and returns the removed nodes that may still hold a lease.
-func (r *removals) note(v *meta.View) (recent []mq.NodeID) {
+// recordRemovals records the removals in v, and returns the removed nodes that may still hold a lease.
+func (r *removals) recordRemovals(v *meta.View) (leaseHolders []mq.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.noted == nil {
-		r.noted = map[mq.NodeID]time.Time{}
+	if r.firstSeen == nil {
+		r.firstSeen = map[mq.NodeID]time.Time{}
 	}
 	for id := range v.Forgotten() {
-		if r.noted[id].IsZero() {
-			r.noted[id] = time.Now()
+		if r.firstSeen[id].IsZero() {
+			r.firstSeen[id] = time.Now()
 		}
-		if time.Since(r.noted[id]) <= removalGracePeriod {
-			recent = append(recent, id)
+		if time.Since(r.firstSeen[id]) <= removalGracePeriod {
+			leaseHolders = append(leaseHolders, id)
 		}
 	}
-	return recent
+	return leaseHolders
 }

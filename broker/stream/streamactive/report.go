@@ -34,9 +34,9 @@ const NoPartition = -1
 type phase uint8
 
 const (
-	waiting  phase = iota
-	active         // it holds a lease
-	stopping       // its turn has ended, but it may still store an offset
+	phaseWaiting  phase = iota
+	phaseActive         // it holds a lease
+	phaseStopping       // its turn has ended, but it may still store an offset
 )
 
 // Consumer is a member of a group.
@@ -54,7 +54,7 @@ type Consumer struct {
 }
 
 // Active reports whether it is the consumer's turn.
-func (c *Consumer) Active() bool { return c.phase == active }
+func (c *Consumer) Active() bool { return c.phase == phaseActive }
 
 func appendConsumer(dst []byte, c *Consumer) []byte {
 	dst = fields.AppendString(fields.AppendUint(dst, uint64(c.Stream)), c.Name)
@@ -62,14 +62,14 @@ func appendConsumer(dst []byte, c *Consumer) []byte {
 	return append(fields.AppendUint(dst, c.rank), c.Subscription, byte(c.phase))
 }
 
-func readConsumers(p *fields.Reader) (all []*Consumer) {
+func readConsumers(p *fields.Reader) (consumers []*Consumer) {
 	for p.More() {
-		all = append(all, &Consumer{
+		consumers = append(consumers, &Consumer{
 			Stream: mq.QueueID(p.Uint()), Name: p.Text(), Partition: int(p.Int()), Connection: p.Text(),
 			rank: p.Uint(), Subscription: p.Byte(), phase: phase(p.Byte()),
 		})
 	}
-	return all
+	return consumers
 }
 
 // verdict is the response for one consumer of a report.
@@ -82,9 +82,9 @@ func appendVerdict(dst []byte, v verdict) []byte {
 	return fields.AppendBool(fields.AppendUint(dst, v.rank), v.granted)
 }
 
-func readVerdicts(p *fields.Reader) (all []verdict) {
+func readVerdicts(p *fields.Reader) (verdicts []verdict) {
 	for p.More() {
-		all = append(all, verdict{p.Uint(), p.Bool()})
+		verdicts = append(verdicts, verdict{p.Uint(), p.Bool()})
 	}
-	return all
+	return verdicts
 }

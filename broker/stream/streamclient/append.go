@@ -22,7 +22,7 @@ const (
 
 var (
 	errEarlierFailure = mq.Errorf(mq.InternalError, "an earlier publish to the stream has failed")
-	errEntry          = mq.Errorf(mq.PreconditionFailed, "an entry of the publish is malformed")
+	errMalformedEntry = mq.Errorf(mq.PreconditionFailed, "an entry of the publish is malformed")
 )
 
 // Append implements mq.Stream.
@@ -37,7 +37,7 @@ var (
 func (s *Stream) Append(ctx context.Context, reference string, entries []mq.StreamEntry, c mq.Confirmer, tag uint64) (err error) {
 	defer func() {
 		if err != nil {
-			s.failed.Store(true)
+			s.appendFailed.Store(true)
 		}
 	}()
 	if err := cmp.Or(checkName(reference), checkEntries(entries)); err != nil {
@@ -50,11 +50,11 @@ func (s *Stream) Append(ctx context.Context, reference string, entries []mq.Stre
 	if err != nil {
 		return err
 	}
-	result := &appendConfirmer{stream: s, to: c, tag: tag}
+	result := &appendConfirmer{stream: s, confirmer: c, tag: tag}
 	result.remaining.Store(1)
 	for len(entries) > 0 {
-		n, bytes := split(entries)
-		if err := s.send(ctx, o, reference, entries[:n], bytes, result); err != nil {
+		n, bytes := nextCommandSize(entries)
+		if err := s.sendCommand(ctx, o, reference, entries[:n], bytes, result); err != nil {
 			return s.client.Peers.ClientError(ctx, s.queue.Group, err)
 		}
 		entries = entries[n:]
@@ -73,7 +73,7 @@ func (s *Stream) Append(ctx context.Context, reference string, entries []mq.Stre
 func checkEntries(entries []mq.StreamEntry) error {
 	for i := range entries {
 		if _, rest, ok := chunk.SplitEntry(entries[i].Entry); !ok || len(rest) > 0 {
-			return errEntry
+			return errMalformedEntry
 		}
 	}
 	return nil
@@ -82,7 +82,7 @@ func checkEntries(entries []mq.StreamEntry) error {
 // admitAppend waits for alarms and for the routing lease, and checks the permission under that lease.
 func (s *Stream) admitAppend(ctx context.Context) error {
 	c := s.client
-	if s.failed.Load() {
+	if s.appendFailed.Load() {
 		return errEarlierFailure
 	}
 	if c.Alarms.Raised() {
@@ -100,7 +100,7 @@ func (s *Stream) admitAppend(ctx context.Context) error {
 	if v.QueueByID(s.queue.ID) == nil {
 		return s.notFound()
 	}
-	if err := s.ended(); err != nil || s.user.Access == nil {
+	if err := s.checkOpen(); err != nil || s.user.Access == nil {
 		return err
 	}
 	return s.user.Access.AllowAppend(v, s.queue.Name)
@@ -113,8 +113,8 @@ func (s *Stream) flush() {
 	}
 }
 
-// split returns the number of entries in the next command, and a bound of their size.
-func split(entries []mq.StreamEntry) (n, bytes int) {
+// nextCommandSize returns the number of entries in the next command, and a bound of their size.
+func nextCommandSize(entries []mq.StreamEntry) (n, bytes int) {
 	for ; n < len(entries); n++ {
 		size := entryOverhead + len(entries[n].Filter) + len(entries[n].Entry)
 		if n > 0 && bytes+size > commandBytes {
@@ -125,15 +125,15 @@ func split(entries []mq.StreamEntry) (n, bytes int) {
 	return n, bytes
 }
 
-// send enqueues one command.
-func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *appendConfirmer) error {
-	if s.failed.Load() {
+// sendCommand enqueues one command.
+func (s *Stream) sendCommand(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *appendConfirmer) error {
+	if s.appendFailed.Load() {
 		return errEarlierFailure
 	}
 	pool := s.client.Peers.Buffers()
-	m := s.message(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
+	m := s.commandMessage(stream.Publish(pool.Get(bytes+len(reference)+2*entryOverhead), reference, entries))
 	defer pool.Put(m.Content)
-	m.Chain, m.Claim = &s.chain, s.claim(s.sender, chunk.Hash(reference))
+	m.Chain, m.Claim = &s.chain, s.newClaim(s.sender, chunk.Hash(reference))
 	result.remaining.Add(1)
 	if !o.Large(m.Content) {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
@@ -142,7 +142,7 @@ func (s *Stream) send(ctx context.Context, o *outbox.Sender, reference string, e
 	if reference == "" {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
 	}
-	outcome, err := commit(ctx, o, m)
+	outcome, err := sendAndAwait(ctx, o, m)
 	if err == nil {
 		result.Confirm(0, outcome)
 	}
@@ -157,23 +157,23 @@ func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 // appendConfirmer combines the outcomes of the commands of one Append. Append holds one extra count in
 // remaining and releases it only on success, so no outcome is reported if Append returns an error.
 type appendConfirmer struct {
-	stream    *Stream
-	remaining atomic.Int32
-	rejected  atomic.Bool
-	to        mq.Confirmer // may be nil
-	tag       uint64
+	stream      *Stream
+	remaining   atomic.Int32
+	anyRejected atomic.Bool
+	confirmer   mq.Confirmer // may be nil
+	tag         uint64
 }
 
 func (j *appendConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	if o != mq.Confirmed {
-		j.stream.failed.Store(true)
-		j.rejected.Store(true)
+		j.stream.appendFailed.Store(true)
+		j.anyRejected.Store(true)
 	}
 	switch {
-	case j.remaining.Add(-1) > 0 || j.to == nil:
-	case j.rejected.Load():
-		j.to.Confirm(j.tag, mq.Rejected)
+	case j.remaining.Add(-1) > 0 || j.confirmer == nil:
+	case j.anyRejected.Load():
+		j.confirmer.Confirm(j.tag, mq.Rejected)
 	default:
-		j.to.Confirm(j.tag, mq.Confirmed)
+		j.confirmer.Confirm(j.tag, mq.Confirmed)
 	}
 }

@@ -41,32 +41,32 @@ type Client struct {
 	Options
 	Unpacker    *convert.Unpacker // for all readers of this node
 	server      server
-	idle        idleReaders
+	idleReaders idleReaders
 	cursorCount atomic.Int64 // len(cursors)
 
 	claimSalt    uint64        // random; the first half of each claim's key, and the base of mq.Sender.Run
 	claimCounter atomic.Uint64 // the second half of each claim's key
 
-	mu        sync.Mutex
-	open      map[mq.QueueID]*sharedStream
-	cursors   map[*cursor]struct{}
-	transfers map[mq.NodeID]chan struct{} // semaphores of the large reads from each node
+	mu             sync.Mutex
+	openStreams    map[mq.QueueID]*sharedStream
+	cursors        map[*cursor]struct{}
+	readSemaphores map[mq.NodeID]chan struct{} // semaphores of the large reads from each node
 }
 
 // sharedStream is the state that the handles and cursors of one stream have in common.
 type sharedStream struct {
 	queue       *meta.Queue
-	exists      context.Context // ends with the stream
-	end         context.CancelFunc
-	users       int // guarded by Client.mu
+	lifetime    context.Context // ends with the stream
+	endLifetime context.CancelFunc
+	refCount    int // guarded by Client.mu
 	extentCache extentCache
 }
 
 // New returns a Client without open streams.
 func New(o Options) *Client {
-	c := &Client{Options: o, open: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, transfers: map[mq.NodeID]chan struct{}{}}
+	c := &Client{Options: o, openStreams: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, readSemaphores: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
-	c.idle.evictions = map[*time.Timer]time.Time{}
+	c.idleReaders.evictions = map[*time.Timer]time.Time{}
 	c.server.init(o.Replicas, o.Account, o.Log)
 	return c
 }
@@ -76,34 +76,34 @@ func (c *Client) Open(q *meta.Queue) mq.Stream { return c.OpenFor(q, User{}) }
 
 // OpenFor opens a stream for a session.
 func (c *Client) OpenFor(q *meta.Queue, u User) *Stream {
-	s := &Stream{client: c, sharedStream: c.acquire(q), user: u}
-	s.ctx, s.cancel = context.WithCancel(s.exists)
+	s := &Stream{client: c, sharedStream: c.acquireStream(q), user: u}
+	s.ctx, s.cancel = context.WithCancel(s.lifetime)
 	return s
 }
 
-func (c *Client) acquire(q *meta.Queue) *sharedStream {
+func (c *Client) acquireStream(q *meta.Queue) *sharedStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.open[q.ID]
+	s := c.openStreams[q.ID]
 	if s == nil {
 		s = &sharedStream{queue: q}
-		s.exists, s.end = context.WithCancel(context.Background())
-		c.open[q.ID] = s
+		s.lifetime, s.endLifetime = context.WithCancel(context.Background())
+		c.openStreams[q.ID] = s
 	}
-	s.users++
+	s.refCount++
 	if v := c.Meta.View(); v.QueueByID(q.ID) == nil && meta.DeclaredAt(q.ID) <= v.Index() { // Deleted may have run already
-		s.end()
+		s.endLifetime()
 	}
 	return s
 }
 
-func (c *Client) release(s *sharedStream) {
+func (c *Client) releaseStream(s *sharedStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.users--
-	if s.users == 0 {
-		s.end()
-		delete(c.open, s.queue.ID)
+	s.refCount--
+	if s.refCount == 0 {
+		s.endLifetime()
+		delete(c.openStreams, s.queue.ID)
 	}
 }
 
@@ -111,8 +111,8 @@ func (c *Client) release(s *sharedStream) {
 func (c *Client) Deleted(id mq.QueueID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.open[id]; s != nil {
-		s.end()
+	if s := c.openStreams[id]; s != nil {
+		s.endLifetime()
 	}
 }
 
@@ -171,13 +171,13 @@ type ReaderInfo struct {
 // Readers lists this node's cursors.
 func (c *Client) Readers() []ReaderInfo {
 	c.mu.Lock()
-	all := make([]ReaderInfo, 0, len(c.cursors))
+	readers := make([]ReaderInfo, 0, len(c.cursors))
 	for r := range c.cursors {
-		all = append(all, ReaderInfo{Queue: r.queue.ID, Conn: r.conn, Name: r.spec.Name, Offset: r.next.Load()})
+		readers = append(readers, ReaderInfo{Queue: r.queue.ID, Conn: r.conn, Name: r.spec.Name, Offset: r.nextOffset.Load()})
 	}
 	c.mu.Unlock()
-	slices.SortFunc(all, func(a, b ReaderInfo) int {
+	slices.SortFunc(readers, func(a, b ReaderInfo) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.Name, b.Name))
 	})
-	return all
+	return readers
 }

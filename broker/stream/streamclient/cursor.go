@@ -18,19 +18,19 @@ const readBytes = 256 << 10
 // cursor implements mq.StreamCursor.
 type cursor struct {
 	*sharedStream
-	client *Client
-	conn   uint64
-	spec   mq.StreamReadSpec
-	start  uint64
-	next   atomic.Uint64 // the first offset that Next has neither returned nor skipped
-	closed bool
+	client     *Client
+	conn       uint64
+	spec       mq.StreamReadSpec
+	start      uint64
+	nextOffset atomic.Uint64 // the first offset that Next has neither returned nor skipped
+	closed     bool
 	replicaChoice
 	pacing
 	reservation
 
 	target         streamlog.Target   // of a seek
-	positioned     bool               // at and expectedOffset are valid
-	at             streamlog.Position // of the first byte of unread
+	hasPosition    bool               // pos and expectedOffset are valid
+	pos            streamlog.Position // of the first byte of unread
 	expectedOffset uint64             // the first offset of the chunk that starts at position at
 	buf            []byte             // from the pool
 	bufBytes       int                // the size that was requested for buf
@@ -41,9 +41,9 @@ func (c *cursor) Start() uint64 { return c.start }
 
 // Rewind makes Next continue with the chunk of an offset.
 func (c *cursor) Rewind(offset uint64) {
-	c.discard()
-	c.positioned, c.needed = false, 0
-	c.next.Store(offset)
+	c.discardBuffer()
+	c.hasPosition, c.neededBytes = false, 0
+	c.nextOffset.Store(offset)
 }
 
 func (c *cursor) Close() {
@@ -51,19 +51,19 @@ func (c *cursor) Close() {
 		return
 	}
 	c.closed = true
-	c.discard()
+	c.discardBuffer()
 	c.client.mu.Lock()
 	delete(c.client.cursors, c)
 	c.client.cursorCount.Store(int64(len(c.client.cursors)))
 	c.client.mu.Unlock()
-	c.client.release(c.sharedStream)
+	c.client.releaseStream(c.sharedStream)
 }
 
-// discard frees the buffer and its reservation. Its unread bytes will be read again.
-func (c *cursor) discard() {
+// discardBuffer frees the buffer and its reservation. Its unread bytes will be read again.
+func (c *cursor) discardBuffer() {
 	c.setBuffer(nil, 0)
-	c.client.Account.Release(int64(c.reserved))
-	c.reserved, c.idleFor = 0, 0
+	c.client.Account.Release(int64(c.reservedBytes))
+	c.reservedBytes, c.idleTime = 0, 0
 }
 
 func (c *cursor) setBuffer(buf []byte, size int) {
@@ -81,19 +81,19 @@ func (c *cursor) NextToUnpack(ctx context.Context) (chunk.Chunk, error) {
 }
 
 func (c *cursor) nextChunk(ctx context.Context, unpacks bool) (chunk.Chunk, error) {
-	for c.exists.Err() == nil {
-		next, err := c.take(unpacks)
+	for c.lifetime.Err() == nil {
+		next, err := c.takeChunk(unpacks)
 		switch {
 		case err == nil && next.Matches(c.spec.Filter):
 			return next, nil
 		case err == nil:
 			continue
 		case errors.Is(err, chunk.ErrShort), errors.Is(err, errNoSpace):
-			err = c.retry(ctx, c.fill)
+			err = c.retryOnReplicas(ctx, c.fillBuffer)
 		default:
-			c.source().verify(c.at.Segment)
-			c.positioned = false
-			err = c.failOver(ctx, fmt.Errorf("%s at byte %d: %w", c.at.Segment.FileName(), c.at.Byte, err))
+			c.source().verify(c.pos.Segment)
+			c.hasPosition = false
+			err = c.failOver(ctx, fmt.Errorf("%s at byte %d: %w", c.pos.Segment.FileName(), c.pos.Byte, err))
 		}
 		if err != nil {
 			return nil, err
@@ -102,8 +102,8 @@ func (c *cursor) nextChunk(ctx context.Context, unpacks bool) (chunk.Chunk, erro
 	return nil, c.notFound()
 }
 
-// take checks and removes the first chunk of the buffer.
-func (c *cursor) take(unpacks bool) (chunk.Chunk, error) {
+// takeChunk checks and removes the first chunk of the buffer.
+func (c *cursor) takeChunk(unpacks bool) (chunk.Chunk, error) {
 	next, rest, err := chunk.Parse(c.unread)
 	if err != nil {
 		return nil, err
@@ -117,60 +117,60 @@ func (c *cursor) take(unpacks bool) (chunk.Chunk, error) {
 			return nil, err
 		}
 	}
-	c.unread, c.expectedOffset, c.failures, c.tookChunk, c.needed = rest, h.Next(), 0, true, 0
-	c.at.Byte += int64(len(next))
-	c.next.Store(h.Next())
+	c.unread, c.expectedOffset, c.failures, c.tookChunk, c.neededBytes = rest, h.Next(), 0, true, 0
+	c.pos.Byte += int64(len(next))
+	c.nextOffset.Store(h.Next())
 	return next, nil
 }
 
 // seek finds the chunk of the next offset, or the first chunk if retention has removed that one.
 func (c *cursor) seek(ctx context.Context) error {
-	c.target.Offset = c.next.Load()
+	c.target.Offset = c.nextOffset.Load()
 	at, first, err := c.source().seek(ctx, c.target)
 	if err == nil {
-		c.at, c.expectedOffset, c.positioned = at, first, true
+		c.pos, c.expectedOffset, c.hasPosition = at, first, true
 	}
 	return err
 }
 
-// fill reads more bytes into the buffer. Replicas write whole chunks, so fill has to wait for new data only
+// fillBuffer reads more bytes into the buffer. Replicas write whole chunks, so fill has to wait for new data only
 // when the buffer is empty. It frees an empty buffer first.
-func (c *cursor) fill(ctx context.Context) error {
-	if len(c.unread) == 0 || c.shouldYield() {
-		c.discard()
-		c.preferLocal()
+func (c *cursor) fillBuffer(ctx context.Context) error {
+	if len(c.unread) == 0 || c.shouldFreeBuffer() {
+		c.discardBuffer()
+		c.switchToLocalIfCaughtUp()
 	}
-	if err := c.pace(ctx); err != nil {
+	if err := c.throttleRead(ctx); err != nil {
 		return err
 	}
-	if !c.positioned {
+	if !c.hasPosition {
 		if err := c.seek(ctx); err != nil {
 			return err
 		}
 	}
 	c.tookChunk = false
-	if c.needed == 0 {
+	if c.neededBytes == 0 {
 		c.readSize = c.client.fairReadSize()
 	}
 	if err := c.awaitSpace(ctx); err != nil {
 		return err
 	}
-	from := c.at
+	from := c.pos
 	from.Byte += int64(len(c.unread))
 	err := c.source().read(ctx, from, c)
 	if errors.Is(err, errNoSpace) {
 		return nil // the next call of fill waits for memory
 	}
 	if err != nil {
-		c.needed = 0
+		c.neededBytes = 0
 	}
 	switch {
 	case errors.Is(err, streamlog.ErrSeek):
-		c.discard()
-		c.positioned = false
+		c.discardBuffer()
+		c.hasPosition = false
 		return nil
 	case errors.Is(err, errIdle) && len(c.unread) > 0:
-		c.source().verify(c.at.Segment)
+		c.source().verify(c.pos.Segment)
 		return fmt.Errorf("%w: the replica ends inside a chunk", chunk.ErrDamaged)
 	}
 	return err
@@ -178,8 +178,8 @@ func (c *cursor) fill(ctx context.Context) error {
 
 // extend appends n bytes to the buffer, and returns them for the caller to fill.
 func (c *cursor) extend(n int) ([]byte, error) {
-	if kept := len(c.unread); cap(c.unread)-kept < n {
-		size := kept + n
+	if unreadLen := len(c.unread); cap(c.unread)-unreadLen < n {
+		size := unreadLen + n
 		if h, err := chunk.ParseHeader(c.unread); err == nil && h.Size() > size {
 			size = h.Size() + max(n, c.readSize) // a large chunk is copied once
 		}

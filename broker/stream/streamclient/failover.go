@@ -34,16 +34,16 @@ type replicaChoice struct {
 	failedAt     map[mq.NodeID]time.Time
 }
 
-// chooseFirst selects this node's replica, or else a random connected one.
-func (c *cursor) chooseFirst() {
+// chooseFirstReplica selects this node's replica, or else a random connected one.
+func (c *cursor) chooseFirstReplica() {
 	c.node = c.client.Peers.Self()
 	if c.client.Replicas(c.queue.Group) != nil {
 		return
 	}
-	up := c.client.Peers.Peers()
-	up = slices.DeleteFunc(slices.Clone(c.client.replicasOf(c.queue.Group)), func(n mq.NodeID) bool { return !slices.Contains(up, n) })
-	if len(up) > 0 {
-		c.node = up[rand.IntN(len(up))]
+	connected := c.client.Peers.Peers()
+	connected = slices.DeleteFunc(slices.Clone(c.client.replicasOf(c.queue.Group)), func(n mq.NodeID) bool { return !slices.Contains(connected, n) })
+	if len(connected) > 0 {
+		c.node = connected[rand.IntN(len(connected))]
 	}
 }
 
@@ -57,8 +57,8 @@ func (c *cursor) source() source {
 	return &c.remote
 }
 
-func (c *cursor) use(node mq.NodeID) {
-	c.discard()
+func (c *cursor) switchReplica(node mq.NodeID) {
+	c.discardBuffer()
 	c.node = node
 }
 
@@ -67,31 +67,31 @@ func (c *cursor) failedRecently(node mq.NodeID) bool {
 	return failed && time.Since(at) < failureBackoff
 }
 
-// preferLocal returns to this node's replica once that has caught up.
-func (c *cursor) preferLocal() {
+// switchToLocalIfCaughtUp returns to this node's replica once that has caught up.
+func (c *cursor) switchToLocalIfCaughtUp() {
 	if self := c.client.Peers.Self(); c.node != self && !c.failedRecently(self) {
-		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.next.Load(), c.switchOffset) {
-			c.use(self)
+		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.nextOffset.Load(), c.switchOffset) {
+			c.switchReplica(self)
 		}
 	}
 }
 
-// retry repeats a step, with any replica, until it succeeds, ctx ends or the stream is deleted.
-func (c *cursor) retry(ctx context.Context, step func(context.Context) error) error {
+// retryOnReplicas repeats a step, with any replica, until it succeeds, ctx ends or the stream is deleted.
+func (c *cursor) retryOnReplicas(ctx context.Context, step func(context.Context) error) error {
 	for {
-		if err := c.interrupted(ctx); err != nil {
+		if err := c.checkInterrupted(ctx); err != nil {
 			return err
 		}
 		attempt, cancel := context.WithCancel(ctx)
-		stop := context.AfterFunc(c.exists, cancel)
+		stop := context.AfterFunc(c.lifetime, cancel)
 		err := step(attempt)
 		stop()
 		cancel()
 		switch {
 		case err == nil:
 			return nil
-		case c.interrupted(ctx) != nil:
-			c.discard() // a read may have filled only a part of the buffer
+		case c.checkInterrupted(ctx) != nil:
+			c.discardBuffer() // a read may have filled only a part of the buffer
 		case errors.Is(err, errIdle):
 			c.failures = 0
 			c.switchIfBehind()
@@ -103,8 +103,8 @@ func (c *cursor) retry(ctx context.Context, step func(context.Context) error) er
 	}
 }
 
-func (c *cursor) interrupted(ctx context.Context) error {
-	if c.exists.Err() != nil {
+func (c *cursor) checkInterrupted(ctx context.Context) error {
+	if c.lifetime.Err() != nil {
 		return c.notFound()
 	}
 	return ctx.Err()
@@ -119,14 +119,14 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 		c.client.Log.Debug("failed to read a stream's replica", "vhost", c.queue.VHost, "stream", c.queue.Name, "peer", c.node, "err", cause)
 	}
 	c.failedAt[c.node] = time.Now()
-	all, next := c.client.replicasOf(c.queue.Group), c.node
-	if len(all) > 0 {
-		next = all[(slices.Index(all, c.node)+1)%len(all)]
+	replicas, next := c.client.replicasOf(c.queue.Group), c.node
+	if len(replicas) > 0 {
+		next = replicas[(slices.Index(replicas, c.node)+1)%len(replicas)]
 	}
-	c.use(next)
+	c.switchReplica(next)
 	c.remote = remoteSource{}
 	c.failures++
-	if c.failures < len(all) {
+	if c.failures < len(replicas) {
 		return nil
 	}
 	pause := time.NewTimer(min(time.Duration(c.failures)*retryMin, retryMax))
@@ -134,9 +134,9 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 	select {
 	case <-pause.C:
 	case <-ctx.Done():
-	case <-c.exists.Done():
+	case <-c.lifetime.Done():
 	}
-	return c.interrupted(ctx)
+	return c.checkInterrupted(ctx)
 }
 
 // switchIfBehind is called after an empty poll, and switches to another replica if that one has the next
@@ -145,13 +145,13 @@ func (c *cursor) failOver(ctx context.Context, cause error) error {
 func (c *cursor) switchIfBehind() {
 	best := mq.NodeID("")
 	for node, extent := range c.client.extents(c.sharedStream) {
-		ahead := extent.Next > c.next.Load() && extent.LastMs >= c.target.TimeMs
+		ahead := extent.Next > c.nextOffset.Load() && extent.LastMs >= c.target.TimeMs
 		if ahead && node != c.node && (best == "" || c.failedRecently(best)) {
 			best, c.switchOffset = node, extent.Next
 		}
 	}
 	if best != "" {
-		c.use(best)
+		c.switchReplica(best)
 	}
 }
 
@@ -165,30 +165,30 @@ type extentCache struct {
 
 // extents returns the cached extents, and starts a refresh if they are old.
 func (c *Client) extents(s *sharedStream) map[mq.NodeID]streamlog.Extent {
-	v := &s.extentCache
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	known := maps.Clone(v.extents)
-	if time.Since(v.refreshedAt) < pollTimeout {
-		return known
+	cache := &s.extentCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	cached := maps.Clone(cache.extents)
+	if time.Since(cache.refreshedAt) < pollTimeout {
+		return cached
 	}
-	v.refreshedAt = time.Now()
-	if v.extents == nil {
-		v.extents = map[mq.NodeID]streamlog.Extent{}
+	cache.refreshedAt = time.Now()
+	if cache.extents == nil {
+		cache.extents = map[mq.NodeID]streamlog.Extent{}
 	}
 	nodes := c.replicasOf(s.queue.Group)
-	maps.DeleteFunc(v.extents, func(node mq.NodeID, _ streamlog.Extent) bool { return !slices.Contains(nodes, node) })
+	maps.DeleteFunc(cache.extents, func(node mq.NodeID, _ streamlog.Extent) bool { return !slices.Contains(nodes, node) })
 	for _, node := range nodes {
 		var from source = &remoteSource{client: c, queue: s.queue, node: node}
 		if node == c.Peers.Self() {
 			from = localSource{c, s.queue}
 		}
 		go func() { // ends within responseTimeout
-			extent, _ := from.extent(s.exists) // empty for a failed replica
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			v.extents[node] = extent
+			extent, _ := from.extent(s.lifetime) // empty for a failed replica
+			cache.mu.Lock()
+			defer cache.mu.Unlock()
+			cache.extents[node] = extent
 		}()
 	}
-	return known
+	return cached
 }

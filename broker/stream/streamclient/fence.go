@@ -31,15 +31,15 @@ var errNotFenced = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 // Fence makes the stream refuse all further entries of a reference's earlier publishers.
 // It must precede the handle's first Append.
 func (s *Stream) Fence(ctx context.Context, reference string) (err error) {
-	if err := s.admit(ctx, mq.StreamWrite); err != nil {
+	if err := s.checkAccess(ctx, mq.StreamWrite); err != nil {
 		return err
 	}
-	s.sender, err = s.fence(ctx, chunk.Hash(reference))
+	s.sender, err = s.fenceEarlierSenders(ctx, chunk.Hash(reference))
 	return err
 }
 
-// fence returns a new sender, once the stream refuses all earlier senders of a claim window.
-func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
+// fenceEarlierSenders returns a new sender, once the stream refuses all earlier senders of a claim window.
+func (s *Stream) fenceEarlierSenders(ctx context.Context, window uint64) (*mq.Sender, error) {
 	for range fenceAttempts {
 		r, err := s.queryLeader(ctx, "")
 		if err != nil {
@@ -47,7 +47,7 @@ func (s *Stream) fence(ctx context.Context, window uint64) (*mq.Sender, error) {
 		}
 		// Simultaneous declarations have the same Epoch, so the unique Run decides which of them wins.
 		sender := &mq.Sender{Epoch: r.Applied, Run: s.client.claimSalt + s.client.claimCounter.Add(1)}
-		if taken, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), s.claim(sender, window)); taken || err != nil {
+		if accepted, err := s.commitClaimed(ctx, stream.Publish(nil, "", nil), s.newClaim(sender, window)); accepted || err != nil {
 			return sender, err
 		}
 	}
@@ -61,14 +61,14 @@ func (s *Stream) fenceRestores(ctx context.Context) error {
 }
 
 // commitClaimed commits a command. taken is false if the stream has refused the claim's sender.
-func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Claim) (taken bool, err error) {
+func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Claim) (accepted bool, err error) {
 	o, err := s.client.Outboxes.Open(s.queue.Group)
 	if err != nil {
 		return false, err
 	}
-	m := s.message(command)
+	m := s.commandMessage(command)
 	m.Claim = c
-	outcome, err := commit(ctx, o, m)
+	outcome, err := sendAndAwait(ctx, o, m)
 	if err != nil {
 		return false, s.client.Peers.ClientError(ctx, s.queue.Group, err)
 	}
@@ -78,9 +78,9 @@ func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Cl
 	return outcome == mq.Confirmed, nil
 }
 
-// claim returns the claim of a sender's next command, or nil without a sender. Its key must be unique, or the
+// newClaim returns the claim of a sender's next command, or nil without a sender. Its key must be unique, or the
 // stream would treat the command as a duplicate.
-func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
+func (s *Stream) newClaim(sender *mq.Sender, window uint64) *mq.Claim {
 	if sender == nil {
 		return nil
 	}
@@ -90,8 +90,8 @@ func (s *Stream) claim(sender *mq.Sender, window uint64) *mq.Claim {
 	return c
 }
 
-// commit sends a message, and waits for its outcome.
-func commit(ctx context.Context, o *outbox.Sender, m *outbox.Message) (outcome mq.Outcome, err error) {
+// sendAndAwait sends a message, and waits for its outcome.
+func sendAndAwait(ctx context.Context, o *outbox.Sender, m *outbox.Message) (outcome mq.Outcome, err error) {
 	result := make(outcomeChan, 1)
 	if err := o.Enqueue(ctx, m, outbox.Waiter{Confirm: result}); err != nil {
 		return outcome, err

@@ -78,68 +78,68 @@ func (r *idleReaders) removeWaiter() {
 
 // reservation is a cursor's part of the account.
 type reservation struct {
-	reserved  int
-	idleFor   time.Duration // total idle time since the memory was reserved
-	needed    int           // the reservation that its next chunk needs, if an attempt has failed
-	readSize  int           // of one read from this node's replica
-	tookChunk bool          // it has taken a chunk since the last read
+	reservedBytes int
+	idleTime      time.Duration // total idle time since the memory was reserved
+	neededBytes   int           // the reservation that its next chunk needs, if an attempt has failed
+	readSize      int           // of one read from this node's replica
+	tookChunk     bool          // it has taken a chunk since the last read
 }
 
 // WhileIdle marks the reader as waiting for its client, until it calls stop. If the cursor should free its
 // buffer meanwhile, evict is called in a separate goroutine, and the reader must call Rewind.
 func (c *cursor) WhileIdle(evict func()) (stop func()) {
-	if c.reserved == 0 {
+	if c.reservedBytes == 0 {
 		return func() {}
 	}
 	start := time.Now()
-	grace := gracePerMiB * time.Duration(c.reserved) >> 20
-	cancel := c.client.idle.add(max(min(grace, gracesPerBuffer*grace-c.idleFor), graceMin), evict)
+	grace := gracePerMiB * time.Duration(c.reservedBytes) >> 20
+	cancel := c.client.idleReaders.add(max(min(grace, gracesPerBuffer*grace-c.idleTime), graceMin), evict)
 	return func() {
 		cancel()
-		c.idleFor += time.Since(start)
+		c.idleTime += time.Since(start)
 	}
 }
 
 // NoteUnpacked reports the memory that the reader uses to unpack the current chunk. That exceeds the
 // reservation only if a publisher has understated the size of a sub-batch.
 func (c *cursor) NoteUnpacked(bytes int) {
-	if more := c.bufBytes + bytes - c.reserved; more > 0 {
-		c.client.Account.Add(int64(more))
-		c.reserved += more
+	if extra := c.bufBytes + bytes - c.reservedBytes; extra > 0 {
+		c.client.Account.Add(int64(extra))
+		c.reservedBytes += extra
 	}
 }
 
 // tryReserve raises the reservation to bytes. If the account is full, it frees the buffer and returns errNoSpace.
 func (c *cursor) tryReserve(bytes int) error {
-	if bytes <= c.reserved {
+	if bytes <= c.reservedBytes {
 		return nil
 	}
-	if !c.client.Account.TryReserve(int64(bytes - c.reserved)) {
-		c.discard()
-		c.needed = max(c.needed, bytes)
+	if !c.client.Account.TryReserve(int64(bytes - c.reservedBytes)) {
+		c.discardBuffer()
+		c.neededBytes = max(c.neededBytes, bytes)
 		return errNoSpace
 	}
-	c.reserved = bytes
+	c.reservedBytes = bytes
 	return nil
 }
 
 // awaitSpace reserves the bytes that the last attempt could not.
 func (c *cursor) awaitSpace(ctx context.Context) error {
-	if c.needed == 0 || c.reserved > 0 {
+	if c.neededBytes == 0 || c.reservedBytes > 0 {
 		return nil
 	}
-	c.client.idle.addWaiter()
-	defer c.client.idle.removeWaiter()
-	err := c.client.Account.Reserve(ctx, int64(c.needed))
+	c.client.idleReaders.addWaiter()
+	defer c.client.idleReaders.removeWaiter()
+	err := c.client.Account.Reserve(ctx, int64(c.neededBytes))
 	if err == nil {
-		c.reserved = c.needed
+		c.reservedBytes = c.neededBytes
 	}
 	return err
 }
 
-// shouldYield reports whether a cursor should free a buffer that ends with the start of a chunk.
-func (c *cursor) shouldYield() bool {
-	return c.tookChunk && (c.client.Account.Waiting() > 0 || c.reserved > 2*readBytes && c.client.Account.UnderPressure())
+// shouldFreeBuffer reports whether a cursor should free a buffer that ends with the start of a chunk.
+func (c *cursor) shouldFreeBuffer() bool {
+	return c.tookChunk && (c.client.Account.Waiting() > 0 || c.reservedBytes > 2*readBytes && c.client.Account.UnderPressure())
 }
 
 // fairReadSize returns the read size at which the buffers of all cursors fit the account. A buffer holds up

@@ -10,19 +10,19 @@ import (
 // pacing is a cursor's state for the node's Pacer.
 type pacing struct {
 	unchargedBytes int    // read and not yet charged to the pacer; reset by a short read, which shows that no more data follows
-	limited        bool   // the pacer has asked for a wait at least once
+	wasThrottled   bool   // the pacer has asked for a wait at least once
 	minLag         uint64 // the cursor's smallest lag in messages since limited was set; 0 if unknown
 }
 
-// pace waits before a read of old data, if the pacer asks for it. Checking the cursor's lag may take a
+// throttleRead waits before a read of old data, if the pacer asks for it. Checking the cursor's lag may take a
 // request to another node, so the checks begin only when the pacer first asks for a wait.
-func (c *cursor) pace(ctx context.Context) error {
+func (c *cursor) throttleRead(ctx context.Context) error {
 	bytes := c.unchargedBytes
 	if bytes < readBytes {
 		return nil
 	}
 	c.unchargedBytes = 0
-	if c.limited {
+	if c.wasThrottled {
 		if ok, err := c.isCatchingUp(ctx); !ok {
 			return err
 		}
@@ -31,8 +31,8 @@ func (c *cursor) pace(ctx context.Context) error {
 	if delay == 0 {
 		return nil
 	}
-	if !c.limited {
-		c.limited = true
+	if !c.wasThrottled {
+		c.wasThrottled = true
 		if ok, err := c.isCatchingUp(ctx); !ok {
 			return err
 		}
@@ -41,7 +41,7 @@ func (c *cursor) pace(ctx context.Context) error {
 		if !c.tookChunk {
 			return nil // do not discard a partly read chunk
 		}
-		c.discard()
+		c.discardBuffer()
 	}
 	select {
 	case <-time.After(delay):
@@ -60,15 +60,15 @@ func (c *cursor) pace(ctx context.Context) error {
 // stream.
 func (c *cursor) isCatchingUp(ctx context.Context) (bool, error) {
 	extent, err := c.source().extent(ctx)
-	end := c.next.Load()
+	end := c.nextOffset.Load()
 	if h, err := chunk.ParseHeader(c.unread); err == nil {
 		end = h.Next()
 	}
 	if err != nil || extent.Next <= end {
 		return false, err
 	}
-	lag := extent.Next - c.next.Load()
-	nearRetention := extent.First > 0 && c.next.Load() < extent.First+lag
+	lag := extent.Next - c.nextOffset.Load()
+	nearRetention := extent.First > 0 && c.nextOffset.Load() < extent.First+lag
 	if nearRetention || c.minLag != 0 && lag > c.minLag {
 		return false, nil
 	}

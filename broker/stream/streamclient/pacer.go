@@ -8,14 +8,14 @@ import (
 const (
 	// RateMin is the minimum rate that the readers of one node share, in bytes per second.
 	RateMin = 16 << 20
-	// period is the minimum time between two adjustments of the rate.
-	period = 100 * time.Millisecond
-	// growth multiplies the rate after each period without contention. Contention halves it.
-	growth = 1.25
+	// adjustPeriod is the minimum time between two adjustments of the rate.
+	adjustPeriod = 100 * time.Millisecond
+	// rateGrowth multiplies the rate after each period without contention. Contention halves it.
+	rateGrowth = 1.25
 	// idleReset is the time without a read after which the limit is lifted.
 	idleReset = 5 * time.Second
-	// burst is the time for which unused rate is saved, so that late timers do not lower the rate.
-	burst = 20 * time.Millisecond
+	// burstWindow is the time for which unused rate is saved, so that late timers do not lower the rate.
+	burstWindow = 20 * time.Millisecond
 	// delayMax bounds one wait. Readers that are cancelled while they wait would otherwise leave a debt
 	// that grows without limit.
 	delayMax = time.Second
@@ -25,55 +25,55 @@ const (
 // is limited only by the CPU, so a few of them would starve the publishers. Readers report their bytes and
 // get a delay. A Pacer has no goroutine, and is safe for concurrent use.
 type Pacer struct {
-	contended func() bool
+	isContended func() bool
 
 	mu          sync.Mutex
 	rate        float64   // bytes per second; 0 is unlimited
-	due         time.Time // when all reads so far are within the rate
+	nextReadAt  time.Time // when all reads so far are within the rate
 	periodStart time.Time
 	bytes       int // read in this period
 }
 
 // NewPacer returns a Pacer without a limit. contended reports whether publishers have waited for a CPU
 // since its last call, and is never called concurrently.
-func NewPacer(contended func() bool) *Pacer { return &Pacer{contended: contended} }
+func NewPacer(contended func() bool) *Pacer { return &Pacer{isContended: contended} }
 
 // Charge records a read, and returns the time that the reader must wait before its next one.
 func (p *Pacer) Charge(bytes int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if elapsed := now.Sub(p.periodStart); elapsed >= period {
-		p.adjust(elapsed)
+	if elapsed := now.Sub(p.periodStart); elapsed >= adjustPeriod {
+		p.adjustRate(elapsed)
 		p.periodStart, p.bytes = now, 0
 	}
 	p.bytes += bytes
 	if p.rate == 0 {
 		return 0
 	}
-	if earliest := now.Add(-burst); p.due.Before(earliest) {
-		p.due = earliest
+	if earliest := now.Add(-burstWindow); p.nextReadAt.Before(earliest) {
+		p.nextReadAt = earliest
 	}
-	p.due = p.due.Add(time.Duration(float64(bytes) / p.rate * float64(time.Second)))
-	if latest := now.Add(delayMax); p.due.After(latest) {
-		p.due = latest
+	p.nextReadAt = p.nextReadAt.Add(time.Duration(float64(bytes) / p.rate * float64(time.Second)))
+	if latest := now.Add(delayMax); p.nextReadAt.After(latest) {
+		p.nextReadAt = latest
 	}
-	return max(0, p.due.Sub(now))
+	return max(0, p.nextReadAt.Sub(now))
 }
 
-// adjust sets the rate for the next period from the one that has ended.
-func (p *Pacer) adjust(elapsed time.Duration) {
-	contended, used := p.contended(), float64(p.bytes)/elapsed.Seconds()
+// adjustRate sets the rate for the next period from the one that has ended.
+func (p *Pacer) adjustRate(elapsed time.Duration) {
+	contended, usedRate := p.isContended(), float64(p.bytes)/elapsed.Seconds()
 	switch {
 	case elapsed > idleReset:
 		p.rate = 0
 	case contended && p.rate == 0:
-		p.rate = max(RateMin, used/2)
+		p.rate = max(RateMin, usedRate/2)
 	case contended:
-		p.rate = max(RateMin, min(p.rate, used)/2)
-	case p.rate > 4*max(used, RateMin): // the readers no longer reach the limit
+		p.rate = max(RateMin, min(p.rate, usedRate)/2)
+	case p.rate > 4*max(usedRate, RateMin): // the readers no longer reach the limit
 		p.rate = 0
 	default:
-		p.rate *= growth
+		p.rate *= rateGrowth
 	}
 }

@@ -12,8 +12,8 @@ import (
 // unpacedRate is the rate of the tests' reader when it does not wait.
 const unpacedRate = 1 << 30
 
-// read simulates a paced reader for the given duration, and returns its rate in bytes per second.
-func read(p *Pacer, duration time.Duration) float64 {
+// simulateReads simulates a paced reader for the given duration, and returns its rate in bytes per second.
+func simulateReads(p *Pacer, duration time.Duration) float64 {
 	const size = 256 << 10
 	start, bytes := time.Now(), 0
 	for ; time.Since(start) < duration; bytes += size {
@@ -22,7 +22,7 @@ func read(p *Pacer, duration time.Duration) float64 {
 	return float64(bytes) / time.Since(start).Seconds()
 }
 
-func wantRate(t *testing.T, got, want float64) {
+func checkRate(t *testing.T, got, want float64) {
 	t.Helper()
 	if got < 0.95*want || got > 1.05*want {
 		t.Errorf("read %.0f bytes/s, want %.0f", got, want)
@@ -33,20 +33,20 @@ func TestRateFollowsContention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		contended := false
 		p := NewPacer(func() bool { return contended })
-		wantRate(t, read(p, time.Second), unpacedRate)
+		checkRate(t, simulateReads(p, time.Second), unpacedRate)
 		contended = true
-		read(p, time.Second)
-		wantRate(t, read(p, 5*time.Second), RateMin)
+		simulateReads(p, time.Second)
+		checkRate(t, simulateReads(p, 5*time.Second), RateMin)
 		contended = false
-		read(p, 3*time.Second)
-		wantRate(t, read(p, time.Second), unpacedRate)
+		simulateReads(p, 3*time.Second)
+		checkRate(t, simulateReads(p, time.Second), unpacedRate)
 	})
 }
 
 func TestLimitResetsAfterIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := NewPacer(func() bool { return true })
-		read(p, time.Second)
+		simulateReads(p, time.Second)
 		time.Sleep(2 * idleReset)
 		if delay := p.Charge(RateMin); delay != 0 {
 			t.Errorf("the first read after a pause waits %v", delay)
@@ -54,31 +54,31 @@ func TestLimitResetsAfterIdle(t *testing.T) {
 	})
 }
 
-// saturate makes goroutines wait for a CPU, for several times maxSchedLatency.
-func saturate() {
-	var busy sync.WaitGroup
+// saturateCPUs makes goroutines wait for a CPU, for several times maxSchedLatency.
+func saturateCPUs() {
+	var wg sync.WaitGroup
 	for range 8 * runtime.GOMAXPROCS(0) {
-		busy.Go(func() {
+		wg.Go(func() {
 			for range 16 { // the runtime samples one wait in 8
-				for began := time.Now(); time.Since(began) < maxSchedLatency; {
+				for start := time.Now(); time.Since(start) < maxSchedLatency; {
 				}
 				runtime.Gosched()
 			}
 		})
 	}
-	busy.Wait()
+	wg.Wait()
 }
 
 func TestContentionRequiresAppliedEntries(t *testing.T) {
 	var applied atomic.Uint64
 	contended := Contention(applied.Load)
 	contended()
-	saturate()
+	saturateCPUs()
 	if contended() {
 		t.Error("a busy node that applies no entries reports contention")
 	}
 	applied.Add(1)
-	saturate()
+	saturateCPUs()
 	if !contended() {
 		t.Error("a busy node that applies entries reports no contention")
 	}

@@ -36,13 +36,13 @@ const (
 
 // remoteSource is another node's replica.
 type remoteSource struct {
-	client *Client
-	queue  *meta.Queue
-	node   mq.NodeID
-	more   bool // more bytes were available after the last response
+	client  *Client
+	queue   *meta.Queue
+	node    mq.NodeID
+	hasMore bool // more bytes were available after the last response
 }
 
-func (r *remoteSource) request(op byte) []byte {
+func (r *remoteSource) newRequest(op byte) []byte {
 	return fields.AppendUint(fields.AppendUint([]byte{op}, uint64(r.queue.Group)), uint64(r.queue.ID))
 }
 
@@ -67,7 +67,7 @@ func (r *remoteSource) call(ctx context.Context, request []byte, wait time.Durat
 }
 
 func (r *remoteSource) extent(ctx context.Context) (streamlog.Extent, error) {
-	p, err := r.call(ctx, r.request(opExtent), 0)
+	p, err := r.call(ctx, r.newRequest(opExtent), 0)
 	if err != nil {
 		return streamlog.Extent{}, err
 	}
@@ -75,57 +75,57 @@ func (r *remoteSource) extent(ctx context.Context) (streamlog.Extent, error) {
 }
 
 func (r *remoteSource) seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error) {
-	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.request(opSeek), t.Offset), t.TimeMs), pollTimeout)
+	p, err := r.call(ctx, fields.AppendInt(fields.AppendUint(r.newRequest(opSeek), t.Offset), t.TimeMs), pollTimeout)
 	if err != nil {
 		return streamlog.Position{}, 0, err
 	}
 	return readPosition(p, r.queue.ID), p.Uint(), p.Err()
 }
 
-func (r *remoteSource) read(ctx context.Context, at streamlog.Position, into buffer) error {
+func (r *remoteSource) read(ctx context.Context, pos streamlog.Position, dst buffer) error {
 	op := byte(opPoll)
-	if r.more {
-		transfers := r.client.readSemaphore(r.node)
+	if r.hasMore {
+		sem := r.client.readSemaphore(r.node)
 		select {
-		case transfers <- struct{}{}:
+		case sem <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(pollTimeout + responseTimeout): // the node may be unresponsive
 			return context.DeadlineExceeded
 		}
-		defer func() { <-transfers }()
-		op, r.more = opRead, false
+		defer func() { <-sem }()
+		op, r.hasMore = opRead, false
 	}
-	p, err := r.call(ctx, appendPosition(r.request(op), at), pollTimeout)
+	p, err := r.call(ctx, appendPosition(r.newRequest(op), pos), pollTimeout)
 	if err != nil {
 		return err
 	}
-	r.more = p.Uint() > 0
+	r.hasMore = p.Uint() > 0
 	data := p.Rest()
 	if len(data) == 0 {
 		return cmp.Or(p.Err(), peer.ErrFrame)
 	}
-	b, err := into.extend(len(data))
+	b, err := dst.extend(len(data))
 	copy(b, data)
 	return err
 }
 
 func (r *remoteSource) verify(id chunk.SegmentID) {
-	to, request := *r, appendPosition(r.request(opVerify), streamlog.Position{Segment: id})
-	go func() { _, _ = to.call(context.Background(), request, 0) }() // if the request is lost, the next reader reports the chunk
+	replica, request := *r, appendPosition(r.newRequest(opVerify), streamlog.Position{Segment: id})
+	go func() { _, _ = replica.call(context.Background(), request, 0) }() // if the request is lost, the next reader reports the chunk
 }
 
 func (c *Client) readSemaphore(node mq.NodeID) chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.transfers[node] == nil {
-		c.transfers[node] = make(chan struct{}, transfersMax)
+	if c.readSemaphores[node] == nil {
+		c.readSemaphores[node] = make(chan struct{}, transfersMax)
 	}
-	return c.transfers[node]
+	return c.readSemaphores[node]
 }
 
-func appendPosition(b []byte, at streamlog.Position) []byte {
-	for _, v := range [...]uint64{at.Segment.First, at.Segment.Term, at.Segment.Index, uint64(at.Byte)} {
+func appendPosition(b []byte, pos streamlog.Position) []byte {
+	for _, v := range [...]uint64{pos.Segment.First, pos.Segment.Term, pos.Segment.Index, uint64(pos.Byte)} {
 		b = fields.AppendUint(b, v)
 	}
 	return b

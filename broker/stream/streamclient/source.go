@@ -18,7 +18,7 @@ type source interface {
 	// seek returns the position and the first offset of a target's chunk.
 	seek(ctx context.Context, t streamlog.Target) (streamlog.Position, uint64, error)
 	// read extends a buffer by up to readBytes. It returns streamlog.ErrSeek at the end of a segment.
-	read(ctx context.Context, at streamlog.Position, into buffer) error
+	read(ctx context.Context, pos streamlog.Position, dst buffer) error
 	// verify makes the replica check a segment in the background.
 	verify(chunk.SegmentID)
 }
@@ -46,40 +46,40 @@ func (l localSource) extent(context.Context) (streamlog.Extent, error) {
 	return r.Extent(l.queue.ID), nil
 }
 
-func (l localSource) seek(ctx context.Context, t streamlog.Target) (at streamlog.Position, first uint64, err error) {
+func (l localSource) seek(ctx context.Context, t streamlog.Target) (pos streamlog.Position, first uint64, err error) {
 	r := l.replica()
 	if r == nil {
-		return at, 0, streamlog.ErrClosed
+		return pos, 0, streamlog.ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	at, h, err := r.Seek(ctx, l.queue.ID, t)
-	return at, h.First, timeoutAsIdle(err)
+	pos, h, err := r.Seek(ctx, l.queue.ID, t)
+	return pos, h.First, timeoutAsIdle(err)
 }
 
-func (l localSource) read(ctx context.Context, at streamlog.Position, into buffer) error {
+func (l localSource) read(ctx context.Context, pos streamlog.Position, dst buffer) error {
 	r := l.replica()
 	if r == nil {
 		return streamlog.ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	available, err := r.Await(ctx, at)
+	available, err := r.Await(ctx, pos)
 	if err != nil {
 		return timeoutAsIdle(err)
 	}
-	b, err := into.extend(int(min(available, int64(into.preferredSize()))))
+	b, err := dst.extend(int(min(available, int64(dst.preferredSize()))))
 	if err != nil {
 		return err
 	}
-	return readFull(ctx, r, at, b)
+	return readFull(ctx, r, pos, b)
 }
 
-func (l localSource) verify(id chunk.SegmentID) { l.client.server.verify(l.replica(), id) }
+func (l localSource) verify(id chunk.SegmentID) { l.client.server.verifySegment(l.replica(), id) }
 
 // readFull reads bytes that Await has reported.
-func readFull(ctx context.Context, r *streamlog.Replica, at streamlog.Position, b []byte) error {
-	n, err := r.ReadAt(ctx, at, b)
+func readFull(ctx context.Context, r *streamlog.Replica, pos streamlog.Position, b []byte) error {
+	n, err := r.ReadAt(ctx, pos, b)
 	if err == nil && n < len(b) { // a snapshot has replaced the files
 		return streamlog.ErrSeek
 	}

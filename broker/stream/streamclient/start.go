@@ -31,25 +31,25 @@ func (s *Stream) Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCur
 }
 
 func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cursor, err error) {
-	if err := s.admit(ctx, mq.StreamRead); err != nil {
+	if err := s.checkAccess(ctx, mq.StreamRead); err != nil {
 		return nil, err
 	}
-	c = &cursor{client: s.client, sharedStream: s.client.acquire(s.queue), conn: s.user.Conn, spec: spec}
-	c.chooseFirst()
-	if c.start, err = s.resolve(ctx, c, spec.Start); err != nil {
+	c = &cursor{client: s.client, sharedStream: s.client.acquireStream(s.queue), conn: s.user.Conn, spec: spec}
+	c.chooseFirstReplica()
+	if c.start, err = s.resolveStart(ctx, c, spec.Start); err != nil {
 		c.Close()
 		return nil, s.client.Peers.ClientError(ctx, s.queue.Group, err)
 	}
-	c.next.Store(c.start)
+	c.nextOffset.Store(c.start)
 	return c, nil
 }
 
-// resolve returns the offset of a start. Any replica can resolve a start that it contains, but only the
+// resolveStart returns the offset of a start. Any replica can resolve a start that it contains, but only the
 // leader knows the end of the stream.
-func (s *Stream) resolve(ctx context.Context, c *cursor, start mq.StreamStart) (uint64, error) {
+func (s *Stream) resolveStart(ctx context.Context, c *cursor, start mq.StreamStart) (uint64, error) {
 	if start.Kind != mq.StartNext && start.Kind != mq.StartLast {
 		var extent streamlog.Extent
-		err := c.retry(ctx, func(ctx context.Context) (err error) { extent, err = c.source().extent(ctx); return err })
+		err := c.retryOnReplicas(ctx, func(ctx context.Context) (err error) { extent, err = c.source().extent(ctx); return err })
 		switch {
 		case err != nil:
 			return 0, err
@@ -79,7 +79,7 @@ func (s *Stream) resolve(ctx context.Context, c *cursor, start mq.StreamStart) (
 // seekTime moves the cursor to the first chunk that is not older than a time, and returns its offset.
 func (c *cursor) seekTime(ctx context.Context, timeMs int64) (uint64, error) {
 	c.target.TimeMs = timeMs
-	err := c.retry(ctx, c.seek)
+	err := c.retryOnReplicas(ctx, c.seek)
 	c.target.TimeMs = 0
 	return c.expectedOffset, err
 }

@@ -34,7 +34,7 @@ type Stream struct {
 	cancel    context.CancelFunc
 	closeOnce sync.Once
 
-	failed          atomic.Bool // an Append has failed
+	appendFailed    atomic.Bool // an Append has failed
 	chain           outbox.Chain
 	sender          *mq.Sender    // set by Fence
 	offsetReadIndex atomic.Uint64 // the log index at the last StoredOffset; see Track
@@ -49,12 +49,12 @@ func (s *Stream) Done() <-chan struct{} { return s.ctx.Done() }
 func (s *Stream) Close() {
 	s.closeOnce.Do(func() {
 		s.cancel()
-		s.client.release(s.sharedStream)
+		s.client.releaseStream(s.sharedStream)
 	})
 }
 
-// ended returns the reason why the handle is unusable, or nil.
-func (s *Stream) ended() error {
+// checkOpen returns the reason why the handle is unusable, or nil.
+func (s *Stream) checkOpen() error {
 	switch {
 	case s.ctx.Err() == nil:
 		return nil
@@ -64,9 +64,9 @@ func (s *Stream) ended() error {
 	return errClosed
 }
 
-// admit checks the handle and a permission of its user.
-func (s *Stream) admit(ctx context.Context, access mq.StreamAccess) error {
-	if err := s.ended(); err != nil {
+// checkAccess checks the handle and a permission of its user.
+func (s *Stream) checkAccess(ctx context.Context, access mq.StreamAccess) error {
+	if err := s.checkOpen(); err != nil {
 		return err
 	}
 	return s.client.Permit(ctx, s.user, s.queue.Name, access)
@@ -101,7 +101,7 @@ func (s *Stream) queryLeader(ctx context.Context, name string) (streamlog.Respon
 }
 
 func (s *Stream) query(ctx context.Context, access mq.StreamAccess, name string) (streamlog.Response, error) {
-	if err := s.admit(ctx, access); err != nil {
+	if err := s.checkAccess(ctx, access); err != nil {
 		return streamlog.Response{}, err
 	}
 	return s.queryLeader(ctx, name)
@@ -135,14 +135,14 @@ func (s *Stream) Stats(ctx context.Context) (mq.StreamStats, error) {
 
 // StoreOffset implements mq.Stream. Alarms do not block it, as they do not block acknowledgements.
 func (s *Stream) StoreOffset(ctx context.Context, name string, offset uint64) error {
-	if err := s.admit(ctx, mq.StreamRead); err != nil {
+	if err := s.checkAccess(ctx, mq.StreamRead); err != nil {
 		return err
 	}
-	err := s.store(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
+	err := s.sendOffsetCommand(name, stream.StoreOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error { return o.Enqueue(ctx, m, outbox.Waiter{}) })
 	return s.client.Peers.ClientError(ctx, s.queue.Group, err)
 }
 
-func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender, *outbox.Message) error) error {
+func (s *Stream) sendOffsetCommand(name string, command mq.Content, enqueue func(*outbox.Sender, *outbox.Message) error) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -151,10 +151,10 @@ func (s *Stream) store(name string, command mq.Content, put func(*outbox.Sender,
 		return err
 	}
 	defer o.Flush()
-	return put(o, s.message(command))
+	return enqueue(o, s.commandMessage(command))
 }
 
-func (s *Stream) message(command mq.Content) *outbox.Message {
+func (s *Stream) commandMessage(command mq.Content) *outbox.Message {
 	return &outbox.Message{Queues: []mq.QueueID{s.queue.ID}, Flags: queue.StreamCommand | queue.Persistent, Content: command}
 }
 

@@ -26,14 +26,14 @@ func offsetWindow(name string) uint64 { return ^chunk.Hash(name) }
 func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (uint64, error) {
 	window := offsetWindow(name)
 	for range fenceAttempts {
-		sender, err := s.fence(ctx, window)
+		sender, err := s.fenceEarlierSenders(ctx, window)
 		if err != nil {
 			return 0, err
 		}
 		if stored, known, err := s.StoredOffset(ctx, name); known || err != nil {
 			return stored, err
 		}
-		if taken, err := s.commitClaimed(ctx, stream.RaiseOffset(name, offset), s.claim(sender, window)); taken || err != nil {
+		if accepted, err := s.commitClaimed(ctx, stream.RaiseOffset(name, offset), s.newClaim(sender, window)); accepted || err != nil {
 			return offset, err
 		}
 	}
@@ -42,7 +42,7 @@ func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (ui
 
 // ResetOffset stores the offset 0, after fencing the tracked stores of the name's stopped consumers.
 func (s *Stream) ResetOffset(ctx context.Context, name string) error {
-	if _, err := s.fence(ctx, offsetWindow(name)); err != nil {
+	if _, err := s.fenceEarlierSenders(ctx, offsetWindow(name)); err != nil {
 		return err
 	}
 	return s.StoreOffset(ctx, name, 0)
@@ -55,8 +55,8 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 	if s.client.Meta.View().QueueByID(s.queue.ID) == nil {
 		return s.notFound()
 	}
-	return s.store(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
-		m.Claim = s.claim(&mq.Sender{Epoch: s.offsetReadIndex.Load()}, offsetWindow(name))
+	return s.sendOffsetCommand(name, stream.RaiseOffset(name, offset), func(o *outbox.Sender, m *outbox.Message) error {
+		m.Claim = s.newClaim(&mq.Sender{Epoch: s.offsetReadIndex.Load()}, offsetWindow(name))
 		return o.Forward(m, outbox.Waiter{Confirm: &trackConfirmer{s, name, offset, c}, Tag: tag, NoDeadline: true})
 	})
 }
@@ -64,21 +64,21 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 // trackConfirmer receives the outcome of a Track. It repeats a refused store while the handle is open, because
 // a running consumer must keep storing after a reset, and after another consumer has used its name.
 type trackConfirmer struct {
-	stream *Stream
-	name   string
-	offset uint64
-	to     mq.Confirmer
+	stream    *Stream
+	name      string
+	offset    uint64
+	confirmer mq.Confirmer
 }
 
 func (t *trackConfirmer) Confirm(tag uint64, o mq.Outcome) {
 	if o != mq.Refused {
-		t.to.Confirm(tag, o)
+		t.confirmer.Confirm(tag, o)
 		return
 	}
 	go func() { // ends with a leader's response, or with the handle
 		s := t.stream
-		if _, _, err := s.StoredOffset(s.ctx, t.name); err != nil || s.Track(t.name, t.offset, t.to, tag) != nil {
-			t.to.Confirm(tag, mq.Rejected)
+		if _, _, err := s.StoredOffset(s.ctx, t.name); err != nil || s.Track(t.name, t.offset, t.confirmer, tag) != nil {
+			t.confirmer.Confirm(tag, mq.Rejected)
 		}
 	}()
 }

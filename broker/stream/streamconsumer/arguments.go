@@ -26,9 +26,9 @@ type options struct {
 	offsetName string // empty without tracking
 }
 
-// parse validates a consumer's parameters. It accepts the same values as RabbitMQ, and returns the same
+// parseOptions validates a consumer's parameters. It accepts the same values as RabbitMQ, and returns the same
 // errors.
-func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
+func parseOptions(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err error) {
 	for _, key := range [...]string{"x-priority", "x-consumer-timeout"} {
 		// A link may set a timeout for any source, so that is accepted, although a stream's consumer has no
 		// timeout.
@@ -36,21 +36,21 @@ func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err err
 			return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s' of queue type rabbit_stream_queue", key, q.Name, q.VHost)
 		}
 	}
-	invalid := func(key, why string) (options, error) {
-		return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", key, q.Name, q.VHost, why)
+	invalid := func(key, reason string) (options, error) {
+		return o, mq.Errorf(mq.PreconditionFailed, "invalid arg '%s' for queue '%s' in vhost '%s': %s", key, q.Name, q.VHost, reason)
 	}
 	var ok bool
-	if o.read.Start, ok = startOf(spec.Args, nowMs); !ok {
+	if o.read.Start, ok = parseStart(spec.Args, nowMs); !ok {
 		return invalid(mq.StreamOffsetHeader, "invalid_stream_offset_arg: expected first, last, next, an integer, a timestamp, or an age such as 1h")
 	}
-	if o.read.Filter.Values, ok = filterOf(spec.Args); !ok {
+	if o.read.Filter.Values, ok = parseFilter(spec.Args); !ok {
 		return invalid(filterArg, "the list has no text")
 	}
 	unfiltered, _ := spec.Args.Get(unfilteredArg)
 	o.read.Filter.Unfiltered, o.read.Name = unfiltered == true, spec.Tag
-	var fault string
-	if o.offsetName, fault = offsetNameOf(spec); fault != "" {
-		return invalid(mq.StreamTrackingArg, fault)
+	var problem string
+	if o.offsetName, problem = offsetNameOf(spec); problem != "" {
+		return invalid(mq.StreamTrackingArg, problem)
 	}
 	switch {
 	case spec.Prefetch == 0 && spec.Credit == 0:
@@ -61,15 +61,15 @@ func parse(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, err err
 	return o, nil
 }
 
-func startOf(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
+func parseStart(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
 	v, present := args.Get(mq.StreamOffsetHeader)
 	switch v := v.(type) {
 	case nil:
 		return mq.StreamStart{Kind: mq.StartNext}, !present
 	case string:
-		return startOfText(v, nowMs)
+		return parseStartText(v, nowMs)
 	case []byte:
-		return startOfText(string(v), nowMs)
+		return parseStartText(string(v), nowMs)
 	case time.Time:
 		return mq.StreamStart{Kind: mq.StartTime, TimeMs: 1000 * min(max(v.Unix(), 0), math.MaxInt64/1000)}, true
 	case uint64:
@@ -79,7 +79,7 @@ func startOf(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
 	return mq.StreamStart{Kind: mq.StartOffset, Offset: uint64(max(n, 0))}, ok
 }
 
-func startOfText(text string, nowMs int64) (mq.StreamStart, bool) {
+func parseStartText(text string, nowMs int64) (mq.StreamStart, bool) {
 	switch text {
 	case "first":
 		return mq.StreamStart{Kind: mq.StartFirst}, true
@@ -92,8 +92,8 @@ func startOfText(text string, nowMs int64) (mq.StreamStart, bool) {
 	return mq.StreamStart{Kind: mq.StartTime, TimeMs: max(nowMs-ms, 0)}, ms > 0
 }
 
-// filterOf returns the filter values. It ignores those that are not text, as RabbitMQ does.
-func filterOf(args mq.Table) (values []string, ok bool) {
+// parseFilter returns the filter values. It ignores those that are not text, as RabbitMQ does.
+func parseFilter(args mq.Table) (values []string, ok bool) {
 	switch v, _ := args.Get(filterArg); v := v.(type) {
 	case string:
 		return []string{v}, true
@@ -109,7 +109,7 @@ func filterOf(args mq.Table) (values []string, ok bool) {
 }
 
 // offsetNameOf returns the name under which the consumer's offset is stored, or "" if it is not.
-func offsetNameOf(spec *mq.ConsumeSpec) (name, fault string) {
+func offsetNameOf(spec *mq.ConsumeSpec) (name, problem string) {
 	switch v, present := spec.Args.Get(mq.StreamTrackingArg); {
 	case !present:
 		return spec.OffsetName, ""

@@ -58,16 +58,16 @@ type Consumer struct {
 	// sink may hold its lock while it calls Settle.
 	deliverMu sync.Mutex
 
-	mu        sync.Mutex
-	changed   sync.Cond // there may be credit, or a reason to stop waiting for it
-	interrupt func()    // cancels the current read
-	started   bool
-	stopped   bool
-	rewind    bool   // the pass has ended, because a message was returned or the consumer has stalled
-	limit     uint32 // of unsettled deliveries; see SetLimit
-	unread    struct{ messages, bytes int }
-	offsets   offsetTracker
-	tracker   storeState
+	mu          sync.Mutex
+	changed     sync.Cond // there may be credit, or a reason to stop waiting for it
+	cancelRead  func()    // cancels the current read
+	started     bool
+	stopped     bool
+	needsRewind bool   // the pass has ended, because a message was returned or the consumer has stalled
+	limit       uint32 // of unsettled deliveries; see SetLimit
+	unread      struct{ messages, bytes int }
+	offsets     offsetTracker
+	storeState  storeState
 }
 
 // Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
@@ -78,7 +78,7 @@ func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spe
 			s.Close()
 		}
 	}()
-	o, err := parse(q, spec, nowMs)
+	o, err := parseOptions(q, spec, nowMs)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +86,9 @@ func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spe
 	if err != nil {
 		return nil, err
 	}
-	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, interrupt: func() {}}
+	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, cancelRead: func() {}}
 	c.changed.L, c.offsets.next = &c.mu, cursor.Start()
-	c.tracker = storeState{name: o.offsetName, sent: cursor.Start()}
+	c.storeState = storeState{name: o.offsetName, lastSent: cursor.Start()}
 	return c, nil
 }
 
@@ -110,9 +110,9 @@ func (c *Consumer) Stop() {
 		c.close()
 	}
 	c.stopped = true
-	c.interrupt()
+	c.cancelRead()
 	c.changed.Signal()
-	c.storeLocked()
+	c.storeOffsetLocked()
 	c.mu.Unlock()
 	c.deliverMu.Lock()
 	defer c.deliverMu.Unlock()
@@ -141,13 +141,13 @@ func (c *Consumer) beginPass() (_ context.Context, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for ; !c.stopped; c.changed.Wait() {
-		if c.rewind {
-			c.rewind = false
+		if c.needsRewind {
+			c.needsRewind = false
 			c.cursor.Rewind(c.offsets.nextDue())
 		}
 		if c.hasCreditLocked() {
 			ctx, cancel := context.WithCancel(context.Background())
-			c.interrupt = cancel
+			c.cancelRead = cancel
 			return ctx, true
 		}
 	}
@@ -162,8 +162,8 @@ func (c *Consumer) endPass() {
 }
 
 func (c *Consumer) endPassLocked() {
-	c.rewind = true
-	c.interrupt()
+	c.needsRewind = true
+	c.cancelRead()
 	c.changed.Signal()
 }
 
@@ -189,7 +189,7 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 			}
 			err := c.flow.Account.WithSpace(ctx, int64(len(content)), func() {
 				d.Seq, d.Content = seqOf(offset), format.WithStreamOffset(content, offset)
-				c.send(d, deliver)
+				c.deliverMessage(d, deliver)
 				d.Content = nil
 			})
 			if err != nil {
@@ -209,7 +209,7 @@ func offsetOf(seq mq.Seq) uint64 { return uint64(seq) - 1 }
 func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.stopped && !c.rewind {
+	for !c.stopped && !c.needsRewind {
 		if !c.offsets.advanceTo(offset) {
 			return false, true
 		}
@@ -226,7 +226,7 @@ func (c *Consumer) awaitCredit(offset uint64) (due, ok bool) {
 func (c *Consumer) awaitChunkCredit() (due uint64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for ; !c.stopped && !c.rewind; c.waitIdleLocked() {
+	for ; !c.stopped && !c.needsRewind; c.waitIdleLocked() {
 		if c.hasCreditLocked() {
 			return c.offsets.nextDue(), true
 		}
@@ -245,16 +245,16 @@ func (c *Consumer) hasCreditLocked() bool {
 		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes()
 }
 
-// send delivers a message, unless the pass has ended meanwhile.
-func (c *Consumer) send(d mq.Delivery, deliver func(mq.Delivery)) {
+// deliverMessage delivers a message, unless the pass has ended meanwhile.
+func (c *Consumer) deliverMessage(d mq.Delivery, deliver func(mq.Delivery)) {
 	c.deliverMu.Lock()
 	defer c.deliverMu.Unlock()
 	c.mu.Lock()
-	if c.stopped || c.rewind {
+	if c.stopped || c.needsRewind {
 		c.mu.Unlock()
 		return
 	}
-	d.Redelivered = c.offsets.deliver(offsetOf(d.Seq))
+	d.Redelivered = c.offsets.recordDelivery(offsetOf(d.Seq))
 	c.unread.messages++
 	c.unread.bytes += len(d.Content)
 	c.mu.Unlock()
@@ -291,14 +291,14 @@ func (c *Consumer) Unsettled() int {
 func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	redeliver := v == mq.Unsent || c.tracker.name != "" && (v == mq.Requeue || v == mq.Fail)
+	redeliver := v == mq.Unsent || c.storeState.name != "" && (v == mq.Requeue || v == mq.Fail)
 	for i := range held {
 		offset := offsetOf(held[i].Seq)
-		if repeated, ok := c.offsets.settle(offset); ok && redeliver {
-			c.offsets.requeue(offset, repeated || v != mq.Unsent)
+		if redelivered, ok := c.offsets.settle(offset); ok && redeliver {
+			c.offsets.requeue(offset, redelivered || v != mq.Unsent)
 			c.endPassLocked()
 		}
 	}
 	c.changed.Signal()
-	c.storeLocked()
+	c.storeOffsetLocked()
 }

@@ -7,19 +7,19 @@ import "warren/internal/ordered"
 type offsetTracker struct {
 	next      uint64                    // the first offset that was never delivered
 	unsettled ordered.Map[uint64, bool] // delivered
-	redeliver ordered.Map[uint64, bool] // to be delivered again
+	requeued  ordered.Map[uint64, bool] // to be delivered again
 }
 
 // nextDue returns the offset of the next delivery, or a lower one.
 func (l *offsetTracker) nextDue() uint64 {
-	if offset, _, ok := l.redeliver.First(); ok {
+	if offset, _, ok := l.requeued.First(); ok {
 		return offset
 	}
 	return l.next
 }
 
-// floor returns the lowest unfinished offset.
-func (l *offsetTracker) floor() uint64 {
+// lowestUnfinished returns the lowest unfinished offset.
+func (l *offsetTracker) lowestUnfinished() uint64 {
 	if offset, _, ok := l.unsettled.First(); ok {
 		return min(offset, l.nextDue())
 	}
@@ -30,29 +30,29 @@ func (l *offsetTracker) floor() uint64 {
 // has removed any messages in between.
 func (l *offsetTracker) advanceTo(offset uint64) bool {
 	if offset > l.nextDue() {
-		l.redeliver.DeleteRange(0, offset-1)
+		l.requeued.DeleteRange(0, offset-1)
 	}
 	return offset >= l.nextDue()
 }
 
-// deliver records the delivery of a due message, and reports whether it is a redelivery.
-func (l *offsetTracker) deliver(offset uint64) (repeated bool) {
-	if l.redeliver.Len() == 0 {
+// recordDelivery records the delivery of a due message, and reports whether it is a redelivery.
+func (l *offsetTracker) recordDelivery(offset uint64) (redelivered bool) {
+	if l.requeued.Len() == 0 {
 		l.next = offset + 1
 	} else {
-		_, repeated, _ = l.redeliver.First()
-		l.redeliver.Delete(offset)
+		_, redelivered, _ = l.requeued.First()
+		l.requeued.Delete(offset)
 	}
-	l.unsettled.Set(offset, repeated)
-	return repeated
+	l.unsettled.Set(offset, redelivered)
+	return redelivered
 }
 
 // settle ends a delivery. ok is false if it was already settled.
-func (l *offsetTracker) settle(offset uint64) (repeated, ok bool) {
-	repeated, ok = l.unsettled.Get(offset)
+func (l *offsetTracker) settle(offset uint64) (redelivered, ok bool) {
+	redelivered, ok = l.unsettled.Get(offset)
 	l.unsettled.Delete(offset)
-	return repeated, ok
+	return redelivered, ok
 }
 
 // requeue makes a settled message due again.
-func (l *offsetTracker) requeue(offset uint64, repeated bool) { l.redeliver.Set(offset, repeated) }
+func (l *offsetTracker) requeue(offset uint64, redelivered bool) { l.requeued.Set(offset, redelivered) }

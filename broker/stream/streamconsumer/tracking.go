@@ -14,7 +14,7 @@ import (
 // storeState is the state of a consumer's stores.
 type storeState struct {
 	name     string // empty without tracking
-	sent     uint64 // the last offset that was sent to the stream
+	lastSent uint64 // the last offset that was sent to the stream
 	inFlight int
 }
 
@@ -22,15 +22,15 @@ var errStartNotStored = &mq.Error{Code: mq.InternalError, ChannelOnly: true,
 	Text: "failed to store the consumer's offset: check that a majority of the stream's nodes is running"}
 
 // Tracks reports whether the consumer stores its offset.
-func (c *Consumer) Tracks() bool { return c.tracker.name != "" }
+func (c *Consumer) Tracks() bool { return c.storeState.name != "" }
 
 // EnsureStart returns where a consumer will start. With tracking, it stores that offset if there is none.
 func EnsureStart(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (mq.StreamStart, error) {
-	o, err := parse(q, spec, nowMs)
+	o, err := parseOptions(q, spec, nowMs)
 	if err != nil || o.offsetName == "" {
 		return o.read.Start, err
 	}
-	return storedStart(ctx, s, o)
+	return loadOrStoreStart(ctx, s, o)
 }
 
 // openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
@@ -40,7 +40,7 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 		return s.Read(ctx, o.read)
 	}
 	var err error
-	if o.read.Start, err = storedStart(ctx, s, o); err != nil {
+	if o.read.Start, err = loadOrStoreStart(ctx, s, o); err != nil {
 		return nil, err
 	}
 	cursor, err := s.Read(ctx, o.read)
@@ -62,9 +62,9 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	return nil, err
 }
 
-// storedStart returns the stored offset, or else stores the consumer's own start. StoreStart looks for the
+// loadOrStoreStart returns the stored offset, or else stores the consumer's own start. StoreStart looks for the
 // offset again, because a restore may have added it and later messages while that start was resolved.
-func storedStart(ctx context.Context, s Stream, o options) (mq.StreamStart, error) {
+func loadOrStoreStart(ctx context.Context, s Stream, o options) (mq.StreamStart, error) {
 	offset, known, err := s.StoredOffset(ctx, o.offsetName)
 	if err == nil && !known {
 		if offset, err = s.Resolve(ctx, o.read.Start); err == nil {
@@ -79,30 +79,30 @@ type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// storeLocked sends the floor if it has risen. A running consumer has at most one store in flight. A stopped
+// storeOffsetLocked sends the floor if it has risen. A running consumer has at most one store in flight. A stopped
 // consumer sends each store at once, so that its successor on this node finds the offset. The number of those
 // stores is bounded by its unsettled deliveries.
-func (c *Consumer) storeLocked() {
-	t := &c.tracker
+func (c *Consumer) storeOffsetLocked() {
+	t := &c.storeState
 	if t.name == "" || t.inFlight > 0 && !c.stopped {
 		return
 	}
-	if floor := c.offsets.floor(); floor > t.sent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
-		t.sent = floor
+	if floor := c.offsets.lowestUnfinished(); floor > t.lastSent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
+		t.lastSent = floor
 		t.inFlight++
 	}
 }
 
 // Store stores the floor, and reports the outcome to a confirmer. The caller must limit the number of calls
 // that await an outcome.
-func (c *Consumer) Store(to mq.Confirmer, tag uint64) {
+func (c *Consumer) Store(confirmer mq.Confirmer, tag uint64) {
 	c.mu.Lock()
-	floor := c.offsets.floor()
+	floor := c.offsets.lowestUnfinished()
 	c.mu.Unlock()
 	if !c.Tracks() {
-		to.Confirm(tag, mq.Confirmed)
-	} else if c.stream.Track(c.tracker.name, floor, to, tag) != nil {
-		to.Confirm(tag, mq.Rejected)
+		confirmer.Confirm(tag, mq.Confirmed)
+	} else if c.stream.Track(c.storeState.name, floor, confirmer, tag) != nil {
+		confirmer.Confirm(tag, mq.Rejected)
 	}
 }
 
@@ -112,6 +112,6 @@ type storeOutcome struct{ *Consumer }
 func (c storeOutcome) Confirm(uint64, mq.Outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tracker.inFlight--
-	c.storeLocked()
+	c.storeState.inFlight--
+	c.storeOffsetLocked()
 }

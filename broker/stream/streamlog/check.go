@@ -19,5 +19,5 @@ func CheckFile(f io.ReaderAt, bytes int64, id string) error {
 
 // Verifier returns the verifier that checks every chunk copied during a snapshot transfer.
 func (r *Replica) Verifier() snapshot.Verifier {
-	return snapshot.Verifier{Check: chunk.CheckSegment, Damaged: r.damaged}
+	return snapshot.Verifier{Check: chunk.CheckSegment, Damaged: r.onDamage}
 }

@@ -49,9 +49,9 @@ func (x *Export) Await(ctx context.Context) error {
 	var written []Exported
 	for _, s := range x.Streams {
 		var replaced, deleted bool
-		if err := r.await(ctx, s.ID, func() bool {
+		if err := r.waitUntil(ctx, s.ID, func() bool {
 			replaced, deleted = r.folder != x.folder, r.state.Stream(s.ID) == nil
-			return replaced || deleted || r.written[s.ID].next >= s.Next
+			return replaced || deleted || r.writtenExtents[s.ID].next >= s.Next
 		}); err != nil {
 			return err
 		}
@@ -67,13 +67,13 @@ func (x *Export) Await(ctx context.Context) error {
 }
 
 // locate maps a position in the concatenated chunks of a stream to a file. ok is false at the end.
-func (x *Export) locate(s *Exported, position int64) (in span, at int64, ok bool) {
+func (x *Export) locate(s *Exported, position int64) (file span, fileOffset int64, ok bool) {
 	for _, segment := range s.segments {
-		at = position + int64(chunk.SegmentHeadBytes)
-		if at < segment.End {
-			return span{Segment: segment, folder: x.folder}, at, true
+		fileOffset = position + int64(chunk.SegmentHeadBytes)
+		if fileOffset < segment.End {
+			return span{Segment: segment, folder: x.folder}, fileOffset, true
 		}
-		position = at - segment.End
+		position = fileOffset - segment.End
 	}
 	return span{}, 0, false
 }
@@ -81,24 +81,24 @@ func (x *Export) locate(s *Exported, position int64) (in span, at int64, ok bool
 // ReadAt reads from a position in the concatenated chunks of a stream, and returns 0 at their end. The
 // bytes may end inside a chunk, and are not checked.
 func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
-	in, at, ok := x.locate(s, position)
+	file, fileOffset, ok := x.locate(s, position)
 	if !ok {
 		return 0, nil
 	}
-	n, err := in.ReadAt(b[:min(int64(len(b)), in.End-at)], at)
+	n, err := file.ReadAt(b[:min(int64(len(b)), file.End-fileOffset)], fileOffset)
 	if err != nil {
-		_ = x.replica.classifyReadError(in, err) // marks the replica, if it still has the file
+		_ = x.replica.classifyReadError(file, err) // marks the replica, if it still has the file
 	}
 	return n, err
 }
 
 // Verify is Replica.Verify for the segment at a position of ReadAt.
 func (x *Export) Verify(s *Exported, position int64) error {
-	if in, _, ok := x.locate(s, position); ok {
-		return x.replica.Verify(in.SegmentID)
+	if file, _, ok := x.locate(s, position); ok {
+		return x.replica.Verify(file.SegmentID)
 	}
 	return nil
 }
 
 // Release ends the export.
-func (x *Export) Release() { x.replica.warnRemoval(x.unpin()) }
+func (x *Export) Release() { x.replica.logRemovalError(x.unpin()) }

@@ -12,40 +12,40 @@ import (
 )
 
 // importAll imports the only stream of an export, which it reads in pieces that end inside chunks.
-func (r *replica) importAll(x *Export) {
-	var all []byte
-	for piece, n := make([]byte, 50), 1; n > 0; all = append(all, piece[:n]...) {
+func (r *testReplica) importAll(x *Export) {
+	var data []byte
+	for piece, n := make([]byte, 50), 1; n > 0; data = append(data, piece[:n]...) {
 		var err error
-		if n, err = x.ReadAt(&x.Streams[0], int64(len(all)), piece); err != nil {
+		if n, err = x.ReadAt(&x.Streams[0], int64(len(data)), piece); err != nil {
 			r.t.Fatal(err)
 		}
 	}
-	for step := uint64(0); len(all) > 0; step++ {
-		c, rest, err := chunk.Parse(all)
+	for step := uint64(0); len(data) > 0; step++ {
+		c, rest, err := chunk.Parse(data)
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		r.command(stream.Import(nil, 1, stream.Part{Step: step, Chunk: c}))
-		all = rest
+		r.applyCommand(stream.Import(nil, 1, stream.Part{Step: step, Chunk: c}))
+		data = rest
 	}
 }
 
 func TestExportSurvivesRetentionAndClose(t *testing.T) {
-	from, to := open(t, vfs.NewMem()), open(t, vfs.NewMem())
-	from.setSegmentBytes(1)
-	from.publish(8)
-	from.command(stream.Trim(3))
-	x := from.Export()
+	src, dst := openReplica(t, vfs.NewMem()), openReplica(t, vfs.NewMem())
+	src.setSegmentBytes(1)
+	src.publish(8)
+	src.applyCommand(stream.Trim(3))
+	x := src.Export()
 	defer x.Release()
 	if err := x.Await(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	from.publish(2)
-	from.command(stream.Trim(9))
-	from.Close()
-	to.importAll(x)
-	to.publish(1)
-	if s, err := to.Stats(testStream), to.checkAll(); s.First != 3 || s.Next != 9 || err != nil {
+	src.publish(2)
+	src.applyCommand(stream.Trim(9))
+	src.Close()
+	dst.importAll(x)
+	dst.publish(1)
+	if s, err := dst.Stats(testStream), dst.checkContents(); s.First != 3 || s.Next != 9 || err != nil {
 		t.Errorf("imported stream has stats %+v and check error %v, want offsets 3 to 9", s, err)
 	}
 }
@@ -55,7 +55,7 @@ func TestExportSurvivesRetentionAndClose(t *testing.T) {
 func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 	for wantStreams, deleted := range [][]mq.QueueID{{testStream}, nil} {
 		synctest.Test(t, func(t *testing.T) {
-			r := open(t, vfs.NewMem())
+			r := openReplica(t, vfs.NewMem())
 			r.applyWithoutWrite(0, r.message(0))
 			x, done := r.Export(), make(chan error, 1)
 			defer x.Release()
@@ -76,13 +76,13 @@ func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 // A backup can take hours. Meanwhile retention must keep removing newer segments, or a stream with a size
 // limit could fill the disk.
 func TestExportDoesNotPinLaterSegments(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	r.setSegmentBytes(1)
 	r.publish(2)
 	x := r.Export()
 	defer x.Release()
 	r.publish(20)
-	r.command(stream.Trim(21))
+	r.applyCommand(stream.Trim(21))
 	if names, err := r.fs.List(r.folder.Path("")); len(names) != 3 {
 		t.Errorf("%d files, want the export's 2 and the last one; %v", len(names), err)
 	}

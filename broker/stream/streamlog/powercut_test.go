@@ -13,33 +13,33 @@ import (
 	"warren/storage/vfs"
 )
 
-const entries = 24
+const logLength = 24
 
-// run applies the log up to its end, with a snapshot after every fifth entry.
-func (r *replica) run(store *snapshot.Store) {
-	for r.index < entries {
+// applyLog applies the log up to its end, with a snapshot after every fifth entry.
+func (r *testReplica) applyLog(store *snapshot.Store) {
+	for r.index < logLength {
 		switch r.index {
 		case 0:
 			r.setSegmentBytes(300)
 		case 11, 17:
-			r.command(stream.Trim(r.index - 8))
+			r.applyCommand(stream.Trim(r.index - 8))
 		default:
 			r.publish(1)
 		}
 		if r.index%5 == 0 {
-			r.snapshot(store)
+			r.takeSnapshot(store)
 		}
 	}
 }
 
-func (r *replica) must(err error) {
+func (r *testReplica) must(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *replica) snapshot(store *snapshot.Store) {
+func (r *testReplica) takeSnapshot(store *snapshot.Store) {
 	c, err := r.Capture()
 	r.must(err)
 	defer c.Release()
@@ -51,21 +51,21 @@ func (r *replica) snapshot(store *snapshot.Store) {
 	r.must(sink.Close())
 }
 
-// start opens a replica and restores its newest snapshot. With useOldest it restores the oldest, as a node
+// startReplica opens a replica and restores its newest snapshot. With useOldest it restores the oldest, as a node
 // does when the newest is damaged.
-func start(t *testing.T, fs *vfs.Mem, useOldest bool) (*replica, *snapshot.Store) {
-	r := open(t, fs)
+func startReplica(t *testing.T, fs *vfs.Mem, useOldest bool) (*testReplica, *snapshot.Store) {
+	r := openReplica(t, fs)
 	store, err := snapshot.Open(fs, "/group/snapshots", 2, slog.New(slog.DiscardHandler))
 	r.must(err)
-	all, err := store.List()
+	snapshots, err := store.List()
 	r.must(err)
-	if len(all) == 0 {
+	if len(snapshots) == 0 {
 		return r, store
 	}
 	if useOldest {
-		all = all[len(all)-1:]
+		snapshots = snapshots[len(snapshots)-1:]
 	}
-	in, err := store.LocalOpen(all[0].ID)
+	in, err := store.LocalOpen(snapshots[0].ID)
 	r.must(err)
 	defer in.Close()
 	state, err := io.ReadAll(in)
@@ -74,7 +74,7 @@ func start(t *testing.T, fs *vfs.Mem, useOldest bool) (*replica, *snapshot.Store
 	r.must(err)
 	restored.Install()
 	restored.Close()
-	r.index = all[0].Index
+	r.index = snapshots[0].Index
 	return r, store
 }
 
@@ -89,16 +89,16 @@ func TestPowerCutLosesNoData(t *testing.T) {
 		crashStates = append(crashStates, fs.CrashTorn(random))
 		return nil
 	})
-	original, store := start(t, fs, false)
-	original.run(store)
+	original, store := startReplica(t, fs, false)
+	original.applyLog(store)
 	fs.Inject(nil)
-	for i, cut := range crashStates {
-		r, store := start(t, cut, i%3 == 0)
-		if err := r.checkAll(); err != nil {
+	for i, crashed := range crashStates {
+		r, store := startReplica(t, crashed, i%3 == 0)
+		if err := r.checkContents(); err != nil {
 			t.Fatalf("cut %d, at the snapshot of entry %d: %v", i, r.index, err)
 		}
-		r.run(store)
-		if err := r.checkAll(); err != nil || r.Digest() != original.Digest() {
+		r.applyLog(store)
+		if err := r.checkContents(); err != nil || r.Digest() != original.Digest() {
 			t.Fatalf("cut %d, after the replay: %v", i, err)
 		}
 	}

@@ -21,7 +21,7 @@ type Response struct {
 	Applied                uint64 // the index of the last applied entry, which a snapshot does not raise
 }
 
-var errQuery = errors.New("query of a stream is malformed")
+var errMalformedQuery = errors.New("query of a stream is malformed")
 
 // Append appends the query.
 func (q Query) Append(dst []byte) []byte { return fields.AppendString(dst, q.Name) }
@@ -30,33 +30,33 @@ func (q Query) Append(dst []byte) []byte { return fields.AppendString(dst, q.Nam
 func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 	name := query.Text()
 	if query.Err() != nil {
-		return nil, errQuery
+		return nil, errMalformedQuery
 	}
-	var x Response
+	var resp Response
 	r.Inspect(id, func(st *stream.Stream) {
-		x.Stats, x.Applied = st.Stats(), r.applied
+		resp.Stats, resp.Applied = st.Stats(), r.applied
 		if st != nil {
-			x.Sequence, x.HasSequence = st.Sequence(name)
-			x.Offset, x.HasOffset = st.Offset(name)
-			x.Imported = st.Imported()
+			resp.Sequence, resp.HasSequence = st.Sequence(name)
+			resp.Offset, resp.HasOffset = st.Offset(name)
+			resp.Imported = st.Imported()
 		}
 	})
 	var b []byte
-	for _, v := range [...]uint64{x.Stats.First, x.Stats.Next, x.Stats.LastChunk, uint64(x.Stats.Segments), x.Sequence, x.Offset, x.Applied} {
+	for _, v := range [...]uint64{resp.Stats.First, resp.Stats.Next, resp.Stats.LastChunk, uint64(resp.Stats.Segments), resp.Sequence, resp.Offset, resp.Applied} {
 		b = fields.AppendUint(b, v)
 	}
-	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, x.Imported.Source), x.Imported.Steps), x.Imported.Next)
-	b = fields.AppendInt(fields.AppendInt(fields.AppendInt(b, x.Stats.FirstMs), x.Stats.LastMs), x.Stats.Bytes)
-	return fields.AppendBool(fields.AppendBool(b, x.HasSequence), x.HasOffset), nil
+	b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, resp.Imported.Source), resp.Imported.Steps), resp.Imported.Next)
+	b = fields.AppendInt(fields.AppendInt(fields.AppendInt(b, resp.Stats.FirstMs), resp.Stats.LastMs), resp.Stats.Bytes)
+	return fields.AppendBool(fields.AppendBool(b, resp.HasSequence), resp.HasOffset), nil
 }
 
 // ParseResponse reads the result of Serve.
-func ParseResponse(b []byte) (x Response, err error) {
+func ParseResponse(b []byte) (resp Response, err error) {
 	p := fields.Read(b)
-	x.Stats = mq.StreamStats{First: p.Uint(), Next: p.Uint(), LastChunk: p.Uint(), Segments: int(p.Uint())}
-	x.Sequence, x.Offset, x.Applied = p.Uint(), p.Uint(), p.Uint()
-	x.Imported = stream.Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
-	x.Stats.FirstMs, x.Stats.LastMs, x.Stats.Bytes = p.Int(), p.Int(), p.Int()
-	x.HasSequence, x.HasOffset = p.Bool(), p.Bool()
-	return x, p.Err()
+	resp.Stats = mq.StreamStats{First: p.Uint(), Next: p.Uint(), LastChunk: p.Uint(), Segments: int(p.Uint())}
+	resp.Sequence, resp.Offset, resp.Applied = p.Uint(), p.Uint(), p.Uint()
+	resp.Imported = stream.Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+	resp.Stats.FirstMs, resp.Stats.LastMs, resp.Stats.Bytes = p.Int(), p.Int(), p.Int()
+	resp.HasSequence, resp.HasOffset = p.Bool(), p.Bool()
+	return resp, p.Err()
 }

@@ -46,13 +46,13 @@ type span struct {
 func (r *Replica) Seek(ctx context.Context, id mq.QueueID, t Target) (Position, chunk.Header, error) {
 	for {
 		var s span
-		err := r.await(ctx, id, func() (found bool) { s, found = r.findLocked(id, t); return found })
+		err := r.waitUntil(ctx, id, func() (found bool) { s, found = r.findSegmentLocked(id, t); return found })
 		if err != nil {
 			return Position{}, chunk.Header{}, err
 		}
-		r.seeks <- struct{}{}
+		r.seekSem <- struct{}{}
 		at, h, err := s.seek(t)
-		<-r.seeks
+		<-r.seekSem
 		if err == nil {
 			return Position{s.SegmentID, at}, h, nil
 		}
@@ -62,25 +62,25 @@ func (r *Replica) Seek(ctx context.Context, id mq.QueueID, t Target) (Position, 
 	}
 }
 
-// visibleLocked returns the part of a stream that readers may get.
-func (r *Replica) visibleLocked(id mq.QueueID) extent {
-	if _, deleted := r.deleted.Get(id); deleted {
+// visibleExtentLocked returns the part of a stream that readers may get.
+func (r *Replica) visibleExtentLocked(id mq.QueueID) extent {
+	if _, deleted := r.recentlyDeleted.Get(id); deleted {
 		return extent{}
 	}
-	return r.written[id]
+	return r.writtenExtents[id]
 }
 
-// findLocked returns the segment with a target's chunk, if that chunk and the segment's marks can be read.
-func (r *Replica) findLocked(id mq.QueueID, t Target) (span, bool) {
-	written := r.visibleLocked(id)
+// findSegmentLocked returns the segment with a target's chunk, if that chunk and the segment's marks can be read.
+func (r *Replica) findSegmentLocked(id mq.QueueID, t Target) (span, bool) {
+	written := r.visibleExtentLocked(id)
 	if written.next <= t.Offset || written.lastMs < t.TimeMs {
 		return span{}, false
 	}
 	st := r.state.Stream(id)
-	all := st.Segments()
-	i := sort.Search(len(all)-1, func(i int) bool { return all[i+1].First > t.Offset && all[i].LastMs >= t.TimeMs })
-	s := span{Segment: all[i], folder: r.folder}
-	if i < len(all)-1 {
+	segments := st.Segments()
+	i := sort.Search(len(segments)-1, func(i int) bool { return segments[i+1].First > t.Offset && segments[i].LastMs >= t.TimeMs })
+	s := span{Segment: segments[i], folder: r.folder}
+	if i < len(segments)-1 {
 		return s, s.First < written.segment.First // otherwise its footer is not written until the next Write
 	}
 	s.End, s.marks = written.end, st.Marks()
@@ -88,7 +88,7 @@ func (r *Replica) findLocked(id mq.QueueID, t Target) (span, bool) {
 }
 
 // seek scans the headers from the last mark before a target.
-func (s *span) seek(t Target) (at int64, h chunk.Header, err error) {
+func (s *span) seek(t Target) (pos int64, h chunk.Header, err error) {
 	marks := s.marks
 	if marks == nil {
 		footer := make([]byte, s.Bytes-s.End)
@@ -96,24 +96,24 @@ func (s *span) seek(t Target) (at int64, h chunk.Header, err error) {
 			marks, err = chunk.ParseFooter(footer)
 		}
 	}
-	at = int64(chunk.SegmentHeadBytes)
+	pos = int64(chunk.SegmentHeadBytes)
 	if i := sort.Search(len(marks), func(i int) bool { return marks[i].Offset > t.Offset && marks[i].TimeMs >= t.TimeMs }); i > 0 {
-		at = marks[i-1].Position
+		pos = marks[i-1].Position
 	}
 	var block []byte // the bytes from at on
 	for buf := make([]byte, seekBytes); err == nil; {
 		if len(block) < chunk.HeadBytesMax {
-			block = buf[:max(0, min(seekBytes, s.End-at))]
-			if err = s.folder.ReadAt(s.FileName(), block, at); err != nil {
+			block = buf[:max(0, min(seekBytes, s.End-pos))]
+			if err = s.folder.ReadAt(s.FileName(), block, pos); err != nil {
 				break
 			}
 		}
 		if h, err = chunk.ParseHeader(block); err != nil || h.Next() > t.Offset && h.TimeMs >= t.TimeMs {
 			break
 		}
-		at, block = at+int64(h.Size()), block[min(h.Size(), len(block)):]
+		pos, block = pos+int64(h.Size()), block[min(h.Size(), len(block)):]
 	}
-	return at, h, err
+	return pos, h, err
 }
 
 const (
@@ -125,27 +125,27 @@ const (
 
 // ReadAt reads chunks from a position into b, and returns at least one byte. The bytes may end inside
 // a chunk, and are not checked. At the end of the stream it waits.
-func (r *Replica) ReadAt(ctx context.Context, at Position, b []byte) (int, error) {
+func (r *Replica) ReadAt(ctx context.Context, pos Position, b []byte) (int, error) {
 	var s span
-	var end error
-	id := mq.QueueID(at.Segment.Stream)
-	err := r.await(ctx, id, func() (ready bool) { s, ready, end = r.readableLocked(at); return ready })
-	if err != nil || end != nil {
-		return 0, errors.Join(err, end)
+	var endErr error
+	id := mq.QueueID(pos.Segment.Stream)
+	err := r.waitUntil(ctx, id, func() (ready bool) { s, ready, endErr = r.readableSpanLocked(pos); return ready })
+	if err != nil || endErr != nil {
+		return 0, errors.Join(err, endErr)
 	}
-	b = b[:min(int64(len(b)), s.End-at.Byte)]
-	if err := s.folder.ReadAt(s.FileName(), b, at.Byte); err != nil {
+	b = b[:min(int64(len(b)), s.End-pos.Byte)]
+	if err := s.folder.ReadAt(s.FileName(), b, pos.Byte); err != nil {
 		return 0, r.classifyReadError(s, err)
 	}
 	return len(b), nil
 }
 
 // Await waits as ReadAt does, and returns the number of bytes that can be read from a position.
-func (r *Replica) Await(ctx context.Context, at Position) (int64, error) {
+func (r *Replica) Await(ctx context.Context, pos Position) (int64, error) {
 	var s span
-	var end error
-	err := r.await(ctx, mq.QueueID(at.Segment.Stream), func() (ready bool) { s, ready, end = r.readableLocked(at); return ready })
-	return s.End - at.Byte, errors.Join(err, end)
+	var endErr error
+	err := r.waitUntil(ctx, mq.QueueID(pos.Segment.Stream), func() (ready bool) { s, ready, endErr = r.readableSpanLocked(pos); return ready })
+	return s.End - pos.Byte, errors.Join(err, endErr)
 }
 
 // Extent is the part of a stream that a replica has written.
@@ -158,23 +158,23 @@ type Extent struct {
 func (r *Replica) Extent(id mq.QueueID) Extent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	written := r.visibleLocked(id)
+	written := r.visibleExtentLocked(id)
 	return Extent{First: min(r.state.Stream(id).Stats().First, written.next), Next: written.next, LastMs: written.lastMs}
 }
 
-// readableLocked returns the written part of a position's segment, if it has bytes from there on.
-func (r *Replica) readableLocked(at Position) (s span, ready bool, end error) {
-	written := r.visibleLocked(mq.QueueID(at.Segment.Stream))
-	if written.next <= at.Segment.First {
+// readableSpanLocked returns the written part of a position's segment, if it has bytes from there on.
+func (r *Replica) readableSpanLocked(pos Position) (s span, ready bool, endErr error) {
+	written := r.visibleExtentLocked(mq.QueueID(pos.Segment.Stream))
+	if written.next <= pos.Segment.First {
 		return s, false, nil // this replica is behind the one that gave the position
 	}
-	segment, ok := r.segmentLocked(at.Segment)
+	segment, ok := r.segmentLocked(pos.Segment)
 	s = span{Segment: segment, folder: r.folder}
-	if ok && at.Segment == written.segment {
+	if ok && pos.Segment == written.segment {
 		s.End = written.end
-		return s, at.Byte < s.End, nil
+		return s, pos.Byte < s.End, nil
 	}
-	if !ok || at.Byte >= s.End {
+	if !ok || pos.Byte >= s.End {
 		return s, true, ErrSeek
 	}
 	return s, true, nil
@@ -185,12 +185,12 @@ func (r *Replica) segmentLocked(id chunk.SegmentID) (stream.Segment, bool) {
 	if st == nil {
 		return stream.Segment{}, false
 	}
-	all := st.Segments()
-	i := sort.Search(len(all), func(i int) bool { return all[i].First >= id.First })
-	if i == len(all) || all[i].SegmentID != id {
+	segments := st.Segments()
+	i := sort.Search(len(segments), func(i int) bool { return segments[i].First >= id.First })
+	if i == len(segments) || segments[i].SegmentID != id {
 		return stream.Segment{}, false
 	}
-	return all[i], true
+	return segments[i], true
 }
 
 // classifyReadError returns ErrSeek if the file was removed or replaced during the read. Otherwise it marks
@@ -205,7 +205,7 @@ func (r *Replica) classifyReadError(s span, err error) error {
 	}
 	damage := []error{fs.ErrNotExist, io.ErrUnexpectedEOF, chunk.ErrShort, chunk.ErrDamaged}
 	if err = fmt.Errorf("read %s: %w", s.FileName(), err); slices.ContainsFunc(damage, func(kind error) bool { return errors.Is(err, kind) }) {
-		r.damaged(err)
+		r.onDamage(err)
 	}
 	return err
 }
@@ -214,9 +214,9 @@ func (r *Replica) classifyReadError(s span, err error) error {
 // the file is corrupt. It reads the whole file.
 func (r *Replica) Verify(id chunk.SegmentID) error {
 	r.mu.Lock()
-	s, ready, end := r.readableLocked(Position{Segment: id})
+	s, ready, endErr := r.readableSpanLocked(Position{Segment: id})
 	r.mu.Unlock()
-	if !ready || end != nil {
+	if !ready || endErr != nil {
 		return nil
 	}
 	if err := chunk.CheckSegment(s, s.End, id.String()); err != nil {
@@ -235,33 +235,33 @@ func (s span) ReadAt(b []byte, position int64) (int, error) {
 
 // readWaiters tracks the readers that wait for the next Write of one stream.
 type readWaiters struct {
-	woken   chan struct{}
+	wake    chan struct{}
 	readers int
 }
 
-// await returns when ready, which runs with mu held, returns true.
-func (r *Replica) await(ctx context.Context, id mq.QueueID, ready func() bool) error {
+// waitUntil returns when ready, which runs with mu held, returns true.
+func (r *Replica) waitUntil(ctx context.Context, id mq.QueueID, ready func() bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for !r.closed && !ready() {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		w := r.waits[id]
+		w := r.waiters[id]
 		if w == nil {
-			w = &readWaiters{woken: make(chan struct{})}
-			r.waits[id] = w
+			w = &readWaiters{wake: make(chan struct{})}
+			r.waiters[id] = w
 		}
 		w.readers++
 		r.mu.Unlock()
 		select {
-		case <-w.woken:
+		case <-w.wake:
 		case <-ctx.Done():
 		}
 		r.mu.Lock()
 		w.readers--
-		if w.readers == 0 && r.waits[id] == w {
-			delete(r.waits, id)
+		if w.readers == 0 && r.waiters[id] == w {
+			delete(r.waiters, id)
 		}
 	}
 	if r.closed {
@@ -270,15 +270,15 @@ func (r *Replica) await(ctx context.Context, id mq.QueueID, ready func() bool) e
 	return nil
 }
 
-func (r *Replica) wakeLocked(id mq.QueueID) {
-	if w := r.waits[id]; w != nil {
-		close(w.woken)
-		delete(r.waits, id)
+func (r *Replica) wakeReadersLocked(id mq.QueueID) {
+	if w := r.waiters[id]; w != nil {
+		close(w.wake)
+		delete(r.waiters, id)
 	}
 }
 
 func (r *Replica) wakeAllLocked() {
-	for id := range r.waits {
-		r.wakeLocked(id)
+	for id := range r.waiters {
+		r.wakeReadersLocked(id)
 	}
 }

@@ -28,27 +28,27 @@ const (
 // Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
 // that applies the log. The other methods are safe for concurrent use.
 type Replica struct {
-	cache       *streamfile.Cache // shared by all replicas of the node
-	dir         string
-	log         *slog.Logger
-	damaged     func(error) // called without mu
-	stopRetries chan struct{}
-	seeks       chan struct{} // a semaphore
-	stopOnce    sync.Once
-	sealed      chan struct{}
+	cache         *streamfile.Cache // shared by all replicas of the node
+	dir           string
+	log           *slog.Logger
+	onDamage      func(error) // called without mu
+	stopRetries   chan struct{}
+	seekSem       chan struct{} // a semaphore
+	stopOnce      sync.Once
+	segmentSealed chan struct{}
 
 	fx       stream.Effects // since the last Write
 	buf      []byte
 	writeErr error // a write was abandoned, so the files lack a part of the state
 
-	mu      sync.Mutex // never held during I/O
-	state   *stream.State
-	applied uint64 // the index of the last Apply
-	folder  *streamfile.Folder
-	written map[mq.QueueID]extent
-	deleted recent.Map[mq.QueueID, struct{}]
-	waits   map[mq.QueueID]*readWaiters
-	closed  bool
+	mu              sync.Mutex // never held during I/O
+	state           *stream.State
+	applied         uint64 // the index of the last Apply
+	folder          *streamfile.Folder
+	writtenExtents  map[mq.QueueID]extent
+	recentlyDeleted recent.Map[mq.QueueID, struct{}]
+	waiters         map[mq.QueueID]*readWaiters
+	closed          bool
 }
 
 // Open returns an empty replica whose files are in dir, and discards the directory's former contents.
@@ -57,9 +57,9 @@ func Open(cache *streamfile.Cache, dir string, log *slog.Logger) (*Replica, erro
 		return nil, fmt.Errorf("empty the folder of streams: %w", err)
 	}
 	r := &Replica{
-		cache: cache, dir: dir, log: log, damaged: func(error) {}, stopRetries: make(chan struct{}), sealed: make(chan struct{}, 1),
-		state: stream.New(), written: map[mq.QueueID]extent{}, waits: map[mq.QueueID]*readWaiters{},
-		seeks: make(chan struct{}, seeksMax), deleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedTTL),
+		cache: cache, dir: dir, log: log, onDamage: func(error) {}, stopRetries: make(chan struct{}), segmentSealed: make(chan struct{}, 1),
+		state: stream.New(), writtenExtents: map[mq.QueueID]extent{}, waiters: map[mq.QueueID]*readWaiters{},
+		seekSem: make(chan struct{}, seeksMax), recentlyDeleted: recent.New[mq.QueueID, struct{}](deletedMax, deletedTTL),
 	}
 	var err error
 	r.folder, err = r.newFolder()
@@ -73,26 +73,26 @@ func (r *Replica) newFolder() (*streamfile.Folder, error) {
 }
 
 // OnDamage sets the callback for a file that is not as it was written. It must be called before any use.
-func (r *Replica) OnDamage(f func(error)) { r.damaged = f }
+func (r *Replica) OnDamage(f func(error)) { r.onDamage = f }
 
 // Apply applies the effects of one log entry to the state. The entry's memory must stay valid until Write.
-func (r *Replica) Apply(at stream.LogEntry, fx *queue.Effects) {
+func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.applied = at.Index
+	r.applied = entry.Index
 	for i := range fx.Streamed {
 		m := &fx.Streamed[i]
 		if m.Flags&queue.StreamCommand == 0 {
-			r.state.Add(at, m.Queue, m.Content, &r.fx)
-		} else if err := r.state.Command(at, m.Queue, m.Content, &r.fx); err != nil {
-			r.log.Error("ignored a command of a stream", "stream", uint64(m.Queue), "index", at.Index, "err", err)
+			r.state.Add(entry, m.Queue, m.Content, &r.fx)
+		} else if err := r.state.Command(entry, m.Queue, m.Content, &r.fx); err != nil {
+			r.log.Error("ignored a command of a stream", "stream", uint64(m.Queue), "index", entry.Index, "err", err)
 		}
 	}
 	for _, id := range fx.Deleted {
 		r.state.Delete(id, &r.fx)
-		delete(r.written, id)
-		r.deleted.Put(id, struct{}{})
-		r.wakeLocked(id)
+		delete(r.writtenExtents, id)
+		r.recentlyDeleted.Put(id, struct{}{})
+		r.wakeReadersLocked(id)
 	}
 }
 
@@ -136,10 +136,10 @@ func (r *Replica) Close() {
 	r.closed = true
 	r.wakeAllLocked()
 	r.mu.Unlock()
-	r.warnRemoval(folder.Close())
+	r.logRemovalError(folder.Close())
 }
 
-func (r *Replica) warnRemoval(err error) {
+func (r *Replica) logRemovalError(err error) {
 	if err != nil {
 		r.log.Warn("failed to delete a stream's files", "err", err)
 	}

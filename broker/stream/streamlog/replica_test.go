@@ -22,53 +22,53 @@ import (
 
 const testStream mq.QueueID = 7
 
-// replica applies a log whose entries depend only on their index, so a test can replay it.
-type replica struct {
+// testReplica applies a log whose entries depend only on their index, so a test can replay it.
+type testReplica struct {
 	*Replica
-	t       *testing.T
-	fs      *vfs.Mem
-	index   uint64
-	damage  error
-	padding int // bytes of each message
+	t         *testing.T
+	fs        *vfs.Mem
+	index     uint64
+	damageErr error
+	padding   int // bytes of each message
 }
 
-func open(t *testing.T, fs *vfs.Mem) *replica {
+func openReplica(t *testing.T, fs *vfs.Mem) *testReplica {
 	r, err := Open(streamfile.NewCache(fs, 4), "/group/streams", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &replica{Replica: r, t: t, fs: fs}
-	r.OnDamage(func(err error) { x.damage = err })
+	x := &testReplica{Replica: r, t: t, fs: fs}
+	r.OnDamage(func(err error) { x.damageErr = err })
 	return x
 }
 
-func (r *replica) applyWithoutWrite(flags uint8, c mq.Content) {
+func (r *testReplica) applyWithoutWrite(flags uint8, c mq.Content) {
 	r.index++
 	r.Apply(stream.LogEntry{Term: 1, Index: r.index, NowMs: 10 * int64(r.index)}, &queue.Effects{Streamed: []queue.Enqueued{{Queue: testStream, Flags: flags, Content: c}}})
 }
 
-func (r *replica) command(c mq.Content) {
+func (r *testReplica) applyCommand(c mq.Content) {
 	r.applyWithoutWrite(queue.StreamCommand, c)
 	r.Write()
 }
 
-func (r *replica) setSegmentBytes(n int64) {
-	r.command(stream.Configure(stream.Config{SegmentBytes: n, FilterBytes: 16}))
+func (r *testReplica) setSegmentBytes(n int64) {
+	r.applyCommand(stream.Configure(stream.Config{SegmentBytes: n, FilterBytes: 16}))
 }
 
-func (r *replica) message(offset uint64) mq.Content {
+func (r *testReplica) message(offset uint64) mq.Content {
 	return fmt.Appendf(mq.NewContent("", "", nil, 0), "%d%s", offset, strings.Repeat(".", r.padding))
 }
 
-func (r *replica) publish(n int) {
+func (r *testReplica) publish(n int) {
 	for range n {
 		r.applyWithoutWrite(0, r.message(r.Stats(testStream).Next))
 		r.Write()
 	}
 }
 
-// checkAll reads the stream as a cursor does, in pieces that end inside chunks.
-func (r *replica) checkAll() error {
+// checkContents reads the stream as a cursor does, in pieces that end inside chunks.
+func (r *testReplica) checkContents() error {
 	ctx, stats := r.t.Context(), r.Stats(testStream)
 	for next := stats.First; next < stats.Next; {
 		at, _, err := r.Seek(ctx, testStream, Target{Offset: next})
@@ -76,9 +76,9 @@ func (r *replica) checkAll() error {
 			var n int
 			n, err = r.ReadAt(ctx, at, piece)
 			b, at.Byte = append(b, piece[:n]...), at.Byte+int64(n)
-			for c, rest, bad := chunk.Parse(b); bad != chunk.ErrShort; c, rest, bad = chunk.Parse(b) {
-				if bad != nil {
-					return bad
+			for c, rest, parseErr := chunk.Parse(b); parseErr != chunk.ErrShort; c, rest, parseErr = chunk.Parse(b) {
+				if parseErr != nil {
+					return parseErr
 				}
 				for offset, e := range c.Entries() {
 					if offset != next || string(e.Data()) != string(r.message(next)) {
@@ -97,7 +97,7 @@ func (r *replica) checkAll() error {
 }
 
 func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	r.padding = 100 << 10
 	r.setSegmentBytes(2500 << 10) // large enough for three index marks per segment
 	r.publish(60)
@@ -109,28 +109,28 @@ func TestSeekFindsEveryOffsetAndTime(t *testing.T) {
 			}
 		}
 	}
-	if err := r.checkAll(); err != nil {
+	if err := r.checkContents(); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	r.setSegmentBytes(1)
 	r.publish(5)
 	at, _, _ := r.Seek(t.Context(), testStream, Target{})
-	r.command(stream.Trim(3))
+	r.applyCommand(stream.Trim(3))
 	if _, err := r.ReadAt(t.Context(), at, make([]byte, 10)); !errors.Is(err, ErrSeek) {
 		t.Fatal(err)
 	}
-	if _, h, err := r.Seek(t.Context(), testStream, Target{}); err != nil || h.First != 3 || r.damage != nil {
-		t.Errorf("Seek found offset %d, error %v, damage %v; want offset 3", h.First, err, r.damage)
+	if _, h, err := r.Seek(t.Context(), testStream, Target{}); err != nil || h.First != 3 || r.damageErr != nil {
+		t.Errorf("Seek found offset %d, error %v, damage %v; want offset 3", h.First, err, r.damageErr)
 	}
 }
 
 func TestSeekWaitsForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := open(t, vfs.NewMem())
+		r := openReplica(t, vfs.NewMem())
 		r.setSegmentBytes(1)
 		r.publish(1)
 		r.applyWithoutWrite(0, r.message(1)) // seals the first segment, whose footer is not written yet
@@ -143,22 +143,22 @@ func TestSeekWaitsForWrite(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		early := found.Load()
+		foundBeforeWrite := found.Load()
 		r.Write()
 		synctest.Wait()
-		if early != 0 || found.Load() != 2 || r.damage != nil {
-			t.Errorf("%d seeks returned before the write and %d after, want 0 and 2; damage %v", early, found.Load(), r.damage)
+		if foundBeforeWrite != 0 || found.Load() != 2 || r.damageErr != nil {
+			t.Errorf("%d seeks returned before the write and %d after, want 0 and 2; damage %v", foundBeforeWrite, found.Load(), r.damageErr)
 		}
 	})
 }
 
 func TestCanceledSeekLeavesNoWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := open(t, vfs.NewMem())
+		r := openReplica(t, vfs.NewMem())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := r.Seek(ctx, testStream, Target{}); !errors.Is(err, context.DeadlineExceeded) || len(r.waits) > 0 {
-			t.Errorf("Seek = %v with %d waiters left, want a timeout and none", err, len(r.waits))
+		if _, _, err := r.Seek(ctx, testStream, Target{}); !errors.Is(err, context.DeadlineExceeded) || len(r.waiters) > 0 {
+			t.Errorf("Seek = %v with %d waiters left, want a timeout and none", err, len(r.waiters))
 		}
 	})
 }
@@ -177,18 +177,18 @@ func fillDisk(fs *vfs.Mem) (full *atomic.Bool) {
 
 func TestWriteResumesAfterDiskFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := open(t, vfs.NewMem())
+		r := openReplica(t, vfs.NewMem())
 		full := fillDisk(r.fs)
 		time.AfterFunc(time.Minute, func() { full.Store(false) })
 		r.publish(3)
-		if err := r.checkAll(); err != nil {
+		if err := r.checkContents(); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
 func TestCaptureFailsAfterAbandonedWrite(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	full := fillDisk(r.fs)
 	r.StopRetries()
 	r.publish(1)
@@ -200,7 +200,7 @@ func TestCaptureFailsAfterAbandonedWrite(t *testing.T) {
 }
 
 func TestVerifyDetectsCorruption(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	r.publish(3)
 	at, h, _ := r.Seek(t.Context(), testStream, Target{Offset: 1})
 	if err := r.Verify(at.Segment); err != nil {
@@ -209,13 +209,13 @@ func TestVerifyDetectsCorruption(t *testing.T) {
 	if err := r.folder.WriteAt(at.Segment.FileName(), []byte("x"), at.Byte+int64(h.Size())-1); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Verify(at.Segment); err == nil || !errors.Is(r.damage, chunk.ErrDamaged) {
-		t.Errorf("Verify = %v, damage = %v; want both to report the corruption", err, r.damage)
+	if err := r.Verify(at.Segment); err == nil || !errors.Is(r.damageErr, chunk.ErrDamaged) {
+		t.Errorf("Verify = %v, damage = %v; want both to report the corruption", err, r.damageErr)
 	}
 }
 
 func TestCapturePinsFilesUntilRelease(t *testing.T) {
-	r := open(t, vfs.NewMem())
+	r := openReplica(t, vfs.NewMem())
 	r.publish(3)
 	c, err := r.Capture()
 	if err != nil {

@@ -38,11 +38,11 @@ func (r *Replica) pinLocked(segments []stream.Segment) (unpin func() error) {
 	return r.folder.Pin(names)
 }
 
-func segmentsOf(s *stream.State) (all []stream.Segment) {
+func segmentsOf(s *stream.State) (segments []stream.Segment) {
 	for _, id := range s.Streams() {
-		all = append(all, s.Stream(id).Segments()...)
+		segments = append(segments, s.Stream(id).Segments()...)
 	}
-	return all
+	return segments
 }
 
 // Link syncs each file, and then passes it to link. The sync must come first: once the snapshot is complete,
@@ -51,7 +51,7 @@ func (c *Capture) Link(link func(name, path string, bytes int64, id string) erro
 	for _, s := range c.segments {
 		err := c.folder.Sync(streamfile.File{Name: s.FileName(), Bytes: s.Bytes})
 		if errors.Is(err, streamfile.ErrLost) {
-			c.replica.damaged(err)
+			c.replica.onDamage(err)
 		}
 		if err == nil {
 			err = link(s.FileName(), c.folder.Path(s.FileName()), s.Bytes, s.String())
@@ -64,7 +64,7 @@ func (c *Capture) Link(link func(name, path string, bytes int64, id string) erro
 }
 
 // Release ends the capture.
-func (c *Capture) Release() { c.replica.warnRemoval(c.unpin()) }
+func (c *Capture) Release() { c.replica.logRemovalError(c.unpin()) }
 
 // Restored is a snapshot that is ready to replace a replica's contents.
 type Restored struct {
@@ -105,12 +105,12 @@ func (x *Restored) Install() {
 	defer r.mu.Unlock()
 	r.state, r.writeErr = x.state, nil
 	r.folder, x.folder = x.folder, r.folder
-	r.written = map[mq.QueueID]extent{}
+	r.writtenExtents = map[mq.QueueID]extent{}
 	for _, id := range r.state.Streams() {
-		r.written[id] = extentOf(r.state.Stream(id))
+		r.writtenExtents[id] = extentOf(r.state.Stream(id))
 	}
 	r.wakeAllLocked()
 }
 
 // Close removes the files that Install replaced. If Install was not called, it removes the restored files.
-func (x *Restored) Close() { x.replica.warnRemoval(x.folder.Close()) }
+func (x *Restored) Close() { x.replica.logRemovalError(x.folder.Close()) }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// writeRetry is the delay before a failed write is repeated.
-	writeRetry = time.Second
+	// writeRetryDelay is the delay before a failed write is repeated.
+	writeRetryDelay = time.Second
 	// maxRetainedBuffer bounds the write buffer that a replica keeps after a large message.
 	maxRetainedBuffer = 2 << 20
 )
@@ -43,7 +43,7 @@ func extentOf(st *stream.Stream) extent {
 func (r *Replica) Write() {
 	defer r.fx.Reset()
 	for i := 0; i < len(r.fx.Writes) && r.writeErr == nil; i++ {
-		r.writeErr = r.write(&r.fx.Writes[i])
+		r.writeErr = r.writeWithRetry(&r.fx.Writes[i])
 	}
 	if r.writeErr != nil {
 		return
@@ -52,31 +52,31 @@ func (r *Replica) Write() {
 	for i := range r.fx.Writes {
 		id := mq.QueueID(r.fx.Writes[i].Segment.Stream)
 		if st := r.state.Stream(id); st != nil {
-			r.written[id] = extentOf(st)
-			r.wakeLocked(id)
+			r.writtenExtents[id] = extentOf(st)
+			r.wakeReadersLocked(id)
 		}
 		if r.fx.Writes[i].Footer != nil {
 			select {
-			case r.sealed <- struct{}{}:
+			case r.segmentSealed <- struct{}{}:
 			default:
 			}
 		}
 	}
 	r.mu.Unlock()
 	for _, s := range r.fx.Removed {
-		r.warnRemoval(r.folder.Remove(s.FileName()))
+		r.logRemovalError(r.folder.Remove(s.FileName()))
 	}
 }
 
 // Sealed signals to one receiver that a segment was sealed.
-func (r *Replica) Sealed() <-chan struct{} { return r.sealed }
+func (r *Replica) Sealed() <-chan struct{} { return r.segmentSealed }
 
-// write writes one chunk or footer. It retries a failed write until StopRetries is called, and blocks the
+// writeWithRetry writes one chunk or footer. It retries a failed write until StopRetries is called, and blocks the
 // group's log on this node meanwhile. A full disk therefore loses nothing, and the replica continues when
 // space is free. A missing file is a permanent error: the replica is marked as damaged, and applies the log
 // without writing until it is rebuilt.
-func (r *Replica) write(w *stream.Write) error {
-	b := encode(r.buf[:0], w)
+func (r *Replica) writeWithRetry(w *stream.Write) error {
+	b := encodeWrite(r.buf[:0], w)
 	if cap(b) <= maxRetainedBuffer {
 		r.buf = b
 	}
@@ -87,21 +87,21 @@ func (r *Replica) write(w *stream.Write) error {
 		}
 		wrapped := fmt.Errorf("write a stream's segment: %w", err)
 		if errors.Is(err, fs.ErrNotExist) {
-			r.damaged(fmt.Errorf("%w; unless the replica is rebuilt, restart this node", wrapped))
+			r.onDamage(fmt.Errorf("%w; unless the replica is rebuilt, restart this node", wrapped))
 			return wrapped
 		}
 		if !failed {
 			r.log.Error("failed to write a stream's segment; retrying", "err", err)
 		}
 		select {
-		case <-time.After(writeRetry):
+		case <-time.After(writeRetryDelay):
 		case <-r.stopRetries:
 			return wrapped
 		}
 	}
 }
 
-func encode(dst []byte, w *stream.Write) []byte {
+func encodeWrite(dst []byte, w *stream.Write) []byte {
 	if w.Footer != nil {
 		return chunk.AppendFooter(dst, w.Footer)
 	}
