@@ -32,7 +32,7 @@ func (r *Router) ForDownstream(v *meta.View, q *meta.Queue, c mq.Content) mq.Con
 		return withoutBCC
 	}
 	matched := map[*meta.Binding]bool{}
-	// addMatches adds the bindings of the link that keys match, and returns their words.
+	// addMatches adds the bindings of the link that keys match to matched, and returns their words.
 	addMatches := func(keys ...[]byte) (words []string) {
 		compiled.matchKeys(r.newWalk(v, q.VHost, c, keys), func(b *meta.Binding) {
 			if b.ToExchange && slices.Contains(relays, b.Destination) {

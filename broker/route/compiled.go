@@ -62,7 +62,7 @@ func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	return next, nil
 }
 
-// compile builds the router of x. last is an earlier router of the same exchange, or nil.
+// compile builds the router of x. previous is an earlier router of the same exchange, or nil.
 func compile(x *meta.Exchange, previous *router) (next *router, err error) {
 	next = &router{exchange: x, rules: routingRulesOf(x), byKey: exchange.ByKey(arguments.RoutedAs(x), x.Args)}
 	var base *meta.Exchange

@@ -24,7 +24,7 @@ type costlyMatchCache struct {
 	size     int
 }
 
-// matchKeys is Matcher.Match with caching of expensive keys.
+// matchKeys calls onMatch for each binding that matches a key of m. It caches the results of expensive keys.
 func (r *router) matchKeys(m exchange.Message[*meta.Binding], onMatch func(*meta.Binding)) {
 	patterns, ok := r.matcher.(exchange.Patterns[*meta.Binding])
 	if !ok {
@@ -40,7 +40,7 @@ func (r *router) matchKeys(m exchange.Message[*meta.Binding], onMatch func(*meta
 	}
 }
 
-// lookup calls hit for the cached destinations of key, and reports whether key was cached.
+// lookup calls onMatch for the cached destinations of key, and reports whether key was cached.
 func (c *costlyMatchCache) lookup(key []byte, onMatch func(*meta.Binding)) bool {
 	if !c.nonEmpty.Load() {
 		return false

@@ -43,8 +43,8 @@ func (r *Router) Route(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]by
 	return r.RouteSeeded(v, x, c, keys, [16]byte{})
 }
 
-// RouteSeeded is Route for a message that may be published again. Random exchanges make the same
-// choices for the same seed, unless it is zero.
+// RouteSeeded is like Route, but random exchanges make the same choices for the same non-zero seed. It is
+// used for a message that may be published again.
 func (r *Router) RouteSeeded(v *meta.View, x *meta.Exchange, c mq.Content, keys [][]byte, seed [16]byte) (result Result, byKey bool, err error) {
 	w := r.newWalk(v, x.VHost, c, keys)
 	if seed != [16]byte{} {

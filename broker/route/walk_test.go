@@ -43,7 +43,7 @@ func (r *fixture) apply(ops ...meta.Op) {
 	}
 }
 
-// tryApply is apply for operations that may be refused.
+// tryApply commits operations that may be refused, and returns their results.
 func (r *fixture) tryApply(ops ...meta.Op) []meta.Result {
 	r.t.Helper()
 	r.index++

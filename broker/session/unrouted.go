@@ -236,7 +236,7 @@ func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 	return lease.AwaitWithoutDeadline(ctx)
 }
 
-// awaitHeldPublishes is unroutedQueue.await with an error for the client.
+// awaitHeldPublishes waits until the session has no held messages. Its error is meant for the client.
 func (s *Session) awaitHeldPublishes(ctx context.Context) error {
 	return s.home.peers.ClientError(ctx, mq.MetadataGroup, s.unrouted.awaitEmpty(ctx))
 }

@@ -231,7 +231,7 @@ func classifyError(err error) error {
 	return connectionError{err}
 }
 
-// readPage calls f with each message of a response, and advances at past it.
+// readPage calls f with each message of a response, and advances pos past it.
 func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, pos *position, f func(mq.QueueID, *mq.Stored) error) error {
 	for p := fields.Read(response); p.More(); {
 		q := mq.QueueID(p.Uint())

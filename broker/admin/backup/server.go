@@ -18,7 +18,7 @@ const (
 	maxCapturesPerGroup = 4
 	// idleTimeout is how long an unused capture is retained.
 	idleTimeout = time.Minute
-	// pageBytes is the size of one response, apart from a final message that is lent.
+	// pageBytes is the size of one response. A final large message is sent by reference, and is not counted.
 	pageBytes = peer.LendAbove
 )
 
@@ -55,8 +55,8 @@ type heldCapture struct {
 	page    []byte     // the buffer of the last page, which the next one reuses; guarded by mu
 }
 
-// NewServer returns a Server without captures. capture captures a group that this node leads, and lent holds
-// the node's lent bodies.
+// NewServer returns a Server without captures. capture captures a group that this node leads. lentBodies
+// holds the large bodies that other nodes may fetch from this node.
 func NewServer(capture func(mq.GroupID) (*Capture, error), lentBodies *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
 		capture: capture, lentBodies: lentBodies, captures: map[uint64]*heldCapture{},

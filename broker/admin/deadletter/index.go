@@ -67,7 +67,7 @@ type index struct {
 	sem        chan struct{} // a lock for the other fields
 	entries    []entry       // by position, without omissions
 	extent     queueExtent   // the queue's extent when the entries were last verified
-	complete   bool          // the entries reach extent.newest
+	complete   bool          // the entries reach extent.newestSeq
 	lastReport Report
 	nextUpdate time.Time
 }
@@ -190,7 +190,7 @@ func (x *index) pruneEntries(ctx context.Context, q *meta.Queue) error {
 
 func compareSeq(e entry, seq mq.Seq) int { return cmp.Compare(e.seq, seq) }
 
-// appendNewEntries reads the headers of the messages after the last entry, up to extent.newest or a bound.
+// appendNewEntries reads the headers of the messages after the last entry, up to extent.newestSeq or a bound.
 func (x *index) appendNewEntries(ctx context.Context, q *meta.Queue, deadline time.Time) error {
 	x.complete = x.lastSeq() >= x.extent.newestSeq
 	if x.complete {

@@ -320,7 +320,7 @@ func (m *Mover) selectMessages(x *job) (next func() ([]browse.Message, error), e
 	}, nil
 }
 
-// selectBySeq is selectMessages for an order that lists positions.
+// selectBySeq returns an iterator over the messages of an order that lists their positions.
 func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 	o := x.Order
 	seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs)))

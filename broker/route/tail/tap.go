@@ -69,7 +69,7 @@ type tap struct {
 	searchedBytes atomic.Int64
 	skippedCount  atomic.Uint64
 
-	mu       sync.Mutex // held only to append to waiting, or to swap it
+	mu       sync.Mutex // held only to append to messages, or to swap it
 	messages []Message
 	bytes    int
 }

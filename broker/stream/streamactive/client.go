@@ -17,7 +17,7 @@ import (
 // Client holds the single active consumers of this node. It is safe for concurrent use.
 type Client struct {
 	peers *peer.Peers
-	// awaitResults waits for the results of all that this node has sent to a group.
+	// awaitResults waits for the results of all operations that this node has sent to a group.
 	awaitResults func(context.Context, mq.GroupID) error
 	ctx          context.Context
 	stop         context.CancelFunc

@@ -23,11 +23,11 @@ type member struct {
 	reportedPhase phase // in the latest report
 	hasLeft       bool
 	endTurn       context.CancelFunc
-	leaseEnd      time.Time   // the end of the lease
-	leaseTimer    *time.Timer // calls endTurn at until
+	leaseEnd      time.Time
+	leaseTimer    *time.Timer // calls endTurn at leaseEnd
 }
 
-// applyVerdictLocked applies a verdict whose lease ends at until.
+// applyVerdictLocked applies the leader's response for this member. A granted lease lasts until leaseEnd.
 func (m *member) applyVerdictLocked(v verdict, leaseEnd time.Time) {
 	if m.hasLeft {
 		return

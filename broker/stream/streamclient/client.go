@@ -50,13 +50,13 @@ type Client struct {
 	mu             sync.Mutex
 	openStreams    map[mq.QueueID]*sharedStream
 	cursors        map[*cursor]struct{}
-	readSemaphores map[mq.NodeID]chan struct{} // semaphores of the large reads from each node
+	readSemaphores map[mq.NodeID]chan struct{} // limit the large reads from each node
 }
 
 // sharedStream is the state that the handles and cursors of one stream have in common.
 type sharedStream struct {
 	queue       *meta.Queue
-	lifetime    context.Context // ends with the stream
+	lifetime    context.Context // cancelled when the stream is deleted or no longer used
 	endLifetime context.CancelFunc
 	refCount    int // guarded by Client.mu
 	extentCache extentCache

@@ -31,7 +31,7 @@ type cursor struct {
 	target         streamlog.Target   // of a seek
 	hasPosition    bool               // pos and expectedOffset are valid
 	pos            streamlog.Position // of the first byte of unread
-	expectedOffset uint64             // the first offset of the chunk that starts at position at
+	expectedOffset uint64             // the first offset of the chunk that starts at pos
 	buf            []byte             // from the pool
 	bufBytes       int                // the size that was requested for buf
 	unread         []byte             // the part of buf not yet returned; all of it comes from one replica
@@ -75,7 +75,7 @@ func (c *cursor) setBuffer(buf []byte, size int) {
 
 func (c *cursor) Next(ctx context.Context) (chunk.Chunk, error) { return c.nextChunk(ctx, false) }
 
-// NextToUnpack is Next that also reserves the memory which unpacking the chunk needs.
+// NextToUnpack returns the next chunk, and also reserves the memory that unpacking it needs.
 func (c *cursor) NextToUnpack(ctx context.Context) (chunk.Chunk, error) {
 	return c.nextChunk(ctx, true)
 }
@@ -133,8 +133,8 @@ func (c *cursor) seek(ctx context.Context) error {
 	return err
 }
 
-// fillBuffer reads more bytes into the buffer. Replicas write whole chunks, so fill has to wait for new data only
-// when the buffer is empty. It frees an empty buffer first.
+// fillBuffer reads more bytes into the buffer. Replicas write whole chunks, so it has to wait for new data
+// only when the buffer is empty. It frees an empty buffer first.
 func (c *cursor) fillBuffer(ctx context.Context) error {
 	if len(c.unread) == 0 || c.shouldFreeBuffer() {
 		c.discardBuffer()
@@ -159,7 +159,7 @@ func (c *cursor) fillBuffer(ctx context.Context) error {
 	from.Byte += int64(len(c.unread))
 	err := c.source().read(ctx, from, c)
 	if errors.Is(err, errNoSpace) {
-		return nil // the next call of fill waits for memory
+		return nil // the next call waits for memory
 	}
 	if err != nil {
 		c.neededBytes = 0

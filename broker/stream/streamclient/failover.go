@@ -67,7 +67,6 @@ func (c *cursor) failedRecently(node mq.NodeID) bool {
 	return failed && time.Since(at) < failureBackoff
 }
 
-// switchToLocalIfCaughtUp returns to this node's replica once that has caught up.
 func (c *cursor) switchToLocalIfCaughtUp() {
 	if self := c.client.Peers.Self(); c.node != self && !c.failedRecently(self) {
 		if r := c.client.Replicas(c.queue.Group); r != nil && r.Extent(c.queue.ID).Next >= max(c.nextOffset.Load(), c.switchOffset) {

@@ -12,6 +12,8 @@ import (
 	"warren/mq/chunk"
 )
 
+// To fence a publisher is to make the stream refuse its remaining entries.
+//
 // An outbox keeps pending entries for as long as its node is isolated. Meanwhile the publisher may continue
 // on another node, with new messages after the sequence that it has queried there. If the old entries were
 // then applied, they would raise the sequence, and the new messages would be confirmed and dropped as
@@ -60,7 +62,7 @@ func (s *Stream) fenceRestores(ctx context.Context) error {
 	return err
 }
 
-// commitClaimed commits a command. taken is false if the stream has refused the claim's sender.
+// commitClaimed commits a command. accepted is false if the stream has refused the claim's sender.
 func (s *Stream) commitClaimed(ctx context.Context, command mq.Content, c *mq.Claim) (accepted bool, err error) {
 	o, err := s.client.Outboxes.Open(s.queue.Group)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 type pacing struct {
 	unchargedBytes int    // read and not yet charged to the pacer; reset by a short read, which shows that no more data follows
 	wasThrottled   bool   // the pacer has asked for a wait at least once
-	minLag         uint64 // the cursor's smallest lag in messages since limited was set; 0 if unknown
+	minLag         uint64 // the cursor's smallest lag in messages since wasThrottled was set; 0 if unknown
 }
 
 // throttleRead waits before a read of old data, if the pacer asks for it. Checking the cursor's lag may take a

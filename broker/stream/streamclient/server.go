@@ -29,7 +29,7 @@ type server struct {
 	replicas            Replicas
 	account             *budget.Account
 	log                 *slog.Logger
-	requestSem, readSem chan struct{} // semaphores
+	requestSem, readSem chan struct{}
 
 	mu           sync.Mutex
 	verifying    bool

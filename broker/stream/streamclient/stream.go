@@ -34,7 +34,7 @@ type Stream struct {
 	cancel    context.CancelFunc
 	closeOnce sync.Once
 
-	appendFailed    atomic.Bool // an Append has failed
+	appendFailed    atomic.Bool
 	chain           outbox.Chain
 	sender          *mq.Sender    // set by Fence
 	offsetReadIndex atomic.Uint64 // the log index at the last StoredOffset; see Track
@@ -87,7 +87,7 @@ func (c *Client) Permit(ctx context.Context, u User, name string, access mq.Stre
 	return u.Access.Read(current, topology.QueueResource, name)
 }
 
-// queryLeader sends a query, once the leader has applied all that this node has sent.
+// queryLeader sends a query, once the leader has applied all commands that this node has sent.
 func (s *Stream) queryLeader(ctx context.Context, name string) (streamlog.Response, error) {
 	if err := s.client.Outboxes.AwaitResults(ctx, s.queue.Group); err != nil {
 		return streamlog.Response{}, err

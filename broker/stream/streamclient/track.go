@@ -12,7 +12,7 @@ import (
 // The outbox of a partitioned node keeps the last offset updates of a stopped consumer. If they were applied
 // after the offset is reset, the next consumer would skip the messages that it should read again. Each update
 // from Track therefore carries a claim. The claim's epoch is the log index at which the consumer read its
-// offset, so the stream refuses the update after any later fence.
+// offset. Committing a claim with a later epoch fences the consumer: the stream then refuses its updates.
 
 // offsetWindow returns the claim window of a stored offset. It differs from the window of a publisher with
 // the same name.

@@ -60,7 +60,7 @@ type Consumer struct {
 
 	mu          sync.Mutex
 	changed     sync.Cond // there may be credit, or a reason to stop waiting for it
-	cancelRead  func()    // cancels the current read
+	cancelRead  func()
 	started     bool
 	stopped     bool
 	needsRewind bool   // the pass has ended, because a message was returned or the consumer has stalled

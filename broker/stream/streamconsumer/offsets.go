@@ -18,7 +18,6 @@ func (l *offsetTracker) nextDue() uint64 {
 	return l.next
 }
 
-// lowestUnfinished returns the lowest unfinished offset.
 func (l *offsetTracker) lowestUnfinished() uint64 {
 	if offset, _, ok := l.unsettled.First(); ok {
 		return min(offset, l.nextDue())

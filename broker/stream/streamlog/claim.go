@@ -8,10 +8,10 @@ import (
 	"warren/mq/chunk"
 )
 
-// A publisher continues after the publishing ID that it has queried. If a restore then raised that ID,
-// the new messages would be confirmed and dropped as duplicates. Queries and restores therefore share
-// a claim window, in which a query is the later sender: once the log has a query's claim, the stream
-// refuses the publishing IDs of a restore. The window is that of the empty reference, which is never fenced.
+// A publisher continues after the publishing ID that it has queried. If a restore then raised that ID, the
+// new messages would be confirmed and dropped as duplicates. Queries and restores therefore share a claim
+// window, in which a query is the later sender: once the log has a query's claim, the stream refuses the
+// publishing IDs of a restore. The window is that of the empty reference, which no named publisher uses.
 
 // QueryClaim returns the claim that must be committed before a stream that could still be restored
 // reports a reference as unknown. All queries have the same key, so the window does not grow.

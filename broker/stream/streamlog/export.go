@@ -92,7 +92,7 @@ func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
 	return n, err
 }
 
-// Verify is Replica.Verify for the segment at a position of ReadAt.
+// Verify calls Replica.Verify for the segment that contains a position of ReadAt.
 func (x *Export) Verify(s *Exported, position int64) error {
 	if file, _, ok := x.locate(s, position); ok {
 		return x.replica.Verify(file.SegmentID)

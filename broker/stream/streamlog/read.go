@@ -100,7 +100,7 @@ func (s *span) seek(t Target) (pos int64, h chunk.Header, err error) {
 	if i := sort.Search(len(marks), func(i int) bool { return marks[i].Offset > t.Offset && marks[i].TimeMs >= t.TimeMs }); i > 0 {
 		pos = marks[i-1].Position
 	}
-	var block []byte // the bytes from at on
+	var block []byte // the bytes that start at pos
 	for buf := make([]byte, seekBytes); err == nil; {
 		if len(block) < chunk.HeadBytesMax {
 			block = buf[:max(0, min(seekBytes, s.End-pos))]

@@ -33,7 +33,7 @@ type Replica struct {
 	log           *slog.Logger
 	onDamage      func(error) // called without mu
 	stopRetries   chan struct{}
-	seekSem       chan struct{} // a semaphore
+	seekSem       chan struct{}
 	stopOnce      sync.Once
 	segmentSealed chan struct{}
 
