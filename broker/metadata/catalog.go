@@ -129,7 +129,7 @@ func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta
 		defer cancel()
 		err := m.deleteIf(ctx, id, confirm)
 		q := m.View().QueueByID(id)
-		if err != nil && q != nil && !m.stopped() {
+		if err != nil && q != nil && !m.isStopped() {
 			m.slog.Warn("failed to delete a queue", "vhost", q.VHost, "queue", q.Name, "err", err)
 		}
 		done(err == nil && q == nil, err)
@@ -169,7 +169,7 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 
 // Leads reports whether this node leads the metadata group.
 func (m *Replica) Leads() bool {
-	term, _ := m.leader()
+	term, _ := m.leaderState()
 	return term != 0
 }
 

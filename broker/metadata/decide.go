@@ -21,7 +21,7 @@ var errDeposed = errors.New("this node is no longer the metadata leader")
 // Unlike Propose, it never sends the operations to a later leader, which may have decided differently in the
 // meantime: a deposed leader considers every other node dead.
 func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.Op, error)) error {
-	term, _ := m.leader()
+	term, _ := m.leaderState()
 	if term == 0 {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.
 	if err != nil || len(ops) == 0 {
 		return err
 	}
-	if now, _ := m.leader(); now != term {
+	if currentTerm, _ := m.leaderState(); currentTerm != term {
 		return errDeposed
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)

@@ -31,14 +31,14 @@ type indexedView struct {
 func (m *Replica) captureDigestView(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at, known := m.digests.Advance(index)
+	digestIndex, known := m.digests.Advance(index)
 	if !known {
 		return
 	}
 	if len(m.digests.pending) == maxPendingViews {
 		m.digests.pending = slices.Delete(m.digests.pending, 0, 1)
 	}
-	m.digests.pending = append(m.digests.pending, indexedView{at, m.state.View()})
+	m.digests.pending = append(m.digests.pending, indexedView{digestIndex, m.state.View()})
 }
 
 // HashDigests computes the digests of the pending Views.
@@ -76,10 +76,10 @@ func (m *Replica) Consistency() consistency.State {
 }
 
 // Differs implements consistency.Replica.
-func (m *Replica) Differs(at consistency.Digest, err error) {
+func (m *Replica) Differs(digest consistency.Digest, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.digests.err == nil && slices.Contains(m.digests.All, at) {
+	if m.digests.err == nil && slices.Contains(m.digests.All, digest) {
 		m.slog.Error("replica is damaged and must give up leadership", "err", err)
 		m.digests.err = err
 	}

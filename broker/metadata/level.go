@@ -15,20 +15,20 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	}
 	view := m.View()
 	// Include connected nodes that are not members yet.
-	low := m.MinReportedLevel(append(m.peers.Peers(), m.peers.Self())...)
+	lowest := m.MinReportedLevel(append(m.peers.Peers(), m.peers.Self())...)
 	for _, n := range view.Nodes() {
-		low = min(low, m.MinReportedLevel(n.ID))
+		lowest = min(lowest, m.MinReportedLevel(n.ID))
 	}
-	if low <= view.Level() {
+	if lowest <= view.Level() {
 		return nil
 	}
-	return []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(low)}}
+	return []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(lowest)}}
 }
 
 // MinReportedLevel returns the lowest level that the nodes have reported to this leader, or 0 if one is
 // unreachable or has not reported.
 func (m *Replica) MinReportedLevel(nodes ...mq.NodeID) int {
-	if _, v := m.leader(); v != nil {
+	if _, v := m.leaderState(); v != nil {
 		return v.minLevel(nodes...)
 	}
 	return 0
@@ -38,11 +38,11 @@ func (m *Replica) MinReportedLevel(nodes ...mq.NodeID) int {
 func (v *visibility) minLevel(nodes ...mq.NodeID) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	low := meta.LevelNewest
+	lowest := meta.LevelNewest
 	for _, n := range nodes {
-		low = min(low, v.levels[n])
+		lowest = min(lowest, v.levels[n])
 	}
-	return low
+	return lowest
 }
 
 // CheckLevel terminates the node if it does not support the cluster's level, and enables View leases if the

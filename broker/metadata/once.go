@@ -24,7 +24,7 @@ type appliedEntry struct {
 }
 
 // appendApplied extends the list. Apply and Restore call it before they publish the View.
-func (m *Replica) appendApplied(e *appliedEntry) { m.last.Swap(e).next.Store(e) }
+func (m *Replica) appendApplied(e *appliedEntry) { m.lastApplied.Swap(e).next.Store(e) }
 
 var errOutcomeUnknown = &mq.Error{
 	Code: mq.InternalError, ChannelOnly: true,
@@ -37,8 +37,8 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 	for a = a.next.Load(); a != nil; a = a.next.Load() {
 		if a.entry == nil {
 			err = errOutcomeUnknown
-		} else if at := find(a.entry); at >= 0 && !a.results[at].Stale {
-			return slices.Clone(a.results[at : at+len(ops)]), nil
+		} else if index := find(a.entry); index >= 0 && !a.results[index].Stale {
+			return slices.Clone(a.results[index : index+len(ops)]), nil
 		}
 	}
 	return nil, err
@@ -56,7 +56,7 @@ func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Resul
 // withAttribution adds the author of a request to its operations, if events need it.
 func (m *Replica) withAttribution(ctx context.Context, ops []meta.Op) []meta.Op {
 	author, known := mq.AuthorOf(ctx)
-	if !known || !m.watched() || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
+	if !known || !m.editsWanted() || len(ops) >= meta.OpsMax || m.View().Level() < meta.LevelLinks {
 		return ops
 	}
 	return append(slices.Clip(ops), meta.Attribution{User: author.User, Count: uint64(len(ops))})
@@ -68,7 +68,7 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 	if err := m.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	since := m.last.Load()
+	startEntry := m.lastApplied.Load()
 	for {
 		// A retry has no operations. It is applied after the first request if that is ever committed (see
 		// propose), and its response confirms that every live node has applied both.
@@ -89,7 +89,7 @@ func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result
 		if _, err := m.awaitResults(ctx, response, 0); err != nil {
 			return nil, err
 		}
-		if results, err := since.resultsOf(ops); results != nil || err != nil {
+		if results, err := startEntry.resultsOf(ops); results != nil || err != nil {
 			return results, err
 		}
 	}

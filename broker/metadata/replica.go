@@ -28,7 +28,7 @@ type Replica struct {
 	Lease         *ViewLease
 	onChange      func([]meta.Change) // called in order, after the View has them; must not block
 	onEvent       func(mq.Event)
-	watched       func() bool
+	editsWanted   func() bool
 	reportApplied func(index uint64) // sends the applied index to the leader
 	ready         chan struct{}
 	proposals     chan proposal // read by run
@@ -38,7 +38,7 @@ type Replica struct {
 	wg            sync.WaitGroup
 
 	view          atomic.Pointer[meta.View]
-	last          atomic.Pointer[appliedEntry]
+	lastApplied   atomic.Pointer[appliedEntry]
 	notifiedIndex atomic.Uint64 // onChange has been called for all changes up to this index
 	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
 
@@ -72,17 +72,17 @@ func New(peers *peer.Peers, o Options) *Replica {
 	m := &Replica{
 		peers: peers, slog: o.Log.With("group", "metadata"), nowMs: o.NowMs, level: o.Level, fatal: o.Fatal, onChange: o.Changed, onEvent: o.Note, ready: make(chan struct{}),
 		proposals: make(chan proposal, maxPendingProposals), inFlight: make(chan struct{}, maxEntriesInFlight), done: make(chan struct{}),
-		watched: o.Watched, state: meta.New(), viewChanged: make(chan struct{}),
+		editsWanted: o.Watched, state: meta.New(), viewChanged: make(chan struct{}),
 	}
 	if m.onEvent == nil {
 		m.onEvent = func(mq.Event) {}
 	}
-	if m.watched == nil {
-		m.watched = func() bool { return false }
+	if m.editsWanted == nil {
+		m.editsWanted = func() bool { return false }
 	}
 	m.reportApplied, m.Lease = m.ReportApplied, newViewLease(m)
 	m.view.Store(m.state.View())
-	m.last.Store(&appliedEntry{})
+	m.lastApplied.Store(&appliedEntry{})
 	return m
 }
 
@@ -108,12 +108,12 @@ type applyResult struct {
 func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	out := make([]any, len(batch))
 	var changes []meta.Change
-	watched, led := m.watched(), m.lastLedTerm()
+	editsWanted, ledTerm := m.editsWanted(), m.lastLedTerm()
 	for i, e := range batch {
 		if e.Index > m.digests.Next { // only this goroutine writes Next
 			m.captureDigestView(e.Index)
 		}
-		m.state.ReportEdits(watched && e.Term == led) // only this process can have proposed the entries of a term that it led
+		m.state.ReportEdits(editsWanted && e.Term == ledTerm) // only this process can have proposed the entries of a term that it led
 		results, c, err := m.state.Apply(e.Index, e.Term, e.Data)
 		if err != nil {
 			m.exitIfUnsupported(m.state.View().Level())
@@ -210,7 +210,7 @@ func (m *Replica) Follow() {
 	}
 }
 
-func (m *Replica) leader() (term uint64, v *visibility) {
+func (m *Replica) leaderState() (term uint64, v *visibility) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.leaderTerm, m.visibility
@@ -225,14 +225,14 @@ func (m *Replica) lastLedTerm() uint64 {
 
 // PeerUp is called when a connection to a node is established.
 func (m *Replica) PeerUp(id mq.NodeID) {
-	if term, v := m.leader(); v != nil {
+	if term, v := m.leaderState(); v != nil {
 		m.peers.Send(id, fields.AppendUint(fields.AppendUint([]byte{peer.FrameLead}, uint64(mq.MetadataGroup)), term))
 	}
 }
 
 // PeerDown is called when the connection to a node is lost.
 func (m *Replica) PeerDown(id mq.NodeID) {
-	if _, v := m.leader(); v != nil {
+	if _, v := m.leaderState(); v != nil {
 		v.removeNode(id)
 	}
 }
@@ -244,30 +244,30 @@ func (m *Replica) HandleApplied(from mq.NodeID, p *fields.Reader) {
 	if p.More() {
 		level = p.Uint()
 	}
-	if _, v := m.leader(); v != nil && p.Err() == nil {
+	if _, v := m.leaderState(); v != nil && p.Err() == nil {
 		v.recordApplied(from, index, int(min(level, math.MaxInt32)))
 	}
 }
 
 // Serve handles a request to the metadata leader.
-func (m *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
-	_, v := m.leader()
+func (m *Replica) Serve(req peer.Request, kind byte, p *fields.Reader) {
+	_, v := m.leaderState()
 	if v == nil {
-		a.NotLeader()
+		req.NotLeader()
 		return
 	}
 	switch kind {
 	case peer.CallReadIndex:
 		// The lease guarantees that no other node leads, so every acknowledged change is applied here.
 		if !m.log.Lease() {
-			a.TryAgain()
+			req.TryAgain()
 			return
 		}
-		m.readIndex(v, a, p)
+		m.serveReadIndex(v, req, p)
 	case peer.CallPropose:
-		m.propose(a, p.Rest())
+		m.propose(req, p.Rest())
 	default:
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 	}
 }
 
@@ -278,35 +278,35 @@ const (
 	readVisible // respond once every live node has applied the index that follows
 )
 
-// readIndex responds with the leader's applied index. The Raft lease must hold.
-func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
-	want := uint64(readPlain)
+// serveReadIndex responds with the leader's applied index. The Raft lease must hold.
+func (m *Replica) serveReadIndex(v *visibility, req peer.Request, p *fields.Reader) {
+	mode := uint64(readPlain)
 	if p.More() {
-		want = p.Uint()
+		mode = p.Uint()
 	}
-	switch want {
+	switch mode {
 	case readLease:
-		index, term := v.grant(a.From, m.View)
-		a.OK(fields.AppendUint(fields.AppendUint(nil, index), uint64(term.Milliseconds())))
+		index, duration := v.grantLease(req.From, m.View)
+		req.OK(fields.AppendUint(fields.AppendUint(nil, index), uint64(duration.Milliseconds())))
 	case readVisible:
 		index := p.Uint()
 		if p.Err() != nil {
-			a.Fail(peer.ErrFrame)
+			req.Fail(peer.ErrFrame)
 			return
 		}
 		if index > m.View().Index() { // the caller applied it before the leader
-			a.TryAgain()
+			req.TryAgain()
 			return
 		}
-		v.await(index, func(visible bool) {
+		v.whenVisible(index, func(visible bool) {
 			if visible {
-				a.OK(fields.AppendUint(nil, index))
+				req.OK(fields.AppendUint(nil, index))
 			} else {
-				a.TryAgain()
+				req.TryAgain()
 			}
 		})
 	default:
-		a.OK(fields.AppendUint(nil, m.View().Index()))
+		req.OK(fields.AppendUint(nil, m.View().Index()))
 	}
 }
 
@@ -317,24 +317,24 @@ func (m *Replica) readIndex(v *visibility, a peer.Request, p *fields.Reader) {
 // again" or the loss of the connection. The earlier request then precedes the later one in the log, or is in
 // an entry of an earlier term that can no longer be committed. Each entry records the term in which it was
 // built, and has no effect if it is appended in a later term.
-func (m *Replica) propose(a peer.Request, ops []byte) {
-	if m.View().IsForgotten(a.From) { // the node will soon learn that it was removed
-		a.TryAgain()
+func (m *Replica) propose(req peer.Request, ops []byte) {
+	if m.View().IsForgotten(req.From) { // the node will soon learn that it was removed
+		req.TryAgain()
 		return
 	}
 	parsed, err := meta.ParseOps(ops)
 	if err != nil {
-		a.Fail(fmt.Errorf("operations of node %s: %w", a.From, err))
+		req.Fail(fmt.Errorf("operations of node %s: %w", req.From, err))
 		return
 	}
-	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.isStaleDeletion(a.From, op) }) {
-		a.TryAgain() // the requesting node checks the deletion's condition again
+	if slices.ContainsFunc(parsed, func(op meta.Op) bool { return m.isStaleDeletion(req.From, op) }) {
+		req.TryAgain() // the requesting node checks the deletion's condition again
 		return
 	}
 	select {
-	case m.proposals <- proposal{a, parsed, len(ops)}:
+	case m.proposals <- proposal{req, parsed, len(ops)}:
 	default:
-		a.TryAgain() // the queue is full
+		req.TryAgain() // the queue is full
 	}
 }
 
@@ -386,14 +386,14 @@ func (m *Replica) run() {
 		case <-m.done:
 			return
 		}
-		var all []proposal
-		all, first = m.collectBatch(*first)
-		m.proposeEntry(all)
+		var batch []proposal
+		batch, first = m.collectBatch(*first)
+		m.proposeEntry(batch)
 	}
 }
 
-// stopped reports whether Stop was called.
-func (m *Replica) stopped() bool {
+// isStopped reports whether Stop was called.
+func (m *Replica) isStopped() bool {
 	select {
 	case <-m.done:
 		return true
@@ -410,34 +410,34 @@ func (m *Replica) Stop() {
 
 // collectBatch dequeues as many requests as fit in one entry. If next is not nil, it was dequeued but did not
 // fit.
-func (m *Replica) collectBatch(first proposal) (all []proposal, next *proposal) {
-	all = append(all, first)
+func (m *Replica) collectBatch(first proposal) (batch []proposal, next *proposal) {
+	batch = append(batch, first)
 	for ops, bytes := len(first.ops), first.bytes; ; {
 		select {
 		case w := <-m.proposals:
 			ops, bytes = ops+len(w.ops), bytes+w.bytes
 			if ops > meta.OpsMax || bytes > maxEntryBytes {
-				return all, &w
+				return batch, &w
 			}
-			all = append(all, w)
+			batch = append(batch, w)
 		default:
-			return all, nil
+			return batch, nil
 		}
 	}
 }
 
 // proposeEntry proposes the requests as one entry, and releases the inFlight slot when it completes.
-func (m *Replica) proposeEntry(all []proposal) {
-	term, v := m.leader()
+func (m *Replica) proposeEntry(batch []proposal) {
+	term, v := m.leaderState()
 	if v == nil {
 		<-m.inFlight
-		for _, w := range all {
+		for _, w := range batch {
 			w.request.NotLeader()
 		}
 		return
 	}
-	all, ops := m.withoutRemoved(all)
-	if len(all) == 0 {
+	batch, ops := m.rejectRemovedNodes(batch)
+	if len(batch) == 0 {
 		<-m.inFlight
 		return
 	}
@@ -445,7 +445,7 @@ func (m *Replica) proposeEntry(all []proposal) {
 	m.log.Propose(entry, func(result any, err error) {
 		<-m.inFlight
 		c, ok := result.(applyResult)
-		for _, w := range all {
+		for _, w := range batch {
 			if err != nil || !ok {
 				w.request.TryAgain()
 				continue
@@ -456,46 +456,46 @@ func (m *Replica) proposeEntry(all []proposal) {
 	})
 }
 
-// withoutRemoved refuses the requests that would make a removed node a member again, and returns the others
+// rejectRemovedNodes refuses the requests that would make a removed node a member again, and returns the others
 // with their operations. The state machine accepts a NodePut of any node, and the check in propose misses a
 // removal that is not applied yet. Here every earlier entry is applied, since only one is in flight.
-func (m *Replica) withoutRemoved(all []proposal) (kept []proposal, ops []meta.Op) {
+func (m *Replica) rejectRemovedNodes(batch []proposal) (accepted []proposal, ops []meta.Op) {
 	v := m.View()
 	registersRemoved := func(op meta.Op) bool {
 		put, ok := op.(meta.NodePut)
 		return ok && (v.IsForgotten(put.ID) || slices.Contains(ops, meta.Op(meta.NodeRemove{ID: put.ID})))
 	}
-	for _, w := range all {
+	for _, w := range batch {
 		if slices.ContainsFunc(w.ops, registersRemoved) {
 			w.request.TryAgain()
 			continue
 		}
-		kept, ops = append(kept, w), append(ops, w.ops...)
+		accepted, ops = append(accepted, w), append(ops, w.ops...)
 	}
-	return kept, ops
+	return accepted, ops
 }
 
 // respondWhenVisible sends the results of a request once every live node has applied them.
-func (m *Replica) respondWhenVisible(v *visibility, a peer.Request, index uint64, results []meta.Result) {
+func (m *Replica) respondWhenVisible(v *visibility, req peer.Request, index uint64, results []meta.Result) {
 	for i := range results {
 		if results[i].Stale {
-			a.TryAgain()
+			req.TryAgain()
 			return
 		}
 	}
 	reply := meta.AppendResults(fields.AppendUint(nil, index), results)
-	v.await(index, func(visible bool) {
+	v.whenVisible(index, func(visible bool) {
 		if visible {
-			a.OK(reply)
+			req.OK(reply)
 		} else {
-			a.TryAgain() // committed; the next leader will find it done and confirm its visibility
+			req.TryAgain() // committed; the next leader will find it done and confirm its visibility
 		}
 	})
 }
 
 // ReportApplied sends this node's applied index and level to the metadata leader.
 func (m *Replica) ReportApplied(index uint64) {
-	if k, ok := m.peers.Leader(mq.MetadataGroup); ok {
-		m.peers.Send(k.Node, fields.AppendUint(fields.AppendUint([]byte{peer.FrameApplied}, index), uint64(m.level)))
+	if leader, ok := m.peers.Leader(mq.MetadataGroup); ok {
+		m.peers.Send(leader.Node, fields.AppendUint(fields.AppendUint([]byte{peer.FrameApplied}, index), uint64(m.level)))
 	}
 }

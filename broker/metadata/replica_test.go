@@ -18,7 +18,7 @@ import (
 )
 
 // manualLog is a log whose entries the test commits.
-type manualLog struct{ waiting chan pendingEntry }
+type manualLog struct{ pending chan pendingEntry }
 
 type pendingEntry struct {
 	entry []byte
@@ -26,7 +26,7 @@ type pendingEntry struct {
 }
 
 func (l *manualLog) Propose(entry []byte, done func(any, error)) {
-	l.waiting <- pendingEntry{entry, done}
+	l.pending <- pendingEntry{entry, done}
 }
 func (l *manualLog) Lease() bool { return true }
 func (l *manualLog) TransferTo(context.Context, string) error {
@@ -42,7 +42,7 @@ type recordingLane struct {
 
 func (l *recordingLane) Self() mq.NodeID                           { return "a" }
 func (l *recordingLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(to, frame) }
-func (l *recordingLane) responses() (ok, again int) {
+func (l *recordingLane) countResponses() (ok, tryAgain int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, k := range l.kinds {
@@ -50,10 +50,10 @@ func (l *recordingLane) responses() (ok, again int) {
 		case peer.ResponseOK:
 			ok++
 		case peer.ResponseTryAgain:
-			again++
+			tryAgain++
 		}
 	}
-	return ok, again
+	return ok, tryAgain
 }
 
 func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
@@ -69,11 +69,11 @@ func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 
 // newTestLeader returns a single-node metadata leader.
 func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
-	lane, log := &recordingLane{}, &manualLog{waiting: make(chan pendingEntry, 100)}
+	lane, log := &recordingLane{}, &manualLog{pending: make(chan pendingEntry, 100)}
 	m := New(peer.New(lane, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler)})
 	m.onChange = func([]meta.Change) {}
 	m.reportApplied = func(index uint64) {
-		if _, v := m.leader(); v != nil {
+		if _, v := m.leaderState(); v != nil {
 			v.recordApplied("a", index, 1)
 		}
 	}
@@ -95,10 +95,10 @@ func (m *Replica) submitProposals(lane peer.Lane, count, opsPerRequest int) {
 	synctest.Wait()
 }
 
-// commit applies the entry in flight, and returns its number of operations.
-func (m *Replica) commit(t *testing.T, log *manualLog, index uint64) int {
+// commitNext applies the entry in flight, and returns its number of operations.
+func (m *Replica) commitNext(t *testing.T, log *manualLog, index uint64) int {
 	t.Helper()
-	e := <-log.waiting
+	e := <-log.pending
 	result := m.Apply([]peer.LogEntry{{Index: index, Term: 1, Data: e.entry}})[0]
 	e.done(result, nil)
 	synctest.Wait()
@@ -110,15 +110,15 @@ func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 7, 1)
-		if n := len(log.waiting); n != maxEntriesInFlight {
+		if n := len(log.pending); n != maxEntriesInFlight {
 			t.Fatalf("%d entries are in flight, want maxEntriesInFlight", n)
 		}
 		for index, want := range []int{1, 7} {
-			if got := m.commit(t, log, uint64(index+1)); got != want {
+			if got := m.commitNext(t, log, uint64(index+1)); got != want {
 				t.Errorf("entry %d has %d changes, want %d", index+1, got, want)
 			}
 		}
-		if ok, _ := lane.responses(); ok != 8 {
+		if ok, _ := lane.countResponses(); ok != 8 {
 			t.Errorf("%d of 8 changes are answered", ok)
 		}
 	})
@@ -129,13 +129,13 @@ func TestProposalsContinueAfterFailedEntry(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
-		(<-log.waiting).done(nil, errors.New("injected failure"))
+		(<-log.pending).done(nil, errors.New("injected failure"))
 		synctest.Wait()
-		if got := m.commit(t, log, 1); got != 2 {
+		if got := m.commitNext(t, log, 1); got != 2 {
 			t.Errorf("the next entry has %d changes, want 2", got)
 		}
-		if ok, again := lane.responses(); ok != 2 || again != 1 {
-			t.Errorf("ok = %d, retries = %d, want 2 and 1", ok, again)
+		if ok, tryAgain := lane.countResponses(); ok != 2 || tryAgain != 1 {
+			t.Errorf("ok = %d, retries = %d, want 2 and 1", ok, tryAgain)
 		}
 	})
 }
@@ -146,17 +146,17 @@ func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
 		m.Follow()
-		(<-log.waiting).done(nil, errors.New("injected failure"))
+		(<-log.pending).done(nil, errors.New("injected failure"))
 		synctest.Wait()
 		lane.mu.Lock()
 		answered := len(lane.kinds)
 		lane.mu.Unlock()
-		if answered != 3 || len(log.waiting) > 0 {
-			t.Errorf("%d of 3 changes are answered, %d entries are in flight", answered, len(log.waiting))
+		if answered != 3 || len(log.pending) > 0 {
+			t.Errorf("%d of 3 changes are answered, %d entries are in flight", answered, len(log.pending))
 		}
 		m.Lead(2)
 		m.submitProposals(lane, 1, 1)
-		if len(log.waiting) != 1 {
+		if len(log.pending) != 1 {
 			t.Error("nothing is proposed in the next term")
 		}
 	})
@@ -168,7 +168,7 @@ func TestBatchSplitAtOpsMax(t *testing.T) {
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 5, meta.OpsMax/2)
 		for index, want := range []int{1, meta.OpsMax, meta.OpsMax, meta.OpsMax / 2} {
-			if got := m.commit(t, log, uint64(index+1)); got != want {
+			if got := m.commitNext(t, log, uint64(index+1)); got != want {
 				t.Errorf("entry %d has %d changes, want %d", index+1, got, want)
 			}
 		}
@@ -186,16 +186,16 @@ func TestBatchSplitAtSizeLimit(t *testing.T) {
 		}
 		synctest.Wait()
 		index := uint64(0)
-		for done := 0; done < count; {
-			e := <-log.waiting
+		for committed := 0; committed < count; {
+			e := <-log.pending
 			if len(e.entry) > 2<<20 {
 				t.Errorf("entry has %d bytes, want at most 2 MiB", len(e.entry))
 			}
-			log.waiting <- e
+			log.pending <- e
 			index++
-			done += m.commit(t, log, index)
+			committed += m.commitNext(t, log, index)
 		}
-		if ok, _ := lane.responses(); ok != count {
+		if ok, _ := lane.countResponses(); ok != count {
 			t.Errorf("%d of %d changes are answered", ok, count)
 		}
 	})

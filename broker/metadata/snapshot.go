@@ -36,55 +36,55 @@ func (m *Replica) Restore(r io.Reader) error {
 	if err := state.Restore(raw); err != nil {
 		return err
 	}
-	before := m.View()
+	oldView := m.View()
 	m.state = state
 	m.resetDigests()
 	m.appendApplied(&appliedEntry{})
-	m.publish(diffViews(before, state.View()))
+	m.publish(diffViews(oldView, state.View()))
 	return nil
 }
 
 // diffViews returns the changes that subscribers need when a snapshot replaces one state with a later one.
-func diffViews(from, to *meta.View) (out []meta.Change) {
+func diffViews(oldView, newView *meta.View) (changes []meta.Change) {
 	diffQueue := func(q *meta.Queue) {
-		current := to.QueueByID(q.ID)
+		current := newView.QueueByID(q.ID)
 		if current != nil && (current.Group != q.Group || q.Leaving != nil && (current.Leaving == nil || *current.Leaving != *q.Leaving)) {
 			change := meta.QueueRelocated{Queue: current, From: q.Group}
 			if q.Leaving != nil {
 				change.To, change.Attempt = q.Leaving.To, q.Leaving.Attempt
 			}
-			out = append(out, change)
+			changes = append(changes, change)
 		}
 		switch {
 		case current == nil:
-			out = append(out, meta.QueueDeleted{Queue: q})
+			changes = append(changes, meta.QueueDeleted{Queue: q})
 		case q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
-			out = append(out, meta.QueueChanged{Queue: current}) // possibly spurious, which is harmless
+			changes = append(changes, meta.QueueChanged{Queue: current}) // possibly spurious, which is harmless
 		}
 	}
-	for q := range to.AllQueues() {
-		if from.QueueByID(q.ID) == nil {
-			out = append(out, meta.QueueCreated{Queue: q})
+	for q := range newView.AllQueues() {
+		if oldView.QueueByID(q.ID) == nil {
+			changes = append(changes, meta.QueueCreated{Queue: q})
 		}
 	}
-	for q := range from.AllQueues() {
+	for q := range oldView.AllQueues() {
 		diffQueue(q)
 	}
-	for v := range from.VHosts() {
-		if !to.SameVHost(from, v.Name) {
-			out = append(out, meta.VHostDeleted{Name: v.Name})
+	for v := range oldView.VHosts() {
+		if !newView.SameVHost(oldView, v.Name) {
+			changes = append(changes, meta.VHostDeleted{Name: v.Name})
 		}
 	}
-	for u := range from.Users() {
-		if to.UserDeletedSince(u.Name, from.Index()) {
-			out = append(out, meta.UserDeleted{Name: u.Name})
+	for u := range oldView.Users() {
+		if newView.UserDeletedSince(u.Name, oldView.Index()) {
+			changes = append(changes, meta.UserDeleted{Name: u.Name})
 		}
 	}
-	for _, n := range from.Nodes() {
-		was, ok := from.Incarnation(n.ID)
-		if is, _ := to.Incarnation(n.ID); ok && is != was {
-			out = append(out, meta.IncarnationEnded{Node: n.ID, Incarnation: was})
+	for _, n := range oldView.Nodes() {
+		oldID, ok := oldView.Incarnation(n.ID)
+		if newID, _ := newView.Incarnation(n.ID); ok && newID != oldID {
+			changes = append(changes, meta.IncarnationEnded{Node: n.ID, Incarnation: oldID})
 		}
 	}
-	return append(out, meta.TracingChanged{}, meta.SettingsChanged{}, meta.GroupsChanged{}, meta.NodesChanged{}, meta.PermissionsChanged{})
+	return append(changes, meta.TracingChanged{}, meta.SettingsChanged{}, meta.GroupsChanged{}, meta.NodesChanged{}, meta.PermissionsChanged{})
 }

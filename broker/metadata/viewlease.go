@@ -192,11 +192,11 @@ func (l *ViewLease) renewLoop() {
 		if l.usedRecently.Swap(false) || l.waiters > 0 {
 			lastUsed = l.now()
 		}
-		idle := ViewLeaseIdleTimeout
+		idleTimeout := ViewLeaseIdleTimeout
 		if err != nil { // keep trying, so that the next publish fails at once instead of waiting for another peer.ResponseTimeout
-			idle = peer.ResponseTimeout + 2*peer.DeadlineCheckInterval
+			idleTimeout = peer.ResponseTimeout + 2*peer.DeadlineCheckInterval
 		}
-		if l.now()-lastUsed >= idle || l.meta.stopped() {
+		if l.now()-lastUsed >= idleTimeout || l.meta.isStopped() {
 			l.renewing = false
 			l.mu.Unlock()
 			return
@@ -240,7 +240,7 @@ func (l *ViewLease) renew() error {
 	seq := l.requestSeq
 	l.cancelRequest = cancel
 	l.mu.Unlock()
-	sent := l.now()
+	sentAt := l.now()
 	r, err := l.meta.peers.CallLeader(ctx, peer.CallReadIndex, mq.MetadataGroup, fields.AppendUint(nil, readLease))
 	if err != nil {
 		return err
@@ -262,7 +262,7 @@ func (l *ViewLease) renew() error {
 	defer l.mu.Unlock()
 	l.completedSeq, l.lastResponse = seq, l.now()
 	// Reserve a tenth for clock drift.
-	if until := int64(sent + term/10*9); until > l.validUntil.Load() {
+	if until := int64(sentAt + term/10*9); until > l.validUntil.Load() {
 		l.validUntil.Store(until)
 	}
 	close(l.responded)

@@ -36,75 +36,75 @@ type visibility struct {
 	lane peer.Lane
 	slog *slog.Logger
 
-	mu       sync.Mutex
-	ended    bool
-	index    map[mq.NodeID]uint64       // applied index reported by each node
-	levels   map[mq.NodeID]int          // level reported by each node
-	lagging  map[mq.NodeID]uint64       // nodes excluded until they have applied the given index
-	leases   map[mq.NodeID]grantedLease // View leases, including expired ones
-	waiters  []visibleWaiter            // sorted by index, and by since
-	timer    *time.Timer                // runs onTimer; created on first use
-	due      time.Time                  // when timer fires; zero if it is not armed
-	lagCount uint64                     // number of exclusions
+	mu            sync.Mutex
+	closed        bool
+	appliedIndex  map[mq.NodeID]uint64       // applied index reported by each node
+	levels        map[mq.NodeID]int          // level reported by each node
+	excludedUntil map[mq.NodeID]uint64       // nodes excluded until they have applied the given index
+	leases        map[mq.NodeID]grantedLease // View leases, including expired ones
+	waiters       []visibleWaiter            // sorted by index, and by since
+	timer         *time.Timer                // runs onTimer; created on first use
+	timerDeadline time.Time                  // when timer fires; zero if it is not armed
+	lagCount      uint64                     // number of exclusions
 }
 
 // grantedLease is the leader's record of a node's lease.
 type grantedLease struct {
-	until time.Time
-	index uint64 // known to be applied; kept after the connection is lost
+	expiresAt time.Time
+	index     uint64 // known to be applied; kept after the connection is lost
 }
 
 type visibleWaiter struct {
-	index uint64
-	since time.Time
-	done  func(visible bool)
+	index        uint64
+	waitingSince time.Time
+	done         func(visible bool)
 }
 
 func newVisibility(lane peer.Lane, view *meta.View, log *slog.Logger) *visibility {
 	v := &visibility{
 		lane: lane, slog: log,
-		index: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]int{}, lagging: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
+		appliedIndex: map[mq.NodeID]uint64{}, levels: map[mq.NodeID]int{}, excludedUntil: map[mq.NodeID]uint64{}, leases: map[mq.NodeID]grantedLease{},
 	}
 	if view.Level() >= meta.LevelViewLeases {
 		for _, n := range view.Nodes() {
-			v.leases[n.ID] = grantedLease{until: time.Now().Add(ViewLeaseTerm)}
+			v.leases[n.ID] = grantedLease{expiresAt: time.Now().Add(ViewLeaseTerm)}
 		}
 	}
 	return v
 }
 
-// grant gives a node a lease on the leader's current View, valid once the node has applied the returned
+// grantLease gives a node a lease on the leader's current View, valid once the node has applied the returned
 // index, and returns its duration. The duration is 0 for a lagging node, which would delay changes
 // repeatedly, and for a non-member, which the next leader would not know about.
 //
 // The View is read with mu held, so it contains every change that is already waiting.
-func (v *visibility) grant(to mq.NodeID, newest func() *meta.View) (index uint64, term time.Duration) {
+func (v *visibility) grantLease(node mq.NodeID, currentView func() *meta.View) (index uint64, duration time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	view := newest()
-	if v.ended || v.lagging[to] > 0 || view.NodeByID(to) == nil {
+	view := currentView()
+	if v.closed || v.excludedUntil[node] > 0 || view.NodeByID(node) == nil {
 		return view.Index(), 0
 	}
-	g := v.leases[to]
-	g.until = time.Now().Add(ViewLeaseTerm)
-	v.leases[to] = g
+	g := v.leases[node]
+	g.expiresAt = time.Now().Add(ViewLeaseTerm)
+	v.leases[node] = g
 	return view.Index(), ViewLeaseTerm
 }
 
-// await calls done(true) once every live node has applied index, or done(false) if this node loses leadership
+// whenVisible calls done(true) once every live node has applied index, or done(false) if this node loses leadership
 // first.
-func (v *visibility) await(index uint64, done func(visible bool)) {
+func (v *visibility) whenVisible(index uint64, done func(visible bool)) {
 	v.mu.Lock()
-	if v.ended {
+	if v.closed {
 		v.mu.Unlock()
 		done(false)
 		return
 	}
-	w, at := visibleWaiter{index, time.Now(), done}, len(v.waiters)
-	for ; at > 0 && v.waiters[at-1].index > index; at-- {
-		w.since = v.waiters[at-1].since // index was already committed at that time
+	w, pos := visibleWaiter{index, time.Now(), done}, len(v.waiters)
+	for ; pos > 0 && v.waiters[pos-1].index > index; pos-- {
+		w.waitingSince = v.waiters[pos-1].waitingSince // index was already committed at that time
 	}
-	v.waiters = slices.Insert(v.waiters, at, w)
+	v.waiters = slices.Insert(v.waiters, pos, w)
 	v.notifyAndUnlock()
 }
 
@@ -112,9 +112,9 @@ func (v *visibility) await(index uint64, done func(visible bool)) {
 func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 	v.mu.Lock()
 	v.levels[node] = level
-	v.index[node] = max(v.index[node], index)
-	if missed := v.lagging[node]; missed > 0 && index >= missed {
-		delete(v.lagging, node)
+	v.appliedIndex[node] = max(v.appliedIndex[node], index)
+	if required := v.excludedUntil[node]; required > 0 && index >= required {
+		delete(v.excludedUntil, node)
 		v.slog.Info("node has caught up with the metadata", "peer", node, "index", index)
 	}
 	v.notifyAndUnlock()
@@ -124,28 +124,28 @@ func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 func (v *visibility) removeNode(node mq.NodeID) {
 	v.mu.Lock()
 	if g, ok := v.leases[node]; ok {
-		g.index = max(g.index, v.index[node])
+		g.index = max(g.index, v.appliedIndex[node])
 		v.leases[node] = g
 	}
-	delete(v.index, node)
+	delete(v.appliedIndex, node)
 	delete(v.levels, node)
-	delete(v.lagging, node)
+	delete(v.excludedUntil, node)
 	v.notifyAndUnlock()
 }
 
 // notifyAndUnlock completes the waiters whose changes are visible. It is called with mu held, and releases
 // it.
 func (v *visibility) notifyAndUnlock() {
-	low, now := v.minAppliedLocked(), time.Now()
+	minApplied, now := v.minAppliedLocked(), time.Now()
 	n := 0
-	for n < len(v.waiters) && v.waiters[n].index <= low && !v.hasStaleLeaseLocked(&v.waiters[n], now) {
+	for n < len(v.waiters) && v.waiters[n].index <= minApplied && !v.hasStaleLeaseLocked(&v.waiters[n], now) {
 		n++
 	}
 	ready := v.waiters[:n:n]
 	v.waiters = v.waiters[n:]
-	if len(v.waiters) > 0 && !v.ended {
-		wait := VisibleWait - now.Sub(v.waiters[0].since)
-		if v.waiters[0].index <= low { // blocked by a lease
+	if len(v.waiters) > 0 && !v.closed {
+		wait := VisibleWait - now.Sub(v.waiters[0].waitingSince)
+		if v.waiters[0].index <= minApplied { // blocked by a lease
 			wait = VisiblePollInterval
 		} else if wait <= 0 { // a node has just connected
 			wait = VisibleWait
@@ -161,10 +161,10 @@ func (v *visibility) notifyAndUnlock() {
 // armTimerLocked schedules onTimer after wait, unless it is due sooner.
 func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 	due := now.Add(max(0, wait))
-	if !v.due.IsZero() && !due.Before(v.due) {
+	if !v.timerDeadline.IsZero() && !due.Before(v.timerDeadline) {
 		return
 	}
-	v.due = due
+	v.timerDeadline = due
 	if v.timer == nil {
 		v.timer = time.AfterFunc(wait, v.onTimer)
 		return
@@ -174,23 +174,23 @@ func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 
 // minAppliedLocked returns the lowest applied index of the live nodes.
 func (v *visibility) minAppliedLocked() uint64 {
-	low := v.index[v.lane.Self()]
+	lowest := v.appliedIndex[v.lane.Self()]
 	for _, p := range v.lane.Peers() {
-		if v.lagging[p] == 0 {
-			low = min(low, v.index[p])
+		if v.excludedUntil[p] == 0 {
+			lowest = min(lowest, v.appliedIndex[p])
 		}
 	}
-	return low
+	return lowest
 }
 
 // hasStaleLeaseLocked reports whether a node may still route without w's change. A lease granted after the
 // change began waiting is valid only once its node has applied the change.
 func (v *visibility) hasStaleLeaseLocked(w *visibleWaiter, now time.Time) bool {
-	if now.Sub(w.since) >= ViewLeaseTerm {
+	if now.Sub(w.waitingSince) >= ViewLeaseTerm {
 		return false
 	}
 	for id, g := range v.leases {
-		if now.Before(g.until) && max(g.index, v.index[id]) < w.index && !v.lane.Dead(id) {
+		if now.Before(g.expiresAt) && max(g.index, v.appliedIndex[id]) < w.index && !v.lane.Dead(id) {
 			return true
 		}
 	}
@@ -200,16 +200,16 @@ func (v *visibility) hasStaleLeaseLocked(w *visibleWaiter, now time.Time) bool {
 // onTimer excludes the nodes for which the oldest change has waited too long, and rechecks the leases.
 func (v *visibility) onTimer() {
 	v.mu.Lock()
-	v.due = time.Time{}
-	if v.ended || len(v.waiters) == 0 {
+	v.timerDeadline = time.Time{}
+	if v.closed || len(v.waiters) == 0 {
 		v.mu.Unlock()
 		return
 	}
-	if w := &v.waiters[0]; time.Since(w.since) >= VisibleWait {
+	if w := &v.waiters[0]; time.Since(w.waitingSince) >= VisibleWait {
 		newest := v.waiters[len(v.waiters)-1].index
 		for _, p := range v.lane.Peers() {
-			if index := v.index[p]; index < w.index && v.lagging[p] == 0 {
-				v.lagging[p] = newest
+			if index := v.appliedIndex[p]; index < w.index && v.excludedUntil[p] == 0 {
+				v.excludedUntil[p] = newest
 				v.lagCount++
 				v.slog.Warn("node is not applying metadata changes; changes proceed without waiting for it", "peer", p, "index", index, "want", w.index)
 			}
@@ -221,7 +221,7 @@ func (v *visibility) onTimer() {
 // close fails all waiters when this node loses leadership.
 func (v *visibility) close() {
 	v.mu.Lock()
-	v.ended = true
+	v.closed = true
 	waiters := v.waiters
 	v.waiters = nil
 	v.mu.Unlock()

@@ -21,24 +21,24 @@ func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newVisibility(&pairLane{}, meta.New().View(), slog.New(slog.DiscardHandler))
 		defer v.close()
-		wait := func(index uint64) time.Duration {
+		timeUntilVisible := func(index uint64) time.Duration {
 			start, done := time.Now(), make(chan struct{})
 			v.recordApplied("a", index, 1)
-			v.await(index, func(bool) { close(done) })
+			v.whenVisible(index, func(bool) { close(done) })
 			<-done
 			return time.Since(start)
 		}
-		if took := wait(100); took != VisibleWait {
+		if took := timeUntilVisible(100); took != VisibleWait {
 			t.Fatalf("the first change took %v, want VisibleWait", took)
 		}
 		for index := range uint64(10) {
 			v.recordApplied("b", 50+index, 1)
-			if took := wait(101 + index); took > 0 {
+			if took := timeUntilVisible(101 + index); took > 0 {
 				t.Fatalf("change %d took %v, want no wait for the lagging node", 101+index, took)
 			}
 		}
 		v.recordApplied("b", 100, 1) // reaches the index at which it was excluded
-		if took := wait(111); took != VisibleWait {
+		if took := timeUntilVisible(111); took != VisibleWait {
 			t.Errorf("change took %v, want it to wait for the caught-up node", took)
 		}
 	})

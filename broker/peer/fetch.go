@@ -85,7 +85,7 @@ func (ps *Peers) TakeLocal(m *Body) (c mq.Content, ok bool) {
 	if m.Lender != ps.Self() {
 		return nil, false
 	}
-	c, err := ps.Lent.content(m.Lender, m.Number)
+	c, err := ps.Lent.loanContent(m.Lender, m.Number)
 	if err != nil || !bytes.Equal(c.Head(), m.Head) {
 		return nil, false
 	}
@@ -100,7 +100,7 @@ func (ps *Peers) Fetch(ctx context.Context, m *Body) (mq.Content, error) {
 		return c, nil
 	}
 	if m.Lender == ps.Self() {
-		c, err := ps.Lent.content(m.Lender, m.Number)
+		c, err := ps.Lent.loanContent(m.Lender, m.Number)
 		if err != nil {
 			return nil, err
 		}
@@ -137,11 +137,11 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	var next atomic.Int64
 	fetchPieces := func() {
 		for {
-			from := int(next.Add(int64(ps.pieceBytes))) - ps.pieceBytes
-			if from >= len(body) {
+			offset := int(next.Add(int64(ps.pieceBytes))) - ps.pieceBytes
+			if offset >= len(body) {
 				return
 			}
-			if err := ps.fetchPiece(ctx, m, body, from); err != nil {
+			if err := ps.fetchPiece(ctx, m, body, offset); err != nil {
 				fail(err)
 				return
 			}
@@ -157,7 +157,7 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 }
 
 // fetchPiece fetches the piece that begins at from.
-func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int) error {
+func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, offset int) error {
 	sem := ps.fetches.semaphoreFor(m.Lender)
 	select {
 	case sem <- struct{}{}:
@@ -167,8 +167,8 @@ func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, from int)
 	defer func() { <-sem }()
 	ctx, cancel := context.WithTimeout(ctx, PieceTimeout)
 	defer cancel()
-	piece := body[from:min(from+ps.pieceBytes, len(body))]
-	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(from)), uint64(len(piece)))
+	piece := body[offset:min(offset+ps.pieceBytes, len(body))]
+	q := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, m.Number), uint64(offset)), uint64(len(piece)))
 	r, err := ps.calls.call(ctx, m.Lender, CallFetch, mq.MetadataGroup, q, nil)
 	switch {
 	case err != nil:

@@ -65,9 +65,9 @@ func (f *Flow) To(node mq.NodeID) *Destination {
 }
 
 // ServeWindow responds to a CallWindow once the account has space.
-func (f *Flow) ServeWindow(a Request) {
+func (f *Flow) ServeWindow(req Request) {
 	f.WhenSpace(func() {
-		a.OK(fields.AppendUint(fields.AppendUint(nil, uint64(f.windowBytes())), uint64(f.LinkBytes())))
+		req.OK(fields.AppendUint(fields.AppendUint(nil, uint64(f.windowBytes())), uint64(f.LinkBytes())))
 	})
 }
 
@@ -122,12 +122,12 @@ func (d *Destination) Sent(messages, bytes int) {
 	bytes += messages * deliveryOverheadBytes
 	d.Frames.add(bytes)
 	d.bytesSinceCall.Add(int64(bytes))
-	d.callIfDue()
+	d.sendWindowCallIfDue()
 }
 
-func (d *Destination) callIfDue() {
+func (d *Destination) sendWindowCallIfDue() {
 	bytes := d.bytesSinceCall.Load()
-	// If the swap fails, the goroutine that changed the count also calls callIfDue.
+	// If the swap fails, the goroutine that changed the count also calls sendWindowCallIfDue.
 	if bytes < d.callBytes.Load() || !d.bytesSinceCall.CompareAndSwap(bytes, 0) {
 		return
 	}
@@ -137,7 +137,7 @@ func (d *Destination) callIfDue() {
 			d.resize(int(min(max(window, 1), windowBytesMax)), int(min(max(link, 1), dispatch.LinkBytes)))
 		}
 		d.Frames.add(-int(bytes))
-		d.callIfDue() // the window may have shrunk, so that another call is already due
+		d.sendWindowCallIfDue() // the window may have shrunk, so that another call is already due
 	})
 }
 

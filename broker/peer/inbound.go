@@ -37,15 +37,15 @@ func (d *InboundDelivery) Bytes() int {
 
 // Fetch completes the content when the node has memory for it, and then calls pass, which should give
 // the delivery to its sink.
-func (d *InboundDelivery) Fetch(pass func()) error {
+func (d *InboundDelivery) Fetch(deliver func()) error {
 	if d.Body == nil {
-		pass()
+		deliver()
 		return nil
 	}
 	defer d.cancel()
 	return d.peers.FetchDelivery(d.ctx, d.Body, func(c mq.Content) {
 		d.Content = c
-		pass()
+		deliver()
 	})
 }
 

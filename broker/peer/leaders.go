@@ -10,7 +10,7 @@ import (
 // (FrameLead), including those without a replica.
 type leaderTable struct {
 	mu      sync.Mutex
-	known   map[mq.GroupID]Leader
+	byGroup map[mq.GroupID]Leader
 	changed chan struct{} // closed and replaced at every change
 }
 
@@ -21,21 +21,21 @@ type Leader struct {
 }
 
 func newLeaderTable() *leaderTable {
-	return &leaderTable{known: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
+	return &leaderTable{byGroup: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
 }
 
 // isCurrentTerm reports whether term is at least the known term of g.
 func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.known[g].Term <= term
+	return l.byGroup[g].Term <= term
 }
 
 // set records a leader announcement.
 func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.known[g] = Leader{node, term}
+	l.byGroup[g] = Leader{node, term}
 	l.notifyLocked()
 }
 
@@ -44,9 +44,9 @@ func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for g, k := range l.known {
-		if k.Node == node {
-			l.known[g] = Leader{"", k.Term}
+	for g, leader := range l.byGroup {
+		if leader.Node == node {
+			l.byGroup[g] = Leader{"", leader.Term}
 			groups = append(groups, g)
 		}
 	}
@@ -57,7 +57,7 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 // remove drops a deleted group.
 func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
-	delete(l.known, g)
+	delete(l.byGroup, g)
 	l.notifyLocked()
 	l.mu.Unlock()
 }
@@ -68,18 +68,18 @@ func (l *leaderTable) notifyLocked() {
 }
 
 // lookup returns the leader of g, and a channel that is closed at the table's next change.
-func (l *leaderTable) lookup(g mq.GroupID) (k Leader, ok bool, changed <-chan struct{}) {
+func (l *leaderTable) lookup(g mq.GroupID) (leader Leader, ok bool, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	k = l.known[g]
-	return k, k.Node != "", l.changed
+	leader = l.byGroup[g]
+	return leader, leader.Node != "", l.changed
 }
 
 func (l *leaderTable) groupsLedBy(node mq.NodeID) (groups []mq.GroupID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for g, k := range l.known {
-		if k.Node == node {
+	for g, leader := range l.byGroup {
+		if leader.Node == node {
 			groups = append(groups, g)
 		}
 	}

@@ -26,10 +26,10 @@ var errNoSuchLoan = mq.Errorf(mq.NotFound, "no such body is lent to this node")
 // removed, until the borrower releases it or disconnects. A Window, or the credit of direct replies, bounds
 // each borrower's loans.
 type Bodies struct {
-	mu    sync.Mutex
-	last  uint64
-	loans map[uint64]loan
-	idle  sync.Cond // on mu; signaled when loans becomes empty
+	mu         sync.Mutex
+	lastNumber uint64
+	loans      map[uint64]loan
+	idle       sync.Cond // on mu; signaled when loans becomes empty
 }
 
 type loan struct {
@@ -41,24 +41,26 @@ type loan struct {
 // newBodies starts at a random loan number, so that a fetch for a loan of an earlier process does not return
 // another body.
 func newBodies() *Bodies {
-	l := &Bodies{last: rand.Uint64() >> 1, loans: map[uint64]loan{}}
+	l := &Bodies{lastNumber: rand.Uint64() >> 1, loans: map[uint64]loan{}}
 	l.idle.L = &l.mu
 	return l
 }
 
 // Lend retains a message's body for a node, and returns the loan number.
-func (l *Bodies) Lend(to mq.NodeID, c mq.Content) (number uint64) { return l.LendWithin(nil, to, c) }
+func (l *Bodies) Lend(borrower mq.NodeID, c mq.Content) (number uint64) {
+	return l.LendWithin(nil, borrower, c)
+}
 
 // LendWithin is Lend for a loan that counts in a window while it lasts. w may be nil.
-func (l *Bodies) LendWithin(w *Window, to mq.NodeID, c mq.Content) (number uint64) {
+func (l *Bodies) LendWithin(w *Window, borrower mq.NodeID, c mq.Content) (number uint64) {
 	if w != nil {
 		w.add(len(c))
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last++
-	l.loans[l.last] = loan{to, c, w}
-	return l.last
+	l.lastNumber++
+	l.loans[l.lastNumber] = loan{borrower, c, w}
+	return l.lastNumber
 }
 
 // Count returns the number of open loans.
@@ -68,45 +70,45 @@ func (l *Bodies) Count() int {
 	return len(l.loans)
 }
 
-// content returns the message of a loan.
-func (l *Bodies) content(to mq.NodeID, number uint64) (mq.Content, error) {
+// loanContent returns the message of a loan.
+func (l *Bodies) loanContent(borrower mq.NodeID, number uint64) (mq.Content, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	x, ok := l.loans[number]
-	if !ok || x.borrower != to {
+	if !ok || x.borrower != borrower {
 		return nil, errNoSuchLoan
 	}
 	return x.content, nil
 }
 
-// piece returns a non-empty range of a lent body.
-func (l *Bodies) piece(to mq.NodeID, number, from, bytes uint64) ([]byte, error) {
-	c, err := l.content(to, number)
+// readPiece returns a non-empty range of a lent body.
+func (l *Bodies) readPiece(borrower mq.NodeID, number, offset, bytes uint64) ([]byte, error) {
+	c, err := l.loanContent(borrower, number)
 	if err != nil {
 		return nil, err
 	}
 	body := c.Body()
-	if n := uint64(len(body)); bytes == 0 || bytes > PieceBytes || from > n || bytes > n-from {
+	if n := uint64(len(body)); bytes == 0 || bytes > PieceBytes || offset > n || bytes > n-offset {
 		return nil, ErrFrame
 	}
-	return body[from : from+bytes], nil
+	return body[offset : offset+bytes], nil
 }
 
 // Release ends a loan. It is idempotent.
-func (l *Bodies) Release(by mq.NodeID, number uint64) {
+func (l *Bodies) Release(borrower mq.NodeID, number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.loans[number].borrower == by {
+	if l.loans[number].borrower == borrower {
 		l.endLoanLocked(number)
 	}
 }
 
 // ReleaseAll ends all loans to a disconnected node. That node drops its references too.
-func (l *Bodies) ReleaseAll(by mq.NodeID) {
+func (l *Bodies) ReleaseAll(borrower mq.NodeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for number, x := range l.loans {
-		if x.borrower == by {
+		if x.borrower == borrower {
 			l.endLoanLocked(number)
 		}
 	}
@@ -137,16 +139,16 @@ func (l *Bodies) Await(ctx context.Context) {
 }
 
 // Serve handles a CallFetch.
-func (l *Bodies) Serve(a Request, p *fields.Reader) {
-	number, from, bytes := p.Uint(), p.Uint(), p.Uint()
+func (l *Bodies) Serve(req Request, p *fields.Reader) {
+	number, offset, bytes := p.Uint(), p.Uint(), p.Uint()
 	if p.Err() != nil {
-		a.Fail(ErrFrame)
+		req.Fail(ErrFrame)
 		return
 	}
-	piece, err := l.piece(a.From, number, from, bytes)
+	piece, err := l.readPiece(req.From, number, offset, bytes)
 	if err != nil {
-		a.Fail(err)
+		req.Fail(err)
 		return
 	}
-	a.OK(piece)
+	req.OK(piece)
 }

@@ -20,10 +20,10 @@ func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 	l := newBodies()
 	number := l.Lend("node2", c)
 	for _, x := range []struct {
-		name                string
-		by                  mq.NodeID
-		number, from, bytes uint64
-		ok                  bool
+		name                  string
+		borrower              mq.NodeID
+		number, offset, bytes uint64
+		ok                    bool
 	}{
 		{"first piece", "node2", number, 0, PieceBytes, true},
 		{"last piece", "node2", number, end - 7, 7, true},
@@ -36,10 +36,10 @@ func TestPieceValidatesBorrowerAndRange(t *testing.T) {
 		{"after the end", "node2", number, end + 1, 1, false},
 		{"an offset that overflows", "node2", number, 1<<64 - 1, 2, false},
 	} {
-		got, err := l.piece(x.by, x.number, x.from, x.bytes)
+		got, err := l.readPiece(x.borrower, x.number, x.offset, x.bytes)
 		if (err == nil) != x.ok {
 			t.Errorf("%s: error = %v, want success = %v", x.name, err, x.ok)
-		} else if x.ok && !bytes.Equal(got, c.Body()[x.from:x.from+x.bytes]) {
+		} else if x.ok && !bytes.Equal(got, c.Body()[x.offset:x.offset+x.bytes]) {
 			t.Errorf("%s: wrong piece content", x.name)
 		}
 	}
@@ -62,20 +62,20 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 		l := newBodies()
 		number := l.Lend("node2", largeContent())
 		x.end(l, number)
-		if _, err := l.piece("node2", number, 0, 1); (err == nil) != x.wantOpen {
+		if _, err := l.readPiece("node2", number, 0, 1); (err == nil) != x.wantOpen {
 			t.Errorf("%s: error = %v, want loan open = %v", x.name, err, x.wantOpen)
 		}
-		if left := len(l.loans) == 1; left != x.wantOpen {
-			t.Errorf("%s: loan open = %v", x.name, left)
+		if open := len(l.loans) == 1; open != x.wantOpen {
+			t.Errorf("%s: loan open = %v", x.name, open)
 		}
 	}
 }
 
 func TestLoanNumberInvalidAfterRestart(t *testing.T) {
-	before, now := newBodies(), newBodies()
-	old := before.Lend("node2", largeContent())
-	now.Lend("node2", largeContent())
-	if _, err := now.piece("node2", old, 0, 1); err == nil {
+	beforeRestart, afterRestart := newBodies(), newBodies()
+	oldNumber := beforeRestart.Lend("node2", largeContent())
+	afterRestart.Lend("node2", largeContent())
+	if _, err := afterRestart.readPiece("node2", oldNumber, 0, 1); err == nil {
 		t.Error("loan number from before the restart was accepted")
 	}
 }

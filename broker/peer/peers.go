@@ -17,11 +17,11 @@ type Peers struct {
 	Lent *Bodies // bodies lent by this node
 	Flow *Flow
 
-	isGroupGone func(mq.GroupID) bool // see New
-	current     atomic.Pointer[incarnation]
-	leaders     *leaderTable
-	calls       *calls
-	fetches     *fetchLimiter
+	isGroupGone        func(mq.GroupID) bool // see New
+	currentIncarnation atomic.Pointer[incarnation]
+	leaders            *leaderTable
+	calls              *calls
+	fetches            *fetchLimiter
 
 	pieceBytes int // maximum size of a fetched piece
 }
@@ -35,10 +35,10 @@ type incarnation struct {
 
 // New returns the Peers reachable through lane. gone reports whether a group was the in-memory group of an
 // ended incarnation.
-func New(lane Lane, gone func(mq.GroupID) bool) *Peers {
-	ps := &Peers{Lane: lane, Lent: newBodies(), isGroupGone: gone, leaders: newLeaderTable(), calls: newCalls(lane), fetches: newFetchLimiter(), pieceBytes: PieceBytes}
+func New(lane Lane, isGroupGone func(mq.GroupID) bool) *Peers {
+	ps := &Peers{Lane: lane, Lent: newBodies(), isGroupGone: isGroupGone, leaders: newLeaderTable(), calls: newCalls(lane), fetches: newFetchLimiter(), pieceBytes: PieceBytes}
 	ps.Flow = &Flow{calls: ps.calls}
-	ps.current.Store(&incarnation{superseded: make(chan struct{})})
+	ps.currentIncarnation.Store(&incarnation{superseded: make(chan struct{})})
 	return ps
 }
 
@@ -47,13 +47,13 @@ func (ps *Peers) Tune(l tuning.Limits) { ps.pieceBytes = tuning.Lower(l.PieceByt
 
 // BeginIncarnation records a new incarnation of this node.
 func (ps *Peers) BeginIncarnation(number uint32, id mq.IncarnationID) {
-	close(ps.current.Swap(&incarnation{number, id, make(chan struct{})}).superseded)
+	close(ps.currentIncarnation.Swap(&incarnation{number, id, make(chan struct{})}).superseded)
 }
 
 // AwaitIncarnation waits until this node has an incarnation. Nothing can be sent to a group before.
 func (ps *Peers) AwaitIncarnation(ctx context.Context) error {
 	for {
-		r := ps.current.Load()
+		r := ps.currentIncarnation.Load()
 		if r.id != 0 {
 			return nil
 		}
@@ -66,13 +66,13 @@ func (ps *Peers) AwaitIncarnation(ctx context.Context) error {
 }
 
 // Leader returns the last known leader of a group.
-func (ps *Peers) Leader(g mq.GroupID) (k Leader, known bool) {
-	k, known, _ = ps.leaders.lookup(g)
-	return k, known
+func (ps *Peers) Leader(g mq.GroupID) (leader Leader, known bool) {
+	leader, known, _ = ps.leaders.lookup(g)
+	return leader, known
 }
 
 // GroupsLedBy returns the groups that a node leads.
-func (ps *Peers) GroupsLedBy(by mq.NodeID) []mq.GroupID { return ps.leaders.groupsLedBy(by) }
+func (ps *Peers) GroupsLedBy(node mq.NodeID) []mq.GroupID { return ps.leaders.groupsLedBy(node) }
 
 // IsCurrentTerm reports whether term is at least the last known term of g.
 func (ps *Peers) IsCurrentTerm(g mq.GroupID, term uint64) bool {
@@ -112,23 +112,23 @@ func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body [
 }
 
 // CallLeaderFunc is CallLeaderOf for a fixed group.
-func (ps *Peers) CallLeaderFunc(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
-	return ps.CallLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, e)
+func (ps *Peers) CallLeaderFunc(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
+	return ps.CallLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, callbacks)
 }
 
 // CallLeaderOf is CallLeader for a request that contains this node's incarnation, with callbacks for the
 // response. The request is rebuilt for each attempt, because a leader that knows a newer incarnation always
 // responds "try again" to the old one. The group is resolved again too, because the queue may be relocated.
-func (ps *Peers) CallLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, e *OnReply) ([]byte, error) {
+func (ps *Peers) CallLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
 	for {
 		g := group()
 		if ps.isGroupGone(g) {
 			return nil, ErrGroupGone
 		}
-		k, known, changed := ps.leaders.lookup(g)
+		leader, known, changed := ps.leaders.lookup(g)
 		wait := callRetryMax
 		if known {
-			r, err := ps.calls.call(ctx, k.Node, kind, g, buildRequest(ps.IncarnationID()), e)
+			r, err := ps.calls.call(ctx, leader.Node, kind, g, buildRequest(ps.IncarnationID()), callbacks)
 			if !errors.Is(err, errRetry) {
 				return r, ps.ClientError(ctx, g, err)
 			}
@@ -169,10 +169,10 @@ func (ps *Peers) leaderTimeoutError(g mq.GroupID, err error) error {
 }
 
 // IncarnationID returns this node's current incarnation, or zero before the first.
-func (ps *Peers) IncarnationID() mq.IncarnationID { return ps.current.Load().id }
+func (ps *Peers) IncarnationID() mq.IncarnationID { return ps.currentIncarnation.Load().id }
 
 // Incarnation returns this node's number in the metadata, and IncarnationID.
 func (ps *Peers) Incarnation() (number uint32, id mq.IncarnationID) {
-	r := ps.current.Load()
+	r := ps.currentIncarnation.Load()
 	return r.number, r.id
 }

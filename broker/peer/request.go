@@ -95,7 +95,7 @@ type calls struct {
 	lane Lane
 
 	mu      sync.Mutex
-	next    uint64
+	lastID  uint64
 	pending map[uint64]pendingCall
 }
 
@@ -122,23 +122,23 @@ const withdrawTimeout = 2 * time.Second
 // newCalls starts at a random request ID. A peer may respond long after a request, even to a later process of
 // this node, which must not mistake that response for one to its own request.
 func newCalls(lane Lane) *calls {
-	return &calls{lane: lane, next: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
+	return &calls{lane: lane, lastID: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
 }
 
 // call sends one request and waits for its response or the loss of the peer. e may be nil.
-func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, e *OnReply) ([]byte, error) {
+func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, callbacks *OnReply) ([]byte, error) {
 	reply := make(chan []byte, 1)
-	id, sent := c.send(pendingCall{to: to, reply: reply, callbacks: e}, kind, g, body)
+	id, sent := c.send(pendingCall{to: to, reply: reply, callbacks: callbacks}, kind, g, body)
 	if !sent {
-		c.forget(id)
+		c.removeUnsent(id)
 		return nil, errRetry
 	}
 	select {
 	case b := <-reply:
 		return decodeReply(b)
 	case <-ctx.Done():
-		if e != nil && e.Withdraw != 0 {
-			c.withdraw(to, g, e.Withdraw, id)
+		if callbacks != nil && callbacks.Withdraw != 0 {
+			c.withdraw(to, g, callbacks.Withdraw, id)
 		}
 		if !c.abandon(id) {
 			return decodeReply(<-reply) // the response arrived concurrently
@@ -150,15 +150,15 @@ func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID,
 // callAsync sends a request without a body, and calls done once: with the response, or when the peer is
 // lost. done must not block.
 func (c *calls) callAsync(to mq.NodeID, kind byte, g mq.GroupID, done func(response []byte, err error)) {
-	if id, sent := c.send(pendingCall{to: to, done: done}, kind, g, nil); !sent && c.forget(id) {
+	if id, sent := c.send(pendingCall{to: to, done: done}, kind, g, nil); !sent && c.removeUnsent(id) {
 		done(nil, errRetry)
 	}
 }
 
 func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id uint64, sent bool) {
 	c.mu.Lock()
-	c.next++
-	id = c.next
+	c.lastID++
+	id = c.lastID
 	c.pending[id] = call
 	c.mu.Unlock()
 	f := append(make([]byte, 0, 24+len(body)), FrameCall)
@@ -189,8 +189,8 @@ func (c *calls) abandon(id uint64) bool {
 	return ok
 }
 
-// forget drops a request that was not sent. It returns false if the loss of the peer has failed it already.
-func (c *calls) forget(id uint64) bool {
+// removeUnsent drops a request that was not sent. It returns false if the loss of the peer has failed it already.
+func (c *calls) removeUnsent(id uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, pending := c.pending[id]

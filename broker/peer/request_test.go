@@ -22,12 +22,12 @@ func TestResponseFromBeforeRestartIgnored(t *testing.T) {
 	lane := &recordingLane{}
 	newCalls(lane).callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {})
 	call := fields.Read(lane.frame[1:])
-	late := Request{Lane: lane, From: "node1", ID: call.Uint()}
+	oldRequest := Request{Lane: lane, From: "node1", ID: call.Uint()}
 
 	restarted := newCalls(lane)
 	restarted.callAsync("node2", CallWindow, mq.MetadataGroup, func([]byte, error) {
 		t.Error("request completed by a response from before the restart")
 	})
-	late.OK(nil)
+	oldRequest.OK(nil)
 	restarted.handleReply(new(fields.Read(lane.frame[1:])))
 }

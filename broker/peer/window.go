@@ -10,12 +10,12 @@ import (
 type Window struct {
 	closedCount *atomic.Int32 // of the node's windows
 
-	mu      sync.Mutex
-	used    int
-	limit   int
-	waiters []func()
-	closed  bool // it is full, or has waiters
-	serving bool // a goroutine calls the waiters
+	mu       sync.Mutex
+	used     int
+	limit    int
+	waiters  []func()
+	isClosed bool // it is full, or has waiters
+	serving  bool // a goroutine calls the waiters
 }
 
 // State reports whether the window is full, and whether queues wait for it. A queue may send if neither is
@@ -55,11 +55,11 @@ func (w *Window) setLimit(limit int) {
 func (w *Window) updateLocked() {
 	full := w.used >= w.limit
 	switch closed := full || len(w.waiters) > 0; {
-	case closed && !w.closed:
-		w.closed = true
+	case closed && !w.isClosed:
+		w.isClosed = true
 		w.closedCount.Add(1)
-	case !closed && w.closed:
-		w.closed = false
+	case !closed && w.isClosed:
+		w.isClosed = false
 		w.closedCount.Add(-1)
 	}
 	if !full && len(w.waiters) > 0 && !w.serving {

@@ -33,11 +33,11 @@ func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
 // as guest with its well-known password, may connect only from localhost. As in RabbitMQ, all refusals look
 // the same to the client. If current metadata is unavailable, the error is not a refusal, because the user
 // may have been added, changed or deleted.
-func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Credentials, loopback []string) (mq.User, error) {
-	refuse := func(why string) (mq.User, error) {
-		return mq.User{}, mq.LoginRefused(c.Mechanism, why)
+func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Credentials, loopbackUsers []string) (mq.User, error) {
+	refuse := func(reason string) (mq.User, error) {
+		return mq.User{}, mq.LoginRefused(c.Mechanism, reason)
 	}
-	if slices.Contains(loopback, c.User) && !c.Loopback {
+	if slices.Contains(loopbackUsers, c.User) && !c.Loopback {
 		return refuse("the user can only log in from localhost (loopback_users)")
 	}
 	current, err := currentForLogin(ctx, m)
@@ -99,10 +99,10 @@ func checkVHost(v *meta.View, user mq.User, vhost string) error {
 // Access checks one user's permissions in one vhost. It is safe for concurrent use. Permission changes take
 // effect with the next View.
 type Access struct {
-	user, vhost string
-	all         bool // allows everything, for operators
-	grants      atomic.Pointer[grants]
-	backend     atomic.Pointer[backendCache] // nil for internal users
+	user, vhost  string
+	unrestricted bool // allows everything, for operators
+	grants       atomic.Pointer[grants]
+	backend      atomic.Pointer[backendCache] // nil for internal users
 
 	mu     sync.Mutex
 	topics map[string]*topicGrant // by exchange; guarded by mu, at most maxTopicGrants
@@ -213,20 +213,20 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 	if kind == exchangeResource && name == "" {
 		name = "amq.default" // the default exchange's name in permissions
 	}
-	if a.all {
+	if a.unrestricted {
 		return nil
 	}
-	var why string
+	var reason string
 	if backend := a.backend.Load(); backend != nil {
-		why = backend.check(accessQuery{permission, kind, name, ""}, a.vhost)
+		reason = backend.check(accessQuery{permission, kind, name, ""}, a.vhost)
 	} else if !p.matches(name) {
-		why = p.denialReason(permission, name)
+		reason = p.denialReason(permission, name)
 	}
-	if why == "" {
+	if reason == "" {
 		return nil
 	}
 	return mq.Errorf(mq.AccessRefused, "%s access to %s '%s' in vhost '%s' refused for user '%s'",
-		permission, kind, name, a.vhost, a.user).Because("%s", why).About(name)
+		permission, kind, name, a.vhost, a.user).Because("%s", reason).About(name)
 }
 
 // maxCachedMatches limits the match results that a pattern caches.
@@ -239,9 +239,9 @@ const maxCachedNameBytes = 255
 // pattern is a regular expression over names. It matches anywhere in a name,
 // and the empty pattern matches the empty name only, as in RabbitMQ.
 type pattern struct {
-	all    bool
-	text   string
-	regexp *meta.Pattern // nil matches nothing, unless all
+	matchAll bool
+	text     string
+	regexp   *meta.Pattern // nil matches nothing, unless all
 
 	mu    sync.RWMutex
 	cache map[string]bool // guarded by mu, at most maxCachedMatches
@@ -250,7 +250,7 @@ type pattern struct {
 func newPattern(s string) *pattern {
 	switch s {
 	case ".*", "^.*$", "^.*", ".*$":
-		return &pattern{all: true}
+		return &pattern{matchAll: true}
 	case "":
 		s = "^$"
 	}
@@ -267,8 +267,8 @@ func (p *pattern) denialReason(permission, name string) string {
 }
 
 func (p *pattern) matches(name string) bool {
-	if p.all || p.regexp == nil {
-		return p.all
+	if p.matchAll || p.regexp == nil {
+		return p.matchAll
 	}
 	p.mu.RLock()
 	ok, known := p.cache[name]

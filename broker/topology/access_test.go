@@ -11,7 +11,7 @@ import (
 
 func TestLoginRefusalsAreIdentical(t *testing.T) {
 	f := newFixture(t)
-	local, passwords := []string{"guest"}, NewPasswordChecker(func() int64 { return 0 })
+	loopbackUsers, passwords := []string{"guest"}, NewPasswordChecker(func() int64 { return 0 })
 	for _, c := range []struct {
 		mq.Credentials
 		ok bool
@@ -28,7 +28,7 @@ func TestLoginRefusalsAreIdentical(t *testing.T) {
 		{mq.Credentials{Mechanism: "EXTERNAL", User: "guest"}, false},
 		{mq.Credentials{Mechanism: "ANONYMOUS", User: "bob"}, false},
 	} {
-		user, err := Login(t.Context(), f.catalog, passwords, c.Credentials, local)
+		user, err := Login(t.Context(), f.catalog, passwords, c.Credentials, loopbackUsers)
 		if c.ok {
 			if err != nil || user.Name != c.User {
 				t.Errorf("%+v: %+v, %v", c.Credentials, user, err)
@@ -118,7 +118,7 @@ func TestPermissionChangeAppliesWithNextView(t *testing.T) {
 	if allowed("") || a.Any(meta.Certify(f.catalog.View()), QueueResource, "") == nil {
 		t.Error("access allowed after the permission was cleared")
 	}
-	checkErrorText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusedBob("read", "queue", "q"))
+	checkErrorText(t, a.Read(meta.Certify(f.catalog.View()), QueueResource, "q"), refusalTextForBob("read", "queue", "q"))
 }
 
 func TestPublishCheckAllocatesNothing(t *testing.T) {

@@ -14,41 +14,41 @@ import (
 // author, or on transient objects, are committed without one. Operations that would change nothing are not
 // committed.
 func proposeAudited(ctx context.Context, m Catalog, ops ...meta.Op) ([]meta.Result, error) {
-	if done, err := isNoOp(ctx, m, ops); done || err != nil {
+	if noOp, err := isNoOp(ctx, m, ops); noOp || err != nil {
 		return make([]meta.Result, len(ops)), err
 	}
 	v := m.View()
-	audits, audited := summarizeAudits(v, ops, make([]meta.Result, len(ops)))
+	audits, auditedCount := summarizeAudits(v, ops, make([]meta.Result, len(ops)))
 	author, hasAuthor := mq.AuthorOf(ctx)
-	if !hasAuthor || audited == 0 {
+	if !hasAuthor || auditedCount == 0 {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	results, err := proposeWithAudits(ctx, m, v, ops, newAuditStamp(author), audits, audited)
+	results, err := proposeWithAudits(ctx, m, v, ops, newAuditStamp(author), audits, auditedCount)
 	emitEvents(m, v, author, ops, results, err)
 	return results, err
 }
 
 // proposeWithAudits commits operations together with the audits that summarize them.
-func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, by auditStamp, audits []meta.Audit, audited int) ([]meta.Result, error) {
+func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.Op, stamp auditStamp, audits []meta.Audit, auditedCount int) ([]meta.Result, error) {
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	put := by.put(audits)
-	all, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), put)...)
+	put := stamp.putOp(audits)
+	allResults, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), put)...)
 	if err != nil {
 		return nil, err
 	}
-	results := all[:len(ops)]
+	results := allResults[:len(ops)]
 	if results[0].Stale {
 		return results, nil
 	}
 	// Remove rejected operations from the audit. If this fails, the audit overstates the changes.
-	switch audits, done := summarizeAudits(v, ops, results); done {
-	case audited:
+	switch audits, appliedCount := summarizeAudits(v, ops, results); appliedCount {
+	case auditedCount:
 	case 0:
 		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: put.Name})
 	default:
-		_, _ = m.ProposeOnce(ctx, by.put(audits))
+		_, _ = m.ProposeOnce(ctx, stamp.putOp(audits))
 	}
 	return results, nil
 }
@@ -75,7 +75,7 @@ func eventOf(a meta.Audit, author mq.Author) mq.Event {
 
 // isNoOp reports whether the operations would change nothing on any node.
 func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
-	all := func(v *meta.View) bool {
+	allUnchanged := func(v *meta.View) bool {
 		for _, op := range ops {
 			if !v.Unchanged(op) {
 				return false
@@ -83,14 +83,14 @@ func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 		}
 		return true
 	}
-	if !all(m.View()) {
+	if !allUnchanged(m.View()) {
 		return false, nil
 	}
 	if err := m.ReadIndex(ctx); err != nil { // the local View may be stale
 		return false, fmt.Errorf("confirm with the metadata leader: %w", err)
 	}
 	v := m.View()
-	if !all(v) {
+	if !allUnchanged(v) {
 		return false, nil
 	}
 	return true, m.AwaitVisible(ctx, v.Index())
@@ -106,8 +106,8 @@ func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits
 			continue
 		}
 		n++
-		if at, known := indexByVHost[a.VHost]; known {
-			audits[at].Others++
+		if index, known := indexByVHost[a.VHost]; known {
+			audits[index].Others++
 			continue
 		}
 		indexByVHost[a.VHost], audits = len(audits), append(audits, a)
@@ -127,8 +127,8 @@ func newAuditStamp(author mq.Author) auditStamp {
 	return auditStamp{author, now.UnixMilli(), uint64(now.Nanosecond())<<32 | uint64(rand.Uint32())}
 }
 
-// put returns the operation that stores the audits, replacing earlier ones with the same stamp.
-func (s auditStamp) put(audits []meta.Audit) meta.SettingPut {
+// putOp returns the operation that stores the audits, replacing earlier ones with the same stamp.
+func (s auditStamp) putOp(audits []meta.Audit) meta.SettingPut {
 	a := audits[0]
 	a.TimeMs, a.User, a.Address, a.Via = s.timeMs, s.author.User, s.author.Address, s.author.Via
 	return a.Put(s.number, audits[1:]...)
@@ -140,6 +140,6 @@ func auditQueueAction(ctx context.Context, m Catalog, action string, q *meta.Que
 		audit := meta.Audit{Action: action, VHost: q.VHost, Name: q.Name}
 		m.Note(eventOf(audit, author))
 		// The action has already succeeded, so an error is ignored.
-		_, _ = m.ProposeOnce(ctx, append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author).put([]meta.Audit{audit}))...)
+		_, _ = m.ProposeOnce(ctx, append(m.View().PruneAudits(rand.Uint64()), newAuditStamp(author).putOp([]meta.Audit{audit}))...)
 	}
 }

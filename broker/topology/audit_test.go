@@ -10,24 +10,24 @@ import (
 )
 
 // audits returns the audit records, oldest first.
-func (f *fixture) audits() (all []string) {
+func (f *fixture) audits() (records []string) {
 	for _, a := range slices.Backward(f.catalog.View().Audits()) {
-		all = append(all, fmt.Sprint(a.User, " ", a.Via, " ", a.Action, " ", a.VHost, a.Name, " ", a.Others))
+		records = append(records, fmt.Sprint(a.User, " ", a.Via, " ", a.Action, " ", a.VHost, a.Name, " ", a.Others))
 	}
-	return all
+	return records
 }
 
 // Every successful change to a durable object is audited with its author.
 func TestAuditRecordsAuthor(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Address: "10.0.0.1:5", Via: "amqp"})
-	change := func(op mq.Op, refused bool) {
+	change := func(op mq.Op, wantErr bool) {
 		t.Helper()
-		if _, err := f.Change(ctx, op); (err != nil) != refused {
+		if _, err := f.Change(ctx, op); (err != nil) != wantErr {
 			t.Fatalf("%+v: %v", op, err)
 		}
 	}
-	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
+	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	f.mustChange(mq.QueueDeclare{Name: "by-a-node", Durable: true}) // without an author
 	change(mq.QueueDeclare{Name: "q", Durable: true}, false)
 	change(mq.QueueDeclare{Name: "q", Durable: true}, false) // no-op
@@ -102,7 +102,7 @@ func TestAuditNodeRemoval(t *testing.T) {
 	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
 		t.Fatal(err)
 	}
-	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
+	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	if err := operator.ForgetNode(mq.By(t.Context(), mq.Author{User: "joe", Via: "ctl"}), "n2"); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestAuditNodeRemoval(t *testing.T) {
 func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "http"})
-	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
+	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	policy := meta.Policy{VHost: "/", Name: "p", Pattern: "x", ApplyTo: "all", Definition: mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "expires", Value: int64(7)}}}
 	ops := []meta.Op{
 		meta.VHostPut{Name: "v", Tags: []string{"a"}},
@@ -139,18 +139,18 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 		meta.VHostDelete{Name: "v"},
 	}
 	for _, op := range ops {
-		before := len(f.audits())
+		countBefore := len(f.audits())
 		for _, isRepeat := range []bool{false, true} {
 			changed, err := operator.Administer(ctx, op)
 			if err != nil || isRepeat && changed {
 				t.Fatalf("Administer(%+v) = %v, %v", op, changed, err)
 			}
-			if n := len(f.audits()); n != before+1 {
-				t.Errorf("%+v, repeated = %v: %d audit records, want 1", op, isRepeat, n-before)
+			if n := len(f.audits()); n != countBefore+1 {
+				t.Errorf("%+v, repeated = %v: %d audit records, want 1", op, isRepeat, n-countBefore)
 			}
 		}
 	}
-	before := len(f.audits())
+	countBefore := len(f.audits())
 	if _, err := operator.AdministerAll(ctx, []meta.Op{
 		meta.PermissionSet{User: "nobody", VHost: "/"}, meta.UserPut{Name: "jo"}, meta.PermissionSet{User: "jo", VHost: "/"}, meta.UserAdd{Name: "jo"},
 	}); err == nil {
@@ -159,7 +159,7 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	if _, err := operator.AdministerAll(ctx, []meta.Op{meta.PermissionSet{User: "nobody", VHost: "/"}}); err == nil {
 		t.Fatal("permission for an unknown user was accepted")
 	}
-	if got := f.audits()[before:]; !slices.Equal(got, []string{"joe http user.put jo 0", "joe http permission.set /jo 0"}) {
+	if got := f.audits()[countBefore:]; !slices.Equal(got, []string{"joe http user.put jo 0", "joe http permission.set /jo 0"}) {
 		t.Errorf("audits = %q", got)
 	}
 }
@@ -181,7 +181,7 @@ func TestAuditsAreBounded(t *testing.T) {
 
 func TestAuditRecordPerVHost(t *testing.T) {
 	f := newFixture(t)
-	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroup{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
+	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	if _, err := operator.AdministerAll(mq.By(t.Context(), mq.Author{User: "joe", Via: "http"}), []meta.Op{
 		meta.UserPut{Name: "jim"}, meta.VHostPut{Name: "a"}, meta.VHostPut{Name: "b"}, meta.PermissionSet{User: "jim", VHost: "a"},
 		meta.SettingPut{Name: meta.VHostLimits("a"), Value: `{"max-queues":1}`},

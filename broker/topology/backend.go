@@ -23,7 +23,7 @@ type backendCache struct {
 type accessQuery struct{ permission, kind, name, key string }
 
 // check returns the reason for a denial, or "" if access is allowed. It queries the backend on a cache miss.
-func (a *backendCache) check(q accessQuery, vhost string) (why string) {
+func (a *backendCache) check(q accessQuery, vhost string) (reason string) {
 	a.mu.Lock()
 	_, ok := a.allowed[q]
 	a.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"warren/mq/format"
 )
 
-func (t *Editor) binding(source, destination string, toExchange bool, key string, args mq.Table) meta.Binding {
+func (t *Editor) newBinding(source, destination string, toExchange bool, key string, args mq.Table) meta.Binding {
 	return meta.Binding{
 		VHost: t.identity.VHost, Source: Clean(source), Destination: Clean(destination),
 		ToExchange: toExchange, Key: key, Args: args,
@@ -21,7 +21,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	if err := t.checkBindAccess(c, b); err != nil {
 		return err
 	}
-	x, err := t.exchange(b.Source)
+	x, err := t.lookupExchange(b.Source)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	}
 	var q *meta.Queue
 	if b.ToExchange {
-		_, err = t.exchange(b.Destination)
+		_, err = t.lookupExchange(b.Destination)
 	} else {
 		q, err = t.lookupQueue(b.Destination)
 	}
@@ -53,7 +53,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {
 		return err
 	}
-	if _, ofLink := b.Args.Get(format.BoundFrom); ofLink { // a federation link's binding: its downstream already received these messages when they were published
+	if _, fromLink := b.Args.Get(format.BoundFrom); fromLink { // a federation link's binding: its downstream already received these messages when they were published
 		return nil
 	}
 	return t.replay(ctx, x, b)

@@ -47,14 +47,14 @@ func TestBindingValidationByExchangeType(t *testing.T) {
 		t.Run(fmt.Sprintf("%s %q", c.exchange, c.key), func(t *testing.T) {
 			f := newFixture(t)
 			f.declareAll()
-			before := f.size()
+			before := f.objectCounts()
 			_, err := f.Change(t.Context(), mq.QueueBind{Queue: c.queue, Exchange: c.exchange, RoutingKey: c.key})
 			switch {
 			case c.want == "" && err != nil:
 				t.Error(err)
 			case c.want != "":
 				checkErrorText(t, err, "PRECONDITION_FAILED - "+c.want)
-				if f.size() != before {
+				if f.objectCounts() != before {
 					t.Error("rejected binding was created")
 				}
 			}

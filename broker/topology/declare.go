@@ -10,9 +10,9 @@ import (
 	"warren/mq"
 )
 
-// queueDeclare implements queue.declare (AMQP 0-9-1 §1.7.2.1). It retries if the queue was locked by a
+// handleQueueDeclare implements queue.declare (AMQP 0-9-1 §1.7.2.1). It retries if the queue was locked by a
 // connection that has since closed.
-func (t *Editor) queueDeclare(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
+func (t *Editor) handleQueueDeclare(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
 	for {
 		r, err := t.declareQueue(ctx, c, op)
 		var e *mq.Error
@@ -28,7 +28,7 @@ func (t *Editor) queueDeclare(ctx context.Context, c meta.Current, op mq.QueueDe
 func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDeclare) (mq.Reply, error) {
 	name := Clean(op.Name)
 	if op.Passive {
-		return t.queuePassive(ctx, c, name)
+		return t.declareQueuePassive(ctx, c, name)
 	}
 	generated := name == ""
 	if generated {
@@ -45,13 +45,13 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	d := t.declaration(name, op)
+	d := t.queueDeclareOp(name, op)
 	if !generated {
 		if q := t.meta.View().Queue(d.VHost, name); q != nil {
 			if err := q.Equivalent(&d); err != nil {
 				return mq.Reply{}, err
 			}
-			if r, err := t.declareOK(ctx, q, false); !t.confirmDeleted(ctx, q, err) {
+			if r, err := t.existingQueueReply(ctx, q, false); !t.confirmDeleted(ctx, q, err) {
 				return r, err
 			}
 		}
@@ -77,7 +77,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 		return mq.Reply{Queue: name}, t.queues.Created(ctx, declared.Queue)
 	}
 	// A concurrent, equivalent declaration created the queue first.
-	reply, err := t.declareOK(ctx, declared.Queue, false)
+	reply, err := t.existingQueueReply(ctx, declared.Queue, false)
 	if t.confirmDeleted(ctx, declared.Queue, err) {
 		return t.declareQueue(ctx, c, op)
 	}
@@ -110,9 +110,9 @@ func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
 	return nil
 }
 
-// declaration converts op to a metadata operation. An exclusive queue is never durable, because it is deleted
+// queueDeclareOp converts op to a metadata operation. An exclusive queue is never durable, because it is deleted
 // with its connection.
-func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare {
+func (t *Editor) queueDeclareOp(name string, op mq.QueueDeclare) meta.QueueDeclare {
 	d := meta.QueueDeclare{
 		VHost: t.identity.VHost, Name: name, Args: op.Args,
 		Durable: op.Durable && !op.Exclusive, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
@@ -127,17 +127,17 @@ func (t *Editor) declaration(name string, op mq.QueueDeclare) meta.QueueDeclare 
 	return d
 }
 
-// queuePassive checks that a queue exists and returns its counts. Any one of the three permissions is enough,
+// declareQueuePassive checks that a queue exists and returns its counts. Any one of the three permissions is enough,
 // as in RabbitMQ since 4.3.1.
-func (t *Editor) queuePassive(ctx context.Context, c meta.Current, name string) (mq.Reply, error) {
+func (t *Editor) declareQueuePassive(ctx context.Context, c meta.Current, name string) (mq.Reply, error) {
 	if err := t.access.Any(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
 	}
-	q, err := t.queue(ctx, name)
+	q, err := t.usableQueue(ctx, name)
 	if err != nil {
 		return mq.Reply{}, err
 	}
-	return t.declareOK(ctx, q, true)
+	return t.existingQueueReply(ctx, q, true)
 }
 
 // WasDeleted reports whether err means that q was deleted during a request to its leader. A declare then
@@ -158,7 +158,7 @@ func (t *Editor) confirmDeleted(ctx context.Context, q *meta.Queue, err error) b
 	return t.WasDeleted(q, err)
 }
 
-func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
+func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive bool) (mq.Reply, error) {
 	if err := t.meta.AwaitVisible(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
 		return mq.Reply{}, err
 	}
@@ -169,7 +169,7 @@ func (t *Editor) declareOK(ctx context.Context, q *meta.Queue, passive bool) (mq
 	if err != nil {
 		return mq.Reply{}, err
 	}
-	return mq.Reply{Queue: q.Name, Messages: count32(s.Ready), Consumers: s.Consumers}, nil
+	return mq.Reply{Queue: q.Name, Messages: clampUint32(s.Ready), Consumers: s.Consumers}, nil
 }
 
 // recordDeclare puts the redeclaration of a durable auto-delete queue into the metadata log, so that no later
@@ -186,8 +186,8 @@ func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// count32 clamps a message count to AMQP's 32-bit field.
-func count32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
+// clampUint32 clamps a message count to AMQP's 32-bit field.
+func clampUint32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
 // checkDeadLetter checks the dead-letter exchange of a new queue. It requires read permission on the queue
 // and write permission on the exchange, which need not exist.
@@ -208,11 +208,11 @@ func (t *Editor) checkDeadLetter(c meta.Current, name string, args mq.Table) err
 	return t.access.Write(c, exchangeResource, exchange)
 }
 
-// exchangeDeclare implements exchange.declare (AMQP 0-9-1 §1.6.2.1).
-func (t *Editor) exchangeDeclare(ctx context.Context, c meta.Current, op mq.ExchangeDeclare) error {
+// handleExchangeDeclare implements exchange.declare (AMQP 0-9-1 §1.6.2.1).
+func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op mq.ExchangeDeclare) error {
 	name := Clean(op.Name)
 	if op.Passive {
-		return t.exchangePassive(ctx, c, name)
+		return t.declareExchangePassive(ctx, c, name)
 	}
 	if err := checkExchangeType(t.meta.View(), op.Type); err != nil {
 		return err
@@ -257,14 +257,14 @@ func checkExchangeType(v *meta.View, kind string) error {
 	return arguments.CheckExchangeType(kind)
 }
 
-func (t *Editor) exchangePassive(ctx context.Context, c meta.Current, name string) error {
+func (t *Editor) declareExchangePassive(ctx context.Context, c meta.Current, name string) error {
 	if err := checkNotDefault(name); err != nil {
 		return err
 	}
 	if err := t.access.Any(c, exchangeResource, name); err != nil {
 		return err
 	}
-	x, err := t.exchange(name)
+	x, err := t.lookupExchange(name)
 	if err != nil {
 		return err
 	}
@@ -293,11 +293,11 @@ func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) erro
 // exchangeDeclareOp returns the operation that creates an exchange and, if its type needs one, its internal
 // queue.
 func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
-	k := arguments.InternalQueue(d.Type)
-	if k == meta.ClientQueue {
+	role := arguments.InternalQueue(d.Type)
+	if role == meta.ClientQueue {
 		return d
 	}
-	return meta.ExchangeDeclareWithQueue{ExchangeDeclare: d, Role: k, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
+	return meta.ExchangeDeclareWithQueue{ExchangeDeclare: d, Role: role, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
 }
 
 // checkQueueLimit rejects a new queue if its vhost is at the queue limit.

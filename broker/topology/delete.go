@@ -7,9 +7,9 @@ import (
 	"warren/mq"
 )
 
-// queueDelete implements queue.delete (AMQP 0-9-1 §1.7.2.9). Deleting a missing queue succeeds. As in
+// handleQueueDelete implements queue.delete (AMQP 0-9-1 §1.7.2.9). Deleting a missing queue succeeds. As in
 // RabbitMQ, if-empty considers only ready messages.
-func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDelete) (mq.Reply, error) {
+func (t *Editor) handleQueueDelete(ctx context.Context, c meta.Current, op mq.QueueDelete) (mq.Reply, error) {
 	name := Clean(op.Name)
 	if err := t.access.Configure(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err
@@ -23,7 +23,7 @@ func (t *Editor) queueDelete(ctx context.Context, c meta.Current, op mq.QueueDel
 	}
 	if !t.mayUse(q) {
 		if t.deletedWithOwner(ctx, q) {
-			return t.queueDelete(ctx, c, op)
+			return t.handleQueueDelete(ctx, c, op)
 		}
 		return mq.Reply{}, q.Locked()
 	}
@@ -37,7 +37,7 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 		if err == nil {
 			auditQueueAction(ctx, t.meta, "queue.delete", q)
 		}
-		return mq.Reply{Queue: q.Name, Messages: count32(n)}, err
+		return mq.Reply{Queue: q.Name, Messages: clampUint32(n)}, err
 	}
 	// An unconditional delete proceeds even if the queue's leader does not respond. The count is then
 	// reported as 0.
@@ -48,13 +48,13 @@ func (t *Editor) deleteQueue(ctx context.Context, q *meta.Queue, op mq.QueueDele
 	if _, err := t.propose(ctx, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}); err != nil {
 		return mq.Reply{}, err
 	}
-	return mq.Reply{Queue: q.Name, Messages: count32(s.Ready)}, nil
+	return mq.Reply{Queue: q.Name, Messages: clampUint32(s.Ready)}, nil
 }
 
-// queuePurge implements queue.purge (AMQP 0-9-1 §1.7.2.7).
-func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurge) (mq.Reply, error) {
+// handleQueuePurge implements queue.purge (AMQP 0-9-1 §1.7.2.7).
+func (t *Editor) handleQueuePurge(ctx context.Context, c meta.Current, op mq.QueuePurge) (mq.Reply, error) {
 	name := Clean(op.Name)
-	q, err := t.readable(ctx, c, name)
+	q, err := t.readableQueue(ctx, c, name)
 	if err != nil {
 		return mq.Reply{}, err
 	}
@@ -66,8 +66,8 @@ func (t *Editor) queuePurge(ctx context.Context, c meta.Current, op mq.QueuePurg
 	return mq.Reply{Queue: name, Messages: n}, nil
 }
 
-// exchangeDelete implements exchange.delete (AMQP 0-9-1 §1.6.2.3). Deleting a missing exchange succeeds.
-func (t *Editor) exchangeDelete(ctx context.Context, c meta.Current, op mq.ExchangeDelete) error {
+// handleExchangeDelete implements exchange.delete (AMQP 0-9-1 §1.6.2.3). Deleting a missing exchange succeeds.
+func (t *Editor) handleExchangeDelete(ctx context.Context, c meta.Current, op mq.ExchangeDelete) error {
 	name := Clean(op.Name)
 	if err := checkNotDefault(name); err != nil {
 		return err

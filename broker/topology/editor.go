@@ -100,15 +100,15 @@ func (t *Editor) Readable(ctx context.Context, name string) (*meta.Queue, error)
 	if err != nil {
 		return nil, err
 	}
-	return t.readable(ctx, c, name)
+	return t.readableQueue(ctx, c, name)
 }
 
-// readable is the common check for all operations that read or remove a queue's messages.
-func (t *Editor) readable(ctx context.Context, c meta.Current, name string) (*meta.Queue, error) {
+// readableQueue is the common check for all operations that read or remove a queue's messages.
+func (t *Editor) readableQueue(ctx context.Context, c meta.Current, name string) (*meta.Queue, error) {
 	if err := t.access.Read(c, QueueResource, name); err != nil {
 		return nil, err
 	}
-	return t.queue(ctx, name)
+	return t.usableQueue(ctx, name)
 }
 
 // Change executes op. On success, every live node has applied the change.
@@ -123,34 +123,34 @@ func (t *Editor) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply, error) {
 	switch op := op.(type) {
 	case mq.ExchangeDeclare:
-		return mq.Reply{}, t.exchangeDeclare(ctx, c, op)
+		return mq.Reply{}, t.handleExchangeDeclare(ctx, c, op)
 	case mq.ExchangeDelete:
-		return mq.Reply{}, t.exchangeDelete(ctx, c, op)
+		return mq.Reply{}, t.handleExchangeDelete(ctx, c, op)
 	case mq.ExchangeBind:
-		return mq.Reply{}, t.bind(ctx, c, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.bind(ctx, c, t.newBinding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
 	case mq.ExchangeUnbind:
-		return mq.Reply{}, t.unbind(ctx, c, t.binding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.unbind(ctx, c, t.newBinding(op.Source, op.Destination, true, op.RoutingKey, op.Args))
 	case mq.QueueDeclare:
-		return t.queueDeclare(ctx, c, op)
+		return t.handleQueueDeclare(ctx, c, op)
 	case mq.QueueDelete:
-		return t.queueDelete(ctx, c, op)
+		return t.handleQueueDelete(ctx, c, op)
 	case mq.QueuePurge:
-		return t.queuePurge(ctx, c, op)
+		return t.handleQueuePurge(ctx, c, op)
 	case mq.SuperStreamDeclare:
-		return mq.Reply{}, t.superStreamDeclare(ctx, c, op)
+		return mq.Reply{}, t.handleSuperStreamDeclare(ctx, c, op)
 	case mq.SuperStreamDelete:
-		return mq.Reply{}, t.superStreamDelete(ctx, c, op)
+		return mq.Reply{}, t.handleSuperStreamDelete(ctx, c, op)
 	case mq.QueueBind:
-		return mq.Reply{}, t.bind(ctx, c, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.bind(ctx, c, t.newBinding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
 	case mq.QueueUnbind:
-		return mq.Reply{}, t.unbind(ctx, c, t.binding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
+		return mq.Reply{}, t.unbind(ctx, c, t.newBinding(op.Exchange, op.Queue, false, op.RoutingKey, op.Args))
 	}
 	return mq.Reply{}, fmt.Errorf("no rule for %T", op)
 }
 
-// queue returns a queue that the client may use: 404 if it is missing, 405 if it is exclusive to another
+// usableQueue returns a queue that the client may use: 404 if it is missing, 405 if it is exclusive to another
 // connection. It does not check permissions.
-func (t *Editor) queue(ctx context.Context, name string) (*meta.Queue, error) {
+func (t *Editor) usableQueue(ctx context.Context, name string) (*meta.Queue, error) {
 	for {
 		q, err := t.lookupQueue(name)
 		if err != nil || t.mayUse(q) {
@@ -181,8 +181,8 @@ func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
 	return nil, meta.NoQueue(t.identity.VHost, name)
 }
 
-// exchange returns an exchange, or a 404.
-func (t *Editor) exchange(name string) (*meta.Exchange, error) {
+// lookupExchange returns an exchange, or a 404.
+func (t *Editor) lookupExchange(name string) (*meta.Exchange, error) {
 	if x := t.meta.View().Exchange(t.identity.VHost, name); x != nil {
 		return x, nil
 	}
@@ -212,8 +212,8 @@ func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 	// The operations have passed their checks, and the state machine gives each its own result.
 	author, _ := mq.AuthorOf(ctx)
 	weight := max(len(meta.AppendOps(nil, ops...)), maxChangeBytes/maxBatchOps)
-	return firstResult(t.batcher.Do(ctx, batchLimits, author, ops, weight, func(all []meta.Op) ([]meta.Result, error) {
-		return proposeAll(ctx, t.meta, all...)
+	return firstResult(t.batcher.Do(ctx, batchLimits, author, ops, weight, func(batch []meta.Op) ([]meta.Result, error) {
+		return proposeAll(ctx, t.meta, batch...)
 	}))
 }
 
@@ -228,7 +228,7 @@ var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 // withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left
 // under its name. Otherwise a later restore would adopt the queue and add the backup's bindings to it.
 func (t *Editor) withRestoreMarkCleared(op meta.Op) []meta.Op {
-	if d, declares := op.(meta.QueueDeclare); declares && !t.restoring {
+	if d, isDeclare := op.(meta.QueueDeclare); isDeclare && !t.restoring {
 		mark := meta.Restoring(d.VHost, d.Name)
 		if _, marked := t.meta.View().Setting(mark); marked {
 			return []meta.Op{op, meta.SettingDelete{Name: mark}}

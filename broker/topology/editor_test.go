@@ -16,12 +16,12 @@ import (
 // fakeCatalog is a single-node cluster whose log commits immediately. While staleView is set, View returns
 // it.
 type fakeCatalog struct {
-	state          *meta.State
-	index          uint64
-	staleView      *meta.View
-	stale          int // number of upcoming proposals that are applied as stale
-	reads, entries int
-	events         []mq.Event // recorded by Note
+	state                      *meta.State
+	index                      uint64
+	staleView                  *meta.View
+	staleProposals             int // number of upcoming proposals that are applied as stale
+	readIndexCalls, entryCount int
+	events                     []mq.Event // recorded by Note
 }
 
 func (c *fakeCatalog) Note(e mq.Event) { c.events = append(c.events, e) }
@@ -36,7 +36,7 @@ func (c *fakeCatalog) View() *meta.View {
 func (c *fakeCatalog) AwaitVisible(context.Context, uint64) error { return nil }
 
 func (c *fakeCatalog) ReadIndex(context.Context) error {
-	c.reads++
+	c.readIndexCalls++
 	c.staleView = nil
 	return nil
 }
@@ -50,10 +50,10 @@ func (c *fakeCatalog) Leased(ctx context.Context) (meta.Current, error) { return
 
 func (c *fakeCatalog) ProposeOnce(_ context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	c.index++
-	c.entries++
+	c.entryCount++
 	term := uint64(1)
-	if c.stale > 0 {
-		c.stale--
+	if c.staleProposals > 0 {
+		c.staleProposals--
 		term = 2
 	}
 	results, _, err := c.state.Apply(c.index, term, meta.AppendEntry(nil, 1, 0, ops...))
@@ -99,9 +99,9 @@ func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(f.stat[q.Name].Ready), f.err
 }
 
-type firstGroup struct{}
+type firstGroupPlacement struct{}
 
-func (firstGroup) GroupFor(string, string, mq.Table) mq.GroupID { return 1 }
+func (firstGroupPlacement) GroupFor(string, string, mq.Table) mq.GroupID { return 1 }
 
 // fixture is a test cluster. User guest has all permissions in vhost "/". User bob may configure conf-*,
 // write write-*, and read read-* and conf-read-*.
@@ -131,13 +131,13 @@ func newFixture(t *testing.T) *fixture {
 	}
 	f := &fixture{t: t, catalog: c, queues: &fakeQueues{stat: map[string]peer.QueueStat{}, meta: c}, incarnation: results[2].Value.(mq.IncarnationID)}
 	f.Editor = f.editorFor("guest", 1)
-	c.reads, c.entries = 0, 0
+	c.readIndexCalls, c.entryCount = 0, 0
 	return f
 }
 
 func (f *fixture) editorFor(user string, conn uint64) *Editor {
-	who := Identity{User: mq.User{Name: user}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: conn}
-	return New(f.catalog, f.queues, firstGroup{}, who, nil)
+	identity := Identity{User: mq.User{Name: user}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: conn}
+	return New(f.catalog, f.queues, firstGroupPlacement{}, identity, nil)
 }
 
 func (f *fixture) mustChange(op mq.Op) mq.Reply {
@@ -157,7 +157,7 @@ func checkErrorText(t *testing.T, err error, want string) {
 	}
 }
 
-const lockedX = "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
+const lockedErrText = "RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 	"declared on another connection or the exclusive property value does not match that of the original declaration."
 
 // populate declares the objects that the test tables refer to.
@@ -189,11 +189,11 @@ func TestErrorsMatchRabbitMQ(t *testing.T) {
 		{op: mq.QueueDeclare{Name: "q"}, want: "PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'q' in vhost '/': received 'false' but current is 'true'"},
 		{op: mq.QueueDeclare{Name: "q", Durable: true, Args: arg("x-max-length", int64(5))},
 			want: "PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'q' in vhost '/': received the value '5' of type 'long' but current is none"},
-		{conn: 2, op: mq.QueueDeclare{Name: "x", Exclusive: true}, want: lockedX},
-		{conn: 2, op: mq.QueueDeclare{Name: "x", Passive: true}, want: lockedX},
-		{conn: 2, op: mq.QueueDelete{Name: "x"}, want: lockedX},
-		{conn: 2, op: mq.QueuePurge{Name: "x"}, want: lockedX},
-		{conn: 2, op: mq.QueueBind{Queue: "x", Exchange: "e"}, want: lockedX},
+		{conn: 2, op: mq.QueueDeclare{Name: "x", Exclusive: true}, want: lockedErrText},
+		{conn: 2, op: mq.QueueDeclare{Name: "x", Passive: true}, want: lockedErrText},
+		{conn: 2, op: mq.QueueDelete{Name: "x"}, want: lockedErrText},
+		{conn: 2, op: mq.QueuePurge{Name: "x"}, want: lockedErrText},
+		{conn: 2, op: mq.QueueBind{Queue: "x", Exchange: "e"}, want: lockedErrText},
 		{op: mq.QueuePurge{Name: "nope"}, want: "NOT_FOUND - no queue 'nope' in vhost '/'"},
 		{op: mq.QueueDelete{Name: "busy", IfUnused: true}, want: "PRECONDITION_FAILED - queue 'busy' in vhost '/' in use"},
 		{op: mq.QueueDelete{Name: "busy", IfEmpty: true}, want: "PRECONDITION_FAILED - queue 'busy' in vhost '/' not empty"},
@@ -230,42 +230,42 @@ func TestErrorsMatchRabbitMQ(t *testing.T) {
 		{op: mq.QueueBind{Queue: "q", Exchange: "h", Args: arg("x-match", int8(1))},
 			want: "PRECONDITION_FAILED - Invalid x-match field type byte (value 1); expected longstr"},
 
-		{user: "bob", op: mq.QueueDeclare{Name: "q"}, want: refusedBob("configure", "queue", "q")},
-		{user: "bob", op: mq.QueueDeclare{Name: "q", Passive: true}, want: refusedBob("configure", "queue", "q")},
-		{user: "bob", op: mq.QueueDelete{Name: "q"}, want: refusedBob("configure", "queue", "q")},
-		{user: "bob", op: mq.QueuePurge{Name: "write-q"}, want: refusedBob("read", "queue", "write-q")},
-		{user: "bob", op: mq.QueueBind{Queue: "read-q", Exchange: "read-e"}, want: refusedBob("write", "queue", "read-q")},
-		{user: "bob", op: mq.QueueBind{Queue: "write-q", Exchange: "e"}, want: refusedBob("read", "exchange", "e")},
-		{user: "bob", op: mq.QueueUnbind{Queue: "write-q", Exchange: "e"}, want: refusedBob("read", "exchange", "e")},
-		{user: "bob", op: mq.ExchangeDeclare{Name: "e", Type: "topic"}, want: refusedBob("configure", "exchange", "e")},
-		{user: "bob", op: mq.ExchangeDelete{Name: "e"}, want: refusedBob("configure", "exchange", "e")},
-		{user: "bob", op: mq.ExchangeBind{Destination: "e", Source: "read-e"}, want: refusedBob("write", "exchange", "e")},
-		{user: "bob", op: mq.ExchangeBind{Source: "read-e"}, want: refusedBob("write", "exchange", "amq.default")},
+		{user: "bob", op: mq.QueueDeclare{Name: "q"}, want: refusalTextForBob("configure", "queue", "q")},
+		{user: "bob", op: mq.QueueDeclare{Name: "q", Passive: true}, want: refusalTextForBob("configure", "queue", "q")},
+		{user: "bob", op: mq.QueueDelete{Name: "q"}, want: refusalTextForBob("configure", "queue", "q")},
+		{user: "bob", op: mq.QueuePurge{Name: "write-q"}, want: refusalTextForBob("read", "queue", "write-q")},
+		{user: "bob", op: mq.QueueBind{Queue: "read-q", Exchange: "read-e"}, want: refusalTextForBob("write", "queue", "read-q")},
+		{user: "bob", op: mq.QueueBind{Queue: "write-q", Exchange: "e"}, want: refusalTextForBob("read", "exchange", "e")},
+		{user: "bob", op: mq.QueueUnbind{Queue: "write-q", Exchange: "e"}, want: refusalTextForBob("read", "exchange", "e")},
+		{user: "bob", op: mq.ExchangeDeclare{Name: "e", Type: "topic"}, want: refusalTextForBob("configure", "exchange", "e")},
+		{user: "bob", op: mq.ExchangeDelete{Name: "e"}, want: refusalTextForBob("configure", "exchange", "e")},
+		{user: "bob", op: mq.ExchangeBind{Destination: "e", Source: "read-e"}, want: refusalTextForBob("write", "exchange", "e")},
+		{user: "bob", op: mq.ExchangeBind{Source: "read-e"}, want: refusalTextForBob("write", "exchange", "amq.default")},
 		{user: "bob", op: mq.ExchangeDeclare{Name: "conf-e", Type: "topic", Args: arg("alternate-exchange", "write-x")},
-			want: refusedBob("read", "exchange", "conf-e")},
+			want: refusalTextForBob("read", "exchange", "conf-e")},
 		{user: "bob", op: mq.QueueDeclare{Name: "conf-q", Durable: true, Args: arg("x-dead-letter-exchange", "write-x")},
-			want: refusedBob("read", "queue", "conf-q")},
+			want: refusalTextForBob("read", "queue", "conf-q")},
 		{user: "bob", op: mq.QueueDeclare{Name: "conf-read-q", Durable: true, Args: arg("x-dead-letter-exchange", "x")},
-			want: refusedBob("write", "exchange", "x")},
+			want: refusalTextForBob("write", "exchange", "x")},
 	} {
 		f := newFixture(t)
 		f.populate()
-		before := f.size()
+		before := f.objectCounts()
 		_, err := f.editorFor(cmp.Or(c.user, "guest"), cmp.Or(c.conn, 1)).Change(t.Context(), c.op)
 		t.Run(fmt.Sprintf("%T", c.op), func(t *testing.T) { checkErrorText(t, err, c.want) })
-		if f.size() != before {
+		if f.objectCounts() != before {
 			t.Errorf("%+v was refused and changed something", c.op)
 		}
 	}
 }
 
-// size returns the numbers of queues, exchanges and bindings.
-func (f *fixture) size() [3]int {
+// objectCounts returns the numbers of queues, exchanges and bindings.
+func (f *fixture) objectCounts() [3]int {
 	v := f.catalog.state.View()
 	return [3]int{v.QueueCount(), v.ExchangeCount(), v.BindingCount()}
 }
 
-func refusedBob(permission, kind, name string) string {
+func refusalTextForBob(permission, kind, name string) string {
 	return fmt.Sprintf("ACCESS_REFUSED - %s access to %s '%s' in vhost '/' refused for user 'bob'", permission, kind, name)
 }
 
@@ -355,7 +355,7 @@ func TestQueuePlacement(t *testing.T) {
 	if !strings.HasPrefix(generated, "amq.gen-") || v.Queue("/", generated) == nil {
 		t.Errorf("the server named a queue %q", generated)
 	}
-	if again := f.mustChange(mq.QueueDeclare{}).Queue; again == generated {
+	if secondName := f.mustChange(mq.QueueDeclare{}).Queue; secondName == generated {
 		t.Error("generated name was repeated")
 	}
 	// A client of another node may use this node's transient queue.
@@ -371,7 +371,7 @@ func TestQueuePlacement(t *testing.T) {
 func TestRedeclareReturnsCountsWithoutCommit(t *testing.T) {
 	f := newFixture(t)
 	f.populate()
-	f.catalog.entries = 0
+	f.catalog.entryCount = 0
 	for _, op := range []mq.Op{
 		mq.QueueDeclare{Name: "busy", Durable: true},
 		mq.QueueDeclare{Name: "busy", Durable: true, Args: mq.Table{{Key: "x-queue-type", Value: "quorum"}}},
@@ -387,8 +387,8 @@ func TestRedeclareReturnsCountsWithoutCommit(t *testing.T) {
 	f.mustChange(mq.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k"})
 	f.mustChange(mq.QueueUnbind{Queue: "q", Exchange: "e", RoutingKey: "other"})
 	f.mustChange(mq.QueueUnbind{Queue: "nope", Exchange: "nope"})
-	if f.catalog.entries != 0 {
-		t.Errorf("%d entries were committed, want 0", f.catalog.entries)
+	if f.catalog.entryCount != 0 {
+		t.Errorf("%d entries were committed, want 0", f.catalog.entryCount)
 	}
 }
 
@@ -426,12 +426,12 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 		f := newFixture(t)
 		f.mustChange(mq.QueueDeclare{Name: "gone", Durable: true})
 		f.catalog.staleView = f.catalog.state.View()
-		elsewhere := []meta.Op{
+		remoteOps := []meta.Op{
 			meta.QueueDeclare{VHost: "/", Name: "late", Durable: true, Group: 1},
 			meta.ExchangeDeclare{VHost: "/", Name: "lateX", Type: "fanout"},
 			meta.QueueDelete{VHost: "/", Name: "gone"},
 		}
-		if _, err := f.catalog.ProposeOnce(t.Context(), elsewhere...); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), remoteOps...); err != nil {
 			t.Fatal(err)
 		}
 		f.mustChange(op)
@@ -439,39 +439,39 @@ func TestNotFoundIsConfirmed(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.Readable(t.Context(), "never")
 	checkErrorText(t, err, "NOT_FOUND - no queue 'never' in vhost '/'")
-	if f.catalog.reads != 1 {
-		t.Errorf("ReadIndex was called %d times, want 1", f.catalog.reads)
+	if f.catalog.readIndexCalls != 1 {
+		t.Errorf("ReadIndex was called %d times, want 1", f.catalog.readIndexCalls)
 	}
 }
 
-// endedOwner simulates a closed owner connection: the queue is deleted during Stat.
-type endedOwner struct{ *fakeQueues }
+// closedOwnerQueues simulates a closed owner connection: the queue is deleted during Stat.
+type closedOwnerQueues struct{ *fakeQueues }
 
-func (o endedOwner) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
+func (o closedOwnerQueues) Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	_, err := o.meta.ProposeOnce(ctx, meta.QueueDelete{IfID: q.ID})
 	return peer.QueueStat{}, cmp.Or(err, error(meta.NoQueue(q.VHost, q.Name)))
 }
 
 // A reconnecting client finds its previous exclusive queue deleted, not locked.
 func TestClosedConnectionDoesNotLockQueue(t *testing.T) {
-	const gone = "NOT_FOUND - no queue 'x' in vhost '/'"
+	const notFoundText = "NOT_FOUND - no queue 'x' in vhost '/'"
 	for _, c := range []struct {
 		op   mq.Op
 		want string // "" means success
 	}{
 		{mq.QueueDeclare{Name: "x", Exclusive: true}, ""},
-		{mq.QueueDeclare{Name: "x", Passive: true}, gone},
+		{mq.QueueDeclare{Name: "x", Passive: true}, notFoundText},
 		{mq.QueueDelete{Name: "x"}, ""},
 		{mq.QueueDelete{Name: "x", IfUnused: true}, ""},
-		{mq.QueuePurge{Name: "x"}, gone},
-		{mq.QueueBind{Queue: "x", Exchange: "e"}, gone},
+		{mq.QueuePurge{Name: "x"}, notFoundText},
+		{mq.QueueBind{Queue: "x", Exchange: "e"}, notFoundText},
 		{mq.QueueUnbind{Queue: "x", Exchange: "e", RoutingKey: "k"}, ""},
 	} {
 		f := newFixture(t)
 		f.populate()
 		f.mustChange(mq.QueueBind{Queue: "x", Exchange: "e", RoutingKey: "k"})
-		who := Identity{User: mq.User{Name: "guest"}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: 2}
-		_, err := New(f.catalog, endedOwner{f.queues}, firstGroup{}, who, nil).Change(t.Context(), c.op)
+		identity := Identity{User: mq.User{Name: "guest"}, VHost: "/", Incarnation: func() mq.IncarnationID { return f.incarnation }, Conn: 2}
+		_, err := New(f.catalog, closedOwnerQueues{f.queues}, firstGroupPlacement{}, identity, nil).Change(t.Context(), c.op)
 		if c.want != "" {
 			checkErrorText(t, err, c.want)
 		} else if err != nil {
@@ -487,11 +487,11 @@ func TestRedeclareAfterRemoteDeletion(t *testing.T) {
 		f := newFixture(t)
 		f.populate()
 		f.catalog.staleView = f.catalog.state.View()
-		elsewhere := []meta.Op{
+		remoteOps := []meta.Op{
 			meta.ExchangeDelete{VHost: "/", Name: "h"},
 			meta.Unbind{Binding: meta.Binding{VHost: "/", Source: "e", Destination: "q", Key: "k"}},
 		}
-		if _, err := f.catalog.ProposeOnce(t.Context(), elsewhere...); err != nil {
+		if _, err := f.catalog.ProposeOnce(t.Context(), remoteOps...); err != nil {
 			t.Fatal(err)
 		}
 		return f
@@ -512,12 +512,12 @@ func TestRedeclareAfterRemoteDeletion(t *testing.T) {
 
 func TestStaleProposalsRetried(t *testing.T) {
 	f := newFixture(t)
-	f.catalog.stale = 3
+	f.catalog.staleProposals = 3
 	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
 	if f.catalog.View().Queue("/", "q") == nil {
 		t.Error("the queue does not exist")
 	}
-	f.catalog.stale = 1 << 20
+	f.catalog.staleProposals = 1 << 20
 	_, err := f.Change(t.Context(), mq.QueueDeclare{Name: "r", Durable: true})
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Code != mq.InternalError || e.Hard() {
@@ -528,13 +528,13 @@ func TestStaleProposalsRetried(t *testing.T) {
 func TestCheckDeclarationReportsPluginExchangeTypes(t *testing.T) {
 	o := Operator{Catalog: newFixture(t).catalog}
 	for kind, want := range map[string]mq.Code{"x-jms-topic": mq.NotImplemented, "topci": mq.PreconditionFailed, "": mq.PreconditionFailed, "topic": 0} {
-		var refused *mq.Error
+		var mqErr *mq.Error
 		err := o.CheckDeclaration("/", mq.ExchangeDeclare{Name: "x", Type: kind})
-		errors.As(err, &refused)
-		if refused == nil && want != 0 || refused != nil && refused.Code != want {
+		errors.As(err, &mqErr)
+		if mqErr == nil && want != 0 || mqErr != nil && mqErr.Code != want {
 			t.Errorf("type %q: %v, want %d", kind, err, want)
 		}
 	}
 }
 
-func (firstGroup) PrepareStreams(context.Context) error { return nil }
+func (firstGroupPlacement) PrepareStreams(context.Context) error { return nil }

@@ -7,7 +7,7 @@ import (
 	"warren/mq"
 )
 
-func prefixed(name string, prefix any) mq.QueueDeclare {
+func declareWithPrefix(name string, prefix any) mq.QueueDeclare {
 	return mq.QueueDeclare{Name: name, Exclusive: true, Args: mq.Table{{Key: "x-message-ttl", Value: int32(60000)}, {Key: namePrefixArg, Value: prefix}}}
 }
 
@@ -22,7 +22,7 @@ func TestGeneratedNamePrefix(t *testing.T) {
 		{"", "amq.gen-"}, {int32(7), "amq.gen-"}, {"amq.gen", "amq.gen-"}, {"\r\n", "amq.gen-"},
 	} {
 		f := newFixture(t)
-		name := f.mustChange(prefixed("", c.prefix)).Queue
+		name := f.mustChange(declareWithPrefix("", c.prefix)).Queue
 		if !strings.HasPrefix(name, c.want) || len(name) <= len(c.want) {
 			t.Errorf("%q: got the name %q, want %s...", c.prefix, name, c.want)
 		}
@@ -35,7 +35,7 @@ func TestGeneratedNamePrefix(t *testing.T) {
 func TestNamePrefixIgnoredForNamedQueue(t *testing.T) {
 	f := newFixture(t)
 	for _, prefix := range []any{"ignored", "another", strings.Repeat("x", maxNamePrefixBytes+1), "amq.x", int32(7)} {
-		if name := f.mustChange(prefixed("q", prefix)).Queue; name != "q" { // an equivalent declaration each time
+		if name := f.mustChange(declareWithPrefix("q", prefix)).Queue; name != "q" { // an equivalent declaration each time
 			t.Errorf("%q: got the name %q", prefix, name)
 		}
 	}
@@ -48,10 +48,10 @@ func TestInvalidNamePrefixRejected(t *testing.T) {
 		"\xff":                  "PRECONDITION_FAILED - invalid arg 'x-name-prefix': not UTF-8",
 		"amq.rabbitmq.reply-to": "ACCESS_REFUSED - queue name 'amq.rabbitmq.reply-to' contains reserved prefix 'amq.*'",
 	} {
-		_, err := f.Change(t.Context(), prefixed("", prefix))
+		_, err := f.Change(t.Context(), declareWithPrefix("", prefix))
 		checkErrorText(t, err, want)
 	}
-	if n := f.size()[0]; n != 0 {
+	if n := f.objectCounts()[0]; n != 0 {
 		t.Errorf("%d queues were created, want 0", n)
 	}
 }

@@ -67,11 +67,11 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	case meta.UserDelete:
 		ops = append(ops, meta.SettingDelete{Name: meta.UserLimits(op.Name)}, meta.SettingDelete{Name: meta.UserAbsent(op.Name)})
 	}
-	all, err := proposeAudited(ctx, o.Catalog, ops...)
+	results, err := proposeAudited(ctx, o.Catalog, ops...)
 	if err != nil {
 		return false, err
 	}
-	r := all[0]
+	r := results[0]
 	if err := r.Error(); err != nil {
 		return false, err
 	}
@@ -97,24 +97,24 @@ const maxBatchOps = 1000
 
 // AdministerAll is Administer for a list of additive changes. It returns how many succeeded, in order, before
 // the first error.
-func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, err error) {
+func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applied int, err error) {
 	c, err := o.Catalog.Current(ctx)
 	if err != nil {
 		return 0, err
 	}
 	var ops []meta.Op
 	var requested []bool // false for vhost defaults, which may conflict with the caller's own changes
-	vhosts := 0          // new vhosts
-	for _, op := range all {
+	newVHosts := 0       // new vhosts
+	for _, op := range changes {
 		if err := o.CheckChange(op); err != nil {
 			return 0, err
 		}
-		expanded, err := o.withDefaults(c, op, vhosts)
+		expanded, err := o.withDefaults(c, op, newVHosts)
 		if err != nil {
 			return 0, err
 		}
 		if h, ok := op.(meta.VHostPut); ok && c.View().VHost(h.Name) == nil {
-			vhosts++
+			newVHosts++
 		}
 		for i, op := range expanded {
 			ops, requested = append(ops, op), append(requested, i == 0)
@@ -123,20 +123,20 @@ func (o *Operator) AdministerAll(ctx context.Context, all []meta.Op) (made int, 
 	for batch := range splitBatches(ops) {
 		results, err := proposeAudited(ctx, o.Catalog, batch...)
 		if err != nil {
-			return made, err
+			return applied, err
 		}
 		for i, r := range results {
 			if !requested[i] {
 				continue
 			}
 			if err := r.Error(); err != nil {
-				return made, err
+				return applied, err
 			}
-			made++
+			applied++
 		}
 		requested = requested[len(batch):]
 	}
-	return made, nil
+	return applied, nil
 }
 
 // splitBatches splits changes into batches that are committed together. Consecutive policies of a vhost stay
@@ -163,9 +163,9 @@ func splitBatches(ops []meta.Op) iter.Seq[[]meta.Op] {
 }
 
 func arePoliciesOfOneVHost(a, b meta.Op) bool {
-	p, first := a.(meta.PolicySet)
-	q, second := b.(meta.PolicySet)
-	return first && second && p.VHost == q.VHost
+	p, aIsPolicy := a.(meta.PolicySet)
+	q, bIsPolicy := b.(meta.PolicySet)
+	return aIsPolicy && bIsPolicy && p.VHost == q.VHost
 }
 
 func checkSize(op meta.Op) error {
@@ -230,11 +230,11 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
-		kind := arguments.CheckExchangeType(op.Type)
-		if kind != nil && strings.HasPrefix(op.Type, "x-") {
-			kind = mq.Errorf(mq.NotImplemented, "exchange type '%s' is not supported", op.Type)
+		typeErr := arguments.CheckExchangeType(op.Type)
+		if typeErr != nil && strings.HasPrefix(op.Type, "x-") {
+			typeErr = mq.Errorf(mq.NotImplemented, "exchange type '%s' is not supported", op.Type)
 		}
-		return firstError(checkName("exchange", op.Name), checkReserved("exchange", op.Name), kind, arguments.CheckExchange(&x))
+		return firstError(checkName("exchange", op.Name), checkReserved("exchange", op.Name), typeErr, arguments.CheckExchange(&x))
 	}
 	return nil
 }
@@ -318,16 +318,16 @@ func checkLookAround(v *meta.View, op meta.Op) error {
 	if v.Level() >= meta.LevelLookAround {
 		return nil
 	}
-	var all []string
+	var patterns []string
 	switch op := op.(type) {
 	case meta.PermissionSet:
-		all = []string{op.Configure, op.Write, op.Read}
+		patterns = []string{op.Configure, op.Write, op.Read}
 	case meta.TopicPermissionSet:
-		all = []string{op.Write, op.Read}
+		patterns = []string{op.Write, op.Read}
 	case meta.PolicySet:
-		all = []string{op.Pattern}
+		patterns = []string{op.Pattern}
 	}
-	for _, text := range all {
+	for _, text := range patterns {
 		if p, err := meta.CompilePattern(text); err == nil && p.HasLookAround() {
 			return mq.Errorf(mq.PreconditionFailed, "the look-around in '%s' cannot be used until all nodes are upgraded", text)
 		}
@@ -393,7 +393,7 @@ func checkLevel(v *meta.View, op meta.Op) error {
 // DeclareAs creates a queue, exchange or binding for an operator, without permission checks. As in RabbitMQ's
 // import of definitions, an existing queue or exchange is left unchanged even if op differs.
 func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.Op) error {
-	who := Identity{User: mq.User{Name: operator}, VHost: vhost, Incarnation: o.Incarnation}
+	identity := Identity{User: mq.User{Name: operator}, VHost: vhost, Incarnation: o.Incarnation}
 	c, err := o.Catalog.Leased(ctx)
 	if err != nil {
 		return err
@@ -402,8 +402,8 @@ func (o *Operator) DeclareAs(ctx context.Context, operator, vhost string, op mq.
 	if v.VHost(vhost) == nil {
 		return meta.NoVHost(vhost)
 	}
-	t := New(o.Catalog, o.Queues, o.Placement, who, nil)
-	t.access.all, t.batcher = true, &o.declarations
+	t := New(o.Catalog, o.Queues, o.Placement, identity, nil)
+	t.access.unrestricted, t.batcher = true, &o.declarations
 	switch op := op.(type) {
 	case mq.QueueDeclare:
 		if q := v.Queue(vhost, op.Name); q != nil {

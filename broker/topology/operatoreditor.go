@@ -6,6 +6,6 @@ import "warren/mq"
 // queues. An unrestricted Editor has all permissions and can use them.
 func (o *Operator) Editor(user mq.User, vhost string, unrestricted bool) *Editor {
 	t := New(o.Catalog, o.Queues, o.Placement, Identity{User: user, VHost: vhost, Incarnation: o.Incarnation}, nil) // Conn is 0, which matches no connection
-	t.access.all, t.ignoreExclusive = unrestricted, unrestricted
+	t.access.unrestricted, t.ignoreExclusive = unrestricted, unrestricted
 	return t
 }

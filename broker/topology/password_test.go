@@ -14,7 +14,7 @@ func TestSlowHashesAndRotationRequireLevel(t *testing.T) {
 	f := newFixture(t)
 	o := Operator{Catalog: f.catalog}
 	slow := meta.Password{Hash: strings.Repeat("a", 64), Algorithm: meta.HashPBKDF2}
-	all := []meta.Op{
+	ops := []meta.Op{
 		meta.UserPut{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
 		meta.UserAdd{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
 		meta.UserPassword{Name: "ann", PasswordHash: slow.Hash, Algorithm: slow.Algorithm},
@@ -25,7 +25,7 @@ func TestSlowHashesAndRotationRequireLevel(t *testing.T) {
 		if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)}); err != nil {
 			t.Fatal(err)
 		}
-		for _, op := range all {
+		for _, op := range ops {
 			if err := o.CheckChange(op); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%T at level %d: %v", op, level, err)
 			}
@@ -62,13 +62,13 @@ func TestLoginFailsIfPasswordChangesDuringCheck(t *testing.T) {
 		"the user was deleted": meta.UserDelete{Name: "ann"},
 	} {
 		f := newFixture(t)
-		do := func(op meta.Op) {
+		apply := func(op meta.Op) {
 			if _, err := f.catalog.ProposeOnce(t.Context(), op); err != nil {
 				t.Fatal(err)
 			}
 		}
-		do(meta.UserAdd{Name: "ann", PasswordHash: p.Hash, Algorithm: p.Algorithm})
-		ctx := hookContext{t.Context(), func() { do(change) }}
+		apply(meta.UserAdd{Name: "ann", PasswordHash: p.Hash, Algorithm: p.Algorithm})
+		ctx := hookContext{t.Context(), func() { apply(change) }}
 		_, err := Login(ctx, f.catalog, NewPasswordChecker(func() int64 { return 0 }), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}, nil)
 		if (err == nil) != (name == "nothing changed") {
 			t.Errorf("%s: Login error = %v", name, err)

@@ -66,25 +66,25 @@ var (
 // check could run.
 func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user, password string) (meta.Password, error) {
 	v := current.View()
-	var slow []meta.Password
+	var slowHashes []meta.Password
 	if u := v.User(user); u != nil {
 		for _, p := range v.Passwords(u, c.nowMs()) {
 			switch {
 			case p.Slow():
-				slow = append(slow, p)
+				slowHashes = append(slowHashes, p)
 			case c.verify(p, password):
 				return p, nil
 			}
 		}
 	}
-	if len(slow) == 0 {
+	if len(slowHashes) == 0 {
 		c.verify(dummyHash, password)
 	}
-	comparisons := max(c.maxSlowHashes(v), len(slow))
+	comparisons := max(c.maxSlowHashes(v), len(slowHashes))
 	if comparisons == 0 {
 		return meta.Password{}, nil
 	}
-	key := c.cacheKey(user, password, slow)
+	key := c.cacheKey(user, password, slowHashes)
 	if p, ok := c.lookup(key); ok {
 		return p, nil
 	}
@@ -97,11 +97,11 @@ func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user,
 	if p, ok := c.lookup(key); ok { // a concurrent check may have filled the cache
 		return p, nil
 	}
-	for len(slow) < comparisons {
-		slow = append(slow, dummySlowHash)
+	for len(slowHashes) < comparisons {
+		slowHashes = append(slowHashes, dummySlowHash)
 	}
 	var found meta.Password
-	for _, p := range slow {
+	for _, p := range slowHashes {
 		if c.verify(p, password) {
 			found = p
 			break

@@ -11,12 +11,12 @@ import (
 // checkerFixture is a PasswordChecker with user metadata. It counts slow comparisons.
 type checkerFixture struct {
 	*PasswordChecker
-	t             *testing.T
-	state         *meta.State
-	index         uint64
-	nowMs         int64
-	slow          int
-	onSlowCompare func()
+	t               *testing.T
+	state           *meta.State
+	index           uint64
+	nowMs           int64
+	slowComparisons int
+	onSlowCompare   func()
 }
 
 func newCheckerFixture(t *testing.T) *checkerFixture {
@@ -26,7 +26,7 @@ func newCheckerFixture(t *testing.T) *checkerFixture {
 		if !p.Slow() {
 			return p.Matches(password)
 		}
-		b.slow++
+		b.slowComparisons++
 		if b.onSlowCompare != nil {
 			b.onSlowCompare()
 		}
@@ -52,85 +52,85 @@ func (b *checkerFixture) apply(op meta.Op) {
 	}
 }
 
-func (b *checkerFixture) put(user string, p meta.Password) {
+func (b *checkerFixture) putUser(user string, p meta.Password) {
 	b.t.Helper()
 	b.apply(meta.UserPut{Name: user, PasswordHash: p.Hash, Algorithm: p.Algorithm})
 }
 
-// try reports whether a password is accepted, and the number of slow comparisons made.
-func (b *checkerFixture) try(user, password string) (ok bool, slow int) {
+// tryPassword reports whether a password is accepted, and the number of slow comparisons made.
+func (b *checkerFixture) tryPassword(user, password string) (ok bool, slow int) {
 	b.t.Helper()
-	before := b.slow
+	before := b.slowComparisons
 	p, err := b.Check(b.t.Context(), meta.Certify(b.state.View()), user, password)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return p.Hash != "", b.slow - before
+	return p.Hash != "", b.slowComparisons - before
 }
 
 func TestFailedCheckCostIndependentOfUser(t *testing.T) {
 	b := newCheckerFixture(t)
-	b.put("quick", fastHash("a"))
-	b.put("none", meta.Password{})
-	all := []string{"quick", "none", "nobody"}
-	for _, user := range all {
-		if ok, slow := b.try(user, "wrong"); ok || slow != 0 {
+	b.putUser("quick", fastHash("a"))
+	b.putUser("none", meta.Password{})
+	users := []string{"quick", "none", "nobody"}
+	for _, user := range users {
+		if ok, slow := b.tryPassword(user, "wrong"); ok || slow != 0 {
 			t.Errorf("without slow hashes, %s: accepted = %v after %d slow comparisons", user, ok, slow)
 		}
 	}
-	b.put("slow", slowHash("a"))
+	b.putUser("slow", slowHash("a"))
 	for i, want := range []int{1, 0} { // the second attempt is cached
-		for _, user := range append(all, "slow") {
-			if ok, slow := b.try(user, "wrong"); ok || slow != want {
+		for _, user := range append(users, "slow") {
+			if ok, slow := b.tryPassword(user, "wrong"); ok || slow != want {
 				t.Errorf("attempt %d, %s: accepted = %v after %d slow comparisons, want %d", i+1, user, ok, slow, want)
 			}
 		}
 	}
-	if ok, slow := b.try("quick", "a"); !ok || slow != 0 {
+	if ok, slow := b.tryPassword("quick", "a"); !ok || slow != 0 {
 		t.Errorf("correct password with a fast hash: accepted = %v after %d slow comparisons", ok, slow)
 	}
 }
 
 func TestCachedResultInvalidAfterPasswordChange(t *testing.T) {
 	b := newCheckerFixture(t)
-	b.put("ann", slowHash("a"))
+	b.putUser("ann", slowHash("a"))
 	for _, want := range []int{1, 0, 0} {
-		if ok, slow := b.try("ann", "a"); !ok || slow != want {
+		if ok, slow := b.tryPassword("ann", "a"); !ok || slow != want {
 			t.Errorf("accepted = %v after %d slow comparisons, want %d", ok, slow, want)
 		}
 	}
 	b.apply(meta.UserTags{Name: "ann", Tags: []string{"management"}})
-	if ok, slow := b.try("ann", "a"); !ok || slow != 0 {
+	if ok, slow := b.tryPassword("ann", "a"); !ok || slow != 0 {
 		t.Errorf("after a change of tags: accepted = %v after %d slow comparisons", ok, slow)
 	}
-	b.put("ann", slowHash("b"))
-	if ok, _ := b.try("ann", "a"); ok {
+	b.putUser("ann", slowHash("b"))
+	if ok, _ := b.tryPassword("ann", "a"); ok {
 		t.Error("the old password is accepted after a change")
 	}
-	if ok, _ := b.try("ann", "b"); !ok {
+	if ok, _ := b.tryPassword("ann", "b"); !ok {
 		t.Error("the new password is rejected")
 	}
 	b.apply(meta.UserDelete{Name: "ann"})
-	if ok, _ := b.try("ann", "b"); ok {
+	if ok, _ := b.tryPassword("ann", "b"); ok {
 		t.Error("a deleted user can log in")
 	}
-	if ok, _ := b.try("bob", "b"); ok {
+	if ok, _ := b.tryPassword("bob", "b"); ok {
 		t.Error("an unknown user can log in")
 	}
 }
 
 func TestCacheKeyUsesSecret(t *testing.T) {
-	one, other := newCheckerFixture(t), newCheckerFixture(t)
-	if one.cacheKey("ann", "a", nil) == other.cacheKey("ann", "a", nil) {
+	first, second := newCheckerFixture(t), newCheckerFixture(t)
+	if first.cacheKey("ann", "a", nil) == second.cacheKey("ann", "a", nil) {
 		t.Error("two checkers derive the same cache key")
 	}
 }
 
 func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	b := newCheckerFixture(t)
-	b.put("ann", slowHash("a"))
-	b.put("bob", slowHash("b"))
-	b.try("bob", "b")
+	b.putUser("ann", slowHash("a"))
+	b.putUser("bob", slowHash("b"))
+	b.tryPassword("bob", "b")
 	b.onSlowCompare = func() {
 		if n := len(b.slots); n != 1 {
 			t.Errorf("%d slots are taken during a comparison, want 1", n)
@@ -144,25 +144,25 @@ func TestSlowComparisonWaitsForSlotUntilCanceled(t *testing.T) {
 	if p, err := b.Check(ctx, meta.Certify(b.state.View()), "ann", "a"); err == nil {
 		t.Errorf("Check with all slots taken = %+v, want an error", p)
 	}
-	if ok, _ := b.try("bob", "b"); !ok {
+	if ok, _ := b.tryPassword("bob", "b"); !ok {
 		t.Error("cached password was not accepted while all slots were taken")
 	}
 	for range cap(b.slots) {
 		<-b.slots
 	}
-	if ok, _ := b.try("ann", "a"); !ok {
+	if ok, _ := b.tryPassword("ann", "a"); !ok {
 		t.Error("login failed after the slots were released")
 	}
 }
 
 func TestWrongGuessesDoNotEvictActivePassword(t *testing.T) {
 	b := newCheckerFixture(t)
-	b.put("ann", slowHash("a"))
-	b.try("ann", "a")
+	b.putUser("ann", slowHash("a"))
+	b.tryPassword("ann", "a")
 	for i := range maxCachedPasswords * 2 {
-		b.try("ann", fmt.Sprint("guess", i))
+		b.tryPassword("ann", fmt.Sprint("guess", i))
 		if i%(maxCachedPasswords/4) == 0 {
-			if _, slow := b.try("ann", "a"); slow > 0 {
+			if _, slow := b.tryPassword("ann", "a"); slow > 0 {
 				t.Fatalf("evicted after %d guesses", i)
 			}
 		}
@@ -174,7 +174,7 @@ func TestWrongGuessesDoNotEvictActivePassword(t *testing.T) {
 
 func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	b := newCheckerFixture(t)
-	b.put("ann", slowHash("a"))
+	b.putUser("ann", slowHash("a"))
 	b.apply(meta.PasswordRotate{Name: "ann", PasswordHash: slowHash("b").Hash, Algorithm: meta.HashPBKDF2, UntilMs: 100})
 	for _, c := range []struct {
 		nowMs                      int64
@@ -188,7 +188,7 @@ func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	} {
 		b.nowMs = c.nowMs
 		for _, want := range []int{c.wantSlow, c.wantSlowOnRepeat} {
-			if ok, slow := b.try(c.user, c.password); ok != c.ok || slow != want {
+			if ok, slow := b.tryPassword(c.user, c.password); ok != c.ok || slow != want {
 				t.Errorf("%+v: accepted = %v after %d slow comparisons, want %d", c, ok, slow, want)
 			}
 		}

@@ -10,19 +10,19 @@ func (*Operator) Rights(v *meta.View, user, vhost, name, key string, report func
 	if p == nil {
 		return
 	}
-	add := func(permission, text string, p *pattern, subject string) {
+	reportMatch := func(permission, text string, p *pattern, subject string) {
 		report(permission, text, p.matches(subject))
 	}
 	resource := name
 	if name == "" {
 		resource = "amq.default" // the default exchange's name in permissions
 	}
-	add("configure", p.Configure, newPattern(p.Configure), resource)
-	add("write", p.Write, newPattern(p.Write), resource)
-	add("read", p.Read, newPattern(p.Read), resource)
+	reportMatch("configure", p.Configure, newPattern(p.Configure), resource)
+	reportMatch("write", p.Write, newPattern(p.Write), resource)
+	reportMatch("read", p.Read, newPattern(p.Read), resource)
 	if topic := v.TopicPermission(user, vhost, name); topic != nil {
 		a := Access{user: user, vhost: vhost}
-		add("write-key", topic.Write, newPattern(a.expand(topic.Write)), key)
-		add("read-key", topic.Read, newPattern(a.expand(topic.Read)), key)
+		reportMatch("write-key", topic.Write, newPattern(a.expandVariables(topic.Write)), key)
+		reportMatch("read-key", topic.Read, newPattern(a.expandVariables(topic.Read)), key)
 	}
 }

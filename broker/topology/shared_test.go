@@ -16,8 +16,8 @@ import (
 // slowCatalog makes a Catalog safe for concurrent use, and blocks proposals until open is closed.
 type slowCatalog struct {
 	Catalog
-	mu   sync.Mutex
-	open chan struct{}
+	mu      sync.Mutex
+	unblock chan struct{}
 }
 
 func (c *slowCatalog) View() *meta.View {
@@ -38,7 +38,7 @@ func (c *slowCatalog) Note(e mq.Event) {
 
 func (c *slowCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	select {
-	case <-c.open:
+	case <-c.unblock:
 	case <-ctx.Done():
 	}
 	if err := ctx.Err(); err != nil {
@@ -52,23 +52,23 @@ func (c *slowCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.R
 // busyOperator is an Operator at its concurrency limit, so that further declarations are queued.
 type busyOperator struct {
 	Operator
-	catalog  *slowCatalog
-	declared int
+	catalog      *slowCatalog
+	declareCount int
 }
 
 func newBusyOperator(f *fixture) *busyOperator {
-	o := &busyOperator{catalog: &slowCatalog{Catalog: f.catalog, open: make(chan struct{})}}
+	o := &busyOperator{catalog: &slowCatalog{Catalog: f.catalog, unblock: make(chan struct{})}}
 	o.Catalog, o.Incarnation = o.catalog, func() mq.IncarnationID { return f.incarnation }
 	for range batchLimits.Running {
-		o.declare(f.t.Context())
+		o.startDeclare(f.t.Context())
 	}
 	return o
 }
 
-// declare starts the declaration of a new exchange, and returns when it is blocked.
-func (o *busyOperator) declare(ctx context.Context) <-chan error {
-	o.declared++
-	op, done := mq.ExchangeDeclare{Name: fmt.Sprint("x", o.declared), Type: "direct", Durable: true}, make(chan error, 1)
+// startDeclare starts the declaration of a new exchange, and returns when it is blocked.
+func (o *busyOperator) startDeclare(ctx context.Context) <-chan error {
+	o.declareCount++
+	op, done := mq.ExchangeDeclare{Name: fmt.Sprint("x", o.declareCount), Type: "direct", Durable: true}, make(chan error, 1)
 	go func() { done <- o.DeclareAs(mq.By(ctx, mq.Author{User: "joe", Via: "ctl"}), "joe", "/", op) }()
 	synctest.Wait()
 	return done
@@ -79,17 +79,17 @@ func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
 		f := newFixture(t)
 		o := newBusyOperator(f)
 		ctx, cancel := context.WithCancel(t.Context())
-		o.declare(ctx)
-		others := []<-chan error{o.declare(t.Context()), o.declare(t.Context())}
+		o.startDeclare(ctx)
+		others := []<-chan error{o.startDeclare(t.Context()), o.startDeclare(t.Context())}
 		cancel()
-		close(o.catalog.open)
+		close(o.catalog.unblock)
 		for _, done := range others {
 			if err := <-done; err != nil {
 				t.Errorf("the other import failed: %v", err)
 			}
 		}
 		synctest.Wait()
-		if got, want := f.catalog.entries, batchLimits.Running+1; got != want {
+		if got, want := f.catalog.entryCount, batchLimits.Running+1; got != want {
 			t.Errorf("%d entries, want %d: the other import's declarations share one", got, want)
 		}
 	})
@@ -98,10 +98,10 @@ func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
 func TestQueuedDeclarationHonorsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newBusyOperator(newFixture(t))
-		defer close(o.catalog.open)
+		defer close(o.catalog.unblock)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		for _, done := range []<-chan error{o.declare(ctx), o.declare(ctx)} {
+		for _, done := range []<-chan error{o.startDeclare(ctx), o.startDeclare(ctx)} {
 			select {
 			case err := <-done:
 				if !errors.Is(err, context.DeadlineExceeded) {

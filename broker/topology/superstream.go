@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	partitionOrder = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
-	leaderLocator  = "x-queue-leader-locator"
+	partitionOrderArg = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
+	leaderLocatorArg  = "x-queue-leader-locator"
 
 	// maxDeletions lets one entry delete the largest super stream with its exchange.
 	maxDeletions = mq.PartitionsMax + 1
 )
 
-// superStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
+// handleSuperStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
 // leaves no part behind, and a client that loses a race adds nothing and finds the whole super stream.
-func (t *Editor) superStreamDeclare(ctx context.Context, c meta.Current, op mq.SuperStreamDeclare) error {
+func (t *Editor) handleSuperStreamDeclare(ctx context.Context, c meta.Current, op mq.SuperStreamDeclare) error {
 	op.Name, op.Partitions = Clean(op.Name), slices.Clone(op.Partitions)
 	for i, name := range op.Partitions {
 		op.Partitions[i] = Clean(name)
 	}
-	if _, ok := op.Args.Get(leaderLocator); !ok {
-		op.Args = append(slices.Clone(op.Args), mq.Field{Key: leaderLocator, Value: "balanced"})
+	if _, ok := op.Args.Get(leaderLocatorArg); !ok {
+		op.Args = append(slices.Clone(op.Args), mq.Field{Key: leaderLocatorArg, Value: "balanced"})
 	}
 	if err := checkSuperStreamName(op.Name); err != nil {
 		return err
@@ -157,24 +157,24 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 		if v.Queue(vhost, name) != nil {
 			return nil, meta.NameTaken("queue", vhost, name)
 		}
-		d := t.declaration(name, mq.QueueDeclare{Durable: true, Args: op.Args})
+		d := t.queueDeclareOp(name, mq.QueueDeclare{Durable: true, Args: op.Args})
 		if err := firstError(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
 			return nil, err
 		}
 		d.Group = t.placement.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
 		v, _ = v.With(d) // so that the quota counts it
-		order := mq.Table{{Key: partitionOrder, Value: int64(i)}}
-		ops = append(append(ops, t.withRestoreMarkCleared(d)...), meta.Bind{Binding: t.binding(op.Name, name, false, op.BindingKeys[i], order)})
+		order := mq.Table{{Key: partitionOrderArg, Value: int64(i)}}
+		ops = append(append(ops, t.withRestoreMarkCleared(d)...), meta.Bind{Binding: t.newBinding(op.Name, name, false, op.BindingKeys[i], order)})
 	}
 	if v.Level() < meta.LevelFreeNames {
 		return ops, nil
 	}
-	free := meta.IfNamesFree{VHost: vhost, Exchange: op.Name, Queues: op.Partitions, Count: uint64(len(ops))}
-	return slices.Insert(ops, 0, meta.Op(free)), nil
+	condition := meta.IfNamesFree{VHost: vhost, Exchange: op.Name, Queues: op.Partitions, Count: uint64(len(ops))}
+	return slices.Insert(ops, 0, meta.Op(condition)), nil
 }
 
-// superStreamDelete deletes an exchange and its streams. Other queues that are bound to it remain.
-func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.SuperStreamDelete) error {
+// handleSuperStreamDelete deletes an exchange and its streams. Other queues that are bound to it remain.
+func (t *Editor) handleSuperStreamDelete(ctx context.Context, c meta.Current, op mq.SuperStreamDelete) error {
 	v, name := t.meta.View(), Clean(op.Name)
 	x := v.Exchange(t.identity.VHost, name)
 	if x == nil {
@@ -182,7 +182,7 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	}
 	var ops []meta.Op
 	var names []string
-	for _, q := range partitions(v, x) {
+	for _, q := range boundStreams(v, x) {
 		ops, names = append(ops, meta.QueueDelete{VHost: q.VHost, Name: q.Name, IfID: q.ID}), append(names, q.Name)
 	}
 	if err := firstError(t.checkSuperStreamAccess(c, name, names), checkSuperStreamName(name)); err != nil {
@@ -194,8 +194,8 @@ func (t *Editor) superStreamDelete(ctx context.Context, c meta.Current, op mq.Su
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
 	if v.Level() >= meta.LevelFreeNames { // this condition also works with other bindings, and nothing is deleted if it fails
-		same := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
-		ops = slices.Insert(ops, 0, meta.Op(same))
+		condition := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
+		ops = slices.Insert(ops, 0, meta.Op(condition))
 	}
 	for batch := range slices.Chunk(ops, 1+maxDeletions) {
 		results, err := proposeAll(ctx, t.meta, batch...)
@@ -231,15 +231,15 @@ func (t *Editor) Partitions(ctx context.Context, superStream string) (names []st
 	if err != nil {
 		return nil, err
 	}
-	for _, q := range partitions(v, x) {
+	for _, q := range boundStreams(v, x) {
 		names = append(names, q.Name)
 	}
 	return names, nil
 }
 
-// partitions returns the streams that are bound to an exchange, once for each binding. Those without
+// boundStreams returns the streams that are bound to an exchange, once for each binding. Those without
 // an index come last.
-func partitions(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
+func boundStreams(v *meta.View, x *meta.Exchange) (streams []*meta.Queue) {
 	position := func(b *meta.Binding) int {
 		if index, ok := bindingIndex(b); ok {
 			return index
@@ -273,8 +273,8 @@ func (t *Editor) PartitionIndex(superStream string, q *meta.Queue) (index int, o
 }
 
 func bindingIndex(b *meta.Binding) (index int, ok bool) {
-	n, ok := b.Args.Int(partitionOrder)
-	if text, isText := b.Args.String(partitionOrder); isText {
+	n, ok := b.Args.Int(partitionOrderArg)
+	if text, isText := b.Args.String(partitionOrderArg); isText {
 		var err error
 		n, err = strconv.ParseInt(text, 10, 64)
 		ok = err == nil

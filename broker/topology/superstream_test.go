@@ -30,8 +30,8 @@ func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		winner := racingPlacer{func() { f.mustChange(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
-		_, err = New(f.catalog, f.queues, winner, f.identity, nil).Change(t.Context(), mq.SuperStreamDeclare{
+		placer := racingPlacer{func() { f.mustChange(mq.ExchangeDeclare{Name: "s", Type: "direct", Durable: true}) }}
+		_, err = New(f.catalog, f.queues, placer, f.identity, nil).Change(t.Context(), mq.SuperStreamDeclare{
 			Name: "s", Partitions: []string{"s-0"}, BindingKeys: []string{"0"}, Args: mq.Table{{Key: "x-queue-type", Value: "stream"}},
 		})
 		checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
@@ -85,7 +85,7 @@ func newSuperStream(t *testing.T, level int) (f *fixture, create func()) {
 		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
 		t.Fatal(err)
 	}
-	f.Editor = New(f.catalog, f.queues, firstGroup{}, f.identity, nil)
+	f.Editor = New(f.catalog, f.queues, firstGroupPlacement{}, f.identity, nil)
 	f.mustChange(mq.QueueDeclare{Name: "q", Durable: true})
 	f.Editor = New(f.catalog, f.queues, racingPlacer{func() {}}, f.identity, nil)
 	return f, func() {
@@ -95,7 +95,7 @@ func newSuperStream(t *testing.T, level int) (f *fixture, create func()) {
 
 // deleteWithRace deletes the super stream s, and calls race before the deletion is committed.
 func deleteWithRace(t *testing.T, f *fixture, race func()) error {
-	_, err := New(&racingCatalog{f.catalog, race}, f.queues, firstGroup{}, f.identity, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
+	_, err := New(&racingCatalog{f.catalog, race}, f.queues, firstGroupPlacement{}, f.identity, nil).Change(t.Context(), mq.SuperStreamDelete{Name: "s"})
 	return err
 }
 
@@ -109,9 +109,9 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 		if c.hadQueue {
 			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
 		}
-		refusal := deleteWithRace(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
-		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || refusal == nil {
-			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, refusal, names, err)
+		deleteErr := deleteWithRace(t, f, func() { f.mustChange(mq.SuperStreamDelete{Name: "s"}); create() })
+		if names, err := f.Partitions(t.Context(), "s"); len(names) != 1 || deleteErr == nil {
+			t.Errorf("%+v: the deletion returned %v, and the new super stream has the partitions %v (%v)", c, deleteErr, names, err)
 		}
 	}
 }

@@ -21,11 +21,11 @@ type topicGrant struct {
 // key, as of a View. Without a topic permission for the exchange, every key is allowed (RabbitMQ, "Access
 // Control": topic authorisation is an additional layer).
 func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) error {
-	why := ""
-	if backend := a.backend.Load(); a.all {
+	reason := ""
+	if backend := a.backend.Load(); a.unrestricted {
 		return nil
 	} else if backend != nil {
-		why = backend.check(accessQuery{permission, "topic", exchange, key}, a.vhost)
+		reason = backend.check(accessQuery{permission, "topic", exchange, key}, a.vhost)
 	} else if rec := v.TopicPermission(a.user, a.vhost, exchange); rec != nil {
 		g := a.topicGrant(exchange, rec)
 		p := g.write
@@ -33,14 +33,14 @@ func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) erro
 			p = g.read
 		}
 		if !p.matches(key) {
-			why = p.denialReason(permission+" with a routing key", key)
+			reason = p.denialReason(permission+" with a routing key", key)
 		}
 	}
-	if why == "" {
+	if reason == "" {
 		return nil
 	}
 	return mq.Errorf(mq.AccessRefused, "%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
-		permission, key, exchange, a.vhost, a.user).Because("%s", why).About(exchange)
+		permission, key, exchange, a.vhost, a.user).Because("%s", reason).About(exchange)
 }
 
 func (a *Access) topicGrant(exchange string, rec *meta.TopicPermission) *topicGrant {
@@ -52,13 +52,13 @@ func (a *Access) topicGrant(exchange string, rec *meta.TopicPermission) *topicGr
 	if len(a.topics) >= maxTopicGrants || a.topics == nil {
 		a.topics = map[string]*topicGrant{}
 	}
-	g := &topicGrant{rec, newPattern(a.expand(rec.Write)), newPattern(a.expand(rec.Read))}
+	g := &topicGrant{rec, newPattern(a.expandVariables(rec.Write)), newPattern(a.expandVariables(rec.Read))}
 	a.topics[exchange] = g
 	return g
 }
 
-// expand replaces {username} and {vhost} in a pattern with the connection's values, quoted as literals.
-func (a *Access) expand(pattern string) string {
+// expandVariables replaces {username} and {vhost} in a pattern with the connection's values, quoted as literals.
+func (a *Access) expandVariables(pattern string) string {
 	if !strings.Contains(pattern, "{") {
 		return pattern
 	}

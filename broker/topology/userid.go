@@ -7,12 +7,12 @@ import (
 	"warren/mq"
 )
 
-// impersonator is the tag of users who may publish in another user's name.
-const impersonator = "impersonator"
+// impersonatorTag is the tag of users who may publish in another user's name.
+const impersonatorTag = "impersonator"
 
 // AllowUserID refuses a message whose user_id property names another user, as of a View.
-func (a *Access) AllowUserID(v *meta.View, claimed []byte) error {
-	if a.all || string(claimed) == a.user {
+func (a *Access) AllowUserID(v *meta.View, userID []byte) error {
+	if a.unrestricted || string(userID) == a.user {
 		return nil
 	}
 	var tags []string
@@ -21,8 +21,8 @@ func (a *Access) AllowUserID(v *meta.View, claimed []byte) error {
 	} else if u := v.User(a.user); u != nil {
 		tags = u.Tags
 	}
-	if slices.Contains(tags, impersonator) {
+	if slices.Contains(tags, impersonatorTag) {
 		return nil
 	}
-	return mq.Errorf(mq.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", claimed, a.user)
+	return mq.Errorf(mq.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", userID, a.user)
 }

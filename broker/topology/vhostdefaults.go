@@ -43,7 +43,7 @@ type VHostUser struct {
 // Of returns the operations that apply the defaults to a new vhost. isUser reports whether a user exists.
 func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.Op, err error) {
 	for _, l := range d.Limits {
-		if matches(l.VHosts, vhost) {
+		if matchesPattern(l.VHosts, vhost) {
 			value, err := json.Marshal(l.Limits)
 			if err != nil {
 				return nil, err
@@ -53,13 +53,13 @@ func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.O
 		}
 	}
 	for _, p := range d.Policies {
-		if matches(p.VHosts, vhost) {
+		if matchesPattern(p.VHosts, vhost) {
 			p.Policy.VHost, p.Policy.Operator = vhost, true
 			ops = append(ops, meta.PolicySet{Policy: p.Policy})
 		}
 	}
 	for _, u := range d.Users {
-		if !matches(u.VHosts, vhost) {
+		if !matchesPattern(u.VHosts, vhost) {
 			continue
 		}
 		if !isUser(u.User.Name) {
@@ -71,36 +71,36 @@ func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.O
 	return ops, nil
 }
 
-// matches reports whether name matches a pattern, which was validated with the configuration.
-func matches(pattern, name string) bool {
+// matchesPattern reports whether name matches a pattern, which was validated with the configuration.
+func matchesPattern(pattern, name string) bool {
 	p, err := meta.CompilePattern(pattern)
 	return err == nil && p.MatchString(name)
 }
 
 // withDefaults returns op followed by the operations it implies: the defaults of a new vhost, and those of
 // meta.View.MarkNewUser for each new user. planned is the number of vhosts that will be created before op.
-func (o *Operator) withDefaults(c meta.Current, op meta.Op, planned int) ([]meta.Op, error) {
+func (o *Operator) withDefaults(c meta.Current, op meta.Op, pendingVHosts int) ([]meta.Op, error) {
 	view := c.View()
 	h, ok := op.(meta.VHostPut)
 	if !ok || view.VHost(h.Name) != nil {
 		return append([]meta.Op{op}, view.MarkNewUser(op)...), nil
 	}
-	if limit := o.VHosts.MaxVHosts; limit > 0 && planned+len(slices.Collect(view.VHosts())) >= limit {
+	if limit := o.VHosts.MaxVHosts; limit > 0 && pendingVHosts+len(slices.Collect(view.VHosts())) >= limit {
 		return nil, mq.Errorf(mq.PreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", h.Name, limit)
 	}
 	h.DefaultQueueType = cmp.Or(h.DefaultQueueType, o.VHosts.QueueType)
-	more, err := o.VHosts.Of(h.Name, func(user string) bool { return view.User(user) != nil })
+	defaults, err := o.VHosts.Of(h.Name, func(user string) bool { return view.User(user) != nil })
 	if err != nil {
 		return nil, err
 	}
-	all := []meta.Op{h}
-	for _, op := range more {
+	ops := []meta.Op{h}
+	for _, op := range defaults {
 		if err := o.CheckChange(op); err != nil {
 			return nil, fmt.Errorf("defaults of vhost '%s': %w", h.Name, err)
 		}
-		all = append(append(all, op), view.MarkNewUser(op)...)
+		ops = append(append(ops, op), view.MarkNewUser(op)...)
 	}
-	return all, nil
+	return ops, nil
 }
 
 // withQueueType adds the vhost's default type to a queue declared without one, as RabbitMQ does, if its

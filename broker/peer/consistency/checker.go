@@ -46,7 +46,7 @@ func New(peers *peer.Peers, log *slog.Logger, groups func() []Group, find func(m
 
 // groupProgress records how far a replica has been compared.
 type groupProgress struct {
-	upTo map[mq.NodeID]uint64 // per node, the newest index that was compared
+	comparedIndex map[mq.NodeID]uint64 // per node, the newest index that was compared
 	// unresolved is set while a digest differs and the faulty replica is unknown.
 	unresolved bool
 }
@@ -68,37 +68,37 @@ func (t *remoteState) digestAt(index uint64) (digest uint64, ok bool) {
 
 // mismatch is a local digest that differs from another replica's.
 type mismatch struct {
-	peer   mq.NodeID
-	own    Digest
-	theirs uint64
+	peer      mq.NodeID
+	local     Digest
+	remoteSum uint64
 	// localWrong is set if the local replica is the faulty one. votes counts the replicas whose digest equals
 	// the field theirs.
 	localWrong bool
 	votes      int
 }
 
-// compare returns the mismatches between a replica and the others in a group of the given size. The majority
+// findMismatches returns the mismatches between a replica and the others in a group of the given size. The majority
 // is assumed correct. In a group of two, the leader is assumed correct, but only if its term is higher than
 // any in which this replica has led; otherwise each of the two could defer to the other.
-func compare(own State, others map[mq.NodeID]remoteState, replicas int) (out []mismatch) {
-	for _, m := range own.Digests {
+func findMismatches(local State, remotes map[mq.NodeID]remoteState, replicas int) (mismatches []mismatch) {
+	for _, m := range local.Digests {
 		votes := map[uint64]int{}
-		for _, t := range others {
+		for _, t := range remotes {
 			if d, ok := t.digestAt(m.Index); ok {
 				votes[d]++
 			}
 		}
-		for _, id := range slices.Sorted(maps.Keys(others)) {
-			t := others[id]
-			theirs, ok := t.digestAt(m.Index)
-			if !ok || theirs == m.Sum {
+		for _, id := range slices.Sorted(maps.Keys(remotes)) {
+			t := remotes[id]
+			remoteSum, ok := t.digestAt(m.Index)
+			if !ok || remoteSum == m.Sum {
 				continue
 			}
-			localWrong := 2*votes[theirs] > replicas || replicas == 2 && t.leaderTerm > own.Led
-			out = append(out, mismatch{id, m, theirs, localWrong, votes[theirs]})
+			localWrong := 2*votes[remoteSum] > replicas || replicas == 2 && t.leaderTerm > local.Led
+			mismatches = append(mismatches, mismatch{id, m, remoteSum, localWrong, votes[remoteSum]})
 		}
 	}
-	return out
+	return mismatches
 }
 
 // localReplica is a replica on this node and the members of its group.
@@ -106,14 +106,14 @@ type localReplica struct {
 	group   mq.GroupID
 	replica Replica
 	members []mq.NodeID
-	own     State
+	state   State
 }
 
 func (c *Checker) replicasWithDigests() (out []localReplica) {
 	for _, g := range c.groups() {
 		if r := c.replica(g.ID); r != nil {
-			if own := r.Consistency(); len(own.Digests) > 0 {
-				out = append(out, localReplica{g.ID, r, g.Members, own})
+			if state := r.Consistency(); len(state.Digests) > 0 {
+				out = append(out, localReplica{g.ID, r, g.Members, state})
 			}
 		}
 	}
@@ -125,20 +125,20 @@ func (c *Checker) replicasWithDigests() (out []localReplica) {
 func (c *Checker) Compare(ctx context.Context) {
 	c.compareMu.Lock()
 	defer c.compareMu.Unlock()
-	all := c.replicasWithDigests()
-	wanted := map[mq.NodeID][]digestQuery{}
+	replicas := c.replicasWithDigests()
+	queries := map[mq.NodeID][]digestQuery{}
 	peers := c.peers.Peers()
-	for i := range all {
-		for _, id := range all[i].members {
-			if since, ok := c.lastCompared(&all[i], id); ok && slices.Contains(peers, id) {
-				wanted[id] = append(wanted[id], digestQuery{all[i].group, since})
+	for i := range replicas {
+		for _, id := range replicas[i].members {
+			if since, ok := c.lastCompared(&replicas[i], id); ok && slices.Contains(peers, id) {
+				queries[id] = append(queries[id], digestQuery{replicas[i].group, since})
 			}
 		}
 	}
-	responses := c.fetchDigests(ctx, wanted)
-	for i := range all {
-		if others := responses[all[i].group]; len(others) > 0 {
-			c.reportMismatches(&all[i], others)
+	responses := c.fetchDigests(ctx, queries)
+	for i := range replicas {
+		if remotes := responses[replicas[i].group]; len(remotes) > 0 {
+			c.reportMismatches(&replicas[i], remotes)
 		}
 	}
 }
@@ -151,48 +151,48 @@ func (c *Checker) lastCompared(x *localReplica, id mq.NodeID) (index uint64, ok 
 	if g == nil || g.unresolved {
 		return 0, true
 	}
-	return g.upTo[id], x.own.Digests[len(x.own.Digests)-1].Index > g.upTo[id]
+	return g.comparedIndex[id], x.state.Digests[len(x.state.Digests)-1].Index > g.comparedIndex[id]
 }
 
 // reportMismatches logs new mismatches, and marks the local replica as damaged if it is the faulty one.
-func (c *Checker) reportMismatches(x *localReplica, others map[mq.NodeID]remoteState) {
-	mismatches := compare(x.own, others, len(x.members))
-	for _, d := range c.recordProgress(x, others, mismatches) {
-		c.slog.Error("replicas have diverged: their state differs at the same log index", "group", uint64(x.group), "index", d.own.Index,
-			"digest", fmt.Sprintf("%016x", d.own.Sum), "peer", d.peer, "peer_digest", fmt.Sprintf("%016x", d.theirs))
+func (c *Checker) reportMismatches(local *localReplica, remotes map[mq.NodeID]remoteState) {
+	mismatches := findMismatches(local.state, remotes, len(local.members))
+	for _, d := range c.recordProgress(local, remotes, mismatches) {
+		c.slog.Error("replicas have diverged: their state differs at the same log index", "group", uint64(local.group), "index", d.local.Index,
+			"digest", fmt.Sprintf("%016x", d.local.Sum), "peer", d.peer, "peer_digest", fmt.Sprintf("%016x", d.remoteSum))
 	}
 	for _, d := range mismatches {
 		if d.localWrong {
-			x.replica.Differs(d.own, fmt.Errorf("its state at index %d has digest %016x, but %d of the group's %d replicas agree on %016x",
-				d.own.Index, d.own.Sum, d.votes, len(x.members), d.theirs))
+			local.replica.Differs(d.local, fmt.Errorf("its state at index %d has digest %016x, but %d of the group's %d replicas agree on %016x",
+				d.local.Index, d.local.Sum, d.votes, len(local.members), d.remoteSum))
 		}
 	}
 }
 
 // recordProgress records a comparison, and returns the mismatches not seen before.
-func (c *Checker) recordProgress(x *localReplica, others map[mq.NodeID]remoteState, mismatches []mismatch) (fresh []mismatch) {
+func (c *Checker) recordProgress(local *localReplica, remotes map[mq.NodeID]remoteState, mismatches []mismatch) (newMismatches []mismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g := c.progress[x.group]
+	g := c.progress[local.group]
 	if g == nil {
-		g = &groupProgress{upTo: map[mq.NodeID]uint64{}}
-		c.progress[x.group] = g
+		g = &groupProgress{comparedIndex: map[mq.NodeID]uint64{}}
+		c.progress[local.group] = g
 	}
 	for _, d := range mismatches {
-		if d.own.Index > g.upTo[d.peer] {
-			fresh = append(fresh, d)
+		if d.local.Index > g.comparedIndex[d.peer] {
+			newMismatches = append(newMismatches, d)
 		}
 	}
-	for id, t := range others {
-		for _, m := range x.own.Digests {
+	for id, t := range remotes {
+		for _, m := range local.state.Digests {
 			if _, ok := t.digestAt(m.Index); ok {
-				g.upTo[id] = max(g.upTo[id], m.Index)
+				g.comparedIndex[id] = max(g.comparedIndex[id], m.Index)
 			}
 		}
 	}
-	c.mismatches += uint64(len(fresh))
+	c.mismatches += uint64(len(newMismatches))
 	g.unresolved = len(mismatches) > 0
-	return fresh
+	return newMismatches
 }
 
 // Compared returns the newest log index at which the local replica of g was compared with another, or 0.
@@ -200,8 +200,8 @@ func (c *Checker) Compared(g mq.GroupID) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.progress[g]; a != nil {
-		for _, at := range a.upTo {
-			index = max(index, at)
+		for _, compared := range a.comparedIndex {
+			index = max(index, compared)
 		}
 	}
 	return index
@@ -222,15 +222,15 @@ type digestQuery struct {
 
 // fetchDigests requests digests from all nodes concurrently. Nodes that do not respond, or do not support the
 // request, are omitted.
-func (c *Checker) fetchDigests(ctx context.Context, wanted map[mq.NodeID][]digestQuery) map[mq.GroupID]map[mq.NodeID]remoteState {
+func (c *Checker) fetchDigests(ctx context.Context, queries map[mq.NodeID][]digestQuery) map[mq.GroupID]map[mq.NodeID]remoteState {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	responses := map[mq.GroupID]map[mq.NodeID]remoteState{}
 	var wg sync.WaitGroup
-	for id, want := range wanted {
+	for id, nodeQueries := range queries {
 		wg.Go(func() {
-			r, err := c.peers.Call(ctx, id, peer.CallDigests, appendQueries(nil, want))
+			r, err := c.peers.Call(ctx, id, peer.CallDigests, appendQueries(nil, nodeQueries))
 			if err != nil {
 				c.slog.Debug("no digests to compare with", "peer", id, "err", err)
 				return
@@ -261,9 +261,9 @@ func digestVersion(g mq.GroupID) uint64 {
 // appendQueries encodes the body of a CallDigests:
 //
 //	uvarint groups, each: uvarint group | uvarint digest version | uvarint since
-func appendQueries(b []byte, want []digestQuery) []byte {
-	b = fields.AppendUint(b, uint64(len(want)))
-	for _, w := range want {
+func appendQueries(b []byte, queries []digestQuery) []byte {
+	b = fields.AppendUint(b, uint64(len(queries)))
+	for _, w := range queries {
 		b = fields.AppendUint(fields.AppendUint(fields.AppendUint(b, uint64(w.group)), digestVersion(w.group)), w.since)
 	}
 	return b
@@ -272,7 +272,7 @@ func appendQueries(b []byte, want []digestQuery) []byte {
 // Serve handles a CallDigests. Groups without a local replica, or with another digest version, are omitted:
 //
 //	for each: uvarint group | uvarint leader term, or 0 | uvarint digests, each: uvarint index | uvarint digest
-func (c *Checker) Serve(a peer.Request, p *fields.Reader) {
+func (c *Checker) Serve(req peer.Request, p *fields.Reader) {
 	var out []byte
 	for range p.Count() {
 		g, version, since := mq.GroupID(p.Uint()), p.Uint(), p.Uint()
@@ -286,10 +286,10 @@ func (c *Checker) Serve(a peer.Request, p *fields.Reader) {
 		out = appendDigests(out, g, r.Consistency(), since)
 	}
 	if p.Err() != nil {
-		a.Fail(peer.ErrFrame)
+		req.Fail(peer.ErrFrame)
 		return
 	}
-	a.OK(out)
+	req.OK(out)
 }
 
 func appendDigests(b []byte, g mq.GroupID, st State, since uint64) []byte {

@@ -10,8 +10,8 @@ import (
 
 func TestDigestsAdvance(t *testing.T) {
 	type step struct {
-		index, at uint64
-		known     bool
+		index, wantIndex uint64
+		wantKnown        bool
 	}
 	for name, steps := range map[string][]step{
 		"from the start of the log": {{2, 0, false}, {1001, 1000, true}, {2001, 2000, true}},
@@ -24,8 +24,8 @@ func TestDigestsAdvance(t *testing.T) {
 			if s.index <= m.Next {
 				t.Fatalf("%s: Next = %d, want below the entry's index", name, m.Next)
 			}
-			if at, known := m.Advance(s.index); at != s.at && s.known || known != s.known {
-				t.Errorf("%s: Advance(%d) = %d, %v", name, s.index, at, known)
+			if got, known := m.Advance(s.index); got != s.wantIndex && s.wantKnown || known != s.wantKnown {
+				t.Errorf("%s: Advance(%d) = %d, %v", name, s.index, got, known)
 			}
 		}
 	}
@@ -45,36 +45,36 @@ func TestDigestsAddEvictsOldest(t *testing.T) {
 }
 
 func TestCompareTrustsMajorityOrLeader(t *testing.T) {
-	at := func(digests ...uint64) (out []Digest) {
+	digestsOf := func(digests ...uint64) (out []Digest) {
 		for i, d := range digests {
 			out = append(out, Digest{uint64(i+1) * 1000, d})
 		}
 		return out
 	}
-	type others map[mq.NodeID]remoteState
+	type remotes map[mq.NodeID]remoteState
 	for name, c := range map[string]struct {
-		own        State
-		others     others
+		local      State
+		remotes    remotes
 		replicas   int
 		mismatches int
 		localWrong bool
 	}{
-		"all agree":                               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 2)}, "b": {9, at(1)}}, 3, 0, false},
-		"two others agree":                        {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"local leader is outvoted":                {State{Digests: at(1, 2), Leads: 5, Led: 5}, others{"a": {0, at(1, 3)}, "b": {0, at(1, 3)}}, 3, 2, true},
-		"a remote replica is wrong":               {State{Digests: at(1, 2)}, others{"a": {0, at(1, 3)}, "b": {7, at(1, 2)}}, 3, 1, false},
-		"all differ":                              {State{Digests: at(1)}, others{"a": {0, at(2)}, "b": {7, at(3)}}, 3, 2, false},
-		"third replica does not respond":          {State{Digests: at(1)}, others{"a": {7, at(2)}}, 3, 1, false},
-		"third replica is behind":                 {State{Digests: at(1, 2)}, others{"a": {7, at(1, 3)}, "b": {0, at(1)}}, 3, 1, false},
-		"no common index":                         {State{Digests: at(1)}, others{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
-		"two replicas, local is follower":         {State{Digests: at(1)}, others{"a": {7, at(2)}}, 2, 1, true},
-		"two replicas, local is leader":           {State{Digests: at(1), Leads: 7, Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"two replicas, no leader":                 {State{Digests: at(1), Led: 7}, others{"a": {0, at(2)}}, 2, 1, false},
-		"two replicas, local led a later term":    {State{Digests: at(1), Led: 8}, others{"a": {7, at(2)}}, 2, 1, false},
-		"two replicas, local led an earlier term": {State{Digests: at(1), Led: 6}, others{"a": {7, at(2)}}, 2, 1, true},
-		"two of four replicas are no majority":    {State{Digests: at(1)}, others{"a": {7, at(2)}, "b": {0, at(2)}}, 4, 2, false},
+		"all agree":                               {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 2)}, "b": {9, digestsOf(1)}}, 3, 0, false},
+		"two others agree":                        {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 3)}, "b": {0, digestsOf(1, 3)}}, 3, 2, true},
+		"local leader is outvoted":                {State{Digests: digestsOf(1, 2), Leads: 5, Led: 5}, remotes{"a": {0, digestsOf(1, 3)}, "b": {0, digestsOf(1, 3)}}, 3, 2, true},
+		"a remote replica is wrong":               {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 3)}, "b": {7, digestsOf(1, 2)}}, 3, 1, false},
+		"all differ":                              {State{Digests: digestsOf(1)}, remotes{"a": {0, digestsOf(2)}, "b": {7, digestsOf(3)}}, 3, 2, false},
+		"third replica does not respond":          {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}}, 3, 1, false},
+		"third replica is behind":                 {State{Digests: digestsOf(1, 2)}, remotes{"a": {7, digestsOf(1, 3)}, "b": {0, digestsOf(1)}}, 3, 1, false},
+		"no common index":                         {State{Digests: digestsOf(1)}, remotes{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
+		"two replicas, local is follower":         {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}}, 2, 1, true},
+		"two replicas, local is leader":           {State{Digests: digestsOf(1), Leads: 7, Led: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
+		"two replicas, no leader":                 {State{Digests: digestsOf(1), Led: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
+		"two replicas, local led a later term":    {State{Digests: digestsOf(1), Led: 8}, remotes{"a": {7, digestsOf(2)}}, 2, 1, false},
+		"two replicas, local led an earlier term": {State{Digests: digestsOf(1), Led: 6}, remotes{"a": {7, digestsOf(2)}}, 2, 1, true},
+		"two of four replicas are no majority":    {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}, "b": {0, digestsOf(2)}}, 4, 2, false},
 	} {
-		got := compare(c.own, c.others, c.replicas)
+		got := findMismatches(c.local, c.remotes, c.replicas)
 		if len(got) != c.mismatches || slices.ContainsFunc(got, func(d mismatch) bool { return d.localWrong }) != c.localWrong {
 			t.Errorf("%s: compare = %+v, want %d mismatches and localWrong = %v", name, got, c.mismatches, c.localWrong)
 		}

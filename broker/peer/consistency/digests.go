@@ -21,10 +21,10 @@ type Digests struct {
 // Advance is called before applying an entry whose index exceeds Next. It returns the index for which the
 // current state is to be hashed. The state machine does not see every index, so that is a multiple of
 // digestInterval between the previous entry and this one.
-func (m *Digests) Advance(index uint64) (at uint64, known bool) {
-	at, known = (index-1)/digestInterval*digestInterval, m.Next != 0
-	m.Next = at + digestInterval
-	return at, known
+func (m *Digests) Advance(index uint64) (digestIndex uint64, known bool) {
+	digestIndex, known = (index-1)/digestInterval*digestInterval, m.Next != 0
+	m.Next = digestIndex + digestInterval
+	return digestIndex, known
 }
 
 // Add appends a digest, evicting the oldest if the list is full.
@@ -52,5 +52,5 @@ type Replica interface {
 	Consistency() State
 	// Differs marks the replica as damaged. The call is ignored if the state that produced the digest has
 	// since been replaced.
-	Differs(at Digest, err error)
+	Differs(digest Digest, err error)
 }

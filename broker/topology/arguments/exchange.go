@@ -20,12 +20,12 @@ func CheckExchangeType(kind string) error {
 		return nil
 	}
 	if kind == "" {
-		return invalid("invalid exchange type ''")
+		return invalidf("invalid exchange type ''")
 	}
-	return invalid("unknown exchange type '%s'", kind)
+	return invalidf("unknown exchange type '%s'", kind)
 }
 
-func invalid(format string, args ...any) error {
+func invalidf(format string, args ...any) error {
 	return mq.Errorf(mq.PreconditionFailed, format, args...)
 }
 
@@ -40,14 +40,14 @@ func CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
 	case "x-consistent-hash":
 		return checkWeight(b.Key)
 	case "x-local-random":
-		return checkLocal(b.Key, q)
+		return checkLocalRandomBinding(b.Key, q)
 	}
 	return nil
 }
 
 func checkTopicKey(key string) error {
 	if n := exchange.CountHashes(key); n > exchange.HashesMax {
-		return invalid("Topic binding key '%s' uses %d '#' wildcards, at most %d are allowed", key, n, exchange.HashesMax)
+		return invalidf("Topic binding key '%s' uses %d '#' wildcards, at most %d are allowed", key, n, exchange.HashesMax)
 	}
 	return nil
 }
@@ -59,13 +59,13 @@ func checkHeadersMatch(args mq.Table) error {
 	}
 	s, ok := v.(string)
 	if !ok {
-		return invalid("Invalid x-match field type %s (value %v); expected longstr", meta.TypeName(v), v)
+		return invalidf("Invalid x-match field type %s (value %v); expected longstr", meta.TypeName(v), v)
 	}
 	switch s {
 	case "all", "any", "all-with-x", "any-with-x":
 		return nil
 	}
-	return invalid("Invalid x-match field value <<%q>>; expected all, any, all-with-x, or any-with-x", s)
+	return invalidf("Invalid x-match field value <<%q>>; expected all, any, all-with-x, or any-with-x", s)
 }
 
 // checkWeight checks the key of a binding to an x-consistent-hash exchange.
@@ -73,11 +73,11 @@ func checkWeight(key string) error {
 	weight, err := strconv.Atoi(key)
 	switch {
 	case err != nil && !isInteger(key):
-		return invalid("The binding key must be an integer: <<%q>>", key)
+		return invalidf("The binding key must be an integer: <<%q>>", key)
 	case weight < 1: // includes values that underflow an int
-		return invalid("The binding key must be greater than 0")
+		return invalidf("The binding key must be greater than 0")
 	case weight > exchange.WeightMax:
-		return invalid("The binding key must not exceed %d", exchange.WeightMax)
+		return invalidf("The binding key must not exceed %d", exchange.WeightMax)
 	}
 	return nil
 }
@@ -95,17 +95,17 @@ func isInteger(s string) bool {
 	return s != ""
 }
 
-// checkLocal validates a binding of an x-local-random exchange. RabbitMQ requires a single-node queue; any
+// checkLocalRandomBinding validates a binding of an x-local-random exchange. RabbitMQ requires a single-node queue; any
 // queue not declared as a quorum queue or stream is accepted here.
-func checkLocal(key string, q *meta.Queue) error {
+func checkLocalRandomBinding(key string, q *meta.Queue) error {
 	if key != "" {
-		return invalid("Non empty binding '%s' key not permitted", key)
+		return invalidf("Non empty binding '%s' key not permitted", key)
 	}
 	if q == nil {
-		return invalid("Destination not found")
+		return invalidf("Destination not found")
 	}
 	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" || kind == "stream" {
-		return invalid("Queue type %s not valid for this exchange type", fmt.Sprintf("rabbit_%s_queue", kind))
+		return invalidf("Queue type %s not valid for this exchange type", fmt.Sprintf("rabbit_%s_queue", kind))
 	}
 	return nil
 }
@@ -124,16 +124,16 @@ func CheckExchange(x *meta.Exchange) error {
 	for _, key := range [...]string{"hash-header", "hash-property"} {
 		v, ok := x.Args.Get(key)
 		if _, isString := v.(string); ok && !isString { // RabbitMQ returns an internal error
-			return invalid("invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'", meta.TypeName(v), key, x.Name, x.VHost)
+			return invalidf("invalid type '%s' for arg '%s' in exchange '%s' in vhost '%s'", meta.TypeName(v), key, x.Name, x.VHost)
 		}
 	}
 	_, byHeader := x.Args.Get("hash-header")
 	property, byProperty := x.Args.String("hash-property")
 	switch {
 	case byHeader && byProperty:
-		return invalid("hash-header and hash-property are mutually exclusive")
+		return invalidf("hash-header and hash-property are mutually exclusive")
 	case byProperty && !exchange.CanHash(property):
-		return invalid("Unsupported property: %s", property)
+		return invalidf("Unsupported property: %s", property)
 	}
 	return nil
 }

@@ -13,10 +13,10 @@ const FederationExchange = exchange.FederationUpstream
 func checkMaxHops(args mq.Table) error {
 	v, ok := args.Get("x-max-hops")
 	if !ok {
-		return invalid("Argument x-max-hops missing")
+		return invalidf("Argument x-max-hops missing")
 	}
 	if _, ok := mq.Int(v); !ok {
-		return invalid("Argument x-max-hops must be of type long")
+		return invalidf("Argument x-max-hops must be of type long")
 	}
 	return nil
 }

@@ -93,17 +93,17 @@ func invalidPolicy(format string, args ...any) *mq.Error {
 func unknownKeysError(keys []string, operator bool) error {
 	var quoted []string
 	var hints string
-	var suggested []string
+	var knownKeys []string
 	for row := range queuearg.All() {
 		if row.Policy != queuearg.NoPolicy && row.Documented() {
-			suggested = append(suggested, row.Key())
+			knownKeys = append(knownKeys, row.Key())
 		}
 	}
 	for _, key := range keys {
 		quoted = append(quoted, formatJSON(key))
 		suggestion := normalizeKey(key)
 		if queuearg.PolicyKey(suggestion).Policy == queuearg.NoPolicy {
-			suggestion = typo.Nearest(suggestion, suggested)
+			suggestion = typo.Nearest(suggestion, knownKeys)
 		}
 		switch allowed := queuearg.PolicyKey(suggestion).Policy; {
 		case allowed == queuearg.NoPolicy:

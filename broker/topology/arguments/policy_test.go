@@ -22,9 +22,9 @@ func args(kv ...any) (t mq.Table) {
 
 func TestCheckPolicySuggestsCorrections(t *testing.T) {
 	for _, c := range []struct {
-		key    string
-		value  any
-		ending string
+		key        string
+		value      any
+		wantSuffix string
 	}{
 		{"delivery-limt", int64(2), `"delivery-limt". Did you mean "delivery-limit"?`},
 		{"x-mesage_ttl", int64(2), `Did you mean "message-ttl"?`},
@@ -35,8 +35,8 @@ func TestCheckPolicySuggestsCorrections(t *testing.T) {
 		{"overflow", "2", "reject-publish-dlx"},
 	} {
 		p := policyOf("q", c.key, c.value)
-		if err := CheckPolicy(&p.Policy); err == nil || !strings.HasSuffix(err.Error(), c.ending+"\n") {
-			t.Errorf("%s: got %q, want it to end with %q", c.key, err, c.ending)
+		if err := CheckPolicy(&p.Policy); err == nil || !strings.HasSuffix(err.Error(), c.wantSuffix+"\n") {
+			t.Errorf("%s: got %q, want it to end with %q", c.key, err, c.wantSuffix)
 		}
 	}
 }

@@ -20,13 +20,13 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 	for _, f := range args {
 		row := queuearg.Argument(f.Key)
 		if kind == "stream" && !row.ValidForStream() || kind != "stream" && row.Support == queuearg.StreamsOnly {
-			return invalid("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, queue, cmp.Or(kind, "classic"))
+			return invalidf("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, queue, cmp.Or(kind, "classic"))
 		}
 		if err := checkStreamSize(row, f.Value); err != nil {
 			return err
 		}
 		if fault := row.Fault(f.Value, args); fault != "" {
-			return invalid("invalid arg '%s' for %s: %s", f.Key, queue, fault)
+			return invalidf("invalid arg '%s' for %s: %s", f.Key, queue, fault)
 		}
 	}
 	for _, f := range args {
@@ -43,9 +43,9 @@ func checkStreamSize(row queuearg.Row, v any) error {
 	switch n, ok := mq.Int(v); {
 	case !ok || n < 0 || n >= row.Range.Min && n <= row.Range.Max:
 	case row.Name == queuearg.SegmentBytes:
-		return invalid("Exceeded max value for %s", row.Name)
+		return invalidf("Exceeded max value for %s", row.Name)
 	case row.Name == queuearg.FilterBytes:
-		return invalid("Invalid value for %s", row.Name)
+		return invalidf("Invalid value for %s", row.Name)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ type Rules struct {
 
 // RulesOf reads the arguments and policies of a queue.
 func RulesOf(q *meta.Queue) Rules {
-	r := Rules{MaxLength: limit(q, "x-max-length"), MaxBytes: limit(q, "x-max-length-bytes")}
+	r := Rules{MaxLength: intSetting(q, "x-max-length"), MaxBytes: intSetting(q, "x-max-length-bytes")}
 	_, r.DeadLetter = q.Effective().String(DeadLetterExchange)
 	r.ExpiresMs = Expires(q)
 	r.Deliveries = deliveryLimit(q)
@@ -43,7 +43,7 @@ func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
 	if overflow != "reject-publish" && overflow != "reject-publish-dlx" {
 		return false, false
 	}
-	refuse = limit(q, "x-max-length") >= 0 || limit(q, "x-max-length-bytes") >= 0
+	refuse = intSetting(q, "x-max-length") >= 0 || intSetting(q, "x-max-length-bytes") >= 0
 	return refuse, refuse && overflow == "reject-publish-dlx"
 }
 
@@ -53,8 +53,8 @@ func (r Rules) Limited() bool { return r.MaxLength >= 0 || r.MaxBytes >= 0 }
 // DropsHead reports whether messages leave the queue because of its limit.
 func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 
-// limit returns an effective integer setting of q, or -1 if it is not set.
-func limit(q *meta.Queue, key string) int64 {
+// intSetting returns an effective integer setting of q, or -1 if it is not set.
+func intSetting(q *meta.Queue, key string) int64 {
 	if n, ok := q.Effective().Int(key); ok {
 		return n
 	}
@@ -86,32 +86,32 @@ func (r *Rules) Exhausted(failed uint32) bool {
 // retryPolicy selects the requeued messages that are delayed: those whose delivery failed, those that were
 // returned without a failure, or both. The delay is minMs per failed attempt, up to maxMs.
 type retryPolicy struct {
-	failed, Returned bool
-	minMs, maxMs     int64
+	delayFailed, Returned bool
+	minMs, maxMs          int64
 }
 
 // retryOf returns the effective retry policy of q. It is disabled unless the minimum delay is positive.
 func retryOf(q *meta.Queue) (r retryPolicy) {
-	minMs := limit(q, RetryMin)
+	minMs := intSetting(q, RetryMin)
 	if minMs <= 0 {
 		return retryPolicy{}
 	}
 	kind, _ := q.Effective().String(RetryType)
-	r.failed = kind == "all" || kind == "failed"
+	r.delayFailed = kind == "all" || kind == "failed"
 	r.Returned = kind == "all" || kind == "returned"
 	r.minMs, r.maxMs = min(minMs, queuearg.DurationMsMax), min(minMs, queuearg.DurationMsMax)
-	if n := limit(q, RetryMax); n > 0 {
+	if n := intSetting(q, RetryMax); n > 0 {
 		r.maxMs = min(n, queuearg.DurationMsMax)
 	}
 	return r
 }
 
-func (r *retryPolicy) Any() bool { return r.failed || r.Returned }
+func (r *retryPolicy) Any() bool { return r.delayFailed || r.Returned }
 
 // DelayMs returns the delay of a requeued message. attempts is the number of failed attempts so far, and
 // failed reports whether the latest one failed.
 func (r *retryPolicy) DelayMs(attempts uint32, failed bool) int64 {
-	if failed && !r.failed || !failed && !r.Returned {
+	if failed && !r.delayFailed || !failed && !r.Returned {
 		return 0
 	}
 	n := max(1, int64(attempts))
@@ -127,17 +127,17 @@ func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, dedups bool) {
 	mayRefuse, _ = overflowMode(q)
 	v, _ := q.Args.Get(DedupExchange)
 	dedups, _ = v.(bool)
-	return limit(q, "x-message-ttl"), mayRefuse, dedups
+	return intSetting(q, "x-message-ttl"), mayRefuse, dedups
 }
 
 // Expires returns a queue's x-expires, or a negative value if it is unset.
-func Expires(q *meta.Queue) int64 { return limit(q, "x-expires") }
+func Expires(q *meta.Queue) int64 { return intSetting(q, "x-expires") }
 
 // SingleActive reports whether a queue was declared with a single active consumer.
 func SingleActive(q *meta.Queue) bool {
 	v, _ := q.Args.Get("x-single-active-consumer")
-	on, _ := v.(bool)
-	return on
+	enabled, _ := v.(bool)
+	return enabled
 }
 
 // ConsumerTimeout returns how many milliseconds a consumer may hold a delivery; 0 means unlimited. The
@@ -152,7 +152,7 @@ func ConsumerTimeout(spec *mq.ConsumeSpec, q *meta.Queue, defaultMs uint64) (ms 
 			return uint64(n), nil
 		}
 	}
-	if queueMs := limit(q, ConsumerTimeoutArg); queueMs >= 0 {
+	if queueMs := intSetting(q, ConsumerTimeoutArg); queueMs >= 0 {
 		return uint64(queueMs), nil
 	}
 	return defaultMs, nil

@@ -32,40 +32,40 @@ func drawBinding(t *rapid.T, kind string, dest int) Binding[int] {
 }
 
 // matchSampleKeys returns the sorted destinations for each of a fixed set of messages.
-func matchSampleKeys(m Matcher[int]) (all [][]int) {
-	places := make([]Locality, 1000)
-	for i := range places {
-		places[i] = Locality(i % 3)
+func matchSampleKeys(m Matcher[int]) (results [][]int) {
+	localities := make([]Locality, 1000)
+	for i := range localities {
+		localities[i] = Locality(i % 3)
 	}
 	for i, key := range []string{"", "a", "b", "c", "a.b", "b.a", "a.b.c", "c.b.a", "a..b", "a.a.a.a", strings.Repeat("a.", 70) + "b"} {
 		dests := []int{}
 		message := &message{
-			keys: []string{key}, headers: table("h", []string{"a", "b", "c"}[i%3]), places: places,
-			draw: func(n int) int { return i * 31 % n },
+			keys: []string{key}, headers: table("h", []string{"a", "b", "c"}[i%3]), localities: localities,
+			random: func(n int) int { return i * 31 % n },
 		}
 		m.Match(message, func(dest int) { dests = append(dests, dest) })
 		slices.Sort(dests)
-		all = append(all, dests)
+		results = append(results, dests)
 	}
-	return all
+	return results
 }
 
 func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kind := rapid.SampledFrom(kinds).Draw(t, "kind")
 		bindings, next := map[int]Binding[int]{}, 0
-		current := func() (all []Binding[int]) {
+		currentBindings := func() (list []Binding[int]) {
 			for _, dest := range slices.Sorted(maps.Keys(bindings)) {
-				all = append(all, bindings[dest])
+				list = append(list, bindings[dest])
 			}
-			return all
+			return list
 		}
 		m := compile(t, kind, nil, nil)
-		type earlier struct {
+		type snapshot struct {
 			m    Matcher[int]
 			want [][]int
 		}
-		var before []earlier
+		var snapshots []snapshot
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
 			var added, removed []Binding[int]
 			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, next), 0, -1, rapid.ID).Draw(t, "removed") {
@@ -79,21 +79,21 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 				added = append(added, bindings[next])
 				next++
 			}
-			m = m.Change(changes(false, removed...)).Change(changes(true, added...))
-			want := matchSampleKeys(compile(t, kind, nil, current()))
+			m = m.Change(bindingChanges(false, removed...)).Change(bindingChanges(true, added...))
+			want := matchSampleKeys(compile(t, kind, nil, currentBindings()))
 			if got := matchSampleKeys(m); !slices.EqualFunc(got, want, slices.Equal[[]int]) {
 				t.Fatalf("got  %v\nwant %v", got, want)
 			}
-			before = append(before, earlier{m, want})
+			snapshots = append(snapshots, snapshot{m, want})
 		}
-		for _, b := range before {
+		for _, b := range snapshots {
 			if got := matchSampleKeys(b.m); !slices.EqualFunc(got, b.want, slices.Equal[[]int]) {
 				t.Fatal("Change modified an earlier matcher")
 			}
 		}
-		m = m.Change(changes(false, current()...))
-		if left, ok := m.(*topic[int]); ok && (left.root != nil || left.vocabulary.buckets.Len() != 0) {
-			t.Fatalf("without patterns, %d words are left", left.vocabulary.buckets.Len())
+		m = m.Change(bindingChanges(false, currentBindings()...))
+		if emptied, ok := m.(*topicMatcher[int]); ok && (emptied.root != nil || emptied.vocabulary.buckets.Len() != 0) {
+			t.Fatalf("without patterns, %d words are left", emptied.vocabulary.buckets.Len())
 		}
 	})
 }
@@ -113,8 +113,8 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 	}
 	for _, sharedKey := range []bool{false, true} {
 		for _, kind := range kinds {
-			compared := 0
-			m, err := New(kind, nil, func(a, b int) int { compared++; return cmp.Compare(a, b) })
+			comparisons := 0
+			m, err := New(kind, nil, func(a, b int) int { comparisons++; return cmp.Compare(a, b) })
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -125,17 +125,17 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 					all[i].Key = nthBinding(kind, 1).Key // many queues with one key
 				}
 			}
-			m = m.Change(changes(true, all[:bindings]...))
+			m = m.Change(bindingChanges(true, all[:bindings]...))
 			var before, after runtime.MemStats
-			compared = 0
+			comparisons = 0
 			runtime.ReadMemStats(&before)
 			for range runs {
-				m = m.Change(changes(true, all[bindings])).Change(changes(false, all[bindings/2])).
-					Change(changes(true, all[bindings/2])).Change(changes(false, all[bindings]))
+				m = m.Change(bindingChanges(true, all[bindings])).Change(bindingChanges(false, all[bindings/2])).
+					Change(bindingChanges(true, all[bindings/2])).Change(bindingChanges(false, all[bindings]))
 			}
 			runtime.ReadMemStats(&after)
-			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || compared/(4*runs) > 200 {
-				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, compared/(4*runs))
+			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || comparisons/(4*runs) > 200 {
+				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, comparisons/(4*runs))
 			}
 		}
 	}

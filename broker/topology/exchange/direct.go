@@ -6,16 +6,18 @@ import (
 	"warren/internal/cow"
 )
 
-// direct matches the whole routing key (AMQP 0-9-1 §3.1.3.1).
-type direct[D any] struct {
+// directMatcher matches the whole routing key (AMQP 0-9-1 §3.1.3.1).
+type directMatcher[D any] struct {
 	byKey stringMap[cow.Set[D]]
 	order func(a, b D) int
 }
 
 // Change implements Matcher.
-func (d direct[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&d, changes) }
+func (d directMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&d, changes)
+}
 
-func (d *direct[D]) add(e *cow.Edit, b *Binding[D]) {
+func (d *directMatcher[D]) add(e *cow.Edit, b *Binding[D]) {
 	dests, known := d.byKey.get([]byte(b.Key))
 	if !known {
 		dests = cow.NewSet(d.order)
@@ -24,7 +26,7 @@ func (d *direct[D]) add(e *cow.Edit, b *Binding[D]) {
 	d.byKey.put(e, b.Key, dests)
 }
 
-func (d *direct[D]) remove(e *cow.Edit, b *Binding[D]) {
+func (d *directMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	dests, _ := d.byKey.get([]byte(b.Key))
 	dests.Delete(e, b.Dest)
 	if dests.Len() > 0 {
@@ -35,7 +37,7 @@ func (d *direct[D]) remove(e *cow.Edit, b *Binding[D]) {
 }
 
 // Match implements Matcher.
-func (d *direct[D]) Match(m Message[D], hit func(D)) {
+func (d *directMatcher[D]) Match(m Message[D], hit func(D)) {
 	for _, key := range m.Keys() {
 		if dests, known := d.byKey.get(key); known {
 			visitAll(&dests, hit)
@@ -53,11 +55,13 @@ func visitAll[D any](dests *cow.Set[D], hit func(D)) {
 	})
 }
 
-// fanout ignores the routing key (§3.1.3.2).
-type fanout[D any] struct{ destSet[D] }
+// fanoutMatcher ignores the routing key (§3.1.3.2).
+type fanoutMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
-func (f fanout[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&f, changes) }
+func (f fanoutMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&f, changes)
+}
 
 // Match implements Matcher.
-func (f *fanout[D]) Match(_ Message[D], hit func(D)) { visitAll(&f.dests, hit) }
+func (f *fanoutMatcher[D]) Match(_ Message[D], hit func(D)) { visitAll(&f.dests, hit) }

@@ -29,7 +29,7 @@ func routeKeys(t testing.TB, kind string, bindings []Binding[int]) map[string]in
 	return got
 }
 
-func weighted(weights ...int) (b []Binding[int]) {
+func weightedBindings(weights ...int) (b []Binding[int]) {
 	for i, w := range weights {
 		b = append(b, Binding[int]{Key: strconv.Itoa(w), To: fmt.Sprintf("queue-%d", i), Dest: i})
 	}
@@ -39,7 +39,7 @@ func weighted(weights ...int) (b []Binding[int]) {
 func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 	for _, weights := range [][]int{{1, 1}, {1, 2, 2, 1}, {10, 10, 10, 10, 10, 10, 10, 10, 10, 10}, {1, 3, 6}, {10000, 5000, 5000}} {
 		count, total := make([]int, len(weights)), 0
-		for _, d := range routeKeys(t, "x-consistent-hash", weighted(weights...)) {
+		for _, d := range routeKeys(t, "x-consistent-hash", weightedBindings(weights...)) {
 			count[d]++
 		}
 		for _, w := range weights {
@@ -58,17 +58,17 @@ func TestConsistentHashSharesInProportionToWeights(t *testing.T) {
 func TestConsistentHashMinimalDisruption(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 20), 2, 12).Draw(r, "weights")
-		all := weighted(weights...)
+		all := weightedBindings(weights...)
 		removed := rapid.IntRange(0, len(all)-1).Draw(r, "gone")
-		fewer := slices.Delete(slices.Clone(all), removed, removed+1)
-		with, without := routeKeys(t, "x-consistent-hash", all), routeKeys(t, "x-consistent-hash", fewer)
+		remaining := slices.Delete(slices.Clone(all), removed, removed+1)
+		destsBefore, destsAfter := routeKeys(t, "x-consistent-hash", all), routeKeys(t, "x-consistent-hash", remaining)
 		moved, total := 0, 0
-		for key, d := range with {
+		for key, d := range destsBefore {
 			switch {
 			case d == removed:
 				moved++
-			case without[key] != d:
-				r.Fatalf("%q moved from %d to %d, although only destination %d was removed", key, d, without[key], removed)
+			case destsAfter[key] != d:
+				r.Fatalf("%q moved from %d to %d, although only destination %d was removed", key, d, destsAfter[key], removed)
 			}
 		}
 		for _, w := range weights {
@@ -83,7 +83,7 @@ func TestConsistentHashMinimalDisruption(t *testing.T) {
 
 // All nodes order bindings alike, but the order changes as queues are added and removed.
 func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
-	b := weighted(1, 2, 3, 4)
+	b := weightedBindings(1, 2, 3, 4)
 	reversed := slices.Clone(b)
 	for i := range reversed {
 		reversed[i].Dest = len(b) - 1 - i
@@ -106,7 +106,7 @@ func TestHashesNeverChange(t *testing.T) {
 }
 
 func TestConsistentHashUsesLargestWeightPerDestination(t *testing.T) {
-	b := append(weighted(1, 1), Binding[int]{Key: "3", To: "queue-0", Dest: 2}, Binding[int]{Key: "2", To: "queue-0", Dest: 3})
+	b := append(weightedBindings(1, 1), Binding[int]{Key: "3", To: "queue-0", Dest: 2}, Binding[int]{Key: "2", To: "queue-0", Dest: 3})
 	count := map[int]int{}
 	for _, d := range routeKeys(t, "x-consistent-hash", b) {
 		count[d]++
@@ -117,18 +117,18 @@ func TestConsistentHashUsesLargestWeightPerDestination(t *testing.T) {
 }
 
 func TestConsistentHashInput(t *testing.T) {
-	bindings := weighted(slices.Repeat([]int{1}, 50)...)
-	pick := func(args mq.Table, m message) (to int) {
+	bindings := weightedBindings(slices.Repeat([]int{1}, 50)...)
+	pick := func(args mq.Table, m message) (dest int) {
 		m.keys = append(m.keys, "a key")
-		compile(t, "x-consistent-hash", args, bindings).Match(&m, func(d int) { to = d })
-		return to
+		compile(t, "x-consistent-hash", args, bindings).Match(&m, func(d int) { dest = d })
+		return dest
 	}
 	header, property := table("hash-header", "user"), table("hash-property", "message_id")
 	for _, c := range []struct {
-		name string
-		args mq.Table
-		a, b message
-		same bool
+		name     string
+		args     mq.Table
+		a, b     message
+		wantSame bool
 	}{
 		{"the routing key", nil, message{keys: []string{"x"}}, message{keys: []string{"y"}}, false},
 		{"the first routing key only", nil, message{keys: []string{"x", "z"}}, message{keys: []string{"x", "y"}}, true},
@@ -142,8 +142,8 @@ func TestConsistentHashInput(t *testing.T) {
 		{"a property", property, message{properties: map[string]string{"message_id": "x"}}, message{properties: map[string]string{"message_id": "y"}}, false},
 		{"a missing property", property, message{}, message{properties: map[string]string{"timestamp": "1"}}, true},
 	} {
-		if got := pick(c.args, c.a) == pick(c.args, c.b); got != c.same {
-			t.Errorf("%s: same destination = %v, want %v", c.name, got, c.same)
+		if got := pick(c.args, c.a) == pick(c.args, c.b); got != c.wantSame {
+			t.Errorf("%s: same destination = %v, want %v", c.name, got, c.wantSame)
 		}
 	}
 }
@@ -159,20 +159,20 @@ func TestModulusHashCountsEveryBinding(t *testing.T) {
 }
 
 func TestModulusHashCountsEveryKey(t *testing.T) {
-	x := compile(t, "x-modulus-hash", nil, keys(slices.Repeat([]string{""}, 50)...))
-	to := map[int]bool{}
+	x := compile(t, "x-modulus-hash", nil, bindingsWithKeys(slices.Repeat([]string{""}, 50)...))
+	dests := map[int]bool{}
 	for i := range 10 {
-		x.Match(&message{keys: []string{"same", strconv.Itoa(i)}}, func(d int) { to[d] = true })
+		x.Match(&message{keys: []string{"same", strconv.Itoa(i)}}, func(d int) { dests[d] = true })
 	}
-	if len(to) < 2 {
+	if len(dests) < 2 {
 		t.Error("the second key does not affect the destination")
 	}
 }
 
 func TestRandomUsesMessageRandom(t *testing.T) {
-	x := compile(t, "x-random", nil, keys("", "a", "b"))
+	x := compile(t, "x-random", nil, bindingsWithKeys("", "a", "b"))
 	for want := range 3 {
-		m := &message{keys: []string{"", ""}, draw: func(n int) int { return want % n }}
+		m := &message{keys: []string{"", ""}, random: func(n int) int { return want % n }}
 		var got []int
 		x.Match(m, func(d int) { got = append(got, d) })
 		if !slices.Equal(got, []int{want}) {
@@ -192,13 +192,13 @@ func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 		{[]Locality{Elsewhere, Elsewhere}, nil},
 		{nil, nil},
 	} {
-		x := compile(t, "x-local-random", nil, keys(slices.Repeat([]string{""}, len(c.places))...))
+		x := compile(t, "x-local-random", nil, bindingsWithKeys(slices.Repeat([]string{""}, len(c.places))...))
 		got := map[int]int{}
 		seed := uint64(1)
 		draw := func(n int) int { seed = mix(seed + 1); return int(seed % uint64(n)) }
 		for range 1000 {
 			n := 0
-			x.Match(&message{places: c.places, draw: draw}, func(d int) { n++; got[d]++ })
+			x.Match(&message{localities: c.places, random: draw}, func(d int) { n++; got[d]++ })
 			if n > 1 {
 				t.Fatalf("%v: %d destinations", c.places, n)
 			}

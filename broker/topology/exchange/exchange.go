@@ -83,23 +83,23 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 	empty := destSet[D]{cow.NewSet(order)}
 	switch kind {
 	case "direct":
-		return &direct[D]{newStringMap[cow.Set[D]](), order}, nil
+		return &directMatcher[D]{newStringMap[cow.Set[D]](), order}, nil
 	case "fanout":
-		return &fanout[D]{empty}, nil
+		return &fanoutMatcher[D]{empty}, nil
 	case "topic":
-		return newTopic(order), nil
+		return newTopicMatcher(order), nil
 	case "headers":
-		return newHeaders(order), nil
+		return newHeadersMatcher(order), nil
 	case "x-consistent-hash":
-		return newConsistent(args, order), nil
+		return newConsistentHashMatcher(args, order), nil
 	case "x-modulus-hash":
-		return &modulus[D]{empty}, nil
+		return &modulusHashMatcher[D]{empty}, nil
 	case "x-random":
-		return &random[D]{empty}, nil
+		return &randomMatcher[D]{empty}, nil
 	case "x-local-random":
-		return &localRandom[D]{empty}, nil
+		return &localRandomMatcher[D]{empty}, nil
 	case "x-federation-upstream":
-		return &federated[D]{empty, DownstreamOf(args)}, nil
+		return &federationMatcher[D]{empty, DownstreamOf(args)}, nil
 	}
 	return nil, fmt.Errorf("compile bindings: no exchange type %q", kind)
 }
@@ -111,8 +111,8 @@ type editable[D any] interface {
 	remove(*cow.Edit, *Binding[D])
 }
 
-// edit applies changes to m and returns it.
-func edit[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+// applyChanges applies changes to m and returns it.
+func applyChanges[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	e := new(cow.Edit)
 	for b, bound := range changes {
 		if bound {

@@ -20,8 +20,8 @@ type message struct {
 	keys       []string
 	headers    mq.Table
 	properties map[string]string
-	draw       func(n int) int
-	places     []Locality
+	random     func(n int) int
+	localities []Locality
 }
 
 func (m *message) Keys() (keys [][]byte) {
@@ -40,8 +40,8 @@ func (m *message) Property(name string) []byte {
 	return nil
 }
 
-func (m *message) Random(n int) int        { return m.draw(n) }
-func (m *message) Place(dest int) Locality { return m.places[dest] }
+func (m *message) Random(n int) int        { return m.random(n) }
+func (m *message) Place(dest int) Locality { return m.localities[dest] }
 
 func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Matcher[int] {
 	t.Helper()
@@ -49,11 +49,11 @@ func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Ma
 	if err != nil {
 		t.Fatal(err)
 	}
-	return m.Change(changes(true, bindings...))
+	return m.Change(bindingChanges(true, bindings...))
 }
 
-// changes yields the bindings as all added or all removed.
-func changes(bound bool, bindings ...Binding[int]) iter.Seq2[Binding[int], bool] {
+// bindingChanges yields the bindings as all added or all removed.
+func bindingChanges(bound bool, bindings ...Binding[int]) iter.Seq2[Binding[int], bool] {
 	return func(yield func(Binding[int], bool) bool) {
 		for _, b := range bindings {
 			if !yield(b, bound) {
@@ -72,7 +72,7 @@ func match(t testing.TB, kind string, bindings []Binding[int], key string, heade
 	return slices.Compact(got)
 }
 
-func keys(keys ...string) []Binding[int] {
+func bindingsWithKeys(keys ...string) []Binding[int] {
 	b := make([]Binding[int], len(keys))
 	for i, k := range keys {
 		b[i] = Binding[int]{Key: k, Dest: i}
@@ -81,7 +81,7 @@ func keys(keys ...string) []Binding[int] {
 }
 
 func TestDirectMatchesTheWholeKey(t *testing.T) {
-	bindings := append(keys("a", "b", "", "a.*", "a"), Binding[int]{Key: "a", Dest: 0})
+	bindings := append(bindingsWithKeys("a", "b", "", "a.*", "a"), Binding[int]{Key: "a", Dest: 0})
 	for key, want := range map[string][]int{"a": {0, 4}, "b": {1}, "": {2}, "a.*": {3}, "a.b": {}, "A": {}} {
 		if got := match(t, "direct", bindings, key, nil); !slices.Equal(got, want) {
 			t.Errorf("key %q: got %v, want %v", key, got, want)
@@ -90,7 +90,7 @@ func TestDirectMatchesTheWholeKey(t *testing.T) {
 }
 
 func TestFanoutIgnoresTheKey(t *testing.T) {
-	bindings := append(keys("a", "b"), Binding[int]{Key: "c", Dest: 1})
+	bindings := append(bindingsWithKeys("a", "b"), Binding[int]{Key: "c", Dest: 1})
 	for _, key := range []string{"", "a", "x.y"} {
 		if got := match(t, "fanout", bindings, key, nil); !slices.Equal(got, []int{0, 1}) {
 			t.Errorf("key %q: got %v", key, got)
@@ -136,12 +136,12 @@ func TestTopicMatchesWords(t *testing.T) {
 	}
 	for _, test := range tests {
 		for _, key := range test.matching {
-			if got := match(t, "topic", keys(test.pattern), key, nil); len(got) != 1 {
+			if got := match(t, "topic", bindingsWithKeys(test.pattern), key, nil); len(got) != 1 {
 				t.Errorf("%q does not match %q", test.pattern, key)
 			}
 		}
 		for _, key := range test.nonMatching {
-			if got := match(t, "topic", keys(test.pattern), key, nil); len(got) != 0 {
+			if got := match(t, "topic", bindingsWithKeys(test.pattern), key, nil); len(got) != 0 {
 				t.Errorf("%q matches %q", test.pattern, key)
 			}
 		}
@@ -161,7 +161,7 @@ func naiveMatch(pattern, words []string) bool {
 	return (pattern[0] == "*" || pattern[0] == words[0]) && naiveMatch(pattern[1:], words[1:])
 }
 
-func split(key string) []string {
+func splitWords(key string) []string {
 	if key == "" {
 		return nil
 	}
@@ -176,19 +176,19 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 		for i, p := range patterns {
 			bindings[i] = Binding[int]{Key: strings.Join(p, "."), Dest: i}
 		}
-		from, to := 0, 8
+		minWords, maxWords := 0, 8
 		if rapid.Bool().Draw(t, "long") {
-			from, to = 60, 140
+			minWords, maxWords = 60, 140
 			for i := range bindings { // the naive matcher is slow
 				if CountHashes(bindings[i].Key) > HashesMax {
 					bindings[i].Key = "#"
 				}
 			}
 		}
-		key := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", ""}), from, to).Draw(t, "key"), ".")
+		key := strings.Join(rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", ""}), minWords, maxWords).Draw(t, "key"), ".")
 		want := []int{}
 		for i := range bindings {
-			if naiveMatch(split(bindings[i].Key), split(key)) {
+			if naiveMatch(splitWords(bindings[i].Key), splitWords(key)) {
 				want = append(want, i)
 			}
 		}
@@ -207,10 +207,10 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 func TestTopicMatchDoesNotBacktrack(t *testing.T) {
 	pattern := strings.Repeat("#.a.*.", 30) + "b"
 	key := strings.TrimSuffix(strings.Repeat("a.", 127), ".")
-	if got := match(t, "topic", keys(pattern), key, nil); len(got) != 0 {
+	if got := match(t, "topic", bindingsWithKeys(pattern), key, nil); len(got) != 0 {
 		t.Errorf("%q matches", pattern)
 	}
-	if got := match(t, "topic", keys(pattern), key+".b", nil); len(got) != 1 {
+	if got := match(t, "topic", bindingsWithKeys(pattern), key+".b", nil); len(got) != 1 {
 		t.Errorf("%q does not match", pattern)
 	}
 }
@@ -303,16 +303,16 @@ func (m *fixedKeyMessage) Keys() [][]byte { return m.key }
 
 func TestMatchAllocatesNothing(t *testing.T) {
 	n := 0
-	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{draw: func(n int) int { return n - 1 }, places: []Locality{Here, Here}}}
+	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{random: func(n int) int { return n - 1 }, localities: []Locality{Here, Here}}}
 	hit := func(int) { n++ }
 	for kind, bindings := range map[string][]Binding[int]{
-		"direct":            keys("a.b.c", "a"),
-		"fanout":            keys("", ""),
-		"topic":             keys("a.*.c", "#.c", "a.#", "#.b.#", "a.b.c", "*.*.*", "a.#.b.#"),
+		"direct":            bindingsWithKeys("a.b.c", "a"),
+		"fanout":            bindingsWithKeys("", ""),
+		"topic":             bindingsWithKeys("a.*.c", "#.c", "a.#", "#.b.#", "a.b.c", "*.*.*", "a.#.b.#"),
 		"x-consistent-hash": {{Key: "1", To: "a"}, {Key: "2", To: "b"}},
-		"x-modulus-hash":    keys("", ""),
-		"x-random":          keys("", ""),
-		"x-local-random":    keys("", ""),
+		"x-modulus-hash":    bindingsWithKeys("", ""),
+		"x-random":          bindingsWithKeys("", ""),
+		"x-local-random":    bindingsWithKeys("", ""),
 	} {
 		x := compile(t, kind, nil, bindings)
 		if allocs := testing.AllocsPerRun(100, func() { x.Match(m, hit) }); allocs != 0 {
@@ -325,9 +325,9 @@ func TestMatchAllocatesNothing(t *testing.T) {
 }
 
 func BenchmarkMatch(b *testing.B) {
-	var exact, patterns, args, shares []Binding[int]
+	var exact, patterns, args, hashBindings []Binding[int]
 	for i := range 1000 {
-		shares = append(shares, Binding[int]{Key: "1", To: fmt.Sprint("q", i), Dest: i})
+		hashBindings = append(hashBindings, Binding[int]{Key: "1", To: fmt.Sprint("q", i), Dest: i})
 		exact = append(exact, Binding[int]{Key: fmt.Sprintf("order.eu.%d", i), Dest: i})
 		patterns = append(patterns, Binding[int]{Key: []string{"order.*.%d", "#.%d", "order.eu.%d", "order.%d.#"}[i%4], Dest: i})
 		patterns[i].Key = fmt.Sprintf(patterns[i].Key, i)
@@ -337,7 +337,7 @@ func BenchmarkMatch(b *testing.B) {
 	for _, c := range []struct {
 		kind     string
 		bindings []Binding[int]
-	}{{"direct", exact}, {"topic", patterns}, {"headers", args}, {"x-consistent-hash", shares[:10]}, {"x-consistent-hash", shares}} {
+	}{{"direct", exact}, {"topic", patterns}, {"headers", args}, {"x-consistent-hash", hashBindings[:10]}, {"x-consistent-hash", hashBindings}} {
 		b.Run(fmt.Sprintf("%s-%d", c.kind, len(c.bindings)), func(b *testing.B) {
 			x, n := compile(b, c.kind, nil, c.bindings), 0
 			m := &fixedKeyMessage{key: [][]byte{[]byte("order.eu.4")}, message: message{headers: headers}}
@@ -361,8 +361,8 @@ func FuzzTopic(f *testing.F) {
 			return // too slow for the naive matcher
 		}
 		got := false
-		compile(t, "topic", nil, keys(pattern)).Match(&message{keys: []string{key}}, func(int) { got = true })
-		if want := naiveMatch(split(pattern), split(key)); got != want {
+		compile(t, "topic", nil, bindingsWithKeys(pattern)).Match(&message{keys: []string{key}}, func(int) { got = true })
+		if want := naiveMatch(splitWords(pattern), splitWords(key)); got != want {
 			t.Errorf("%q against %q: got %v, want %v", pattern, key, got, want)
 		}
 	})

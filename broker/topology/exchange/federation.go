@@ -24,20 +24,20 @@ func DownstreamOf(args mq.Table) (d Downstream) {
 	return d
 }
 
-// federated is a fanout that drops messages that have already visited the downstream or exceed the hop limit.
-type federated[D any] struct {
+// federationMatcher is a fanout that drops messages that have already visited the downstream or exceed the hop limit.
+type federationMatcher[D any] struct {
 	destSet[D]
-	to Downstream
+	downstream Downstream
 }
 
 // Change implements Matcher.
-func (f federated[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
-	return edit(&f, changes)
+func (f federationMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&f, changes)
 }
 
 // Match implements Matcher.
-func (f *federated[D]) Match(m Message[D], hit func(D)) {
-	if f.to.Site.Admits(format.Hops(m.Headers()), f.to.MaxHops) {
+func (f *federationMatcher[D]) Match(m Message[D], hit func(D)) {
+	if f.downstream.Site.Admits(format.Hops(m.Headers()), f.downstream.MaxHops) {
 		visitAll(&f.dests, hit)
 	}
 }

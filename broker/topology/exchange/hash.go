@@ -31,11 +31,11 @@ func CanHash(property string) bool {
 	return false
 }
 
-// consistent distributes messages by hash, in proportion to the bindings' weights (RabbitMQ,
+// consistentHashMatcher distributes messages by hash, in proportion to the bindings' weights (RabbitMQ,
 // x-consistent-hash). It uses weighted rendezvous hashing: each destination gets a score for each hash, and
 // the lowest wins. Adding or removing a destination moves only that destination's share of the keys, and
 // nodes need no shared state.
-type consistent[D any] struct {
+type consistentHashMatcher[D any] struct {
 	header, property string // what to hash; the routing key if both are empty
 	candidates       cow.Set[candidate[D]]
 }
@@ -48,18 +48,18 @@ type candidate[D any] struct {
 	dest          D
 }
 
-func newConsistent[D any](args mq.Table, order func(a, b D) int) *consistent[D] {
-	c := &consistent[D]{candidates: cow.NewSet(func(a, b candidate[D]) int { return order(a.dest, b.dest) })}
+func newConsistentHashMatcher[D any](args mq.Table, order func(a, b D) int) *consistentHashMatcher[D] {
+	c := &consistentHashMatcher[D]{candidates: cow.NewSet(func(a, b candidate[D]) int { return order(a.dest, b.dest) })}
 	c.header, c.property = HashArgs(args)
 	return c
 }
 
 // Change implements Matcher.
-func (c consistent[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
-	return edit(&c, changes)
+func (c consistentHashMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&c, changes)
 }
 
-func (c *consistent[D]) add(e *cow.Edit, b *Binding[D]) {
+func (c *consistentHashMatcher[D]) add(e *cow.Edit, b *Binding[D]) {
 	weight, err := strconv.Atoi(b.Key)
 	if err != nil || weight < 1 {
 		return // validation rejects such bindings
@@ -67,16 +67,16 @@ func (c *consistent[D]) add(e *cow.Edit, b *Binding[D]) {
 	c.candidates.Put(e, candidate[D]{seed: hash(b.To), inverseWeight: 1 / float64(weight), dest: b.Dest})
 }
 
-func (c *consistent[D]) remove(e *cow.Edit, b *Binding[D]) {
+func (c *consistentHashMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	c.candidates.Delete(e, candidate[D]{dest: b.Dest})
 }
 
 // Match implements Matcher.
-func (c *consistent[D]) Match(m Message[D], hit func(D)) {
+func (c *consistentHashMatcher[D]) Match(m Message[D], hit func(D)) {
 	if c.candidates.Len() == 0 {
 		return
 	}
-	h := c.hash(m)
+	h := c.hashMessage(m)
 	best := math.Inf(1)
 	var winner *candidate[D]
 	c.candidates.Runs(func(candidates []candidate[D]) bool {
@@ -97,9 +97,9 @@ func (c *consistent[D]) Match(m Message[D], hit func(D)) {
 	hit(winner.dest)
 }
 
-// hash hashes the attribute that the exchange's arguments select. A missing attribute is treated as empty. CC
+// hashMessage hashes the attribute that the exchange's arguments select. A missing attribute is treated as empty. CC
 // and BCC keys are ignored.
-func (c *consistent[D]) hash(m Message[D]) uint64 {
+func (c *consistentHashMatcher[D]) hashMessage(m Message[D]) uint64 {
 	switch {
 	case c.header != "":
 		v, _ := m.Headers().Get(c.header)
@@ -110,15 +110,17 @@ func (c *consistent[D]) hash(m Message[D]) uint64 {
 	return hash(m.Keys()[0])
 }
 
-// modulus picks one binding by the hash of all routing keys, modulo the number of bindings (RabbitMQ,
+// modulusHashMatcher picks one binding by the hash of all routing keys, modulo the number of bindings (RabbitMQ,
 // x-modulus-hash). It is cheaper than consistent, but adding or removing a binding moves nearly all keys.
-type modulus[D any] struct{ destSet[D] }
+type modulusHashMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
-func (d modulus[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&d, changes) }
+func (d modulusHashMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&d, changes)
+}
 
 // Match implements Matcher.
-func (d *modulus[D]) Match(m Message[D], hit func(D)) {
+func (d *modulusHashMatcher[D]) Match(m Message[D], hit func(D)) {
 	n := d.dests.Len()
 	if n == 0 {
 		return

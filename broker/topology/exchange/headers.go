@@ -10,34 +10,38 @@ import (
 	"warren/mq"
 )
 
-// headers matches the message's headers against the bindings' arguments (AMQP 0-9-1 §3.1.3.4), in the mode
+// headersMatcher matches the message's headers against the bindings' arguments (AMQP 0-9-1 §3.1.3.4), in the mode
 // set by x-match. As in RabbitMQ, keys that begin with "x-" are ignored unless the mode is all-with-x or
 // any-with-x.
 //
 // A message is compared only with the bindings that are indexed under one of its headers. An "any" binding is
 // indexed under each of its conditions, and an "all" binding under the rarest.
-type headers[D any] struct {
+type headersMatcher[D any] struct {
 	index cow.Map[cow.Set[headersBinding[D]]] // by conditionHash
 	order func(a, b D) int
 }
 
-// unconditional is the index key of the bindings that match every message.
-const unconditional = 0
+// unconditionalKey is the index key of the bindings that match every message.
+const unconditionalKey = 0
 
 type headersBinding[D any] struct {
-	any        bool // false means "all"; without conditions, "all" matches everything and "any" nothing
+	matchAny   bool // false means "all"; without conditions, "all" matches everything and "any" nothing
 	conditions mq.Table
 	dest       D
 }
 
-func newHeaders[D any](order func(a, b D) int) *headers[D] { return &headers[D]{order: order} }
+func newHeadersMatcher[D any](order func(a, b D) int) *headersMatcher[D] {
+	return &headersMatcher[D]{order: order}
+}
 
 // Change implements Matcher.
-func (h headers[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&h, changes) }
+func (h headersMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&h, changes)
+}
 
 func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
 	match, _ := b.Args.String("x-match") // unknown modes mean "all"
-	c := headersBinding[D]{any: match == "any" || match == "any-with-x", dest: b.Dest}
+	c := headersBinding[D]{matchAny: match == "any" || match == "any-with-x", dest: b.Dest}
 	withX := match == "all-with-x" || match == "any-with-x"
 	for _, f := range b.Args {
 		if f.Key != "x-match" && (withX || !strings.HasPrefix(f.Key, "x-")) {
@@ -61,71 +65,71 @@ func conditionHash(key string, value any) uint64 {
 }
 
 // indexKeys returns the keys under which the binding may be indexed.
-func (b *headersBinding[D]) indexKeys() (all []uint64) {
-	if len(b.conditions) == 0 && !b.any {
-		return []uint64{unconditional}
+func (b *headersBinding[D]) indexKeys() (keys []uint64) {
+	if len(b.conditions) == 0 && !b.matchAny {
+		return []uint64{unconditionalKey}
 	}
 	for _, f := range b.conditions {
-		all = append(all, conditionHash(f.Key, f.Value))
+		keys = append(keys, conditionHash(f.Key, f.Value))
 	}
-	return all
+	return keys
 }
 
-func (h *headers[D]) add(e *cow.Edit, b *Binding[D]) {
+func (h *headersMatcher[D]) add(e *cow.Edit, b *Binding[D]) {
 	c, order := parseHeadersBinding(b), h.order
 	keys := c.indexKeys()
-	if !c.any {
+	if !c.matchAny {
 		keys = []uint64{slices.MinFunc(keys, func(a, b uint64) int {
 			x, _ := h.index.Get(a)
 			y, _ := h.index.Get(b)
 			return x.Len() - y.Len()
 		})}
 	}
-	for _, at := range keys {
-		bindings, known := h.index.Get(at)
+	for _, key := range keys {
+		bindings, known := h.index.Get(key)
 		if !known {
 			bindings = cow.NewSet(func(a, b headersBinding[D]) int { return order(a.dest, b.dest) })
 		}
 		bindings.Put(e, c)
-		h.index.Put(e, at, bindings)
+		h.index.Put(e, key, bindings)
 	}
 }
 
-func (h *headers[D]) remove(e *cow.Edit, b *Binding[D]) {
+func (h *headersMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	c := parseHeadersBinding(b)
-	for _, at := range c.indexKeys() {
-		bindings, known := h.index.Get(at)
+	for _, key := range c.indexKeys() {
+		bindings, known := h.index.Get(key)
 		if !known {
 			continue
 		}
 		bindings.Delete(e, c)
 		if bindings.Len() > 0 {
-			h.index.Put(e, at, bindings)
+			h.index.Put(e, key, bindings)
 		} else {
-			h.index.Delete(e, at)
+			h.index.Delete(e, key)
 		}
 	}
 }
 
 // Match implements Matcher. It reports each destination once, in order.
-func (h *headers[D]) Match(m Message[D], hit func(D)) {
+func (h *headersMatcher[D]) Match(m Message[D], hit func(D)) {
 	if h.index.Len() == 0 {
 		return
 	}
-	have := m.Headers()
-	keys := append(make([]uint64, 0, 1+2*maxLinearSearch), unconditional)
-	for _, f := range have {
+	headers := m.Headers()
+	keys := append(make([]uint64, 0, 1+2*maxLinearSearch), unconditionalKey)
+	for _, f := range headers {
 		keys = append(keys, conditionHash(f.Key, nil), conditionHash(f.Key, f.Value))
 	}
 	slices.Sort(keys)
-	get := have.Get
-	if len(have) > maxLinearSearch {
-		have = sortedByKey(have)
-		get = func(key string) (any, bool) { return search(have, key) }
+	get := headers.Get
+	if len(headers) > maxLinearSearch {
+		headers = sortedByKey(headers)
+		get = func(key string) (any, bool) { return searchSorted(headers, key) }
 	}
 	var dests []D
-	for _, at := range slices.Compact(keys) {
-		candidates, _ := h.index.Get(at)
+	for _, key := range slices.Compact(keys) {
+		candidates, _ := h.index.Get(key)
 		candidates.Runs(func(bindings []headersBinding[D]) bool {
 			for i := range bindings {
 				if bindings[i].matches(get) {
@@ -147,12 +151,12 @@ func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	for i := range b.conditions {
 		v, ok := get(b.conditions[i].Key)
 		// A nil value in the binding requires only presence.
-		ok = ok && (b.conditions[i].Value == nil || equal(b.conditions[i].Value, v, maxTableDepth))
-		if ok == b.any {
-			return b.any
+		ok = ok && (b.conditions[i].Value == nil || equalValues(b.conditions[i].Value, v, maxTableDepth))
+		if ok == b.matchAny {
+			return b.matchAny
 		}
 	}
-	return !b.any
+	return !b.matchAny
 }
 
 // maxLinearSearch is the largest number of headers that is searched linearly. Messages and bindings may have
@@ -166,7 +170,7 @@ func sortedByKey(t mq.Table) mq.Table {
 	return t
 }
 
-func search(t mq.Table, key string) (any, bool) {
+func searchSorted(t mq.Table, key string) (any, bool) {
 	i, ok := slices.BinarySearchFunc(t, key, func(f mq.Field, key string) int { return strings.Compare(f.Key, key) })
 	if !ok {
 		return nil, false
@@ -180,12 +184,12 @@ const maxTableDepth = 64
 // unixTime matches time.Time without importing package time, which gives access to the clock.
 type unixTime interface{ Unix() int64 }
 
-// equal compares by value, as RabbitMQ does. Integers are equal regardless of width, and so are floats, but
+// equalValues compares by value, as RabbitMQ does. Integers are equal regardless of width, and so are floats, but
 // an integer never equals a float. Strings and byte arrays ('x') compare as bytes. Other values equal only
 // values of their own type.
-func equal(a, b any, depth int) bool {
-	if x, ok := number(a); ok {
-		y, ok := number(b)
+func equalValues(a, b any, depth int) bool {
+	if x, ok := toNumeric(a); ok {
+		y, ok := toNumeric(b)
 		return ok && x == y
 	}
 	switch x := a.(type) {
@@ -230,7 +234,7 @@ func equalTables(a, b mq.Table, depth int) bool {
 	}
 	a, b = sortedByKey(a), sortedByKey(b)
 	for i := range a {
-		if a[i].Key != b[i].Key || !equal(a[i].Value, b[i].Value, depth-1) {
+		if a[i].Key != b[i].Key || !equalValues(a[i].Value, b[i].Value, depth-1) {
 			return false
 		}
 	}
@@ -242,32 +246,32 @@ func equalArrays(a, b []any, depth int) bool {
 		return false
 	}
 	for i := range a {
-		if !equal(a[i], b[i], depth-1) {
+		if !equalValues(a[i], b[i], depth-1) {
 			return false
 		}
 	}
 	return true
 }
 
-// num is an integer or a float. big holds integers above the int64 range.
-type num struct {
+// numericValue is an integer or a float. big holds integers above the int64 range.
+type numericValue struct {
 	integer int64
 	big     uint64
 	float   float64
 	isFloat bool
 }
 
-func number(v any) (num, bool) {
+func toNumeric(v any) (numericValue, bool) {
 	if i, ok := mq.Int(v); ok {
-		return num{integer: i}, true
+		return numericValue{integer: i}, true
 	}
 	switch n := v.(type) {
 	case uint64:
-		return num{big: n}, true
+		return numericValue{big: n}, true
 	case float32:
-		return num{float: float64(n), isFloat: true}, true
+		return numericValue{float: float64(n), isFloat: true}, true
 	case float64:
-		return num{float: n, isFloat: true}, true
+		return numericValue{float: n, isFloat: true}, true
 	}
-	return num{}, false
+	return numericValue{}, false
 }

@@ -18,11 +18,11 @@ func TestHeadersIndexAgreesWithAScan(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var bindings []Binding[int]
 		for dest := range 40 {
-			how := table("x-match", rapid.SampledFrom([]string{"all", "any", "all-with-x", "any-with-x"}).Draw(t, "x-match"))
-			bindings = append(bindings, Binding[int]{Dest: dest, Args: append(how, tables.Draw(t, "args")...)})
+			mode := table("x-match", rapid.SampledFrom([]string{"all", "any", "all-with-x", "any-with-x"}).Draw(t, "x-match"))
+			bindings = append(bindings, Binding[int]{Dest: dest, Args: append(mode, tables.Draw(t, "args")...)})
 		}
 		removed := rapid.IntRange(0, len(bindings)).Draw(t, "removed")
-		x := compile(t, "headers", nil, bindings).Change(changes(false, bindings[:removed]...))
+		x := compile(t, "headers", nil, bindings).Change(bindingChanges(false, bindings[:removed]...))
 		m := &message{headers: tables.Draw(t, "headers")}
 		var got, want []int
 		x.Match(m, func(dest int) { got = append(got, dest) })

@@ -2,51 +2,53 @@ package exchange
 
 import "iter"
 
-// random picks one binding at random (RabbitMQ, x-random).
-type random[D any] struct{ destSet[D] }
+// randomMatcher picks one binding at random (RabbitMQ, x-random).
+type randomMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
-func (r random[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&r, changes) }
+func (r randomMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&r, changes)
+}
 
 // Match implements Matcher.
-func (r *random[D]) Match(m Message[D], hit func(D)) {
+func (r *randomMatcher[D]) Match(m Message[D], hit func(D)) {
 	if n := r.dests.Len(); n > 0 {
 		hit(r.dests.At(m.Random(n)))
 	}
 }
 
-// localRandom picks a random binding to a queue on the publisher's node, which saves a network hop (RabbitMQ,
+// localRandomMatcher picks a random binding to a queue on the publisher's node, which saves a network hop (RabbitMQ,
 // "Local Random Exchange"). RabbitMQ drops the message if there is none. A client cannot know which node
 // leads a replicated queue, however, so replicated queues led elsewhere are the fallback.
-type localRandom[D any] struct{ destSet[D] }
+type localRandomMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.
-func (r localRandom[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
-	return edit(&r, changes)
+func (r localRandomMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&r, changes)
 }
 
 // Match implements Matcher.
-func (r *localRandom[D]) Match(m Message[D], hit func(D)) {
+func (r *localRandomMatcher[D]) Match(m Message[D], hit func(D)) {
 	var pick D
-	nearest, seen := Elsewhere, 0
+	nearest, candidates := Elsewhere, 0
 	r.dests.Runs(func(dests []D) bool {
 		for _, dest := range dests {
-			place := m.Place(dest)
-			if place == Elsewhere || place < nearest {
+			locality := m.Place(dest)
+			if locality == Elsewhere || locality < nearest {
 				continue
 			}
-			if place > nearest {
-				nearest, seen = place, 0
+			if locality > nearest {
+				nearest, candidates = locality, 0
 			}
 			// Reservoir sampling: the n-th candidate replaces the pick with probability 1/n.
-			seen++
-			if m.Random(seen) == 0 {
+			candidates++
+			if m.Random(candidates) == 0 {
 				pick = dest
 			}
 		}
 		return true
 	})
-	if seen > 0 {
+	if candidates > 0 {
 		hit(pick)
 	}
 }

@@ -24,10 +24,10 @@ func newStringMap[V any]() stringMap[V] { return stringMap[V]{seed: maphash.Make
 
 // get returns the value for key, and whether it is present.
 func (t *stringMap[V]) get(key []byte) (value V, ok bool) {
-	at, _ := t.buckets.Get(maphash.Bytes(t.seed, key))
-	for ; at != nil; at = at.next {
-		if at.key == string(key) {
-			return at.value, true
+	entry, _ := t.buckets.Get(maphash.Bytes(t.seed, key))
+	for ; entry != nil; entry = entry.next {
+		if entry.key == string(key) {
+			return entry.value, true
 		}
 	}
 	return value, false
@@ -35,14 +35,14 @@ func (t *stringMap[V]) get(key []byte) (value V, ok bool) {
 
 func (t *stringMap[V]) put(e *cow.Edit, key string, value V) {
 	hash := maphash.String(t.seed, key)
-	others, _ := t.buckets.Get(hash)
-	t.buckets.Put(e, hash, &mapEntry[V]{key, value, others.without(key)})
+	chain, _ := t.buckets.Get(hash)
+	t.buckets.Put(e, hash, &mapEntry[V]{key, value, chain.without(key)})
 }
 
 func (t *stringMap[V]) delete(e *cow.Edit, key string) {
 	hash := maphash.String(t.seed, key)
-	all, _ := t.buckets.Get(hash)
-	if rest := all.without(key); rest != nil {
+	chain, _ := t.buckets.Get(hash)
+	if rest := chain.without(key); rest != nil {
 		t.buckets.Put(e, hash, rest)
 	} else {
 		t.buckets.Delete(e, hash)

@@ -10,9 +10,9 @@ import (
 func TestStringMapCollisions(t *testing.T) {
 	x, e := newStringMap[int](), new(cow.Edit)
 	// No real collision is known, so the test builds a collision chain by hand.
-	all := &mapEntry[int]{"a", 1, &mapEntry[int]{"b", 2, &mapEntry[int]{"c", 3, nil}}}
+	chain := &mapEntry[int]{"a", 1, &mapEntry[int]{"b", 2, &mapEntry[int]{"c", 3, nil}}}
 	for _, key := range []string{"a", "b", "c"} {
-		x.buckets.Put(e, maphash.String(x.seed, key), all)
+		x.buckets.Put(e, maphash.String(x.seed, key), chain)
 	}
 	checkGet := func(key string, want int) {
 		t.Helper()
@@ -29,7 +29,7 @@ func TestStringMapCollisions(t *testing.T) {
 	checkGet("c", 0)
 	x.delete(e, "b")
 	checkGet("b", 0)
-	if left, _ := x.buckets.Get(maphash.String(x.seed, "b")); left == nil || left.key != "a" || left.next == nil || left.next.key != "c" {
-		t.Errorf("colliding entries were lost: %v", left)
+	if remaining, _ := x.buckets.Get(maphash.String(x.seed, "b")); remaining == nil || remaining.key != "a" || remaining.next == nil || remaining.next.key != "c" {
+		t.Errorf("colliding entries were lost: %v", remaining)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// topic matches the '.'-separated words of the routing key against patterns in which '*' is one word and '#'
+// topicMatcher matches the '.'-separated words of the routing key against patterns in which '*' is one word and '#'
 // is zero or more (AMQP 0-9-1 §3.1.3.3). Empty words count, and the empty key has no words, as in RabbitMQ.
 //
 // The patterns form a trie. A match visits each node at most once, so overlapping patterns cause no
 // backtracking.
-type topic[D any] struct {
+type topicMatcher[D any] struct {
 	root       *topicNode[D]        // nil without patterns
 	depth      int                  // word count of the longest pattern ever added
 	vocabulary stringMap[knownWord] // the words that occur in patterns
@@ -33,14 +33,14 @@ func CountHashes(pattern string) (n int) {
 }
 
 // Match implements Matcher.
-func (t *topic[D]) Match(m Message[D], hit func(D)) {
+func (t *topicMatcher[D]) Match(m Message[D], hit func(D)) {
 	for _, key := range m.Keys() {
 		t.MatchKey(key, hit)
 	}
 }
 
 // MatchKey implements Patterns. It returns the number of trie nodes visited.
-func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
+func (t *topicMatcher[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 	var buf [8]topicWord // on the stack for usual keys
 	words, last := buf[:0], 0
 	if t.root == nil {
@@ -58,7 +58,7 @@ func (t *topic[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 			m.suffixWords[last] = bitOf(w.id)
 		}
 	}
-	m.words, m.last = words, last
+	m.words, m.lastPos = words, last
 	for pos := last - 1; pos >= 0; pos-- {
 		m.suffixWords[pos] |= m.suffixWords[pos+1]
 	}
@@ -73,7 +73,7 @@ var dot = []byte{'.'}
 type topicMatch[D any] struct {
 	words       []topicWord
 	suffixWords [64]uint64 // for each position, the mask of the words after it; see bitOf
-	last        int        // the position after the last word
+	lastPos     int        // the position after the last word
 	visited     int        // nodes
 	hit         func(D)
 }
@@ -95,54 +95,54 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 }
 
 // visit matches a node and its subtree. at holds the positions at which the path to the node can end.
-func (m *topicMatch[D]) visit(n *topicNode[D], at uint64) {
+func (m *topicMatch[D]) visit(n *topicNode[D], positions uint64) {
 	m.visited++
-	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(at)] != 0 {
+	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(positions)] != 0 {
 		return
 	}
 	for _, word := range n.words {
-		at = m.follow(word, at)
-		if at == 0 {
+		positions = m.followWord(word, positions)
+		if positions == 0 {
 			return
 		}
 	}
-	if at>>m.last&1 != 0 {
+	if positions>>m.lastPos&1 != 0 {
 		visitAll(&n.dests, m.hit)
 	}
 	if n.hash != nil {
-		m.visit(n.hash, m.follow(anyWords, at))
+		m.visit(n.hash, m.followWord(anyWords, positions))
 	}
-	at = m.follow(oneWord, at)
-	if at == 0 {
+	positions = m.followWord(oneWord, positions)
+	if positions == 0 {
 		return
 	}
 	if n.star != nil {
-		m.visit(n.star, at)
+		m.visit(n.star, positions)
 	}
-	if n.next.Len() == 0 {
+	if n.children.Len() == 0 {
 		return
 	}
 	for _, w := range m.words {
-		if next := at & w.positions; next != 0 {
-			if to, ok := n.next.Get(w.id); ok {
-				m.visit(to, next)
+		if next := positions & w.positions; next != 0 {
+			if child, ok := n.children.Get(w.id); ok {
+				m.visit(child, next)
 			}
 		}
 	}
 }
 
-// follow returns the positions reachable from at by one pattern word.
-func (m *topicMatch[D]) follow(word, at uint64) uint64 {
-	all := uint64(2)<<m.last - 1
+// followWord returns the positions reachable from at by one pattern word.
+func (m *topicMatch[D]) followWord(word, positions uint64) uint64 {
+	validMask := uint64(2)<<m.lastPos - 1
 	switch word {
 	case oneWord:
-		return at << 1 & all
+		return positions << 1 & validMask
 	case anyWords:
-		return (at | -at) & all // the lowest position and all later ones
+		return (positions | -positions) & validMask // the lowest position and all later ones
 	}
 	for i := range m.words {
 		if m.words[i].id == word {
-			return at << 1 & m.words[i].positions
+			return positions << 1 & m.words[i].positions
 		}
 	}
 	return 0

@@ -11,8 +11,8 @@ import (
 type longMatch[D any] struct {
 	words       []longWord // sorted by ID
 	suffixWords []uint64   // for each position, the mask of the words after it; see bitOf
-	size        int        // length of a position set
-	last        int        // the position after the last word
+	setLen      int        // length of a position set
+	lastPos     int        // the position after the last word
 	sets        []uint64   // for each trie level, the positions at which the path can end
 	visited     int
 	hit         func(D)
@@ -31,24 +31,24 @@ type wordOccurrence struct {
 }
 
 // matchLong is MatchKey for a key of any length.
-func (t *topic[D]) matchLong(key []byte, hit func(D)) (visited int) {
+func (t *topicMatcher[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	occurrences, last := t.splitKey(key)
-	m := longMatch[D]{last: last, size: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}
+	m := longMatch[D]{lastPos: last, setLen: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}
 	for _, w := range occurrences {
 		m.suffixWords[w.pos] = bitOf(w.id)
 	}
 	for pos := last - 1; pos >= 0; pos-- {
 		m.suffixWords[pos] |= m.suffixWords[pos+1]
 	}
-	m.words = distinctWords(occurrences, m.size)
-	m.sets = make([]uint64, (t.depth+1)*m.size)
+	m.words = distinctWords(occurrences, m.setLen)
+	m.sets = make([]uint64, (t.depth+1)*m.setLen)
 	m.sets[0] = 1
 	m.visit(t.root, 0)
 	return m.visited
 }
 
 // splitKey returns the words of key that occur in patterns, and the total number of words.
-func (t *topic[D]) splitKey(key []byte) (occurrences []wordOccurrence, words int) {
+func (t *topicMatcher[D]) splitKey(key []byte) (occurrences []wordOccurrence, words int) {
 	for more := len(key) > 0; more; words++ {
 		var word []byte
 		word, key, more = bytes.Cut(key, dot)
@@ -65,12 +65,12 @@ func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.pos, b.pos))
 	})
 	for len(occurrences) > 0 {
-		w, same := longWord{id: occurrences[0].id}, 1
-		for same < len(occurrences) && occurrences[same].id == w.id {
-			same++
+		w, count := longWord{id: occurrences[0].id}, 1
+		for count < len(occurrences) && occurrences[count].id == w.id {
+			count++
 		}
-		w.positions, occurrences = occurrences[:same], occurrences[same:]
-		if same > 2*size { // keeps the total size of the sets linear in the key
+		w.positions, occurrences = occurrences[:count], occurrences[count:]
+		if count > 2*size { // keeps the total size of the sets linear in the key
 			w.set = make([]uint64, size)
 			for _, p := range w.positions {
 				w.set[p.pos/64] |= 1 << (p.pos % 64)
@@ -81,46 +81,48 @@ func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 	return words
 }
 
-func (m *longMatch[D]) set(level int) []uint64 { return m.sets[level*m.size : (level+1)*m.size] }
+func (m *longMatch[D]) positionSet(level int) []uint64 {
+	return m.sets[level*m.setLen : (level+1)*m.setLen]
+}
 
 // visit matches a node and its subtree.
 func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 	m.visited++
-	at := m.set(level)
-	if n.requiredWords&^m.suffixWords[firstPosition(at)] != 0 {
+	positions := m.positionSet(level)
+	if n.requiredWords&^m.suffixWords[firstPosition(positions)] != 0 {
 		return
 	}
 	for _, word := range n.words {
-		next := m.set(level + 1)
-		if !m.followPattern(word, at, next) {
+		next := m.positionSet(level + 1)
+		if !m.followPattern(word, positions, next) {
 			return
 		}
-		level, at = level+1, next
+		level, positions = level+1, next
 	}
-	if at[m.last/64]>>(m.last%64)&1 != 0 {
+	if positions[m.lastPos/64]>>(m.lastPos%64)&1 != 0 {
 		visitAll(&n.dests, m.hit)
 	}
 	if n.hash != nil {
-		m.anyWords(at, m.set(level+1))
+		m.followAnyWords(positions, m.positionSet(level+1))
 		m.visit(n.hash, level+1)
 	}
-	if n.star != nil && m.oneWord(at, m.set(level+1)) {
+	if n.star != nil && m.followOneWord(positions, m.positionSet(level+1)) {
 		m.visit(n.star, level+1)
 	}
-	if n.next.Len() == 0 {
+	if n.children.Len() == 0 {
 		return
 	}
-	if len(m.words) > fewWords && n.next.Len() < len(m.words) {
-		for word, to := range n.next.All() {
-			if i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare); ok && m.follow(&m.words[i], at, m.set(level+1)) {
-				m.visit(to, level+1)
+	if len(m.words) > fewWords && n.children.Len() < len(m.words) {
+		for word, child := range n.children.All() {
+			if i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare); ok && m.followLiteral(&m.words[i], positions, m.positionSet(level+1)) {
+				m.visit(child, level+1)
 			}
 		}
 		return
 	}
 	for i := range m.words {
-		if to, ok := n.next.Get(m.words[i].id); ok && m.follow(&m.words[i], at, m.set(level+1)) {
-			m.visit(to, level+1)
+		if child, ok := n.children.Get(m.words[i].id); ok && m.followLiteral(&m.words[i], positions, m.positionSet(level+1)) {
+			m.visit(child, level+1)
 		}
 	}
 }
@@ -130,24 +132,24 @@ func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 const fewWords = 8
 
 // followPattern sets next to the positions reachable by one pattern word, and reports whether there are any.
-func (m *longMatch[D]) followPattern(word uint64, at, next []uint64) bool {
+func (m *longMatch[D]) followPattern(word uint64, positions, next []uint64) bool {
 	switch word {
 	case oneWord:
-		return m.oneWord(at, next)
+		return m.followOneWord(positions, next)
 	case anyWords:
-		m.anyWords(at, next)
+		m.followAnyWords(positions, next)
 		return true
 	}
 	i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare)
-	return ok && m.follow(&m.words[i], at, next)
+	return ok && m.followLiteral(&m.words[i], positions, next)
 }
 
 func (w longWord) compare(id uint64) int { return cmp.Compare(w.id, id) }
 
-// anyWords sets next to the positions reachable by '#'.
-func (m *longMatch[D]) anyWords(at, next []uint64) {
+// followAnyWords sets next to the positions reachable by '#'.
+func (m *longMatch[D]) followAnyWords(positions, next []uint64) {
 	reached := uint64(0)
-	for i, set := range at {
+	for i, set := range positions {
 		next[i] = reached | set | -set // the lowest bit and all above it
 		if set != 0 {
 			reached = ^uint64(0)
@@ -156,10 +158,10 @@ func (m *longMatch[D]) anyWords(at, next []uint64) {
 	m.trim(next)
 }
 
-// oneWord sets next to the positions reachable by '*', and reports whether there are any.
-func (m *longMatch[D]) oneWord(at, next []uint64) bool {
+// followOneWord sets next to the positions reachable by '*', and reports whether there are any.
+func (m *longMatch[D]) followOneWord(positions, next []uint64) bool {
 	carry := uint64(0)
-	for i, set := range at {
+	for i, set := range positions {
 		next[i] = set<<1 | carry
 		carry = set >> 63
 	}
@@ -167,17 +169,17 @@ func (m *longMatch[D]) oneWord(at, next []uint64) bool {
 	return isNonEmpty(next)
 }
 
-// follow sets next to the positions reachable by w, and reports whether there are any.
-func (m *longMatch[D]) follow(w *longWord, at, next []uint64) bool {
+// followLiteral sets next to the positions reachable by w, and reports whether there are any.
+func (m *longMatch[D]) followLiteral(w *longWord, positions, next []uint64) bool {
 	if w.set != nil {
-		for i := range at {
-			next[i] = at[i] & w.set[i]
+		for i := range positions {
+			next[i] = positions[i] & w.set[i]
 		}
-		return m.oneWord(next, next)
+		return m.followOneWord(next, next)
 	}
 	clear(next)
 	for _, p := range w.positions {
-		if at[p.pos/64]>>(p.pos%64)&1 != 0 {
+		if positions[p.pos/64]>>(p.pos%64)&1 != 0 {
 			next[(p.pos+1)/64] |= 1 << ((p.pos + 1) % 64)
 		}
 	}
@@ -194,7 +196,7 @@ func firstPosition(set []uint64) int {
 }
 
 // trim clears the positions beyond the end of the key.
-func (m *longMatch[D]) trim(set []uint64) { set[m.size-1] &= ^uint64(0) >> (63 - m.last%64) }
+func (m *longMatch[D]) trim(set []uint64) { set[m.setLen-1] &= ^uint64(0) >> (63 - m.lastPos%64) }
 
 func isNonEmpty(set []uint64) bool {
 	for _, part := range set {

@@ -16,7 +16,7 @@ type topicNode[D any] struct {
 	requiredWords uint64
 	words         []uint64 // compressed path; dests and children follow it
 	star, hash    *topicNode[D]
-	next          cow.Map[*topicNode[D]] // children for literal words, by ID
+	children      cow.Map[*topicNode[D]] // children for literal words, by ID
 	dests         cow.Set[D]
 	edit          *cow.Edit
 }
@@ -33,25 +33,27 @@ type knownWord struct {
 	refs int // occurrences in all patterns
 }
 
-func newTopic[D any](order func(a, b D) int) *topic[D] {
-	return &topic[D]{order: order, vocabulary: newStringMap[knownWord](), lastWordID: anyWords}
+func newTopicMatcher[D any](order func(a, b D) int) *topicMatcher[D] {
+	return &topicMatcher[D]{order: order, vocabulary: newStringMap[knownWord](), lastWordID: anyWords}
 }
 
 // Change implements Matcher.
-func (t topic[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] { return edit(&t, changes) }
+func (t topicMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+	return applyChanges(&t, changes)
+}
 
-func (t *topic[D]) add(e *cow.Edit, b *Binding[D]) {
+func (t *topicMatcher[D]) add(e *cow.Edit, b *Binding[D]) {
 	pattern := t.internWords(e, b.Key, 1)
 	t.root = t.insert(e, t.root, pattern, b.Dest)
 	t.depth = max(t.depth, len(pattern))
 }
 
-func (t *topic[D]) remove(e *cow.Edit, b *Binding[D]) {
+func (t *topicMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	t.root = t.root.prune(e, t.internWords(e, b.Key, -1), b.Dest)
 }
 
 // internWords returns the word IDs of a pattern, and adds delta to their reference counts.
-func (t *topic[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []uint64) {
+func (t *topicMatcher[D]) internWords(e *cow.Edit, pattern string, delta int) (ids []uint64) {
 	if pattern == "" {
 		return nil
 	}
@@ -101,41 +103,41 @@ func (n *topicNode[D]) child(word uint64) *topicNode[D] {
 	case anyWords:
 		return n.hash
 	}
-	to, _ := n.next.Get(word)
-	return to
+	child, _ := n.children.Get(word)
+	return child
 }
 
 // setChild sets the child of n for a word. A nil child removes it.
-func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, to *topicNode[D]) {
+func (n *topicNode[D]) setChild(e *cow.Edit, word uint64, child *topicNode[D]) {
 	switch {
 	case word == oneWord:
-		n.star = to
+		n.star = child
 	case word == anyWords:
-		n.hash = to
-	case to == nil:
-		n.next.Delete(e, word)
+		n.hash = child
+	case child == nil:
+		n.children.Delete(e, word)
 	default:
-		n.next.Put(e, word, to)
+		n.children.Put(e, word, child)
 	}
 }
 
 // insert adds the remaining words of a pattern to the subtree n, and returns its new root.
-func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
+func (t *topicMatcher[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D) *topicNode[D] {
 	if n == nil {
 		n = &topicNode[D]{edit: e, requiredWords: wordMask(pattern), words: pattern, dests: cow.NewSet(t.order)}
 		n.dests.Put(e, dest)
 		return n
 	}
 	n = n.mutable(e)
-	same := 0
-	for same < len(n.words) && same < len(pattern) && n.words[same] == pattern[same] {
-		same++
+	commonLen := 0
+	for commonLen < len(n.words) && commonLen < len(pattern) && n.words[commonLen] == pattern[commonLen] {
+		commonLen++
 	}
-	if same < len(n.words) {
-		n = t.split(e, n, same)
+	if commonLen < len(n.words) {
+		n = t.split(e, n, commonLen)
 	}
 	n.requiredWords &= wordMask(pattern)
-	pattern = pattern[same:]
+	pattern = pattern[commonLen:]
 	if len(pattern) == 0 {
 		n.dests.Put(e, dest)
 	} else {
@@ -145,10 +147,10 @@ func (t *topic[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64, dest D
 }
 
 // split moves the first words of n to a new parent, and returns the parent.
-func (t *topic[D]) split(e *cow.Edit, n *topicNode[D], first int) *topicNode[D] {
-	parent := &topicNode[D]{edit: e, requiredWords: n.requiredWords, words: n.words[:first], dests: cow.NewSet(t.order)}
-	parent.setChild(e, n.words[first], n)
-	n.words = n.words[first+1:]
+func (t *topicMatcher[D]) split(e *cow.Edit, n *topicNode[D], prefixLen int) *topicNode[D] {
+	parent := &topicNode[D]{edit: e, requiredWords: n.requiredWords, words: n.words[:prefixLen], dests: cow.NewSet(t.order)}
+	parent.setChild(e, n.words[prefixLen], n)
+	n.words = n.words[prefixLen+1:]
 	n.updateRequiredWords()
 	return parent
 }
@@ -166,7 +168,7 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	} else {
 		n.setChild(e, pattern[0], n.child(pattern[0]).prune(e, pattern[1:], dest))
 	}
-	if n.dests.Len() == 0 && n.next.Len() == 0 && n.star == nil && n.hash == nil {
+	if n.dests.Len() == 0 && n.children.Len() == 0 && n.star == nil && n.hash == nil {
 		return nil
 	}
 	n.updateRequiredWords()
@@ -179,19 +181,19 @@ const maxChildrenScanned = 64
 
 func (n *topicNode[D]) updateRequiredWords() {
 	n.requiredWords = wordMask(n.words)
-	if n.dests.Len() > 0 || n.next.Len() > maxChildrenScanned {
+	if n.dests.Len() > 0 || n.children.Len() > maxChildrenScanned {
 		return
 	}
-	all := ^uint64(0)
-	for word, to := range n.next.All() {
-		all &= bitOf(word) | to.requiredWords
+	common := ^uint64(0)
+	for word, child := range n.children.All() {
+		common &= bitOf(word) | child.requiredWords
 	}
-	for _, to := range [...]*topicNode[D]{n.star, n.hash} {
-		if to != nil {
-			all &= to.requiredWords
+	for _, child := range [...]*topicNode[D]{n.star, n.hash} {
+		if child != nil {
+			common &= child.requiredWords
 		}
 	}
-	n.requiredWords |= all
+	n.requiredWords |= common
 }
 
 func wordMask(words []uint64) (mask uint64) {

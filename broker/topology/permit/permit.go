@@ -28,14 +28,14 @@ type Holder struct {
 // Permit authorizes work that has no connection. It caches no decisions: long-running work calls Check before
 // each step. It is not safe for concurrent use.
 type Permit struct {
-	operator *topology.Operator
-	holder   Holder
-	loggedIn time.Time
+	operator  *topology.Operator
+	holder    Holder
+	lastLogin time.Time
 }
 
 // New returns the Permit of a user who has just logged in.
 func New(o *topology.Operator, h Holder) *Permit {
-	return &Permit{operator: o, holder: h, loggedIn: time.Now()}
+	return &Permit{operator: o, holder: h, lastLogin: time.Now()}
 }
 
 // Unrestricted reports whether all messages are allowed, so that none needs to be inspected.
@@ -69,7 +69,7 @@ func (p *Permit) Check(ctx context.Context) (*Grant, error) {
 // relogin revalidates the user with its external backend, and refreshes its tags and rights.
 func (p *Permit) relogin(ctx context.Context) error {
 	u := &p.holder.User
-	if u.Relogin == nil || time.Since(p.loggedIn) < reloginInterval {
+	if u.Relogin == nil || time.Since(p.lastLogin) < reloginInterval {
 		return nil
 	}
 	fresh, err := u.Relogin(ctx)
@@ -77,9 +77,9 @@ func (p *Permit) relogin(ctx context.Context) error {
 		return err
 	}
 	if fresh.Name != u.Name || (fresh.Rights == nil) != (u.Rights == nil) { // another backend has accepted the credentials
-		return p.refuse("the credentials now belong to another user")
+		return p.accessRefused("the credentials now belong to another user")
 	}
-	u.Tags, u.Rights, p.loggedIn = fresh.Tags, fresh.Rights, time.Now()
+	u.Tags, u.Rights, p.lastLogin = fresh.Tags, fresh.Rights, time.Now()
 	return nil
 }
 
@@ -90,20 +90,20 @@ func (p *Permit) checkUser(c meta.Current) error {
 			u.Index = v.Index()
 		}
 		if v.UserDeletedSince(u.Name, u.Index) {
-			return p.refuse("the user was deleted")
+			return p.accessRefused("the user was deleted")
 		}
 		u.Tags = v.User(u.Name).Tags
 	} else if until := u.Rights.Until(); !until.IsZero() && !time.Now().Before(until) {
-		return p.refuse("the credentials have expired")
+		return p.accessRefused("the credentials have expired")
 	}
 	if !p.holder.HasRole(u) {
-		return p.refuse("the user lacks the required tag")
+		return p.accessRefused("the user lacks the required tag")
 	}
 	return nil
 }
 
-func (p *Permit) refuse(why string) error {
-	return mq.Errorf(mq.AccessRefused, "access refused for user '%s': %s", p.holder.User.Name, why)
+func (p *Permit) accessRefused(reason string) error {
+	return mq.Errorf(mq.AccessRefused, "access refused for user '%s': %s", p.holder.User.Name, reason)
 }
 
 // Grant is a snapshot of a user's rights. It is valid for one request or one step.
