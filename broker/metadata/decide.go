@@ -49,8 +49,8 @@ func (m *Replica) Decide(ctx context.Context, decide func(meta.Current) ([]meta.
 	return err
 }
 
-// currentAsLeader is Current without a request while the Raft lease holds, so that an idle leader sends
-// nothing.
+// currentAsLeader returns current metadata. It sends no request while the Raft lease holds, so that an idle
+// leader sends nothing.
 func (m *Replica) currentAsLeader(ctx context.Context) (meta.Current, error) {
 	if m.log.Lease() {
 		return meta.Certify(m.View()), nil

@@ -44,7 +44,7 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 	return nil, err
 }
 
-// ProposeOnce is Propose for operations that must not be applied twice.
+// ProposeOnce commits operations like Propose, but never applies them twice.
 //
 // Identical operations of another client may be mistaken for these. That is safe because they were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.

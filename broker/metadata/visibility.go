@@ -38,13 +38,13 @@ type visibility struct {
 
 	mu            sync.Mutex
 	closed        bool
-	appliedIndex  map[mq.NodeID]uint64       // applied index reported by each node
+	appliedIndex  map[mq.NodeID]uint64       // as reported by each node
 	levels        map[mq.NodeID]int          // level reported by each node
-	excludedUntil map[mq.NodeID]uint64       // nodes excluded until they have applied the given index
+	excludedUntil map[mq.NodeID]uint64       // lagging nodes, each with the index that it must apply to be included again
 	leases        map[mq.NodeID]grantedLease // View leases, including expired ones
-	waiters       []visibleWaiter            // sorted by index, and by since
+	waiters       []visibleWaiter            // sorted by index, and by waitingSince
 	timer         *time.Timer                // runs onTimer; created on first use
-	timerDeadline time.Time                  // when timer fires; zero if it is not armed
+	timerDeadline time.Time                  // zero if timer is not armed
 	lagCount      uint64                     // number of exclusions
 }
 

@@ -114,7 +114,7 @@ func (ps *Peers) Fetch(ctx context.Context, m *Body) (mq.Content, error) {
 	return out, nil
 }
 
-// FetchDelivery is Fetch for a message that goes to a client. It waits for space in the node's account for
+// FetchDelivery fetches a message that goes to a client. It waits for space in the node's account for
 // deliveries, and keeps it reserved until use returns.
 func (ps *Peers) FetchDelivery(ctx context.Context, m *Body, use func(mq.Content)) error {
 	account, bytes := ps.Flow.Account, int64(m.Size())
@@ -156,7 +156,7 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	return context.Cause(ctx)
 }
 
-// fetchPiece fetches the piece that begins at from.
+// fetchPiece fetches the piece that begins at offset.
 func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, offset int) error {
 	sem := ps.fetches.semaphoreFor(m.Lender)
 	select {

@@ -127,7 +127,7 @@ func (d *Destination) Sent(messages, bytes int) {
 
 func (d *Destination) sendWindowCallIfDue() {
 	bytes := d.bytesSinceCall.Load()
-	// If the swap fails, the goroutine that changed the count also calls sendWindowCallIfDue.
+	// If the swap fails, the goroutine that changed the count also calls this method.
 	if bytes < d.callBytes.Load() || !d.bytesSinceCall.CompareAndSwap(bytes, 0) {
 		return
 	}

@@ -35,8 +35,8 @@ func (d *InboundDelivery) Bytes() int {
 	return len(d.Content)
 }
 
-// Fetch completes the content when the node has memory for it, and then calls pass, which should give
-// the delivery to its sink.
+// Fetch completes the content when the node has memory for it, and then calls deliver, which should give the
+// delivery to its sink.
 func (d *InboundDelivery) Fetch(deliver func()) error {
 	if d.Body == nil {
 		deliver()

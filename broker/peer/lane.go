@@ -14,7 +14,8 @@ type Lane interface {
 	Self() mq.NodeID
 	// Send takes ownership of frame and never blocks. It returns false if the peer is down.
 	Send(to mq.NodeID, frame []byte) bool
-	// SendOwned is Send for a frame that has no other reader or destination. The frame's memory is reused.
+	// SendOwned is like Send, but reuses the frame's memory. The frame must have no other reader or
+	// destination.
 	SendOwned(to mq.NodeID, frame []byte) bool
 	// Buffers returns the pool from which frames are allocated and to which received frames are returned.
 	Buffers() *buffer.Pool

@@ -51,7 +51,7 @@ func (l *Bodies) Lend(borrower mq.NodeID, c mq.Content) (number uint64) {
 	return l.LendWithin(nil, borrower, c)
 }
 
-// LendWithin is Lend for a loan that counts in a window while it lasts. w may be nil.
+// LendWithin is like Lend, but counts the loan in a window while it lasts. w may be nil.
 func (l *Bodies) LendWithin(w *Window, borrower mq.NodeID, c mq.Content) (number uint64) {
 	if w != nil {
 		w.add(len(c))

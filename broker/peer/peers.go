@@ -33,8 +33,8 @@ type incarnation struct {
 	superseded chan struct{} // closed when the next one begins
 }
 
-// New returns the Peers reachable through lane. gone reports whether a group was the in-memory group of an
-// ended incarnation.
+// New returns the Peers reachable through lane. isGroupGone reports whether a group was the in-memory group
+// of an ended incarnation.
 func New(lane Lane, isGroupGone func(mq.GroupID) bool) *Peers {
 	ps := &Peers{Lane: lane, Lent: newBodies(), isGroupGone: isGroupGone, leaders: newLeaderTable(), calls: newCalls(lane), fetches: newFetchLimiter(), pieceBytes: PieceBytes}
 	ps.Flow = &Flow{calls: ps.calls}
@@ -111,14 +111,15 @@ func (ps *Peers) CallLeader(ctx context.Context, kind byte, g mq.GroupID, body [
 	return ps.CallLeaderFunc(ctx, kind, g, func(mq.IncarnationID) []byte { return body }, nil)
 }
 
-// CallLeaderFunc is CallLeaderOf for a fixed group.
+// CallLeaderFunc calls CallLeaderOf with a fixed group.
 func (ps *Peers) CallLeaderFunc(ctx context.Context, kind byte, g mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
 	return ps.CallLeaderOf(ctx, kind, func() mq.GroupID { return g }, buildRequest, callbacks)
 }
 
-// CallLeaderOf is CallLeader for a request that contains this node's incarnation, with callbacks for the
-// response. The request is rebuilt for each attempt, because a leader that knows a newer incarnation always
-// responds "try again" to the old one. The group is resolved again too, because the queue may be relocated.
+// CallLeaderOf sends a request that contains this node's incarnation to a group's leader, and retries like
+// CallLeader. callbacks may be nil. The request is rebuilt for each attempt, because a leader that knows a
+// newer incarnation always responds "try again" to the old one. The group is resolved again too, because the
+// queue may be relocated.
 func (ps *Peers) CallLeaderOf(ctx context.Context, kind byte, group func() mq.GroupID, buildRequest func(mq.IncarnationID) []byte, callbacks *OnReply) ([]byte, error) {
 	for {
 		g := group()

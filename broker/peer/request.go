@@ -125,7 +125,7 @@ func newCalls(lane Lane) *calls {
 	return &calls{lane: lane, lastID: rand.Uint64() >> 16, pending: map[uint64]pendingCall{}}
 }
 
-// call sends one request and waits for its response or the loss of the peer. e may be nil.
+// call sends one request and waits for its response or the loss of the peer. callbacks may be nil.
 func (c *calls) call(ctx context.Context, to mq.NodeID, kind byte, g mq.GroupID, body []byte, callbacks *OnReply) ([]byte, error) {
 	reply := make(chan []byte, 1)
 	id, sent := c.send(pendingCall{to: to, reply: reply, callbacks: callbacks}, kind, g, body)

@@ -29,7 +29,7 @@ func currentForLogin(ctx context.Context, m Catalog) (meta.Current, error) {
 	return m.Current(ctx)
 }
 
-// Login authenticates a client by password, or by the user name in its certificate. Users in loopback, such
+// Login authenticates a client by password, or by the user name in its certificate. The loopbackUsers, such
 // as guest with its well-known password, may connect only from localhost. As in RabbitMQ, all refusals look
 // the same to the client. If current metadata is unavailable, the error is not a refusal, because the user
 // may have been added, changed or deleted.
@@ -160,15 +160,18 @@ func (a *Access) AllowPublish(v *meta.View, exchange string) error {
 	return a.check(a.grantsAt(v).write, "write", exchangeResource, exchange)
 }
 
-// AllowAppend is AllowPublish for a publish that names a stream instead of an exchange.
+// AllowAppend checks write permission on a stream, for a publish that names the stream instead of an
+// exchange. v must have been loaded under the lease.
 func (a *Access) AllowAppend(v *meta.View, stream string) error {
 	return a.check(a.grantsAt(v).write, "write", QueueResource, stream)
 }
 
-// AllowRenewal is CheckVHost for the new login of a connected client. It grants nothing new, so any View will do.
+// AllowRenewal checks that the new login of a connected client has access to the vhost. It grants nothing
+// new, so any View will do.
 func (a *Access) AllowRenewal(v *meta.View, user mq.User) error { return checkVHost(v, user, a.vhost) }
 
-// AllowConsumer is Read for a consumer that is already running. It grants nothing new, so any View will do.
+// AllowConsumer checks read permission for a consumer that is already running. It grants nothing new, so any
+// View will do.
 func (a *Access) AllowConsumer(v *meta.View, queue string) error {
 	return a.check(a.grantsAt(v).read, "read", QueueResource, queue)
 }
@@ -188,7 +191,7 @@ func (a *Access) Read(c meta.Current, kind, name string) error {
 	return a.check(a.grantsAt(c.View()).read, "read", kind, name)
 }
 
-// ReadExchange is Read for an exchange.
+// ReadExchange checks read permission on an exchange.
 func (a *Access) ReadExchange(c meta.Current, name string) error {
 	return a.Read(c, exchangeResource, name)
 }
@@ -241,7 +244,7 @@ const maxCachedNameBytes = 255
 type pattern struct {
 	matchAll bool
 	text     string
-	regexp   *meta.Pattern // nil matches nothing, unless all
+	regexp   *meta.Pattern // nil matches nothing, unless matchAll is set
 
 	mu    sync.RWMutex
 	cache map[string]bool // guarded by mu, at most maxCachedMatches

@@ -19,7 +19,8 @@ type Catalog interface {
 	// ReadIndex blocks until View is at least as new as every change that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context) error
-	// Current returns the View after ReadIndex. Leased is the same for frequent callers.
+	// Current returns the View after ReadIndex. Leased does the same, and also renews the lease so that
+	// frequent callers need no request to the leader.
 	Current(ctx context.Context) (meta.Current, error)
 	Leased(ctx context.Context) (meta.Current, error)
 	// AwaitVisible blocks until every live node has applied the metadata up to index.
@@ -34,10 +35,10 @@ type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// Created prepares a new queue for its first message.
 	Created(ctx context.Context, q *meta.Queue) error
-	// Declared is Stat for a redeclaration, which counts as a use of q.
+	// Declared returns q's counts for a redeclaration, which counts as a use of q.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
-	// Deleting is Stat before q is deleted. It returns once q's pending dead letters would survive the
-	// deletion.
+	// Deleting returns q's counts before q is deleted. It returns once q's pending dead letters would survive
+	// the deletion.
 	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// DeleteIf deletes q if it has no consumers (unused), no ready messages (empty), or both. It returns the
 	// number of deleted messages.

@@ -24,7 +24,7 @@ func checkReserved(kind, name string) error {
 	return mq.Errorf(mq.AccessRefused, "%s name '%s' contains reserved prefix 'amq.*'", kind, name)
 }
 
-// checkQueueName is checkReserved for a queue. A restored queue may keep its server-generated name.
+// checkQueueName rejects a reserved queue name. A restored queue may keep its server-generated name.
 func checkQueueName(name string, restored bool) error {
 	if restored && strings.HasPrefix(name, generatedPrefix+"-") {
 		return nil

@@ -95,8 +95,8 @@ func checkDeletable(v *meta.View, vhost string) error {
 // maxBatchOps limits the changes that are committed together.
 const maxBatchOps = 1000
 
-// AdministerAll is Administer for a list of additive changes. It returns how many succeeded, in order, before
-// the first error.
+// AdministerAll validates and commits a list of additive changes. It returns how many succeeded, in order,
+// before the first error.
 func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applied int, err error) {
 	c, err := o.Catalog.Current(ctx)
 	if err != nil {
@@ -104,7 +104,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 	}
 	var ops []meta.Op
 	var requested []bool // false for vhost defaults, which may conflict with the caller's own changes
-	newVHosts := 0       // new vhosts
+	newVHosts := 0
 	for _, op := range changes {
 		if err := o.CheckChange(op); err != nil {
 			return 0, err
@@ -221,8 +221,8 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 	return err
 }
 
-// CheckDeclaration is CheckChange for a new queue or exchange. An unsupported feature, such as a plugin's
-// exchange type, yields mq.NotImplemented.
+// CheckDeclaration validates a new queue or exchange before it is declared. An unsupported feature, such as a
+// plugin's exchange type, yields mq.NotImplemented.
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
@@ -239,8 +239,8 @@ func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	return nil
 }
 
-// CheckBinding is CheckChange for a binding from x, whose ends need not exist yet. q is its
-// destination, or nil if that is an exchange.
+// CheckBinding validates a binding from x, whose ends need not exist yet. q is its destination, or nil if
+// that is an exchange.
 func (o *Operator) CheckBinding(x *meta.Exchange, b *meta.Binding, q *meta.Queue) error {
 	if b.ToExchange && b.Destination == "" {
 		return checkNotDefault(b.Destination)

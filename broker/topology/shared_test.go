@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// slowCatalog makes a Catalog safe for concurrent use, and blocks proposals until open is closed.
+// slowCatalog makes a Catalog safe for concurrent use, and blocks proposals until unblock is closed.
 type slowCatalog struct {
 	Catalog
 	mu      sync.Mutex

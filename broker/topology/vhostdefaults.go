@@ -78,7 +78,8 @@ func matchesPattern(pattern, name string) bool {
 }
 
 // withDefaults returns op followed by the operations it implies: the defaults of a new vhost, and those of
-// meta.View.MarkNewUser for each new user. planned is the number of vhosts that will be created before op.
+// meta.View.MarkNewUser for each new user. pendingVHosts is the number of vhosts that will be created before
+// op.
 func (o *Operator) withDefaults(c meta.Current, op meta.Op, pendingVHosts int) ([]meta.Op, error) {
 	view := c.View()
 	h, ok := op.(meta.VHostPut)

@@ -72,7 +72,7 @@ type mismatch struct {
 	local     Digest
 	remoteSum uint64
 	// localWrong is set if the local replica is the faulty one. votes counts the replicas whose digest equals
-	// the field theirs.
+	// remoteSum.
 	localWrong bool
 	votes      int
 }

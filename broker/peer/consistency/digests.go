@@ -41,8 +41,8 @@ func (m *Digests) Add(x Digest) {
 // State is what a replica reports for a comparison.
 type State struct {
 	Digests []Digest // empty if the replica is known to be damaged
-	// Leads is the term in which the replica currently leads, or 0. Led is the highest term in which it has
-	// led.
+	// LeaderTerm is the term in which the replica currently leads, or 0. LastLedTerm is the highest term in
+	// which it has led.
 	Leads, Led uint64
 }
 

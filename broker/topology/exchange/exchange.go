@@ -55,7 +55,7 @@ type Matcher[D any] interface {
 // Patterns is a Matcher that matches each key of a message separately, which may be expensive.
 type Patterns[D any] interface {
 	Matcher[D]
-	// MatchKey is Match for one key. It returns the amount of work done.
+	// MatchKey calls hit for every destination that matches one key. It returns the amount of work done.
 	MatchKey(key []byte, hit func(dest D)) (visited int)
 }
 

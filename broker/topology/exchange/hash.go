@@ -110,8 +110,9 @@ func (c *consistentHashMatcher[D]) hashMessage(m Message[D]) uint64 {
 	return hash(m.Keys()[0])
 }
 
-// modulusHashMatcher picks one binding by the hash of all routing keys, modulo the number of bindings (RabbitMQ,
-// x-modulus-hash). It is cheaper than consistent, but adding or removing a binding moves nearly all keys.
+// modulusHashMatcher picks one binding by the hash of all routing keys, modulo the number of bindings
+// (RabbitMQ, x-modulus-hash). It is cheaper than consistent hashing, but adding or removing a binding moves
+// nearly all keys.
 type modulusHashMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.

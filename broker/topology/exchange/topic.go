@@ -94,7 +94,8 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 	return append(words, topicWord{id, 2 << pos})
 }
 
-// visit matches a node and its subtree. at holds the positions at which the path to the node can end.
+// visit matches a node and its subtree. positions is the set of positions at which the path to the node can
+// end.
 func (m *topicMatch[D]) visit(n *topicNode[D], positions uint64) {
 	m.visited++
 	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(positions)] != 0 {
@@ -131,7 +132,7 @@ func (m *topicMatch[D]) visit(n *topicNode[D], positions uint64) {
 	}
 }
 
-// followWord returns the positions reachable from at by one pattern word.
+// followWord returns the positions reachable from the given positions by one pattern word.
 func (m *topicMatch[D]) followWord(word, positions uint64) uint64 {
 	validMask := uint64(2)<<m.lastPos - 1
 	switch word {

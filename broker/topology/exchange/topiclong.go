@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// longMatch is topicMatch for a key of any number of words.
+// longMatch is the state of matching a key of any number of words. Position i is the boundary before word i,
+// counted from 0. Sets of positions are bitsets.
 type longMatch[D any] struct {
 	words       []longWord // sorted by ID
 	suffixWords []uint64   // for each position, the mask of the words after it; see bitOf
@@ -30,7 +31,8 @@ type wordOccurrence struct {
 	pos int
 }
 
-// matchLong is MatchKey for a key of any length.
+// matchLong matches a key that has too many words for topicMatch, and returns the number of trie nodes
+// visited.
 func (t *topicMatcher[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	occurrences, last := t.splitKey(key)
 	m := longMatch[D]{lastPos: last, setLen: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}

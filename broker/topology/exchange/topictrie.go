@@ -16,7 +16,7 @@ type topicNode[D any] struct {
 	requiredWords uint64
 	words         []uint64 // compressed path; dests and children follow it
 	star, hash    *topicNode[D]
-	children      cow.Map[*topicNode[D]] // children for literal words, by ID
+	children      cow.Map[*topicNode[D]] // for literal words, by ID
 	dests         cow.Set[D]
 	edit          *cow.Edit
 }
@@ -146,7 +146,7 @@ func (t *topicMatcher[D]) insert(e *cow.Edit, n *topicNode[D], pattern []uint64,
 	return n
 }
 
-// split moves the first words of n to a new parent, and returns the parent.
+// split moves the first prefixLen words of n to a new parent, and returns the parent.
 func (t *topicMatcher[D]) split(e *cow.Edit, n *topicNode[D], prefixLen int) *topicNode[D] {
 	parent := &topicNode[D]{edit: e, requiredWords: n.requiredWords, words: n.words[:prefixLen], dests: cow.NewSet(t.order)}
 	parent.setChild(e, n.words[prefixLen], n)

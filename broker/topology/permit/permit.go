@@ -127,7 +127,8 @@ func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// TakeKept is Take for the messages that an exchange retains. It requires read permission on the exchange.
+// TakeKept checks that the user may take the messages that an exchange retains. It requires read permission
+// on the exchange.
 func (g *Grant) TakeKept(exchange string) error {
 	return g.access.ReadExchange(g.current, exchange)
 }

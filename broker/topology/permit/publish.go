@@ -39,10 +39,10 @@ func Message(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (k
 	return keys, routingKeys(a, v, m, keys.Keys)
 }
 
-// Direct is Message for a message that enters a queue without routing. The caller has checked the default
-// exchange with Exchange. Consumers may trust the exchange and routing key that the message carries, so the
-// user must be allowed to publish with them, although that exchange may be internal or missing. Keys in CC
-// and BCC headers are not returned.
+// Direct checks a message that enters a queue without routing. The caller has checked the default exchange
+// with Exchange. Consumers may trust the exchange and routing key that the message carries, so the user must
+// be allowed to publish with them, although that exchange may be internal or missing. Keys in CC and BCC
+// headers are not returned.
 func Direct(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (keys format.SenderKeys, err error) {
 	if !keyChecked {
 		if err := a.AllowPublish(v, string(m.Exchange())); err != nil {
@@ -54,7 +54,7 @@ func Direct(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (ke
 	return keys, err
 }
 
-// routingKeys checks the topic permissions for the routing key of a message, and for more keys.
+// checkRoutingKeys checks the topic permissions for the routing key of a message, and for extraKeys.
 func routingKeys(a *topology.Access, v *meta.View, m mq.Content, extraKeys [][]byte) error {
 	x := v.Exchange(a.VHost(), string(m.Exchange()))
 	if x == nil || x.Type != "topic" {
