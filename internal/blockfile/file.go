@@ -19,9 +19,9 @@ type File struct {
 
 	mu            sync.Mutex
 	file          *os.File // does not change while a block is in use
-	used          []uint64 // a bit for each block; the last word is not zero
+	usedBitmap    []uint64 // a bit for each block; the last word is not zero
 	firstFreeWord int      // the words of used before this index have no free block
-	blocks        int      // the file's size
+	sizeBlocks    int      // the file's size
 }
 
 // New returns a File that is created at path when a block is needed.
@@ -36,16 +36,16 @@ func (f *File) Allocate() (block int, err error) {
 			return 0, err
 		}
 	}
-	for f.firstFreeWord < len(f.used) && ^f.used[f.firstFreeWord] == 0 {
+	for f.firstFreeWord < len(f.usedBitmap) && ^f.usedBitmap[f.firstFreeWord] == 0 {
 		f.firstFreeWord++
 	}
-	if f.firstFreeWord == len(f.used) {
-		f.used = append(f.used, 0)
+	if f.firstFreeWord == len(f.usedBitmap) {
+		f.usedBitmap = append(f.usedBitmap, 0)
 	}
-	bit := bits.TrailingZeros64(^f.used[f.firstFreeWord])
-	f.used[f.firstFreeWord] |= 1 << bit
+	bit := bits.TrailingZeros64(^f.usedBitmap[f.firstFreeWord])
+	f.usedBitmap[f.firstFreeWord] |= 1 << bit
 	block = 64*f.firstFreeWord + bit
-	f.blocks = max(f.blocks, block+1)
+	f.sizeBlocks = max(f.sizeBlocks, block+1)
 	return block, nil
 }
 
@@ -53,19 +53,19 @@ func (f *File) Allocate() (block int, err error) {
 func (f *File) Release(block int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.used[block/64] &^= 1 << (block % 64)
-	for n := len(f.used); n > 0 && f.used[n-1] == 0; n-- {
-		f.used = f.used[:n-1]
+	f.usedBitmap[block/64] &^= 1 << (block % 64)
+	for n := len(f.usedBitmap); n > 0 && f.usedBitmap[n-1] == 0; n-- {
+		f.usedBitmap = f.usedBitmap[:n-1]
 	}
-	f.firstFreeWord = min(f.firstFreeWord, block/64, len(f.used))
+	f.firstFreeWord = min(f.firstFreeWord, block/64, len(f.usedBitmap))
 	// A failure below leaves unused space in the file, until it is deleted or created again.
-	switch needed := 64 * len(f.used); {
+	switch needed := 64 * len(f.usedBitmap); {
 	case needed == 0:
 		_ = errors.Join(f.file.Close(), os.Remove(f.path))
-		f.file, f.blocks = nil, 0
-	case needed+TruncateBlocks <= f.blocks:
-		_ = f.file.Truncate(f.offset(needed, 0))
-		f.blocks = needed
+		f.file, f.sizeBlocks = nil, 0
+	case needed+TruncateBlocks <= f.sizeBlocks:
+		_ = f.file.Truncate(f.fileOffset(needed, 0))
+		f.sizeBlocks = needed
 	}
 }
 
@@ -79,17 +79,17 @@ func (f *File) RemoveIfUnused() {
 }
 
 // Write stores b at an offset within an allocated block.
-func (f *File) Write(b []byte, block, within int) error {
-	_, err := f.file.WriteAt(b, f.offset(block, within))
+func (f *File) Write(b []byte, block, blockOffset int) error {
+	_, err := f.file.WriteAt(b, f.fileOffset(block, blockOffset))
 	return err
 }
 
 // Read fills b from an offset within an allocated block.
-func (f *File) Read(b []byte, block, within int) error {
-	_, err := f.file.ReadAt(b, f.offset(block, within))
+func (f *File) Read(b []byte, block, blockOffset int) error {
+	_, err := f.file.ReadAt(b, f.fileOffset(block, blockOffset))
 	return err
 }
 
-func (f *File) offset(block, within int) int64 {
-	return int64(block)*int64(f.blockBytes) + int64(within)
+func (f *File) fileOffset(block, blockOffset int) int64 {
+	return int64(block)*int64(f.blockBytes) + int64(blockOffset)
 }

@@ -13,7 +13,7 @@ import (
 // it is full or callers wait.
 type Account struct {
 	used, limit atomic.Int64
-	waiting     atomic.Int32 // the length of waiters
+	waiterCount atomic.Int32 // the length of waiters
 	pressure    chan struct{}
 	fullSince   atomic.Pointer[time.Time] // when the account filled, or last released bytes while full; nil below the limit
 
@@ -50,7 +50,7 @@ func (a *Account) Limit() int64 {
 func (a *Account) SetLimit(limit int64) {
 	a.limit.Store(limit)
 	a.recordProgress()
-	a.grant()
+	a.admitWaiters()
 	a.signalPressure()
 }
 
@@ -67,7 +67,7 @@ func (a *Account) Waiting() int {
 	if a == nil {
 		return 0
 	}
-	return int(a.waiting.Load())
+	return int(a.waiterCount.Load())
 }
 
 // Full reports whether Reserve would wait.
@@ -137,14 +137,14 @@ func (a *Account) Release(bytes int64) {
 	}
 	used := a.used.Add(-bytes)
 	a.recordProgress()
-	if used < a.limit.Load() && a.waiting.Load() > 0 {
-		a.grant()
+	if used < a.limit.Load() && a.waiterCount.Load() > 0 {
+		a.admitWaiters()
 	}
 }
 
 // TryReserve reserves bytes unless the account is full.
 func (a *Account) TryReserve(bytes int64) bool {
-	return a == nil || a.waiting.Load() == 0 && a.addIfBelowLimit(bytes)
+	return a == nil || a.waiterCount.Load() == 0 && a.addIfBelowLimit(bytes)
 }
 
 func (a *Account) addIfBelowLimit(bytes int64) bool {
@@ -166,8 +166,8 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 	w := &waiter{bytes, make(chan struct{})}
 	a.mu.Lock()
 	element := a.waiters.PushBack(w)
-	a.waiting.Add(1)
-	a.grantLocked() // a Release since TryReserve may have seen no waiter
+	a.waiterCount.Add(1)
+	a.admitWaitersLocked() // a Release since TryReserve may have seen no waiter
 	a.mu.Unlock()
 	select {
 	case <-w.granted:
@@ -181,7 +181,7 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 		return nil
 	default:
 		a.waiters.Remove(element)
-		a.waiting.Add(-1)
+		a.waiterCount.Add(-1)
 		return ctx.Err()
 	}
 }
@@ -207,20 +207,20 @@ func (a *Account) WithSpace(ctx context.Context, bytes int64, produce func()) er
 // unreservedBytesMax is how much each running caller of WithSpace can add beyond the limit.
 const unreservedBytesMax = 16 << 10
 
-func (a *Account) grant() {
+func (a *Account) admitWaiters() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.grantLocked()
+	a.admitWaitersLocked()
 }
 
-func (a *Account) grantLocked() {
+func (a *Account) admitWaitersLocked() {
 	for first := a.waiters.Front(); first != nil; first = a.waiters.Front() {
 		w := first.Value.(*waiter)
 		if !a.addIfBelowLimit(w.bytes) {
 			return
 		}
 		a.waiters.Remove(first)
-		a.waiting.Add(-1)
+		a.waiterCount.Add(-1)
 		close(w.granted)
 	}
 }

@@ -62,8 +62,8 @@ const (
 
 // Budget is the memory that one node may use for messages. It is safe for concurrent use.
 type Budget struct {
-	accounts [holderCount]Account
-	fixed    [holderCount]int64 // see Override
+	accounts    [holderCount]Account
+	fixedLimits [holderCount]int64 // see Override
 }
 
 // New returns a budget for a memory high watermark in bytes.
@@ -84,14 +84,14 @@ func (b *Budget) SetWatermark(watermark uint64) {
 	total := max(int64(watermark/100*watermarkPercent), minBytes)
 	for h, holder := range holders {
 		if holder.percent > 0 {
-			b.accounts[h].SetLimit(cmp.Or(b.fixed[h], total/100*holder.percent))
+			b.accounts[h].SetLimit(cmp.Or(b.fixedLimits[h], total/100*holder.percent))
 		}
 	}
 }
 
 // Override replaces a holder's share by a fixed limit. It must not run concurrently with SetWatermark.
 func (b *Budget) Override(h Holder, limit int64) {
-	b.fixed[h] = limit
+	b.fixedLimits[h] = limit
 	b.accounts[h].SetLimit(limit)
 }
 
@@ -121,13 +121,13 @@ type Usage struct {
 
 // Usage returns the state of all accounts.
 func (b *Budget) Usage() []Usage {
-	all := make([]Usage, holderCount)
+	usages := make([]Usage, holderCount)
 	for h := range holderCount {
 		a := b.Account(h)
-		all[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting(), Stalled: a.Stalled()}
+		usages[h] = Usage{Holder: h, Used: a.Used(), Waiting: a.Waiting(), Stalled: a.Stalled()}
 		if holders[h].percent > 0 {
-			all[h].Limit = a.Limit()
+			usages[h].Limit = a.Limit()
 		}
 	}
-	return all
+	return usages
 }

@@ -17,16 +17,16 @@ func (m *Meter) Bytes() int64 { return m.bytes.Load() }
 
 // Add counts bytes, as Account.Add does.
 func (m *Meter) Add(bytes int64) {
-	now := m.bytes.Add(bytes)
-	if step := roundUp(now) - roundUp(now-bytes); step > 0 {
+	total := m.bytes.Add(bytes)
+	if step := roundUp(total) - roundUp(total-bytes); step > 0 {
 		m.Account.Add(step)
 	}
 }
 
 // Release reverses Add.
 func (m *Meter) Release(bytes int64) {
-	now := m.bytes.Add(-bytes)
-	if step := roundUp(now+bytes) - roundUp(now); step > 0 {
+	total := m.bytes.Add(-bytes)
+	if step := roundUp(total+bytes) - roundUp(total); step > 0 {
 		m.Account.Release(step)
 	}
 }

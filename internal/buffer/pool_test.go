@@ -67,8 +67,8 @@ func TestGrowPreservesContent(t *testing.T) {
 	for _, p := range []*Pool{nil, new(Pool)} {
 		var got, want []byte
 		for i := range 300 {
-			more := bytes.Repeat([]byte{byte(i)}, 100*i)
-			got, want = append(p.Grow(got, len(more)), more...), append(want, more...)
+			extra := bytes.Repeat([]byte{byte(i)}, 100*i)
+			got, want = append(p.Grow(got, len(extra)), extra...), append(want, extra...)
 		}
 		if !bytes.Equal(got, want) {
 			t.Error("Grow changed the content")

@@ -24,10 +24,10 @@ func (s *Shared) Hold() { s.refs.Add(1) }
 
 // Release drops a reference.
 func (s *Shared) Release() {
-	switch left := s.refs.Add(-1); {
-	case left == 0:
+	switch remaining := s.refs.Add(-1); {
+	case remaining == 0:
 		s.pool.Put(s.bytes)
-	case left < 0:
+	case remaining < 0:
 		panic("shared memory was released more often than it was held")
 	}
 }

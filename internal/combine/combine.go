@@ -34,8 +34,8 @@ type call[Key comparable, In, Out any] struct {
 // with the inputs of both. run returns one output for each input, or an error for all. Cancelling ctx ends
 // the wait for a turn.
 func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
-	shared, at, first := c.join(ctx, l, key, in, weight)
-	if first {
+	shared, offset, isFirst := c.join(ctx, l, key, in, weight)
+	if isFirst {
 		if shared.err = c.awaitTurn(ctx, shared); shared.err == nil {
 			shared.out, shared.err = run(shared.in)
 			c.passTurn()
@@ -46,18 +46,18 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 	if shared.err != nil {
 		return nil, shared.err
 	}
-	return shared.out[at : at+len(in)], nil
+	return shared.out[offset : offset+len(in)], nil
 }
 
 // join appends in to a waiting call, at the returned position. If none matches, it creates a call and sets
 // first.
-func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], at int, first bool) {
+func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], offset int, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
 		if w.key == key && w.cancelled == ctx.Done() && w.weight < l.Weight {
-			at, w.in, w.weight = len(w.in), append(w.in, in...), w.weight+weight
-			return w, at, false
+			offset, w.in, w.weight = len(w.in), append(w.in, in...), w.weight+weight
+			return w, offset, false
 		}
 	}
 	next := &call[Key, In, Out]{key: key, cancelled: ctx.Done(), in: slices.Clip(in), weight: weight, turn: make(chan struct{}), done: make(chan struct{})}
@@ -79,11 +79,11 @@ func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *call[Key, In, Ou
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at := slices.Index(c.waiting, w)
-	if at < 0 { // the call got its turn meanwhile, so it must run and then pass the turn on
+	i := slices.Index(c.waiting, w)
+	if i < 0 { // the call got its turn meanwhile, so it must run and then pass the turn on
 		return nil
 	}
-	c.waiting = slices.Delete(c.waiting, at, at+1)
+	c.waiting = slices.Delete(c.waiting, i, i+1)
 	return ctx.Err()
 }
 

@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// parts is the number of small runs that make up the large one. Quadratic work takes this many times
+	// smallRuns is the number of small runs that make up the large one. Quadratic work takes this many times
 	// longer in one run.
-	parts = 32
+	smallRuns = 32
 	// ratioMax allows for cache effects and logarithmic factors.
 	ratioMax = 5
 	// attempts is how often the ratio must be exceeded for a failure.
@@ -24,18 +24,18 @@ func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	var small, large time.Duration
 	for range attempts {
 		small = 0
-		for range parts {
-			small += timed(prepare(n / parts))
+		for range smallRuns {
+			small += timeRun(prepare(n / smallRuns))
 		}
-		if large = timed(prepare(n)); large <= ratioMax*small {
-			t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, parts, n/parts, small)
+		if large = timeRun(prepare(n)); large <= ratioMax*small {
+			t.Logf("one run of %d took %v, and %d runs of %d took %v", n, large, smallRuns, n/smallRuns, small)
 			return
 		}
 	}
-	t.Errorf("one run of %d took %v, but %d runs of %d only %v", n, large, parts, n/parts, small)
+	t.Errorf("one run of %d took %v, but %d runs of %d only %v", n, large, smallRuns, n/smallRuns, small)
 }
 
-func timed(work func()) time.Duration {
+func timeRun(work func()) time.Duration {
 	start := time.Now()
 	work()
 	return time.Since(start)

@@ -32,11 +32,11 @@ func (m *Map[V]) Len() int { return int(m.root.count) }
 // Get returns the value for key and whether it exists.
 func (m *Map[V]) Get(key uint64) (value V, ok bool) {
 	for b, rest := &m.root, key; ; rest >>= branchBits {
-		at, used := b.find(rest)
+		i, used := b.find(rest)
 		if !used {
 			break
 		}
-		s := &b.slots[at]
+		s := &b.slots[i]
 		if s.child == nil {
 			if s.key == key {
 				return s.value, true
@@ -49,7 +49,7 @@ func (m *Map[V]) Get(key uint64) (value V, ok bool) {
 }
 
 // find returns the index of the slot for the low bits of rest, or the index at which to insert it.
-func (b *branch[V]) find(rest uint64) (at int, used bool) {
+func (b *branch[V]) find(rest uint64) (i int, used bool) {
 	bit := uint32(1) << (rest % (1 << branchBits))
 	return bits.OnesCount32(b.used & (bit - 1)), b.used&bit != 0
 }
@@ -65,15 +65,15 @@ func (m *Map[V]) Put(e *Edit, key uint64, value V) {
 // put stores s under b and returns the updated branch. shift is the number of key bits already consumed.
 func (b *branch[V]) put(e *Edit, s slot[V], shift int) *branch[V] {
 	b = b.mutable(e)
-	at, used := b.find(s.key >> shift)
+	i, used := b.find(s.key >> shift)
 	if !used {
 		b.used |= 1 << (s.key >> shift % (1 << branchBits))
 		b.slots = append(b.slots, slot[V]{})
-		copy(b.slots[at+1:], b.slots[at:])
-		b.slots[at] = s
+		copy(b.slots[i+1:], b.slots[i:])
+		b.slots[i] = s
 		return b
 	}
-	old := &b.slots[at]
+	old := &b.slots[i]
 	switch {
 	case old.child != nil:
 		old.child = old.child.put(e, s, shift+branchBits)
@@ -109,16 +109,16 @@ func (m *Map[V]) Delete(e *Edit, key uint64) {
 // delete removes key, which must be present, and returns the updated branch.
 func (b *branch[V]) delete(e *Edit, key uint64, shift int) *branch[V] {
 	b = b.mutable(e)
-	at, _ := b.find(key >> shift)
-	if s := &b.slots[at]; s.child != nil {
+	i, _ := b.find(key >> shift)
+	if s := &b.slots[i]; s.child != nil {
 		s.child = s.child.delete(e, key, shift+branchBits)
-		if left := s.child.slots; len(left) == 1 && left[0].child == nil {
-			*s = left[0] // collapse a branch with a single value
+		if remaining := s.child.slots; len(remaining) == 1 && remaining[0].child == nil {
+			*s = remaining[0] // collapse a branch with a single value
 		}
 		return b
 	}
 	b.used &^= 1 << (key >> shift % (1 << branchBits))
-	copy(b.slots[at:], b.slots[at+1:])
+	copy(b.slots[i:], b.slots[i+1:])
 	b.slots[len(b.slots)-1] = slot[V]{}
 	b.slots = b.slots[:len(b.slots)-1]
 	return b
@@ -126,13 +126,13 @@ func (b *branch[V]) delete(e *Edit, key uint64, shift int) *branch[V] {
 
 // All iterates over the keys and values, in an order that depends only on the keys.
 func (m *Map[V]) All() iter.Seq2[uint64, V] {
-	return func(yield func(uint64, V) bool) { m.root.all(yield) }
+	return func(yield func(uint64, V) bool) { m.root.yieldAll(yield) }
 }
 
-func (b *branch[V]) all(yield func(uint64, V) bool) bool {
+func (b *branch[V]) yieldAll(yield func(uint64, V) bool) bool {
 	for i := range b.slots {
 		s := &b.slots[i]
-		if s.child != nil && !s.child.all(yield) || s.child == nil && !yield(s.key, s.value) {
+		if s.child != nil && !s.child.yieldAll(yield) || s.child == nil && !yield(s.key, s.value) {
 			return false
 		}
 	}

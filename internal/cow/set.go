@@ -52,11 +52,11 @@ func (s *Set[T]) Same(other *Set[T]) bool { return s.root == other.root }
 func (s *Set[T]) At(i int) T {
 	n := s.root
 	for n.children != nil {
-		at := 0
-		for ; i >= n.children[at].count; at++ {
-			i -= n.children[at].count
+		child := 0
+		for ; i >= n.children[child].count; child++ {
+			i -= n.children[child].count
 		}
-		n = n.children[at]
+		n = n.children[child]
 	}
 	return n.items[i]
 }
@@ -94,23 +94,23 @@ func (s *Set[T]) All() iter.Seq[T] {
 func (s *Set[T]) From(v T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		if s.root != nil {
-			s.from(s.root, v, yieldEach(yield))
+			s.yieldFrom(s.root, v, yieldEach(yield))
 		}
 	}
 }
 
-func (s *Set[T]) from(n *node[T], v T, yield func([]T) bool) bool {
-	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+func (s *Set[T]) yieldFrom(n *node[T], v T, yield func([]T) bool) bool {
+	i, found := slices.BinarySearchFunc(n.items, v, s.compare)
 	if n.children == nil {
-		return yield(n.items[at:])
+		return yield(n.items[i:])
 	}
-	if !found && at > 0 {
-		at--
+	if !found && i > 0 {
+		i--
 	}
-	if !s.from(n.children[at], v, yield) {
+	if !s.yieldFrom(n.children[i], v, yield) {
 		return false
 	}
-	for _, p := range n.children[at+1:] {
+	for _, p := range n.children[i+1:] {
 		if !yieldRuns(p, yield) {
 			return false
 		}
@@ -138,16 +138,16 @@ func (s *Set[T]) Find(v T) (found T, ok bool) {
 // Search is like Find, but compare orders an item against the target, so the caller need not construct one.
 func (s *Set[T]) Search(compare func(item T) int) (found T, ok bool) {
 	for n := s.root; n != nil; {
-		at, exact := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })
+		pos, exact := sort.Find(len(n.items), func(i int) int { return -compare(n.items[i]) })
 		switch {
 		case n.children == nil && exact:
-			return n.items[at], true
-		case n.children == nil || !exact && at == 0:
+			return n.items[pos], true
+		case n.children == nil || !exact && pos == 0:
 			return found, false
 		case !exact:
-			at--
+			pos--
 		}
-		n = n.children[at]
+		n = n.children[pos]
 	}
 	return found, false
 }

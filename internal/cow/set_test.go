@@ -29,26 +29,26 @@ func checkSet(t rapid.TB, s Set[entry], m map[int]int) {
 		t.Fatalf("%d items, Len is %d, want %d", i, s.Len(), len(m))
 	}
 	for i, k := range keys {
-		if at := s.At(i); at.key != k {
-			t.Fatalf("item %d is %v, want %d", i, at, k)
+		if got := s.At(i); got.key != k {
+			t.Fatalf("item %d is %v, want %d", i, got, k)
 		}
 		if e, ok := s.Find(entry{key: k}); !ok || e.value != m[k] {
 			t.Fatalf("Find(%d) = %v, %v", k, e, ok)
 		}
 	}
 	for _, k := range []int{-1, 0, 5, 10, 100, 5000, 30000} {
-		at, found := slices.BinarySearch(keys, k)
+		pos, found := slices.BinarySearch(keys, k)
 		if _, ok := s.Find(entry{key: k}); ok != found {
 			t.Fatalf("Find(%d) ok = %v", k, ok)
 		}
 		for e := range s.From(entry{key: k}) {
-			if at == len(keys) || e.key != keys[at] {
-				t.Fatalf("From(%d): unexpected item %d = %v", k, at, e)
+			if pos == len(keys) || e.key != keys[pos] {
+				t.Fatalf("From(%d): unexpected item %d = %v", k, pos, e)
 			}
-			at++
+			pos++
 		}
-		if at != len(keys) {
-			t.Fatalf("From(%d): the last %d items are missing", k, len(keys)-at)
+		if pos != len(keys) {
+			t.Fatalf("From(%d): the last %d items are missing", k, len(keys)-pos)
 		}
 	}
 }
@@ -141,23 +141,23 @@ func TestSetIterationStopsEarly(t *testing.T) {
 
 // Cost is measured in calls of the comparison function.
 func TestChangeCostIndependentOfSize(t *testing.T) {
-	compared := 0
-	s, e := NewSet(func(a, b int) int { compared++; return cmp.Compare(a, b) }), new(Edit)
+	comparisons := 0
+	s, e := NewSet(func(a, b int) int { comparisons++; return cmp.Compare(a, b) }), new(Edit)
 	const items = 100_000
 	for i := range items {
 		s.Put(e, 2*(i*7919%items))
 	}
-	for _, at := range []int{1, items + 1, 2*items + 1} {
+	for _, item := range []int{1, items + 1, 2*items + 1} {
 		before := s
-		compared = 0
-		s.Put(new(Edit), at)
-		s.Delete(new(Edit), at-1)
+		comparisons = 0
+		s.Put(new(Edit), item)
+		s.Delete(new(Edit), item-1)
 		changes := 0
 		for range s.Changes(&before) {
 			changes++
 		}
-		if changes > 2 || compared > 12*nodeMax {
-			t.Errorf("%d changes at %d took %d comparisons", changes, at, compared)
+		if changes > 2 || comparisons > 12*nodeMax {
+			t.Errorf("%d changes at %d took %d comparisons", changes, item, comparisons)
 		}
 	}
 }

@@ -22,29 +22,29 @@ func (s *Set[T]) Put(e *Edit, v T) {
 // put inserts v under n. It returns the updated node and, if that was split, its new right sibling.
 func (s *Set[T]) put(n *node[T], e *Edit, v T) (left, right *node[T]) {
 	n = mutableNode(n, e)
-	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+	i, found := slices.BinarySearchFunc(n.items, v, s.compare)
 	if n.children == nil {
 		if found {
-			n.items[at] = v
+			n.items[i] = v
 			return n, nil
 		}
-		n.items = slices.Insert(n.items, at, v)
+		n.items = slices.Insert(n.items, i, v)
 		n.count++
-		return n, splitNode(n, at)
+		return n, splitNode(n, i)
 	}
-	if !found && at > 0 {
-		at--
+	if !found && i > 0 {
+		i--
 	}
-	n.count -= n.children[at].count
-	child, sibling := s.put(n.children[at], e, v)
+	n.count -= n.children[i].count
+	child, sibling := s.put(n.children[i], e, v)
 	n.count += child.count
-	n.items[at], n.children[at] = child.items[0], child
+	n.items[i], n.children[i] = child.items[0], child
 	if sibling == nil {
 		return n, nil
 	}
 	n.count += sibling.count
-	n.items, n.children = slices.Insert(n.items, at+1, sibling.items[0]), slices.Insert(n.children, at+1, sibling)
-	return n, splitNode(n, at+1)
+	n.items, n.children = slices.Insert(n.items, i+1, sibling.items[0]), slices.Insert(n.children, i+1, sibling)
+	return n, splitNode(n, i+1)
 }
 
 // mutableNode returns n if e owns it, and otherwise a copy that e owns.
@@ -69,14 +69,14 @@ func splitNode[T any](n *node[T], newest int) (right *node[T]) {
 	if len(n.items) <= nodeMax {
 		return nil
 	}
-	at := min(newest+1, nodeMax)
-	right = &node[T]{edit: n.edit, items: slices.Clone(n.items[at:])}
-	n.items = slices.Clone(n.items[:at])
+	splitAt := min(newest+1, nodeMax)
+	right = &node[T]{edit: n.edit, items: slices.Clone(n.items[splitAt:])}
+	n.items = slices.Clone(n.items[:splitAt])
 	if n.children == nil {
 		right.count = len(right.items)
 	} else {
-		right.children = slices.Clone(n.children[at:])
-		n.children = slices.Clone(n.children[:at])
+		right.children = slices.Clone(n.children[splitAt:])
+		n.children = slices.Clone(n.children[:splitAt])
 		for _, p := range right.children {
 			right.count += p.count
 		}
@@ -103,18 +103,18 @@ func (s *Set[T]) delete(n *node[T], e *Edit, v T) *node[T] {
 	}
 	n = mutableNode(n, e)
 	n.count--
-	at, found := slices.BinarySearchFunc(n.items, v, s.compare)
+	i, found := slices.BinarySearchFunc(n.items, v, s.compare)
 	if n.children == nil {
-		n.items = slices.Delete(n.items, at, at+1)
+		n.items = slices.Delete(n.items, i, i+1)
 		return n
 	}
 	if !found {
-		at--
+		i--
 	}
-	if child := s.delete(n.children[at], e, v); child != nil {
-		n.items[at], n.children[at] = child.items[0], child
+	if child := s.delete(n.children[i], e, v); child != nil {
+		n.items[i], n.children[i] = child.items[0], child
 	} else {
-		n.items, n.children = slices.Delete(n.items, at, at+1), slices.Delete(n.children, at, at+1)
+		n.items, n.children = slices.Delete(n.items, i, i+1), slices.Delete(n.children, i, i+1)
 	}
 	return n
 }

@@ -9,14 +9,14 @@ import (
 )
 
 var (
-	additive       = regexp.MustCompile(`^[-+]`)
-	multiplicative = regexp.MustCompile(`^(?:[*/]|div\b)`)
+	additiveOperator       = regexp.MustCompile(`^[-+]`)
+	multiplicativeOperator = regexp.MustCompile(`^(?:[*/]|div\b)`)
 )
 
 // parseSum parses a number or an arithmetic expression. Integers are returned in decimal.
 func (p *parser) parseSum(depth int) (string, error) {
-	return p.parseChain(additive, func() (string, error) {
-		return p.parseChain(multiplicative, func() (string, error) { return p.parseOperand(depth) })
+	return p.parseChain(additiveOperator, func() (string, error) {
+		return p.parseChain(multiplicativeOperator, func() (string, error) { return p.parseOperand(depth) })
 	})
 }
 
@@ -47,7 +47,7 @@ func (p *parser) parseOperand(depth int) (string, error) {
 		return text, err
 	}
 	p.skipSpace()
-	text := strings.ReplaceAll(strings.TrimPrefix(p.match(number), "+"), "_", "")
+	text := strings.ReplaceAll(strings.TrimPrefix(p.match(numberPattern), "+"), "_", "")
 	if text == "" {
 		return "", errors.New("expected a number")
 	}

@@ -36,16 +36,16 @@ func Parse(text string) (Term, error) {
 
 // ParseAll parses terms separated by white space, as on a command line. It returns none for a text with only
 // comments.
-func ParseAll(text string) (all []Term, err error) {
+func ParseAll(text string) (terms []Term, err error) {
 	p := &parser{text: text}
 	for !p.atEnd() {
 		t, err := p.parseTerm(depthMax)
 		if err != nil {
 			return nil, p.syntaxError(err)
 		}
-		all = append(all, t)
+		terms = append(terms, t)
 	}
-	return all, nil
+	return terms, nil
 }
 
 type parser struct {
@@ -112,16 +112,16 @@ func (p *parser) match(re *regexp.Regexp) string {
 func (p *parser) parseTerm(depth int) (t Term, err error) {
 	p.skipSpace()
 	t.Line = p.line()
-	inner := func() (Term, error) { return p.parseTerm(depth - 1) }
+	parseElement := func() (Term, error) { return p.parseTerm(depth - 1) }
 	switch {
 	case depth == 0:
 		return t, fmt.Errorf("the term is nested more than %d levels deep", depthMax)
 	case p.accept("{"):
 		t.Kind = Tuple
-		t.Parts, err = p.parseSequence("}", inner)
+		t.Parts, err = p.parseSequence("}", parseElement)
 	case p.accept("["):
 		t.Kind = List
-		t.Parts, err = p.parseSequence("]", inner)
+		t.Parts, err = p.parseSequence("]", parseElement)
 	case p.accept("#{"):
 		t.Kind = Map
 		t.Parts, err = p.parseSequence("}", func() (Term, error) { return p.parseMapEntry(depth - 1) })
@@ -133,7 +133,7 @@ func (p *parser) parseTerm(depth int) (t Term, err error) {
 		t.Text, err = p.parseStrings()
 	case p.accept("'"):
 		t.Text, err = p.parseQuoted('\'')
-	case strings.HasPrefix(p.rest(), "(") || number.MatchString(p.rest()):
+	case strings.HasPrefix(p.rest(), "(") || numberPattern.MatchString(p.rest()):
 		t.Kind = Number
 		t.Text, err = p.parseSum(depth)
 	default:
@@ -143,7 +143,7 @@ func (p *parser) parseTerm(depth int) (t Term, err error) {
 }
 
 // parseSequence parses comma-separated elements, and the closing bracket.
-func (p *parser) parseSequence(end string, element func() (Term, error)) (all []Term, err error) {
+func (p *parser) parseSequence(end string, element func() (Term, error)) (terms []Term, err error) {
 	if p.accept(end) {
 		return nil, nil
 	}
@@ -152,9 +152,9 @@ func (p *parser) parseSequence(end string, element func() (Term, error)) (all []
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, t)
+		terms = append(terms, t)
 		if p.accept(end) {
-			return all, nil
+			return terms, nil
 		}
 		if !p.accept(",") {
 			return nil, fmt.Errorf(`expected "," or %q`, end)
@@ -195,9 +195,9 @@ func (p *parser) parseBinary() (string, error) {
 // parseIntegerSegment parses a byte, or a number with its size in bits and byte order, as in 5000:32/little.
 // The native order is assumed to be little-endian.
 func (p *parser) parseIntegerSegment() ([]byte, error) {
-	digits, bits := p.match(number), 8
+	digits, bits := p.match(numberPattern), 8
 	if p.accept(":") {
-		bits, _ = strconv.Atoi(p.match(number)) // 0 is refused below
+		bits, _ = strconv.Atoi(p.match(numberPattern)) // 0 is refused below
 	}
 	n, err := strconv.ParseUint(digits, 10, bits)
 	if err != nil || bits == 0 || bits%8 != 0 {
@@ -239,7 +239,7 @@ func (p *parser) parseQuoted(end byte) (string, error) {
 		case c != '\\':
 			out.WriteByte(c)
 		default:
-			out.WriteString(unescape(p.match(escape)))
+			out.WriteString(unescape(p.match(escapePattern)))
 		}
 	}
 	p.pos = begin
@@ -247,10 +247,10 @@ func (p *parser) parseQuoted(end byte) (string, error) {
 }
 
 var (
-	escape   = regexp.MustCompile(`^(?:[0-7]{1,3}|x[0-9A-Fa-f]{2}|x\{[0-9A-Fa-f]{1,6}\}|\^[A-Za-z]|[bdefnrstv\\"'])`)
-	word     = regexp.MustCompile(`^[A-Za-z0-9_@]+`)
-	number   = regexp.MustCompile(`^[-+]?[0-9][0-9_]*(?:#[0-9A-Za-z_]+|\.[0-9]+(?:[eE][-+]?[0-9]+)?)?\b`)
-	function = regexp.MustCompile(`^fun\s+\w+:\w+/[0-9]+`)
+	escapePattern   = regexp.MustCompile(`^(?:[0-7]{1,3}|x[0-9A-Fa-f]{2}|x\{[0-9A-Fa-f]{1,6}\}|\^[A-Za-z]|[bdefnrstv\\"'])`)
+	wordPattern     = regexp.MustCompile(`^[A-Za-z0-9_@]+`)
+	numberPattern   = regexp.MustCompile(`^[-+]?[0-9][0-9_]*(?:#[0-9A-Za-z_]+|\.[0-9]+(?:[eE][-+]?[0-9]+)?)?\b`)
+	functionPattern = regexp.MustCompile(`^fun\s+\w+:\w+/[0-9]+`)
 )
 
 // unescape returns the character of an escape sequence. Before any other character a backslash
@@ -259,8 +259,8 @@ func unescape(sequence string) string {
 	if sequence == "" {
 		return ""
 	}
-	if at := strings.Index(`bdefnrstv\"'`, sequence); at >= 0 {
-		return "\b\x7f\x1b\f\n\r \t\v\\\"'"[at : at+1]
+	if i := strings.Index(`bdefnrstv\"'`, sequence); i >= 0 {
+		return "\b\x7f\x1b\f\n\r \t\v\\\"'"[i : i+1]
 	}
 	if sequence[0] == '^' {
 		return string(rune(sequence[1] & 31))
@@ -275,10 +275,10 @@ func unescape(sequence string) string {
 
 // parseUnquoted parses a function reference or an atom.
 func (p *parser) parseUnquoted() (Kind, string, error) {
-	if text := p.match(function); text != "" {
+	if text := p.match(functionPattern); text != "" {
 		return Function, strings.TrimSpace(text[len("fun"):]), nil
 	}
-	if text := p.match(word); text != "" {
+	if text := p.match(wordPattern); text != "" {
 		return Atom, text, nil
 	}
 	return Atom, "", errors.New("expected a value, such as an atom, number, string, tuple or list")

@@ -12,15 +12,15 @@ func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		u, i := rapid.Uint64().Draw(t, "uint"), rapid.Int64().Draw(t, "int")
 		b, s := rapid.SliceOf(rapid.Byte()).Draw(t, "bytes"), rapid.String().Draw(t, "text")
-		yes, tail := rapid.Bool().Draw(t, "bool"), rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "tail")
-		all := AppendUint(nil, u)
-		all = AppendInt(all, i)
-		all = AppendBytes(all, b)
-		all = AppendString(all, s)
-		all = AppendBool(all, yes)
-		all = append(all, tail...)
+		flag, tail := rapid.Bool().Draw(t, "bool"), rapid.SliceOfN(rapid.Byte(), 1, 9).Draw(t, "tail")
+		encoded := AppendUint(nil, u)
+		encoded = AppendInt(encoded, i)
+		encoded = AppendBytes(encoded, b)
+		encoded = AppendString(encoded, s)
+		encoded = AppendBool(encoded, flag)
+		encoded = append(encoded, tail...)
 
-		r := Read(all)
+		r := Read(encoded)
 		if got := r.Uint(); got != u {
 			t.Fatalf("number %d is read as %d", u, got)
 		}
@@ -33,8 +33,8 @@ func TestRoundTrip(t *testing.T) {
 		if got := r.Text(); got != s {
 			t.Fatalf("%q is read as %q", s, got)
 		}
-		if got := r.Bool(); got != yes {
-			t.Fatalf("%v is read as %v", yes, got)
+		if got := r.Bool(); got != flag {
+			t.Fatalf("%v is read as %v", flag, got)
 		}
 		if r.Done() == nil || r.Err() != nil {
 			t.Fatalf("with %d bytes left: Done = %v, Err = %v; want an error and nil", len(tail), r.Done(), r.Err())
@@ -43,7 +43,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Fatalf("the rest %x is read as %x, then: %v", tail, got, r.Done())
 		}
 		// Any truncation causes an error, and no panic.
-		r = Read(all[:rapid.IntRange(0, len(all)-len(tail)-1).Draw(t, "cut")])
+		r = Read(encoded[:rapid.IntRange(0, len(encoded)-len(tail)-1).Draw(t, "cut")])
 		r.Uint()
 		r.Int()
 		r.Bytes()
@@ -75,8 +75,8 @@ func TestReadsReturnZeroAfterError(t *testing.T) {
 }
 
 func TestBytesHasNoSpareCapacity(t *testing.T) {
-	all := AppendString(AppendString(nil, "one"), "two")
-	r := Read(all)
+	encoded := AppendString(AppendString(nil, "one"), "two")
+	r := Read(encoded)
 	_ = append(r.Bytes(), 'X', 'X')
 	if got := r.Text(); got != "two" {
 		t.Errorf("next field = %q, want two", got)

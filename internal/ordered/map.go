@@ -26,7 +26,7 @@ func (m *Map[K, V]) Len() int { return m.n }
 
 // search returns the position of the first entry at or after key. If there is none, that is the end
 // of the last block. The map must not be empty.
-func (m *Map[K, V]) search(key K) (block, at int, found bool) {
+func (m *Map[K, V]) search(key K) (block, pos int, found bool) {
 	if first := m.blocks[0][0].key; key <= first {
 		return 0, 0, key == first
 	}
@@ -43,21 +43,21 @@ func (m *Map[K, V]) search(key K) (block, at int, found bool) {
 		}
 	}
 	b := m.blocks[block]
-	for end := len(b) - 1; at < end; {
-		if mid := (at + end) / 2; b[mid].key < key {
-			at = mid + 1
+	for end := len(b) - 1; pos < end; {
+		if mid := (pos + end) / 2; b[mid].key < key {
+			pos = mid + 1
 		} else {
 			end = mid
 		}
 	}
-	return block, at, b[at].key == key
+	return block, pos, b[pos].key == key
 }
 
 // Get returns the value of key.
 func (m *Map[K, V]) Get(key K) (value V, ok bool) {
 	if m.n > 0 {
-		if block, at, found := m.search(key); found {
-			return m.blocks[block][at].value, true
+		if block, pos, found := m.search(key); found {
+			return m.blocks[block][pos].value, true
 		}
 	}
 	return value, false
@@ -81,31 +81,31 @@ func (m *Map[K, V]) Set(key K, value V) {
 		m.blocks[0], m.n = append(m.blocks[0], e), 1
 		return
 	}
-	block, at, found := m.search(key)
+	block, pos, found := m.search(key)
 	b := m.blocks[block]
 	if found {
-		b[at] = e
+		b[pos] = e
 		return
 	}
 	m.n++
 	if len(b) == blockMax {
 		keep := blockMax / 2
-		if at == blockMax { // for ascending keys, leave the block full
+		if pos == blockMax { // for ascending keys, leave the block full
 			keep = blockMax
 		}
 		upper := append(make([]entry[K, V], 0, blockMax), b[keep:]...)
 		clear(b[keep:])
 		m.blocks[block] = b[:keep]
 		m.blocks = slices.Insert(m.blocks, block+1, upper)
-		if at >= keep {
-			block, at = block+1, at-keep
+		if pos >= keep {
+			block, pos = block+1, pos-keep
 		}
 		b = m.blocks[block]
 	}
 	b = append(b, e)
-	if at < len(b)-1 {
-		copy(b[at+1:], b[at:])
-		b[at] = e
+	if pos < len(b)-1 {
+		copy(b[pos+1:], b[pos:])
+		b[pos] = e
 	}
 	m.blocks[block] = b
 }
@@ -116,25 +116,25 @@ func (m *Map[K, V]) Delete(key K) bool { return m.DeleteRange(key, key) > 0 }
 // DeleteRange removes the keys first..last, and returns how many there were.
 func (m *Map[K, V]) DeleteRange(first, last K) (deleted int) {
 	for more := true; more && m.n > 0; {
-		block, at, _ := m.search(first)
-		b, end := m.blocks[block], at
+		block, pos, _ := m.search(first)
+		b, end := m.blocks[block], pos
 		for end < len(b) && b[end].key <= last {
 			end++
 		}
-		if end == at {
+		if end == pos {
 			break
 		}
 		more = end == len(b) && b[end-1].key < last
-		m.blocks[block] = slices.Delete(b, at, end)
-		m.n -= end - at
-		deleted += end - at
-		m.shrink(block)
+		m.blocks[block] = slices.Delete(b, pos, end)
+		m.n -= end - pos
+		deleted += end - pos
+		m.compactBlock(block)
 	}
 	return deleted
 }
 
-// shrink removes a block that is empty, or joins it with a neighbour if both are small.
-func (m *Map[K, V]) shrink(block int) {
+// compactBlock removes a block that is empty, or joins it with a neighbour if both are small.
+func (m *Map[K, V]) compactBlock(block int) {
 	switch n := len(m.blocks[block]); {
 	case len(m.blocks) == 1:
 		return
@@ -164,23 +164,23 @@ func (m *Map[K, V]) Ascend(from K, f func(K, V) bool) {
 	if m.n == 0 {
 		return
 	}
-	block, at, _ := m.search(from)
+	block, pos, _ := m.search(from)
 	for {
-		if at == len(m.blocks[block]) {
-			if block, at = block+1, 0; block == len(m.blocks) {
+		if pos == len(m.blocks[block]) {
+			if block, pos = block+1, 0; block == len(m.blocks) {
 				return
 			}
 		}
-		e := m.blocks[block][at]
+		e := m.blocks[block][pos]
 		if !f(e.key, e.value) || m.n == 0 {
 			return
 		}
-		found := block < len(m.blocks) && at < len(m.blocks[block]) && m.blocks[block][at].key == e.key
+		found := block < len(m.blocks) && pos < len(m.blocks[block]) && m.blocks[block][pos].key == e.key
 		if !found {
-			block, at, found = m.search(e.key)
+			block, pos, found = m.search(e.key)
 		}
 		if found {
-			at++
+			pos++
 		}
 	}
 }

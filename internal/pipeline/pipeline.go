@@ -18,21 +18,21 @@ const (
 
 // Path is the latency of the requests to one destination. The zero value is a path that is not slow.
 type Path struct {
-	responded bool
-	fastest   time.Duration
+	hasSample  bool
+	minLatency time.Duration
 }
 
 // Observe records the time from a request to its successful response.
 func (p *Path) Observe(latency time.Duration) {
-	if !p.responded || latency < p.fastest {
-		*p = Path{responded: true, fastest: latency}
+	if !p.hasSample || latency < p.minLatency {
+		*p = Path{hasSample: true, minLatency: latency}
 	}
 }
 
 // Depth returns how many requests may be in flight: DepthMax on a slow path, and the argument otherwise.
-func (p *Path) Depth(usual int) int {
-	if p.fastest >= Slow {
+func (p *Path) Depth(defaultDepth int) int {
+	if p.minLatency >= Slow {
 		return DepthMax
 	}
-	return usual
+	return defaultDepth
 }

@@ -48,12 +48,12 @@ func (m *Map[K, V]) Delete(k K) {
 func (m *Map[K, V]) Len() int { return len(m.current) + len(m.previous) }
 
 func (m *Map[K, V]) expire() {
-	late := time.Since(m.rotateAt)
-	if late <= 0 {
+	overdue := time.Since(m.rotateAt)
+	if overdue <= 0 {
 		return
 	}
 	m.rotate()
-	if late > m.ttl {
+	if overdue > m.ttl {
 		m.previous = nil
 	}
 }

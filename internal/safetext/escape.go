@@ -14,21 +14,21 @@ import (
 // characters only in strings, where the escapes mean the same: it stays valid and loses nothing.
 func Escape(b []byte) []byte {
 	var out []byte
-	done := 0
+	copiedUpTo := 0
 	for i := 0; i < len(b); {
 		r, n := utf8.DecodeRune(b[i:])
 		switch {
 		case r == utf8.RuneError && n == 1:
-			out, done = fmt.Appendf(append(out, b[done:i]...), `\x%02x`, b[i]), i+n
+			out, copiedUpTo = fmt.Appendf(append(out, b[copiedUpTo:i]...), `\x%02x`, b[i]), i+n
 		case needsEscape(r):
-			out, done = fmt.Appendf(append(out, b[done:i]...), `\u%04x`, r), i+n
+			out, copiedUpTo = fmt.Appendf(append(out, b[copiedUpTo:i]...), `\u%04x`, r), i+n
 		}
 		i += n
 	}
-	if done == 0 {
+	if copiedUpTo == 0 {
 		return b
 	}
-	return append(out, b[done:]...)
+	return append(out, b[copiedUpTo:]...)
 }
 
 func needsEscape(r rune) bool {

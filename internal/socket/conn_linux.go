@@ -39,14 +39,14 @@ type readState struct {
 
 // writeState is the state of the write in progress.
 type writeState struct {
-	mu       sync.Mutex // held for the whole write, as in package net
-	try      func(fd uintptr) (done bool)
-	rest     net.Buffers
-	one      [1][]byte // avoids an allocation in Write
-	iovecs   []syscall.Iovec
-	blocking bool // wait if the socket's buffer is full
-	bytes    int
-	errno    syscall.Errno
+	mu        sync.Mutex // held for the whole write, as in package net
+	try       func(fd uintptr) (done bool)
+	rest      net.Buffers
+	singleBuf [1][]byte // avoids an allocation in Write
+	iovecs    []syscall.Iovec
+	blocking  bool // wait if the socket's buffer is full
+	bytes     int
+	errno     syscall.Errno
 }
 
 func wrapTCP(t *net.TCPConn) net.Conn {
@@ -97,9 +97,9 @@ func (c *conn) Write(b []byte) (int, error) {
 	w := &c.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.one[0] = b
-	_, err := c.send(w.one[:], true)
-	w.one[0] = nil
+	w.singleBuf[0] = b
+	_, err := c.send(w.singleBuf[:], true)
+	w.singleBuf[0] = nil
 	return w.bytes, err
 }
 

@@ -13,24 +13,24 @@ import (
 )
 
 // loopbackPair returns both ends of a loopback connection.
-func loopbackPair(t *testing.T) (near net.Conn, far *net.TCPConn) {
+func loopbackPair(t *testing.T) (client net.Conn, server *net.TCPConn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	near, err = net.Dial("tcp", ln.Addr().String())
+	client, err = net.Dial("tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { near.Close() })
+	t.Cleanup(func() { client.Close() })
 	other, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { other.Close() })
-	return near, other.(*net.TCPConn)
+	return client, other.(*net.TCPConn)
 }
 
 // testBuffers returns more buffers than one system call takes, and more bytes than a socket holds. Some are
@@ -54,10 +54,10 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			near, far := loopbackPair(t)
+			client, server := loopbackPair(t)
 			written := make(chan error, 1)
-			go func() { written <- errors.Join(write(Wrap(near), testBuffers()), near.Close()) }()
-			got, err := io.ReadAll(Wrap(far))
+			go func() { written <- errors.Join(write(Wrap(client), testBuffers()), client.Close()) }()
+			got, err := io.ReadAll(Wrap(server))
 			if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, slices.Concat(testBuffers()...)) {
 				t.Errorf("received data differs (%d bytes): %v", len(got), err)
 			}
@@ -66,8 +66,8 @@ func TestWriteMethodsPreserveData(t *testing.T) {
 }
 
 func TestWriteNowDoesNotBlock(t *testing.T) {
-	near, _ := loopbackPair(t)
-	for c := Wrap(near).(VectorWriter); c.WriteNow(testBuffers()) == nil; {
+	client, _ := loopbackPair(t)
+	for c := Wrap(client).(VectorWriter); c.WriteNow(testBuffers()) == nil; {
 		t.Log("the kernel accepted all data; writing more")
 	}
 }
@@ -76,20 +76,20 @@ func TestErrorsMatchNetPackage(t *testing.T) {
 	past := time.Unix(1, 0)
 	for _, c := range []struct {
 		name        string
-		disrupt     func(near net.Conn, far *net.TCPConn)
+		disrupt     func(client net.Conn, server *net.TCPConn)
 		wantReadErr error // nil if it depends on the system
 	}{
-		{"the peer has closed", func(_ net.Conn, far *net.TCPConn) { far.Close() }, io.EOF},
-		{"the peer has reset", func(_ net.Conn, far *net.TCPConn) { far.SetLinger(0); far.Close() }, nil},
-		{"closed locally", func(near net.Conn, _ *net.TCPConn) { near.Close() }, net.ErrClosed},
-		{"deadline exceeded", func(near net.Conn, _ *net.TCPConn) { near.SetDeadline(past) }, os.ErrDeadlineExceeded},
+		{"the peer has closed", func(_ net.Conn, server *net.TCPConn) { server.Close() }, io.EOF},
+		{"the peer has reset", func(_ net.Conn, server *net.TCPConn) { server.SetLinger(0); server.Close() }, nil},
+		{"closed locally", func(client net.Conn, _ *net.TCPConn) { client.Close() }, net.ErrClosed},
+		{"deadline exceeded", func(client net.Conn, _ *net.TCPConn) { client.SetDeadline(past) }, os.ErrDeadlineExceeded},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var errs [2][2]string
 			for i, wrap := range []func(net.Conn) net.Conn{Wrap, func(c net.Conn) net.Conn { return c }} {
-				near, far := loopbackPair(t)
-				conn := wrap(near)
-				go c.disrupt(near, far) // before the read, or while it waits
+				client, server := loopbackPair(t)
+				conn := wrap(client)
+				go c.disrupt(client, server) // before the read, or while it waits
 				_, err := conn.Read(make([]byte, 1))
 				if c.wantReadErr != nil && !errors.Is(err, c.wantReadErr) {
 					t.Errorf("a read: %v, want %v", err, c.wantReadErr)
@@ -116,10 +116,10 @@ func errorText(err error) string {
 }
 
 func TestNonTCPConnectionIsNotWrapped(t *testing.T) {
-	near, far := net.Pipe()
-	defer near.Close()
-	defer far.Close()
-	if Wrap(near) != near {
+	client, server := net.Pipe()
+	defer client.Close()
+	defer server.Close()
+	if Wrap(client) != client {
 		t.Error("a pipe was wrapped")
 	}
 }

@@ -44,12 +44,12 @@ func Decode(b []byte) (string, error) {
 		b = []byte(string(utf16.Decode(units)))
 	}
 	b = bytes.TrimPrefix(b, []byte("\xef\xbb\xbf"))
-	for at := 0; at < len(b); {
-		r, size := utf8.DecodeRune(b[at:])
+	for pos := 0; pos < len(b); {
+		r, size := utf8.DecodeRune(b[pos:])
 		if r == utf8.RuneError && size < 2 {
-			return "", fmt.Errorf("line %d has characters of another encoding than UTF-8: save the file as UTF-8", 1+bytes.Count(b[:at], []byte("\n")))
+			return "", fmt.Errorf("line %d has characters of another encoding than UTF-8: save the file as UTF-8", 1+bytes.Count(b[:pos], []byte("\n")))
 		}
-		at += size
+		pos += size
 	}
 	return string(b), nil
 }

@@ -34,8 +34,8 @@ var primitives = []struct{ names, dirs []string }{
 // currentSources are the methods that return a meta.Current.
 var currentSources = []string{"Current", "current", "Leased", "Held"}
 
-// unchecked are the functions that may use a primitive without a meta.Current, and why.
-var unchecked = map[string]string{
+// exemptFunctions are the functions that may use a primitive without a meta.Current, and why.
+var exemptFunctions = map[string]string{
 	"node/groups.removeReplica":  "is itself a primitive",
 	"node/groups.openOne":        "is itself a primitive",
 	"node/groups.tryOpenWith":    "is itself a primitive",
@@ -119,15 +119,15 @@ func Irreversibles(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		for _, d := range f.AST.Decls {
 			fn, ok := d.(*ast.FuncDecl)
-			if !ok || f.Test || fn.Body == nil || unchecked[f.Dir+"."+fn.Name.Name] != "" {
+			if !ok || f.Test || fn.Body == nil || exemptFunctions[f.Dir+"."+fn.Name.Name] != "" {
 				continue
 			}
-			act := firstUse(fn, func(name string) bool { return isPrimitive(f.Dir, name) })
-			if act == nil {
+			primitive := firstUse(fn, func(name string) bool { return isPrimitive(f.Dir, name) })
+			if primitive == nil {
 				continue
 			}
-			if why := f.staleReason(fn, act.Pos()); why != "" {
-				violations = append(violations, t.violation(act.Pos(), "%s is irreversible, and %s %s", act.Name, fn.Name.Name, why))
+			if reason := f.staleReason(fn, primitive.Pos()); reason != "" {
+				violations = append(violations, t.violation(primitive.Pos(), "%s is irreversible, and %s %s", primitive.Name, fn.Name.Name, reason))
 			}
 		}
 	}
@@ -141,19 +141,19 @@ func isPrimitive(dir, name string) bool {
 }
 
 // staleReason returns why fn may use stale metadata at position act, or "" if it cannot.
-func (f *File) staleReason(fn *ast.FuncDecl, act token.Pos) string {
-	takes := false
+func (f *File) staleReason(fn *ast.FuncDecl, usePos token.Pos) string {
+	takesCurrent := false
 	for _, p := range fn.Type.Params.List {
 		if pointer, ok := p.Type.(*ast.StarExpr); ok && f.isMeta(pointer.X, "View") {
 			return "takes a View: take a meta.Current"
 		}
-		takes = takes || f.isMeta(p.Type, "Current") && slices.ContainsFunc(p.Names, func(n *ast.Ident) bool { return mentions(fn.Body, n.Name) })
+		takesCurrent = takesCurrent || f.isMeta(p.Type, "Current") && slices.ContainsFunc(p.Names, func(n *ast.Ident) bool { return mentions(fn.Body, n.Name) })
 	}
-	if takes {
+	if takesCurrent {
 		return ""
 	}
 	source := firstCall(fn, currentSources...)
-	if source == nil || source.Pos() > act {
+	if source == nil || source.Pos() > usePos {
 		return "has no meta.Current"
 	}
 	if view := firstCall(fn, "View"); view != nil && view.Pos() < source.Pos() {

@@ -59,7 +59,7 @@ func TestIrreversibleTablesNameExistingFunctions(t *testing.T) {
 			}
 		}
 	}
-	for name := range unchecked {
+	for name := range exemptFunctions {
 		if !exists[name] {
 			t.Errorf("the exception %s does not exist", name)
 		}

@@ -25,9 +25,9 @@ func Docs(t *Tree) (violations []Violation) {
 		for _, d := range f.AST.Decls {
 			switch d := d.(type) {
 			case *ast.FuncDecl:
-				violations = append(violations, t.functionDoc(d)...)
+				violations = append(violations, t.checkFunctionDoc(d)...)
 			case *ast.GenDecl:
-				violations = append(violations, t.declarationDocs(d)...)
+				violations = append(violations, t.checkDeclarationDocs(d)...)
 			}
 		}
 	}
@@ -39,11 +39,11 @@ func Docs(t *Tree) (violations []Violation) {
 	return violations
 }
 
-func (t *Tree) functionDoc(d *ast.FuncDecl) []Violation {
+func (t *Tree) checkFunctionDoc(d *ast.FuncDecl) []Violation {
 	if d.Doc != nil || !d.Name.IsExported() {
 		return nil
 	}
-	if d.Recv != nil && (!receiverExported(d.Recv) || t.lines(d) == 1) {
+	if d.Recv != nil && (!receiverExported(d.Recv) || t.lineCount(d) == 1) {
 		return nil
 	}
 	return []Violation{t.violation(d.Pos(), "exported %s has no comment", d.Name.Name)}
@@ -67,7 +67,7 @@ func receiverExported(recv *ast.FieldList) bool {
 	}
 }
 
-func (t *Tree) declarationDocs(d *ast.GenDecl) (violations []Violation) {
+func (t *Tree) checkDeclarationDocs(d *ast.GenDecl) (violations []Violation) {
 	if d.Doc != nil || d.Tok == token.IMPORT {
 		return nil
 	}

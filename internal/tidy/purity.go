@@ -17,11 +17,11 @@ var purePackages = []string{"fsm", "mq/queuearg", "broker/topology/arguments", "
 // impureImports are the packages, including their subpackages, that a pure package may not import.
 var impureImports = []string{"time", "math/rand", "crypto/rand", "os", "net", "sync", "context", "log", "syscall", "unsafe"}
 
-// mapOrder lists the functions of package maps that iterate in map order. They are allowed only as the
+// mapOrderFuncs lists the functions of package maps that iterate in map order. They are allowed only as the
 // argument of a sorting function of package slices.
 var (
-	mapOrder = map[string]bool{"Keys": true, "Values": true, "All": true}
-	sorting  = map[string]bool{"Sorted": true, "SortedFunc": true, "SortedStableFunc": true}
+	mapOrderFuncs = map[string]bool{"Keys": true, "Values": true, "All": true}
+	sortingFuncs  = map[string]bool{"Sorted": true, "SortedFunc": true, "SortedStableFunc": true}
 )
 
 // TypedFile is a file with the types of its expressions.
@@ -81,7 +81,7 @@ func Purity(fset *token.FileSet, f TypedFile) (violations []Violation) {
 				add(n, "may not use channels")
 			}
 		case *ast.RangeStmt:
-			for _, under := range underlying(f.Info.TypeOf(n.X)) {
+			for _, under := range underlyingTypes(f.Info.TypeOf(n.X)) {
 				switch under.(type) {
 				case *types.Map:
 					add(n, "may not range over a map: its order differs from run to run")
@@ -91,9 +91,9 @@ func Purity(fset *token.FileSet, f TypedFile) (violations []Violation) {
 			}
 		case *ast.CallExpr:
 			switch pkg, name := callee(f.Info, n); {
-			case pkg == "slices" && sorting[name] && len(n.Args) > 0:
+			case pkg == "slices" && sortingFuncs[name] && len(n.Args) > 0:
 				sorted[n.Args[0]] = true
-			case pkg == "maps" && mapOrder[name] && !sorted[n]:
+			case pkg == "maps" && mapOrderFuncs[name] && !sorted[n]:
 				add(n, "may use maps.%s only inside slices.Sorted: its order differs from run to run", name)
 			}
 		}
@@ -102,8 +102,8 @@ func Purity(fset *token.FileSet, f TypedFile) (violations []Violation) {
 	return violations
 }
 
-// underlying returns the possible underlying types of t: one, unless t is a type parameter.
-func underlying(t types.Type) (all []types.Type) {
+// underlyingTypes returns the possible underlying types of t: one, unless t is a type parameter.
+func underlyingTypes(t types.Type) (result []types.Type) {
 	param, ok := t.(*types.TypeParam)
 	if !ok {
 		if t == nil {
@@ -118,14 +118,14 @@ func underlying(t types.Type) (all []types.Type) {
 	for embedded := range constraint.EmbeddedTypes() {
 		union, ok := embedded.(*types.Union)
 		if !ok {
-			all = append(all, embedded.Underlying())
+			result = append(result, embedded.Underlying())
 			continue
 		}
 		for term := range union.Terms() {
-			all = append(all, term.Type().Underlying())
+			result = append(result, term.Type().Underlying())
 		}
 	}
-	return all
+	return result
 }
 
 // callee returns the package and name of the package-level function that call invokes.

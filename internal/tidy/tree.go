@@ -89,15 +89,15 @@ func (t *Tree) add(rel string, text []byte) error {
 }
 
 // violation returns a Violation at a source position.
-func (t *Tree) violation(at token.Pos, text string, args ...any) Violation {
-	p := t.Fset.Position(at)
+func (t *Tree) violation(pos token.Pos, text string, args ...any) Violation {
+	p := t.Fset.Position(pos)
 	return Violation{fmt.Sprintf("%s:%d", p.Filename, p.Line), fmt.Sprintf(text, args...)}
 }
 
-func (t *Tree) line(at token.Pos) int { return t.Fset.Position(at).Line }
+func (t *Tree) line(pos token.Pos) int { return t.Fset.Position(pos).Line }
 
-// lines returns the number of lines that n spans.
-func (t *Tree) lines(n ast.Node) int { return t.line(n.End()) - t.line(n.Pos()) + 1 }
+// lineCount returns the number of lines that n spans.
+func (t *Tree) lineCount(n ast.Node) int { return t.line(n.End()) - t.line(n.Pos()) + 1 }
 
 // within reports whether dir is one of roots or below one.
 func within(dir string, roots ...string) bool {
