@@ -20,8 +20,8 @@ type File struct {
 	mu            sync.Mutex
 	file          *os.File // does not change while a block is in use
 	usedBitmap    []uint64 // a bit for each block; the last word is not zero
-	firstFreeWord int      // the words of used before this index have no free block
-	sizeBlocks    int      // the file's size
+	firstFreeWord int      // the words of usedBitmap before this index have no free block
+	sizeBlocks    int
 }
 
 // New returns a File that is created at path when a block is needed.

@@ -13,7 +13,7 @@ import (
 // it is full or callers wait.
 type Account struct {
 	used, limit atomic.Int64
-	waiterCount atomic.Int32 // the length of waiters
+	waiterCount atomic.Int32
 	pressure    chan struct{}
 	fullSince   atomic.Pointer[time.Time] // when the account filled, or last released bytes while full; nil below the limit
 
@@ -186,7 +186,7 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 	}
 }
 
-// WaitForSpace is Reserve without a reservation. All such callers may continue at once, so each must
+// WaitForSpace waits like Reserve, but reserves nothing. All such callers may continue at once, so each must
 // add only a small amount before it waits again.
 func (a *Account) WaitForSpace(ctx context.Context) error { return a.Reserve(ctx, 0) }
 

@@ -49,8 +49,8 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 	return shared.out[offset : offset+len(in)], nil
 }
 
-// join appends in to a waiting call, at the returned position. If none matches, it creates a call and sets
-// first.
+// join appends in to a waiting call, at the returned offset. If none matches, it creates a call and sets
+// isFirst.
 func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], offset int, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,7 +16,7 @@ type Set[T any] struct {
 // generic type again in each package that can reach it, even through a private field.
 type SetField[T any] Set[T]
 
-// NewSetField is NewSet for a SetField.
+// NewSetField returns an empty SetField ordered by compare.
 func NewSetField[T any](compare func(a, b T) int) SetField[T] { return SetField[T]{compare: compare} }
 
 // Of returns the Set in a field.

@@ -269,7 +269,7 @@ func unescape(sequence string) string {
 	if sequence[0] == 'x' {
 		base = 16
 	}
-	code, _ := strconv.ParseInt(strings.Trim(sequence, "x{}"), base, 32) // escape has checked the digits
+	code, _ := strconv.ParseInt(strings.Trim(sequence, "x{}"), base, 32) // escapePattern has checked the digits
 	return string(rune(code))
 }
 

@@ -29,7 +29,7 @@ func (p *Path) Observe(latency time.Duration) {
 	}
 }
 
-// Depth returns how many requests may be in flight: DepthMax on a slow path, and the argument otherwise.
+// Depth returns how many requests may be in flight: DepthMax on a slow path, and defaultDepth otherwise.
 func (p *Path) Depth(defaultDepth int) int {
 	if p.minLatency >= Slow {
 		return DepthMax

@@ -6,12 +6,12 @@ package sortby
 
 import "sort"
 
-// Func is slices.SortFunc.
+// Func sorts s like slices.SortFunc.
 func Func[E any](s []E, cmp func(a, b E) int) {
 	sort.Slice(s, func(i, j int) bool { return cmp(s[i], s[j]) < 0 })
 }
 
-// StableFunc is slices.SortStableFunc.
+// StableFunc sorts s like slices.SortStableFunc.
 func StableFunc[E any](s []E, cmp func(a, b E) int) {
 	sort.SliceStable(s, func(i, j int) bool { return cmp(s[i], s[j]) < 0 })
 }

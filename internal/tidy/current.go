@@ -140,7 +140,7 @@ func isPrimitive(dir, name string) bool {
 	})
 }
 
-// staleReason returns why fn may use stale metadata at position act, or "" if it cannot.
+// staleReason returns why fn may use stale metadata at usePos, or "" if it cannot.
 func (f *File) staleReason(fn *ast.FuncDecl, usePos token.Pos) string {
 	takesCurrent := false
 	for _, p := range fn.Type.Params.List {
