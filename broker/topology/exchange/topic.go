@@ -46,7 +46,7 @@ func (t *topicMatcher[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 	if t.root == nil {
 		return 0
 	}
-	m := topicMatch[D]{hit: hit}
+	m := shortKeyMatch[D]{hit: hit}
 	for rest, more := key, len(key) > 0; more; last++ {
 		var word []byte
 		word, rest, more = bytes.Cut(rest, dot)
@@ -68,9 +68,9 @@ func (t *topicMatcher[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 
 var dot = []byte{'.'}
 
-// topicMatch is the state of matching a key of up to 63 words. Position i is the boundary before word i,
+// shortKeyMatch is the state of matching a key of up to 63 words. Position i is the boundary before word i,
 // counted from 0. Sets of positions are bitmasks.
-type topicMatch[D any] struct {
+type shortKeyMatch[D any] struct {
 	words       []topicWord
 	suffixWords [64]uint64 // for each position, the mask of the words after it; see bitOf
 	lastPos     int        // the position after the last word
@@ -96,7 +96,7 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 
 // visit matches a node and its subtree. positions is the set of positions at which the path to the node can
 // end.
-func (m *topicMatch[D]) visit(n *topicNode[D], positions uint64) {
+func (m *shortKeyMatch[D]) visit(n *topicNode[D], positions uint64) {
 	m.visited++
 	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(positions)] != 0 {
 		return
@@ -133,7 +133,7 @@ func (m *topicMatch[D]) visit(n *topicNode[D], positions uint64) {
 }
 
 // followWord returns the positions reachable from the given positions by one pattern word.
-func (m *topicMatch[D]) followWord(word, positions uint64) uint64 {
+func (m *shortKeyMatch[D]) followWord(word, positions uint64) uint64 {
 	validMask := uint64(2)<<m.lastPos - 1
 	switch word {
 	case oneWord:

@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// longMatch is the state of matching a key of any number of words. Position i is the boundary before word i,
+// longKeyMatch is the state of matching a key of any number of words. Position i is the boundary before word i,
 // counted from 0. Sets of positions are bitsets.
-type longMatch[D any] struct {
+type longKeyMatch[D any] struct {
 	words       []longWord // sorted by ID
 	suffixWords []uint64   // for each position, the mask of the words after it; see bitOf
 	setLen      int        // length of a position set
@@ -31,11 +31,11 @@ type wordOccurrence struct {
 	pos int
 }
 
-// matchLong matches a key that has too many words for topicMatch, and returns the number of trie nodes
+// matchLong matches a key that has too many words for shortKeyMatch, and returns the number of trie nodes
 // visited.
 func (t *topicMatcher[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	occurrences, last := t.splitKey(key)
-	m := longMatch[D]{lastPos: last, setLen: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}
+	m := longKeyMatch[D]{lastPos: last, setLen: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}
 	for _, w := range occurrences {
 		m.suffixWords[w.pos] = bitOf(w.id)
 	}
@@ -83,12 +83,12 @@ func distinctWords(occurrences []wordOccurrence, size int) (words []longWord) {
 	return words
 }
 
-func (m *longMatch[D]) positionSet(level int) []uint64 {
+func (m *longKeyMatch[D]) positionSet(level int) []uint64 {
 	return m.sets[level*m.setLen : (level+1)*m.setLen]
 }
 
 // visit matches a node and its subtree.
-func (m *longMatch[D]) visit(n *topicNode[D], level int) {
+func (m *longKeyMatch[D]) visit(n *topicNode[D], level int) {
 	m.visited++
 	positions := m.positionSet(level)
 	if n.requiredWords&^m.suffixWords[firstPosition(positions)] != 0 {
@@ -134,7 +134,7 @@ func (m *longMatch[D]) visit(n *topicNode[D], level int) {
 const fewWords = 8
 
 // followPattern sets next to the positions reachable by one pattern word, and reports whether there are any.
-func (m *longMatch[D]) followPattern(word uint64, positions, next []uint64) bool {
+func (m *longKeyMatch[D]) followPattern(word uint64, positions, next []uint64) bool {
 	switch word {
 	case oneWord:
 		return m.followOneWord(positions, next)
@@ -149,7 +149,7 @@ func (m *longMatch[D]) followPattern(word uint64, positions, next []uint64) bool
 func (w longWord) compare(id uint64) int { return cmp.Compare(w.id, id) }
 
 // followAnyWords sets next to the positions reachable by '#'.
-func (m *longMatch[D]) followAnyWords(positions, next []uint64) {
+func (m *longKeyMatch[D]) followAnyWords(positions, next []uint64) {
 	reached := uint64(0)
 	for i, set := range positions {
 		next[i] = reached | set | -set // the lowest bit and all above it
@@ -161,7 +161,7 @@ func (m *longMatch[D]) followAnyWords(positions, next []uint64) {
 }
 
 // followOneWord sets next to the positions reachable by '*', and reports whether there are any.
-func (m *longMatch[D]) followOneWord(positions, next []uint64) bool {
+func (m *longKeyMatch[D]) followOneWord(positions, next []uint64) bool {
 	carry := uint64(0)
 	for i, set := range positions {
 		next[i] = set<<1 | carry
@@ -172,7 +172,7 @@ func (m *longMatch[D]) followOneWord(positions, next []uint64) bool {
 }
 
 // followLiteral sets next to the positions reachable by w, and reports whether there are any.
-func (m *longMatch[D]) followLiteral(w *longWord, positions, next []uint64) bool {
+func (m *longKeyMatch[D]) followLiteral(w *longWord, positions, next []uint64) bool {
 	if w.set != nil {
 		for i := range positions {
 			next[i] = positions[i] & w.set[i]
@@ -198,7 +198,7 @@ func firstPosition(set []uint64) int {
 }
 
 // trim clears the positions beyond the end of the key.
-func (m *longMatch[D]) trim(set []uint64) { set[m.setLen-1] &= ^uint64(0) >> (63 - m.lastPos%64) }
+func (m *longKeyMatch[D]) trim(set []uint64) { set[m.setLen-1] &= ^uint64(0) >> (63 - m.lastPos%64) }
 
 func isNonEmpty(set []uint64) bool {
 	for _, part := range set {
