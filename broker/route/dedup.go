@@ -77,7 +77,8 @@ func (w *walk) windowsOf(q *meta.Queue, queueDedups bool) []queue.Window {
 	return append(slices.Clip(windows), queueWindow)
 }
 
-// wasDeadLetteredFrom reports whether the message was dead-lettered from q, even before it entered a delayed exchange.
+// wasDeadLetteredFrom reports whether the message was dead-lettered from q, even before it entered a delayed
+// exchange.
 func (w *walk) wasDeadLetteredFrom(q *meta.Queue) bool {
 	deaths := w.deaths
 	if x := w.handover; x.Why == address.DelayOver && x.Flags&queue.TrustedDeathHeaders != 0 {

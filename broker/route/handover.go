@@ -27,7 +27,7 @@ type Handover struct {
 	Content         mq.Content
 	// Owed lists the destination queues that do not have the message yet. It is nil before routing.
 	Owed []mq.QueueID
-	// Shown is set if live tails have seen an earlier attempt, whose route was discarded.
+	// SeenByTails is set if live tails have seen an earlier attempt, whose route was discarded.
 	Shown bool
 }
 

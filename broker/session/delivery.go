@@ -79,8 +79,8 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// detachRefusingConsumer detaches a consumer that receives deliveries it does not accept. c is nil if this node no longer has
-// the consumer, in which case no client can settle its messages.
+// detachRefusingConsumer detaches a consumer that receives deliveries it does not accept. c is nil if this
+// node no longer has the consumer, in which case no client can settle its messages.
 func (t *tracker) detachRefusingConsumer(c *consumer, d *mq.Delivery) {
 	if t.meta.View().IsDeleted(d.Queue) {
 		return // detaching would requeue messages that the client still has, and a leader that has not seen the deletion would expire them

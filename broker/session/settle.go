@@ -52,9 +52,9 @@ const (
 	throttleTimeout = time.Second
 )
 
-// throttleSettlements limits the rate of rejects and requeues, which are cheap to send but which the shard handles one by
-// one while other clients wait. It adds the messages in held, all of one consumer, to count. Whenever count
-// reaches maxRangeLength, it calls wait with the queue's leader, if there is one.
+// throttleSettlements limits the rate of rejects and requeues, which are cheap to send but which the shard
+// handles one by one while other clients wait. It adds the messages in held, all of one consumer, to count.
+// Whenever count reaches maxRangeLength, it calls wait with the queue's leader, if there is one.
 func (s *Session) throttleSettlements(ctx context.Context, count *atomic.Int64, held []mq.Held, wait func(context.Context, mq.NodeID, mq.GroupID)) {
 	if count.Add(int64(len(held))) < maxRangeLength {
 		return

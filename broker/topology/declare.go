@@ -127,8 +127,8 @@ func (t *Editor) queueDeclareOp(name string, op mq.QueueDeclare) meta.QueueDecla
 	return d
 }
 
-// declareQueuePassive checks that a queue exists and returns its counts. Any one of the three permissions is enough,
-// as in RabbitMQ since 4.3.1.
+// declareQueuePassive checks that a queue exists and returns its counts. Any one of the three permissions is
+// enough, as in RabbitMQ since 4.3.1.
 func (t *Editor) declareQueuePassive(ctx context.Context, c meta.Current, name string) (mq.Reply, error) {
 	if err := t.access.Any(c, QueueResource, name); err != nil {
 		return mq.Reply{}, err

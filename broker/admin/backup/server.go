@@ -95,7 +95,8 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	}
 }
 
-// renewCapture returns a capture and restarts its idle timer. It returns nil if the capture is gone or being released.
+// renewCapture returns a capture and restarts its idle timer. It returns nil if the capture is gone or being
+// released.
 func (s *Server) renewCapture(number uint64) *heldCapture {
 	s.mu.Lock()
 	defer s.mu.Unlock()

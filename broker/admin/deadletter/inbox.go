@@ -130,7 +130,8 @@ func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, deadline time
 	}
 }
 
-// acquireIndex returns the index of a queue and postpones its removal. It returns nil if there is none and create is false.
+// acquireIndex returns the index of a queue and postpones its removal. It returns nil if there is none and
+// create is false.
 func (in *Inbox) acquireIndex(id mq.QueueID, create bool) *index {
 	in.mu.Lock()
 	defer in.mu.Unlock()

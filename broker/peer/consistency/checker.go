@@ -195,7 +195,8 @@ func (c *Checker) recordProgress(local *localReplica, remotes map[mq.NodeID]remo
 	return newMismatches
 }
 
-// Compared returns the newest log index at which the local replica of g was compared with another, or 0.
+// LastComparedIndex returns the newest log index at which the local replica of g was compared with another,
+// or 0.
 func (c *Checker) Compared(g mq.GroupID) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -95,8 +95,8 @@ func isInteger(s string) bool {
 	return s != ""
 }
 
-// checkLocalRandomBinding validates a binding of an x-local-random exchange. RabbitMQ requires a single-node queue; any
-// queue not declared as a quorum queue or stream is accepted here.
+// checkLocalRandomBinding validates a binding of an x-local-random exchange. RabbitMQ requires a single-node
+// queue; any queue not declared as a quorum queue or stream is accepted here.
 func checkLocalRandomBinding(key string, q *meta.Queue) error {
 	if key != "" {
 		return invalidf("Non empty binding '%s' key not permitted", key)

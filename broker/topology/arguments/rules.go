@@ -75,7 +75,7 @@ func deliveryLimit(q *meta.Queue) int64 {
 	return -1
 }
 
-// Counts reports whether the queue counts delivery attempts.
+// CountsAttempts reports whether the queue counts delivery attempts.
 func (r *Rules) Counts() bool { return r.Deliveries >= 0 || r.Retry.Any() }
 
 // Exhausted reports whether failed exceeds the delivery limit.

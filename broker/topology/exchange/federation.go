@@ -24,7 +24,8 @@ func DownstreamOf(args mq.Table) (d Downstream) {
 	return d
 }
 
-// federationMatcher is a fanout that drops messages that have already visited the downstream or exceed the hop limit.
+// federationMatcher is a fanout that drops messages that have already visited the downstream or exceed the
+// hop limit.
 type federationMatcher[D any] struct {
 	destSet[D]
 	downstream Downstream

@@ -97,8 +97,8 @@ func (c *consistentHashMatcher[D]) Match(m Message[D], hit func(D)) {
 	hit(winner.dest)
 }
 
-// hashMessage hashes the attribute that the exchange's arguments select. A missing attribute is treated as empty. CC
-// and BCC keys are ignored.
+// hashMessage hashes the attribute that the exchange's arguments select. A missing attribute is treated as
+// empty. CC and BCC keys are ignored.
 func (c *consistentHashMatcher[D]) hashMessage(m Message[D]) uint64 {
 	switch {
 	case c.header != "":

@@ -17,9 +17,9 @@ func (r *randomMatcher[D]) Match(m Message[D], hit func(D)) {
 	}
 }
 
-// localRandomMatcher picks a random binding to a queue on the publisher's node, which saves a network hop (RabbitMQ,
-// "Local Random Exchange"). RabbitMQ drops the message if there is none. A client cannot know which node
-// leads a replicated queue, however, so replicated queues led elsewhere are the fallback.
+// localRandomMatcher picks a random binding to a queue on the publisher's node, which saves a network hop
+// (RabbitMQ, "Local Random Exchange"). RabbitMQ drops the message if there is none. A client cannot know
+// which node leads a replicated queue, however, so replicated queues led elsewhere are the fallback.
 type localRandomMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.

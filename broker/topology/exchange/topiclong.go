@@ -31,8 +31,7 @@ type wordOccurrence struct {
 	pos int
 }
 
-// matchLong matches a key that has too many words for shortKeyMatch, and returns the number of trie nodes
-// visited.
+// matchLong matches a key of more than 63 words, and returns the number of trie nodes visited.
 func (t *topicMatcher[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	occurrences, last := t.splitKey(key)
 	m := longKeyMatch[D]{lastPos: last, setLen: last/64 + 1, hit: hit, suffixWords: make([]uint64, last+1)}

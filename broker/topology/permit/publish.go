@@ -54,7 +54,7 @@ func Direct(a *topology.Access, v *meta.View, m mq.Content, keyChecked bool) (ke
 	return keys, err
 }
 
-// checkRoutingKeys checks the topic permissions for the routing key of a message, and for extraKeys.
+// routingKeys checks the topic permissions for the routing key of a message, and for extraKeys.
 func routingKeys(a *topology.Access, v *meta.View, m mq.Content, extraKeys [][]byte) error {
 	x := v.Exchange(a.VHost(), string(m.Exchange()))
 	if x == nil || x.Type != "topic" {
