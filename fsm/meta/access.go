@@ -11,17 +11,17 @@ const EventExchange = "amq.rabbitmq.event"
 // Predeclared returns the exchanges that every vhost is created with (AMQP 0-9-1 §3.1.3, and RabbitMQ's
 // trace exchange).
 func Predeclared(vhost string) []ExchangeDeclare {
-	x := func(name, kind string, internal bool) ExchangeDeclare {
+	declare := func(name, kind string, internal bool) ExchangeDeclare {
 		return ExchangeDeclare{VHost: vhost, Name: name, Type: kind, Durable: true, Internal: internal}
 	}
 	return []ExchangeDeclare{
-		x("", "direct", false),
-		x("amq.direct", "direct", false),
-		x("amq.fanout", "fanout", false),
-		x("amq.topic", "topic", false),
-		x("amq.headers", "headers", false),
-		x("amq.match", "headers", false),
-		x("amq.rabbitmq.trace", "topic", true),
+		declare("", "direct", false),
+		declare("amq.direct", "direct", false),
+		declare("amq.fanout", "fanout", false),
+		declare("amq.topic", "topic", false),
+		declare("amq.headers", "headers", false),
+		declare("amq.match", "headers", false),
+		declare("amq.rabbitmq.trace", "topic", true),
 	}
 }
 
@@ -42,9 +42,9 @@ func (s *State) vhostPut(op VHostPut) Result {
 // VHostIsNewer reports whether a vhost was created after the queue with ID than. If so, the queue belonged to
 // a deleted vhost of the same name. The default exchange is created with its vhost and has no bindings, so
 // its Version is the log position at which the vhost was created, and is comparable to a queue ID.
-func (v *View) VHostIsNewer(vhost string, than mq.QueueID) bool {
+func (v *View) VHostIsNewer(vhost string, queueID mq.QueueID) bool {
 	x := v.Exchange(vhost, "")
-	return x != nil && x.Version > uint64(than)
+	return x != nil && x.Version > uint64(queueID)
 }
 
 // SameVHost reports whether both Views have the vhost, and it was not deleted and recreated between them.
@@ -88,7 +88,7 @@ func (s *State) userDelete(op UserDelete) Result {
 		return Result{Value: false}
 	}
 	s.revokeUserAccess(op.Name)
-	s.disownParameters(op.Name)
+	s.markParameterUserDeleted(op.Name)
 	s.users.delete([]byte(op.Name))
 	s.emit(PermissionsChanged{})
 	s.emit(UserDeleted(op))
@@ -119,7 +119,9 @@ func (s *State) permissionClear(op PermissionClear) Result {
 	return Result{Value: true}
 }
 
-func noVHost(name string) *mq.Error { return mq.Errorf(mq.NotFound, "vhost '%s' does not exist", name) }
+func vhostNotFoundError(name string) *mq.Error {
+	return mq.Errorf(mq.NotFound, "vhost '%s' does not exist", name)
+}
 
 // Tracing marks a vhost whose messages are copied to amq.rabbitmq.trace. It is a separate record because the
 // encoding of VHost is fixed by existing logs.

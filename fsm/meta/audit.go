@@ -46,9 +46,9 @@ const (
 
 // Put returns the operation that stores the audit. Audits sort by time and then by number, which must be
 // unique for that time. elsewhere holds the author's simultaneous changes in other vhosts.
-func (a Audit) Put(number uint64, elsewhere ...Audit) SettingPut {
+func (a Audit) Put(number uint64, otherVHosts ...Audit) SettingPut {
 	stored := storedAudit{Audit: a.sanitized()}
-	for _, other := range elsewhere[:min(len(elsewhere), AuditsKept-1)] {
+	for _, other := range otherVHosts[:min(len(otherVHosts), AuditsKept-1)] {
 		stored.Elsewhere = append(stored.Elsewhere, other.sanitized())
 	}
 	b, _ := json.Marshal(stored) // cannot fail for strings and numbers
@@ -77,19 +77,19 @@ func (a Audit) withLimitsVHost() Audit {
 }
 
 // Audits returns the latest AuditsKept audits, newest first.
-func (v *View) Audits() (all []Audit) {
+func (v *View) Audits() (audits []Audit) {
 	for _, s := range slices.Backward(slices.Collect(valuesOf(&v.settings, []byte(auditPrefix)))) {
 		var stored storedAudit
-		if len(all) >= AuditsKept || json.Unmarshal([]byte(s.Value), &stored) != nil {
+		if len(audits) >= AuditsKept || json.Unmarshal([]byte(s.Value), &stored) != nil {
 			continue
 		}
 		for _, a := range slices.Backward(stored.Elsewhere) {
 			a.TimeMs, a.User, a.Address, a.Via = stored.TimeMs, stored.User, stored.Address, stored.Via
-			all = append(all, a)
+			audits = append(audits, a)
 		}
-		all = append(all, stored.withLimitsVHost()) // older releases stored limits without a vhost
+		audits = append(audits, stored.withLimitsVHost()) // older releases stored limits without a vhost
 	}
-	return all[:min(len(all), AuditsKept)]
+	return audits[:min(len(audits), AuditsKept)]
 }
 
 // PruneAudits returns the operations that delete excess audits, to be proposed with an audited change. random
@@ -197,10 +197,10 @@ func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {
 
 // formatTable formats a table for display.
 func formatTable(t mq.Table) string {
-	var all []string
+	var pairs []string
 	t, _ = CutGiven(t)
 	for _, f := range t {
-		all = append(all, fmt.Sprintf("%s: %v", f.Key, f.Value))
+		pairs = append(pairs, fmt.Sprintf("%s: %v", f.Key, f.Value))
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(pairs, ", ")
 }

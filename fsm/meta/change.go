@@ -81,19 +81,19 @@ func (s *State) ReportEdits(on bool) {
 		return
 	}
 	s.reportsEdits = on
-	reportEdits(s, &s.vhosts)
-	reportEdits(s, &s.users)
-	reportEdits(s, &s.permissions)
-	reportEdits(s, &s.topicPermissions)
-	reportEdits(s, &s.exchanges)
-	reportEdits(s, &s.queues)
-	reportEdits(s, &s.bindings)
-	reportEdits(s, &s.policies)
-	reportEdits(s, &s.parameters)
-	reportEdits(s, &s.settings)
+	setEditHook(s, &s.vhosts)
+	setEditHook(s, &s.users)
+	setEditHook(s, &s.permissions)
+	setEditHook(s, &s.topicPermissions)
+	setEditHook(s, &s.exchanges)
+	setEditHook(s, &s.queues)
+	setEditHook(s, &s.bindings)
+	setEditHook(s, &s.policies)
+	setEditHook(s, &s.parameters)
+	setEditHook(s, &s.settings)
 }
 
-func reportEdits[T any](s *State, t *table[*T]) {
+func setEditHook[T any](s *State, t *table[*T]) {
 	t.onEdit = nil
 	if s.reportsEdits {
 		t.onEdit = func(old, next *T) { s.emit(Edited[T]{old, next, s.author}) }
@@ -113,8 +113,8 @@ func (a Attribution) appendTo(dst []byte) []byte {
 	return fields.AppendUint(fields.AppendString(dst, a.User), a.Count)
 }
 
-// authors returns the user of each operation, or "" if no Attribution covers it.
-func authors(ops []Op) []string {
+// authorsOfOps returns the user of each operation, or "" if no Attribution covers it.
+func authorsOfOps(ops []Op) []string {
 	users := make([]string, len(ops))
 	for end, op := range ops {
 		if a, ok := op.(Attribution); ok {

@@ -42,7 +42,7 @@ func appendTable(dst []byte, t mq.Table) []byte { return fieldtable.Append(dst, 
 // decoder reads what the append functions wrote.
 type decoder struct{ fields.Reader }
 
-func (d *decoder) strs() []string {
+func (d *decoder) stringList() []string {
 	n := d.Count()
 	if n == 0 {
 		return nil
@@ -109,24 +109,24 @@ func (d *decoder) nodeID() mq.NodeID               { return mq.NodeID(d.Text()) 
 func (d *decoder) incarnationID() mq.IncarnationID { return mq.IncarnationID(d.Uint()) }
 func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint()) }
 
-// givenKey is the key of an annotation that records a table's values as the client gave them, such as a
+// originalValuesKey is the key of an annotation that records a table's values as the client gave them, such as a
 // number given as text. The values themselves are stored normalized, and the annotation never affects the
 // result of an operation. It cannot make replicas diverge, because an older build stores the same bytes as an
 // unknown key.
-const givenKey = "x-warren-as-given"
+const originalValuesKey = "x-warren-as-given"
 
 // WithGiven returns t annotated with the original form of its values. If given is empty, it returns t.
 func WithGiven(t, given mq.Table) mq.Table {
 	if len(given) == 0 {
 		return t
 	}
-	return append(slices.Clip(t), mq.Field{Key: givenKey, Value: given})
+	return append(slices.Clip(t), mq.Field{Key: originalValuesKey, Value: given})
 }
 
 // CutGiven splits the annotation of WithGiven from a table. A client may also send such an annotation.
 func CutGiven(t mq.Table) (rest, given mq.Table) {
 	for i, f := range t {
-		if given, ok := f.Value.(mq.Table); ok && f.Key == givenKey && len(given) > 0 {
+		if given, ok := f.Value.(mq.Table); ok && f.Key == originalValuesKey && len(given) > 0 {
 			return slices.Concat(t[:i], t[i+1:]), given
 		}
 	}

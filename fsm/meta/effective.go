@@ -11,38 +11,38 @@ import (
 type appliedPolicies struct{ policy, operator *Policy }
 
 // Policy returns the policy in effect for the queue, or nil.
-func (q *Queue) Policy() *Policy { return q.applied.policy }
+func (q *Queue) Policy() *Policy { return q.policies.policy }
 
 // OperatorPolicy returns the operator policy in effect for the queue, or nil.
-func (q *Queue) OperatorPolicy() *Policy { return q.applied.operator }
+func (q *Queue) OperatorPolicy() *Policy { return q.policies.operator }
 
 // Effective returns the queue's declared arguments merged with its policies. The result is precomputed.
 func (q *Queue) Effective() mq.Table {
-	if q.applied == (appliedPolicies{}) {
+	if q.policies == (appliedPolicies{}) {
 		return q.Args
 	}
-	return q.effective
+	return q.effectiveArgs
 }
 
 func (q *Queue) setPolicies(a appliedPolicies) {
-	q.applied = a
-	q.effective = a.mergeInto(q.Args, "x-")
+	q.policies = a
+	q.effectiveArgs = a.mergeInto(q.Args, "x-")
 }
 
 // Policy returns the policy in effect for the exchange, or nil.
-func (x *Exchange) Policy() *Policy { return x.applied.policy }
+func (x *Exchange) Policy() *Policy { return x.policies.policy }
 
 // Effective returns the exchange's declared arguments merged with its policy.
 func (x *Exchange) Effective() mq.Table {
-	if x.applied == (appliedPolicies{}) {
+	if x.policies == (appliedPolicies{}) {
 		return x.Args
 	}
-	return x.effective
+	return x.effectiveArgs
 }
 
 func (x *Exchange) setPolicies(a appliedPolicies) {
-	x.applied = a
-	x.effective = a.mergeInto(x.Args, "")
+	x.policies = a
+	x.effectiveArgs = a.mergeInto(x.Args, "")
 }
 
 // PolicyArgs returns the effective arguments that a queue would have if it were declared with name and args.
@@ -67,7 +67,7 @@ func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 		return args
 	}
 	out, stream := slices.Clone(args), prefix != "" && DeclaresStream(args)
-	for _, f := range a.definition() {
+	for _, f := range a.mergedDefinition() {
 		key := prefix + f.Key
 		at := slices.IndexFunc(out, func(f mq.Field) bool { return f.Key == key })
 		switch {
@@ -83,8 +83,8 @@ func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 	return out
 }
 
-// definition merges the policy and the operator policy.
-func (a appliedPolicies) definition() mq.Table {
+// mergedDefinition merges the policy and the operator policy.
+func (a appliedPolicies) mergedDefinition() mq.Table {
 	if a.operator == nil {
 		return a.policy.Definition
 	}

@@ -231,7 +231,7 @@ func (d *decoder) op(code opcode) Op {
 	case opUserPassword:
 		return UserPassword{Name: d.Text(), PasswordHash: d.Text(), Algorithm: d.Text()}
 	case opUserTags:
-		return UserTags{Name: d.Text(), Tags: d.strs()}
+		return UserTags{Name: d.Text(), Tags: d.stringList()}
 	case opTopicSet:
 		return TopicPermissionSet(*d.topicPermission())
 	case opTopicClear:
@@ -269,7 +269,7 @@ func (d *decoder) op(code opcode) Op {
 	case opQueueRedeclare:
 		return QueueRedeclare{ID: d.queueID()}
 	case opIfNamesFree:
-		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.strs(), Count: d.Uint()}
+		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.stringList(), Count: d.Uint()}
 	case opIfSameExchange:
 		return IfSameExchange{VHost: d.Text(), Name: d.Text(), Version: d.Uint(), Count: d.Uint()}
 	case opQueueRelocate:

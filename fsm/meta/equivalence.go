@@ -19,16 +19,16 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 	}
 	name := fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
 	if q.Durable != op.Durable {
-		return inequivalent("durable", name, formatQuoted(op.Durable), formatQuoted(q.Durable))
+		return inequivalentArgError("durable", name, formatQuoted(op.Durable), formatQuoted(q.Durable))
 	}
 	if q.AutoDelete != op.AutoDelete {
-		return inequivalent("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
+		return inequivalentArgError("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(q.AutoDelete))
 	}
 	for row := range queuearg.All() {
 		if !row.Compared || q.IsStream() && !row.ValidForStream() || !q.IsStream() && row.Support == queuearg.StreamsOnly {
 			continue
 		}
-		if err := equivalentArg(row.Name, name, q.Args, op.Args); err != nil {
+		if err := checkArgEquivalent(row.Name, name, q.Args, op.Args); err != nil {
 			return err
 		}
 	}
@@ -68,29 +68,29 @@ func (x *Exchange) Equivalent(op *ExchangeDeclare) *mq.Error {
 	name := fmt.Sprintf("exchange '%s' in vhost '%s'", x.Name, x.VHost)
 	switch {
 	case x.Type != op.Type:
-		return inequivalent("type", name, formatQuoted(op.Type), formatQuoted(x.Type))
+		return inequivalentArgError("type", name, formatQuoted(op.Type), formatQuoted(x.Type))
 	case x.Durable != op.Durable:
-		return inequivalent("durable", name, formatQuoted(op.Durable), formatQuoted(x.Durable))
+		return inequivalentArgError("durable", name, formatQuoted(op.Durable), formatQuoted(x.Durable))
 	case x.AutoDelete != op.AutoDelete:
-		return inequivalent("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(x.AutoDelete))
+		return inequivalentArgError("auto_delete", name, formatQuoted(op.AutoDelete), formatQuoted(x.AutoDelete))
 	case x.Internal != op.Internal:
-		return inequivalent("internal", name, formatQuoted(op.Internal), formatQuoted(x.Internal))
+		return inequivalentArgError("internal", name, formatQuoted(op.Internal), formatQuoted(x.Internal))
 	}
-	return equivalentArg("alternate-exchange", name, x.Args, op.Args)
+	return checkArgEquivalent("alternate-exchange", name, x.Args, op.Args)
 }
 
-func inequivalent(key, name, received, current string) *mq.Error {
+func inequivalentArgError(key, name, received, current string) *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "inequivalent arg '%s' for %s: received %s but current is %s",
 		key, name, received, current)
 }
 
-// equivalentArg compares one argument as rabbit_misc:assert_args_equivalence does, ignoring the widths of
+// checkArgEquivalent compares one argument as rabbit_misc:assert_args_equivalence does, ignoring the widths of
 // numbers. The classic and quorum queue types are equivalent, because they share one engine.
-func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
+func checkArgEquivalent(key, name string, current, received mq.Table) *mq.Error {
 	currentValue, hasCurrent := current.Get(key)
 	receivedValue, hasReceived := received.Get(key)
 	if key == queuearg.MaxAge {
-		currentValue, receivedValue = inMilliseconds(currentValue), inMilliseconds(receivedValue)
+		currentValue, receivedValue = normalizeMaxAge(currentValue), normalizeMaxAge(receivedValue)
 	}
 	switch {
 	case !hasCurrent && !hasReceived, hasCurrent && hasReceived && sameValue(currentValue, receivedValue):
@@ -99,15 +99,15 @@ func equivalentArg(key, name string, current, received mq.Table) *mq.Error {
 		return nil
 	case key == "x-queue-type":
 		// An absent type means classic.
-		return inequivalent(key, name, formatQuoted(orClassic(receivedValue, hasReceived)), formatQuoted(orClassic(currentValue, hasCurrent)))
+		return inequivalentArgError(key, name, formatQuoted(queueTypeOrClassic(receivedValue, hasReceived)), formatQuoted(queueTypeOrClassic(currentValue, hasCurrent)))
 	case hasCurrent && hasReceived:
-		return inequivalent(key, name, formatQuoted(receivedValue), formatQuoted(currentValue))
+		return inequivalentArgError(key, name, formatQuoted(receivedValue), formatQuoted(currentValue))
 	}
-	return inequivalent(key, name, formatTyped(receivedValue, hasReceived), formatTyped(currentValue, hasCurrent))
+	return inequivalentArgError(key, name, formatTyped(receivedValue, hasReceived), formatTyped(currentValue, hasCurrent))
 }
 
-// inMilliseconds returns a valid age as RabbitMQ compares and shows it, and any other value unchanged.
-func inMilliseconds(age any) any {
+// normalizeMaxAge returns a valid age as RabbitMQ compares and shows it, and any other value unchanged.
+func normalizeMaxAge(age any) any {
 	text, _ := age.(string)
 	if ms, ok := queuearg.ParseAge(text); ok {
 		return strconv.FormatInt(ms, 10)
@@ -117,7 +117,7 @@ func inMilliseconds(age any) any {
 
 func isClassicOrQuorum(v any, set bool) bool { return !set || v == "classic" || v == "quorum" }
 
-func orClassic(v any, set bool) any {
+func queueTypeOrClassic(v any, set bool) any {
 	if !set {
 		return "classic"
 	}

@@ -14,7 +14,7 @@ func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	definition := mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "z", Value: true}}
 	given := mq.Table{{Key: "max-length", Value: "5"}}
 	p := &Policy{VHost: "/", Name: "p", Definition: definition, Given: given}
-	older := &Policy{VHost: "/", Name: "p", Definition: mq.Table{definition[0], {Key: givenKey, Value: given}, definition[1]}}
+	older := &Policy{VHost: "/", Name: "p", Definition: mq.Table{definition[0], {Key: originalValuesKey, Value: given}, definition[1]}}
 	if !bytes.Equal(p.appendTo(nil), older.appendTo(nil)) {
 		t.Errorf("encoding = %q, want %q", p.appendTo(nil), older.appendTo(nil))
 	}

@@ -49,7 +49,7 @@ func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareWithQueue) Result {
 	if r.Err != nil || r.Value == false {
 		return r
 	}
-	q := &Queue{ID: mq.QueueID(s.stamp), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: op.Role}
+	q := &Queue{ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Name, Durable: true, Group: op.Group, Role: op.Role}
 	s.indexQueue(q)
 	s.emit(QueueCreated{q})
 	return r
@@ -64,7 +64,7 @@ func (s *State) removeInternalQueue(x *Exchange) {
 
 // InternalQueueOf returns the internal queue of an exchange, or nil.
 func (v *View) InternalQueueOf(vhost, exchange string) *Queue {
-	return find(v.internalQueues, nameKey(vhost, exchange))
+	return findRecord(v.internalQueues, nameKey(vhost, exchange))
 }
 
 // AllQueues iterates over the queues of all vhosts, including internal queues, oldest first.

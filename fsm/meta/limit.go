@@ -52,8 +52,8 @@ func IsRestoring(setting string) bool { return strings.HasPrefix(setting, restor
 // nor a limit, so listings and definition files omit it.
 const SessionKey = "session_key"
 
-// clusterName is the global parameter that holds the cluster's name, as in RabbitMQ.
-const clusterName = "cluster_name"
+// clusterNameParameter is the global parameter that holds the cluster's name, as in RabbitMQ.
+const clusterNameParameter = "cluster_name"
 
 // ClusterNameBytesMax is the maximum length of the cluster's name, which must fit in the first frame sent to
 // a client.
@@ -62,13 +62,13 @@ const ClusterNameBytesMax = 128
 // SetClusterName returns the operation that sets the cluster's name.
 func SetClusterName(name string) (SettingPut, error) {
 	b, err := json.Marshal(name)
-	return SettingPut{Name: GlobalParameter(clusterName), Value: string(b)}, err
+	return SettingPut{Name: GlobalParameter(clusterNameParameter), Value: string(b)}, err
 }
 
 // ClusterName returns the cluster's name. It returns false if the name is unset or invalid, since a global
 // parameter may have any value.
 func (v *View) ClusterName() (string, bool) {
-	s, _ := v.Setting(GlobalParameter(clusterName))
+	s, _ := v.Setting(GlobalParameter(clusterNameParameter))
 	var name string
 	if err := json.Unmarshal([]byte(s), &name); err != nil {
 		return "", false
@@ -78,33 +78,33 @@ func (v *View) ClusterName() (string, bool) {
 
 // VHostConnections returns a vhost's connection limit, or false if there is none.
 func (v *View) VHostConnections(vhost string) (int64, bool) {
-	return v.limit(VHostLimits(vhost), maxConnections)
+	return v.lookUpLimit(VHostLimits(vhost), maxConnections)
 }
 
 // VHostQueues returns a vhost's queue limit, or false if there is none.
 func (v *View) VHostQueues(vhost string) (int64, bool) {
-	return v.limit(VHostLimits(vhost), maxQueues)
+	return v.lookUpLimit(VHostLimits(vhost), maxQueues)
 }
 
 // UserConnections returns a user's connection limit, or false if there is none.
 func (v *View) UserConnections(user string) (int64, bool) {
-	return v.limit(UserLimits(user), maxConnections)
+	return v.lookUpLimit(UserLimits(user), maxConnections)
 }
 
 // UserChannels returns a user's channel limit, or false if there is none.
 func (v *View) UserChannels(user string) (int64, bool) {
-	return v.limit(UserLimits(user), maxChannels)
+	return v.lookUpLimit(UserLimits(user), maxChannels)
 }
 
-func (v *View) limit(setting, key string) (int64, bool) {
+func (v *View) lookUpLimit(setting, key string) (int64, bool) {
 	s, ok := v.Setting(setting)
 	if !ok {
 		return 0, false
 	}
-	var all map[string]float64
-	if err := json.Unmarshal([]byte(s), &all); err != nil {
+	var limits map[string]float64
+	if err := json.Unmarshal([]byte(s), &limits); err != nil {
 		return 0, false // not expected: the proposer validates the value
 	}
-	n, ok := all[key]
+	n, ok := limits[key]
 	return int64(min(n, math.MaxInt32)), ok && n >= 0
 }

@@ -61,7 +61,7 @@ type (
 )
 
 // Link returns the record of a link, or nil if there is none.
-func (v *View) Link(id LinkID) *Link { return find(v.links, id.key()) }
+func (v *View) Link(id LinkID) *Link { return findRecord(v.links, id.key()) }
 
 // Links iterates over the records of all links.
 func (v *View) Links() iter.Seq[*Link] { return valuesOf(&v.links, nil) }
@@ -72,7 +72,7 @@ func (v *View) HasLinks() bool { return sizeOf(&v.parameters) > 0 || sizeOf(&v.l
 // LinkChanges reports in constant time which inputs of links may differ between two Views:
 // the rules (parameters and policies), and the topology (queues, exchanges and bindings).
 func LinkChanges(a, b *View) (rules, topology bool) {
-	return !isSame(&a.parameters, &b.parameters) || !isSame(&a.policies, &b.policies), !isSame(&a.queues, &b.queues) || !isSame(&a.exchanges, &b.exchanges)
+	return !isSameTree(&a.parameters, &b.parameters) || !isSameTree(&a.policies, &b.policies), !isSameTree(&a.queues, &b.queues) || !isSameTree(&a.exchanges, &b.exchanges)
 }
 
 // nextEpoch returns the epoch for an assignment in the entry being applied. Index and term never decrease
@@ -101,8 +101,8 @@ func (s *State) applyLinkOp(op Op) Result {
 	panic(fmt.Sprintf("meta: no rule for %T", op))
 }
 
-// linkAt returns a copy of a link's record, and whether it exists and has the epoch.
-func (s *State) linkAt(id LinkID, epoch uint64) (Link, bool) {
+// linkWithEpoch returns a copy of a link's record, and whether it exists and has the epoch.
+func (s *State) linkWithEpoch(id LinkID, epoch uint64) (Link, bool) {
 	if l, ok := s.links.get(id.key()); ok {
 		return *l, l.Epoch == epoch
 	}
@@ -110,7 +110,7 @@ func (s *State) linkAt(id LinkID, epoch uint64) (Link, bool) {
 }
 
 func (s *State) linkAssign(op LinkAssign) Result {
-	l, _ := s.linkAt(op.ID, op.Epoch)
+	l, _ := s.linkWithEpoch(op.ID, op.Epoch)
 	if _, live := s.incarnationIDs.get(numberKey(uint64(op.Owner))); l.Epoch != op.Epoch || op.Owner != 0 && !live {
 		return Result{Value: false}
 	}
@@ -123,7 +123,7 @@ func (s *State) linkSave(op LinkSave) Result {
 	if len(op.State) > LinkStateBytesMax {
 		return errResult(mq.Errorf(mq.PreconditionFailed, "the state of the link has %d bytes, the limit is %d", len(op.State), LinkStateBytesMax))
 	}
-	l, ok := s.linkAt(op.ID, op.Epoch)
+	l, ok := s.linkWithEpoch(op.ID, op.Epoch)
 	if ok {
 		l.State = op.State
 		s.links.put(l.ID.key(), &l)
@@ -132,14 +132,14 @@ func (s *State) linkSave(op LinkSave) Result {
 }
 
 func (s *State) linkFinish(op LinkFinish) Result {
-	if _, ok := s.linkAt(op.ID, op.Epoch); !ok {
+	if _, ok := s.linkWithEpoch(op.ID, op.Epoch); !ok {
 		return Result{Value: false}
 	}
 	return s.parameterSwap(ParameterSwap{Parameter{VHost: op.ID.VHost, Component: op.ID.Kind, Name: op.ID.Name}, op.Expected})
 }
 
 func (s *State) linkDrop(op LinkDrop) Result {
-	_, ok := s.linkAt(op.ID, op.Epoch)
+	_, ok := s.linkWithEpoch(op.ID, op.Epoch)
 	if ok {
 		s.links.delete(op.ID.key())
 	}

@@ -44,7 +44,7 @@ func CheckLinksLevel(v *View) error {
 
 // Parameter returns a parameter, or nil if there is none.
 func (v *View) Parameter(vhost, component, name string) *Parameter {
-	return find(v.parameters, parameterKey(vhost, component, name))
+	return findRecord(v.parameters, parameterKey(vhost, component, name))
 }
 
 // Parameters iterates over the parameters of a component, grouped by vhost and ordered by name.
@@ -110,15 +110,15 @@ func (s *State) deleteParameters(vhost string) {
 	}
 }
 
-// disownParameters renames the User of a deleted user's parameters, so that their links cannot log in as a
+// markParameterUserDeleted renames the User of a deleted user's parameters, so that their links cannot log in as a
 // later user of the same name. Parameters exist only from LevelLinks on, so this cannot make older builds
 // diverge.
-func (s *State) disownParameters(user string) {
+func (s *State) markParameterUserDeleted(user string) {
 	for _, p := range s.parameters.list(nil) {
 		if p.User == user && user != "" {
-			disowned := *p
-			disowned.User = "(deleted) " + user
-			s.parameters.put(p.key(), &disowned)
+			updated := *p
+			updated.User = "(deleted) " + user
+			s.parameters.put(p.key(), &updated)
 		}
 	}
 }

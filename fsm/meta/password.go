@@ -58,7 +58,7 @@ func AlgorithmOf(hash string) string {
 
 // NewPassword hashes a password. The salt must be unique.
 func NewPassword(algorithm string, salt []byte, password string) Password {
-	hash := append(bytes.Clone(salt), digest(algorithm, salt, password)...)
+	hash := append(bytes.Clone(salt), passwordDigest(algorithm, salt, password)...)
 	return Password{Hash: base64.StdEncoding.EncodeToString(hash), Algorithm: algorithm}
 }
 
@@ -67,8 +67,8 @@ func HashPassword(salt [4]byte, password string) string {
 	return NewPassword(HashSHA256, salt[:], password).Hash
 }
 
-// digest returns nil for an unknown algorithm.
-func digest(algorithm string, salt []byte, password string) []byte {
+// passwordDigest returns nil for an unknown algorithm.
+func passwordDigest(algorithm string, salt []byte, password string) []byte {
 	salted := append(bytes.Clone(salt), password...)
 	switch algorithm {
 	case HashSHA256:
@@ -101,7 +101,7 @@ func (p Password) Matches(password string) bool {
 	if err != nil || salt == 0 || len(hash) <= salt {
 		return false
 	}
-	want := digest(algorithm, hash[:salt], password)
+	want := passwordDigest(algorithm, hash[:salt], password)
 	return len(want) > 0 && subtle.ConstantTimeCompare(hash[salt:], want) == 1
 }
 

@@ -110,8 +110,8 @@ func literalPrefix(text string) string {
 var (
 	leadingFlags = regexp.MustCompile(`^\(\?[is]+\)`)
 	otherFlags   = regexp.MustCompile(`\(\?[a-zA-Z-]+[:)]`)
-	// notContaining matches the start of the idiom ^((?!…).)*$.
-	notContaining = regexp.MustCompile(`^\^\((\?:)?\(\?!`)
+	// notContainingIdiom matches the start of the idiom ^((?!…).)*$.
+	notContainingIdiom = regexp.MustCompile(`^\^\((\?:)?\(\?!`)
 )
 
 // compileLookAround compiles ^(?!…)…, ^(?=…)…, …(?<!…)$ and …(?<=…)$, with any number of
@@ -123,7 +123,7 @@ func compileLookAround(text string) *Pattern {
 		return nil // these can change the meaning of ^, $ and parentheses
 	}
 	p := &Pattern{}
-	if start := notContaining.FindString(text); start != "" {
+	if start := notContainingIdiom.FindString(text); start != "" {
 		inner, rest := splitGroup(text, len(start))
 		if rest != ".)*$" && rest != ".)+$" || !p.addCondition(flags, "(?:"+inner+")", true) || p.forbidden[0].MatchString("") {
 			return nil
@@ -193,17 +193,17 @@ func hasTopLevelAlternation(text string) bool { return indexTopLevel(text, '|') 
 
 // indexTopLevel returns the index of the first c outside groups, classes and escapes, or -1.
 func indexTopLevel(text string, c byte) int {
-	depth, class := 0, false
+	depth, inClass := 0, false
 	for i := 0; i < len(text); i++ {
 		switch b := text[i]; {
 		case b == '\\':
 			i++
-		case class:
-			class = b != ']'
+		case inClass:
+			inClass = b != ']'
 		case b == c && depth == 0:
 			return i
 		case b == '[':
-			class = true
+			inClass = true
 			if strings.HasPrefix(text[i+1:], "^") {
 				i++
 			}

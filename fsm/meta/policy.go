@@ -138,22 +138,22 @@ func (p *Policy) outranks(other *Policy) bool {
 // updateRanking replaces old with next in their vhost's ranking. Either may be nil.
 func (s *State) updateRanking(old, next *Policy) {
 	p := cmp.Or(next, old)
-	all, _ := s.rankedPolicies.get([]byte(p.VHost))
-	list := all.list(p.Operator)
-	changed := make([]*Policy, 0, len(*list)+1)
+	ranking, _ := s.rankedPolicies.get([]byte(p.VHost))
+	list := ranking.list(p.Operator)
+	updated := make([]*Policy, 0, len(*list)+1)
 	for _, other := range *list {
 		if next != nil && next.outranks(other) {
-			changed, next = append(changed, next), nil
+			updated, next = append(updated, next), nil
 		}
 		if other != old {
-			changed = append(changed, other)
+			updated = append(updated, other)
 		}
 	}
 	if next != nil {
-		changed = append(changed, next)
+		updated = append(updated, next)
 	}
-	*list = changed
-	s.rankedPolicies.put([]byte(p.VHost), all)
+	*list = updated
+	s.rankedPolicies.put([]byte(p.VHost), ranking)
 }
 
 func (s *State) policiesOf(vhost string) policyRanking {
@@ -213,8 +213,8 @@ func (s *State) applyPolicies(vhost string) {
 // may be nil. It is faster, because only the objects to which old applied are matched against all policies.
 func (s *State) replacePolicy(old, next *Policy) {
 	p := cmp.Or(next, old)
-	all := s.policiesOf(p.VHost)
-	ps := *all.list(p.Operator)
+	ranking := s.policiesOf(p.VHost)
+	ps := *ranking.list(p.Operator)
 	s.reassignPolicies(p.VHost, func(a appliedPolicies, kind, name string) appliedPolicies {
 		current := &a.policy
 		if p.Operator {
@@ -233,8 +233,8 @@ func (s *State) replacePolicy(old, next *Policy) {
 // reassignPolicies sets the policies of every queue and exchange in a vhost to the result of choose.
 func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicies, kind, name string) appliedPolicies) {
 	for _, q := range s.queues.list(vhostPrefix(vhost)) {
-		a := choose(q.applied, KindOf(q.Args), q.Name)
-		if a == q.applied {
+		a := choose(q.policies, KindOf(q.Args), q.Name)
+		if a == q.policies {
 			continue
 		}
 		next := *q
@@ -243,8 +243,8 @@ func (s *State) reassignPolicies(vhost string, choose func(before appliedPolicie
 		s.emit(QueueChanged{&next})
 	}
 	for _, x := range s.exchanges.list(vhostPrefix(vhost)) {
-		a := choose(x.applied, ApplyToExchanges, x.Name)
-		if a == x.applied {
+		a := choose(x.policies, ApplyToExchanges, x.Name)
+		if a == x.policies {
 			continue
 		}
 		next := *x

@@ -48,9 +48,9 @@ type Exchange struct {
 	// while it is the same. Policies do not affect it.
 	Version uint64 // index << 12 | number of the operation
 
-	bindings  cow.SetField[*Binding] // outgoing; see BindingsSince
-	applied   appliedPolicies
-	effective mq.Table // set if a policy applies
+	bindings      cow.SetField[*Binding] // outgoing; see BindingsSince
+	policies      appliedPolicies
+	effectiveArgs mq.Table // set if a policy applies
 }
 
 // Queue is the record of a declared queue or stream. Its messages are stored in Group.
@@ -72,8 +72,8 @@ type Queue struct {
 	// Redeclared is the metadata index of the latest QueueRedeclare, 0 if there was none.
 	Redeclared uint64
 
-	applied   appliedPolicies
-	effective mq.Table // set if a policy applies
+	policies      appliedPolicies
+	effectiveArgs mq.Table // set if a policy applies
 }
 
 // IsStream reports whether the queue is a stream.
@@ -121,7 +121,7 @@ func (v *VHost) appendTo(dst []byte) []byte {
 }
 
 func (d *decoder) vhost() *VHost {
-	return &VHost{Name: d.Text(), Description: d.Text(), Tags: d.strs(), DefaultQueueType: d.Text()}
+	return &VHost{Name: d.Text(), Description: d.Text(), Tags: d.stringList(), DefaultQueueType: d.Text()}
 }
 
 func (u *User) appendTo(dst []byte) []byte {
@@ -132,7 +132,7 @@ func (u *User) appendTo(dst []byte) []byte {
 }
 
 func (d *decoder) user() *User {
-	return &User{Name: d.Text(), PasswordHash: d.Text(), Algorithm: d.Text(), Tags: d.strs()}
+	return &User{Name: d.Text(), PasswordHash: d.Text(), Algorithm: d.Text(), Tags: d.stringList()}
 }
 
 func (p *Permission) appendTo(dst []byte) []byte {
@@ -186,8 +186,8 @@ func (q *Queue) appendTo(dst []byte) []byte {
 
 func (d *decoder) queue() *Queue {
 	q := &Queue{ID: mq.QueueID(d.Uint()), VHost: d.Text(), Name: d.Text()}
-	var delayed, recentHistory, deduplication, leaving, relocated bool
-	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &leaving, &relocated)
+	var delayed, recentHistory, deduplication, relocating, relocated bool
+	d.flags(&q.Durable, &q.Exclusive, &q.AutoDelete, &delayed, &recentHistory, &deduplication, &relocating, &relocated)
 	switch {
 	case delayed:
 		q.Role = RoleDelayed
@@ -200,7 +200,7 @@ func (d *decoder) queue() *Queue {
 	q.Group = mq.GroupID(d.Uint())
 	q.Owner = mq.IncarnationID(d.Uint())
 	q.OwnerConn = d.Uint()
-	if leaving {
+	if relocating {
 		q.Leaving = &Leaving{To: mq.GroupID(d.Uint()), Attempt: d.Uint()}
 	}
 	if relocated {

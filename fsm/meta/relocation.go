@@ -55,7 +55,7 @@ func (d *decoder) queueRelocate() QueueRelocate {
 func AttemptedAt(attempt uint64) uint64 { return attempt >> 12 }
 
 // LeavingOf iterates over the queues of a group that have a pending relocation.
-func (v *View) LeavingOf(g mq.GroupID) iter.Seq[*Queue] { return queuesOf(&v.leaving, g) }
+func (v *View) LeavingOf(g mq.GroupID) iter.Seq[*Queue] { return queuesOf(&v.relocatingQueues, g) }
 
 // AnyLeaving reports whether any relocation is pending.
 func (v *View) AnyLeaving() bool {
@@ -90,8 +90,8 @@ func SpreadDone() Op { return SettingDelete{Name: spreadPendingSetting} }
 
 // SpreadOrder returns the ID of the latest spread request, or "".
 func (v *View) SpreadOrder() string {
-	order, _ := v.Setting(spreadSetting)
-	return order
+	requestID, _ := v.Setting(spreadSetting)
+	return requestID
 }
 
 func (s *State) queueLeave(op QueueLeave) Result {
@@ -114,7 +114,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 		return errResult(err)
 	}
 	next := *q
-	next.Leaving = &Leaving{op.To, s.stamp}
+	next.Leaving = &Leaving{op.To, s.opStamp}
 	s.indexQueue(&next)
 	return Result{}
 }
@@ -124,11 +124,11 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 	if q == nil || q.Leaving == nil || q.Leaving.Attempt != op.Attempt {
 		return Result{Value: false}
 	}
-	cow.Of(&s.leaving).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+	cow.Of(&s.relocatingQueues).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 	next := *q
 	next.Leaving = nil
 	if !op.Abort {
-		cow.Of(&s.queueGroups).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+		cow.Of(&s.queueGroups).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 		next.Group, next.Arrived = q.Leaving.To, s.index
 	}
 	s.indexQueue(&next)
@@ -137,7 +137,7 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 }
 
 func (s *State) queueByID(id mq.QueueID) *Queue {
-	q, _ := cow.Of(&s.queueIDs).Find(numberedQueue{id: id})
+	q, _ := cow.Of(&s.queueIDs).Find(queueSetItem{id: id})
 	return q.queue
 }
 

@@ -80,13 +80,13 @@ func (v *View) AppendTo(dst []byte) []byte {
 
 // redeclaredQueues returns the queues with a nonzero Redeclared. It is stored separately because the queue
 // record has no free flag.
-func (v *View) redeclaredQueues() (all []*Queue) {
+func (v *View) redeclaredQueues() (queues []*Queue) {
 	for q := range valuesOf(&v.queues, nil) {
 		if q.Redeclared != 0 {
-			all = append(all, q)
+			queues = append(queues, q)
 		}
 	}
-	return all
+	return queues
 }
 
 // restoreRedeclared reads what version 4 added.
@@ -124,51 +124,51 @@ func (s *State) Restore(b []byte) error {
 	if magic != snapshotMagic || version < snapshotVersionMin || version > snapshotVersionMax {
 		return fmt.Errorf("metadata snapshot begins with %#x, version %d", magic, version)
 	}
-	n := New()
-	n.index = d.Uint()
-	n.nowMs = d.Int()
-	n.clusterID = d.Text()
-	n.lastNodeNumber = uint32(d.Uint())
-	restoreRecords(&d, (*decoder).vhost, func(v *VHost) { n.vhosts.put([]byte(v.Name), v) })
-	restoreRecords(&d, (*decoder).user, func(u *User) { n.users.put([]byte(u.Name), u) })
-	restoreRecords(&d, (*decoder).permission, func(p *Permission) { n.permissions.put(permissionKey(p.User, p.VHost), p) })
-	restoreRecords(&d, (*decoder).exchange, func(x *Exchange) { n.exchanges.put(nameKey(x.VHost, x.Name), x) })
-	restoreRecords(&d, (*decoder).queue, n.indexQueue)
+	restored := New()
+	restored.index = d.Uint()
+	restored.nowMs = d.Int()
+	restored.clusterID = d.Text()
+	restored.lastNodeNumber = uint32(d.Uint())
+	restoreRecords(&d, (*decoder).vhost, func(v *VHost) { restored.vhosts.put([]byte(v.Name), v) })
+	restoreRecords(&d, (*decoder).user, func(u *User) { restored.users.put([]byte(u.Name), u) })
+	restoreRecords(&d, (*decoder).permission, func(p *Permission) { restored.permissions.put(permissionKey(p.User, p.VHost), p) })
+	restoreRecords(&d, (*decoder).exchange, func(x *Exchange) { restored.exchanges.put(nameKey(x.VHost, x.Name), x) })
+	restoreRecords(&d, (*decoder).queue, restored.indexQueue)
 	restoreRecords(&d, (*decoder).binding, func(b *Binding) {
-		n.indexBinding(b)
-		if x, ok := n.exchanges.get(nameKey(b.VHost, b.Source)); ok {
-			cow.Of(&x.bindings).Put(n.edit, b)
+		restored.indexBinding(b)
+		if x, ok := restored.exchanges.get(nameKey(b.VHost, b.Source)); ok {
+			cow.Of(&x.bindings).Put(restored.edit, b)
 		}
 	})
-	restoreRecords(&d, (*decoder).node, func(x *Node) { n.nodes.put([]byte(x.ID), x) })
+	restoreRecords(&d, (*decoder).node, func(x *Node) { restored.nodes.put([]byte(x.ID), x) })
 	restoreRecords(&d, (*decoder).nodeIncarnation, func(x *nodeIncarnation) {
-		n.incarnations.put([]byte(x.Node), x)
-		n.incarnationIDs.put(numberKey(uint64(x.ID)), x)
+		restored.incarnations.put([]byte(x.Node), x)
+		restored.incarnationIDs.put(numberKey(uint64(x.ID)), x)
 	})
-	restoreRecords(&d, (*decoder).group, func(g *Group) { n.groups.put(numberKey(uint64(g.ID)), g) })
-	restoreRecords(&d, (*decoder).setting, func(x *Setting) { n.settings.put([]byte(x.Name), x) })
+	restoreRecords(&d, (*decoder).group, func(g *Group) { restored.groups.put(numberKey(uint64(g.ID)), g) })
+	restoreRecords(&d, (*decoder).setting, func(x *Setting) { restored.settings.put([]byte(x.Name), x) })
 	if version >= 2 {
-		n.restoreAdministration(&d)
+		restored.restoreVersion2Tables(&d)
 	}
 	if version >= snapshotVersionOldPasswords {
-		restoreRecords(&d, (*decoder).oldPassword, func(p *OldPassword) { n.oldPasswords.put([]byte(p.User), p) })
+		restoreRecords(&d, (*decoder).oldPassword, func(p *OldPassword) { restored.oldPasswords.put([]byte(p.User), p) })
 	}
 	if version >= snapshotVersionRedeclared {
-		n.restoreRedeclared(&d)
+		restored.restoreRedeclared(&d)
 	}
 	if version >= snapshotVersionLinks {
-		restoreRecords(&d, (*decoder).parameter, func(p *Parameter) { n.parameters.put(p.key(), p) })
-		restoreRecords(&d, (*decoder).link, func(l *Link) { n.links.put(l.ID.key(), l) })
+		restoreRecords(&d, (*decoder).parameter, func(p *Parameter) { restored.parameters.put(p.key(), p) })
+		restoreRecords(&d, (*decoder).link, func(l *Link) { restored.links.put(l.ID.key(), l) })
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))
 	}
-	*s = *n
+	*s = *restored
 	return nil
 }
 
-// restoreAdministration reads the tables of version 2, and recomputes the effective policies.
-func (s *State) restoreAdministration(d *decoder) {
+// restoreVersion2Tables reads the tables of version 2, and recomputes the effective policies.
+func (s *State) restoreVersion2Tables(d *decoder) {
 	restoreRecords(d, (*decoder).topicPermission, func(p *TopicPermission) {
 		s.topicPermissions.put(topicPermissionKey(p.User, p.VHost, p.Exchange), p)
 	})

@@ -18,23 +18,23 @@ type State struct {
 	clusterID      string
 	lastNodeNumber uint32
 
-	vhosts         table[*VHost]
-	users          table[*User]
-	oldPasswords   table[*OldPassword] // by user
-	permissions    table[*Permission]
-	exchanges      table[*Exchange]
-	queues         table[*Queue]
-	queueIDs       numberedQueues
-	internalQueues table[*Queue] // by exchange name
-	queueGroups    numberedQueues
-	leaving        numberedQueues // queues with a pending relocation
-	bindings       table[*Binding]
-	bindingsTo     table[*Binding]
-	nodes          table[*Node]
-	incarnations   table[*nodeIncarnation]
-	incarnationIDs table[*nodeIncarnation]
-	groups         table[*Group]
-	settings       table[*Setting]
+	vhosts           table[*VHost]
+	users            table[*User]
+	oldPasswords     table[*OldPassword] // by user
+	permissions      table[*Permission]
+	exchanges        table[*Exchange]
+	queues           table[*Queue]
+	queueIDs         queueSet
+	internalQueues   table[*Queue] // by exchange name
+	queueGroups      queueSet
+	relocatingQueues queueSet // queues with a pending relocation
+	bindings         table[*Binding]
+	bindingsByDest   table[*Binding]
+	nodes            table[*Node]
+	incarnations     table[*nodeIncarnation]
+	incarnationIDs   table[*nodeIncarnation]
+	groups           table[*Group]
+	settings         table[*Setting]
 
 	topicPermissions table[*TopicPermission]
 	policies         table[*Policy]
@@ -48,7 +48,7 @@ type State struct {
 
 	// State of the operation being applied.
 
-	stamp                uint64 // index << 12 | number of the operation
+	opStamp              uint64 // index << 12 | number of the operation
 	term                 uint64 // of the entry
 	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
 	author               string
@@ -59,24 +59,24 @@ type State struct {
 // New returns the state before the first entry.
 func New() *State {
 	return &State{
-		edit:           new(cow.Edit),
-		vhosts:         newTable[*VHost](),
-		users:          newTable[*User](),
-		oldPasswords:   newTable[*OldPassword](),
-		permissions:    newTable[*Permission](),
-		exchanges:      newTable[*Exchange](),
-		queues:         newTable[*Queue](),
-		queueIDs:       newQueueSet(),
-		internalQueues: newTable[*Queue](),
-		queueGroups:    newQueueSet(),
-		leaving:        newQueueSet(),
-		bindings:       newTable[*Binding](),
-		bindingsTo:     newTable[*Binding](),
-		nodes:          newTable[*Node](),
-		incarnations:   newTable[*nodeIncarnation](),
-		incarnationIDs: newTable[*nodeIncarnation](),
-		groups:         newTable[*Group](),
-		settings:       newTable[*Setting](),
+		edit:             new(cow.Edit),
+		vhosts:           newTable[*VHost](),
+		users:            newTable[*User](),
+		oldPasswords:     newTable[*OldPassword](),
+		permissions:      newTable[*Permission](),
+		exchanges:        newTable[*Exchange](),
+		queues:           newTable[*Queue](),
+		queueIDs:         newQueueSet(),
+		internalQueues:   newTable[*Queue](),
+		queueGroups:      newQueueSet(),
+		relocatingQueues: newQueueSet(),
+		bindings:         newTable[*Binding](),
+		bindingsByDest:   newTable[*Binding](),
+		nodes:            newTable[*Node](),
+		incarnations:     newTable[*nodeIncarnation](),
+		incarnationIDs:   newTable[*nodeIncarnation](),
+		groups:           newTable[*Group](),
+		settings:         newTable[*Setting](),
 
 		topicPermissions: newTable[*TopicPermission](),
 		policies:         newTable[*Policy](),
@@ -96,8 +96,8 @@ func (s *State) View() *View {
 			index: s.index, nowMs: s.nowMs, clusterID: s.clusterID, lastNodeNumber: s.lastNodeNumber,
 			vhosts: s.vhosts.freeze(), users: s.users.freeze(), oldPasswords: s.oldPasswords.freeze(), permissions: s.permissions.freeze(),
 			exchanges: s.exchanges.freeze(),
-			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, leaving: s.leaving, internalQueues: s.internalQueues.freeze(),
-			bindings: s.bindings.freeze(), bindingsTo: s.bindingsTo.freeze(),
+			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, relocatingQueues: s.relocatingQueues, internalQueues: s.internalQueues.freeze(),
+			bindings: s.bindings.freeze(), bindingsByDest: s.bindingsByDest.freeze(),
 			nodes: s.nodes.freeze(), incarnations: s.incarnations.freeze(), incarnationIDs: s.incarnationIDs.freeze(),
 			groups: s.groups.freeze(), settings: s.settings.freeze(),
 			topicPermissions: s.topicPermissions.freeze(), policies: s.policies.freeze(), rankedPolicies: s.rankedPolicies.freeze(), tracing: s.tracing.freeze(),
@@ -135,11 +135,11 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 	s.nowMs = max(s.nowMs, nowMs)
 	s.term, s.incarnationBegun = term, false
 	s.changes = nil
-	users := authors(ops)
+	users := authorsOfOps(ops)
 	for i := 0; i < len(ops); i++ {
-		s.stamp, s.author = index<<12|uint64(i), users[i]
+		s.opStamp, s.author = index<<12|uint64(i), users[i]
 		results[i] = s.apply(ops[i])
-		s.deleteOrphans()
+		s.autoDeleteExchanges()
 		if c, ok := ops[i].(condition); ok && results[i].Err != nil {
 			for range min(c.guardedCount(), uint64(len(ops)-1-i)) {
 				i++

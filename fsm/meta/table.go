@@ -24,8 +24,8 @@ type treeItem struct {
 
 func sizeOf[T any](t *tree[T]) int { return cow.Of(&t.items).Len() }
 
-// isSame reports whether two frozen trees are copies with no write in between.
-func isSame[T any](t, other *tree[T]) bool { return cow.Of(&t.items).Same(cow.Of(&other.items)) }
+// isSameTree reports whether two frozen trees are copies with no write in between.
+func isSameTree[T any](t, other *tree[T]) bool { return cow.Of(&t.items).Same(cow.Of(&other.items)) }
 
 func lookUp[T any](t *tree[T], key []byte) (T, bool) {
 	item, ok := cow.Of(&t.items).Search(func(item treeItem) int { return bytes.Compare(item.key, key) })
@@ -62,11 +62,11 @@ type table[T any] struct {
 }
 
 func newTable[T any]() table[T] {
-	return thaw(tree[T]{cow.NewSetField(func(a, b treeItem) int { return bytes.Compare(a.key, b.key) })})
+	return tableFromTree(tree[T]{cow.NewSetField(func(a, b treeItem) int { return bytes.Compare(a.key, b.key) })})
 }
 
-// thaw returns a table with the contents of t. Writes to it do not affect t.
-func thaw[T any](t tree[T]) table[T] { return table[T]{tree: t} }
+// tableFromTree returns a table with the contents of t. Writes to it do not affect t.
+func tableFromTree[T any](t tree[T]) table[T] { return table[T]{tree: t} }
 
 // freeze returns a tree that later writes do not change.
 func (t *table[T]) freeze() tree[T] {
@@ -81,8 +81,8 @@ func (t *table[T]) currentEdit() *cow.Edit {
 	return t.edit
 }
 
-func (t *table[T]) get(key []byte) (T, bool)       { return lookUp(&t.tree, key) }
-func (t *table[T]) each(prefix []byte) iter.Seq[T] { return valuesOf(&t.tree, prefix) }
+func (t *table[T]) get(key []byte) (T, bool)         { return lookUp(&t.tree, key) }
+func (t *table[T]) values(prefix []byte) iter.Seq[T] { return valuesOf(&t.tree, prefix) }
 
 // put sets the value of a key, which the caller must not change afterwards.
 func (t *table[T]) put(key []byte, v T) {
@@ -110,14 +110,14 @@ func (t *table[T]) delete(key []byte) {
 
 // hasPrefix reports whether any key has the prefix.
 func (t *table[T]) hasPrefix(prefix []byte) bool {
-	for range t.each(prefix) {
+	for range t.values(prefix) {
 		return true
 	}
 	return false
 }
 
 // list copies the values whose keys have a prefix, so that the caller may write meanwhile.
-func (t *table[T]) list(prefix []byte) []T { return slices.Collect(t.each(prefix)) }
+func (t *table[T]) list(prefix []byte) []T { return slices.Collect(t.values(prefix)) }
 
 // Keys consist of length-prefixed strings, so that adjacent names are unambiguous, and big-endian numbers. A
 // final name has no length prefix, so that names sort alphabetically.
@@ -132,38 +132,38 @@ func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func permissionKey(user, vhost string) []byte { return nameKey(user, vhost) }
 
-func fromPrefix(vhost, source string) []byte {
+func sourcePrefix(vhost, source string) []byte {
 	return fields.AppendString(fields.AppendString(nil, vhost), source)
 }
 
-func toPrefix(vhost, destination string, toExchange bool) []byte {
+func destinationPrefix(vhost, destination string, toExchange bool) []byte {
 	return fields.AppendString(appendFlags(fields.AppendString(nil, vhost), toExchange), destination)
 }
 
-// fromKey returns a binding's key in the index by source. Bindings to queues sort first.
-func fromKey(b *Binding) []byte {
-	k := appendFlags(fromPrefix(b.VHost, b.Source), b.ToExchange)
+// sourceKey returns a binding's key in the index by source. Bindings to queues sort first.
+func sourceKey(b *Binding) []byte {
+	k := appendFlags(sourcePrefix(b.VHost, b.Source), b.ToExchange)
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Destination), b.Key), b.Args)
 }
 
-// toKey returns a binding's key in the index by destination.
-func toKey(b *Binding) []byte {
-	k := toPrefix(b.VHost, b.Destination, b.ToExchange)
+// destinationKey returns a binding's key in the index by destination.
+func destinationKey(b *Binding) []byte {
+	k := destinationPrefix(b.VHost, b.Destination, b.ToExchange)
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Source), b.Key), b.Args)
 }
 
-// numberedQueue is an item of a set ordered by group and ID, or by ID only. Unlike a table, such a set needs
+// queueSetItem is an item of a set ordered by group and ID, or by ID only. Unlike a table, such a set needs
 // no allocation for a key.
-type numberedQueue struct {
+type queueSetItem struct {
 	group mq.GroupID // 0 in a set by ID only
 	id    mq.QueueID
 	queue *Queue
 }
 
-type numberedQueues = cow.SetField[numberedQueue]
+type queueSet = cow.SetField[queueSetItem]
 
-func newQueueSet() numberedQueues {
-	return cow.NewSetField(func(a, b numberedQueue) int {
+func newQueueSet() queueSet {
+	return cow.NewSetField(func(a, b queueSetItem) int {
 		if a.group != b.group {
 			return cmp.Compare(a.group, b.group)
 		}
@@ -172,9 +172,9 @@ func newQueueSet() numberedQueues {
 }
 
 // queuesOf iterates over the queues of a group in ID order.
-func queuesOf(queues *numberedQueues, g mq.GroupID) iter.Seq[*Queue] {
+func queuesOf(queues *queueSet, g mq.GroupID) iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
-		for q := range cow.Of(queues).From(numberedQueue{group: g}) {
+		for q := range cow.Of(queues).From(queueSetItem{group: g}) {
 			if q.group != g || !yield(q.queue) {
 				return
 			}

@@ -70,7 +70,7 @@ func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 		return errResult(err)
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return errResult(noVHost(op.VHost))
+		return errResult(vhostNotFoundError(op.VHost))
 	}
 	if x, ok := s.exchanges.get(nameKey(op.VHost, op.Name)); ok {
 		if err := x.Equivalent(&op); err != nil {
@@ -81,7 +81,7 @@ func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 	x := &Exchange{
 		VHost: op.VHost, Name: op.Name, Type: op.Type,
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal,
-		Args: op.Args, Version: s.stamp, bindings: newBindingSet(),
+		Args: op.Args, Version: s.opStamp, bindings: newBindingSet(),
 	}
 	x.setPolicies(s.policiesOf(x.VHost).match(ApplyToExchanges, x.Name))
 	s.exchanges.put(nameKey(x.VHost, x.Name), x)
@@ -93,7 +93,7 @@ func (s *State) exchangeDelete(op ExchangeDelete) Result {
 	if !ok {
 		return Result{Value: false}
 	}
-	if op.IfUnused && s.bindings.hasPrefix(fromPrefix(op.VHost, op.Name)) {
+	if op.IfUnused && s.bindings.hasPrefix(sourcePrefix(op.VHost, op.Name)) {
 		return errResult(mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' in use", op.Name, op.VHost))
 	}
 	s.removeExchange(x)
@@ -103,10 +103,10 @@ func (s *State) exchangeDelete(op ExchangeDelete) Result {
 func (s *State) removeExchange(x *Exchange) {
 	s.exchanges.delete(nameKey(x.VHost, x.Name))
 	s.removeInternalQueue(x)
-	for _, b := range s.bindings.list(fromPrefix(x.VHost, x.Name)) {
+	for _, b := range s.bindings.list(sourcePrefix(x.VHost, x.Name)) {
 		s.removeBinding(b)
 	}
-	for _, b := range s.bindingsTo.list(toPrefix(x.VHost, x.Name, true)) {
+	for _, b := range s.bindingsByDest.list(destinationPrefix(x.VHost, x.Name, true)) {
 		s.removeBinding(b)
 	}
 }
@@ -116,7 +116,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		return errResult(err)
 	}
 	if _, ok := s.vhosts.get([]byte(op.VHost)); !ok {
-		return errResult(noVHost(op.VHost))
+		return errResult(vhostNotFoundError(op.VHost))
 	}
 	if q, ok := s.queues.get(nameKey(op.VHost, op.Name)); ok {
 		if err := q.Equivalent(&op); err != nil {
@@ -128,7 +128,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		return errResult(err)
 	}
 	q := &Queue{
-		ID: mq.QueueID(s.stamp), VHost: op.VHost, Name: op.Name,
+		ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Name,
 		Durable: op.Durable, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
 		Args: op.Args, Group: op.Group, Owner: op.Owner, OwnerConn: op.OwnerConn,
 	}
@@ -164,10 +164,10 @@ func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool
 
 func (s *State) indexQueue(q *Queue) {
 	s.nameTable(q).put(nameKey(q.VHost, q.Name), q)
-	cow.Of(&s.queueIDs).Put(s.edit, numberedQueue{id: q.ID, queue: q})
-	cow.Of(&s.queueGroups).Put(s.edit, numberedQueue{q.Group, q.ID, q})
+	cow.Of(&s.queueIDs).Put(s.edit, queueSetItem{id: q.ID, queue: q})
+	cow.Of(&s.queueGroups).Put(s.edit, queueSetItem{q.Group, q.ID, q})
 	if q.Leaving != nil {
-		cow.Of(&s.leaving).Put(s.edit, numberedQueue{q.Group, q.ID, q})
+		cow.Of(&s.relocatingQueues).Put(s.edit, queueSetItem{q.Group, q.ID, q})
 	}
 }
 
@@ -208,11 +208,11 @@ func (s *State) queueDelete(op QueueDelete) Result {
 
 func (s *State) removeQueue(q *Queue) {
 	s.nameTable(q).delete(nameKey(q.VHost, q.Name))
-	cow.Of(&s.queueIDs).Delete(s.edit, numberedQueue{id: q.ID})
-	cow.Of(&s.queueGroups).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
-	cow.Of(&s.leaving).Delete(s.edit, numberedQueue{group: q.Group, id: q.ID})
+	cow.Of(&s.queueIDs).Delete(s.edit, queueSetItem{id: q.ID})
+	cow.Of(&s.queueGroups).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
+	cow.Of(&s.relocatingQueues).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 	if q.Role == ClientQueue { // an internal queue may share its name with a client queue
-		for _, b := range s.bindingsTo.list(toPrefix(q.VHost, q.Name, false)) {
+		for _, b := range s.bindingsByDest.list(destinationPrefix(q.VHost, q.Name, false)) {
 			s.removeBinding(b)
 		}
 	}
@@ -231,7 +231,7 @@ func (s *State) bind(b *Binding) Result {
 	} else if _, ok := s.queues.get(nameKey(b.VHost, b.Destination)); !ok {
 		return errResult(NoQueue(b.VHost, b.Destination))
 	}
-	if _, ok := s.bindings.get(fromKey(b)); ok {
+	if _, ok := s.bindings.get(sourceKey(b)); ok {
 		return Result{Value: false}
 	}
 	s.indexBinding(b)
@@ -240,12 +240,12 @@ func (s *State) bind(b *Binding) Result {
 }
 
 func (s *State) indexBinding(b *Binding) {
-	s.bindings.put(fromKey(b), b)
-	s.bindingsTo.put(toKey(b), b)
+	s.bindings.put(sourceKey(b), b)
+	s.bindingsByDest.put(destinationKey(b), b)
 }
 
 func (s *State) unbind(b *Binding) Result {
-	old, ok := s.bindings.get(fromKey(b))
+	old, ok := s.bindings.get(sourceKey(b))
 	if !ok {
 		return Result{Value: false}
 	}
@@ -254,8 +254,8 @@ func (s *State) unbind(b *Binding) Result {
 }
 
 func (s *State) removeBinding(b *Binding) {
-	s.bindings.delete(fromKey(b))
-	s.bindingsTo.delete(toKey(b))
+	s.bindings.delete(sourceKey(b))
+	s.bindingsByDest.delete(destinationKey(b))
 	x := s.mutableSource(b)
 	if x == nil {
 		return
@@ -274,22 +274,22 @@ func (s *State) mutableSource(b *Binding) *Exchange {
 	if !ok {
 		return nil
 	}
-	if x.Version != s.stamp {
+	if x.Version != s.opStamp {
 		next := *x
-		next.Version = s.stamp
+		next.Version = s.opStamp
 		x = &next
 		s.exchanges.put(key, x)
 	}
 	return x
 }
 
-// deleteOrphans deletes the auto-delete exchanges that lost their last outgoing binding (AMQP 0-9-1
+// autoDeleteExchanges deletes the auto-delete exchanges that lost their last outgoing binding (AMQP 0-9-1
 // §1.6.2.5, as RabbitMQ interprets it). Deletions can cascade.
-func (s *State) deleteOrphans() {
+func (s *State) autoDeleteExchanges() {
 	for len(s.autoDeleteCandidates) > 0 {
 		x := s.autoDeleteCandidates[len(s.autoDeleteCandidates)-1]
 		s.autoDeleteCandidates = s.autoDeleteCandidates[:len(s.autoDeleteCandidates)-1]
-		if _, ok := s.exchanges.get(nameKey(x.VHost, x.Name)); ok && !s.bindings.hasPrefix(fromPrefix(x.VHost, x.Name)) {
+		if _, ok := s.exchanges.get(nameKey(x.VHost, x.Name)); ok && !s.bindings.hasPrefix(sourcePrefix(x.VHost, x.Name)) {
 			s.removeExchange(x)
 		}
 	}

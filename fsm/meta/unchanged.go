@@ -13,15 +13,15 @@ func (v *View) Unchanged(op Op) bool {
 	case UserPut:
 		return sameEncoding(v.User(op.Name), op)
 	case UserPassword:
-		return v.sameUser(op.Name, func(u *User) { u.PasswordHash, u.Algorithm = op.PasswordHash, op.Algorithm })
+		return v.isUserChangeNoOp(op.Name, func(u *User) { u.PasswordHash, u.Algorithm = op.PasswordHash, op.Algorithm })
 	case OldPasswordPut:
-		old := find(v.oldPasswords, []byte(op.User))
+		old := findRecord(v.oldPasswords, []byte(op.User))
 		if op.Hash == "" {
 			return old == nil || op.UntilMs != 0 && !old.expired(op.UntilMs)
 		}
 		return sameEncoding(old, op)
 	case UserTags:
-		return v.sameUser(op.Name, func(u *User) { u.Tags = op.Tags })
+		return v.isUserChangeNoOp(op.Name, func(u *User) { u.Tags = op.Tags })
 	case UserDelete:
 		return v.User(op.Name) == nil
 	case PermissionSet:
@@ -40,9 +40,9 @@ func (v *View) Unchanged(op Op) bool {
 		return v.TopicPermission(op.User, op.VHost, op.Exchange) == nil
 	case PolicySet:
 		op.Definition = sortedArgs(op.Definition)
-		return sameEncoding(find(v.policies, policyKey(op.VHost, op.Operator, op.Name)), op)
+		return sameEncoding(findRecord(v.policies, policyKey(op.VHost, op.Operator, op.Name)), op)
 	case PolicyClear:
-		return find(v.policies, policyKey(op.VHost, op.Operator, op.Name)) == nil
+		return findRecord(v.policies, policyKey(op.VHost, op.Operator, op.Name)) == nil
 	case TracingSet:
 		return v.VHost(op.VHost) != nil && v.Tracing(op.VHost) == op.On
 	case ParameterSet:
@@ -50,9 +50,9 @@ func (v *View) Unchanged(op Op) bool {
 	case ParameterClear:
 		return v.Parameter(op.VHost, op.Component, op.Name) == nil
 	case SettingPut:
-		return sameEncoding(find(v.settings, []byte(op.Name)), op)
+		return sameEncoding(findRecord(v.settings, []byte(op.Name)), op)
 	case SettingDelete:
-		return find(v.settings, []byte(op.Name)) == nil
+		return findRecord(v.settings, []byte(op.Name)) == nil
 	}
 	return false
 }
@@ -65,7 +65,7 @@ func sameEncoding[T any, R interface {
 	return old != nil && bytes.Equal(old.appendTo(nil), op.appendTo(nil))
 }
 
-func (v *View) sameUser(name string, change func(*User)) bool {
+func (v *View) isUserChangeNoOp(name string, change func(*User)) bool {
 	old := v.User(name)
 	if old == nil {
 		return false

@@ -79,8 +79,8 @@ func (v *View) MarkNewUser(op Op) []Op {
 // even if another user has the name now.
 func (v *View) UserDeletedSince(name string, index uint64) bool {
 	text, _ := v.Setting(UserAbsent(name))
-	absent, err := strconv.ParseUint(text, 10, 64)
-	return v.User(name) == nil || err == nil && absent > index
+	absentAtIndex, err := strconv.ParseUint(text, 10, 64)
+	return v.User(name) == nil || err == nil && absentAtIndex > index
 }
 
 // NoUser returns the operator-facing error for a missing user.
@@ -183,7 +183,7 @@ func (p *OldPassword) expired(nowMs int64) bool { return p.UntilMs != 0 && p.Unt
 
 // OldPassword returns a user's unexpired old password, or nil.
 func (v *View) OldPassword(user string, nowMs int64) *OldPassword {
-	if p := find(v.oldPasswords, []byte(user)); p != nil && !p.expired(nowMs) {
+	if p := findRecord(v.oldPasswords, []byte(user)); p != nil && !p.expired(nowMs) {
 		return p
 	}
 	return nil
@@ -202,11 +202,11 @@ func (v *View) OldPasswords(nowMs int64) iter.Seq[*OldPassword] {
 
 // Passwords returns a user's valid passwords, the current one first.
 func (v *View) Passwords(u *User, nowMs int64) []Password {
-	all := []Password{u.Password()}
+	passwords := []Password{u.Password()}
 	if old := v.OldPassword(u.Name, nowMs); old != nil {
-		all = append(all, old.Password)
+		passwords = append(passwords, old.Password)
 	}
-	return all
+	return passwords
 }
 
 // MaxSlowHashes returns the highest number of slow hashes that a login of any user is compared with.

@@ -16,23 +16,23 @@ type View struct {
 	clusterID      string
 	lastNodeNumber uint32 // the highest node number ever assigned
 
-	vhosts         tree[*VHost]
-	users          tree[*User]
-	oldPasswords   tree[*OldPassword]
-	permissions    tree[*Permission]
-	exchanges      tree[*Exchange]
-	queues         tree[*Queue]
-	queueIDs       numberedQueues // including internal queues
-	internalQueues tree[*Queue]
-	queueGroups    numberedQueues
-	leaving        numberedQueues
-	bindings       tree[*Binding] // by source
-	bindingsTo     tree[*Binding] // by destination
-	nodes          tree[*Node]
-	incarnations   tree[*nodeIncarnation] // by node
-	incarnationIDs tree[*nodeIncarnation]
-	groups         tree[*Group]
-	settings       tree[*Setting]
+	vhosts           tree[*VHost]
+	users            tree[*User]
+	oldPasswords     tree[*OldPassword]
+	permissions      tree[*Permission]
+	exchanges        tree[*Exchange]
+	queues           tree[*Queue]
+	queueIDs         queueSet // including internal queues
+	internalQueues   tree[*Queue]
+	queueGroups      queueSet
+	relocatingQueues queueSet
+	bindings         tree[*Binding] // by source
+	bindingsByDest   tree[*Binding] // by destination
+	nodes            tree[*Node]
+	incarnations     tree[*nodeIncarnation] // by node
+	incarnationIDs   tree[*nodeIncarnation]
+	groups           tree[*Group]
+	settings         tree[*Setting]
 
 	topicPermissions tree[*TopicPermission]
 	policies         tree[*Policy]
@@ -56,20 +56,20 @@ func (v *View) Initialized() bool { return v.clusterID != "" }
 func (v *View) ClusterID() string { return v.clusterID }
 
 // VHost returns a vhost, or nil.
-func (v *View) VHost(name string) *VHost { return find(v.vhosts, []byte(name)) }
+func (v *View) VHost(name string) *VHost { return findRecord(v.vhosts, []byte(name)) }
 
 // VHosts iterates over the vhosts by name.
 func (v *View) VHosts() iter.Seq[*VHost] { return valuesOf(&v.vhosts, nil) }
 
 // User returns a user, or nil.
-func (v *View) User(name string) *User { return find(v.users, []byte(name)) }
+func (v *View) User(name string) *User { return findRecord(v.users, []byte(name)) }
 
 // Users iterates over the users by name.
 func (v *View) Users() iter.Seq[*User] { return valuesOf(&v.users, nil) }
 
 // Permission returns a user's permissions in a vhost, or nil if the user has no access.
 func (v *View) Permission(user, vhost string) *Permission {
-	return find(v.permissions, permissionKey(user, vhost))
+	return findRecord(v.permissions, permissionKey(user, vhost))
 }
 
 // Permissions iterates over all permissions by user and vhost.
@@ -80,7 +80,7 @@ func (v *View) TopicPermission(user, vhost, exchange string) *TopicPermission {
 	if sizeOf(&v.topicPermissions) == 0 {
 		return nil // avoids building the key on the publish path
 	}
-	return find(v.topicPermissions, topicPermissionKey(user, vhost, exchange))
+	return findRecord(v.topicPermissions, topicPermissionKey(user, vhost, exchange))
 }
 
 // TopicPermissions iterates over all topic permissions by user, vhost and exchange.
@@ -90,7 +90,7 @@ func (v *View) TopicPermissions() iter.Seq[*TopicPermission] {
 
 // Policy returns a policy, or nil.
 func (v *View) Policy(vhost, name string) *Policy {
-	return find(v.policies, policyKey(vhost, false, name))
+	return findRecord(v.policies, policyKey(vhost, false, name))
 }
 
 // Policies iterates over the policies of a vhost by name.
@@ -100,7 +100,7 @@ func (v *View) Policies(vhost string) iter.Seq[*Policy] {
 
 // OperatorPolicy returns an operator policy, or nil.
 func (v *View) OperatorPolicy(vhost, name string) *Policy {
-	return find(v.policies, policyKey(vhost, true, name))
+	return findRecord(v.policies, policyKey(vhost, true, name))
 }
 
 // OperatorPolicies iterates over the operator policies of a vhost by name.
@@ -109,11 +109,11 @@ func (v *View) OperatorPolicies(vhost string) iter.Seq[*Policy] {
 }
 
 // Tracing reports whether a vhost's messages are traced.
-func (v *View) Tracing(vhost string) bool { return find(v.tracing, []byte(vhost)) != nil }
+func (v *View) Tracing(vhost string) bool { return findRecord(v.tracing, []byte(vhost)) != nil }
 
 // Exchange returns an exchange, or nil.
 func (v *View) Exchange(vhost, name string) *Exchange {
-	return find(v.exchanges, nameKey(vhost, name))
+	return findRecord(v.exchanges, nameKey(vhost, name))
 }
 
 // EachExchange iterates over the exchanges of a vhost by name.
@@ -122,11 +122,11 @@ func (v *View) EachExchange(vhost string) iter.Seq[*Exchange] {
 }
 
 // Queue returns a queue, or nil.
-func (v *View) Queue(vhost, name string) *Queue { return find(v.queues, nameKey(vhost, name)) }
+func (v *View) Queue(vhost, name string) *Queue { return findRecord(v.queues, nameKey(vhost, name)) }
 
 // QueueByID returns a queue, or nil.
 func (v *View) QueueByID(id mq.QueueID) *Queue {
-	q, _ := cow.Of(&v.queueIDs).Find(numberedQueue{id: id})
+	q, _ := cow.Of(&v.queueIDs).Find(queueSetItem{id: id})
 	return q.queue
 }
 
@@ -156,23 +156,23 @@ func (v *View) BindingCount() int { return sizeOf(&v.bindings) }
 // BindingsFrom iterates over the bindings of a source exchange: first those to queues, then those to
 // exchanges. It excludes the default exchange's implicit bindings.
 func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
-	return valuesOf(&v.bindings, fromPrefix(vhost, exchange))
+	return valuesOf(&v.bindings, sourcePrefix(vhost, exchange))
 }
 
 // Bound reports whether the binding exists.
 func (v *View) Bound(b Binding) bool {
 	b.Args = sortedArgs(b.Args)
-	return find(v.bindings, fromKey(&b)) != nil
+	return findRecord(v.bindings, sourceKey(&b)) != nil
 }
 
 // BindingsToQueue iterates over the bindings of a destination queue.
 func (v *View) BindingsToQueue(vhost, queue string) iter.Seq[*Binding] {
-	return valuesOf(&v.bindingsTo, toPrefix(vhost, queue, false))
+	return valuesOf(&v.bindingsByDest, destinationPrefix(vhost, queue, false))
 }
 
 // BindingsToExchange iterates over the bindings of a destination exchange.
 func (v *View) BindingsToExchange(vhost, exchange string) iter.Seq[*Binding] {
-	return valuesOf(&v.bindingsTo, toPrefix(vhost, exchange, true))
+	return valuesOf(&v.bindingsByDest, destinationPrefix(vhost, exchange, true))
 }
 
 // EachBinding iterates over the bindings of a vhost by source.
@@ -188,11 +188,11 @@ func (v *View) Nodes() []*Node {
 }
 
 // NodeByID returns a node, or nil if it is not a member.
-func (v *View) NodeByID(id mq.NodeID) *Node { return find(v.nodes, []byte(id)) }
+func (v *View) NodeByID(id mq.NodeID) *Node { return findRecord(v.nodes, []byte(id)) }
 
 // Incarnation returns the current incarnation of a node, and whether it has one.
 func (v *View) Incarnation(node mq.NodeID) (mq.IncarnationID, bool) {
-	if s := find(v.incarnations, []byte(node)); s != nil {
+	if s := findRecord(v.incarnations, []byte(node)); s != nil {
 		return s.ID, true
 	}
 	return 0, false
@@ -201,7 +201,7 @@ func (v *View) Incarnation(node mq.NodeID) (mq.IncarnationID, bool) {
 // IncarnationNode returns the node whose current incarnation is id. It returns false if that
 // incarnation has ended.
 func (v *View) IncarnationNode(id mq.IncarnationID) (mq.NodeID, bool) {
-	if s := find(v.incarnationIDs, numberKey(uint64(id))); s != nil {
+	if s := findRecord(v.incarnationIDs, numberKey(uint64(id))); s != nil {
 		return s.Node, true
 	}
 	return "", false
@@ -217,11 +217,11 @@ func (v *View) Groups() []Group {
 }
 
 // Group returns a Raft group, or nil.
-func (v *View) Group(id mq.GroupID) *Group { return find(v.groups, numberKey(uint64(id))) }
+func (v *View) Group(id mq.GroupID) *Group { return findRecord(v.groups, numberKey(uint64(id))) }
 
 // Setting returns a cluster setting, and whether it is set.
 func (v *View) Setting(name string) (string, bool) {
-	if s := find(v.settings, []byte(name)); s != nil {
+	if s := findRecord(v.settings, []byte(name)); s != nil {
 		return s.Value, true
 	}
 	return "", false
@@ -230,7 +230,7 @@ func (v *View) Setting(name string) (string, bool) {
 // Settings iterates over the cluster settings by name.
 func (v *View) Settings() iter.Seq[*Setting] { return valuesOf(&v.settings, nil) }
 
-func find[T any](t tree[*T], key []byte) *T {
+func findRecord[T any](t tree[*T], key []byte) *T {
 	v, _ := lookUp(&t, key)
 	return v
 }
@@ -240,15 +240,15 @@ func find[T any](t tree[*T], key []byte) *T {
 func (v *View) With(op Op) (*View, Result) {
 	s := &State{
 		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber,
-		vhosts: thaw(v.vhosts), users: thaw(v.users), oldPasswords: thaw(v.oldPasswords), permissions: thaw(v.permissions), exchanges: thaw(v.exchanges),
-		queues: thaw(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, leaving: v.leaving, internalQueues: thaw(v.internalQueues),
-		bindings: thaw(v.bindings), bindingsTo: thaw(v.bindingsTo), nodes: thaw(v.nodes), incarnations: thaw(v.incarnations), incarnationIDs: thaw(v.incarnationIDs),
-		groups: thaw(v.groups), settings: thaw(v.settings),
-		topicPermissions: thaw(v.topicPermissions), policies: thaw(v.policies), rankedPolicies: thaw(v.rankedPolicies), tracing: thaw(v.tracing),
-		parameters: thaw(v.parameters), links: thaw(v.links),
+		vhosts: tableFromTree(v.vhosts), users: tableFromTree(v.users), oldPasswords: tableFromTree(v.oldPasswords), permissions: tableFromTree(v.permissions), exchanges: tableFromTree(v.exchanges),
+		queues: tableFromTree(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, relocatingQueues: v.relocatingQueues, internalQueues: tableFromTree(v.internalQueues),
+		bindings: tableFromTree(v.bindings), bindingsByDest: tableFromTree(v.bindingsByDest), nodes: tableFromTree(v.nodes), incarnations: tableFromTree(v.incarnations), incarnationIDs: tableFromTree(v.incarnationIDs),
+		groups: tableFromTree(v.groups), settings: tableFromTree(v.settings),
+		topicPermissions: tableFromTree(v.topicPermissions), policies: tableFromTree(v.policies), rankedPolicies: tableFromTree(v.rankedPolicies), tracing: tableFromTree(v.tracing),
+		parameters: tableFromTree(v.parameters), links: tableFromTree(v.links),
 	}
-	s.stamp = s.index << 12
+	s.opStamp = s.index << 12
 	r := s.apply(op)
-	s.deleteOrphans()
+	s.autoDeleteExchanges()
 	return s.View(), r
 }

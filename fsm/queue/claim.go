@@ -49,25 +49,25 @@ type claims struct {
 type claimWindowKey struct{ owner, id uint64 }
 
 // add adds a window as the most recently used.
-func (all *claims) add(w *claimWindow) {
-	if all.byKey == nil {
-		all.byKey = map[claimWindowKey]*claimWindow{}
+func (cs *claims) add(w *claimWindow) {
+	if cs.byKey == nil {
+		cs.byKey = map[claimWindowKey]*claimWindow{}
 	}
-	all.windows, all.byKey[claimWindowKey{w.owner, w.id}] = append(all.windows, w), w
-	all.weight += w.weight()
+	cs.windows, cs.byKey[claimWindowKey{w.owner, w.id}] = append(cs.windows, w), w
+	cs.weight += w.weight()
 }
 
-func (all *claims) remove(w *claimWindow) {
-	i := len(all.windows) - 1
-	for all.windows[i] != w {
+func (cs *claims) remove(w *claimWindow) {
+	i := len(cs.windows) - 1
+	for cs.windows[i] != w {
 		i--
 	}
-	all.windows = slices.Delete(all.windows, i, i+1)
-	delete(all.byKey, claimWindowKey{w.owner, w.id})
-	all.weight -= w.weight()
+	cs.windows = slices.Delete(cs.windows, i, i+1)
+	delete(cs.byKey, claimWindowKey{w.owner, w.id})
+	cs.weight -= w.weight()
 }
 
-// claimWindow holds the keys of one link. In its lists, seenKey.seq is the claim's number.
+// claimWindow holds the keys of one link. In its lists, keyEntry.seq is the claim's number.
 type claimWindow struct {
 	owner, id   uint64
 	sender      mq.Sender
@@ -107,7 +107,7 @@ func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
 }
 
 // checkClaim reports whether the queue has already accepted the message, or whether the sender is fenced.
-func (q *Queue) checkClaim(c *mq.Claim) (accepted, fenced bool) {
+func (q *Queue) checkClaim(c *mq.Claim) (accepted, senderOutdated bool) {
 	w := q.findClaimWindow(c)
 	if w == nil {
 		return false, false
@@ -115,33 +115,33 @@ func (q *Queue) checkClaim(c *mq.Claim) (accepted, fenced bool) {
 	if c.Sender.Before(w.sender) && !w.allowsTakeover(c) {
 		return false, true
 	}
-	_, accepted = w.find(c)
+	_, accepted = w.findKey(c)
 	return accepted, false
 }
 
 // recordClaim records the key of a message that the queue has accepted, in this operation or an earlier one.
-func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow).record) }
+func (q *Queue) recordClaim(c *mq.Claim) { q.changeClaimWindow(c, (*claimWindow).recordKey) }
 
 // changeClaimWindow applies a change to a claim's window, which it creates if necessary.
 func (q *Queue) changeClaimWindow(c *mq.Claim, change func(*claimWindow, *mq.Claim)) {
-	all, w := &q.ensureExtra().claims, q.findClaimWindow(c)
+	cs, w := &q.ensureExtra().claims, q.findClaimWindow(c)
 	if w == nil {
 		w = newClaimWindow(c.Owner, c.Window)
 	} else {
-		all.remove(w)
+		cs.remove(w)
 	}
 	change(w, c)
-	all.add(w)
-	for all.weight > claimsWeightMax {
-		all.evict()
+	cs.add(w)
+	for cs.weight > claimsWeightMax {
+		cs.evict()
 	}
 }
 
-func (w *claimWindow) record(c *mq.Claim) {
-	key, _ := w.find(c)
+func (w *claimWindow) recordKey(c *mq.Claim) {
+	key, _ := w.findKey(c)
 	if w.sender != c.Sender {
 		w.forgetRefusal(c)
-		for _, k := range w.currentKeys.seen {
+		for _, k := range w.currentKeys.entries {
 			if !k.forgotten {
 				w.earlierKeys.add(k, mq.ClaimKeysMax, 0)
 			}
@@ -151,44 +151,44 @@ func (w *claimWindow) record(c *mq.Claim) {
 	if n, ok := w.earlierKeys.byKey[key]; ok {
 		w.earlierKeys.forget(n)
 	}
-	p, number := &w.currentKeys, mq.Seq(c.Number)
-	if n, ok := p.byKey[key]; ok {
-		number = max(number, p.seen[n-p.base].seq)
+	current, number := &w.currentKeys, mq.Seq(c.Number)
+	if n, ok := current.byKey[key]; ok {
+		number = max(number, current.entries[n-current.base].seq)
 	}
-	p.add(seenKey{key: key, seq: number}, mq.ClaimKeysMax, 0)
-	for p.seen[0].seq < number && number-p.seen[0].seq >= mq.Seq(c.Keys) {
-		p.forget(p.base)
+	current.add(keyEntry{key: key, seq: number}, mq.ClaimKeysMax, 0)
+	for current.entries[0].seq < number && number-current.entries[0].seq >= mq.Seq(c.Keys) {
+		current.forget(current.base)
 	}
-	p.shrink()
+	current.shrink()
 	w.earlierKeys.shrink()
 }
 
 // evict frees memory at the expense of the owner that uses the most, so that a user cannot displace the keys
 // of a user who needs fewer. It removes the oldest keys of earlier senders or, if the owner has no such keys,
 // the owner's least recently used window.
-func (all *claims) evict() {
-	owner := all.heaviestOwner()
-	at := slices.IndexFunc(all.windows, func(w *claimWindow) bool { return w.owner == owner })
-	victim := all.windows[at]
-	for _, w := range all.windows[at:] {
+func (cs *claims) evict() {
+	owner := cs.heaviestOwner()
+	at := slices.IndexFunc(cs.windows, func(w *claimWindow) bool { return w.owner == owner })
+	victim := cs.windows[at]
+	for _, w := range cs.windows[at:] {
 		if w.owner == owner && len(w.earlierKeys.byKey) > len(victim.earlierKeys.byKey) {
 			victim = w
 		}
 	}
 	if len(victim.earlierKeys.byKey) == 0 {
-		all.remove(victim)
+		cs.remove(victim)
 		return
 	}
 	for range min(windowWeight, len(victim.earlierKeys.byKey)) {
 		victim.earlierKeys.forget(victim.earlierKeys.base)
-		all.weight--
+		cs.weight--
 	}
 	victim.earlierKeys.shrink()
 }
 
-func (all *claims) heaviestOwner() uint64 {
-	weights, heaviest := map[uint64]int{}, all.windows[0].owner
-	for _, w := range all.windows {
+func (cs *claims) heaviestOwner() uint64 {
+	weights, heaviest := map[uint64]int{}, cs.windows[0].owner
+	for _, w := range cs.windows {
 		if weights[w.owner] += w.weight(); weights[w.owner] > weights[heaviest] {
 			heaviest = w.owner
 		}
@@ -207,7 +207,7 @@ func (w *claimWindow) digest() uint64 {
 func (q *Queue) appendClaims(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(q.claimWindows())))
 	for _, w := range q.claimWindows() {
-		dst = w.earlierKeys.appendKeys(w.currentKeys.appendKeys(appendClaimant(dst, w.owner, w.id, w.sender)))
+		dst = w.earlierKeys.appendKeys(w.currentKeys.appendKeys(appendClaimSender(dst, w.owner, w.id, w.sender)))
 	}
 	return dst
 }
@@ -217,27 +217,27 @@ func (q *Queue) restoreClaims(b []byte) []byte {
 	n, b := uvarint(b)
 	for range n {
 		var c mq.Claim
-		b = parseClaimant(b, &c)
+		b = parseClaimSender(b, &c)
 		w := newClaimWindow(c.Owner, c.Window)
 		if b = w.earlierKeys.restoreKeys(w.currentKeys.restoreKeys(b, q), q); b == nil || q.findClaimWindow(&c) != nil {
 			return nil
 		}
 		w.sender, w.currentKeys.sum, w.earlierKeys.sum = c.Sender, w.currentKeys.computeKeySum(), w.earlierKeys.computeKeySum()
-		all := &q.ensureExtra().claims
-		all.add(w)
-		if all.weight > claimsWeightMax {
+		cs := &q.ensureExtra().claims
+		cs.add(w)
+		if cs.weight > claimsWeightMax {
 			return nil
 		}
 	}
 	return b
 }
 
-func appendClaimant(dst []byte, owner, window uint64, s mq.Sender) []byte {
+func appendClaimSender(dst []byte, owner, window uint64, s mq.Sender) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, owner), window)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, s.Epoch), s.Run)
 }
 
-func parseClaimant(b []byte, c *mq.Claim) []byte {
+func parseClaimSender(b []byte, c *mq.Claim) []byte {
 	c.Owner, b = uvarint(b)
 	c.Window, b = uvarint(b)
 	c.Sender.Epoch, b = uvarint(b)
@@ -251,14 +251,14 @@ func parseClaimant(b []byte, c *mq.Claim) []byte {
 //	uvarint len | ...: uvarint owner | uvarint window | uvarint epoch | uvarint run | [evidence] |
 //	                   uvarint keys | uvarint number | key | the payload of an EnqueueFenced
 func AppendEnqueueClaimed(dst []byte, c *mq.Claim, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
-	head := appendEvidence(appendClaimant(make([]byte, 0, 96), c.Owner, c.Window, c.Sender), c.Evidence)
+	head := appendEvidence(appendClaimSender(make([]byte, 0, 96), c.Owner, c.Window, c.Sender), c.Evidence)
 	head = append(binary.AppendUvarint(binary.AppendUvarint(head, uint64(c.Keys)), c.Number), c.Key[:]...)
 	return appendGuarded(dst, EnqueueClaimed, appendWindows(head, nowMs, windows, true), queues, flags, priority, expiryMs, content)
 }
 
 // parseClaim decodes a claim into c. It returns the rest of b, or nil if b is malformed.
 func parseClaim(b []byte, c *mq.Claim) []byte {
-	keys, b := uvarint(parseEvidence(parseClaimant(b, c), &c.Evidence))
+	keys, b := uvarint(parseEvidence(parseClaimSender(b, c), &c.Evidence))
 	if c.Number, b = uvarint(b); len(b) < KeyBytes || keys == 0 || keys > mq.ClaimKeysMax {
 		return nil
 	}

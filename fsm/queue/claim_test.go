@@ -162,8 +162,8 @@ func TestClaimWindowShrinks(t *testing.T) {
 	c.wantEnqueued(1, 10_000, 10_000)
 	c.claim.Number += 9_999
 	c.wantEnqueued(20_000, 20_000, 1)
-	if w := &c.log.s.Queue(1).claimWindows()[0].currentKeys; w.peak > 10 || cap(w.seen) > 10 {
-		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.seen), w.peak)
+	if w := &c.log.s.Queue(1).claimWindows()[0].currentKeys; w.peakKeys > 10 || cap(w.entries) > 10 {
+		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.entries), w.peakKeys)
 	}
 	c.wantEnqueued(20_000, 20_000, 0)
 	if err := c.log.s.Audit(); err != nil {

@@ -48,7 +48,7 @@ func (s *State) Digest() uint64 {
 		q.dirty = false
 		if !q.deleted {
 			d := q.digest()
-			s.sum += d - q.summedDigest
+			s.digestSum += d - q.summedDigest
 			q.summedDigest = d
 		}
 	}
@@ -56,15 +56,15 @@ func (s *State) Digest() uint64 {
 	if s.dirty = s.dirty[:0]; cap(s.dirty) > dirtyCapacityMax {
 		s.dirty = nil
 	}
-	d := s.sum
+	d := s.digestSum
 	for i := range s.nodes {
 		d += s.nodes[i].digest()
 	}
 	for i := range s.moves { // added without a new DigestVersion, because older builds cannot read a state with moves
 		d += s.moves[i].digest()
 	}
-	if s.counting { // older builds cannot read a counting state either
-		d += mix(mix(seedNode, s.source), uint64(s.ticket))
+	if s.countsRemovals { // older builds cannot read a counting state either
+		d += mix(mix(seedNode, s.sourceID), uint64(s.lastTicket))
 	}
 	return d
 }
@@ -80,7 +80,7 @@ func (s *State) markDirty(q *Queue) {
 // mutableQueue returns a queue for modification, or nil if it does not exist or is not resident.
 func (s *State) mutableQueue(id mq.QueueID) *Queue {
 	q := s.Queue(id)
-	if q == nil || q.phase != resident {
+	if q == nil || q.phase != phaseResident {
 		return nil
 	}
 	s.markDirty(q)
@@ -88,13 +88,13 @@ func (s *State) mutableQueue(id mq.QueueID) *Queue {
 }
 
 func (n *node) digest() uint64 {
-	h := mix(mix(mix(seedNode, uint64(n.number)), uint64(n.incarnation)), n.last)
-	for i := range n.refused {
-		h = mix(h, n.refused[i].sum)
+	h := mix(mix(mix(seedNode, uint64(n.number)), uint64(n.incarnation)), n.lastBatch)
+	for i := range n.refusedBatches {
+		h = mix(h, n.refusedBatches[i].sum)
 	}
-	if g := n.staged; g != nil {
+	if buf := n.partialMessage; buf != nil {
 		// Added without a new DigestVersion, because older builds cannot read a state with a partial message.
-		h = mix(mix(mix(h, g.total), uint64(len(g.bytes))), uint64(g.sum))
+		h = mix(mix(mix(h, buf.total), uint64(len(buf.bytes))), uint64(buf.sum))
 	}
 	return h
 }
@@ -102,7 +102,7 @@ func (n *node) digest() uint64 {
 // digest returns the batch's contribution to its node's digest.
 func (r *refusedBatch) digest() uint64 {
 	h := mix(seedNode, r.seq)
-	for _, run := range r.runs {
+	for _, run := range r.spans {
 		h = mix(h, uint64(run.First)<<32|uint64(run.Last))
 	}
 	return h
@@ -110,7 +110,7 @@ func (r *refusedBatch) digest() uint64 {
 
 func (q *Queue) digest() uint64 {
 	h := mix(mix(mix(seedQueue, uint64(q.id)), uint64(q.lastSeq)), uint64(q.highWater))
-	h = mix(mix(mix(h, uint64(q.front)), q.count), q.holes)
+	h = mix(mix(mix(h, uint64(q.front)), q.count), q.holesDigest)
 	if q.notes != nil {
 		h = mix(h, q.notes.sum)
 	}
@@ -127,8 +127,8 @@ func (q *Queue) digest() uint64 {
 }
 
 func (r *extraState) digest(h uint64) uint64 {
-	if r.removed != nil && *r.removed != (mq.Removals{}) {
-		for _, n := range r.removed {
+	if r.removalCounts != nil && *r.removalCounts != (mq.Removals{}) {
+		for _, n := range r.removalCounts {
 			h = mix(h, n)
 		}
 	}
@@ -190,7 +190,7 @@ func (q *Queue) computeHoles() (holes, live uint64) {
 				live += uint64(bits.OnesCount64(w))
 			}
 			holes += q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
-		case c.live == 0:
+		case c.liveCount == 0:
 			holes += q.rangeHoleDigest(lo, hi)
 		default:
 			live += uint64(hi-lo) + 1
@@ -219,10 +219,10 @@ func (q *Queue) noteDigestOf(seq mq.Seq) uint64 {
 
 func (c *noteChunk) digest(k int) uint64 {
 	due := int64(0)
-	if c.due != nil {
-		due = c.due[k]
+	if c.dueTimes != nil {
+		due = c.dueTimes[k]
 	}
-	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].at), c.notes[k].Note, due)
+	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].offset), c.notes[k].Note, due)
 }
 
 // computeNoteSum recomputes notes.sum.
@@ -232,7 +232,7 @@ func (q *Queue) computeNoteSum() (sum uint64) {
 }
 
 // digest returns the key's contribution to window.sum.
-func (k *seenKey) digest() uint64 {
+func (k *keyEntry) digest() uint64 {
 	h := mix(seedWindow, binary.LittleEndian.Uint64(k.key[:]))
 	h = mix(h, binary.LittleEndian.Uint64(k.key[KeyBytes/2:]))
 	return mix(mix(h, uint64(k.expiresMs)), uint64(k.seq))
@@ -242,17 +242,17 @@ func (k *seenKey) digest() uint64 {
 // order is detected before it has an effect.
 func (w *window) digest() uint64 {
 	h := mix(mix(mix(mix(seedWindow, w.id), w.term), uint64(len(w.byKey))), w.sum)
-	if len(w.seen) > 0 {
-		h = mix(h, w.seen[0].digest())
+	if len(w.entries) > 0 {
+		h = mix(h, w.entries[0].digest())
 	}
 	return h
 }
 
 // computeKeySum recomputes window.sum.
 func (w *window) computeKeySum() (sum uint64) {
-	for i := range w.seen {
-		if !w.seen[i].forgotten {
-			sum += w.seen[i].digest()
+	for i := range w.entries {
+		if !w.entries[i].forgotten {
+			sum += w.entries[i].digest()
 		}
 	}
 	return sum
@@ -260,7 +260,7 @@ func (w *window) computeKeySum() (sum uint64) {
 
 // recomputeDigest recomputes the queue's incremental sums and its digest.
 func (q *Queue) recomputeDigest() {
-	q.holes, _ = q.computeHoles()
+	q.holesDigest, _ = q.computeHoles()
 	if q.notes != nil {
 		q.notes.sum = q.computeNoteSum()
 	}
@@ -273,9 +273,9 @@ func (q *Queue) recomputeDigest() {
 // Audit checks the incremental sums against the state. An error means memory corruption or a bug in Apply,
 // and the state must not be written to a snapshot. It takes about as long as AppendTo.
 func (s *State) Audit() error {
-	for _, q := range s.order {
-		if what := q.audit(); what != "" {
-			return fmt.Errorf("%s of queue %d are not what the log has made of them", what, q.id)
+	for _, q := range s.sortedQueues {
+		if part := q.findInconsistentPart(); part != "" {
+			return fmt.Errorf("%s of queue %d are not what the log has made of them", part, q.id)
 		}
 	}
 	for _, m := range s.moves {
@@ -284,8 +284,8 @@ func (s *State) Audit() error {
 		}
 	}
 	for i := range s.nodes {
-		for k := range s.nodes[i].refused {
-			if r := &s.nodes[i].refused[k]; r.digest() != r.sum {
+		for k := range s.nodes[i].refusedBatches {
+			if r := &s.nodes[i].refusedBatches[k]; r.digest() != r.sum {
 				return fmt.Errorf("refusals of node %d are not what the log has made of them", s.nodes[i].number)
 			}
 		}
@@ -293,9 +293,9 @@ func (s *State) Audit() error {
 	return nil
 }
 
-// audit returns the name of the inconsistent part of the queue, or "".
-func (q *Queue) audit() string {
-	if holes, live := q.computeHoles(); holes != q.holes || live != q.count {
+// findInconsistentPart returns the name of the inconsistent part of the queue, or "".
+func (q *Queue) findInconsistentPart() string {
+	if holes, live := q.computeHoles(); holes != q.holesDigest || live != q.count {
 		return "messages"
 	}
 	if q.notes != nil && q.notes.sum != q.computeNoteSum() {

@@ -8,9 +8,9 @@ import (
 func TestApplyMalformedDueTime(t *testing.T) {
 	for _, payload := range [][]byte{
 		nil, {1, 1}, {1, 1, 1, 1, 1}, {1, 1, 0, 1, 1, 0}, {1, 1, 1, 0, 0, 5}, {1, 1, 1, 0, 1, 5, 7}, {1, 2, 1, 0, 1, 5, 1, 0, 1},
-		binary.AppendUvarint([]byte{1, 1, 1, 0, 1}, dueMax+1),
+		binary.AppendUvarint([]byte{1, 1, 1, 0, 1}, dueTimeMax+1),
 	} {
-		entry := append(AppendEntry(nil, term, 0), partReturnLater, byte(len(payload)))
+		entry := append(AppendEntry(nil, term, 0), partReturnDelayed, byte(len(payload)))
 		if New().Apply(term, append(entry, payload...), &Effects{}) == nil {
 			t.Errorf("%v was applied", payload)
 		}

@@ -18,25 +18,25 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. partPurge, partMove, partStay, partHandover and Away are fenced:
+// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and Away are fenced:
 // they take effect only if they are logged in the term in which the leader decided them. All other parts are
 // idempotent and valid in any term. "Level" means the cluster's feature level.
 const (
-	partBatch       = 0x10 // uvarint node | uvarint run | uvarint seq | operations
-	partRefusing    = 0x12 // uvarint node | uvarint run | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
-	partDrop        = 0x24 // a range
-	partPurge       = 0x25 // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
-	partReserve     = 0x26 // uvarint queue | uvarint upTo
-	partDelete      = 0x27 // uvarint queue
-	partReturn      = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
-	partReturnLater = 0x29 // as partReturn, with a uvarint due time per message
-	partUnstage     = 0x2A // uvarint node | uvarint run. Since level 3, as EnqueuePart
-	partMove        = 0x2B // uvarint queue | uvarint len | destination | n x uvarint seq distance. Since level 5
-	partStay        = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
-	partCount       = 0x33 // no payload. Since level 9
-	partRemove      = 0x34 // u8 reason | a range. Since level 9
-	partHandover    = 0x35 // see AppendHandover. Since level 9
-	partKeyless     = 0x3A // as partRefusing; see AppendRefusingKeyless. Since level 12
+	partBatch              = 0x10 // uvarint node | uvarint run | uvarint seq | operations
+	partRefusalBatch       = 0x12 // uvarint node | uvarint run | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
+	partDrop               = 0x24 // a range
+	partPurge              = 0x25 // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
+	partReserve            = 0x26 // uvarint queue | uvarint upTo
+	partDelete             = 0x27 // uvarint queue
+	partReturn             = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
+	partReturnDelayed      = 0x29 // as partReturn, with a uvarint due time per message
+	partDiscardPartial     = 0x2A // uvarint node | uvarint run. Since level 3, as EnqueuePart
+	partMove               = 0x2B // uvarint queue | uvarint len | destination | n x uvarint seq distance. Since level 5
+	partCancelMove         = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
+	partStartCounting      = 0x33 // no payload. Since level 9
+	partRemove             = 0x34 // u8 reason | a range. Since level 9
+	partHandover           = 0x35 // see AppendHandover. Since level 9
+	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusingKeyless. Since level 12
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: a fenced
@@ -82,10 +82,10 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 		except = slices.Sorted(slices.Values(except))
 	}
 	n := uvarintLen(uint64(q)) + uvarintLen(uint64(upTo)) + uvarintLen(token) + uvarintLen(uint64(len(except)))
-	before := mq.Seq(0)
+	prev := mq.Seq(0)
 	for _, seq := range except {
-		n += uvarintLen(uint64(seq - before))
-		before = seq
+		n += uvarintLen(uint64(seq - prev))
+		prev = seq
 	}
 	dst = append(dst, partPurge)
 	dst = binary.AppendUvarint(dst, uint64(n))
@@ -93,10 +93,10 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 	dst = binary.AppendUvarint(dst, uint64(upTo))
 	dst = binary.AppendUvarint(dst, token)
 	dst = binary.AppendUvarint(dst, uint64(len(except)))
-	before = 0
+	prev = 0
 	for _, seq := range except {
-		dst = binary.AppendUvarint(dst, uint64(seq-before))
-		before = seq
+		dst = binary.AppendUvarint(dst, uint64(seq-prev))
+		prev = seq
 	}
 	return dst
 }
@@ -152,8 +152,8 @@ func checkPart(opcode byte, payload []byte) error {
 			return err
 		}
 		return checkOpsForApply(ops)
-	case partRefusing, partKeyless:
-		_, _, ops, err := parseRefusing(payload)
+	case partRefusalBatch, partRefusalBatchNoKeys:
+		_, _, ops, err := parseRefusalBatch(payload)
 		if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func checkPart(opcode byte, payload []byte) error {
 	case partDrop:
 		_, _, _, err := parseRange(payload)
 		return err
-	case partCount:
+	case partStartCounting:
 		if len(payload) > 0 {
 			return errors.New("start of counting is malformed")
 		}
@@ -178,15 +178,15 @@ func checkPart(opcode byte, payload []byte) error {
 	case partReserve:
 		_, _, err := parseReserve(payload)
 		return err
-	case partReturn, partReturnLater:
-		return checkReturn(payload, opcode == partReturnLater)
+	case partReturn, partReturnDelayed:
+		return checkReturn(payload, opcode == partReturnDelayed)
 	case partDelete:
 		_, err := parseDelete(payload)
 		return err
-	case partUnstage:
-		_, _, err := parseUnstage(payload)
+	case partDiscardPartial:
+		_, _, err := parseDiscardPartial(payload)
 		return err
-	case partMove, partStay:
+	case partMove, partCancelMove:
 		_, err := parseMove(payload, opcode == partMove)
 		return err
 	case byte(Expect), byte(Place), byte(Arrive), byte(Away), byte(Back), byte(Left):
@@ -198,12 +198,12 @@ func checkPart(opcode byte, payload []byte) error {
 
 func parseBatch(b []byte) (o Origin, ops []byte, err error) {
 	node, b := uvarint(b)
-	run, b := uvarint(b)
+	incarnation, b := uvarint(b)
 	seq, b := uvarint(b)
 	if b == nil || node > 1<<32-1 {
 		return o, nil, errors.New("batch is malformed")
 	}
-	return Origin{uint32(node), mq.IncarnationID(run), seq}, b, nil
+	return Origin{uint32(node), mq.IncarnationID(incarnation), seq}, b, nil
 }
 
 // purge is the payload of a partPurge. except is a sequence of valid uvarints, each the distance from the
@@ -224,13 +224,13 @@ func parsePurge(b []byte) (purge, error) {
 	if b == nil || n > uint64(len(b)) {
 		return p, errors.New("purge is malformed")
 	}
-	var at uint64
+	var seq uint64
 	for range n {
 		var distance uint64
-		if distance, b = uvarint(b); b == nil || at+distance < at {
+		if distance, b = uvarint(b); b == nil || seq+distance < seq {
 			return p, errors.New("purge is malformed")
 		}
-		at += distance
+		seq += distance
 	}
 	if len(b) != 0 {
 		return p, errors.New("purge is malformed")

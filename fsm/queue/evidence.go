@@ -12,11 +12,11 @@ import (
 // forever as an outdated sender. The mq.Evidence in a claim prevents both. The rules in this file have no
 // effect on a claim without evidence, so entries written at feature level 11 replay with the same results.
 
-// find reports whether the window has already accepted the claim's message, and returns the key under which
+// findKey reports whether the window has already accepted the claim's message, and returns the key under which
 // to record it. That key includes the message's checksum. find also looks for the plain key, which a sender
 // without evidence may have recorded. If c.Fresh is set, the source has never delivered the message before,
 // so the keys of earlier senders are not searched.
-func (w *claimWindow) find(c *mq.Claim) (key Key, accepted bool) {
+func (w *claimWindow) findKey(c *mq.Claim) (key Key, accepted bool) {
 	keyWithChecksum := Key(c.Key)
 	binary.BigEndian.PutUint32(keyWithChecksum[:], binary.BigEndian.Uint32(keyWithChecksum[:])^c.Checksum)
 	if c.Fresh && w.sender != c.Sender {
@@ -38,13 +38,13 @@ func refusalKey(s mq.Sender, round uint32) (key Key) {
 	return key
 }
 
-// recordFenced records that the queue has refused the claim's sender as outdated.
-func (q *Queue) recordFenced(c *mq.Claim) {
+// recordOutdatedSender records that the queue has refused the claim's sender as outdated.
+func (q *Queue) recordOutdatedSender(c *mq.Claim) {
 	if c.Round == 0 {
 		return
 	}
 	q.changeClaimWindow(c, func(w *claimWindow, c *mq.Claim) {
-		w.earlierKeys.add(seenKey{key: refusalKey(c.Sender, c.Round)}, mq.ClaimKeysMax, 0)
+		w.earlierKeys.add(keyEntry{key: refusalKey(c.Sender, c.Round)}, mq.ClaimKeysMax, 0)
 		w.earlierKeys.shrink()
 	})
 }

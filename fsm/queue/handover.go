@@ -100,13 +100,13 @@ func parseHandover(b []byte) (op HandoverOp, err error) {
 		return op, errHandover
 	}
 	op.Queue, op.Ticket, op.Address, b = mq.QueueID(id), Ticket(ticket), b[:n], b[n:]
-	for at := uint64(0); len(b) > 0; {
+	for seq := uint64(0); len(b) > 0; {
 		var distance uint64
-		if distance, b = uvarint(b); b == nil || distance == 0 || at+distance < at {
+		if distance, b = uvarint(b); b == nil || distance == 0 || seq+distance < seq {
 			return op, errHandover
 		}
-		at += distance
-		op.Seqs = append(op.Seqs, mq.Seq(at))
+		seq += distance
+		op.Seqs = append(op.Seqs, mq.Seq(seq))
 	}
 	return op, nil
 }
@@ -120,17 +120,17 @@ func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
 	address := bytes.Clone(op.Address) // the entry's buffer is reused
 	for _, seq := range op.Seqs {
 		h, _ := q.Handover(seq)
-		begun := h.Address != nil
+		hasAddress := h.Address != nil
 		switch {
-		case op.Stage == Begin && !begun && q.Live(seq):
+		case op.Stage == Begin && !hasAddress && q.Live(seq):
 			h.Address, h.Turn = address, s.nextTurn()
 			q.putHandover(h)
-		case op.Stage == Route && begun && h.Ticket == op.Ticket:
-			s.source = cmp.Or(s.source, op.Source)
-			s.ticket = max(s.ticket+1, Ticket(term<<ticketTermBits))
-			h.Ticket, h.Address = s.ticket, address
+		case op.Stage == Route && hasAddress && h.Ticket == op.Ticket:
+			s.sourceID = cmp.Or(s.sourceID, op.Source)
+			s.lastTicket = max(s.lastTicket+1, Ticket(term<<ticketTermBits))
+			h.Ticket, h.Address = s.lastTicket, address
 			q.putHandover(h)
-		case op.Stage == Abandon && begun && h.Ticket == op.Ticket:
+		case op.Stage == Abandon && hasAddress && h.Ticket == op.Ticket:
 			q.forgetHandovers(seq, seq)
 		default:
 			continue
@@ -146,7 +146,7 @@ func (s *State) reject(id mq.QueueID, first, last mq.Seq, fx *Effects) {
 		return
 	}
 	for seq, ok := q.Next(first); ok && seq <= last; seq, ok = q.Next(seq + 1) {
-		if h, leaving := q.Handover(seq); !leaving {
+		if h, hasRecord := q.Handover(seq); !hasRecord {
 			h.Turn = s.nextTurn()
 			q.putHandover(h)
 			fx.Staged = append(fx.Staged, Staged{Rejected, h})
@@ -155,14 +155,14 @@ func (s *State) reject(id mq.QueueID, first, last mq.Seq, fx *Effects) {
 }
 
 func (s *State) nextTurn() uint64 {
-	s.turns++
-	return s.turns
+	s.lastTurn++
+	return s.lastTurn
 }
 
 // Source returns the ID by which destination queues know this group, or 0 before the first Route. The ID is
 // random instead of the group's number, because a group that has lost all its replicas restarts with the same
 // number and would reuse its tickets.
-func (s *State) Source() uint64 { return s.source }
+func (s *State) Source() uint64 { return s.sourceID }
 
 func (h *Handover) digest() uint64 {
 	return mix(mix(mix(seedNote, uint64(h.Seq)), uint64(h.Ticket)), uint64(crc32.Checksum(h.Address, castagnoli)))
@@ -190,7 +190,7 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	return func(yield func(Handover) bool) {
 		for p := range cow.Of(&q.extra.handovers.pages).All() {
 			for i := range p.records {
-				if !yield(p.at(q.id, i)) {
+				if !yield(p.handoverAt(q.id, i)) {
 					return
 				}
 			}
@@ -206,8 +206,8 @@ func (q *Queue) isKeyReleased(w *window, k Key) bool {
 	if w.id != OwnWindow {
 		return false
 	}
-	_, leaving := q.Handover(w.seen[w.byKey[k]-w.base].seq)
-	return leaving
+	_, hasRecord := q.Handover(w.entries[w.byKey[k]-w.base].seq)
+	return hasRecord
 }
 
 func (q *Queue) putHandover(h Handover) {
@@ -235,15 +235,15 @@ func (q *Queue) appendHandovers(dst []byte) []byte {
 		return append(dst, 0)
 	}
 	dst = binary.AppendUvarint(dst, uint64(q.extra.handovers.count))
-	var before Handover
+	var prev Handover
 	for h := range q.Handovers() {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-before.Seq)), uint64(h.Ticket))
-		if bytes.Equal(h.Address, before.Address) {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(h.Seq-prev.Seq)), uint64(h.Ticket))
+		if bytes.Equal(h.Address, prev.Address) {
 			dst = append(dst, 0)
 		} else {
 			dst = append(binary.AppendUvarint(dst, uint64(len(h.Address))+1), h.Address...)
 		}
-		before = h
+		prev = h
 	}
 	return dst
 }

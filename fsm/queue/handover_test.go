@@ -153,8 +153,8 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 		}
 		l.s = snapshotRoundTrip(t, l.s)
 		send(last+1, 0)
-		if len(l.s.Queue(1).receiptsOf(7).done) != 1 {
-			t.Fatalf("receipts = %v with no open tickets, want one range", l.s.Queue(1).receiptsOf(7).done)
+		if len(l.s.Queue(1).receiptsOf(7).doneRanges) != 1 {
+			t.Fatalf("receipts = %v with no open tickets, want one range", l.s.Queue(1).receiptsOf(7).doneRanges)
 		}
 	})
 }

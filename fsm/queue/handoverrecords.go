@@ -16,11 +16,11 @@ const recordPageBits = 8
 // million messages may be waiting for a full destination queue. A record without a ticket takes only 16
 // bytes.
 type handovers struct {
-	pages  cow.SetField[*recordPage] // contains no empty page
-	edit   cow.Edit                  // the set is never copied
-	count  int
-	sum    uint64          // sum of the records' digests
-	recent [4]*recordStage // recently used stages without a ticket, which new records with the same address reuse
+	pages        cow.SetField[*recordPage] // contains no empty page
+	edit         cow.Edit                  // the set is never copied
+	count        int
+	sum          uint64          // sum of the records' digests
+	recentStages [4]*recordStage // recently used stages without a ticket, which new records with the same address reuse
 }
 
 type recordPage struct {
@@ -55,7 +55,7 @@ func (p *recordPage) search(seq mq.Seq) (int, bool) {
 	return slices.BinarySearchFunc(p.records, slotOf(uint64(seq)), func(r record, slot uint64) int { return cmp.Compare(slotOf(r.turnAndSlot), slot) })
 }
 
-func (p *recordPage) at(id mq.QueueID, i int) Handover {
+func (p *recordPage) handoverAt(id mq.QueueID, i int) Handover {
 	r := p.records[i]
 	return Handover{
 		Queue: id, Seq: p.number<<recordPageBits | mq.Seq(slotOf(r.turnAndSlot)),
@@ -66,7 +66,7 @@ func (p *recordPage) at(id mq.QueueID, i int) Handover {
 func (t *handovers) get(id mq.QueueID, seq mq.Seq) (Handover, bool) {
 	if p := t.page(seq); p != nil {
 		if i, ok := p.search(seq); ok {
-			return p.at(id, i), true
+			return p.handoverAt(id, i), true
 		}
 	}
 	return Handover{}, false
@@ -78,9 +78,9 @@ func (t *handovers) put(h Handover) {
 		p = &recordPage{number: h.Seq >> recordPageBits}
 		cow.Of(&t.pages).Put(&t.edit, p)
 	}
-	r := record{h.Turn<<recordPageBits | slotOf(uint64(h.Seq)), t.stageOf(&h)}
+	r := record{h.Turn<<recordPageBits | slotOf(uint64(h.Seq)), t.internStage(&h)}
 	if i, ok := p.search(h.Seq); ok {
-		old := p.at(h.Queue, i)
+		old := p.handoverAt(h.Queue, i)
 		t.sum -= old.digest()
 		p.records[i] = r
 	} else {
@@ -90,23 +90,23 @@ func (t *handovers) put(h Handover) {
 	t.sum += h.digest()
 }
 
-func (t *handovers) stageOf(h *Handover) *recordStage {
+func (t *handovers) internStage(h *Handover) *recordStage {
 	if h.Ticket != 0 {
 		return &recordStage{h.Ticket, h.Address}
 	}
-	for _, s := range t.recent {
+	for _, s := range t.recentStages {
 		if s != nil && bytes.Equal(s.address, h.Address) {
 			return s
 		}
 	}
-	copy(t.recent[1:], t.recent[:])
-	t.recent[0] = &recordStage{address: h.Address}
-	return t.recent[0]
+	copy(t.recentStages[1:], t.recentStages[:])
+	t.recentStages[0] = &recordStage{address: h.Address}
+	return t.recentStages[0]
 }
 
 // remove drops the records of first..last.
 func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
-	var emptied []*recordPage
+	var emptyPages []*recordPage
 	for p := range cow.Of(&t.pages).From(&recordPage{number: first >> recordPageBits}) {
 		if p.number > last>>recordPageBits {
 			break
@@ -114,7 +114,7 @@ func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 		from, _ := p.search(max(first, p.number<<recordPageBits))
 		to := from
 		for ; to < len(p.records); to++ {
-			h := p.at(id, to)
+			h := p.handoverAt(id, to)
 			if h.Seq > last {
 				break
 			}
@@ -122,12 +122,12 @@ func (t *handovers) remove(id mq.QueueID, first, last mq.Seq) {
 		}
 		t.count -= to - from
 		if p.records = slices.Delete(p.records, from, to); len(p.records) == 0 {
-			emptied = append(emptied, p)
+			emptyPages = append(emptyPages, p)
 		} else if len(p.records) < cap(p.records)/4 {
 			p.records = slices.Clone(p.records)
 		}
 	}
-	for _, p := range emptied {
+	for _, p := range emptyPages {
 		cow.Of(&t.pages).Delete(&t.edit, p)
 	}
 }

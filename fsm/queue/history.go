@@ -35,54 +35,54 @@ var errHistory = errors.New("past of a message is malformed")
 // replicas in the same state.
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
-func AppendHistory(dst []byte, p DeliveryHistory) []byte {
+func AppendHistory(dst []byte, history DeliveryHistory) []byte {
 	b := make([]byte, 1, 24)
-	if p.Delivered {
+	if history.Delivered {
 		b[0] |= historyDelivered
 	}
-	if p.Acquired != 0 {
+	if history.Acquired != 0 {
 		b[0] |= historyCounts
-		b = binary.AppendUvarint(b, uint64(p.Failed))
-		b = binary.AppendUvarint(b, uint64(p.Acquired))
-		b = binary.AppendUvarint(b, uint64(p.DueMs))
+		b = binary.AppendUvarint(b, uint64(history.Failed))
+		b = binary.AppendUvarint(b, uint64(history.Acquired))
+		b = binary.AppendUvarint(b, uint64(history.DueMs))
 	}
 	return append(append(dst, byte(EnqueuedHistory), byte(len(b))), b...)
 }
 
-func parseHistory(b []byte) (p DeliveryHistory, err error) {
+func parseHistory(b []byte) (history DeliveryHistory, err error) {
 	if len(b) == 0 || b[0] > historyDelivered|historyCounts {
-		return p, errHistory
+		return history, errHistory
 	}
 	bits, b := b[0], b[1:]
-	p.Delivered = bits&historyDelivered != 0
+	history.Delivered = bits&historyDelivered != 0
 	if bits&historyCounts != 0 {
-		if p.Failed, p.Acquired, b = parseCounts(b); p.Acquired == 0 {
-			return p, errHistory
+		if history.Failed, history.Acquired, b = parseCounts(b); history.Acquired == 0 {
+			return history, errHistory
 		}
-		if p.DueMs, b = parseDue(b); b == nil {
-			return p, errHistory
+		if history.DueMs, b = parseDueTime(b); b == nil {
+			return history, errHistory
 		}
 	}
 	if len(b) != 0 {
-		return p, errHistory
+		return history, errHistory
 	}
-	return p, nil
+	return history, nil
 }
 
 // restoreHistory applies p to the messages that the previous operation enqueued.
-func (s *State) restoreHistory(p DeliveryHistory, enqueued []Enqueued, fx *Effects) {
+func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx *Effects) {
 	for i := range enqueued {
 		m := &enqueued[i]
 		q := s.mutableQueue(m.Queue)
 		if q == nil || m.Buried {
 			continue
 		}
-		if p.Delivered {
+		if history.Delivered {
 			q.highWater = max(q.highWater, m.Seq)
 		}
-		if p.Acquired != 0 {
-			q.countReturn(Returned{Queue: m.Queue, Seq: m.Seq, Failed: p.Failed, Acquired: p.Acquired, DueMs: p.DueMs}, true, fx)
+		if history.Acquired != 0 {
+			q.countReturn(Returned{Queue: m.Queue, Seq: m.Seq, Failed: history.Failed, Acquired: history.Acquired, DueMs: history.DueMs}, true, fx)
 		}
-		fx.Restored = append(fx.Restored, Restored{m.Queue, m.Seq, p.DueMs})
+		fx.Restored = append(fx.Restored, Restored{m.Queue, m.Seq, history.DueMs})
 	}
 }

@@ -21,8 +21,8 @@ type bitmap [chunkSeqs / wordSeqs]uint64
 // chunk covers chunkSeqs consecutive seqs. Without a bitmap, it has no live seq if live is 0; otherwise all
 // of its seqs between the queue's front and last seq are live.
 type chunk struct {
-	bitmap *bitmap
-	live   uint16
+	bitmap    *bitmap
+	liveCount uint16
 }
 
 // Queue is one queue of a State.
@@ -42,7 +42,7 @@ type Queue struct {
 	base         uint64
 	notes        *notes      // nil if there is none
 	extra        *extraState // nil for most queues
-	holes        uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
+	holesDigest  uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
 	summedDigest uint64      // this queue's contribution to State.sum
 }
 
@@ -51,10 +51,10 @@ type extraState struct {
 	windows []*window // deduplication windows
 	attempt uint64    // the latest relocation attempt
 
-	removed   *mq.Removals // removals by reason; nil while all counters are 0
-	handovers *handovers   // nil if there is none
-	receipts  []receipts   // tickets of accepted handovers, one element per source group, in order of first arrival
-	claims    claims       // deduplication keys of links
+	removalCounts *mq.Removals // removals by reason; nil while all counters are 0
+	handovers     *handovers   // nil if there is none
+	receipts      []receipts   // tickets of accepted handovers, one element per source group, in order of first arrival
+	claims        claims       // deduplication keys of links
 }
 
 func (q *Queue) ensureExtra() *extraState {
@@ -83,7 +83,7 @@ func (q *Queue) Live(seq mq.Seq) bool {
 	}
 	c := q.chunk(seq)
 	if c.bitmap == nil {
-		return c.live > 0
+		return c.liveCount > 0
 	}
 	at := seq % chunkSeqs
 	return c.bitmap[at/wordSeqs]>>(at%wordSeqs)&1 == 1
@@ -97,11 +97,11 @@ func (q *Queue) Next(from mq.Seq) (mq.Seq, bool) {
 	}
 	for chunks := q.chunks[q.head+uint32(uint64(seq)>>chunkBits-q.base):]; len(chunks) > 0; chunks = chunks[1:] {
 		c := &chunks[0]
-		if c.live > 0 && c.bitmap == nil {
+		if c.liveCount > 0 && c.bitmap == nil {
 			return seq, true
 		}
-		if c.live > 0 {
-			if at, ok := c.bitmap.next(uint(seq % chunkSeqs)); ok {
+		if c.liveCount > 0 {
+			if at, ok := c.bitmap.nextSetBit(uint(seq % chunkSeqs)); ok {
 				return seq&^(chunkSeqs-1) | mq.Seq(at), true
 			}
 		}
@@ -110,7 +110,7 @@ func (q *Queue) Next(from mq.Seq) (mq.Seq, bool) {
 	return 0, false
 }
 
-func (b *bitmap) next(at uint) (uint, bool) {
+func (b *bitmap) nextSetBit(at uint) (uint, bool) {
 	w := at / wordSeqs
 	word := b[w] &^ (1<<(at%wordSeqs) - 1)
 	for word == 0 {
@@ -137,9 +137,9 @@ func (q *Queue) push(pool *bitmapPool) mq.Seq {
 		q.chunks = append(q.chunks, chunk{})
 	} else if q.base+n == number {
 		// The previous chunk is complete, so an empty one needs no bitmap.
-		if before := &q.chunks[len(q.chunks)-1]; before.live == 0 && before.bitmap != nil {
-			pool.put(before.bitmap)
-			before.bitmap = nil
+		if prev := &q.chunks[len(q.chunks)-1]; prev.liveCount == 0 && prev.bitmap != nil {
+			pool.put(prev.bitmap)
+			prev.bitmap = nil
 		}
 		q.chunks = append(q.chunks, chunk{})
 	}
@@ -147,7 +147,7 @@ func (q *Queue) push(pool *bitmapPool) mq.Seq {
 	if c.bitmap != nil {
 		c.bitmap[seq%chunkSeqs/wordSeqs] |= 1 << (seq % wordSeqs)
 	}
-	c.live++
+	c.liveCount++
 	q.count++
 	return seq
 }
@@ -171,34 +171,34 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 	for lo := first; lo <= last; lo = lo&^(chunkSeqs-1) + chunkSeqs {
 		hi := min(last, lo|(chunkSeqs-1))
 		c := q.chunk(lo)
-		if c.live == 0 {
+		if c.liveCount == 0 {
 			if atFront {
-				q.holes -= q.rangeHoleDigest(lo, hi)
+				q.holesDigest -= q.rangeHoleDigest(lo, hi)
 			}
 			continue
 		}
 		if c.bitmap == nil && atFront {
 			// All of lo..hi is live, and the front moves past it: no bitmap is needed.
-			c.live -= uint16(hi - lo + 1)
+			c.liveCount -= uint16(hi - lo + 1)
 			q.count -= uint64(hi - lo + 1)
 			fx.addSettled(q.id, lo, hi)
 			continue
 		}
 		if c.bitmap == nil {
 			c.bitmap = pool.get()
-			c.bitmap.fill(max(q.front, lo&^(chunkSeqs-1)), min(q.lastSeq, lo|(chunkSeqs-1)))
+			c.bitmap.setRange(max(q.front, lo&^(chunkSeqs-1)), min(q.lastSeq, lo|(chunkSeqs-1)))
 		}
 		// Update the digest: a hole no longer counts once the front passes it, and a removal behind the front
 		// creates a hole.
 		if atFront {
-			q.holes -= q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
+			q.holesDigest -= q.bitmapHoleDigest(c.bitmap, lo, hi, ^uint64(0))
 		} else {
-			q.holes += q.bitmapHoleDigest(c.bitmap, lo, hi, 0)
+			q.holesDigest += q.bitmapHoleDigest(c.bitmap, lo, hi, 0)
 		}
 		removed := c.bitmap.remove(q.id, lo, hi, fx)
-		c.live -= removed
+		c.liveCount -= removed
 		q.count -= uint64(removed)
-		if c.live == 0 && lo|(chunkSeqs-1) <= q.lastSeq {
+		if c.liveCount == 0 && lo|(chunkSeqs-1) <= q.lastSeq {
 			pool.put(c.bitmap)
 			c.bitmap = nil
 		}
@@ -207,13 +207,13 @@ func (q *Queue) settle(first, last mq.Seq, pool *bitmapPool, fx *Effects) {
 		q.releaseChunks(pool)
 	} else if atFront {
 		q.front, _ = q.Next(last + 1)
-		q.holes -= q.rangeHoleDigest(last+1, q.front-1)
-		q.trim(pool)
+		q.holesDigest -= q.rangeHoleDigest(last+1, q.front-1)
+		q.trimChunks(pool)
 	}
 }
 
-// fill sets the bits of lo..hi, which are in one chunk, in a zero bitmap.
-func (b *bitmap) fill(lo, hi mq.Seq) {
+// setRange sets the bits of lo..hi, which are in one chunk, in a zero bitmap.
+func (b *bitmap) setRange(lo, hi mq.Seq) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
 		b[seq%chunkSeqs/wordSeqs] |= mask(seq, end)
@@ -250,18 +250,18 @@ func (q *Queue) releaseChunks(pool *bitmapPool) {
 	for i := range q.chunks[q.head:] {
 		pool.put(q.chunks[int(q.head)+i].bitmap)
 	}
-	const keep = 4
-	if cap(q.chunks) <= keep {
+	const keepCapacity = 4
+	if cap(q.chunks) <= keepCapacity {
 		clear(q.chunks)
 		q.chunks = q.chunks[:0]
 	} else {
 		q.chunks = nil
 	}
-	q.head, q.base, q.front, q.holes = 0, 0, q.lastSeq+1, 0
+	q.head, q.base, q.front, q.holesDigest = 0, 0, q.lastSeq+1, 0
 }
 
-// trim frees the chunks before front.
-func (q *Queue) trim(pool *bitmapPool) {
+// trimChunks frees the chunks before front.
+func (q *Queue) trimChunks(pool *bitmapPool) {
 	for number := uint64(q.front) >> chunkBits; q.base < number; q.base++ {
 		c := &q.chunks[q.head]
 		pool.put(c.bitmap)

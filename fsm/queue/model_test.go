@@ -31,7 +31,7 @@ type modelQueue struct {
 	live            map[mq.Seq]bool
 	notes           map[mq.Seq]Note
 	due             map[mq.Seq]int64
-	windows         map[uint64][]seenKey
+	windows         map[uint64][]keyEntry
 	terms           map[uint64]uint64 // by window
 }
 
@@ -41,7 +41,7 @@ func newModel() *model {
 
 func (m *model) ensureQueue(id mq.QueueID) *modelQueue {
 	if m.queues[id] == nil {
-		m.queues[id] = &modelQueue{live: map[mq.Seq]bool{}, notes: map[mq.Seq]Note{}, due: map[mq.Seq]int64{}, windows: map[uint64][]seenKey{}, terms: map[uint64]uint64{}}
+		m.queues[id] = &modelQueue{live: map[mq.Seq]bool{}, notes: map[mq.Seq]Note{}, due: map[mq.Seq]int64{}, windows: map[uint64][]keyEntry{}, terms: map[uint64]uint64{}}
 	}
 	return m.queues[id]
 }
@@ -87,7 +87,7 @@ func (p part) append(dst []byte) []byte {
 		return AppendHistory(dst, p.history)
 	case byte(Settle):
 		return AppendSettle(dst, p.queues[0], p.first, p.last)
-	case partUnstage:
+	case partDiscardPartial:
 		return AppendUnstage(dst, p.origin.Node, p.origin.Incarnation)
 	case partDrop:
 		return AppendDrop(dst, p.queues[0], p.first, p.last)
@@ -99,14 +99,14 @@ func (p part) append(dst []byte) []byte {
 		return AppendDelete(dst, p.queues[0])
 	case partReturn:
 		return AppendReturn(dst, p.queues[0], p.returned)
-	case partReturnLater:
+	case partReturnDelayed:
 		return AppendReturnLater(dst, p.queues[0], p.returned)
 	}
 	var ops []byte
 	for _, op := range p.ops {
 		ops = op.append(ops)
 	}
-	if p.kind == partRefusing {
+	if p.kind == partRefusalBatch {
 		return AppendRefusing(dst, p.origin, p.refusals, ops)
 	}
 	return AppendBatch(dst, p.origin, ops)
@@ -165,7 +165,7 @@ func (h *outcome) add(t *rapid.T, fx *Effects) {
 
 func (m *model) apply(p part, h *outcome) {
 	switch p.kind {
-	case partUnstage:
+	case partDiscardPartial:
 		if n := m.nodes[p.origin.Node]; n != nil && n.incarnation == p.origin.Incarnation {
 			n.staged, n.total = nil, 0
 		}
@@ -175,14 +175,14 @@ func (m *model) apply(p part, h *outcome) {
 		q := m.ensureQueue(p.queues[0])
 		q.highWater = max(q.highWater, p.last)
 		h.reserved = append(h.reserved, Reserved{p.queues[0], q.highWater})
-	case partReturn, partReturnLater:
+	case partReturn, partReturnDelayed:
 		q := m.queues[p.queues[0]]
 		for _, r := range p.returned {
 			if q == nil || !q.live[r.Seq] {
 				continue
 			}
 			n := q.notes[r.Seq]
-			if p.kind == partReturnLater && (r.Acquired > n.Acquired || r.Acquired == n.Acquired && r.DueMs > q.due[r.Seq]) {
+			if p.kind == partReturnDelayed && (r.Acquired > n.Acquired || r.Acquired == n.Acquired && r.DueMs > q.due[r.Seq]) {
 				q.due[r.Seq] = r.DueMs
 			}
 			n.Failed, n.Acquired = max(n.Failed, r.Failed), max(n.Acquired, r.Acquired)
@@ -198,7 +198,7 @@ func (m *model) apply(p part, h *outcome) {
 		m.settle(p.queues[0], 0, 1<<62, nil, h)
 		delete(m.queues, p.queues[0])
 		h.deleted = append(h.deleted, p.queues[0])
-	case partBatch, partRefusing:
+	case partBatch, partRefusalBatch:
 		m.batch(p, h)
 	}
 }
@@ -233,7 +233,7 @@ func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 	if bury { // a buried message bypasses OwnWindow
 		o = &modelGuard{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
 	}
-	hasKey := func(w Window) func(s seenKey) bool { return func(s seenKey) bool { return s.key == w.Key } }
+	hasKey := func(w Window) func(s keyEntry) bool { return func(s keyEntry) bool { return s.key == w.Key } }
 	repeatsTerm := func(w Window) bool { return w.Keys == 0 && w.Term != 0 && w.Term == q.terms[w.ID] }
 	for _, w := range o.windows {
 		if i := slices.IndexFunc(q.windows[w.ID], hasKey(w)); i >= 0 && !repeatsTerm(w) {
@@ -248,7 +248,7 @@ func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 		}
 	}
 	for _, w := range o.windows {
-		s := seenKey{key: w.Key, expiresMs: w.ExpiresMs}
+		s := keyEntry{key: w.Key, expiresMs: w.ExpiresMs}
 		if w.ID == OwnWindow {
 			s.expiresMs, s.seq = 0, q.last+1
 		}
@@ -268,7 +268,7 @@ func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *ou
 				delete(q.live, seq)
 				delete(q.notes, seq)
 				delete(q.due, seq)
-				q.windows[OwnWindow] = slices.DeleteFunc(q.windows[OwnWindow], func(s seenKey) bool { return s.seq == seq })
+				q.windows[OwnWindow] = slices.DeleteFunc(q.windows[OwnWindow], func(s keyEntry) bool { return s.seq == seq })
 				h.settled[modelSeq{id, seq}] = true
 				n++
 			}
@@ -453,28 +453,28 @@ func drawParts(t *rapid.T) []part {
 		q := queue.Draw(t, "queue")
 		p := part{queues: []mq.QueueID{q}, first: seq.Draw(t, "first")}
 		p.last = p.first + mq.Seq(rapid.SampledFrom([]int{0, 0, 1, 5, 64, 700, 2048}).Draw(t, "span"))
-		p.kind = rapid.SampledFrom([]byte{partBatch, partBatch, partBatch, partRefusing, partRefusing, partReturn, partReturnLater, partReturnLater, partDrop, partReserve, partPurge, partDelete, partUnstage}).Draw(t, "kind")
+		p.kind = rapid.SampledFrom([]byte{partBatch, partBatch, partBatch, partRefusalBatch, partRefusalBatch, partReturn, partReturnDelayed, partReturnDelayed, partDrop, partReserve, partPurge, partDelete, partDiscardPartial}).Draw(t, "kind")
 		switch p.kind {
 		case partPurge:
 			p.except = slices.Sorted(slices.Values(rapid.SliceOfN(seq, 0, 5).Draw(t, "except")))
 			p.stale = rapid.Bool().Draw(t, "stale")
-		case partReturn, partReturnLater:
+		case partReturn, partReturnDelayed:
 			for at := p.first; at <= min(p.last, p.first+80); at += mq.Seq(rapid.IntRange(1, 40).Draw(t, "step")) {
 				failed := rapid.Uint32Range(0, 3).Draw(t, "failed")
 				if at > 0 {
 					p.returned = append(p.returned, Returned{q, at, failed, failed + rapid.Uint32Range(1, 3).Draw(t, "nacked"), 0})
-					if p.kind == partReturnLater {
+					if p.kind == partReturnDelayed {
 						p.returned[len(p.returned)-1].DueMs = rapid.SampledFrom([]int64{0, 5, 9, 1 << 62}).Draw(t, "due")
 					}
 				}
 			}
-		case partUnstage:
+		case partDiscardPartial:
 			p.origin = Origin{Node: uint32(rapid.IntRange(1, 3).Draw(t, "node")), Incarnation: mq.IncarnationID(rapid.IntRange(4, 6).Draw(t, "session"))}
 		case partDelete:
 			if rapid.IntRange(0, 3).Draw(t, "rarely") > 0 {
 				continue
 			}
-		case partBatch, partRefusing:
+		case partBatch, partRefusalBatch:
 			number := uint32(rapid.IntRange(1, 2).Draw(t, "node"))
 			if next[number] == nil {
 				next[number] = &Origin{Node: number, Incarnation: 5}
@@ -495,7 +495,7 @@ func drawParts(t *rapid.T) []part {
 				p.origin = *o
 			}
 			p.ops = drawBatch(t, queue, seq)
-			if p.kind == partRefusing {
+			if p.kind == partRefusalBatch {
 				p.refusals = drawRefusals(t)
 			}
 		}

@@ -21,9 +21,9 @@ const destinationBytesMax = 1 << 10
 
 // move is a live message that is being moved.
 type move struct {
-	queue mq.QueueID
-	seq   mq.Seq
-	to    []byte // shared and immutable
+	queue       mq.QueueID
+	seq         mq.Seq
+	destination []byte // shared and immutable
 }
 
 func (m move) compare(o move) int {
@@ -31,7 +31,7 @@ func (m move) compare(o move) int {
 }
 
 func (m *move) digest() uint64 {
-	return mix(mix(mix(seedNote, uint64(m.queue)), uint64(m.seq)), uint64(crc32.Checksum(m.to, castagnoli))+1)
+	return mix(mix(mix(seedNote, uint64(m.queue)), uint64(m.seq)), uint64(crc32.Checksum(m.destination, castagnoli))+1)
 }
 
 // AppendMove appends the start of a move for seqs of q, in ascending order. to is the destination, which only
@@ -45,14 +45,14 @@ func AppendMove(dst []byte, q mq.QueueID, to []byte, seqs []mq.Seq) []byte {
 // AppendStay appends the cancellation of moves. It takes effect only in the term in which it was decided,
 // because a later leader may already have sent the messages.
 func AppendStay(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
-	return appendSeqs(dst, partStay, binary.AppendUvarint(nil, uint64(q)), seqs)
+	return appendSeqs(dst, partCancelMove, binary.AppendUvarint(nil, uint64(q)), seqs)
 }
 
 func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
-	before := mq.Seq(0)
+	prev := mq.Seq(0)
 	for _, seq := range seqs {
-		payload = binary.AppendUvarint(payload, uint64(seq-before))
-		before = seq
+		payload = binary.AppendUvarint(payload, uint64(seq-prev))
+		prev = seq
 	}
 	dst = binary.AppendUvarint(append(dst, opcode), uint64(len(payload)))
 	return append(dst, payload...)
@@ -60,7 +60,7 @@ func appendSeqs(dst []byte, opcode byte, payload []byte, seqs []mq.Seq) []byte {
 
 var errMove = errors.New("move is malformed")
 
-// movePart is the payload of a partMove or partStay. seqs is a sequence of valid uvarints.
+// movePart is the payload of a partMove or partCancelMove. seqs is a sequence of valid uvarints.
 type movePart struct {
 	queue    mq.QueueID
 	to, seqs []byte
@@ -79,27 +79,27 @@ func parseMove(b []byte, isMove bool) (m movePart, err error) {
 	if m.seqs = b; b == nil {
 		return m, errMove
 	}
-	for at := uint64(0); len(b) > 0; {
+	for seq := uint64(0); len(b) > 0; {
 		var distance uint64
-		if distance, b = uvarint(b); b == nil || distance == 0 || at+distance < at {
+		if distance, b = uvarint(b); b == nil || distance == 0 || seq+distance < seq {
 			return m, errMove
 		}
-		at += distance
+		seq += distance
 	}
 	return m, nil
 }
 
-// applyMove applies a partMove or a partStay.
+// applyMove applies a partMove or a partCancelMove.
 func (s *State) applyMove(m movePart, isMove bool, fx *Effects) {
 	q := s.Queue(m.queue)
-	if q == nil || q.phase != resident {
+	if q == nil || q.phase != phaseResident {
 		return
 	}
 	var to []byte
 	if isMove {
 		to = bytes.Clone(m.to) // must outlive the entry
 	}
-	x := move{queue: m.queue, to: to}
+	x := move{queue: m.queue, destination: to}
 	for b := m.seqs; len(b) > 0; {
 		var distance uint64
 		distance, b = uvarint(b)
@@ -132,7 +132,7 @@ func (s *State) forgetMoves(id mq.QueueID, first, last mq.Seq) {
 // EachMove calls f for every pending move.
 func (s *State) EachMove(f func(m Moving)) {
 	for _, m := range s.moves {
-		f(Moving{m.queue, m.seq, m.to})
+		f(Moving{m.queue, m.seq, m.destination})
 	}
 }
 
@@ -158,7 +158,7 @@ func (s *State) appendMoves(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(s.moves)))
 	for _, m := range s.moves {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.queue)), uint64(m.seq))
-		dst = append(binary.AppendUvarint(dst, uint64(len(m.to))), m.to...)
+		dst = append(binary.AppendUvarint(dst, uint64(len(m.destination))), m.destination...)
 	}
 	return dst
 }

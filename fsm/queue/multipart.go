@@ -28,17 +28,17 @@ const (
 )
 
 var (
-	errPart  = errors.New("part of a message is malformed")
-	errWhole = errors.New("end of a message in parts is malformed")
+	errPart         = errors.New("part of a message is malformed")
+	errMultipartEnd = errors.New("end of a message in parts is malformed")
 )
 
 // AppendPart appends an operation that carries b, at offset at of a content of total bytes.
 //
 //	uvarint len | ...: uvarint at | uvarint total | bytes
-func AppendPart(dst []byte, at, total int, b []byte) []byte {
+func AppendPart(dst []byte, offset, total int, b []byte) []byte {
 	dst = append(dst, byte(EnqueuePart))
-	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(at))+uvarintLen(uint64(total))+len(b)))
-	dst = binary.AppendUvarint(dst, uint64(at))
+	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(offset))+uvarintLen(uint64(total))+len(b)))
+	dst = binary.AppendUvarint(dst, uint64(offset))
 	dst = binary.AppendUvarint(dst, uint64(total))
 	return append(dst, b...)
 }
@@ -58,15 +58,15 @@ func AppendWhole(dst []byte, total, bodyBytes int, enqueue []byte) []byte {
 
 // contentPart is the payload of an EnqueuePart.
 type contentPart struct {
-	at, total uint64
-	bytes     []byte
+	offset, total uint64
+	bytes         []byte
 }
 
 func parseContentPart(b []byte) (p contentPart, err error) {
-	p.at, b = uvarint(b)
+	p.offset, b = uvarint(b)
 	p.total, b = uvarint(b)
 	p.bytes = b
-	if len(b) == 0 || len(b) > PartBytesMax || p.total > WholeBytesMax || p.at > p.total || uint64(len(b)) > p.total-p.at {
+	if len(b) == 0 || len(b) > PartBytesMax || p.total > WholeBytesMax || p.offset > p.total || uint64(len(b)) > p.total-p.offset {
 		return p, errPart
 	}
 	return p, nil
@@ -80,19 +80,19 @@ type multipartEnd struct {
 	enqueue          []byte
 }
 
-func parseWhole(b []byte) (w multipartEnd, err error) {
+func parseMultipartEnd(b []byte) (w multipartEnd, err error) {
 	w.total, b = uvarint(b)
 	w.bodyBytes, b = uvarint(b)
 	if len(b) == 0 || w.total > WholeBytesMax || w.bodyBytes > w.total {
-		return w, errWhole
+		return w, errMultipartEnd
 	}
 	opcode, payload, rest, err := nextPart(b)
 	w.kind, w.enqueue = OpKind(opcode), payload
 	if err != nil || len(rest) > 0 || w.kind != Enqueue && !w.kind.hasGuard() {
-		return w, errWhole
+		return w, errMultipartEnd
 	}
 	if e, _, err := parseAnyEnqueue(w.kind, payload); err != nil || len(e.content) > 0 {
-		return w, errWhole
+		return w, errMultipartEnd
 	}
 	return w, nil
 }
@@ -117,24 +117,24 @@ func (g *stagingBuffer) add(b []byte) {
 	g.sum = crc32.Update(g.sum, castagnoli, b)
 }
 
-// stage adds the next part.
-func (n *node) stage(p contentPart) {
-	if p.at == 0 {
-		n.staged = newStagingBuffer(p.total)
+// addPart adds the next part.
+func (n *node) addPart(p contentPart) {
+	if p.offset == 0 {
+		n.partialMessage = newStagingBuffer(p.total)
 	}
-	g := n.staged
-	if g == nil || g.total != p.total || uint64(len(g.bytes)) != p.at {
-		n.staged = nil
+	g := n.partialMessage
+	if g == nil || g.total != p.total || uint64(len(g.bytes)) != p.offset {
+		n.partialMessage = nil
 		return
 	}
 	g.add(p.bytes)
 }
 
-// unstage clears the staging buffer and returns its content. ok is false unless the content has total bytes
+// takeContent clears the staging buffer and returns its content. ok is false unless the content has total bytes
 // and is well formed, which later readers rely on.
-func (n *node) unstage(total uint64) (content []byte, ok bool) {
-	g := n.staged
-	n.staged = nil
+func (n *node) takeContent(total uint64) (content []byte, ok bool) {
+	g := n.partialMessage
+	n.partialMessage = nil
 	if g == nil || g.total != total || uint64(len(g.bytes)) != total {
 		return nil, false
 	}
@@ -144,29 +144,29 @@ func (n *node) unstage(total uint64) (content []byte, ok bool) {
 
 // decodeEnqueue decodes an enqueue of any kind. If a multipart message is incomplete or malformed, ok is
 // false and e has no queues.
-func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, o *enqueueGuard, ok bool) {
+func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard *enqueueGuard, ok bool) {
 	if kind != EnqueueWhole {
-		e, o, _ = parseAnyEnqueue(kind, payload)
-		return e, o, true
+		e, guard, _ = parseAnyEnqueue(kind, payload)
+		return e, guard, true
 	}
-	w, _ := parseWhole(payload)
-	e, o, _ = parseAnyEnqueue(w.kind, w.enqueue)
-	if e.content, ok = n.unstage(w.total); !ok {
+	w, _ := parseMultipartEnd(payload)
+	e, guard, _ = parseAnyEnqueue(w.kind, w.enqueue)
+	if e.content, ok = n.takeContent(w.total); !ok {
 		e.queues = nil
 	}
-	return e, o, ok
+	return e, guard, ok
 }
 
 // AppendUnstage appends a part that discards the partial message of an incarnation that has ended. It affects
 // only that incarnation, so it may be proposed late or twice.
 func AppendUnstage(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
-	dst = append(dst, partUnstage)
+	dst = append(dst, partDiscardPartial)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))
 	dst = binary.AppendUvarint(dst, uint64(node))
 	return binary.AppendUvarint(dst, uint64(incarnation))
 }
 
-func parseUnstage(b []byte) (node uint32, incarnation mq.IncarnationID, err error) {
+func parseDiscardPartial(b []byte) (node uint32, incarnation mq.IncarnationID, err error) {
 	number, b := uvarint(b)
 	id, b := uvarint(b)
 	if b == nil || len(b) != 0 || number > 1<<32-1 {
@@ -175,17 +175,17 @@ func parseUnstage(b []byte) (node uint32, incarnation mq.IncarnationID, err erro
 	return uint32(number), mq.IncarnationID(id), nil
 }
 
-func (s *State) unstage(number uint32, incarnation mq.IncarnationID) {
+func (s *State) discardPartial(number uint32, incarnation mq.IncarnationID) {
 	i := slices.IndexFunc(s.nodes, func(n node) bool { return n.number == number })
 	if i >= 0 && s.nodes[i].incarnation == incarnation {
-		s.nodes[i].staged = nil
+		s.nodes[i].partialMessage = nil
 	}
 }
 
 // EachStaged calls f for every node that has a partial message.
 func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	for i := range s.nodes {
-		if n := &s.nodes[i]; n.staged != nil {
+		if n := &s.nodes[i]; n.partialMessage != nil {
 			f(n.number, n.incarnation)
 		}
 	}
@@ -204,14 +204,14 @@ func NewStagingBytes(entry []byte) (bytes int64) {
 		switch parts = rest; opcode {
 		case partBatch:
 			_, ops, _ = parseBatch(payload)
-		case partRefusing, partKeyless:
-			_, _, ops, _ = parseRefusing(payload)
+		case partRefusalBatch, partRefusalBatchNoKeys:
+			_, _, ops, _ = parseRefusalBatch(payload)
 		}
 		for len(ops) > 0 {
 			if opcode, payload, ops, _ = nextPart(ops); OpKind(opcode) != EnqueuePart {
 				continue
 			}
-			if p, err := parseContentPart(payload); err == nil && p.at == 0 {
+			if p, err := parseContentPart(payload); err == nil && p.offset == 0 {
 				bytes += int64(p.total)
 			}
 		}
@@ -222,43 +222,43 @@ func NewStagingBytes(entry []byte) (bytes int64) {
 // StagedBytes returns the memory allocated for partial messages.
 func (s *State) StagedBytes() (bytes int64) {
 	for i := range s.nodes {
-		if g := s.nodes[i].staged; g != nil {
+		if g := s.nodes[i].partialMessage; g != nil {
 			bytes += int64(g.total)
 		}
 	}
 	return bytes
 }
 
-// appendStaged appends the sizes of the partial messages. Their bytes follow at the end of the snapshot, in
+// appendPartialSizes appends the sizes of the partial messages. Their bytes follow at the end of the snapshot, in
 // the same order.
 //
 //	uvarint nodes, each: uvarint number | uvarint total | uvarint bytes
-func (s *State) appendStaged(dst []byte) []byte {
+func (s *State) appendPartialSizes(dst []byte) []byte {
 	count := uint64(0)
 	s.EachStaged(func(uint32, mq.IncarnationID) { count++ })
 	dst = binary.AppendUvarint(dst, count)
 	for i := range s.nodes {
-		if n := &s.nodes[i]; n.staged != nil {
+		if n := &s.nodes[i]; n.partialMessage != nil {
 			dst = binary.AppendUvarint(dst, uint64(n.number))
-			dst = binary.AppendUvarint(dst, n.staged.total)
-			dst = binary.AppendUvarint(dst, uint64(len(n.staged.bytes)))
+			dst = binary.AppendUvarint(dst, n.partialMessage.total)
+			dst = binary.AppendUvarint(dst, uint64(len(n.partialMessage.bytes)))
 		}
 	}
 	return dst
 }
 
-// stagedBuffers returns the bytes of the partial messages.
-func (s *State) stagedBuffers() (all [][]byte) {
+// partialBuffers returns the bytes of the partial messages.
+func (s *State) partialBuffers() (buffers [][]byte) {
 	for i := range s.nodes {
-		if g := s.nodes[i].staged; g != nil {
-			all = append(all, g.bytes[:len(g.bytes):len(g.bytes)])
+		if g := s.nodes[i].partialMessage; g != nil {
+			buffers = append(buffers, g.bytes[:len(g.bytes):len(g.bytes)])
 		}
 	}
-	return all
+	return buffers
 }
 
-// restoreStaged reads the output of appendStaged and the bytes that follow. It must consume all of b.
-func (s *State) restoreStaged(b []byte) error {
+// restorePartials reads the output of appendPartialSizes and the bytes that follow. It must consume all of b.
+func (s *State) restorePartials(b []byte) error {
 	count, b := uvarint(b)
 	if b == nil || count > uint64(len(s.nodes)) {
 		return errSnapshot
@@ -277,7 +277,7 @@ func (s *State) restoreStaged(b []byte) error {
 		if k := len(order); k > 0 && order[k-1].number >= s.nodes[i].number {
 			return errSnapshot
 		}
-		s.nodes[i].staged = newStagingBuffer(total)
+		s.nodes[i].partialMessage = newStagingBuffer(total)
 		sizes[s.nodes[i].number] = size
 		order = append(order, &s.nodes[i])
 	}
@@ -286,7 +286,7 @@ func (s *State) restoreStaged(b []byte) error {
 		if size > uint64(len(b)) {
 			return errSnapshot
 		}
-		n.staged.add(b[:size])
+		n.partialMessage.add(b[:size])
 		b = b[size:]
 	}
 	if len(b) != 0 {

@@ -57,7 +57,7 @@ func (x *sender) wantRefused(fx *Effects, runs ...Span) {
 	if got := fx.Results[0].Refused; !slices.Equal(got, runs) {
 		x.t.Errorf("refused %v, want %v", got, runs)
 	}
-	if len(x.s.stagedBuffers()) > 0 {
+	if len(x.s.partialBuffers()) > 0 {
 		x.t.Error("staged parts were not released")
 	}
 }
@@ -157,7 +157,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 			}
 			m := x.refusals[0].Message
 			y.wantRefused(&fx, Span{m, m})
-			if got := y.s.node(1).refusedOf(y.origin.Seq); !slices.Equal(got, []Span{{m, m}}) {
+			if got := y.s.ensureNode(1).refusedSpansOf(y.origin.Seq); !slices.Equal(got, []Span{{m, m}}) {
 				t.Errorf("recorded refusals = %v", got)
 			}
 		})
@@ -207,7 +207,7 @@ func TestCaptureUnaffectedByLaterParts(t *testing.T) {
 	if !bytes.Equal(slices.Concat(captured...), want) {
 		t.Error("captured bytes changed")
 	}
-	if &captured[1][0] == &x.s.stagedBuffers()[0][0] {
+	if &captured[1][0] == &x.s.partialBuffers()[0][0] {
 		t.Error("staging buffer was reused")
 	}
 }
@@ -244,11 +244,11 @@ func TestUnstageMatchesIncarnation(t *testing.T) {
 		t.Fatalf("staged by node %d, incarnation %d, want 1, 5", node, incarnation)
 	}
 	apply(t, x.s, AppendUnstage(AppendUnstage(nil, 1, 4), 2, 5))
-	if len(x.s.stagedBuffers()) != 1 {
+	if len(x.s.partialBuffers()) != 1 {
 		t.Fatal("parts dropped for another node or incarnation")
 	}
 	apply(t, x.s, AppendUnstage(nil, 1, 5))
-	if len(x.s.stagedBuffers()) != 0 {
+	if len(x.s.partialBuffers()) != 0 {
 		t.Error("parts were not dropped")
 	}
 }
@@ -321,6 +321,6 @@ func BenchmarkMultipart128MiB(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		s.node(1).staged = nil
+		s.ensureNode(1).partialMessage = nil
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // note is a Note with its position. Few messages have one, and it is removed with the message.
 type note struct {
-	at uint16 // seq modulo chunkSeqs
+	offset uint16 // seq modulo chunkSeqs
 	Note
 }
 
@@ -22,9 +22,9 @@ type Note struct {
 
 // noteChunk holds the notes of one chunk in seq order, which bounds the cost of an insertion.
 type noteChunk struct {
-	number uint64
-	notes  []note
-	due    []int64 // parallel to notes; nil until a note has a due time
+	number   uint64
+	notes    []note
+	dueTimes []int64 // parallel to notes; nil until a note has a due time
 }
 
 // notes holds a queue's notes, sorted by chunk number. No chunk is empty.
@@ -43,7 +43,7 @@ func (t *notes) find(number uint64) (int, bool) {
 
 // find returns the index of the first note at or after offset at.
 func (c *noteChunk) find(at uint16) (int, bool) {
-	return slices.BinarySearchFunc(c.notes, at, func(n note, at uint16) int { return cmp.Compare(n.at, at) })
+	return slices.BinarySearchFunc(c.notes, at, func(n note, at uint16) int { return cmp.Compare(n.offset, at) })
 }
 
 // ensureNote returns the note of a live message, creating it if necessary.
@@ -59,9 +59,9 @@ func (q *Queue) ensureNote(seq mq.Seq) *Note {
 	c := &q.notes.chunks[i]
 	k, found := c.find(at)
 	if !found {
-		c.notes = slices.Insert(c.notes, k, note{at: at})
-		if c.due != nil {
-			c.due = slices.Insert(c.due, k, 0)
+		c.notes = slices.Insert(c.notes, k, note{offset: at})
+		if c.dueTimes != nil {
+			c.dueTimes = slices.Insert(c.dueTimes, k, 0)
 		}
 	}
 	return &c.notes[k].Note
@@ -93,22 +93,22 @@ func (q *Queue) findNote(seq mq.Seq) (c *noteChunk, k int) {
 func (q *Queue) HasNotes() bool { return q.notes != nil }
 
 // countReturn records the return of a live message. Counts never decrease, so it is idempotent.
-func (q *Queue) countReturn(r Returned, later bool, fx *Effects) {
+func (q *Queue) countReturn(r Returned, withDueTime bool, fx *Effects) {
 	if !q.Live(r.Seq) {
 		return
 	}
-	before := q.noteDigestOf(r.Seq)
+	oldDigest := q.noteDigestOf(r.Seq)
 	n := q.ensureNote(r.Seq)
-	if later {
-		q.mergeDue(r.Seq, r.DueMs, n.Acquired, r.Acquired)
+	if withDueTime {
+		q.mergeDueTime(r.Seq, r.DueMs, n.Acquired, r.Acquired)
 	}
 	n.Failed, n.Acquired = max(n.Failed, r.Failed), max(n.Acquired, r.Acquired)
-	q.notes.sum += q.noteDigestOf(r.Seq) - before
+	q.notes.sum += q.noteDigestOf(r.Seq) - oldDigest
 	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.Due(r.Seq)})
 }
 
-// bury sets Note.Buried for a message that has no note yet.
-func (q *Queue) bury(seq mq.Seq) {
+// markBuried sets Note.Buried for a message that has no note yet.
+func (q *Queue) markBuried(seq mq.Seq) {
 	q.ensureNote(seq).Buried = true
 	q.notes.sum += q.noteDigestOf(seq)
 }
@@ -132,8 +132,8 @@ func (q *Queue) forgetNotes(first, last mq.Seq) {
 			t.sum -= c.digest(k)
 		}
 		c.notes = slices.Delete(c.notes, lo, hi)
-		if c.due != nil {
-			c.due = slices.Delete(c.due, lo, hi)
+		if c.dueTimes != nil {
+			c.dueTimes = slices.Delete(c.dueTimes, lo, hi)
 		}
 	}
 	kept := slices.DeleteFunc(t.chunks[from:to], func(c noteChunk) bool { return len(c.notes) == 0 })
@@ -157,10 +157,10 @@ func (q *Queue) eachNote(f func(seq mq.Seq, n Note, dueMs int64)) {
 		c := &q.notes.chunks[i]
 		for k := range c.notes {
 			due := int64(0)
-			if c.due != nil {
-				due = c.due[k]
+			if c.dueTimes != nil {
+				due = c.dueTimes[k]
 			}
-			f(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].at), c.notes[k].Note, due)
+			f(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].offset), c.notes[k].Note, due)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 	n := 0
 	q.EachNote(func(mq.Seq, Note) { n++ })
 	dst = binary.AppendUvarint(dst, uint64(n))
-	before := mq.Seq(0)
+	prev := mq.Seq(0)
 	q.eachNote(func(seq mq.Seq, n Note, due int64) {
 		bits := uint64(0)
 		if n.Buried {
@@ -193,7 +193,7 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 		if due != 0 {
 			bits |= noteDue
 		}
-		dst = binary.AppendUvarint(dst, uint64(seq-before))
+		dst = binary.AppendUvarint(dst, uint64(seq-prev))
 		dst = binary.AppendUvarint(dst, bits)
 		if bits&noteCounts != 0 {
 			dst = binary.AppendUvarint(dst, uint64(n.Failed))
@@ -202,15 +202,15 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 		if due != 0 {
 			dst = binary.AppendUvarint(dst, uint64(due))
 		}
-		before = seq
+		prev = seq
 	})
 	return dst
 }
 
 func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
-	known := uint64(noteBuried | noteCounts)
+	knownBits := uint64(noteBuried | noteCounts)
 	if version >= snapshotVersionDue {
-		known |= noteDue
+		knownBits |= noteDue
 	}
 	n, b := uvarint(b)
 	seq := mq.Seq(0)
@@ -218,7 +218,7 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 		var distance, bits uint64
 		distance, b = uvarint(b)
 		bits, b = uvarint(b)
-		if b == nil || distance == 0 || distance > uint64(q.lastSeq-seq) || bits == 0 || bits > known {
+		if b == nil || distance == 0 || distance > uint64(q.lastSeq-seq) || bits == 0 || bits > knownBits {
 			return nil, errSnapshot
 		}
 		seq += mq.Seq(distance)
@@ -246,10 +246,10 @@ func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 	}
 	if bits&noteDue != 0 {
 		var due int64
-		if due, b = parseDue(b); due == 0 {
+		if due, b = parseDueTime(b); due == 0 {
 			return nil
 		}
-		q.setDue(seq, due)
+		q.setDueTime(seq, due)
 	}
 	return b
 }

@@ -115,18 +115,18 @@ func appendRange(dst []byte, opcode byte, q mq.QueueID, first, last mq.Seq) []by
 // content must be a valid mq.Content, which later readers rely on, and a message must not name a window
 // twice.
 func CheckOps(ops []byte, each func(op Op)) error {
-	_, err := checkEach(ops, each)
+	_, err := checkOpsPrefix(ops, each)
 	return err
 }
 
 // ValidPrefix returns the operations before the first invalid one. They form a valid batch.
 func ValidPrefix(ops []byte) []byte {
-	bad, _ := checkEach(ops, nil)
-	return ops[:len(ops)-len(bad)]
+	invalid, _ := checkOpsPrefix(ops, nil)
+	return ops[:len(ops)-len(invalid)]
 }
 
-// checkEach implements CheckOps. It also returns ops from the first invalid operation on.
-func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
+// checkOpsPrefix implements CheckOps. It also returns ops from the first invalid operation on.
+func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 	var queues []mq.QueueID
 	for len(ops) > 0 {
 		opcode, payload, rest, err := nextPart(ops)
@@ -136,14 +136,14 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 		op := Op{Kind: OpKind(opcode)}
 		switch op.Kind {
 		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded, EnqueueClaimed:
-			e, o, err := parseAnyEnqueue(op.Kind, payload)
+			e, guard, err := parseAnyEnqueue(op.Kind, payload)
 			if err != nil {
 				return ops, err
 			}
-			if o != nil && o.hasDuplicateWindow() {
+			if guard != nil && guard.hasDuplicateWindow() {
 				return ops, errWindowTwice
 			}
-			op.Kind, op.guard = Enqueue, o
+			op.Kind, op.guard = Enqueue, guard
 			content, ok := mq.ParseContent(e.content)
 			if !ok {
 				return ops, errors.New("enqueue: content is malformed")
@@ -155,12 +155,12 @@ func checkEach(ops []byte, each func(op Op)) (bad []byte, err error) {
 				return ops, err
 			}
 		case EnqueueWhole:
-			w, err := parseWhole(payload)
+			w, err := parseMultipartEnd(payload)
 			if err != nil {
 				return ops, err
 			}
-			e, o, _ := parseAnyEnqueue(w.kind, w.enqueue)
-			op.Kind, op.stagedBodyBytes, op.guard = Enqueue, int64(w.bodyBytes), o
+			e, guard, _ := parseAnyEnqueue(w.kind, w.enqueue)
+			op.Kind, op.stagedBodyBytes, op.guard = Enqueue, int64(w.bodyBytes), guard
 			queues = e.appendQueues(queues[:0])
 			op.Queues, op.Flags, op.Priority, op.ExpiryMs = queues, e.flags, e.priority, e.expiryMs
 		case EnqueuedHistory:
@@ -197,7 +197,7 @@ func checkOpsForApply(ops []byte) error {
 		case EnqueuePart:
 			_, err = parseContentPart(payload)
 		case EnqueueWhole:
-			_, err = parseWhole(payload)
+			_, err = parseMultipartEnd(payload)
 		case EnqueuedHistory:
 			_, err = parseHistory(payload)
 		case Settle, Reject:
@@ -231,19 +231,19 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 }
 
 // parseAnyEnqueue parses an enqueue with or without a guard. o is nil for a plain Enqueue.
-func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, o *enqueueGuard, err error) {
+func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, guard *enqueueGuard, err error) {
 	if kind.hasGuard() {
 		var g enqueueGuard
 		if g, b, err = parseGuard(b, kind); err != nil {
 			return e, nil, err
 		}
-		o = &g
+		guard = &g
 	}
 	e, err = parseEnqueue(b)
-	if n, _ := uvarint(b); o != nil && o.identity != nil && n != uint64(len(o.identity.After)) {
+	if n, _ := uvarint(b); guard != nil && guard.identity != nil && n != uint64(len(guard.identity.After)) {
 		err = errGuard
 	}
-	return e, o, err
+	return e, guard, err
 }
 
 var errEnqueue = errors.New("enqueue is malformed")

@@ -397,7 +397,7 @@ func TestApplyMalformedRefusals(t *testing.T) {
 		binary.AppendUvarint([]byte{1, 1, 1, 2, 1, 0}, 1<<63),
 		binary.AppendUvarint([]byte{1, 1, 1, 1, 0}, 1<<40),
 	} {
-		entry := append(AppendEntry(nil, term, 0), partRefusing, byte(len(payload)))
+		entry := append(AppendEntry(nil, term, 0), partRefusalBatch, byte(len(payload)))
 		if New().Apply(term, append(entry, payload...), &Effects{}) == nil {
 			t.Errorf("%v was applied", payload)
 		}
@@ -423,7 +423,7 @@ func TestRefusalRetention(t *testing.T) {
 			t.Errorf("batch %d: got %+v", 2*seq+1, r)
 		}
 	}
-	if got := len(s.nodes[0].refused); got != RefusalsKept {
+	if got := len(s.nodes[0].refusedBatches); got != RefusalsKept {
 		t.Errorf("%d batches kept, want RefusalsKept", got)
 	}
 }

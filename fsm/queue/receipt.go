@@ -73,8 +73,8 @@ func parseIdentity(b []byte) (id *Identity, rest []byte) {
 
 // receipts holds the tickets of one source that a queue will not accept again.
 type receipts struct {
-	source uint64
-	done   []ticketRange // ascending, neither overlapping nor adjacent
+	source     uint64
+	doneRanges []ticketRange // ascending, neither overlapping nor adjacent
 }
 
 // ticketRange is the range (after, last].
@@ -106,8 +106,8 @@ func (q *Queue) hasReceived(id *Identity) bool {
 	if r == nil {
 		return false
 	}
-	i := sort.Search(len(r.done), func(i int) bool { return r.done[i].last >= id.Ticket })
-	return i < len(r.done) && r.done[i].after < id.Ticket
+	i := sort.Search(len(r.doneRanges), func(i int) bool { return r.doneRanges[i].last >= id.Ticket })
+	return i < len(r.doneRanges) && r.doneRanges[i].after < id.Ticket
 }
 
 // recordReceipt records the message. position is the queue's index in the operation.
@@ -118,17 +118,17 @@ func (q *Queue) recordReceipt(id *Identity, position uint32) {
 		r = q.receiptsOf(id.Source)
 	}
 	x := ticketRange{id.After[position], id.Ticket}
-	from := sort.Search(len(r.done), func(i int) bool { return r.done[i].last >= x.after })
+	from := sort.Search(len(r.doneRanges), func(i int) bool { return r.doneRanges[i].last >= x.after })
 	to := from
-	for ; to < len(r.done) && r.done[to].after <= x.last; to++ {
-		x = ticketRange{min(x.after, r.done[to].after), max(x.last, r.done[to].last)}
+	for ; to < len(r.doneRanges) && r.doneRanges[to].after <= x.last; to++ {
+		x = ticketRange{min(x.after, r.doneRanges[to].after), max(x.last, r.doneRanges[to].last)}
 	}
-	r.done = slices.Replace(r.done, from, to, x)
+	r.doneRanges = slices.Replace(r.doneRanges, from, to, x)
 }
 
 func (r *receipts) digest() uint64 {
 	h := mix(seedWindow, r.source)
-	for _, x := range r.done {
+	for _, x := range r.doneRanges {
 		h = mix(mix(h, uint64(x.after)), uint64(x.last))
 	}
 	return h
@@ -140,11 +140,11 @@ func (r *receipts) digest() uint64 {
 func (q *Queue) appendReceipts(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(q.allReceipts())))
 	for _, r := range q.allReceipts() {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.source), uint64(len(r.done)))
-		at := Ticket(0)
-		for _, x := range r.done {
-			dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(x.after-at)), uint64(x.last-x.after))
-			at = x.last
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, r.source), uint64(len(r.doneRanges)))
+		prevEnd := Ticket(0)
+		for _, x := range r.doneRanges {
+			dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(x.after-prevEnd)), uint64(x.last-x.after))
+			prevEnd = x.last
 		}
 	}
 	return dst
@@ -160,15 +160,15 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 		if n, b = uvarint(b); n == 0 || q.receiptsOf(r.source) != nil {
 			return nil
 		}
-		for at := Ticket(0); n > 0; n-- {
+		for prevEnd := Ticket(0); n > 0; n-- {
 			var gap, length uint64
 			gap, b = uvarint(b)
 			length, b = uvarint(b)
-			x := ticketRange{at + Ticket(gap), at + Ticket(gap+length)}
-			if at > 0 && x.after <= at || x.last <= x.after {
+			x := ticketRange{prevEnd + Ticket(gap), prevEnd + Ticket(gap+length)}
+			if prevEnd > 0 && x.after <= prevEnd || x.last <= x.after {
 				return nil
 			}
-			r.done, at = append(r.done, x), x.last
+			r.doneRanges, prevEnd = append(r.doneRanges, x), x.last
 		}
 		q.ensureExtra().receipts = append(q.allReceipts(), r)
 	}

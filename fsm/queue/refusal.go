@@ -25,9 +25,9 @@ type Span struct{ First, Last uint32 }
 
 // refusedBatch records the refused messages of a batch.
 type refusedBatch struct {
-	seq  uint64
-	runs []Span // immutable, because results share it
-	sum  uint64
+	seq   uint64
+	spans []Span // immutable, because results share it
+	sum   uint64
 }
 
 // AppendRefusing is like AppendBatch, but some queues refuse some of the messages. refusals must be sorted by
@@ -38,22 +38,22 @@ type refusedBatch struct {
 // discards the publisher's retry. Replicas below feature level 12 behave this way, and their logs must replay
 // unchanged.
 func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
-	return appendRefusing(dst, partRefusing, o, refusals, ops)
+	return appendRefusalBatch(dst, partRefusalBatch, o, refusals, ops)
 }
 
 // AppendRefusingKeyless is like AppendRefusing, but records no exchange keys for a buried message. It needs
 // feature level 12.
 func AppendRefusingKeyless(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
-	return appendRefusing(dst, partKeyless, o, refusals, ops)
+	return appendRefusalBatch(dst, partRefusalBatchNoKeys, o, refusals, ops)
 }
 
-func appendRefusing(dst []byte, opcode byte, o Origin, refusals []Refusal, ops []byte) []byte {
-	ops = withoutRefused(ops, refusals)
+func appendRefusalBatch(dst []byte, opcode byte, o Origin, refusals []Refusal, ops []byte) []byte {
+	ops = stripRefusedMessages(ops, refusals)
 	n := uvarintLen(uint64(o.Node)) + uvarintLen(uint64(o.Incarnation)) + uvarintLen(o.Seq) + uvarintLen(uint64(len(refusals))) + len(ops)
-	before := uint32(0)
+	prev := uint32(0)
 	for _, r := range refusals {
-		n += uvarintLen(uint64(r.Message-before)) + uvarintLen(r.queueAndBury())
-		before = r.Message
+		n += uvarintLen(uint64(r.Message-prev)) + uvarintLen(r.queueAndBury())
+		prev = r.Message
 	}
 	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(n))
@@ -61,18 +61,18 @@ func appendRefusing(dst []byte, opcode byte, o Origin, refusals []Refusal, ops [
 	dst = binary.AppendUvarint(dst, uint64(o.Incarnation))
 	dst = binary.AppendUvarint(dst, o.Seq)
 	dst = binary.AppendUvarint(dst, uint64(len(refusals)))
-	before = 0
+	prev = 0
 	for _, r := range refusals {
-		dst = binary.AppendUvarint(dst, uint64(r.Message-before))
+		dst = binary.AppendUvarint(dst, uint64(r.Message-prev))
 		dst = binary.AppendUvarint(dst, r.queueAndBury())
-		before = r.Message
+		prev = r.Message
 	}
 	return append(dst, ops...)
 }
 
-// withoutRefused returns a copy of ops in which messages that no queue accepts have neither queues nor
+// stripRefusedMessages returns a copy of ops in which messages that no queue accepts have neither queues nor
 // content.
-func withoutRefused(ops []byte, refusals []Refusal) []byte {
+func stripRefusedMessages(ops []byte, refusals []Refusal) []byte {
 	out := make([]byte, 0, len(ops))
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -85,22 +85,22 @@ func withoutRefused(ops []byte, refusals []Refusal) []byte {
 		}
 		var end multipartEnd
 		if kind == EnqueueWhole {
-			end, _ = parseWhole(payload)
+			end, _ = parseMultipartEnd(payload)
 			kind, payload = end.kind, end.enqueue
 		}
 		if kind.hasGuard() {
 			_, payload, _ = parseGuard(payload, kind)
 		}
 		queues, _ := uvarint(payload)
-		accepting := queues
+		acceptingQueues := queues
 		for ; len(refusals) > 0 && refusals[0].Message == message; refusals = refusals[1:] {
 			if r := refusals[0]; !r.Bury && uint64(r.Queue) < queues {
-				accepting--
+				acceptingQueues--
 			}
 		}
 		message++
 		switch {
-		case accepting > 0:
+		case acceptingQueues > 0:
 			out = append(out, raw...)
 		case OpKind(opcode) == EnqueueWhole: // must still release the staged parts
 			out = AppendWhole(out, int(end.total), int(end.bodyBytes), AppendEnqueue(nil, nil, 0, 0, 0, nil))
@@ -121,44 +121,44 @@ func (r *Refusal) queueAndBury() uint64 {
 
 var errRefusals = errors.New("refusals of a batch are malformed")
 
-// parseRefusing parses the payload of a partRefusing. It does not validate the operations.
-func parseRefusing(b []byte) (o Origin, r refusalReader, ops []byte, err error) {
+// parseRefusalBatch parses the payload of a partRefusalBatch. It does not validate the operations.
+func parseRefusalBatch(b []byte) (o Origin, r refusalReader, ops []byte, err error) {
 	o, b, err = parseBatch(b)
 	if err != nil {
 		return o, r, nil, err
 	}
 	n, b := uvarint(b)
-	r.left, r.b = n, b
+	r.remaining, r.b = n, b
 	if b == nil || n > uint64(len(b)) {
 		return o, r, nil, errRefusals
 	}
-	walk := r
-	var before Refusal
+	scan := r
+	var prev Refusal
 	for i := range n {
-		if !walk.next() {
+		if !scan.next() {
 			return o, r, nil, errRefusals
 		}
-		if at := walk.current; i > 0 && (at.Message < before.Message || at.Message == before.Message && at.Queue <= before.Queue) {
+		if cur := scan.current; i > 0 && (cur.Message < prev.Message || cur.Message == prev.Message && cur.Queue <= prev.Queue) {
 			return o, r, nil, errRefusals
 		}
-		before = walk.current
+		prev = scan.current
 	}
-	return o, r, walk.b, nil
+	return o, r, scan.b, nil
 }
 
 // refusalReader iterates over the encoded refusals of a batch.
 type refusalReader struct {
-	b       []byte
-	left    uint64
-	current Refusal
+	b         []byte
+	remaining uint64
+	current   Refusal
 }
 
 // next advances to the next refusal. It returns false at the end or on malformed input.
 func (r *refusalReader) next() bool {
-	if r.left == 0 {
+	if r.remaining == 0 {
 		return false
 	}
-	r.left--
+	r.remaining--
 	distance, b := uvarint(r.b)
 	v, b := uvarint(b)
 	message := uint64(r.current.Message) + distance
@@ -169,43 +169,43 @@ func (r *refusalReader) next() bool {
 	return true
 }
 
-// applyRefusing is like applyOps for a batch with refusals. It returns the refused messages: those that
+// applyRefusalBatch is like applyOps for a batch with refusals. It returns the refused messages: those that
 // applyOps would return, and those listed in r, even if they were replaced by a placeholder without queues.
-func (s *State) applyRefusing(n *node, ops []byte, r refusalReader, keyless bool, fx *Effects) (runs []Span) {
-	more, before := r.next(), len(fx.Enqueued)
+func (s *State) applyRefusalBatch(n *node, ops []byte, r refusalReader, omitBuriedKeys bool, fx *Effects) (runs []Span) {
+	hasRefusal, enqueuedStart := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
 		ops = rest
 		kind := OpKind(opcode)
 		if !kind.isEnqueue() {
-			s.applyNonEnqueue(n, kind, payload, before, fx)
-			before = len(fx.Enqueued)
+			s.applyNonEnqueue(n, kind, payload, enqueuedStart, fx)
+			enqueuedStart = len(fx.Enqueued)
 			continue
 		}
 		fx.flushIfFull()
-		before = len(fx.Enqueued)
+		enqueuedStart = len(fx.Enqueued)
 		e, guard, ok := n.decodeEnqueue(kind, payload)
 		if guard != nil {
-			guard.keyless = keyless
+			guard.omitBuriedKeys = omitBuriedKeys
 		}
-		isRefused := !ok || more && r.current.Message == message
+		isRefused := !ok || hasRefusal && r.current.Message == message
 		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
 			var id uint64
 			id, ids = uvarint(ids)
 			switch {
-			case !more || r.current.Message != message || r.current.Queue != position:
+			case !hasRefusal || r.current.Message != message || r.current.Queue != position:
 				isRefused = s.enqueue(mq.QueueID(id), position, &e, guard, false, fx) || isRefused
 				continue
 			case r.current.Bury:
 				s.enqueue(mq.QueueID(id), position, &e, guard, true, fx)
 			}
-			more = r.next()
+			hasRefusal = r.next()
 		}
 		if isRefused {
 			runs = appendSpan(runs, message)
 		}
-		for more && r.current.Message == message {
-			more = r.next()
+		for hasRefusal && r.current.Message == message {
+			hasRefusal = r.next()
 		}
 		message++
 	}
@@ -220,26 +220,26 @@ func appendSpan(runs []Span, message uint32) []Span {
 	return append(runs, Span{message, message})
 }
 
-// recordRefused records the refusals of the node's newest batch. A resent batch gets the same result, so no
+// recordRefusedSpans records the refusals of the node's newest batch. A resent batch gets the same result, so no
 // later leader confirms a refused message or refuses a confirmed one. RefusalsKept explains why dropping the
 // oldest record is safe.
-func (n *node) recordRefused(seq uint64, runs []Span) {
+func (n *node) recordRefusedSpans(seq uint64, runs []Span) {
 	if len(runs) == 0 {
 		return
 	}
-	if len(n.refused) == RefusalsKept {
-		n.refused = append(n.refused[:0], n.refused[1:]...)
+	if len(n.refusedBatches) == RefusalsKept {
+		n.refusedBatches = append(n.refusedBatches[:0], n.refusedBatches[1:]...)
 	}
-	r := refusedBatch{seq: seq, runs: runs}
+	r := refusedBatch{seq: seq, spans: runs}
 	r.sum = r.digest()
-	n.refused = append(n.refused, r)
+	n.refusedBatches = append(n.refusedBatches, r)
 }
 
-// refusedOf returns which messages of a batch were refused.
-func (n *node) refusedOf(seq uint64) []Span {
-	for i := len(n.refused) - 1; i >= 0; i-- {
-		if n.refused[i].seq == seq {
-			return n.refused[i].runs
+// refusedSpansOf returns which messages of a batch were refused.
+func (n *node) refusedSpansOf(seq uint64) []Span {
+	for i := len(n.refusedBatches) - 1; i >= 0; i-- {
+		if n.refusedBatches[i].seq == seq {
+			return n.refusedBatches[i].spans
 		}
 	}
 	return nil
@@ -249,20 +249,20 @@ func (n *node) refusedOf(seq uint64) []Span {
 func (s *State) Seen(o Origin) bool {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.number == o.Node {
-			return o.Incarnation < n.incarnation || o.Incarnation == n.incarnation && o.Seq <= n.last
+			return o.Incarnation < n.incarnation || o.Incarnation == n.incarnation && o.Seq <= n.lastBatch
 		}
 	}
 	return false
 }
 
-// appendRefused appends a node's refusals:
+// appendRefusedBatches appends a node's refusals:
 //
 //	uvarint batches, each: uvarint seq | uvarint runs, each: uvarint distance from the previous run | uvarint last-first
-func appendRefused(dst []byte, batches []refusedBatch) []byte {
+func appendRefusedBatches(dst []byte, batches []refusedBatch) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(batches)))
 	for _, batch := range batches {
 		dst = binary.AppendUvarint(dst, batch.seq)
-		dst = AppendSpans(dst, batch.runs)
+		dst = AppendSpans(dst, batch.spans)
 	}
 	return dst
 }
@@ -303,7 +303,7 @@ func ParseSpans(b []byte) (runs []Span, rest []byte) {
 	return runs, b
 }
 
-func (n *node) restoreRefused(b []byte) ([]byte, error) {
+func (n *node) restoreRefusedBatches(b []byte) ([]byte, error) {
 	batches, b := uvarint(b)
 	if b == nil || batches > RefusalsKept {
 		return nil, errSnapshot
@@ -311,14 +311,14 @@ func (n *node) restoreRefused(b []byte) ([]byte, error) {
 	for range batches {
 		var r refusedBatch
 		r.seq, b = uvarint(b)
-		if k := len(n.refused); b == nil || r.seq > n.last || k > 0 && n.refused[k-1].seq >= r.seq {
+		if k := len(n.refusedBatches); b == nil || r.seq > n.lastBatch || k > 0 && n.refusedBatches[k-1].seq >= r.seq {
 			return nil, errSnapshot
 		}
-		if r.runs, b = ParseSpans(b); len(r.runs) == 0 {
+		if r.spans, b = ParseSpans(b); len(r.spans) == 0 {
 			return nil, errSnapshot
 		}
 		r.sum = r.digest()
-		n.refused = append(n.refused, r)
+		n.refusedBatches = append(n.refusedBatches, r)
 	}
 	return b, nil
 }

@@ -30,9 +30,9 @@ const (
 type phase uint8
 
 const (
-	resident phase = iota
-	arriving       // being copied to this group
-	away           // in another group, or about to be
+	phaseResident phase = iota
+	phaseArriving       // being copied to this group
+	phaseFrozen         // in another group, or about to be
 	numPhases
 )
 
@@ -83,10 +83,10 @@ func (s *State) appendArrival(dst []byte, q *Queue) []byte {
 	switch {
 	case q.hasClaims():
 		version = snapshotVersionClaims
-	case s.counting:
+	case s.countsRemovals:
 		version = snapshotVersionCounting
 	}
-	return q.appendAs(append(dst, version), version)
+	return q.appendInVersion(append(dst, version), version)
 }
 
 var errStep = errors.New("step of a queue's way to another group is malformed")
@@ -103,7 +103,7 @@ func CheckStep(part []byte) (r RelocationResult, err error) {
 	}
 	x, err := parseStep(Step(opcode), payload)
 	if Step(opcode) == Place && err == nil { // later readers rely on valid content
-		for m, b := (placedMessage{}), x.payload; len(b) > 0 && err == nil; {
+		for m, b := (copiedMessage{}), x.payload; len(b) > 0 && err == nil; {
 			if b = m.next(b); !validContent(m.content) {
 				err = errStep
 			}
@@ -119,10 +119,10 @@ func validContent(content []byte) bool {
 
 // step is the payload of a Step.
 type step struct {
-	queue   mq.QueueID
-	attempt uint64
-	payload []byte
-	final   *Queue // only for Arrive
+	queue      mq.QueueID
+	attempt    uint64
+	payload    []byte
+	finalState *Queue // only for Arrive
 }
 
 func parseStep(kind Step, b []byte) (x step, err error) {
@@ -133,14 +133,14 @@ func parseStep(kind Step, b []byte) (x step, err error) {
 	case b == nil || attempt == 0:
 		return x, errStep
 	case kind == Place:
-		for m := (placedMessage{}); len(b) > 0; {
+		for m := (copiedMessage{}); len(b) > 0; {
 			if b = m.next(b); b == nil {
 				return x, errStep
 			}
 		}
 	case kind == Arrive:
-		x.final, err = restoreQueue(b)
-		if err != nil || x.final.id != x.queue {
+		x.finalState, err = restoreQueue(b)
+		if err != nil || x.finalState.id != x.queue {
 			return x, errStep
 		}
 	case len(b) > 0:
@@ -149,8 +149,8 @@ func parseStep(kind Step, b []byte) (x step, err error) {
 	return x, nil
 }
 
-// placedMessage is one message of a Place.
-type placedMessage struct {
+// copiedMessage is one message of a Place.
+type copiedMessage struct {
 	seq             mq.Seq
 	flags, priority uint8
 	expiryMs        int64
@@ -158,7 +158,7 @@ type placedMessage struct {
 }
 
 // next decodes the following message into m and returns the rest, or nil if b is malformed.
-func (m *placedMessage) next(b []byte) []byte {
+func (m *copiedMessage) next(b []byte) []byte {
 	distance, b := uvarint(b)
 	if len(b) < 2 || distance == 0 || distance > seqMax || m.seq+mq.Seq(distance) > seqMax {
 		return nil
@@ -182,7 +182,7 @@ func restoreQueue(b []byte) (*Queue, error) {
 	if len(b) == 0 || b[0] != snapshotVersionTerms && b[0] != snapshotVersionCounting && b[0] != snapshotVersionClaims {
 		return nil, errSnapshot
 	}
-	q, rest, err := restoreAs(b[1:], b[0])
+	q, rest, err := restoreQueueInVersion(b[1:], b[0])
 	if err != nil || len(rest) > 0 || q.HasHandovers() {
 		return nil, errSnapshot
 	}
@@ -194,8 +194,8 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	switch { // the two groups may differ in whether they count removals
 	case kind == Arrive && x.payload[0] >= snapshotVersionCounting:
 		s.startCounting()
-	case kind == Arrive && s.counting:
-		x.final.startCounting()
+	case kind == Arrive && s.countsRemovals:
+		x.finalState.startCounting()
 	}
 	q, done := s.Queue(x.queue), false
 	if q == nil && kind == Away { // it never had a message
@@ -207,38 +207,38 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 			s.delete(x.queue, fx)
 		}
 		q = s.ensureQueue(x.queue)
-		q.ensureExtra().attempt, q.phase, done = x.attempt, arriving, true
+		q.ensureExtra().attempt, q.phase, done = x.attempt, phaseArriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == Away:
-		if done = q.phase == resident && q.Attempt() < x.attempt && !q.HasHandovers() || q.phase == away; done {
+		if done = q.phase == phaseResident && q.Attempt() < x.attempt && !q.HasHandovers() || q.phase == phaseFrozen; done {
 			s.markDirty(q)
-			q.ensureExtra().attempt, q.phase = x.attempt, away
+			q.ensureExtra().attempt, q.phase = x.attempt, phaseFrozen
 		}
 	case q.Attempt() < x.attempt:
 	case kind == Expect:
-		done = q.phase == arriving
+		done = q.phase == phaseArriving
 	case kind == Place:
-		done = q.phase == arriving && s.placeMessages(q, x.payload, fx)
+		done = q.phase == phaseArriving && s.addCopiedMessages(q, x.payload, fx)
 	case kind == Arrive:
-		done = q.phase == resident || q.phase == arriving && s.completeArrival(q, x.final, fx)
-	case kind == Back && q.phase == away:
+		done = q.phase == phaseResident || q.phase == phaseArriving && s.completeArrival(q, x.finalState, fx)
+	case kind == Back && q.phase == phaseFrozen:
 		s.markDirty(q)
-		q.phase, done = resident, true
+		q.phase, done = phaseResident, true
 	case kind == Back:
-		done = q.phase == resident
+		done = q.phase == phaseResident
 	case kind == Left:
 		s.markDirty(q)
-		q.phase = away
+		q.phase = phaseFrozen
 		q.settle(1, q.lastSeq, &s.bitmaps, fx)
 		*q.extra, done = extraState{attempt: q.extra.attempt}, true
 	}
 	fx.Relocations = append(fx.Relocations, RelocationResult{x.queue, x.attempt, kind, done})
 }
 
-// placeMessages appends messages to an arriving queue, skipping those that it already has.
-func (s *State) placeMessages(q *Queue, messages []byte, fx *Effects) bool {
+// addCopiedMessages appends messages to an arriving queue, skipping those that it already has.
+func (s *State) addCopiedMessages(q *Queue, messages []byte, fx *Effects) bool {
 	s.markDirty(q)
-	for m := (placedMessage{}); len(messages) > 0; {
+	for m := (copiedMessage{}); len(messages) > 0; {
 		if messages = m.next(messages); m.seq <= q.lastSeq {
 			continue
 		}
@@ -261,19 +261,19 @@ func (q *Queue) skipTo(last mq.Seq, pool *bitmapPool) {
 		q.lastSeq, q.front = last, last+1
 		return
 	}
-	q.holes += q.rangeHoleDigest(q.lastSeq+1, last)
+	q.holesDigest += q.rangeHoleDigest(q.lastSeq+1, last)
 	c := &q.chunks[len(q.chunks)-1]
 	first := q.lastSeq &^ (chunkSeqs - 1)
 	if c.bitmap == nil && q.lastSeq < first|(chunkSeqs-1) { // all seqs of the chunk up to lastSeq are live
 		c.bitmap = pool.get()
-		c.bitmap.fill(max(q.front, first), q.lastSeq)
+		c.bitmap.setRange(max(q.front, first), q.lastSeq)
 	}
-	if more := uint64(last)>>chunkBits - uint64(q.lastSeq)>>chunkBits; more > 0 {
-		if c.live == 0 {
+	if newChunks := uint64(last)>>chunkBits - uint64(q.lastSeq)>>chunkBits; newChunks > 0 {
+		if c.liveCount == 0 {
 			pool.put(c.bitmap)
 			c.bitmap = nil
 		}
-		q.chunks = append(q.chunks, make([]chunk, more)...)
+		q.chunks = append(q.chunks, make([]chunk, newChunks)...)
 		q.chunks[len(q.chunks)-1].bitmap = pool.get() // without a bitmap, the next push would make the skipped seqs live
 	}
 	q.lastSeq = last
@@ -315,8 +315,8 @@ func (q *Queue) liveBitmap(number uint64) (live bitmap) {
 	switch c := q.chunk(first); {
 	case c.bitmap != nil:
 		return *c.bitmap
-	case c.live > 0:
-		live.fill(max(q.front, first), min(q.lastSeq, first|(chunkSeqs-1)))
+	case c.liveCount > 0:
+		live.setRange(max(q.front, first), min(q.lastSeq, first|(chunkSeqs-1)))
 	}
 	return live
 }
@@ -330,14 +330,14 @@ func (q *Queue) Attempt() uint64 {
 }
 
 // Away reports whether the queue is in another group, or about to be.
-func (q *Queue) Away() bool { return q.phase == away }
+func (q *Queue) Away() bool { return q.phase == phaseFrozen }
 
 // Arriving reports whether the queue is still being copied to this group.
-func (q *Queue) Arriving() bool { return q.phase == arriving }
+func (q *Queue) Arriving() bool { return q.phase == phaseArriving }
 
 // EachRelocated calls f for every queue that has had a relocation attempt.
 func (s *State) EachRelocated(f func(q *Queue)) {
-	for _, q := range s.order {
+	for _, q := range s.sortedQueues {
 		if q.wasRelocated() {
 			f(q)
 		}
@@ -352,18 +352,18 @@ func (q *Queue) IsBare() bool {
 // wasRelocated reports whether the queue has had a relocation attempt.
 func (q *Queue) wasRelocated() bool { return q.Attempt() != 0 }
 
-// appendAttempts appends the relocation state of the queues that have one:
+// appendRelocationState appends the relocation state of the queues that have one:
 //
 //	uvarint n, each: uvarint queue | uvarint attempt | u8 phase
-func (s *State) appendAttempts(dst []byte) []byte {
+func (s *State) appendRelocationState(dst []byte) []byte {
 	n := 0
-	for _, q := range s.order {
+	for _, q := range s.sortedQueues {
 		if q.wasRelocated() {
 			n++
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(n))
-	for _, q := range s.order {
+	for _, q := range s.sortedQueues {
 		if q.wasRelocated() {
 			dst = append(binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q.id)), q.Attempt()), byte(q.phase))
 		}
@@ -371,7 +371,7 @@ func (s *State) appendAttempts(dst []byte) []byte {
 	return dst
 }
 
-func (s *State) restoreAttempts(b []byte) ([]byte, error) {
+func (s *State) restoreRelocationState(b []byte) ([]byte, error) {
 	n, b := uvarint(b)
 	for range n {
 		var id, attempt uint64
@@ -382,9 +382,9 @@ func (s *State) restoreAttempts(b []byte) ([]byte, error) {
 			return nil, errSnapshot
 		}
 		q.ensureExtra().attempt, q.phase, b = attempt, phase(b[0]), b[1:]
-		s.sum -= q.summedDigest
+		s.digestSum -= q.summedDigest
 		q.summedDigest = q.digest()
-		s.sum += q.summedDigest
+		s.digestSum += q.summedDigest
 	}
 	if b == nil {
 		return nil, errSnapshot

@@ -26,17 +26,17 @@ type Removed struct {
 }
 
 // AppendCount appends a part that starts counting. It is idempotent.
-func AppendCount(dst []byte) []byte { return append(dst, partCount, 0) }
+func AppendCount(dst []byte) []byte { return append(dst, partStartCounting, 0) }
 
 // AppendRemove appends the leader's removal of first..last. Messages that are not live are
 // ignored, so it may be applied twice.
-func AppendRemove(dst []byte, q mq.QueueID, first, last mq.Seq, why mq.Removal) []byte {
+func AppendRemove(dst []byte, q mq.QueueID, first, last mq.Seq, reason mq.Removal) []byte {
 	var scratch [2 + 3*binary.MaxVarintLen64]byte
 	_, span, _, _ := nextPart(appendRange(scratch[:0], partRemove, q, first, last))
-	return append(append(dst, partRemove, byte(1+len(span)), byte(why)), span...)
+	return append(append(dst, partRemove, byte(1+len(span)), byte(reason)), span...)
 }
 
-func parseRemove(b []byte) (r Range, why mq.Removal, err error) {
+func parseRemove(b []byte) (r Range, reason mq.Removal, err error) {
 	// mq.Duplicate is not a valid reason here, because a duplicate is dropped before it is assigned a seq.
 	if len(b) == 0 || !mq.Removal(b[0]).Valid() || mq.Removal(b[0]) == mq.Duplicate {
 		return r, 0, errors.New("removal is malformed")
@@ -46,70 +46,70 @@ func parseRemove(b []byte) (r Range, why mq.Removal, err error) {
 }
 
 // Counting reports whether the log has had an operation of feature level 9.
-func (s *State) Counting() bool { return s.counting }
+func (s *State) Counting() bool { return s.countsRemovals }
 
 func (s *State) startCounting() {
-	if s.counting {
+	if s.countsRemovals {
 		return
 	}
-	s.counting = true
-	for _, q := range s.order {
+	s.countsRemovals = true
+	for _, q := range s.sortedQueues {
 		s.markDirty(q)
 		q.startCounting()
 	}
 }
 
 func (q *Queue) startCounting() {
-	if gone := uint64(q.lastSeq) - q.count; gone > 0 {
-		q.ensureCounters()[removedBeforeCounting] = gone
+	if removedCount := uint64(q.lastSeq) - q.count; removedCount > 0 {
+		q.ensureCounters()[removedBeforeCounting] = removedCount
 	}
 }
 
 func (q *Queue) ensureCounters() *mq.Removals {
 	r := q.ensureExtra()
-	if r.removed == nil {
-		r.removed = new(mq.Removals)
+	if r.removalCounts == nil {
+		r.removalCounts = new(mq.Removals)
 	}
-	return r.removed
+	return r.removalCounts
 }
 
 // storedCounters returns a copy of the stored counters.
 func (q *Queue) storedCounters() mq.Removals {
-	if q.extra == nil || q.extra.removed == nil {
+	if q.extra == nil || q.extra.removalCounts == nil {
 		return mq.Removals{}
 	}
-	return *q.extra.removed
+	return *q.extra.removalCounts
 }
 
 // remove removes first..last and counts the reason. It is the only way that a message leaves a resident
 // queue.
-func (s *State) remove(q *Queue, first, last mq.Seq, why mq.Removal, fx *Effects) {
-	before := q.count
+func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
+	countBefore := q.count
 	q.settle(first, last, &s.bitmaps, fx)
 	if len(s.moves) > 0 {
 		s.forgetMoves(q.id, first, last)
 	}
-	s.countRemoved(q, why, before-q.count, fx)
+	s.countRemoved(q, reason, countBefore-q.count, fx)
 }
 
-func (s *State) countRemoved(q *Queue, why mq.Removal, n uint64, fx *Effects) {
-	if n == 0 || !s.counting || q.phase != resident {
+func (s *State) countRemoved(q *Queue, reason mq.Removal, n uint64, fx *Effects) {
+	if n == 0 || !s.countsRemovals || q.phase != phaseResident {
 		return
 	}
-	if why != mq.Acknowledged {
-		q.ensureCounters()[why] += n
+	if reason != mq.Acknowledged {
+		q.ensureCounters()[reason] += n
 	}
-	if k := len(fx.Removed) - 1; k >= 0 && fx.Removed[k].Queue == q.id && fx.Removed[k].Why == why {
+	if k := len(fx.Removed) - 1; k >= 0 && fx.Removed[k].Queue == q.id && fx.Removed[k].Why == reason {
 		fx.Removed[k].Count += n
 		return
 	}
-	fx.Removed = append(fx.Removed, Removed{q.id, why, n})
+	fx.Removed = append(fx.Removed, Removed{q.id, reason, n})
 }
 
 // Removals returns why messages have left a queue since the group began to count.
 func (s *State) Removals(id mq.QueueID) (n mq.Removals) {
 	q := s.Queue(id)
-	if q == nil || !s.counting || q.phase != resident {
+	if q == nil || !s.countsRemovals || q.phase != phaseResident {
 		return n
 	}
 	n = q.storedCounters()
@@ -117,28 +117,28 @@ func (s *State) Removals(id mq.QueueID) (n mq.Removals) {
 	return n
 }
 
-// appendRemoved appends the counters: uvarint n | n x uvarint count. Trailing zeros are left out.
-func (q *Queue) appendRemoved(dst []byte) []byte {
-	all := q.storedCounters()
-	n := len(all)
-	for n > 0 && all[n-1] == 0 {
+// appendRemovalCounts appends the counters: uvarint n | n x uvarint count. Trailing zeros are left out.
+func (q *Queue) appendRemovalCounts(dst []byte) []byte {
+	counts := q.storedCounters()
+	n := len(counts)
+	for n > 0 && counts[n-1] == 0 {
 		n--
 	}
 	dst = binary.AppendUvarint(dst, uint64(n))
-	for _, count := range all[:n] {
+	for _, count := range counts[:n] {
 		dst = binary.AppendUvarint(dst, count)
 	}
 	return dst
 }
 
-// restoreRemoved reads the output of appendRemoved. It returns the rest of b, or nil if b is malformed.
-func (q *Queue) restoreRemoved(b []byte) []byte {
+// restoreRemovalCounts reads the output of appendRemovalCounts. It returns the rest of b, or nil if b is malformed.
+func (q *Queue) restoreRemovalCounts(b []byte) []byte {
 	n, b := uvarint(b)
 	if n > uint64(len(mq.Removals{})) {
 		return nil
 	}
-	for why := range n {
-		q.ensureCounters()[why], b = uvarint(b)
+	for reason := range n {
+		q.ensureCounters()[reason], b = uvarint(b)
 	}
 	return b
 }

@@ -49,7 +49,7 @@ func corrupt(t *rapid.T, entry []byte) []byte {
 // snapshotRoundTrip restores s from a snapshot in a random version that can represent it. This covers the
 // versions that older builds write.
 func snapshotRoundTrip(t *rapid.T, s *State) *State {
-	b := s.appendAs(nil, byte(rapid.IntRange(int(s.version()), max(snapshotVersionAttempts, int(s.version()))).Draw(t, "version")))
+	b := s.appendInVersion(nil, byte(rapid.IntRange(int(s.version()), max(snapshotVersionAttempts, int(s.version()))).Draw(t, "version")))
 	r := New()
 	if err := r.Restore(b); err != nil {
 		t.Fatal(err)
@@ -161,16 +161,16 @@ func TestAuditDetectsCorruption(t *testing.T) {
 	for name, change := range map[string]func(q *Queue, s *State){
 		"missing message":       func(q *Queue, _ *State) { q.chunk(20).bitmap[0] &^= 1 << 20 },
 		"extra message":         func(q *Queue, _ *State) { q.chunk(20).bitmap[0] |= 1 << 9 },
-		"missing chunk":         func(q *Queue, _ *State) { q.chunks[2].live = 0 },
+		"missing chunk":         func(q *Queue, _ *State) { q.chunks[2].liveCount = 0 },
 		"wrong count":           func(q *Queue, _ *State) { q.count++ },
 		"wrong high-water mark": func(q *Queue, _ *State) { q.highWater ^= 1 << 9 },
 		"wrong front":           func(q *Queue, _ *State) { q.front++ },
 		"missing return":        func(q *Queue, _ *State) { q.ensureNote(5).Failed = 0 },
-		"wrong due time":        func(q *Queue, _ *State) { q.setDue(5, 3) },
+		"wrong due time":        func(q *Queue, _ *State) { q.setDueTime(5, 3) },
 		"missing note":          func(_ *Queue, s *State) { s.Queue(8).ensureNote(1).Buried = false },
-		"missing key":           func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].forgotten = true },
-		"wrong key expiry":      func(_ *Queue, s *State) { s.Queue(7).window(9).seen[0].expiresMs++ },
-		"missing refusal":       func(_ *Queue, s *State) { s.node(3).refused[0].runs = nil },
+		"missing key":           func(_ *Queue, s *State) { s.Queue(7).window(9).entries[0].forgotten = true },
+		"wrong key expiry":      func(_ *Queue, s *State) { s.Queue(7).window(9).entries[0].expiresMs++ },
+		"missing refusal":       func(_ *Queue, s *State) { s.ensureNode(3).refusedBatches[0].spans = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := sampleState(t)

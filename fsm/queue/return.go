@@ -16,32 +16,32 @@ func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
 // AppendReturnLater is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
 // Queue.Due). AppendReturn leaves the due time unchanged.
 func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
-	return appendReturn(dst, partReturnLater, q, returned)
+	return appendReturn(dst, partReturnDelayed, q, returned)
 }
 
 func appendReturn(dst []byte, opcode byte, q mq.QueueID, returned []Returned) []byte {
 	n := uvarintLen(uint64(q)) + uvarintLen(uint64(len(returned)))
-	before := mq.Seq(0)
+	prev := mq.Seq(0)
 	for _, r := range returned {
-		n += uvarintLen(uint64(r.Seq-before)) + uvarintLen(uint64(r.Failed)) + uvarintLen(uint64(r.Acquired))
-		if opcode == partReturnLater {
+		n += uvarintLen(uint64(r.Seq-prev)) + uvarintLen(uint64(r.Failed)) + uvarintLen(uint64(r.Acquired))
+		if opcode == partReturnDelayed {
 			n += uvarintLen(uint64(r.DueMs))
 		}
-		before = r.Seq
+		prev = r.Seq
 	}
 	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(q))
 	dst = binary.AppendUvarint(dst, uint64(len(returned)))
-	before = 0
+	prev = 0
 	for _, r := range returned {
-		dst = binary.AppendUvarint(dst, uint64(r.Seq-before))
+		dst = binary.AppendUvarint(dst, uint64(r.Seq-prev))
 		dst = binary.AppendUvarint(dst, uint64(r.Failed))
 		dst = binary.AppendUvarint(dst, uint64(r.Acquired))
-		if opcode == partReturnLater {
+		if opcode == partReturnDelayed {
 			dst = binary.AppendUvarint(dst, uint64(r.DueMs))
 		}
-		before = r.Seq
+		prev = r.Seq
 	}
 	return dst
 }
@@ -61,7 +61,7 @@ func checkReturn(b []byte, withDue bool) error {
 		distance, b = uvarint(b)
 		r.Failed, r.Acquired, b = parseCounts(b)
 		if withDue {
-			_, b = parseDue(b)
+			_, b = parseDueTime(b)
 		}
 		if b == nil || distance == 0 || seq+distance < seq || r.Failed|r.Acquired == 0 {
 			return errReturn
@@ -74,7 +74,7 @@ func checkReturn(b []byte, withDue bool) error {
 	return nil
 }
 
-// countReturns applies the validated payload of a partReturn or, if withDue, a partReturnLater.
+// countReturns applies the validated payload of a partReturn or, if withDue, a partReturnDelayed.
 func (s *State) countReturns(b []byte, withDue bool, fx *Effects) {
 	id, b := uvarint(b)
 	n, b := uvarint(b)
@@ -89,7 +89,7 @@ func (s *State) countReturns(b []byte, withDue bool, fx *Effects) {
 		r.Seq += mq.Seq(distance)
 		r.Failed, r.Acquired, b = parseCounts(b)
 		if withDue {
-			r.DueMs, b = parseDue(b)
+			r.DueMs, b = parseDueTime(b)
 		}
 		q.countReturn(r, withDue, fx)
 	}

@@ -23,7 +23,7 @@ import (
 // before all nodes can read the version.
 const (
 	snapshotVersion = 1
-	// Version 2 adds the refusals after each node (appendRefused) and the notes after each queue
+	// Version 2 adds the refusals after each node (appendRefusedBatches) and the notes after each queue
 	// (appendNotes).
 	snapshotVersionNotes = 2
 	// Version 3 adds each queue's windows after its notes (appendWindows).
@@ -32,15 +32,15 @@ const (
 	snapshotVersionDue = 4
 	// Version 5 adds the term of each window, which comes from an EnqueueFenced.
 	snapshotVersionTerms = 5
-	// Version 6 adds partial messages at the end (appendStaged), so that a replica restored between two parts
+	// Version 6 adds partial messages at the end (appendPartialSizes), so that a replica restored between two parts
 	// can complete the message. They come from an EnqueuePart.
 	snapshotVersionStaged = 6
 	// Version 7 adds the pending moves before the partial messages (appendMoves). They come from a partMove.
 	snapshotVersionMoves = 7
-	// Version 8 adds the relocation state before the moves (appendAttempts). It comes from a Step.
+	// Version 8 adds the relocation state before the moves (appendRelocationState). It comes from a Step.
 	snapshotVersionAttempts = 8
 	// Version 9 adds the group's source and last ticket after the version, and each queue's removals,
-	// receipts and handovers after its windows (Queue.appendAs). It is written once the log has had an
+	// receipts and handovers after its windows (Queue.appendInVersion). It is written once the log has had an
 	// operation of feature level 9.
 	snapshotVersionCounting = 9
 	// Version 10 adds each queue's claims after its handovers. It is written only while a queue has claims,
@@ -50,7 +50,7 @@ const (
 
 const (
 	runFull   = 0 // everything live between front and the last seq
-	runDead   = 1
+	runEmpty  = 1
 	runBitmap = 2
 )
 
@@ -62,18 +62,18 @@ const (
 )
 
 // AppendTo appends the state.
-func (s *State) AppendTo(dst []byte) []byte { return s.appendAs(dst, s.version()) }
+func (s *State) AppendTo(dst []byte) []byte { return s.appendInVersion(dst, s.version()) }
 
 // Capture returns the output of AppendTo in pieces. All but the first are partial messages that alias the
 // state, so they are not copied. Later entries do not modify them; see stagingBuffer.
 func (s *State) Capture() [][]byte {
-	return append([][]byte{s.appendHead(nil, s.version())}, s.stagedBuffers()...)
+	return append([][]byte{s.appendHead(nil, s.version())}, s.partialBuffers()...)
 }
 
-// appendAs appends the state in the given version, which must be able to represent it.
-func (s *State) appendAs(dst []byte, version byte) []byte {
+// appendInVersion appends the state in the given version, which must be able to represent it.
+func (s *State) appendInVersion(dst []byte, version byte) []byte {
 	dst = s.appendHead(dst, version)
-	for _, b := range s.stagedBuffers() {
+	for _, b := range s.partialBuffers() {
 		dst = append(dst, b...)
 	}
 	return dst
@@ -83,35 +83,35 @@ func (s *State) appendAs(dst []byte, version byte) []byte {
 func (s *State) appendHead(dst []byte, version byte) []byte {
 	dst = append(dst, version)
 	if version >= snapshotVersionCounting {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.source), uint64(s.ticket))
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, s.sourceID), uint64(s.lastTicket))
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.nodes)))
 	for _, n := range s.nodes {
 		dst = binary.AppendUvarint(dst, uint64(n.number))
 		dst = binary.AppendUvarint(dst, uint64(n.incarnation))
-		dst = binary.AppendUvarint(dst, n.last)
+		dst = binary.AppendUvarint(dst, n.lastBatch)
 		if version >= snapshotVersionNotes {
-			dst = appendRefused(dst, n.refused)
+			dst = appendRefusedBatches(dst, n.refusedBatches)
 		}
 	}
-	dst = binary.AppendUvarint(dst, uint64(len(s.order)))
-	for _, q := range s.order {
-		dst = q.appendAs(dst, version)
+	dst = binary.AppendUvarint(dst, uint64(len(s.sortedQueues)))
+	for _, q := range s.sortedQueues {
+		dst = q.appendInVersion(dst, version)
 	}
 	if version >= snapshotVersionAttempts {
-		dst = s.appendAttempts(dst)
+		dst = s.appendRelocationState(dst)
 	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
 	}
 	if version >= snapshotVersionStaged {
-		dst = s.appendStaged(dst)
+		dst = s.appendPartialSizes(dst)
 	}
 	return dst
 }
 
-// appendAs appends the queue in the given version.
-func (q *Queue) appendAs(dst []byte, version byte) []byte {
+// appendInVersion appends the queue in the given version.
+func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	dst = q.appendTo(dst)
 	if version >= snapshotVersionNotes {
 		dst = q.appendNotes(dst)
@@ -120,7 +120,7 @@ func (q *Queue) appendAs(dst []byte, version byte) []byte {
 		dst = q.appendWindows(dst, version)
 	}
 	if version >= snapshotVersionCounting {
-		dst = q.appendHandovers(q.appendReceipts(q.appendRemoved(dst)))
+		dst = q.appendHandovers(q.appendReceipts(q.appendRemovalCounts(dst)))
 	}
 	if version >= snapshotVersionClaims {
 		dst = q.appendClaims(dst)
@@ -128,8 +128,8 @@ func (q *Queue) appendAs(dst []byte, version byte) []byte {
 	return dst
 }
 
-// restoreAs reads what Queue.appendAs wrote.
-func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
+// restoreQueueInVersion reads what Queue.appendInVersion wrote.
+func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err error) {
 	q = &Queue{}
 	if b, err = q.restore(b); err == nil && version >= snapshotVersionNotes {
 		b, err = q.restoreNotes(b, version)
@@ -138,7 +138,7 @@ func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
 		b, err = q.restoreWindows(b, version)
 	}
 	if err == nil && version >= snapshotVersionCounting {
-		if b = q.restoreHandovers(q.restoreReceipts(q.restoreRemoved(b))); b == nil {
+		if b = q.restoreHandovers(q.restoreReceipts(q.restoreRemovalCounts(b))); b == nil {
 			err = errSnapshot
 		}
 	}
@@ -156,29 +156,29 @@ func restoreAs(b []byte, version byte) (q *Queue, rest []byte, err error) {
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
-	if slices.ContainsFunc(s.order, (*Queue).hasClaims) { // claims imply counting
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasClaims) { // claims imply counting
 		return snapshotVersionClaims
 	}
-	if s.counting {
+	if s.countsRemovals {
 		return snapshotVersionCounting
 	}
 	version := byte(snapshotVersion)
-	if slices.ContainsFunc(s.order, (*Queue).wasRelocated) {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).wasRelocated) {
 		return snapshotVersionAttempts
 	}
 	if len(s.moves) > 0 {
 		return snapshotVersionMoves
 	}
 	for i := range s.nodes {
-		if s.nodes[i].staged != nil {
+		if s.nodes[i].partialMessage != nil {
 			return snapshotVersionStaged
 		}
 	}
-	for _, q := range s.order {
+	for _, q := range s.sortedQueues {
 		switch {
 		case q.hasTerms():
 			return snapshotVersionTerms
-		case q.hasDue():
+		case q.hasDueTimes():
 			version = snapshotVersionDue
 		case len(q.windows()) > 0:
 			version = max(version, snapshotVersionWindows)
@@ -188,11 +188,11 @@ func (s *State) version() byte {
 		return version
 	}
 	for i := range s.nodes {
-		if len(s.nodes[i].refused) > 0 {
+		if len(s.nodes[i].refusedBatches) > 0 {
 			return snapshotVersionNotes
 		}
 	}
-	for _, q := range s.order {
+	for _, q := range s.sortedQueues {
 		if q.notes != nil {
 			return snapshotVersionNotes
 		}
@@ -237,9 +237,9 @@ func (q *Queue) appendTo(dst []byte) []byte {
 func (q *Queue) runKind(chunks []chunk, i int) uint64 {
 	first := mq.Seq(q.base+uint64(i)) << chunkBits
 	switch c := &chunks[i]; {
-	case c.live == 0:
-		return runDead
-	case c.bitmap == nil, uint64(c.live) == uint64(min(q.lastSeq, first|(chunkSeqs-1))-max(q.front, first)+1):
+	case c.liveCount == 0:
+		return runEmpty
+	case c.bitmap == nil, uint64(c.liveCount) == uint64(min(q.lastSeq, first|(chunkSeqs-1))-max(q.front, first)+1):
 		return runFull
 	}
 	return runBitmap
@@ -266,45 +266,45 @@ func restore(b []byte) (*State, error) {
 		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionClaims)
 	}
 	s, b := New(), b[1:]
-	if s.counting = version >= snapshotVersionCounting; s.counting {
+	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
 		var ticket uint64
-		s.source, b = uvarint(b)
+		s.sourceID, b = uvarint(b)
 		ticket, b = uvarint(b)
-		s.ticket = Ticket(ticket)
+		s.lastTicket = Ticket(ticket)
 	}
 	n, b := uvarint(b)
 	for range n {
-		var number, run, last uint64
+		var number, incarnation, last uint64
 		number, b = uvarint(b)
-		run, b = uvarint(b)
+		incarnation, b = uvarint(b)
 		last, b = uvarint(b)
 		if k := len(s.nodes); b == nil || number > 1<<32-1 || k > 0 && s.nodes[k-1].number >= uint32(number) {
 			return nil, errSnapshot
 		}
-		s.nodes = append(s.nodes, node{number: uint32(number), incarnation: mq.IncarnationID(run), last: last})
+		s.nodes = append(s.nodes, node{number: uint32(number), incarnation: mq.IncarnationID(incarnation), lastBatch: last})
 		if version >= snapshotVersionNotes {
 			var err error
-			if b, err = s.nodes[len(s.nodes)-1].restoreRefused(b); err != nil {
+			if b, err = s.nodes[len(s.nodes)-1].restoreRefusedBatches(b); err != nil {
 				return nil, err
 			}
 		}
 	}
 	n, b = uvarint(b)
 	for range n {
-		q, rest, err := restoreAs(b, version)
+		q, rest, err := restoreQueueInVersion(b, version)
 		if b = rest; err != nil {
 			return nil, err
 		}
-		if k := len(s.order); k > 0 && s.order[k-1].id >= q.id {
+		if k := len(s.sortedQueues); k > 0 && s.sortedQueues[k-1].id >= q.id {
 			return nil, errSnapshot
 		}
-		s.sum += q.summedDigest
-		s.order = append(s.order, q)
+		s.digestSum += q.summedDigest
+		s.sortedQueues = append(s.sortedQueues, q)
 		s.byID[q.id] = q
 	}
 	if b != nil && version >= snapshotVersionAttempts {
 		var err error
-		if b, err = s.restoreAttempts(b); err != nil {
+		if b, err = s.restoreRelocationState(b); err != nil {
 			return nil, err
 		}
 	}
@@ -315,7 +315,7 @@ func restore(b []byte) (*State, error) {
 		}
 	}
 	if b != nil && version >= snapshotVersionStaged {
-		return s, s.restoreStaged(b)
+		return s, s.restorePartials(b)
 	}
 	if b == nil || len(b) != 0 {
 		return nil, errSnapshot
@@ -341,18 +341,18 @@ func (q *Queue) restore(b []byte) ([]byte, error) {
 		return nil, errSnapshot
 	}
 	q.front, q.base = mq.Seq(front), front>>chunkBits
-	left := last>>chunkBits - q.base + 1
-	if left > chunksMax {
+	chunksLeft := last>>chunkBits - q.base + 1
+	if chunksLeft > chunksMax {
 		return nil, errSnapshot
 	}
-	for left > 0 {
+	for chunksLeft > 0 {
 		var run uint64
 		run, b = uvarint(b)
 		n := run >> 2
-		if b == nil || n == 0 || n > left || run&3 > runBitmap || run&3 == runBitmap && n > uint64(len(b))/(chunkSeqs/8) {
+		if b == nil || n == 0 || n > chunksLeft || run&3 > runBitmap || run&3 == runBitmap && n > uint64(len(b))/(chunkSeqs/8) {
 			return nil, errSnapshot
 		}
-		left -= n
+		chunksLeft -= n
 		b = q.restoreRun(n, run&3, b)
 	}
 	return b, q.checkRestored()
@@ -364,17 +364,17 @@ func (q *Queue) restoreRun(n, kind uint64, b []byte) []byte {
 		first := mq.Seq(q.base+uint64(len(q.chunks))) << chunkBits
 		switch kind {
 		case runFull:
-			c.live = uint16(min(q.lastSeq, first|(chunkSeqs-1)) - max(q.front, first) + 1)
+			c.liveCount = uint16(min(q.lastSeq, first|(chunkSeqs-1)) - max(q.front, first) + 1)
 		case runBitmap:
 			c.bitmap = new(bitmap)
 			for w := range c.bitmap {
 				c.bitmap[w] = binary.LittleEndian.Uint64(b[w*8:])
 			}
 			b = b[chunkSeqs/8:]
-			all := bitmap{}
-			all.fill(max(q.front, first), min(q.lastSeq, first|(chunkSeqs-1)))
-			c.live = c.bitmap.count(&all)
-		case runDead:
+			validBits := bitmap{}
+			validBits.setRange(max(q.front, first), min(q.lastSeq, first|(chunkSeqs-1)))
+			c.liveCount = c.bitmap.countWithin(&validBits)
+		case runEmpty:
 			if first|(chunkSeqs-1) > q.lastSeq {
 				c.bitmap = new(bitmap) // without a bitmap, the next push would make the chunk's settled seqs live
 			}
@@ -384,10 +384,10 @@ func (q *Queue) restoreRun(n, kind uint64, b []byte) []byte {
 	return b
 }
 
-// count returns the number of set bits, or 0 if b is not a subset of all.
-func (b *bitmap) count(all *bitmap) (n uint16) {
+// countWithin returns the number of set bits, or 0 if b is not a subset of all.
+func (b *bitmap) countWithin(validBits *bitmap) (n uint16) {
 	for w := range b {
-		if b[w]&^all[w] != 0 {
+		if b[w]&^validBits[w] != 0 {
 			return 0
 		}
 		for set := b[w]; set != 0; set &= set - 1 {
@@ -402,8 +402,8 @@ func (q *Queue) checkRestored() error {
 	var count uint64
 	for i := range q.chunks {
 		c := &q.chunks[i]
-		count += uint64(c.live)
-		if c.bitmap != nil && (c.live == 0) != (*c.bitmap == bitmap{}) {
+		count += uint64(c.liveCount)
+		if c.bitmap != nil && (c.liveCount == 0) != (*c.bitmap == bitmap{}) {
 			return errSnapshot
 		}
 	}

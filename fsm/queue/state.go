@@ -10,30 +10,30 @@ import (
 // State is the replicated state of one queue group. It belongs to one
 // goroutine at a time.
 type State struct {
-	byID    map[mq.QueueID]*Queue
-	order   []*Queue // sorted by id, because map order differs between replicas
-	nodes   []node   // by number
-	last    *Queue   // lookup cache: most operations use the same queue as the previous one
-	bitmaps bitmapPool
-	sum     uint64   // sum of the queues' digests, excluding changes to queues in dirty
-	dirty   []*Queue // queues changed since the last Digest
-	moves   []move   // pending moves, sorted by queue and seq; only below level 9
+	byID         map[mq.QueueID]*Queue
+	sortedQueues []*Queue // sorted by id, because map order differs between replicas
+	nodes        []node   // by number
+	lastQueue    *Queue   // lookup cache: most operations use the same queue as the previous one
+	bitmaps      bitmapPool
+	digestSum    uint64   // sum of the queues' digests, excluding changes to queues in dirty
+	dirty        []*Queue // queues changed since the last Digest
+	moves        []move   // pending moves, sorted by queue and seq; only below level 9
 
-	streamMode bool   // see SetStreamMode
-	counting   bool   // see Counting
-	source     uint64 // see Source
-	ticket     Ticket // the last ticket issued
-	turns      uint64 // the last Handover.Turn
+	streamMode     bool   // see SetStreamMode
+	countsRemovals bool   // see Counting
+	sourceID       uint64 // see Source
+	lastTicket     Ticket // the last ticket issued
+	lastTurn       uint64 // the last Handover.Turn
 }
 
 // node is the state kept for a home node: its latest incarnation and last applied batch. There is one for
 // every node that has published to the group.
 type node struct {
-	number      uint32
-	incarnation mq.IncarnationID
-	last        uint64
-	refused     []refusedBatch // of recent batches; at most RefusalsKept
-	staged      *stagingBuffer // a partly received message, or nil
+	number         uint32
+	incarnation    mq.IncarnationID
+	lastBatch      uint64
+	refusedBatches []refusedBatch // of recent batches; at most RefusalsKept
+	partialMessage *stagingBuffer // a partly received message, or nil
 }
 
 // New returns the state before the first entry.
@@ -63,26 +63,26 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			result, n := s.admitBatch(o)
 			if n != nil {
 				result.Refused = s.applyOps(n, ops, fx)
-				n.recordRefused(o.Seq, result.Refused)
+				n.recordRefusedSpans(o.Seq, result.Refused)
 			}
 			fx.Results = append(fx.Results, result)
-		case partRefusing, partKeyless:
-			o, r, ops, _ := parseRefusing(payload)
+		case partRefusalBatch, partRefusalBatchNoKeys:
+			o, r, ops, _ := parseRefusalBatch(payload)
 			result, n := s.admitBatch(o)
 			if n != nil {
-				result.Refused = s.applyRefusing(n, ops, r, opcode == partKeyless, fx)
-				n.recordRefused(o.Seq, result.Refused)
+				result.Refused = s.applyRefusalBatch(n, ops, r, opcode == partRefusalBatchNoKeys, fx)
+				n.recordRefusedSpans(o.Seq, result.Refused)
 			}
 			fx.Results = append(fx.Results, result)
 		case partDrop:
 			id, first, last, _ := parseRange(payload)
 			s.settle(id, first, last, mq.Acknowledged, fx)
-		case partCount:
+		case partStartCounting:
 			s.startCounting()
 		case partRemove:
-			r, why, _ := parseRemove(payload)
+			r, reason, _ := parseRemove(payload)
 			s.startCounting()
-			s.settle(r.Queue, r.First, r.Last, why, fx)
+			s.settle(r.Queue, r.First, r.Last, reason, fx)
 		case partHandover:
 			s.startCounting()
 			if op, _ := parseHandover(payload); decidedTerm == term {
@@ -95,19 +95,19 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			}
 		case partReserve:
 			id, upTo, _ := parseReserve(payload)
-			if q := s.ensureQueue(id); q.phase == resident {
+			if q := s.ensureQueue(id); q.phase == phaseResident {
 				q.highWater = max(q.highWater, upTo)
 				fx.Reserved = append(fx.Reserved, Reserved{id, q.highWater})
 			}
-		case partReturn, partReturnLater:
-			s.countReturns(payload, opcode == partReturnLater, fx)
+		case partReturn, partReturnDelayed:
+			s.countReturns(payload, opcode == partReturnDelayed, fx)
 		case partDelete:
 			id, _ := parseDelete(payload)
 			s.delete(id, fx)
-		case partUnstage:
-			number, run, _ := parseUnstage(payload)
-			s.unstage(number, run)
-		case partMove, partStay:
+		case partDiscardPartial:
+			number, incarnation, _ := parseDiscardPartial(payload)
+			s.discardPartial(number, incarnation)
+		case partMove, partCancelMove:
 			if decidedTerm == term {
 				m, _ := parseMove(payload, opcode == partMove)
 				s.applyMove(m, opcode == partMove, fx)
@@ -124,20 +124,20 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 // admitBatch returns the result for a batch. It also returns the node if the batch is next in sequence and
 // must be applied.
 func (s *State) admitBatch(o Origin) (Result, *node) {
-	n := s.node(o.Node)
+	n := s.ensureNode(o.Node)
 	if o.Incarnation > n.incarnation {
-		n.incarnation, n.last, n.refused, n.staged = o.Incarnation, 0, nil, nil
+		n.incarnation, n.lastBatch, n.refusedBatches, n.partialMessage = o.Incarnation, 0, nil, nil
 	}
-	r := Result{Origin: o, Last: n.last}
+	r := Result{Origin: o, Last: n.lastBatch}
 	switch {
 	case o.Incarnation < n.incarnation:
 		r.Code, r.Last = Ended, 0
-	case o.Seq <= n.last:
-		r.Code, r.Refused = Duplicate, n.refusedOf(o.Seq)
-	case o.Seq > n.last+1:
+	case o.Seq <= n.lastBatch:
+		r.Code, r.Refused = Duplicate, n.refusedSpansOf(o.Seq)
+	case o.Seq > n.lastBatch+1:
 		r.Code = Gap
 	default:
-		n.last = o.Seq
+		n.lastBatch = o.Seq
 		r.Code, r.Last = Applied, o.Seq
 	}
 	if r.Code == Applied {
@@ -150,18 +150,18 @@ func (s *State) admitBatch(o Origin) (Result, *node) {
 // because their sender is outdated or some of their parts are missing. The sender then knows not to
 // acknowledge these messages at their source.
 func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
-	message, before := uint32(0), len(fx.Enqueued)
+	message, enqueuedStart := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
 		opcode, payload, rest, _ := nextPart(ops)
 		ops = rest
 		kind := OpKind(opcode)
 		if !kind.isEnqueue() {
-			s.applyNonEnqueue(n, kind, payload, before, fx)
-			before = len(fx.Enqueued)
+			s.applyNonEnqueue(n, kind, payload, enqueuedStart, fx)
+			enqueuedStart = len(fx.Enqueued)
 			continue
 		}
 		fx.flushIfFull()
-		before = len(fx.Enqueued)
+		enqueuedStart = len(fx.Enqueued)
 		e, guard, ok := n.decodeEnqueue(kind, payload)
 		isRefused := !ok
 		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
@@ -179,14 +179,14 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
 
 // applyNonEnqueue applies an operation that completes no message. fx.Enqueued[before:] holds what the
 // previous operation enqueued.
-func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int, fx *Effects) {
+func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, enqueuedStart int, fx *Effects) {
 	switch kind {
 	case EnqueuePart:
 		p, _ := parseContentPart(payload)
-		n.stage(p)
+		n.addPart(p)
 	case EnqueuedHistory:
 		p, _ := parseHistory(payload)
-		s.restoreHistory(p, fx.Enqueued[before:], fx)
+		s.restoreHistory(p, fx.Enqueued[enqueuedStart:], fx)
 	case Reject:
 		id, first, last, _ := parseRange(payload)
 		s.startCounting()
@@ -200,7 +200,7 @@ func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, before int
 // enqueue adds a message to a queue. position is the queue's index in the operation's queue list.
 func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enqueueGuard, bury bool, fx *Effects) (refused bool) {
 	q := s.ensureQueue(id)
-	if q.phase != resident {
+	if q.phase != phaseResident {
 		return true // reported to the publisher as refused
 	}
 	if guard != nil {
@@ -214,7 +214,7 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 	}
 	seq := q.push(&s.bitmaps)
 	if bury {
-		q.bury(seq)
+		q.markBuried(seq)
 	}
 	fx.enqueuedBytes += len(e.content)
 	fx.Enqueued = append(fx.Enqueued, Enqueued{id, seq, e.flags, e.priority, bury, e.expiryMs, e.content})
@@ -228,9 +228,9 @@ func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury
 		s.startCounting()
 	}
 	if guard.hasClaim() {
-		accepted, fenced := q.checkClaim(&guard.claim)
-		if fenced {
-			q.recordFenced(&guard.claim)
+		accepted, senderOutdated := q.checkClaim(&guard.claim)
+		if senderOutdated {
+			q.recordOutdatedSender(&guard.claim)
 			return false, true
 		}
 		if accepted { // a link's retry, not counted as a removal
@@ -261,33 +261,33 @@ func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury
 	return admitted, false
 }
 
-func (s *State) settle(id mq.QueueID, first, last mq.Seq, why mq.Removal, fx *Effects) {
+func (s *State) settle(id mq.QueueID, first, last mq.Seq, reason mq.Removal, fx *Effects) {
 	if q := s.mutableQueue(id); q != nil {
-		s.remove(q, first, last, why, fx)
+		s.remove(q, first, last, reason, fx)
 	}
 }
 
 func (s *State) purge(p purge, fx *Effects) {
-	done := Purged{Queue: p.queue, Token: p.token}
+	result := Purged{Queue: p.queue, Token: p.token}
 	if q := s.mutableQueue(p.queue); q != nil {
-		before := q.count
+		countBefore := q.count
 		upTo := min(p.upTo, q.lastSeq)
-		from, kept := mq.Seq(1), mq.Seq(0)
+		from, keptSeq := mq.Seq(1), mq.Seq(0)
 		for b := p.except; len(b) > 0; {
 			var distance uint64
 			distance, b = uvarint(b)
-			if kept += mq.Seq(distance); kept > upTo {
+			if keptSeq += mq.Seq(distance); keptSeq > upTo {
 				break
 			}
-			if kept >= from {
-				s.remove(q, from, kept-1, mq.Purged, fx)
-				from = kept + 1
+			if keptSeq >= from {
+				s.remove(q, from, keptSeq-1, mq.Purged, fx)
+				from = keptSeq + 1
 			}
 		}
 		s.remove(q, from, upTo, mq.Purged, fx)
-		done.Count = before - q.count
+		result.Count = countBefore - q.count
 	}
-	fx.Purged = append(fx.Purged, done)
+	fx.Purged = append(fx.Purged, result)
 }
 
 // delete removes a queue, except for messages whose handover has begun. If none remain, or the queue does not
@@ -314,11 +314,11 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 			return
 		}
 		delete(s.byID, id)
-		s.sum -= q.summedDigest
+		s.digestSum -= q.summedDigest
 		q.deleted = true
-		i, _ := s.find(id)
-		s.order = slices.Delete(s.order, i, i+1)
-		s.last = nil
+		i, _ := s.queueIndex(id)
+		s.sortedQueues = slices.Delete(s.sortedQueues, i, i+1)
+		s.lastQueue = nil
 	}
 	fx.Deleted = append(fx.Deleted, id)
 }
@@ -326,12 +326,12 @@ func (s *State) delete(id mq.QueueID, fx *Effects) {
 // Queue returns a queue, or nil if no enqueue or reservation has named it since it was last deleted. The
 // result is valid until the next Apply or Restore.
 func (s *State) Queue(id mq.QueueID) *Queue {
-	if s.last != nil && s.last.id == id {
-		return s.last
+	if s.lastQueue != nil && s.lastQueue.id == id {
+		return s.lastQueue
 	}
 	q := s.byID[id]
 	if q != nil {
-		s.last = q
+		s.lastQueue = q
 	}
 	return q
 }
@@ -345,17 +345,17 @@ func (s *State) ensureQueue(id mq.QueueID) *Queue {
 	q := &Queue{id: id, front: 1}
 	s.markDirty(q)
 	s.byID[id] = q
-	i, _ := s.find(id)
-	s.order = slices.Insert(s.order, i, q)
-	s.last = q
+	i, _ := s.queueIndex(id)
+	s.sortedQueues = slices.Insert(s.sortedQueues, i, q)
+	s.lastQueue = q
 	return q
 }
 
-func (s *State) find(id mq.QueueID) (int, bool) {
-	if n := len(s.order); n == 0 || s.order[n-1].id < id { // ids grow
+func (s *State) queueIndex(id mq.QueueID) (int, bool) {
+	if n := len(s.sortedQueues); n == 0 || s.sortedQueues[n-1].id < id { // ids grow
 		return n, false
 	}
-	return slices.BinarySearchFunc(s.order, id, func(q *Queue, id mq.QueueID) int {
+	return slices.BinarySearchFunc(s.sortedQueues, id, func(q *Queue, id mq.QueueID) int {
 		switch {
 		case q.id < id:
 			return -1
@@ -366,8 +366,8 @@ func (s *State) find(id mq.QueueID) (int, bool) {
 	})
 }
 
-// node returns the state of a node, creating it if necessary. The pointer is valid until the next call.
-func (s *State) node(number uint32) *node {
+// ensureNode returns the state of a node, creating it if necessary. The pointer is valid until the next call.
+func (s *State) ensureNode(number uint32) *node {
 	i := 0
 	for i < len(s.nodes) && s.nodes[i].number < number {
 		i++
@@ -380,8 +380,8 @@ func (s *State) node(number uint32) *node {
 
 // Queues returns the ids of all queues in ascending order.
 func (s *State) Queues() []mq.QueueID {
-	ids := make([]mq.QueueID, len(s.order))
-	for i, q := range s.order {
+	ids := make([]mq.QueueID, len(s.sortedQueues))
+	for i, q := range s.sortedQueues {
 		ids[i] = q.id
 	}
 	return ids

@@ -50,17 +50,17 @@ const OwnWindow uint64 = 0
 // window holds a queue's deduplication keys for one source. Its results depend only on the keys and their
 // order, not on their layout in memory, so all replicas agree.
 type window struct {
-	id        uint64
-	byKey     map[Key]uint64 // arrival number; never iterated
-	seen      []seenKey      // in arrival order; seen[0] has number base
-	base      uint64
-	forgotten int    // entries of seen that are no longer in byKey
-	sum       uint64 // sum of the digests of the keys in byKey
-	term      uint64 // the source's highest term; see Window.Term
-	peak      int    // the most keys that shrink has seen since it last reallocated; not part of the state
+	id             uint64
+	byKey          map[Key]uint64 // arrival number; never iterated
+	entries        []keyEntry     // in arrival order; seen[0] has number base
+	base           uint64
+	forgottenCount int    // entries of seen that are no longer in byKey
+	sum            uint64 // sum of the digests of the keys in byKey
+	term           uint64 // the source's highest term; see Window.Term
+	peakKeys       int    // the most keys that shrink has seen since it last reallocated; not part of the state
 }
 
-type seenKey struct {
+type keyEntry struct {
 	key       Key
 	expiresMs int64
 	seq       mq.Seq // the message's seq, in OwnWindow
@@ -73,23 +73,23 @@ func (w *window) has(k Key, nowMs int64) bool {
 	if !ok {
 		return false
 	}
-	at := &w.seen[n-w.base].expiresMs
-	return *at == 0 || *at > nowMs
+	expiresMs := &w.entries[n-w.base].expiresMs
+	return *expiresMs == 0 || *expiresMs > nowMs
 }
 
 // add adds a key. It then evicts from the front while the oldest key has expired or there are more than keys
 // entries.
-func (w *window) add(k seenKey, keys uint32, nowMs int64) {
+func (w *window) add(k keyEntry, capacity uint32, nowMs int64) {
 	if n, ok := w.byKey[k.key]; ok { // expired, or its message is being handed over
 		w.forget(n)
 	}
-	w.byKey[k.key] = w.base + uint64(len(w.seen))
-	w.seen = append(w.seen, k)
+	w.byKey[k.key] = w.base + uint64(len(w.entries))
+	w.entries = append(w.entries, k)
 	w.sum += k.digest()
-	for w.id != OwnWindow || keys > 0 {
+	for w.id != OwnWindow || capacity > 0 {
 		w.trim()
-		first := &w.seen[0]
-		if uint32(len(w.byKey)) <= keys && (first.expiresMs == 0 || first.expiresMs > nowMs) {
+		first := &w.entries[0]
+		if uint32(len(w.byKey)) <= capacity && (first.expiresMs == 0 || first.expiresMs > nowMs) {
 			break
 		}
 		if len(w.byKey) == 1 { // only the new key is left
@@ -100,44 +100,44 @@ func (w *window) add(k seenKey, keys uint32, nowMs int64) {
 }
 
 func (w *window) forget(n uint64) {
-	s := &w.seen[n-w.base]
+	s := &w.entries[n-w.base]
 	delete(w.byKey, s.key)
 	s.forgotten = true
 	w.sum -= s.digest()
-	w.forgotten++
+	w.forgottenCount++
 	w.trim()
 }
 
 // trim drops forgotten entries at the front, and compacts seen once half of it is forgotten.
 func (w *window) trim() {
 	n := 0
-	for n < len(w.seen) && w.seen[n].forgotten {
+	for n < len(w.entries) && w.entries[n].forgotten {
 		n++
 	}
-	w.seen, w.base, w.forgotten = w.seen[n:], w.base+uint64(n), w.forgotten-n
-	if len(w.seen) == 0 {
-		w.seen = nil
+	w.entries, w.base, w.forgottenCount = w.entries[n:], w.base+uint64(n), w.forgottenCount-n
+	if len(w.entries) == 0 {
+		w.entries = nil
 	}
-	if w.forgotten < 64 || w.forgotten < len(w.seen)/2 {
+	if w.forgottenCount < 64 || w.forgottenCount < len(w.entries)/2 {
 		return
 	}
-	kept := make([]seenKey, 0, len(w.seen)-w.forgotten)
-	for _, s := range w.seen {
+	kept := make([]keyEntry, 0, len(w.entries)-w.forgottenCount)
+	for _, s := range w.entries {
 		if !s.forgotten {
 			w.byKey[s.key] = uint64(len(kept))
 			kept = append(kept, s)
 		}
 	}
-	w.seen, w.base, w.forgotten = kept, 0, 0
+	w.entries, w.base, w.forgottenCount = kept, 0, 0
 }
 
 // shrink reallocates a window that has lost half of its keys, because a map never returns memory.
 func (w *window) shrink() {
-	if w.peak = max(w.peak, len(w.byKey)); w.peak <= 2*len(w.byKey)+windowWeight {
+	if w.peakKeys = max(w.peakKeys, len(w.byKey)); w.peakKeys <= 2*len(w.byKey)+windowWeight {
 		return
 	}
-	w.byKey, w.seen, w.peak = make(map[Key]uint64, len(w.byKey)), slices.Clone(w.seen), len(w.byKey)
-	for i, s := range w.seen {
+	w.byKey, w.entries, w.peakKeys = make(map[Key]uint64, len(w.byKey)), slices.Clone(w.entries), len(w.byKey)
+	for i, s := range w.entries {
 		if !s.forgotten {
 			w.byKey[s.key] = w.base + uint64(i)
 		}
@@ -146,13 +146,13 @@ func (w *window) shrink() {
 
 // forgetRange forgets the keys of messages first..last, which are being removed from the queue.
 func (w *window) forgetRange(first, last mq.Seq) {
-	i := sort.Search(len(w.seen), func(i int) bool { return w.seen[i].seq >= first })
-	for n := w.base + uint64(i); n-w.base < uint64(len(w.seen)) && w.seen[n-w.base].seq <= last; n++ {
-		if s := &w.seen[n-w.base]; !s.forgotten {
+	i := sort.Search(len(w.entries), func(i int) bool { return w.entries[i].seq >= first })
+	for n := w.base + uint64(i); n-w.base < uint64(len(w.entries)) && w.entries[n-w.base].seq <= last; n++ {
+		if s := &w.entries[n-w.base]; !s.forgotten {
 			delete(w.byKey, s.key)
 			s.forgotten = true
 			w.sum -= s.digest()
-			w.forgotten++
+			w.forgottenCount++
 		}
 	}
 	w.trim()
@@ -180,43 +180,43 @@ func (q *Queue) window(id uint64) *window {
 // means that the message is enqueued only to be dead-lettered. It then bypasses OwnWindow, but the other
 // windows still apply, so that a second copy is not dead-lettered again. stale means that the message is
 // refused because of an outdated term; whether the queue accepted it earlier is then unknown.
-func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale bool) {
-	for b := o.windows; len(b) > 0; {
-		var want Window
-		want, b = o.nextWindow(b)
-		if bury && want.ID == OwnWindow {
+func (q *Queue) admit(guard *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale bool) {
+	for b := guard.windows; len(b) > 0; {
+		var spec Window
+		spec, b = guard.nextWindow(b)
+		if bury && spec.ID == OwnWindow {
 			continue
 		}
-		w := q.window(want.ID)
-		if w != nil && want.onePerTerm() && want.Term == w.term {
+		w := q.window(spec.ID)
+		if w != nil && spec.onePerTerm() && spec.Term == w.term {
 			stale = true
 			continue
 		}
-		if w != nil && w.has(want.Key, o.nowMs) && !q.isKeyReleased(w, want.Key) {
+		if w != nil && w.has(spec.Key, guard.nowMs) && !q.isKeyReleased(w, spec.Key) {
 			return false, false
 		}
-		stale = stale || w != nil && want.Term != 0 && want.Term < w.term
+		stale = stale || w != nil && spec.Term != 0 && spec.Term < w.term
 	}
 	if stale {
 		return false, true
 	}
-	for b := o.windows; len(b) > 0; {
-		var want Window
-		want, b = o.nextWindow(b)
-		if bury && !o.keepsKeyOfBuried(&want) {
+	for b := guard.windows; len(b) > 0; {
+		var spec Window
+		spec, b = guard.nextWindow(b)
+		if bury && !guard.keepsKeyOfBuried(&spec) {
 			continue
 		}
-		w := q.window(want.ID)
+		w := q.window(spec.ID)
 		if w == nil {
-			w = &window{id: want.ID, byKey: map[Key]uint64{}}
+			w = &window{id: spec.ID, byKey: map[Key]uint64{}}
 			q.addWindow(w)
 		}
-		k := seenKey{key: want.Key, expiresMs: want.ExpiresMs}
-		if want.ID == OwnWindow {
+		k := keyEntry{key: spec.Key, expiresMs: spec.ExpiresMs}
+		if spec.ID == OwnWindow {
 			k.seq, k.expiresMs = seq, 0
 		}
-		w.term = max(w.term, want.Term)
-		w.add(k, min(want.Keys, KeysMax), o.nowMs)
+		w.term = max(w.term, spec.Term)
+		w.add(k, min(spec.Keys, KeysMax), guard.nowMs)
 	}
 	return true, false
 }
@@ -225,8 +225,8 @@ func (q *Queue) admit(o *enqueueGuard, seq mq.Seq, bury bool) (admitted, stale b
 // The publisher is told that the message was refused, so a window for the user's deduplication must accept
 // the retry. The window of a source group, which has a term, does record the key, because a repeated message
 // would be dead-lettered twice.
-func (o *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
-	return w.ID != OwnWindow && !o.hasClaim() && (w.Term != 0 || !o.keyless)
+func (guard *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
+	return w.ID != OwnWindow && !guard.hasClaim() && (w.Term != 0 || !guard.omitBuriedKeys)
 }
 
 // Claimed reports whether the operation's message was published by a link with an mq.Claim.
@@ -236,18 +236,18 @@ func (op *Op) Claimed() bool { return op.guard != nil && op.guard.hasClaim() }
 // a link.
 func (q *Queue) AlreadyAccepted(op *Op) bool { return op.guard != nil && q.alreadyAccepted(op.guard) }
 
-func (q *Queue) alreadyAccepted(o *enqueueGuard) bool {
-	if o.identity != nil {
-		return q.hasReceived(o.identity)
+func (q *Queue) alreadyAccepted(guard *enqueueGuard) bool {
+	if guard.identity != nil {
+		return q.hasReceived(guard.identity)
 	}
-	if o.hasClaim() {
-		accepted, _ := q.checkClaim(&o.claim)
+	if guard.hasClaim() {
+		accepted, _ := q.checkClaim(&guard.claim)
 		return accepted
 	}
-	for b := o.windows; len(b) > 0; {
-		var want Window
-		want, b = o.nextWindow(b)
-		if w := q.window(want.ID); w != nil && want.Term != 0 && w.has(want.Key, o.nowMs) {
+	for b := guard.windows; len(b) > 0; {
+		var spec Window
+		spec, b = guard.nextWindow(b)
+		if w := q.window(spec.ID); w != nil && spec.Term != 0 && w.has(spec.Key, guard.nowMs) {
 			return true
 		}
 	}
@@ -261,34 +261,34 @@ func (q *Queue) hasTerms() bool {
 
 // addWindow adds a window. At windowsMax it evicts the oldest one other than OwnWindow.
 func (q *Queue) addWindow(w *window) {
-	all := q.windows()
-	if len(all) == windowsMax {
+	windows := q.windows()
+	if len(windows) == windowsMax {
 		oldest := 0
-		if all[0].id == OwnWindow {
+		if windows[0].id == OwnWindow {
 			oldest = 1
 		}
-		all = slices.Delete(all, oldest, oldest+1)
+		windows = slices.Delete(windows, oldest, oldest+1)
 	}
-	all = append(all, w)
-	q.ensureExtra().windows = all
+	windows = append(windows, w)
+	q.ensureExtra().windows = windows
 }
 
 // enqueueGuard is the deduplication header of an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed.
 type enqueueGuard struct {
-	nowMs    int64
-	windows  []byte    // encoded and validated
-	hasTerms bool      // the windows include terms
-	identity *Identity // of an EnqueueHanded
-	claim    mq.Claim  // of an EnqueueClaimed
-	keyless  bool      // its batch is a partKeyless
+	nowMs          int64
+	windows        []byte    // encoded and validated
+	hasTerms       bool      // the windows include terms
+	identity       *Identity // of an EnqueueHanded
+	claim          mq.Claim  // of an EnqueueClaimed
+	omitBuriedKeys bool      // its batch is a partRefusalBatchNoKeys
 }
 
-func (o *enqueueGuard) hasClaim() bool { return o.claim.Keys > 0 }
+func (guard *enqueueGuard) hasClaim() bool { return guard.claim.Keys > 0 }
 
 // nextWindow decodes the first window in b and returns the rest.
-func (o *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
-	w, rest := parseWindow(b, o.hasTerms)
-	if w.ID == OwnWindow && !o.hasTerms {
+func (guard *enqueueGuard) nextWindow(b []byte) (Window, []byte) {
+	w, rest := parseWindow(b, guard.hasTerms)
+	if w.ID == OwnWindow && !guard.hasTerms {
 		w.Keys = 0 // EnqueueOnce ignores this limit
 	}
 	return w, rest
@@ -298,12 +298,12 @@ var errWindowTwice = errors.New("enqueue once names a window twice")
 
 // hasDuplicateWindow reports whether a window is named twice. Two keys for one message in OwnWindow would
 // produce a snapshot that cannot be restored.
-func (o *enqueueGuard) hasDuplicateWindow() bool {
-	for b := o.windows; len(b) > 0; {
+func (guard *enqueueGuard) hasDuplicateWindow() bool {
+	for b := guard.windows; len(b) > 0; {
 		var w, other Window
-		w, b = o.nextWindow(b)
+		w, b = guard.nextWindow(b)
 		for rest := b; len(rest) > 0; {
-			if other, rest = o.nextWindow(rest); other.ID == w.ID {
+			if other, rest = guard.nextWindow(rest); other.ID == w.ID {
 				return true
 			}
 		}
@@ -326,13 +326,13 @@ func AppendEnqueueOnce(dst []byte, nowMs int64, windows []Window, queues []mq.Qu
 	return appendGuarded(dst, kind, appendWindows(nil, nowMs, windows, kind == EnqueueFenced), queues, flags, priority, expiryMs, content)
 }
 
-func appendWindows(dst []byte, nowMs int64, windows []Window, fenced bool) []byte {
+func appendWindows(dst []byte, nowMs int64, windows []Window, withTerms bool) []byte {
 	dst = binary.AppendUvarint(binary.AppendVarint(dst, nowMs), uint64(len(windows)))
 	for _, w := range windows {
 		dst = binary.AppendUvarint(dst, w.ID)
 		dst = binary.AppendUvarint(dst, uint64(w.Keys))
 		dst = binary.AppendVarint(dst, w.ExpiresMs)
-		if fenced {
+		if withTerms {
 			dst = binary.AppendUvarint(dst, w.Term)
 		}
 		dst = append(dst, w.Key[:]...)
@@ -350,35 +350,35 @@ func appendGuarded(dst []byte, kind OpKind, guard []byte, queues []mq.QueueID, f
 var errGuard = errors.New("enqueue once is malformed")
 
 // parseGuard parses the guard and returns the Enqueue payload that follows it.
-func parseGuard(b []byte, kind OpKind) (o enqueueGuard, rest []byte, err error) {
-	o.hasTerms = kind != EnqueueOnce
+func parseGuard(b []byte, kind OpKind) (guard enqueueGuard, rest []byte, err error) {
+	guard.hasTerms = kind != EnqueueOnce
 	switch kind {
 	case EnqueueHanded:
-		o.identity, b = parseIdentity(b)
+		guard.identity, b = parseIdentity(b)
 	case EnqueueClaimed:
-		b = parseClaim(b, &o.claim)
+		b = parseClaim(b, &guard.claim)
 	}
 	nowMs, size := binary.Varint(b)
 	if size <= 0 {
-		return o, nil, errGuard
+		return guard, nil, errGuard
 	}
-	o.nowMs = nowMs
+	guard.nowMs = nowMs
 	n, b := uvarint(b[size:])
-	if b == nil || n == 0 && o.identity == nil && !o.hasClaim() || n > windowsMax {
-		return o, nil, errGuard
+	if b == nil || n == 0 && guard.identity == nil && !guard.hasClaim() || n > windowsMax {
+		return guard, nil, errGuard
 	}
-	o.windows = b
+	guard.windows = b
 	for range n {
-		if _, b = o.nextWindow(b); b == nil {
-			return o, nil, errGuard
+		if _, b = guard.nextWindow(b); b == nil {
+			return guard, nil, errGuard
 		}
 	}
-	o.windows = o.windows[:len(o.windows)-len(b)]
-	return o, b, nil
+	guard.windows = guard.windows[:len(guard.windows)-len(b)]
+	return guard, b, nil
 }
 
 // parseWindow reads one window; the rest is nil if it is malformed.
-func parseWindow(b []byte, fenced bool) (w Window, rest []byte) {
+func parseWindow(b []byte, withTerms bool) (w Window, rest []byte) {
 	id, b := uvarint(b)
 	keys, b := uvarint(b)
 	if b == nil || keys > 1<<32-1 {
@@ -390,7 +390,7 @@ func parseWindow(b []byte, fenced bool) (w Window, rest []byte) {
 	}
 	w = Window{ID: id, Keys: uint32(keys), ExpiresMs: expiresMs}
 	b = b[size:]
-	if fenced {
+	if withTerms {
 		w.Term, b = uvarint(b)
 	}
 	if len(b) < KeyBytes {
@@ -405,9 +405,9 @@ func parseWindow(b []byte, fenced bool) (w Window, rest []byte) {
 //	uvarint windows, each: uvarint id | uvarint keys, each: key | varint ExpiresMs | uvarint seq
 //	and, since snapshotVersionTerms, uvarint term after id
 func (q *Queue) appendWindows(dst []byte, version byte) []byte {
-	all := q.windows()
-	dst = binary.AppendUvarint(dst, uint64(len(all)))
-	for _, w := range all {
+	windows := q.windows()
+	dst = binary.AppendUvarint(dst, uint64(len(windows)))
+	for _, w := range windows {
 		dst = binary.AppendUvarint(dst, w.id)
 		if version >= snapshotVersionTerms {
 			dst = binary.AppendUvarint(dst, w.term)
@@ -419,8 +419,8 @@ func (q *Queue) appendWindows(dst []byte, version byte) []byte {
 
 func (w *window) appendKeys(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(w.byKey)))
-	for i := range w.seen {
-		s := &w.seen[i]
+	for i := range w.entries {
+		s := &w.entries[i]
 		if s.forgotten {
 			continue
 		}
@@ -459,16 +459,16 @@ func (w *window) restoreKeys(b []byte, q *Queue) []byte {
 	}
 	w.byKey = make(map[Key]uint64, keys)
 	for range keys {
-		if b = w.restore(b, q); b == nil {
+		if b = w.restoreKey(b, q); b == nil {
 			return nil
 		}
 	}
 	return b
 }
 
-// restore reads one key. It returns nil if b is malformed.
-func (w *window) restore(b []byte, q *Queue) []byte {
-	var s seenKey
+// restoreKey reads one key. It returns nil if b is malformed.
+func (w *window) restoreKey(b []byte, q *Queue) []byte {
+	var s keyEntry
 	if len(b) < KeyBytes {
 		return nil
 	}
@@ -479,16 +479,16 @@ func (w *window) restore(b []byte, q *Queue) []byte {
 	}
 	seq, b := uvarint(b[KeyBytes+size:])
 	s.expiresMs, s.seq = expiresMs, mq.Seq(seq)
-	if _, twice := w.byKey[s.key]; b == nil || twice || w.id == OwnWindow && !w.isValidNextKey(&s, q) {
+	if _, duplicate := w.byKey[s.key]; b == nil || duplicate || w.id == OwnWindow && !w.isValidNextKey(&s, q) {
 		return nil
 	}
-	w.byKey[s.key] = uint64(len(w.seen))
-	w.seen = append(w.seen, s)
+	w.byKey[s.key] = uint64(len(w.entries))
+	w.entries = append(w.entries, s)
 	return b
 }
 
 // isValidNextKey reports whether s can be the next key of OwnWindow.
-func (w *window) isValidNextKey(s *seenKey, q *Queue) bool {
-	n := len(w.seen)
-	return q.Live(s.seq) && (n == 0 || w.seen[n-1].seq < s.seq)
+func (w *window) isValidNextKey(s *keyEntry, q *Queue) bool {
+	n := len(w.entries)
+	return q.Live(s.seq) && (n == 0 || w.entries[n-1].seq < s.seq)
 }

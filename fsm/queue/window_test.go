@@ -124,8 +124,8 @@ func TestOwnWindowTracksLiveMessages(t *testing.T) {
 		}
 	}
 	l.settle(1, 1<<40)
-	if w := l.s.Queue(1).window(OwnWindow); len(w.seen) != 0 || len(w.byKey) != 0 {
-		t.Errorf("empty queue has %d keys in %d slots", len(w.byKey), len(w.seen))
+	if w := l.s.Queue(1).window(OwnWindow); len(w.entries) != 0 || len(w.byKey) != 0 {
+		t.Errorf("empty queue has %d keys in %d slots", len(w.byKey), len(w.entries))
 	}
 }
 
@@ -143,8 +143,8 @@ func TestWindowLimits(t *testing.T) {
 		t.Fatalf("%d windows, the first is %d", len(all), all[0].id)
 	}
 	for _, w := range all[1:] {
-		if len(w.byKey) != 3 || len(w.seen) > 3+64 {
-			t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.seen))
+		if len(w.byKey) != 3 || len(w.entries) > 3+64 {
+			t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.entries))
 		}
 	}
 }
@@ -191,8 +191,8 @@ func TestOwnWindowLimit(t *testing.T) {
 		}
 	}
 	l.restart()
-	if w := l.s.Queue(1).window(OwnWindow); len(w.byKey) != 3 || len(w.seen) > 3+64 {
-		t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.seen))
+	if w := l.s.Queue(1).window(OwnWindow); len(w.byKey) != 3 || len(w.entries) > 3+64 {
+		t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.entries))
 	}
 	l.settle(499, 499) // key "498"
 	for _, c := range []struct {

@@ -68,31 +68,31 @@ func (s *State) Command(at LogEntry, id mq.QueueID, command mq.Content, fx *Effe
 	switch kind := p.Byte(); kind {
 	case commandPublish:
 		if reference := p.Text(); p.Err() == nil && len(reference) <= mq.StreamNameBytesMax && eachEntry(p, func(mq.StreamEntry) {}) {
-			s.ensure(id).publish(at, reference, p, fx)
+			s.ensureStream(id).publish(at, reference, p, fx)
 			return nil
 		}
 	case commandStoreOffset, commandRaiseOffset:
 		if name, offset := p.Text(), p.Uint(); p.Done() == nil && len(name) <= mq.StreamNameBytesMax {
-			st := s.ensure(id)
-			if stored, _ := st.offsets.get(name); kind == commandStoreOffset || offset >= stored || stored > st.next {
+			st := s.ensureStream(id)
+			if stored, _ := st.offsets.get(name); kind == commandStoreOffset || offset >= stored || stored > st.nextOffset {
 				st.offsets.put(name, offset)
 			}
 			return nil
 		}
 	case commandConfigure:
 		if c := readConfig(&p); p.Done() == nil {
-			s.ensure(id).config = c
+			s.ensureStream(id).config = c
 			return nil
 		}
 	case commandTrim:
 		if first := p.Uint(); p.Done() == nil {
-			s.ensure(id).trim(first, fx)
+			s.ensureStream(id).trim(first, fx)
 			return nil
 		}
 	case commandImport:
 		source := p.Uint()
 		if part, err := ParsePart(p.Rest()); err == nil {
-			s.ensure(id).importPart(at, source, part, fx)
+			s.ensureStream(id).importPart(at, source, part, fx)
 			return nil
 		}
 	}
@@ -126,15 +126,15 @@ func eachEntry(p fields.Reader, f func(mq.StreamEntry)) bool {
 // publish appends entries, except for those that a named publisher has sent before. The check is here,
 // not at the home node, because only the log orders the publishes that two nodes make for one reference.
 func (st *Stream) publish(at LogEntry, reference string, entries fields.Reader, fx *Effects) {
-	highest, known := st.publishers.get(reference)
-	before := st.next
+	highestID, known := st.publishers.get(reference)
+	firstOffset := st.nextOffset
 	eachEntry(entries, func(e mq.StreamEntry) {
-		if reference == "" || !known || e.ID > highest {
-			highest, known = e.ID, true
-			st.add(at, chunk.Wire, chunk.Record{Data: e.Entry, Filter: e.Filter}, e.Entry.Records(), fx)
+		if reference == "" || !known || e.ID > highestID {
+			highestID, known = e.ID, true
+			st.addEntry(at, chunk.Wire, chunk.Record{Data: e.Entry, Filter: e.Filter}, e.Entry.Records(), fx)
 		}
 	})
-	if reference != "" && st.next != before {
-		st.publishers.put(reference, highest)
+	if reference != "" && st.nextOffset != firstOffset {
+		st.publishers.put(reference, highestID)
 	}
 }

@@ -39,8 +39,8 @@ func (fx *Effects) Reset() {
 	fx.Writes, fx.Removed = fx.Writes[:0], nil
 }
 
-// write appends a Write. The pointer is valid until the next call.
-func (fx *Effects) write(s chunk.SegmentID, position int64) *Write {
+// addWrite appends a Write. The pointer is valid until the next call.
+func (fx *Effects) addWrite(s chunk.SegmentID, position int64) *Write {
 	fx.Writes = slices.Grow(fx.Writes, 1)[:len(fx.Writes)+1] // keeps the capacity of its Records
 	w := &fx.Writes[len(fx.Writes)-1]
 	w.Segment, w.Position = s, position

@@ -19,7 +19,7 @@ func Import(buf []byte, source uint64, p Part) mq.Content {
 }
 
 // Imported returns the progress of the stream's restore. It is zero if there has been none.
-func (st *Stream) Imported() Imported { return st.imported }
+func (st *Stream) Imported() Imported { return st.importProgress }
 
 // Admits reports whether a stream with this progress and the given next offset can import more parts of
 // source. It can only if all messages of the stream came from source. Retention does not affect the result.
@@ -31,7 +31,7 @@ func (i Imported) Admits(source, next uint64) bool {
 // part is in the stream, once and at its original offsets, despite retries, lost commands and concurrent
 // publishes.
 func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
-	if !st.imported.Admits(source, st.next) || p.Step != st.imported.Steps {
+	if !st.importProgress.Admits(source, st.nextOffset) || p.Step != st.importProgress.Steps {
 		return
 	}
 	if p.Chunk == nil {
@@ -39,18 +39,18 @@ func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	} else if !st.importChunk(at, p, fx) {
 		return
 	}
-	st.imported = Imported{Source: source, Steps: p.Step + 1, Next: st.next}
+	st.importProgress = Imported{Source: source, Steps: p.Step + 1, Next: st.nextOffset}
 }
 
 func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {
 	h := p.Chunk.Header()
-	if last := st.last(); last != nil && (h.First != st.next || h.TimeMs < last.LastMs) {
+	if last := st.lastSegment(); last != nil && (h.First != st.nextOffset || h.TimeMs < last.LastMs) {
 		return false
 	}
-	st.next = h.First // the first chunk may begin at any offset
+	st.nextOffset = h.First // the first chunk may begin at any offset
 	st.beginChunk(at, h, fx)
 	fx.Writes[st.openWrite].Chunk = p.Chunk
-	st.next, st.openIndex = h.Next(), 0 // closes the chunk
+	st.nextOffset, st.openIndex = h.Next(), 0 // closes the chunk
 	return true
 }
 

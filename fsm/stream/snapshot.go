@@ -21,7 +21,7 @@ const snapshotVersion = 1
 // AppendTo appends the state.
 func (s *State) AppendTo(dst []byte) []byte {
 	dst = appendUints(append(dst, snapshotVersion), uint64(len(s.byID)))
-	for _, st := range s.order {
+	for _, st := range s.sortedStreams {
 		dst = st.appendTo(dst)
 	}
 	return dst
@@ -29,7 +29,7 @@ func (s *State) AppendTo(dst []byte) []byte {
 
 func (st *Stream) appendTo(dst []byte) []byte {
 	dst = append(appendUints(dst, uint64(st.id), uint64(st.config.SegmentBytes)), st.config.FilterBytes)
-	dst = appendUints(dst, st.next, st.lastChunk, uint64(len(st.segments)))
+	dst = appendUints(dst, st.nextOffset, st.lastChunk, uint64(len(st.segments)))
 	for _, s := range st.segments {
 		dst = fields.AppendInt(fields.AppendInt(appendUints(dst, s.First, s.Term, s.Index), s.FirstMs), s.LastMs)
 		dst = appendUints(dst, uint64(s.End), uint64(s.Bytes))
@@ -38,7 +38,7 @@ func (st *Stream) appendTo(dst []byte) []byte {
 	for _, m := range st.marks {
 		dst = appendUints(fields.AppendInt(appendUints(dst, m.Offset), m.TimeMs), uint64(m.Position))
 	}
-	dst = appendUints(dst, st.imported.Source, st.imported.Steps, st.imported.Next)
+	dst = appendUints(dst, st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
 	return st.offsets.appendTo(st.publishers.appendTo(dst))
 }
 
@@ -56,9 +56,9 @@ func Restore(b []byte) (*State, error) {
 		return nil, fmt.Errorf("restore streams: the state has version %d, but this version of Warren reads only %d", version, snapshotVersion)
 	}
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
-		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), next: p.Uint(), lastChunk: p.Uint()}
+		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), nextOffset: p.Uint(), lastChunk: p.Uint()}
 		st.restoreSegments(&p)
-		st.imported = Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+		st.importProgress = Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
 		if s.byID[st.id] != nil {
@@ -77,7 +77,7 @@ func (st *Stream) restoreSegments(p *fields.Reader) {
 	for range p.Count() {
 		id := chunk.SegmentID{Stream: uint64(st.id), First: p.Uint(), Term: p.Uint(), Index: p.Uint()}
 		s := Segment{SegmentID: id, FirstMs: p.Int(), LastMs: p.Int(), End: size(), Bytes: size()}
-		if last := st.last(); last != nil && last.First >= s.First || s.First >= st.next || s.End > s.Bytes {
+		if last := st.lastSegment(); last != nil && last.First >= s.First || s.First >= st.nextOffset || s.End > s.Bytes {
 			p.Fail()
 			return
 		}

@@ -16,9 +16,9 @@ import (
 
 // State is the replicated state of one stream group. It belongs to one goroutine at a time.
 type State struct {
-	byID  map[mq.QueueID]*Stream
-	order []*Stream // sorted by ID
-	files int       // segments of all streams
+	byID          map[mq.QueueID]*Stream
+	sortedStreams []*Stream // sorted by ID
+	fileCount     int       // segments of all streams
 }
 
 // LogEntry describes the entry of the group's log that is being applied.
@@ -35,14 +35,14 @@ func (s *State) Stream(id mq.QueueID) *Stream { return s.byID[id] }
 
 // Streams returns the IDs of all streams in ascending order.
 func (s *State) Streams() []mq.QueueID {
-	ids := make([]mq.QueueID, len(s.order))
-	for i, st := range s.order {
+	ids := make([]mq.QueueID, len(s.sortedStreams))
+	for i, st := range s.sortedStreams {
 		ids[i] = st.id
 	}
 	return ids
 }
 
-func (s *State) ensure(id mq.QueueID) *Stream {
+func (s *State) ensureStream(id mq.QueueID) *Stream {
 	st := s.byID[id]
 	if st == nil {
 		st = &Stream{id: id, config: DefaultConfig}
@@ -52,31 +52,31 @@ func (s *State) ensure(id mq.QueueID) *Stream {
 }
 
 func (s *State) insert(st *Stream) {
-	st.group, s.files = s, s.files+len(st.segments)
-	s.byID[st.id], s.order = st, slices.Insert(s.order, s.indexOf(st.id), st)
+	st.group, s.fileCount = s, s.fileCount+len(st.segments)
+	s.byID[st.id], s.sortedStreams = st, slices.Insert(s.sortedStreams, s.indexOf(st.id), st)
 }
 
 func (s *State) indexOf(id mq.QueueID) int {
-	i, _ := slices.BinarySearchFunc(s.order, id, func(st *Stream, id mq.QueueID) int { return cmp.Compare(st.id, id) })
+	i, _ := slices.BinarySearchFunc(s.sortedStreams, id, func(st *Stream, id mq.QueueID) int { return cmp.Compare(st.id, id) })
 	return i
 }
 
 // Add appends a message that was routed to a stream. fx aliases content.
 func (s *State) Add(at LogEntry, id mq.QueueID, content mq.Content, fx *Effects) {
-	s.ensure(id).add(at, chunk.Content, chunk.Record{Data: content}, 1, fx)
+	s.ensureStream(id).addEntry(at, chunk.Content, chunk.Record{Data: content}, 1, fx)
 }
 
 // Delete removes a stream with its files.
 func (s *State) Delete(id mq.QueueID, fx *Effects) {
 	if st := s.byID[id]; st != nil {
-		s.remove(st.segments, fx)
+		s.removeSegments(st.segments, fx)
 		delete(s.byID, id)
-		s.order = slices.Delete(s.order, s.indexOf(id), s.indexOf(id)+1)
+		s.sortedStreams = slices.Delete(s.sortedStreams, s.indexOf(id), s.indexOf(id)+1)
 	}
 }
 
-func (s *State) remove(segments []Segment, fx *Effects) {
-	s.files -= len(segments)
+func (s *State) removeSegments(segments []Segment, fx *Effects) {
+	s.fileCount -= len(segments)
 	for _, segment := range segments {
 		fx.Removed = append(fx.Removed, segment.SegmentID)
 	}
@@ -84,7 +84,7 @@ func (s *State) remove(segments []Segment, fx *Effects) {
 
 // Bytes returns the size of all files.
 func (s *State) Bytes() (n int64) {
-	for _, st := range s.order {
+	for _, st := range s.sortedStreams {
 		n += st.bytes
 	}
 	return n
@@ -92,11 +92,11 @@ func (s *State) Bytes() (n int64) {
 
 // Digest summarizes the state, for replicas to compare. It is 0 without streams.
 func (s *State) Digest() (sum uint64) {
-	for _, st := range s.order {
+	for _, st := range s.sortedStreams {
 		stats := st.Stats()
 		sum += mix(uint64(st.id), stats.First, stats.Next, stats.LastChunk, uint64(stats.LastMs), uint64(stats.Bytes), uint64(stats.Segments),
 			uint64(len(st.marks)), uint64(st.config.SegmentBytes), uint64(st.config.FilterBytes), st.publishers.sum, st.offsets.sum,
-			st.imported.Source, st.imported.Steps, st.imported.Next)
+			st.importProgress.Source, st.importProgress.Steps, st.importProgress.Next)
 	}
 	return sum
 }

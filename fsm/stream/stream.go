@@ -48,17 +48,17 @@ type Segment struct {
 
 // Stream is one stream of a State.
 type Stream struct {
-	group      *State
-	id         mq.QueueID
-	config     Config
-	next       uint64       // the offset of the next message
-	lastChunk  uint64       // the first offset of the last chunk
-	segments   []Segment    // all but the last are sealed
-	marks      []chunk.Mark // of the last segment
-	bytes      int64        // of all segments
-	publishers nameTable    // the highest publishing ID of each reference
-	offsets    nameTable
-	imported   Imported
+	group          *State
+	id             mq.QueueID
+	config         Config
+	nextOffset     uint64       // the offset of the next message
+	lastChunk      uint64       // the first offset of the last chunk
+	segments       []Segment    // all but the last are sealed
+	marks          []chunk.Mark // of the last segment
+	bytes          int64        // of all segments
+	publishers     nameTable    // the highest publishing ID of each reference
+	offsets        nameTable
+	importProgress Imported
 
 	// The open chunk, to which messages of the same log entry are appended. It is not part of the state.
 	openIndex uint64 // index of that log entry
@@ -91,25 +91,25 @@ func (st *Stream) Stats() mq.StreamStats {
 	if st == nil {
 		return mq.StreamStats{}
 	}
-	stats := mq.StreamStats{First: st.next, Next: st.next, LastChunk: st.lastChunk, Bytes: st.bytes, Segments: len(st.segments)}
-	if last := st.last(); last != nil {
+	stats := mq.StreamStats{First: st.nextOffset, Next: st.nextOffset, LastChunk: st.lastChunk, Bytes: st.bytes, Segments: len(st.segments)}
+	if last := st.lastSegment(); last != nil {
 		stats.First, stats.FirstMs, stats.LastMs = st.segments[0].First, st.segments[0].FirstMs, last.LastMs
 	}
 	return stats
 }
 
-func (st *Stream) last() *Segment {
+func (st *Stream) lastSegment() *Segment {
 	if len(st.segments) == 0 {
 		return nil
 	}
 	return &st.segments[len(st.segments)-1]
 }
 
-// add appends one entry that holds the given number of messages. A chunk never spans log entries, so a
+// addEntry appends one entry that holds the given number of messages. A chunk never spans log entries, so a
 // snapshot, which is taken between entries, has only complete chunks.
-func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
+func (st *Stream) addEntry(at LogEntry, kind chunk.Kind, r chunk.Record, messages int, fx *Effects) {
 	size := r.Size(kind)
-	if st.openIndex != at.Index || !fits(fx.Writes[st.openWrite].Header, kind, size) {
+	if st.openIndex != at.Index || !fitsInChunk(fx.Writes[st.openWrite].Header, kind, size) {
 		st.beginChunk(at, chunk.Header{Kind: kind, FilterBytes: st.config.FilterBytes, TimeMs: at.NowMs, Epoch: at.Term}, fx)
 	}
 	w := &fx.Writes[st.openWrite]
@@ -117,11 +117,11 @@ func (st *Stream) add(at LogEntry, kind chunk.Kind, r chunk.Record, messages int
 	w.Header.Entries++
 	w.Header.Records += uint32(messages)
 	w.Header.DataBytes += uint32(size)
-	st.next += uint64(messages)
-	st.grow(size)
+	st.nextOffset += uint64(messages)
+	st.growLastSegment(size)
 }
 
-func fits(h chunk.Header, kind chunk.Kind, size int) bool {
+func fitsInChunk(h chunk.Header, kind chunk.Kind, size int) bool {
 	entriesMax := uint16(min(max(h.First, firstChunkEntries), chunk.EntriesMax))
 	return h.Kind == kind && h.Entries < entriesMax && int(h.DataBytes)+size <= chunkBytes
 }
@@ -129,8 +129,8 @@ func fits(h chunk.Header, kind chunk.Kind, size int) bool {
 // beginChunk begins a chunk with the header h at the next offset. Times never decrease, so that a reader
 // can search by time.
 func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
-	h.First = st.next
-	s, position := st.last(), int64(0)
+	h.First = st.nextOffset
+	s, position := st.lastSegment(), int64(0)
 	if s != nil {
 		h.TimeMs, position = max(h.TimeMs, s.LastMs), s.End
 	}
@@ -141,14 +141,14 @@ func (st *Stream) beginChunk(at LogEntry, h chunk.Header, fx *Effects) {
 		st.marks = append(st.marks, chunk.Mark{Offset: h.First, TimeMs: h.TimeMs, Position: s.End})
 	}
 	s.LastMs, st.lastChunk = h.TimeMs, h.First
-	fx.write(s.SegmentID, position).Header = h
+	fx.addWrite(s.SegmentID, position).Header = h
 	st.openIndex, st.openWrite = at.Index, len(fx.Writes)-1
-	st.grow(h.Size())
+	st.growLastSegment(h.Size())
 }
 
 // sealBytes returns the size at which the last segment is sealed.
 func (st *Stream) sealBytes() int64 {
-	if st.group.files >= manyFiles {
+	if st.group.fileCount >= manyFiles {
 		return max(st.config.SegmentBytes, st.bytes/manyFilesDivisor)
 	}
 	return max(st.config.SegmentBytes, st.bytes/segmentDivisor)
@@ -156,20 +156,20 @@ func (st *Stream) sealBytes() int64 {
 
 // beginSegment seals the last segment, and adds one.
 func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
-	if s := st.last(); s != nil {
-		fx.write(s.SegmentID, s.End).Footer = st.marks
+	if s := st.lastSegment(); s != nil {
+		fx.addWrite(s.SegmentID, s.End).Footer = st.marks
 		footer := int64(chunk.FooterBytes(len(st.marks)))
 		s.Bytes, st.bytes, st.marks = s.Bytes+footer, st.bytes+footer, nil
 	}
-	id := chunk.SegmentID{Stream: uint64(st.id), First: st.next, Term: at.Term, Index: at.Index}
+	id := chunk.SegmentID{Stream: uint64(st.id), First: st.nextOffset, Term: at.Term, Index: at.Index}
 	st.segments = append(st.segments, Segment{SegmentID: id, FirstMs: timeMs})
-	st.group.files++
-	st.grow(chunk.SegmentHeadBytes)
-	return st.last()
+	st.group.fileCount++
+	st.growLastSegment(chunk.SegmentHeadBytes)
+	return st.lastSegment()
 }
 
-func (st *Stream) grow(bytes int) {
-	s := st.last()
+func (st *Stream) growLastSegment(bytes int) {
+	s := st.lastSegment()
 	s.End += int64(bytes)
 	s.Bytes = s.End
 	st.bytes += int64(bytes)
@@ -181,6 +181,6 @@ func (st *Stream) trim(first uint64, fx *Effects) {
 	for ; n+1 < len(st.segments) && st.segments[n+1].First <= first; n++ {
 		st.bytes -= st.segments[n].Bytes
 	}
-	st.group.remove(st.segments[:n], fx)
+	st.group.removeSegments(st.segments[:n], fx)
 	st.segments = slices.Delete(st.segments, 0, n)
 }

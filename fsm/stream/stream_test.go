@@ -111,8 +111,8 @@ func TestFileCountBoundedWithTinySegments(t *testing.T) {
 	for range 20_000 {
 		g.apply(publishCommand("", 1, 1))
 	}
-	if g.files > 500 || g.files != g.Stream(1).Stats().Segments {
-		t.Errorf("%d files", g.files)
+	if g.fileCount > 500 || g.fileCount != g.Stream(1).Stats().Segments {
+		t.Errorf("%d files", g.fileCount)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 		x.apply(publishCommand("p", 100, 4, 5), Trim(2))
 		x.apply(publishCommand("p", 100, 6))
 	}
-	if !bytes.Equal(g.AppendTo(nil), restored.AppendTo(nil)) || g.Digest() != restored.Digest() || g.files != restored.files {
+	if !bytes.Equal(g.AppendTo(nil), restored.AppendTo(nil)) || g.Digest() != restored.Digest() || g.fileCount != restored.fileCount {
 		t.Error("the states differ")
 	}
 }
