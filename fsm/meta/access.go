@@ -39,7 +39,7 @@ func (s *State) vhostPut(op VHostPut) Result {
 	return Result{Value: !existed}
 }
 
-// VHostIsNewer reports whether a vhost was created after the queue with ID than. If so, the queue belonged to
+// VHostIsNewer reports whether a vhost was created after the queue with queueID. If so, the queue belonged to
 // a deleted vhost of the same name. The default exchange is created with its vhost and has no bindings, so
 // its Version is the log position at which the vhost was created, and is comparable to a queue ID.
 func (v *View) VHostIsNewer(vhost string, queueID mq.QueueID) bool {

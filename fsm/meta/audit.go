@@ -45,7 +45,7 @@ const (
 )
 
 // Put returns the operation that stores the audit. Audits sort by time and then by number, which must be
-// unique for that time. elsewhere holds the author's simultaneous changes in other vhosts.
+// unique for that time. otherVHosts holds the author's simultaneous changes in other vhosts.
 func (a Audit) Put(number uint64, otherVHosts ...Audit) SettingPut {
 	stored := storedAudit{Audit: a.sanitized()}
 	for _, other := range otherVHosts[:min(len(otherVHosts), AuditsKept-1)] {

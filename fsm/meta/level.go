@@ -34,7 +34,7 @@ import (
 //	14: IfNamesFree, IfSameExchange
 const LevelNewest = 14
 
-// LevelFenced enables queue.EnqueueFenced.
+// LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
 
 // LevelParts enables sending large bodies in parts.
@@ -90,7 +90,7 @@ const LevelBCC = 9
 // QueueDeleteIf.Redeclared, snapshot version 4.
 const LevelRedeclare = 10
 
-// LevelGiven enables the annotation of WithGiven in stored tables.
+// LevelGiven lets stored tables record their values as the client gave them (WithGiven).
 const LevelGiven = 10
 
 // LevelLinks enables parameters and links: their operations, snapshot version 5, and the protocol extension

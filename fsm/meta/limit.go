@@ -45,7 +45,7 @@ func Restoring(vhost, queue string) string {
 	return fmt.Sprintf("%s%x", restoringPrefix, sha256.Sum256(nameKey(vhost, queue)))
 }
 
-// IsRestoring reports whether setting is a name returned by Restoring.
+// IsRestoringSetting reports whether setting is a name returned by RestoringSetting.
 func IsRestoring(setting string) bool { return strings.HasPrefix(setting, restoringPrefix) }
 
 // SessionKey is the setting that holds the signing key of operator sessions. It is neither a global parameter

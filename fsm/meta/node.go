@@ -183,7 +183,7 @@ func BeginMaintenance(id mq.NodeID) Op {
 	return SettingPut{Name: maintenancePrefix + string(id), Value: "1"}
 }
 
-// EndMaintenance returns the operations that end a node's maintenance and cancel a pending Leave.
+// EndMaintenance returns the operations that end a node's maintenance and cancel a pending BeginLeave.
 func EndMaintenance(id mq.NodeID) []Op {
 	return []Op{SettingDelete{Name: leavingPrefix + string(id)}, SettingDelete{Name: maintenancePrefix + string(id)}}
 }
@@ -202,7 +202,7 @@ func Leave(id mq.NodeID) []Op {
 	return []Op{BeginMaintenance(id), SettingPut{Name: leavingPrefix + string(id), Value: "1"}}
 }
 
-// IsLeaving reports whether Leave is in effect for a node.
+// IsLeaving reports whether BeginLeave is in effect for a node.
 func (v *View) IsLeaving(id mq.NodeID) bool {
 	_, ok := v.Setting(leavingPrefix + string(id))
 	return ok
@@ -280,7 +280,7 @@ func Recovered(term uint64) Op {
 	return SettingPut{Name: recoveredPrefix + strconv.FormatUint(term, 10), Value: "1"}
 }
 
-// IsRecovered reports whether Recovered was applied for a term.
+// IsRecovered reports whether MarkRecovered was applied for a term.
 func (v *View) IsRecovered(term uint64) bool {
 	_, ok := v.Setting(recoveredPrefix + strconv.FormatUint(term, 10))
 	return ok

@@ -57,7 +57,7 @@ func countKeys[T any](t *tree[T], prefix []byte) int {
 type table[T any] struct {
 	tree[T]
 	edit *cow.Edit // for the writes since the last freeze
-	// edited, if set, receives each change, with the zero value for a key that is absent.
+	// onEdit, if set, receives each change, with the zero value for a key that is absent.
 	onEdit func(old, next T)
 }
 

@@ -27,7 +27,7 @@ type View struct {
 	queueGroups      queueSet
 	relocatingQueues queueSet
 	bindings         tree[*Binding] // by source
-	bindingsByDest   tree[*Binding] // by destination
+	bindingsByDest   tree[*Binding]
 	nodes            tree[*Node]
 	incarnations     tree[*nodeIncarnation] // by node
 	incarnationIDs   tree[*nodeIncarnation]

@@ -14,8 +14,8 @@ import (
 //     acknowledged the message at the source.
 //   - The keys of earlier senders are kept regardless of how many messages follow. The source may redeliver
 //     their messages much later, for example when it notices that a connection is dead.
-//   - A message that arrives from an earlier sender is refused, because its key may have been forgotten. Such
-//     a sender is called fenced.
+//   - A message that arrives from an earlier (outdated) sender is refused, because its key may have been
+//     forgotten.
 //
 // Forgetting a key can cause a duplicate, but never a loss. evidence.go has the rules for a cluster that was
 // restored from an older copy.
@@ -106,7 +106,7 @@ func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
 	return q.extra.claims.byKey[claimWindowKey{c.Owner, c.Window}]
 }
 
-// checkClaim reports whether the queue has already accepted the message, or whether the sender is fenced.
+// checkClaim reports whether the queue has already accepted the message, or whether the sender is outdated.
 func (q *Queue) checkClaim(c *mq.Claim) (accepted, senderOutdated bool) {
 	w := q.findClaimWindow(c)
 	if w == nil {

@@ -11,7 +11,8 @@
 // Invariants:
 //   - Apply is deterministic. It validates a whole entry first, and then cannot fail.
 //   - A batch is applied once and in order, however often it is proposed.
-//   - A fenced part takes effect only if it is logged in the term in which it was decided.
+//   - A purge, move, handover or freeze takes effect only if it is logged in the term in which it was
+//     decided.
 //   - Equal states have equal snapshots and digests, regardless of how they were reached.
 //   - A snapshot uses the lowest format version that can represent the state. An operation that needs a newer
 //     version is proposed only at a feature level at which all nodes can read it.

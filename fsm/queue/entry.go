@@ -18,19 +18,19 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and Away are fenced:
-// they take effect only if they are logged in the term in which the leader decided them. All other parts are
-// idempotent and valid in any term. "Level" means the cluster's feature level.
+// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and Away take
+// effect only if they are logged in the term in which the leader decided them. All other parts are idempotent
+// and valid in any term. "Level" means the cluster's feature level.
 const (
-	partBatch              = 0x10 // uvarint node | uvarint run | uvarint seq | operations
-	partRefusalBatch       = 0x12 // uvarint node | uvarint run | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
+	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
+	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
 	partDrop               = 0x24 // a range
 	partPurge              = 0x25 // uvarint queue | uvarint upTo | uvarint token | uvarint n | n x uvarint distance
 	partReserve            = 0x26 // uvarint queue | uvarint upTo
 	partDelete             = 0x27 // uvarint queue
 	partReturn             = 0x28 // uvarint queue | uvarint n | n x (uvarint seq distance | uvarint failed | uvarint acquired)
 	partReturnDelayed      = 0x29 // as partReturn, with a uvarint due time per message
-	partDiscardPartial     = 0x2A // uvarint node | uvarint run. Since level 3, as EnqueuePart
+	partDiscardPartial     = 0x2A // uvarint node | uvarint incarnation. Since level 3, as EnqueuePart
 	partMove               = 0x2B // uvarint queue | uvarint len | destination | n x uvarint seq distance. Since level 5
 	partCancelMove         = 0x2C // uvarint queue | n x uvarint seq distance. Since level 5
 	partStartCounting      = 0x33 // no payload. Since level 9
@@ -39,8 +39,8 @@ const (
 	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusingKeyless. Since level 12
 )
 
-// AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: a fenced
-// part, such as a purge, has no effect in any other term. nowMs does not affect the state; see EntryTime.
+// AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: some parts,
+// such as a purge, have no effect in any other term. nowMs does not affect the state; see EntryTime.
 func AppendEntry(dst []byte, decidedTerm uint64, nowMs int64) []byte {
 	dst = append(dst, entryMagic, entryVersion)
 	dst = binary.AppendUvarint(dst, decidedTerm)

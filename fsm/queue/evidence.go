@@ -9,8 +9,10 @@ import (
 
 // After a cluster is restored from an older copy, it reuses the keys of its messages, and its links restart
 // with lower epochs. A destination queue would then drop new messages as duplicates, or refuse the link
-// forever as an outdated sender. The mq.Evidence in a claim prevents both. The rules in this file have no
-// effect on a claim without evidence, so entries written at feature level 11 replay with the same results.
+// forever as an outdated sender. To prevent both, a claim carries an mq.Evidence: the message's checksum,
+// whether the source delivered it for the first time (Fresh), and the number of the link's attempt (Round).
+// The rules in this file have no effect on a claim without these fields, so entries written at feature level
+// 11 replay with the same results.
 
 // findKey reports whether the window has already accepted the claim's message, and returns the key under which
 // to record it. That key includes the message's checksum. find also looks for the plain key, which a sender

@@ -69,7 +69,7 @@ func parseHistory(b []byte) (history DeliveryHistory, err error) {
 	return history, nil
 }
 
-// restoreHistory applies p to the messages that the previous operation enqueued.
+// restoreHistory applies history to the messages that the previous operation enqueued.
 func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx *Effects) {
 	for i := range enqueued {
 		m := &enqueued[i]

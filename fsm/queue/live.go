@@ -18,8 +18,8 @@ const (
 // bitmap has a bit for every seq of a chunk that is live.
 type bitmap [chunkSeqs / wordSeqs]uint64
 
-// chunk covers chunkSeqs consecutive seqs. Without a bitmap, it has no live seq if live is 0; otherwise all
-// of its seqs between the queue's front and last seq are live.
+// chunk covers chunkSeqs consecutive seqs. Without a bitmap, it has no live seq if liveCount is 0; otherwise
+// all of its seqs between the queue's front and last seq are live.
 type chunk struct {
 	bitmap    *bitmap
 	liveCount uint16

@@ -32,9 +32,9 @@ var (
 	errMultipartEnd = errors.New("end of a message in parts is malformed")
 )
 
-// AppendPart appends an operation that carries b, at offset at of a content of total bytes.
+// AppendPart appends an operation that carries b, at the given offset of a content of total bytes.
 //
-//	uvarint len | ...: uvarint at | uvarint total | bytes
+//	uvarint len | ...: uvarint offset | uvarint total | bytes
 func AppendPart(dst []byte, offset, total int, b []byte) []byte {
 	dst = append(dst, byte(EnqueuePart))
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(offset))+uvarintLen(uint64(total))+len(b)))

@@ -230,7 +230,7 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 	return dst
 }
 
-// parseAnyEnqueue parses an enqueue with or without a guard. o is nil for a plain Enqueue.
+// parseAnyEnqueue parses an enqueue with or without a guard. guard is nil for a plain Enqueue.
 func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, guard *enqueueGuard, err error) {
 	if kind.hasGuard() {
 		var g enqueueGuard

@@ -7,11 +7,11 @@ import (
 	"warren/mq"
 )
 
-// A queue can be relocated to another group with its contents. The source group logs Away, which freezes the
-// queue so that the copy is consistent. The destination logs Expect, then the messages at their original seqs
-// (Place), and finally the queue's remaining state (Arrive). Attempts have increasing numbers, and a late
-// step of an older attempt has no effect. A message is therefore never available in both groups, or lost
-// between them.
+// A queue can be relocated to another group with its contents. The source group logs StepFreeze, so that the
+// copy is consistent. The destination logs StepPrepare, then the messages at their original seqs (StepCopy),
+// and finally the queue's remaining state (StepActivate). Attempts have increasing numbers, and a late step
+// of an older attempt has no effect. A message is therefore never available in both groups, or lost between
+// them.
 
 // Step is the opcode of one step of a relocation attempt. All steps are idempotent. They need feature level
 // 7.
@@ -21,9 +21,9 @@ const (
 	Expect Step = 0x2D // discards any earlier copy and prepares for the queue's arrival
 	Place  Step = 0x2E // messages: {uvarint seq distance | u8 flags | u8 priority | varint ExpiryMs | uvarint len | content}*
 	Arrive Step = 0x2F // the output of AppendQueue; activates the queue
-	Away   Step = 0x30 // freezes the queue; fenced, like a purge
+	Away   Step = 0x30 // freezes the queue; effective only in the term in which it was decided
 	Back   Step = 0x31 // unfreezes the queue after a failed attempt
-	Left   Step = 0x32 // discards the local copy; the queue stays away, so late enqueues are refused
+	Left   Step = 0x32 // discards the local copy; the queue stays frozen, so late enqueues are refused
 )
 
 // phase is the relocation state of a queue.

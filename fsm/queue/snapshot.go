@@ -384,7 +384,7 @@ func (q *Queue) restoreRun(n, kind uint64, b []byte) []byte {
 	return b
 }
 
-// countWithin returns the number of set bits, or 0 if b is not a subset of all.
+// countWithin returns the number of set bits, or 0 if b is not a subset of validBits.
 func (b *bitmap) countWithin(validBits *bitmap) (n uint16) {
 	for w := range b {
 		if b[w]&^validBits[w] != 0 {

@@ -20,9 +20,9 @@ type State struct {
 	moves        []move   // pending moves, sorted by queue and seq; only below level 9
 
 	streamMode     bool   // see SetStreamMode
-	countsRemovals bool   // see Counting
+	countsRemovals bool   // see IsCountingRemovals
 	sourceID       uint64 // see Source
-	lastTicket     Ticket // the last ticket issued
+	lastTicket     Ticket
 	lastTurn       uint64 // the last Handover.Turn
 }
 
@@ -177,7 +177,7 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
 	return refused
 }
 
-// applyNonEnqueue applies an operation that completes no message. fx.Enqueued[before:] holds what the
+// applyNonEnqueue applies an operation that completes no message. fx.Enqueued[enqueuedStart:] holds what the
 // previous operation enqueued.
 func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, enqueuedStart int, fx *Effects) {
 	switch kind {
@@ -197,7 +197,8 @@ func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, enqueuedSt
 	}
 }
 
-// enqueue adds a message to a queue. position is the queue's index in the operation's queue list.
+// enqueue adds a message to a queue. position is the queue's index in the operation's queue list. bury means
+// that the message was refused, and is enqueued only to be dead-lettered.
 func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enqueueGuard, bury bool, fx *Effects) (refused bool) {
 	q := s.ensureQueue(id)
 	if q.phase != phaseResident {

@@ -52,9 +52,9 @@ const OwnWindow uint64 = 0
 type window struct {
 	id             uint64
 	byKey          map[Key]uint64 // arrival number; never iterated
-	entries        []keyEntry     // in arrival order; seen[0] has number base
+	entries        []keyEntry     // in arrival order; entries[0] has number base
 	base           uint64
-	forgottenCount int    // entries of seen that are no longer in byKey
+	forgottenCount int    // entries that are no longer in byKey
 	sum            uint64 // sum of the digests of the keys in byKey
 	term           uint64 // the source's highest term; see Window.Term
 	peakKeys       int    // the most keys that shrink has seen since it last reallocated; not part of the state
@@ -77,8 +77,8 @@ func (w *window) has(k Key, nowMs int64) bool {
 	return *expiresMs == 0 || *expiresMs > nowMs
 }
 
-// add adds a key. It then evicts from the front while the oldest key has expired or there are more than keys
-// entries.
+// add adds a key. It then evicts from the front while the oldest key has expired or the number of keys
+// exceeds capacity.
 func (w *window) add(k keyEntry, capacity uint32, nowMs int64) {
 	if n, ok := w.byKey[k.key]; ok { // expired, or its message is being handed over
 		w.forget(n)
@@ -108,7 +108,7 @@ func (w *window) forget(n uint64) {
 	w.trim()
 }
 
-// trim drops forgotten entries at the front, and compacts seen once half of it is forgotten.
+// trim drops forgotten entries at the front, and compacts the entries once half of them are forgotten.
 func (w *window) trim() {
 	n := 0
 	for n < len(w.entries) && w.entries[n].forgotten {

@@ -13,7 +13,7 @@ type Imported struct {
 }
 
 // Import returns the command that restores one part of a source, reusing buf. A stream ignores the command
-// unless it is the next step, so the sender must read the outcome from Stream.Imported.
+// unless it is the next step, so the sender must read the outcome from Stream.ImportProgress.
 func Import(buf []byte, source uint64, p Part) mq.Content {
 	return p.Append(fields.AppendUint(beginCommand(buf, commandImport), source))
 }
@@ -27,9 +27,9 @@ func (i Imported) Admits(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }
 
-// importPart applies a part only if it is the next step. Imported.Steps therefore proves that every earlier
-// part is in the stream, once and at its original offsets, despite retries, lost commands and concurrent
-// publishes.
+// importPart applies a part only if it is the next step. ImportProgress.Steps therefore proves that every
+// earlier part is in the stream, once and at its original offsets, despite retries, lost commands and
+// concurrent publishes.
 func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	if !st.importProgress.Admits(source, st.nextOffset) || p.Step != st.importProgress.Steps {
 		return

@@ -51,7 +51,7 @@ type Stream struct {
 	group          *State
 	id             mq.QueueID
 	config         Config
-	nextOffset     uint64       // the offset of the next message
+	nextOffset     uint64
 	lastChunk      uint64       // the first offset of the last chunk
 	segments       []Segment    // all but the last are sealed
 	marks          []chunk.Mark // of the last segment
