@@ -41,25 +41,25 @@ func (a *Access) Validate() error {
 
 // Warnings returns a message for each setting that leaves the cluster port at listen less protected than a
 // strong secret would.
-func (a *Access) Warnings(listen string) (all []string) {
+func (a *Access) Warnings(listen string) (warnings []string) {
 	if isLoopback(listen) {
 		return nil
 	}
 	const remedy = "set cluster.secret_file on all nodes, or set cluster.listen = 127.0.0.1:25672 on a standalone node"
 	switch n := len(a.Secret); {
 	case n == 0 && a.AdmitAnyHost:
-		all = append(all, fmt.Sprintf("the cluster port %s has no secret and admits any host, which can then read all messages and add administrators: %s", listen, remedy))
+		warnings = append(warnings, fmt.Sprintf("the cluster port %s has no secret and admits any host, which can then read all messages and add administrators: %s", listen, remedy))
 	case n == 0:
-		all = append(all, fmt.Sprintf("the cluster port %s has no secret, so peers are trusted by IP address and traffic is not encrypted: %s", listen, remedy))
+		warnings = append(warnings, fmt.Sprintf("the cluster port %s has no secret, so peers are trusted by IP address and traffic is not encrypted: %s", listen, remedy))
 	case n < secretBytesMin:
-		all = append(all, fmt.Sprintf("the cluster secret is an Erlang cookie of %d bytes, which can be guessed: use at least %d random bytes", n, secretBytesMin))
+		warnings = append(warnings, fmt.Sprintf("the cluster secret is an Erlang cookie of %d bytes, which can be guessed: use at least %d random bytes", n, secretBytesMin))
 	}
 	if a.PreviouslyNone {
-		all = append(all, "the cluster port also admits nodes without a secret: remove cluster.previous_secret when all nodes have cluster.secret")
+		warnings = append(warnings, "the cluster port also admits nodes without a secret: remove cluster.previous_secret when all nodes have cluster.secret")
 	} else if len(a.PreviousSecret) > 0 {
-		all = append(all, "the cluster port also accepts the previous secret: remove cluster.previous_secret when all nodes have cluster.secret")
+		warnings = append(warnings, "the cluster port also accepts the previous secret: remove cluster.previous_secret when all nodes have cluster.secret")
 	}
-	return all
+	return warnings
 }
 
 // isLoopback reports whether only this machine can reach a listener's address.

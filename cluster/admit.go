@@ -27,11 +27,11 @@ func (c *Cluster) openGate() {
 // builds.
 func (c *Cluster) exchangePasses(ctx context.Context, id string) {
 	for id != c.id && c.lanes.IsUp(id) {
-		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
-		theirs, err := c.Call(call, id, rpc.KindPasses, c.gate.PassesFor(id))
+		callCtx, cancel := context.WithTimeout(ctx, smallCallTimeout)
+		peerPasses, err := c.Call(callCtx, id, rpc.KindPasses, c.gate.PassesFor(id))
 		cancel()
 		if err == nil {
-			err = c.mergePasses(id, theirs)
+			err = c.mergePasses(id, peerPasses)
 		}
 		if err == nil || rpc.IsUnknownCall(err) || !await.For(ctx, pingIntervalMax) {
 			return
@@ -98,7 +98,7 @@ func (c *Cluster) Expelled() <-chan struct{} { return c.gate.Expelled() }
 
 // UsesSecret reports whether a node is this one, or has used this node's current secret in its last handshake.
 func (c *Cluster) UsesSecret(id string) bool {
-	return id == c.id || c.advertised.Load() != nil && c.port.UsesCurrentSecret(id)
+	return id == c.id || c.advertisedAddr.Load() != nil && c.port.UsesCurrentSecret(id)
 }
 
 // AdoptsSecret reports whether this node has a secret, and still admits members without it.

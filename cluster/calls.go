@@ -48,8 +48,8 @@ const (
 // once a second.
 func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 	for range pingIntervalTries {
-		call, cancel := context.WithTimeout(ctx, smallCallTimeout)
-		b, err := c.Call(call, id, rpc.KindPingInterval, nil)
+		callCtx, cancel := context.WithTimeout(ctx, smallCallTimeout)
+		b, err := c.Call(callCtx, id, rpc.KindPingInterval, nil)
 		cancel()
 		var remote *rpc.RemoteError
 		if errors.As(err, &remote) {
@@ -58,9 +58,9 @@ func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 		}
 		if err == nil {
 			d := wire.Decode(b)
-			every := time.Duration(d.Uint()) * time.Millisecond
+			interval := time.Duration(d.Uint()) * time.Millisecond
 			if d.Err() == nil {
-				c.lanes.SetPingInterval(id, min(max(every, pingIntervalMin), pingIntervalMax))
+				c.lanes.SetPingInterval(id, min(max(interval, pingIntervalMin), pingIntervalMax))
 			}
 			return
 		}

@@ -32,14 +32,14 @@ func Check(ctx context.Context, cfg Config) error {
 
 // checkLogStore rejects a data directory that another LogStore has written. It returns a group whose log is
 // in the WAL, if there is one, and the groups that the WAL must contain.
-func (c *Config) checkLogStore() (wal string, known []uint64, err error) {
-	bolt, wal, known, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).Logs()
+func (c *Config) checkLogStore() (walGroupDir string, walGroups []uint64, err error) {
+	boltGroupDir, walGroupDir, walGroups, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).Logs()
 	switch {
 	case err != nil:
-	case c.LogStore == LogStoreBolt && wal != "":
-		err = fmt.Errorf("the log of group %s is in %s: start the node with raft.log_store = wal", wal, filepath.Join(c.DataDir, walDir))
-	case c.LogStore != LogStoreBolt && bolt != "":
-		err = fmt.Errorf("%s has a log of its own, %s: start the node with raft.log_store = boltdb", bolt, raftgroup.LogFile)
+	case c.LogStore == LogStoreBolt && walGroupDir != "":
+		err = fmt.Errorf("the log of group %s is in %s: start the node with raft.log_store = wal", walGroupDir, filepath.Join(c.DataDir, walDir))
+	case c.LogStore != LogStoreBolt && boltGroupDir != "":
+		err = fmt.Errorf("%s has a log of its own, %s: start the node with raft.log_store = boltdb", boltGroupDir, raftgroup.LogFile)
 	}
-	return wal, known, err
+	return walGroupDir, walGroups, err
 }

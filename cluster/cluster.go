@@ -39,33 +39,33 @@ type Cluster struct {
 	id  string
 	log *slog.Logger
 
-	identity     *identity.Identity
-	wal          *raftlog.WAL // nil with LogStoreBolt
-	handlers     *rpc.Handlers
-	client       *rpc.Client
-	lanes        *lane.Lanes
-	dialer       *relay.Dialer
-	relay        *relay.Relay
-	addresses    *member.Addresses
-	gate         *admission.Gate
-	groups       groupTable
-	waitingPeers waitingPeers
-	crashes      *crash.Detector
-	lifelines    *crash.Lifelines
-	bootstrapper *member.Bootstrapper
-	priorLeases  *priorLeases
-	overwritten  overwrittenCopies
-	advertised   atomic.Pointer[string] // set by Start; status queries may come earlier
-	bulkRate     *transport.Limiter
-	fetches      transport.FetchCounters
+	identity          *identity.Identity
+	wal               *raftlog.WAL // nil with LogStoreBolt
+	handlers          *rpc.Handlers
+	client            *rpc.Client
+	lanes             *lane.Lanes
+	dialer            *relay.Dialer
+	relay             *relay.Relay
+	addresses         *member.Addresses
+	gate              *admission.Gate
+	groups            groupTable
+	waitingPeers      waitingPeers
+	crashes           *crash.Detector
+	lifelines         *crash.Lifelines
+	bootstrapper      *member.Bootstrapper
+	priorLeases       *priorLeases
+	overwrittenCopies overwrittenCopies
+	advertisedAddr    atomic.Pointer[string] // set by Start; status queries may come earlier
+	bulkRate          *transport.Limiter
+	fetches           transport.FetchCounters
 
 	// Set by Start.
-	port   *port.Port
-	gossip *member.Gossip
-	ctx    context.Context // of all background goroutines; Close cancels it
-	cancel context.CancelFunc
-	work   sync.WaitGroup
-	closed sync.Once
+	port      *port.Port
+	gossip    *member.Gossip
+	ctx       context.Context // of all background goroutines; Close cancels it
+	cancel    context.CancelFunc
+	work      sync.WaitGroup
+	closeOnce sync.Once
 }
 
 // New locks the data directory, and reads the node's identity and the WAL. It opens no socket. Call Handle,
@@ -92,7 +92,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 		c.log.Error("queue snapshots are unavailable, so the Raft log will grow without limit", "err", err)
 	}
 	c.priorLeases = &priorLeases{identity: id, heartbeat: c.cfg.HeartbeatTimeout, call: c.Call, log: c.log, confirmed: map[string]bool{}}
-	if c.priorLeases.acked, err = openAckedPeers(cfg.DataDir); err != nil {
+	if c.priorLeases.ackedPeers, err = openAckedPeers(cfg.DataDir); err != nil {
 		return nil, errors.Join(err, id.Close())
 	}
 	if err := c.openWAL(); err != nil {
@@ -123,7 +123,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lifelines.Incarnation = func(id string) port.Incarnation { return c.port.IncarnationOf(id) }
 	c.lifelines.OnExit = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.crashes.Ended = c.lifelines.HasEnded
-	c.lanes.OnUp = c.laneUp
+	c.lanes.OnUp = c.onLaneUp
 	c.lanes.OnDown = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
 	c.bootstrapper.Level = cfg.Level
@@ -131,8 +131,8 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	return c, nil
 }
 
-// laneUp starts the exchanges that follow a new connection to a peer.
-func (c *Cluster) laneUp(id string) {
+// onLaneUp starts the exchanges that follow a new connection to a peer.
+func (c *Cluster) onLaneUp(id string) {
 	c.crashes.MarkAlive(id)
 	c.dialer.OnLaneUp()
 	c.lifelines.Keep(c.ctx, id)
@@ -162,20 +162,20 @@ func (c *Cluster) registerCalls() {
 // openWAL opens the WAL if Config.LogStore selects it. It fails if any group's entries are in the other
 // store.
 func (c *Cluster) openWAL() error {
-	wal, known, err := c.cfg.checkLogStore()
+	walGroupDir, walGroups, err := c.cfg.checkLogStore()
 	if err != nil || c.cfg.LogStore == LogStoreBolt {
 		return err
 	}
 	dir := filepath.Join(c.cfg.DataDir, walDir)
 	w, err := raftlog.OpenWAL(c.cfg.Files, dir, raftlog.Options{
-		Log: c.log, Fatal: c.cfg.Fatal, Known: known, OwnThread: c.cfg.LogThread,
+		Log: c.log, Fatal: c.cfg.Fatal, Known: walGroups, OwnThread: c.cfg.LogThread,
 		CacheBytes: min(16*c.cfg.LogCacheBytes, c.cfg.LogMemory.Limit()/2), Memory: c.cfg.LogMemory,
 	})
 	if err != nil {
 		return err
 	}
-	if w.Fresh() && wal != "" {
-		return errors.Join(fmt.Errorf("the log of group %s is missing from %s: restore the data directory, or start with an empty one", wal, dir),
+	if w.Fresh() && walGroupDir != "" {
+		return errors.Join(fmt.Errorf("the log of group %s is missing from %s: restore the data directory, or start with an empty one", walGroupDir, dir),
 			w.Close(), c.cfg.Files.Remove(dir)) // so that the next start fails the same way
 	}
 	c.wal = w
@@ -185,9 +185,9 @@ func (c *Cluster) openWAL() error {
 // RecordLevel durably records the cluster's feature level, so that older builds refuse to start here.
 func (c *Cluster) RecordLevel(used int) error { return c.identity.RecordLevel(used) }
 
-// shortLeases reports whether all leaders use this build's lease duration. It checks the feature level that
+// usesShortLeases reports whether all leaders use this build's lease duration. It checks the feature level that
 // is stored on disk, so once it returns true, an older build cannot start on this node.
-func (c *Cluster) shortLeases() bool {
+func (c *Cluster) usesShortLeases() bool {
 	return c.cfg.ShortLeases > 0 && c.identity.Level() >= c.cfg.ShortLeases
 }
 
@@ -227,7 +227,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	m.Advertised.Store(&advertised)
 	c.serveRoles(m)
 	c.port = m
-	c.advertised.Store(&advertised) // publishes c.port too
+	c.advertisedAddr.Store(&advertised) // publishes c.port too
 	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect}
 	g, err := member.StartGossip(c.identity, self, m, ip, c.log)
 	if err != nil {
@@ -260,14 +260,14 @@ func (c *Cluster) entryBuffers() *buffer.Pool {
 
 // serveRoles installs the handlers for accepted connections.
 func (c *Cluster) serveRoles(m *port.Port) {
-	raft := func(_ context.Context, conn net.Conn, h port.Hello) {
-		err := c.priorLeases.acked.add(h.ID)
+	serveRaft := func(_ context.Context, conn net.Conn, h port.Hello) {
+		err := c.priorLeases.ackedPeers.add(h.ID)
 		if err == nil {
 			err = rpc.Serve(conn, h, c.entryBuffers(), c.receiveRaft)
 		}
 		c.logConnError(h, err)
 	}
-	m.Accept[port.RoleControl], m.Accept[port.RoleData] = raft, raft
+	m.Accept[port.RoleControl], m.Accept[port.RoleData] = serveRaft, serveRaft
 	m.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		if c.addresses.IsForgotten(h.ID) {
 			return // a removed node learns of its removal through a call instead
@@ -329,30 +329,30 @@ func (c *Cluster) isMember(id string) bool {
 
 // followGossip updates the addresses, and the lanes once the cluster is formed, from gossip.
 func (c *Cluster) followGossip(ctx context.Context) {
-	last := map[string]member.Member{}
+	previous := map[string]member.Member{}
 	for {
 		members, changed := c.gossip.Members()
-		own := c.identity.Get().ClusterID
+		ownClusterID := c.identity.Get().ClusterID
 		for _, m := range members {
 			if m.ID == c.id || !m.Alive {
 				continue
 			}
-			if old := last[m.ID]; old.Addr != m.Addr || old.Seen != m.Seen || !old.Alive {
+			if old := previous[m.ID]; old.Addr != m.Addr || old.Seen != m.Seen || !old.Alive {
 				newAddr, newSeen := c.addresses.Hint(m.ID, m.Addr), c.addresses.Hint(m.ID, m.Seen)
 				if newAddr || newSeen {
 					c.lanes.Redial(m.ID)
 				}
 			}
-			if own != "" && m.ClusterID == own {
-				if last[m.ID].ClusterID != own { // it was not a member when its address was learned
+			if ownClusterID != "" && m.ClusterID == ownClusterID {
+				if previous[m.ID].ClusterID != ownClusterID { // it was not a member when its address was learned
 					c.addresses.MarkDirty()
 				}
 				c.openLane(m.ID)
 			}
 		}
-		clear(last)
+		clear(previous)
 		for _, m := range members {
-			last[m.ID] = m
+			previous[m.ID] = m
 		}
 		select {
 		case <-changed:
@@ -419,9 +419,9 @@ func (c *Cluster) Waiting() string { return c.bootstrapper.Waiting() }
 // creates them again.
 func (c *Cluster) MarkBootstrapped() error {
 	return c.identity.Update(func(f *identity.File) bool {
-		was := f.Bootstrapped
+		alreadyMarked := f.Bootstrapped
 		f.Bootstrapped = true
-		return !was
+		return !alreadyMarked
 	})
 }
 
@@ -517,7 +517,7 @@ func (c *Cluster) Addr() net.Addr { return c.port.Addr() }
 
 // Advertised returns the address that this node advertises.
 func (c *Cluster) Advertised() string {
-	if addr := c.advertised.Load(); addr != nil {
+	if addr := c.advertisedAddr.Load(); addr != nil {
 		return *addr
 	}
 	return c.cfg.Advertise // the port is not open yet
@@ -527,7 +527,7 @@ func (c *Cluster) Advertised() string {
 // goroutines. ctx limits the leadership transfers.
 func (c *Cluster) Close(ctx context.Context) error {
 	var err error
-	c.closed.Do(func() {
+	c.closeOnce.Do(func() {
 		for _, g := range c.groups.all() {
 			err = errors.Join(err, g.Close(ctx))
 		}

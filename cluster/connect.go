@@ -39,13 +39,13 @@ func (c *Cluster) dial(ctx context.Context, id string, r port.Role) (net.Conn, e
 
 // dialDirect connects to a node by its id, without a relay. If the node has several addresses, it uses the
 // first that responds with that id. reached is called when any address has accepted a connection.
-func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error) {
+func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, onConnected func()) (net.Conn, error) {
 	addrs := c.addresses.Find(id)
 	if len(addrs) == 0 {
 		return nil, fmt.Errorf("the address of node %s is not known", id)
 	}
 	if len(addrs) == 1 {
-		conn, _, err := c.port.Dial(ctx, addrs[0], id, r, reached)
+		conn, _, err := c.port.Dial(ctx, addrs[0], id, r, onConnected)
 		return conn, err
 	}
 	type result struct {
@@ -56,7 +56,7 @@ func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, reache
 	results := make(chan result, len(addrs))
 	for _, addr := range addrs {
 		go func() { // ends within HandshakeTimeout
-			conn, _, err := c.port.Dial(ctx, addr, id, r, reached)
+			conn, _, err := c.port.Dial(ctx, addr, id, r, onConnected)
 			results <- result{addr, conn, err}
 		}()
 	}

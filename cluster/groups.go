@@ -33,7 +33,7 @@ type groupTable struct {
 
 // lastRun returns the latest time at which a group's previous run of Raft can have ended, and whether it was
 // in this process. A run in another process had ended when this one locked the data directory.
-func (t *groupTable) lastRun(gid uint64, lockedAt time.Time) (ended time.Time, inThisProcess bool) {
+func (t *groupTable) lastRun(gid uint64, lockedAt time.Time) (endedAt time.Time, inThisProcess bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.hasRun[gid] {
@@ -117,9 +117,9 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 // previous run. lockedAt is the time since which no other process has run this replica, or zero if none ever
 // did.
 func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store) *transport.Transport {
-	ended, inThisProcess := c.groups.lastRun(gid, lockedAt)
-	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, ended, c.crashes.HasCrashed)
-	p.ShortLeases = c.shortLeases
+	endedAt, inThisProcess := c.groups.lastRun(gid, lockedAt)
+	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, endedAt, c.crashes.HasCrashed)
+	p.ShortLeases = c.usesShortLeases
 	if !inThisProcess {
 		p.PriorReleased = c.priorLeases.releasedSince
 	}
@@ -228,10 +228,10 @@ func (c *Cluster) LeaveGroup(gid uint64) error {
 // its vote. It becomes healthy only after it has applied the newest entry that a leader had after the rebuild
 // started (Group.awaitRebuilt), which covers every entry that it acknowledged before. docs/internals/adr has
 // the full argument.
-func (c *Cluster) Rebuild(gid uint64, why error) (started bool, err error) {
-	started, err = c.folder().MarkForRebuild(gid, why)
+func (c *Cluster) Rebuild(gid uint64, reason error) (started bool, err error) {
+	started, err = c.folder().MarkForRebuild(gid, reason)
 	if started {
-		c.log.Warn("rebuilding the replica from its peers", "group", gid, "err", why)
+		c.log.Warn("rebuilding the replica from its peers", "group", gid, "err", reason)
 	}
 	return started, err
 }

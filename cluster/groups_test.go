@@ -44,7 +44,7 @@ func TestShortLeasesRequireRecordedLevel(t *testing.T) {
 		short bool
 	}{{7, false}, {8, true}} {
 		clustertest.Must(t, n.RecordLevel(c.level))
-		if got := n.shortLeases(); got != c.short {
+		if got := n.usesShortLeases(); got != c.short {
 			t.Errorf("at level %d: %v", c.level, got)
 		}
 	}

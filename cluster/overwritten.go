@@ -18,48 +18,48 @@ const overwrittenDir = "overwritten"
 
 // overwrittenCopies tracks the directory in which this process saves copies of replicas.
 type overwrittenCopies struct {
-	mu    sync.Mutex
-	dir   string          // "" until the first replica is saved
-	saved map[uint64]bool // the groups that were saved in dir before they were overwritten
+	mu          sync.Mutex
+	dir         string          // "" until the first replica is saved
+	savedGroups map[uint64]bool // the groups that were saved in dir before they were overwritten
 }
 
 // saveOverwritten implements raftgroup.Environment.SaveCopy. A queue group is useless without the metadata
 // that names its queues, so the metadata group is saved with it.
 func (c *Cluster) saveOverwritten(g *raftgroup.Group) (string, error) {
-	o := &c.overwritten
+	o := &c.overwrittenCopies
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, err := os.Stat(o.dir); err != nil || o.saved[g.ID()] { // dir does not exist, or already holds a copy of this group
+	if _, err := os.Stat(o.dir); err != nil || o.savedGroups[g.ID()] { // dir does not exist, or already holds a copy of this group
 		dir, err := c.newOverwrittenDir()
 		if err != nil {
 			return "", err
 		}
-		o.dir, o.saved = dir, map[uint64]bool{}
+		o.dir, o.savedGroups = dir, map[uint64]bool{}
 	}
 	if err := c.identity.CopyTo(o.dir); err != nil {
 		return "", err
 	}
-	to := raftgroup.Folder(filepath.Join(o.dir, identity.GroupsDir))
-	if metadata := c.groups.get(0); g.ID() != 0 && !to.Has(0) && metadata != nil && metadata.Damaged() == nil {
-		if err := metadata.Export(to); err != nil {
+	target := raftgroup.Folder(filepath.Join(o.dir, identity.GroupsDir))
+	if metadata := c.groups.get(0); g.ID() != 0 && !target.Has(0) && metadata != nil && metadata.Damaged() == nil {
+		if err := metadata.Export(target); err != nil {
 			return "", err
 		}
 	}
-	if err := g.Export(to); err != nil {
+	if err := g.Export(target); err != nil {
 		return "", err
 	}
-	o.saved[g.ID()] = true
+	o.savedGroups[g.ID()] = true
 	return o.dir, nil
 }
 
 func (c *Cluster) newOverwrittenDir() (string, error) {
-	all := filepath.Join(c.cfg.DataDir, overwrittenDir)
-	if err := os.MkdirAll(all, 0o750); err != nil {
+	parent := filepath.Join(c.cfg.DataDir, overwrittenDir)
+	if err := os.MkdirAll(parent, 0o750); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(all, time.Now().UTC().Format("20060102T150405Z")+"-")
+	dir, err := os.MkdirTemp(parent, time.Now().UTC().Format("20060102T150405Z")+"-")
 	if err != nil {
 		return "", err
 	}
-	return dir, errors.Join(vfs.OS{}.SyncDir(all), vfs.OS{}.SyncDir(c.cfg.DataDir))
+	return dir, errors.Join(vfs.OS{}.SyncDir(parent), vfs.OS{}.SyncDir(c.cfg.DataDir))
 }

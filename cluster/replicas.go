@@ -58,68 +58,68 @@ func (in *inspector) requestReport(ctx context.Context, id string, gid uint64) (
 // CanRebuild returns nil if other nodes can rebuild this node's replica of a group. Otherwise,
 // removing the replica could remove the last copy of an entry.
 func (in *inspector) CanRebuild(ctx context.Context, gid uint64) error {
-	return in.checkOthers(ctx, gid, in.id, absenceRebuild)
+	return in.checkMajorityWithout(ctx, gid, in.id, absenceRebuild)
 }
 
 // CanRemove returns nil if a group keeps its majority after a node has left it. If the node leads the group,
 // it can transfer the leadership. The remaining replicas may still be catching up.
 func (in *inspector) CanRemove(ctx context.Context, gid uint64, node string) error {
-	return in.checkOthers(ctx, gid, node, absenceLeave)
+	return in.checkMajorityWithout(ctx, gid, node, absenceLeave)
 }
 
 // CanForget is like CanRemove, for a node that is down and may never take part in its removal. The other
 // nodes must therefore also be a majority of the current voters. The existence of a leader does not prove
 // that, because a leader without a majority steps down only after a timeout.
 func (in *inspector) CanForget(ctx context.Context, gid uint64, node string) error {
-	return in.checkOthers(ctx, gid, node, absenceDown)
+	return in.checkMajorityWithout(ctx, gid, node, absenceDown)
 }
 
-// absence is the reason why a group has to work without a node's replica.
-type absence uint8
+// absenceReason is the reason why a group has to work without a node's replica.
+type absenceReason uint8
 
 const (
-	absenceRebuild absence = iota // the node stays a member
-	absenceLeave                  // the node runs until it is removed
-	absenceDown                   // the node is removed without its help
+	absenceRebuild absenceReason = iota // the node stays a member
+	absenceLeave                        // the node runs until it is removed
+	absenceDown                         // the node is removed without its help
 )
 
-// checkOthers returns nil if a group has a leader, and a majority of healthy voters without the given node's
+// checkMajorityWithout returns nil if a group has a leader, and a majority of healthy voters without the given node's
 // replica. Replicas that are not voters yet do not count, and a leader counts only if it reports itself as
 // the leader. The given node is included in the number of voters only if it stays a member.
-func (in *inspector) checkOthers(ctx context.Context, gid uint64, node string, why absence) error {
+func (in *inspector) checkMajorityWithout(ctx context.Context, gid uint64, node string, reason absenceReason) error {
 	healthy := map[string]bool{}
 	var leader string
 	var voters []string
-	var newest raftgroup.Report
+	var longestLog raftgroup.Report
 	for _, id := range append(in.peers(), in.id) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if id == node && why != absenceLeave {
+		if id == node && reason != absenceLeave {
 			continue
 		}
-		r, err := in.report(ctx, id, gid)
+		r, err := in.fetchReport(ctx, id, gid)
 		if err != nil || len(r.Voters) == 0 && !r.Healthy {
 			continue
 		}
-		if r.LastIndex() > newest.LastIndex() {
-			newest = r
+		if r.LastIndex() > longestLog.LastIndex() {
+			longestLog = r
 		}
 		healthy[id] = r.Healthy
 		if r.Healthy && r.Leads {
 			leader, voters = id, r.Voters
 		}
 	}
-	if leader == "" && why != absenceRebuild && lacksMajority(newest.Voters, healthy) {
+	if leader == "" && reason != absenceRebuild && lacksMajority(longestLog.Voters, healthy) {
 		return ErrNoMajority
 	}
 	if leader == "" {
 		return errors.New("the group has no leader with an intact replica on another node")
 	}
-	if running, _ := countRunning(voters, healthy); why == absenceDown && running <= len(voters)/2 {
+	if running, _ := countRunning(voters, healthy); reason == absenceDown && running <= len(voters)/2 {
 		return ErrNoMajority
 	}
-	if why != absenceRebuild {
+	if reason != absenceRebuild {
 		voters = slices.DeleteFunc(voters, func(v string) bool { return v == node })
 	}
 	_, intact := countRunning(voters, healthy)
@@ -156,7 +156,7 @@ func countRunning(voters []string, healthy map[string]bool) (running, intact int
 
 // Voters returns a group's present voters, as reported by the node that is believed to lead it.
 func (in *inspector) Voters(ctx context.Context, gid uint64, leader string) ([]string, error) {
-	r, err := in.report(ctx, leader, gid)
+	r, err := in.fetchReport(ctx, leader, gid)
 	if err == nil && !r.Leads {
 		err = fmt.Errorf("node %s is not the group's leader", leader)
 	}
@@ -167,19 +167,19 @@ func (in *inspector) Voters(ctx context.Context, gid uint64, leader string) ([]s
 // the metadata has reassigned the node's replica, until the group has applied the change.
 func (in *inspector) IsVoter(ctx context.Context, gid uint64, node string) bool {
 	return slices.ContainsFunc(append(in.peers(), in.id), func(id string) bool {
-		r, err := in.report(ctx, id, gid)
+		r, err := in.fetchReport(ctx, id, gid)
 		return err == nil && slices.Contains(r.Voters, node)
 	})
 }
 
 // HasConfiguration reports whether a node's replica of a group has a list of voters.
 func (in *inspector) HasConfiguration(ctx context.Context, id string, gid uint64) bool {
-	r, err := in.report(ctx, id, gid)
+	r, err := in.fetchReport(ctx, id, gid)
 	return err == nil && len(r.Voters) > 0
 }
 
-// report returns the state of a replica on any node, including this one.
-func (in *inspector) report(ctx context.Context, id string, gid uint64) (raftgroup.Report, error) {
+// fetchReport returns the state of a replica on any node, including this one.
+func (in *inspector) fetchReport(ctx context.Context, id string, gid uint64) (raftgroup.Report, error) {
 	if id != in.id {
 		return in.requestReportTimed(ctx, id, gid)
 	}

@@ -25,7 +25,7 @@ const (
 // the leader itself, and each follower that accepts requests and has acknowledged every entry that the leader
 // had at the time of the call.
 func (in *inspector) Replicating(ctx context.Context, gid uint64, leader string) (voters, replicating []string, err error) {
-	r, err := in.report(ctx, leader, gid)
+	r, err := in.fetchReport(ctx, leader, gid)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -84,7 +84,7 @@ func (in *inspector) votersUpToDate(ctx context.Context, gid uint64, leader raft
 	peers := append(in.peers(), in.id)
 	return slices.DeleteFunc(slices.Clone(leader.Voters), func(id string) bool {
 		for end := time.Now().Add(replicatingWait); slices.Contains(peers, id); {
-			r, err := in.report(ctx, id, gid)
+			r, err := in.fetchReport(ctx, id, gid)
 			if err == nil && r.Term == leader.Term && r.LastIndex() >= leader.LastIndex() {
 				return false
 			}

@@ -23,7 +23,7 @@ type Stats struct {
 func (c *Cluster) Stats() Stats {
 	s := Stats{Lane: c.lanes.Stats(), Fetch: c.fetches.Stats(), WAL: c.LogStats()}
 	_, s.Relayed, s.Relaying = c.RelayStats()
-	if c.advertised.Load() != nil { // the port is open
+	if c.advertisedAddr.Load() != nil { // the port is open
 		s.Dialed, s.Accepted, s.Refused = c.port.Dialed.Load(), c.port.Accepted.Load(), c.port.Refused.Load()
 	}
 	for _, g := range c.groups.all() {
@@ -52,7 +52,7 @@ func (c *Cluster) LogStats() (s raftlog.WALStats) {
 
 // ChecksumErrors returns the number of connections that were closed because of corrupt data.
 func (c *Cluster) ChecksumErrors() uint64 {
-	if c.advertised.Load() == nil { // the port is not open yet
+	if c.advertisedAddr.Load() == nil { // the port is not open yet
 		return 0
 	}
 	return c.port.ChecksumErrors.Load()

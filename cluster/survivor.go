@@ -37,7 +37,7 @@ func (s Survivor) Close(ctx context.Context) error { return s.node.Close(ctx) }
 func (s Survivor) Identity() *identity.File { return s.node.identity.Get() }
 
 // ReplicaStates returns the state of the node's replicas, the metadata group's first.
-func (s Survivor) ReplicaStates() (all []raftgroup.ReplicaState, err error) {
+func (s Survivor) ReplicaStates() (states []raftgroup.ReplicaState, err error) {
 	stored, err := s.node.StoredGroups()
 	if err != nil {
 		return nil, err
@@ -50,9 +50,9 @@ func (s Survivor) ReplicaStates() (all []raftgroup.ReplicaState, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("inspect group %d: %w", gid, err)
 		}
-		all = append(all, state)
+		states = append(states, state)
 	}
-	return all, nil
+	return states, nil
 }
 
 // Replay applies the node's entire metadata log to m.
@@ -75,27 +75,27 @@ const metadataPadding = 1 << 12
 
 // Recover applies a plan to the data directory. The groups are changed before node.json, so after an
 // interruption the node still has its former members, and repeating the call finishes the work.
-func (s Survivor) Recover(n RecoveryPlan) error {
-	for _, g := range n.SoleMember {
+func (s Survivor) Recover(plan RecoveryPlan) error {
+	for _, g := range plan.SoleMember {
 		padding := 0
 		if g.Group == 0 {
 			padding = metadataPadding
 		}
-		if err := s.node.folder().ForceSingleMember(s.node.environment(), g, g.Group == 0, n.Term, padding, s.node.log); err != nil {
+		if err := s.node.folder().ForceSingleMember(s.node.environment(), g, g.Group == 0, plan.Term, padding, s.node.log); err != nil {
 			return fmt.Errorf("recover group %d: %w", g.Group, err)
 		}
 	}
-	for _, gid := range n.Recreate {
-		if err := s.node.folder().Recreate(s.node.environment(), gid, n.Term, s.node.log); err != nil {
+	for _, gid := range plan.Recreate {
+		if err := s.node.folder().Recreate(s.node.environment(), gid, plan.Term, s.node.log); err != nil {
 			return fmt.Errorf("recreate group %d: %w", gid, err)
 		}
 	}
 	return s.node.identity.Update(func(f *identity.File) bool {
-		f.Incarnation, f.Bootstrapped = n.Incarnation, true
+		f.Incarnation, f.Bootstrapped = plan.Incarnation, true
 		members := map[string]string{}
-		for id, at := range f.Members {
-			if !slices.Contains(n.Lost, id) {
-				members[id] = at
+		for id, addr := range f.Members {
+			if !slices.Contains(plan.Lost, id) {
+				members[id] = addr
 			}
 		}
 		f.Members = members

@@ -26,26 +26,26 @@ import (
 // Otherwise it waits for the full time. A leader that loses its lease this way regains it with the next
 // heartbeat.
 type priorLeases struct {
-	identity  *identity.Identity
-	acked     *ackedPeers
-	heartbeat time.Duration
-	call      func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
-	log       *slog.Logger
+	identity   *identity.Identity
+	ackedPeers *ackedPeers
+	heartbeat  time.Duration
+	call       func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
+	log        *slog.Logger
 
-	mu        sync.Mutex
-	confirmed map[string]bool // the nodes that have confirmed
-	last      time.Time       // of the latest confirmation
+	mu              sync.Mutex
+	confirmed       map[string]bool // the nodes that have confirmed
+	lastConfirmedAt time.Time       // of the latest confirmation
 }
 
-// remaining returns how long a lease that depends on a previous process can still last.
-func (l *priorLeases) remaining() time.Duration {
+// remainingLeaseTime returns how long a lease that depends on a previous process can still last.
+func (l *priorLeases) remainingLeaseTime() time.Duration {
 	return time.Until(l.identity.LockedAt.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
 }
 
 // requestInvalidation asks a node to invalidate the responses of this node's previous processes, and reports
 // whether it has confirmed. Older builds do not support the request.
 func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
-	if l.remaining() <= 0 {
+	if l.remainingLeaseTime() <= 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, smallCallTimeout)
@@ -58,23 +58,23 @@ func (l *priorLeases) requestInvalidation(ctx context.Context, id string) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.confirmed[id], l.last = true, time.Now()
+	l.confirmed[id], l.lastConfirmedAt = true, time.Now()
 	return true
 }
 
 // confirmedBy returns the time of the latest confirmation, and whether all of ids have confirmed.
-func (l *priorLeases) confirmedBy(ids []string) (last time.Time, all bool) {
+func (l *priorLeases) confirmedBy(ids []string) (last time.Time, allConfirmed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.last, !slices.ContainsFunc(ids, func(id string) bool { return !l.confirmed[id] })
+	return l.lastConfirmedAt, !slices.ContainsFunc(ids, func(id string) bool { return !l.confirmed[id] })
 }
 
 // awaitExpiry waits until all prior leases have expired, and then drops their nodes from acked.
 func (l *priorLeases) awaitExpiry(ctx context.Context) {
-	if !await.For(ctx, l.remaining()) {
+	if !await.For(ctx, l.remainingLeaseTime()) {
 		return
 	}
-	if err := l.acked.expirePrior(); err != nil {
+	if err := l.ackedPeers.expirePrior(); err != nil {
 		l.log.Warn("failed to update the list of acknowledged peers; voting may be delayed after the next start", "err", err)
 	}
 }
@@ -87,11 +87,11 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 // A leader acts shortly after it has checked its lease. The result therefore includes the usual margin
 // between the end of a lease and the end of the vote promises.
 func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) {
-	if !l.acked.priorKnown {
+	if !l.ackedPeers.priorKnown {
 		return since, false
 	}
 	self := l.identity.Get()
-	ids := slices.Concat(l.acked.priorPeers, voters, slices.Collect(maps.Keys(self.Members)))
+	ids := slices.Concat(l.ackedPeers.priorPeers, voters, slices.Collect(maps.Keys(self.Members)))
 	last, ok := l.confirmedBy(slices.DeleteFunc(ids, func(id string) bool { return id == self.ID }))
 	return last.Add(transport.Share(l.heartbeat, transport.PromiseShare-transport.LeaseShare)), ok
 }

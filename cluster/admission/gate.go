@@ -42,15 +42,15 @@ type Gossip interface {
 
 // Gate implements port.Gate. It is safe for concurrent use.
 type Gate struct {
-	policy      Policy
-	id          *identity.Identity
-	isForgotten func(id string) bool
-	gossip      atomic.Pointer[Gossip]
-	trusted     *trustedHosts
-	file        *stateFile
+	policy       Policy
+	id           *identity.Identity
+	isForgotten  func(id string) bool
+	gossip       atomic.Pointer[Gossip]
+	trustedHosts *trustedHosts
+	file         *stateFile
 
-	// adopting is true while the node has a secret that some members of its cluster may not have yet.
-	adopting atomic.Bool
+	// adoptingSecret is true while the node has a secret that some members of its cluster may not have yet.
+	adoptingSecret atomic.Bool
 
 	expelOnce sync.Once
 	expelled  chan struct{}
@@ -64,11 +64,11 @@ type Gate struct {
 func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, log *slog.Logger) *Gate {
 	file := openFile(id.Dir, log)
 	g := &Gate{
-		policy: policy, id: id, isForgotten: forgotten, trusted: newTrustedHosts(policy.Join),
+		policy: policy, id: id, isForgotten: forgotten, trustedHosts: newTrustedHosts(policy.Join),
 		file: file, expelled: make(chan struct{}), lastPeer: map[netip.Addr]port.Peer{},
 	}
-	optional, storedSecret := !policy.Secret || policy.Plain, file.get().Secret
-	g.adopting.Store(!optional && id.Get().ClusterID != "" && (storedSecret == secretNone || storedSecret == secretUnknown && policy.Cookie))
+	secretOptional, storedSecret := !policy.Secret || policy.Plain, file.get().Secret
+	g.adoptingSecret.Store(!secretOptional && id.Get().ClusterID != "" && (storedSecret == secretNone || storedSecret == secretUnknown && policy.Cookie))
 	return g
 }
 
@@ -87,12 +87,12 @@ func (g *Gate) Start() {
 func (g *Gate) SetGossip(gossip Gossip) { g.gossip.Store(&gossip) }
 
 // Adopting reports whether the node has a secret, and still admits members without it.
-func (g *Gate) Adopting() bool { return g.adopting.Load() }
+func (g *Gate) Adopting() bool { return g.adoptingSecret.Load() }
 
 // RequireSecret durably ends the transition to a secret. If the node crashes before that is saved, it again
 // admits members without the secret after its restart, until it has connected to all members.
 func (g *Gate) RequireSecret() {
-	g.adopting.Store(false)
+	g.adoptingSecret.Store(false)
 	g.file.update(func(s *state) { s.Secret = secretRequired })
 }
 
@@ -113,9 +113,9 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	case sameCluster && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
 		return port.Admit // a member on an older build, which has no pass (membership key)
 	}
-	g.trusted.refresh(ctx)
+	g.trustedHosts.refresh(ctx)
 	switch {
-	case g.trusted.has(peer.Host):
+	case g.trustedHosts.has(peer.Host):
 		return port.Admit
 	case sameCluster && g.isForgotten(peer.ID):
 		return port.Expelled
@@ -127,7 +127,7 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 
 // KnowsHost implements port.Gate.
 func (g *Gate) KnowsHost(host netip.Addr) bool {
-	return g.policy.AnyHost || host.IsLoopback() || g.isPeerHost(host) || g.trusted.has(host)
+	return g.policy.AnyHost || host.IsLoopback() || g.isPeerHost(host) || g.trustedHosts.has(host)
 }
 
 // OnHandshake implements port.Gate. It drops the hosts of the node's earlier processes, which may have been
@@ -151,14 +151,14 @@ func (g *Gate) Expel() { g.expelOnce.Do(func() { close(g.expelled) }) }
 func (g *Gate) Expelled() <-chan struct{} { return g.expelled }
 
 // Allow admits a host for AllowFor.
-func (g *Gate) Allow(host netip.Addr) { g.trusted.allow(host) }
+func (g *Gate) Allow(host netip.Addr) { g.trustedHosts.allow(host) }
 
 // isMember reports whether a node belongs to this node's cluster.
 func (g *Gate) isMember(id string) bool {
 	f := g.id.Get()
-	_, remembered := f.Members[id]
+	_, inNodeFile := f.Members[id]
 	m, alive := g.aliveMember(id)
-	return !g.isForgotten(id) && (remembered || alive && m.ClusterID == f.ClusterID)
+	return !g.isForgotten(id) && (inNodeFile || alive && m.ClusterID == f.ClusterID)
 }
 
 // isKnown reports whether a node is a member or was admitted by one. A new node therefore needs admission by

@@ -23,23 +23,23 @@ const (
 
 // trustedHosts are the hosts that an operator has named, in the join list or with allow_join.
 type trustedHosts struct {
-	join      []string
-	resolving chan struct{} // cap 1: full during a lookup
+	join       []string
+	lookupSlot chan struct{} // cap 1: full during a lookup
 
 	mu           sync.Mutex
-	listed       map[netip.Addr]bool
+	joinHosts    map[netip.Addr]bool
 	resolvedAt   time.Time
 	allowedUntil map[netip.Addr]time.Time // expiry times
 }
 
 func newTrustedHosts(join []string) *trustedHosts {
-	return &trustedHosts{join: join, resolving: make(chan struct{}, 1), allowedUntil: map[netip.Addr]time.Time{}}
+	return &trustedHosts{join: join, lookupSlot: make(chan struct{}, 1), allowedUntil: map[netip.Addr]time.Time{}}
 }
 
 func (t *trustedHosts) has(host netip.Addr) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.listed[host] && time.Since(t.resolvedAt) < resolvedFor || time.Now().Before(t.allowedUntil[host])
+	return t.joinHosts[host] && time.Since(t.resolvedAt) < resolvedFor || time.Now().Before(t.allowedUntil[host])
 }
 
 func (t *trustedHosts) allow(host netip.Addr) {
@@ -53,31 +53,31 @@ func (t *trustedHosts) allow(host netip.Addr) {
 // refresh resolves the join list, at most once per resolveEvery. A name that does not resolve admits no host.
 func (t *trustedHosts) refresh(ctx context.Context) {
 	select {
-	case t.resolving <- struct{}{}:
-		defer func() { <-t.resolving }()
+	case t.lookupSlot <- struct{}{}:
+		defer func() { <-t.lookupSlot }()
 	case <-ctx.Done():
 		return
 	}
 	t.mu.Lock()
-	recent := time.Since(t.resolvedAt) < resolveEvery
+	resolvedRecently := time.Since(t.resolvedAt) < resolveEvery
 	t.mu.Unlock()
-	if recent {
+	if resolvedRecently {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	found := make([][]netip.Addr, len(t.join))
+	addrsByName := make([][]netip.Addr, len(t.join))
 	var lookups sync.WaitGroup
 	for i, addr := range t.join {
 		name, _, _ := net.SplitHostPort(addr)
-		lookups.Go(func() { found[i], _ = net.DefaultResolver.LookupNetIP(ctx, "ip", name) })
+		lookups.Go(func() { addrsByName[i], _ = net.DefaultResolver.LookupNetIP(ctx, "ip", name) })
 	}
 	lookups.Wait()
-	listed := map[netip.Addr]bool{}
-	for _, host := range slices.Concat(found...) {
-		listed[host.Unmap().WithZone("")] = true
+	joinHosts := map[netip.Addr]bool{}
+	for _, host := range slices.Concat(addrsByName...) {
+		joinHosts[host.Unmap().WithZone("")] = true
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.listed, t.resolvedAt = listed, time.Now()
+	t.joinHosts, t.resolvedAt = joinHosts, time.Now()
 }

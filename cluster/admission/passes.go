@@ -38,16 +38,16 @@ func (g *Gate) MergePasses(from string, b []byte) (bool, error) {
 	if g.id.Get().ClusterID == "" || !g.isMember(from) {
 		return false, errNotMember
 	}
-	sent := map[string][]byte{}
+	received := map[string][]byte{}
 	for d := wire.Decode(b); d.More(); {
 		id, pass := d.Text(), d.Text()
-		if d.Err() != nil || !identity.ValidID(id) || len(pass) != passBytes || len(sent) == hostsMax {
+		if d.Err() != nil || !identity.ValidID(id) || len(pass) != passBytes || len(received) == hostsMax {
 			return false, errors.New("malformed passes")
 		}
-		sent[id] = []byte(pass)
+		received[id] = []byte(pass)
 	}
 	return g.file.update(func(s *state) {
-		for id, pass := range sent {
+		for id, pass := range received {
 			if id == from || s.Passes[id] == nil {
 				s.Passes[id] = pass
 			}

@@ -46,7 +46,7 @@ type stateFile struct {
 	log     *slog.Logger
 	current atomic.Pointer[state]
 
-	saving sync.Mutex // held across the fsync: writes are rare, and readers use current
+	saveMu sync.Mutex // held across the fsync: writes are rare, and readers use current
 }
 
 func openFile(dir string, log *slog.Logger) *stateFile {
@@ -67,13 +67,13 @@ func (f *stateFile) get() *state { return f.current.Load() }
 
 // update calls change on a copy of the state, saves it if it differs, and reports whether it does.
 func (f *stateFile) update(change func(*state)) bool {
-	f.saving.Lock()
-	defer f.saving.Unlock()
-	was := f.get()
-	next := &state{Secret: was.Secret, Passes: map[string][]byte{}}
-	maps.Copy(next.Passes, was.Passes)
+	f.saveMu.Lock()
+	defer f.saveMu.Unlock()
+	old := f.get()
+	next := &state{Secret: old.Secret, Passes: map[string][]byte{}}
+	maps.Copy(next.Passes, old.Passes)
 	change(next)
-	if reflect.DeepEqual(was, next) {
+	if reflect.DeepEqual(old, next) {
 		return false
 	}
 	f.current.Store(next)

@@ -36,18 +36,18 @@ type Detector struct {
 	OnCrash            func(ctx context.Context, id string) // once per crash, on a goroutine of its own
 	refusesConnections func(ctx context.Context, id string) bool
 
-	mu         sync.Mutex
-	hasCrashed map[string]bool
-	downSince  map[string]time.Time     // when the lane went down
-	watching   map[string]chan struct{} // cap 1: the lane went down again
-	closed     bool
-	work       sync.WaitGroup
+	mu           sync.Mutex
+	hasCrashed   map[string]bool
+	downSince    map[string]time.Time     // when the lane went down
+	reprobeChans map[string]chan struct{} // cap 1: the lane went down again
+	closed       bool
+	work         sync.WaitGroup
 }
 
 // NewDetector returns a Detector. The caller must set its function fields.
 func NewDetector(log *slog.Logger) *Detector {
-	m := &Detector{log: log, hasCrashed: map[string]bool{}, downSince: map[string]time.Time{}, watching: map[string]chan struct{}{}}
-	m.refusesConnections = m.allRefuse
+	m := &Detector{log: log, hasCrashed: map[string]bool{}, downSince: map[string]time.Time{}, reprobeChans: map[string]chan struct{}{}}
+	m.refusesConnections = m.allAddrsRefuse
 	return m
 }
 
@@ -94,34 +94,34 @@ func (d *Detector) Watch(ctx context.Context, id string) {
 	if _, down := d.downSince[id]; !down && !d.LaneUp(id) {
 		d.downSince[id] = time.Now()
 	}
-	if again := d.watching[id]; again != nil {
-		await.Wake(again)
+	if reprobe := d.reprobeChans[id]; reprobe != nil {
+		await.Wake(reprobe)
 		return
 	}
-	again := make(chan struct{}, 1)
-	d.watching[id] = again
+	reprobe := make(chan struct{}, 1)
+	d.reprobeChans[id] = reprobe
 	d.work.Go(func() {
-		d.probe(ctx, id, again)
-		for !d.endWatch(id, again) {
-			d.probe(ctx, id, again)
+		d.probe(ctx, id, reprobe)
+		for !d.endWatch(id, reprobe) {
+			d.probe(ctx, id, reprobe)
 		}
 	})
 }
 
 // endWatch stops watching a peer, unless its lane has gone down again. It reports whether it stopped.
-func (d *Detector) endWatch(id string, again <-chan struct{}) bool {
+func (d *Detector) endWatch(id string, reprobe <-chan struct{}) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	select {
-	case <-again:
+	case <-reprobe:
 		return false
 	default:
-		delete(d.watching, id)
+		delete(d.reprobeChans, id)
 		return true
 	}
 }
 
-func (d *Detector) probe(ctx context.Context, id string, again <-chan struct{}) {
+func (d *Detector) probe(ctx context.Context, id string, reprobe <-chan struct{}) {
 	for n := 0; !d.LaneUp(id); n++ {
 		if d.Ended(id) && d.refusesConnections(ctx, id) {
 			if d.markCrashed(id) {
@@ -137,7 +137,7 @@ func (d *Detector) probe(ctx context.Context, id string, again <-chan struct{}) 
 		t := time.NewTimer(wait)
 		select {
 		case <-t.C:
-		case <-again:
+		case <-reprobe:
 			n = -1
 		case <-ctx.Done():
 			t.Stop()
@@ -158,8 +158,8 @@ func (d *Detector) markCrashed(id string) bool {
 	return true
 }
 
-// allRefuse reports whether every known address of a peer refuses connections.
-func (d *Detector) allRefuse(ctx context.Context, id string) bool {
+// allAddrsRefuse reports whether every known address of a peer refuses connections.
+func (d *Detector) allAddrsRefuse(ctx context.Context, id string) bool {
 	addrs := d.Addrs(id)
 	for _, addr := range addrs {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -31,7 +31,7 @@ type Lifelines struct {
 
 	mu            sync.Mutex
 	running       map[string]bool             // a goroutine of Keep is running
-	last          map[string]lifelineState    // the state of the last lifeline to each node
+	lastState     map[string]lifelineState    // the state of the last lifeline to each node
 	exitedProcess map[string]port.Incarnation // the process whose exit ended the last lifeline
 	closed        bool
 	work          sync.WaitGroup
@@ -55,7 +55,7 @@ const (
 
 // NewLifelines returns an empty Lifelines. The caller must set its function fields.
 func NewLifelines() *Lifelines {
-	return &Lifelines{running: map[string]bool{}, last: map[string]lifelineState{}, exitedProcess: map[string]port.Incarnation{}}
+	return &Lifelines{running: map[string]bool{}, lastState: map[string]lifelineState{}, exitedProcess: map[string]port.Incarnation{}}
 }
 
 // Keep maintains a lifeline to a node for as long as its lane is up.
@@ -73,7 +73,7 @@ func (l *Lifelines) Keep(ctx context.Context, id string) {
 }
 
 // runOnce dials a lifeline and waits for its end. It reports whether to dial another.
-func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
+func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 	c, err := l.Dial(ctx, id)
 	if err == nil {
 		l.setState(id, lifelineConnected)
@@ -95,17 +95,17 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (again bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	again = ctx.Err() == nil && l.Up(id)
-	if !again {
+	redial = ctx.Err() == nil && l.Up(id)
+	if !redial {
 		delete(l.running, id) // the next lane calls Keep again
 	}
-	return again
+	return redial
 }
 
 func (l *Lifelines) setState(id string, state lifelineState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last[id] = state
+	l.lastState[id] = state
 	if state == lifelineExited {
 		l.exitedProcess[id] = l.Incarnation(id)
 	}
@@ -116,10 +116,10 @@ func (l *Lifelines) setState(id string, state lifelineState) {
 func (l *Lifelines) state(id string) lifelineState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.last[id] == lifelineExited && l.Incarnation(id) != l.exitedProcess[id] {
+	if l.lastState[id] == lifelineExited && l.Incarnation(id) != l.exitedProcess[id] {
 		return lifelineLost
 	}
-	return l.last[id]
+	return l.lastState[id]
 }
 
 // IsConnected reports whether there is a lifeline to a node.

@@ -57,9 +57,9 @@ type Identity struct {
 	LockedAt time.Time
 	current  atomic.Pointer[File]
 
-	// saving serializes writers. It is deliberately held across the fsync: writes are rare, and readers use
+	// saveMu serializes writers. It is deliberately held across the fsync: writes are rare, and readers use
 	// current.
-	saving sync.Mutex
+	saveMu sync.Mutex
 	level  atomic.Int64 // the value in levelFile
 }
 
@@ -109,14 +109,14 @@ func Check(dir string, supportedLevel int) error {
 	if err := vfs.CheckWritableDir(dir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if _, _, err := read(dir); err != nil {
+	if _, _, err := readNodeFile(dir); err != nil {
 		return err
 	}
 	return (&Identity{Dir: dir}).CheckLevel(supportedLevel)
 }
 
 func (i *Identity) load() error {
-	f, intact, err := read(i.Dir)
+	f, intact, err := readNodeFile(i.Dir)
 	switch {
 	case err != nil:
 		return err
@@ -132,9 +132,9 @@ func (i *Identity) load() error {
 	return nil
 }
 
-// read returns the identity in dir, or nil if dir is fresh. intact is false if the file needed a repair or
+// readNodeFile returns the identity in dir, or nil if dir is fresh. intact is false if the file needed a repair or
 // has no checksum yet.
-func read(dir string) (f *File, intact bool, err error) {
+func readNodeFile(dir string) (f *File, intact bool, err error) {
 	path := filepath.Join(dir, FileName)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -196,9 +196,9 @@ func repairNodeFile(b []byte) *File {
 
 // checksum computes the value of f.Checksum.
 func (f *File) checksum() (string, error) {
-	bare := *f
-	bare.Checksum = ""
-	b, err := json.Marshal(&bare)
+	withoutChecksum := *f
+	withoutChecksum.Checksum = ""
+	b, err := json.Marshal(&withoutChecksum)
 	return fmt.Sprintf("%08x", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli))), err
 }
 
@@ -208,8 +208,8 @@ func (i *Identity) Get() *File { return i.current.Load() }
 // Update calls change on a copy, saves the copy durably, and publishes it. If change returns false, nothing
 // is saved.
 func (i *Identity) Update(change func(*File) bool) error {
-	i.saving.Lock()
-	defer i.saving.Unlock()
+	i.saveMu.Lock()
+	defer i.saveMu.Unlock()
 	next := *i.current.Load()
 	next.InitialMembers = slices.Clone(next.InitialMembers)
 	if !change(&next) {

@@ -19,15 +19,15 @@ const levelFile = "feature_level"
 // CheckLevel fails if the cluster has used a feature level above supported, because this build may be unable
 // to read the logs. The node then exits before it contacts other nodes.
 func (i *Identity) CheckLevel(supported int) error {
-	i.saving.Lock()
-	defer i.saving.Unlock()
+	i.saveMu.Lock()
+	defer i.saveMu.Unlock()
 	b, err := os.ReadFile(filepath.Join(i.Dir, levelFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the feature level: %w", err)
 	}
-	var used int
-	if _, err := fmt.Sscanf(string(b), "%d", &used); err == nil && string(b) == levelText(used) {
-		i.level.Store(int64(used))
+	var usedLevel int
+	if _, err := fmt.Sscanf(string(b), "%d", &usedLevel); err == nil && string(b) == levelText(usedLevel) {
+		i.level.Store(int64(usedLevel))
 	}
 	if i.Level() > supported {
 		return fmt.Errorf("the data directory %s belongs to a cluster at feature level %d, but this version supports only level %d: run a newer version of Warren", i.Dir, i.Level(), supported)
@@ -39,14 +39,14 @@ func (i *Identity) CheckLevel(supported int) error {
 func (i *Identity) Level() int { return int(i.level.Load()) }
 
 // RecordLevel durably records the cluster's feature level. It never lowers it.
-func (i *Identity) RecordLevel(used int) error {
-	i.saving.Lock()
-	defer i.saving.Unlock()
-	if used <= i.Level() {
+func (i *Identity) RecordLevel(usedLevel int) error {
+	i.saveMu.Lock()
+	defer i.saveMu.Unlock()
+	if usedLevel <= i.Level() {
 		return nil
 	}
 	path := filepath.Join(i.Dir, levelFile)
-	if err := vfs.WriteSynced(path+".tmp", []byte(levelText(used))); err != nil {
+	if err := vfs.WriteSynced(path+".tmp", []byte(levelText(usedLevel))); err != nil {
 		return err
 	}
 	if err := os.Rename(path+".tmp", path); err != nil {
@@ -55,7 +55,7 @@ func (i *Identity) RecordLevel(used int) error {
 	if err := (vfs.OS{}).SyncDir(i.Dir); err != nil {
 		return err
 	}
-	i.level.Store(int64(used))
+	i.level.Store(int64(usedLevel))
 	return nil
 }
 

@@ -85,13 +85,13 @@ type Lanes struct {
 
 // lane is the connection state for one peer. Its goroutine makes all handler calls for that peer.
 type lane struct {
-	id         string
-	owner      *Lanes
-	out        atomic.Pointer[wire.SendQueue] // nil while down
-	redial     chan struct{}                  // cap 1: the address may have changed
-	accepted   chan net.Conn                  // cap 1: the peer's newest connection
-	stop       context.CancelFunc
-	silenceMax atomic.Int64 // read timeout in nanoseconds
+	id            string
+	owner         *Lanes
+	sendQueue     atomic.Pointer[wire.SendQueue] // nil while down
+	redial        chan struct{}                  // cap 1: the address may have changed
+	acceptedConns chan net.Conn                  // cap 1: the peer's newest connection
+	stop          context.CancelFunc
+	silenceMax    atomic.Int64 // read timeout in nanoseconds
 
 	mu            sync.Mutex
 	conn          net.Conn  // the current connection
@@ -113,11 +113,11 @@ func (ls *Lanes) Add(ctx context.Context, id string) {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), accepted: make(chan net.Conn, 1), stop: cancel}
+	l := &lane{id: id, owner: ls, redial: make(chan struct{}, 1), acceptedConns: make(chan net.Conn, 1), stop: cancel}
 	l.silenceMax.Store(int64(DefaultSilenceMax))
 	ls.peers[id] = l
 	if id == ls.self {
-		l.out.Store(newSendQueue()) // the loopback lane is always up
+		l.sendQueue.Store(newSendQueue()) // the loopback lane is always up
 		ls.work.Go(func() { l.runLoopback(ctx) })
 		return
 	}
@@ -151,13 +151,13 @@ func (l *Lanes) Has(id string) bool { return l.get(id) != nil }
 // IsUp reports whether frames can be sent to a peer.
 func (ls *Lanes) IsUp(id string) bool {
 	l := ls.get(id)
-	return l != nil && l.out.Load() != nil
+	return l != nil && l.sendQueue.Load() != nil
 }
 
 // IsDown reports whether a lane to a peer exists and is disconnected.
 func (ls *Lanes) IsDown(id string) bool {
 	l := ls.get(id)
-	return l != nil && l.out.Load() == nil
+	return l != nil && l.sendQueue.Load() == nil
 }
 
 func (l *Lanes) get(id string) *lane {
@@ -181,7 +181,7 @@ func (ls *Lanes) send(to string, frame []byte, pool *buffer.Pool) bool {
 	if l == nil {
 		return false
 	}
-	out := l.out.Load()
+	out := l.sendQueue.Load()
 	if out == nil {
 		return false
 	}
@@ -200,7 +200,7 @@ func (ls *Lanes) Connected() (ids []string) {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
 	for id, l := range ls.peers {
-		if id != ls.self && l.out.Load() != nil {
+		if id != ls.self && l.sendQueue.Load() != nil {
 			ids = append(ids, id)
 		}
 	}
@@ -210,7 +210,7 @@ func (ls *Lanes) Connected() (ids []string) {
 // ConnectedFor returns the age of the connection to a peer, or 0 if there is none.
 func (ls *Lanes) ConnectedFor(id string) time.Duration {
 	l := ls.get(id)
-	if l == nil || l.out.Load() == nil {
+	if l == nil || l.sendQueue.Load() == nil {
 		return 0
 	}
 	l.mu.Lock()
@@ -238,19 +238,19 @@ func (ls *Lanes) Accept(ctx context.Context, c net.Conn, from string) {
 		c.Close() // stopping, or this node is the one that dials
 		return
 	}
-	before := l.current() // read before c is handed over, because c may then become the current connection
-	wasUp := l.out.Load() != nil
+	oldConn := l.currentConn() // read before c is handed over, because c may then become the current connection
+	wasUp := l.sendQueue.Load() != nil
 	for {
 		select {
-		case l.accepted <- c:
-			if before != nil {
-				before.Close()
+		case l.acceptedConns <- c:
+			if oldConn != nil {
+				oldConn.Close()
 			}
 			if wasUp { // the peer noticed a failure that this node did not
 				ls.OnLost(from, true)
 			}
 			return
-		case old := <-l.accepted:
+		case old := <-l.acceptedConns:
 			old.Close()
 		}
 	}
@@ -284,7 +284,7 @@ func (ls *Lanes) Stats() Stats {
 	ls.mu.RLock()
 	defer ls.mu.RUnlock()
 	for _, l := range ls.peers {
-		if out := l.out.Load(); out != nil {
+		if out := l.sendQueue.Load(); out != nil {
 			s.WaitingBytes += int64(out.PendingBytes())
 		}
 	}
@@ -305,12 +305,12 @@ func (ls *Lanes) Close() {
 
 // closeConn closes the current connection, if any.
 func (l *lane) closeConn() {
-	if c := l.current(); c != nil {
+	if c := l.currentConn(); c != nil {
 		c.Close()
 	}
 }
 
-func (l *lane) current() net.Conn {
+func (l *lane) currentConn() net.Conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.conn
@@ -331,7 +331,7 @@ func (l *lane) run(ctx context.Context) {
 		}
 	}
 	select {
-	case c := <-l.accepted:
+	case c := <-l.acceptedConns:
 		c.Close()
 	default:
 	}
@@ -342,7 +342,7 @@ func (l *lane) run(ctx context.Context) {
 func (l *lane) connect(ctx context.Context, wait time.Duration) net.Conn {
 	if l.id < l.owner.self {
 		select {
-		case c := <-l.accepted:
+		case c := <-l.acceptedConns:
 			return c
 		case <-ctx.Done():
 			return nil
@@ -387,7 +387,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	l.mu.Lock()
 	l.connectedAt = time.Now()
 	l.mu.Unlock()
-	l.out.Store(out)
+	l.sendQueue.Store(out)
 	l.owner.counters.ups.Add(1)
 	l.owner.OnUp(l.id)
 	l.owner.log.Info("inter-node connection established", "peer", l.id)
@@ -396,7 +396,7 @@ func (l *lane) serve(ctx context.Context, c net.Conn) {
 	l.mu.Lock()
 	l.peerNoticedAt = time.Now().Add(l.peerNoticeDelay(err))
 	l.mu.Unlock()
-	l.out.CompareAndSwap(out, nil)
+	l.sendQueue.CompareAndSwap(out, nil)
 	out.Close()
 	c.Close()
 	writer.Wait()
@@ -445,9 +445,9 @@ func (l *lane) read(c net.Conn) error {
 
 // runLoopback runs the node's lane to itself, with the same guarantees and no socket.
 func (l *lane) runLoopback(ctx context.Context) {
-	out := l.out.Load()
+	out := l.sendQueue.Load()
 	context.AfterFunc(ctx, func() {
-		l.out.Store(nil)
+		l.sendQueue.Store(nil)
 		out.Close()
 	})
 	if ctx.Err() != nil {
@@ -464,21 +464,21 @@ func (l *lane) runLoopback(ctx context.Context) {
 func (l *lane) deliverLoopback(out *wire.SendQueue) {
 	var batch []wire.Frame
 	for range out.Wake {
-		for done := 0; ; {
+		for deliveredBytes := 0; ; {
 			var closed bool
-			batch, closed = out.Swap(batch, done)
+			batch, closed = out.Swap(batch, deliveredBytes)
 			if closed {
 				return
 			}
 			if len(batch) == 0 {
 				break
 			}
-			done = 0
+			deliveredBytes = 0
 			for i := range batch {
 				if out.IsClosed() {
 					return
 				}
-				done += batch[i].Bytes()
+				deliveredBytes += batch[i].Bytes()
 				l.owner.counters.framesReceived.Add(1)
 				l.owner.counters.bytesReceived.Add(uint64(len(batch[i].Body)))
 				l.owner.Handler.Frame(l.id, batch[i].Body)

@@ -46,7 +46,7 @@ func NewAddresses(id *identity.Identity, log *slog.Logger) *Addresses {
 
 // Confirm records a node's verified address, and reports whether that changed anything.
 func (a *Addresses) Confirm(id, addr string) bool {
-	return a.learn(id, addr, func(old []string) []string {
+	return a.updateAddrs(id, addr, func(old []string) []string {
 		if len(old) > 0 && old[0] == addr {
 			return old
 		}
@@ -56,7 +56,7 @@ func (a *Addresses) Confirm(id, addr string) bool {
 
 // Hint records an unverified address of a node, and reports whether it is new.
 func (a *Addresses) Hint(id, addr string) bool {
-	return a.learn(id, addr, func(old []string) []string {
+	return a.updateAddrs(id, addr, func(old []string) []string {
 		if slices.Contains(old, addr) {
 			return old
 		}
@@ -67,7 +67,7 @@ func (a *Addresses) Hint(id, addr string) bool {
 	})
 }
 
-func (a *Addresses) learn(id, addr string, change func(old []string) []string) bool {
+func (a *Addresses) updateAddrs(id, addr string, change func(old []string) []string) bool {
 	if _, _, err := net.SplitHostPort(addr); err != nil || len(addr) > port.AddrBytesMax {
 		return false
 	}
@@ -159,16 +159,16 @@ func (a *Addresses) Remember(id string) error {
 // save adds members to node.json, updates the addresses there, and removes the forgotten nodes.
 func (a *Addresses) save(members []string) error {
 	return a.id.Update(func(f *identity.File) bool {
-		known := map[string]string{}
+		addrByID := map[string]string{}
 		for _, id := range slices.AppendSeq(members, maps.Keys(f.Members)) {
 			if addrs := a.Find(id); len(addrs) > 0 {
-				known[id] = addrs[0]
+				addrByID[id] = addrs[0]
 			}
 		}
-		if f.ClusterID == "" || maps.Equal(f.Members, known) {
+		if f.ClusterID == "" || maps.Equal(f.Members, addrByID) {
 			return false
 		}
-		f.Members = known
+		f.Members = addrByID
 		return true
 	})
 }

@@ -11,7 +11,7 @@ import (
 // wildcard; the local address that routes to the first remote host of the join list; or the first
 // non-loopback address.
 func Advertised(ctx context.Context, configured string, listener net.Addr, join []string) (advertised string, ip netip.AddrPort, err error) {
-	own, err := netip.ParseAddrPort(listener.String())
+	listenAddr, err := netip.ParseAddrPort(listener.String())
 	if err != nil {
 		return "", netip.AddrPort{}, err
 	}
@@ -23,15 +23,15 @@ func Advertised(ctx context.Context, configured string, listener net.Addr, join 
 		if err == nil {
 			ip, err = netip.ParseAddrPort(addrs[0])
 		}
-		if own.Addr().IsUnspecified() && isImplicitLoopback(configured, ip.Addr()) {
-			ip = netip.AddrPortFrom(outboundAddr(ctx, join, routeTo), ip.Port())
+		if listenAddr.Addr().IsUnspecified() && isImplicitLoopback(configured, ip.Addr()) {
+			ip = netip.AddrPortFrom(outboundAddr(ctx, join, localAddrFor), ip.Port())
 		}
 		return configured, ip, err
 	}
-	if !own.Addr().IsUnspecified() {
-		return own.String(), own, nil
+	if !listenAddr.Addr().IsUnspecified() {
+		return listenAddr.String(), listenAddr, nil
 	}
-	ip = netip.AddrPortFrom(outboundAddr(ctx, join, routeTo), own.Port())
+	ip = netip.AddrPortFrom(outboundAddr(ctx, join, localAddrFor), listenAddr.Port())
 	return ip.String(), ip, nil
 }
 
@@ -69,8 +69,8 @@ func outboundAddr(ctx context.Context, join []string, route func(context.Context
 	return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 }
 
-// routeTo returns the local address that routes to name.
-func routeTo(ctx context.Context, name string) (netip.Addr, error) {
+// localAddrFor returns the local address that routes to name.
+func localAddrFor(ctx context.Context, name string) (netip.Addr, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "udp", name) // sends nothing; only looks up the route
 	if err != nil {

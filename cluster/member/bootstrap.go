@@ -26,7 +26,7 @@ import (
 // have prepared, the coordinator durably records its own membership, which is the commit point. It then
 // notifies the other nodes, which also poll for the outcome. To abort, the coordinator deletes its prepared
 // attempt. An aborted attempt is never resumed, since the next one has a new id. A participant that polls
-// therefore gets statusFormed, statusTrying, or statusNo, which is final. A crash at any point leaves one of
+// therefore gets statusCommitted, statusPrepared, or statusAborted, which is final. A crash at any point leaves one of
 // these three states.
 
 const (
@@ -59,31 +59,31 @@ func newClusterID(members []string) string {
 	return hex.EncodeToString(h[:identity.IDBytes/2])
 }
 
-// coordinate commits or abandons this node's attempt.
-func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAttempt) {
+// coordinateAttempt commits or abandons this node's attempt.
+func (f *Bootstrapper) coordinateAttempt(ctx context.Context, p *identity.BootstrapAttempt) {
 	req := encodeAttempt(p)
 	f.Gossip.announce()
 	for deadline := time.Now().Add(prepareTimeout); ; {
-		refused, unreachable := f.prepareAll(ctx, p, req)
-		if refused == nil && unreachable == nil {
+		refusedErr, unreachableErr := f.prepareAll(ctx, p, req)
+		if refusedErr == nil && unreachableErr == nil {
 			break
 		}
 		if ctx.Err() != nil {
 			return // the attempt stays prepared, and the next start continues it
 		}
-		if refused != nil || time.Now().After(deadline) {
-			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refused, unreachable))
+		if refusedErr != nil || time.Now().After(deadline) {
+			f.log.Info("cluster bootstrap failed; retrying", "initial_nodes", p.InitialMembers, "err", errors.Join(refusedErr, unreachableErr))
 			f.endAttempt(p, false)
-			await.For(ctx, formTick)
+			await.For(ctx, peerCheckInterval)
 			return
 		}
-		await.For(ctx, formTick)
+		await.For(ctx, peerCheckInterval)
 	}
 	if !f.endAttempt(p, true) {
 		return
 	}
 	for _, id := range p.InitialMembers[1:] { // an optimisation: they also poll
-		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
+		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 		if _, err := f.call(cctx, id, rpc.KindCommit, req); err != nil {
 			f.log.Debug("failed to notify an initial node of the bootstrap", "peer", id, "err", err)
 		}
@@ -93,9 +93,9 @@ func (f *Bootstrapper) coordinate(ctx context.Context, p *identity.BootstrapAtte
 
 // prepareAll asks every other initial member to prepare the attempt. A refusal ends the attempt, while an
 // unreachable node may be retried.
-func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refused, unreachable error) {
+func (f *Bootstrapper) prepareAll(ctx context.Context, p *identity.BootstrapAttempt, req []byte) (refusedErr, unreachableErr error) {
 	for _, id := range p.InitialMembers[1:] {
-		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
+		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 		_, err := f.call(cctx, id, rpc.KindPrepare, req)
 		cancel()
 		var remote *rpc.RemoteError
@@ -139,17 +139,17 @@ func (f *Bootstrapper) pollAttempt(ctx context.Context, p *identity.BootstrapAtt
 		if id == self {
 			continue
 		}
-		cctx, cancel := context.WithTimeout(ctx, formCallTimeout)
+		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 		b, err := f.call(cctx, id, rpc.KindStatus, encodeAttempt(p))
 		cancel()
 		if err != nil || len(b) != 1 {
 			continue
 		}
 		switch {
-		case b[0] == statusFormed:
+		case b[0] == statusCommitted:
 			f.endAttempt(p, true)
 			return
-		case b[0] == statusNo && i == 0:
+		case b[0] == statusAborted && i == 0:
 			f.endAttempt(p, false)
 			return
 		}
@@ -158,9 +158,9 @@ func (f *Bootstrapper) pollAttempt(ctx context.Context, p *identity.BootstrapAtt
 
 // Responses to KindStatus.
 const (
-	statusNo = iota
-	statusTrying
-	statusFormed
+	statusAborted = iota
+	statusPrepared
+	statusCommitted
 )
 
 func (f *Bootstrapper) onStatus(_ context.Context, _ string, req []byte) ([]byte, error) {
@@ -171,11 +171,11 @@ func (f *Bootstrapper) onStatus(_ context.Context, _ string, req []byte) ([]byte
 	self := f.id.Get()
 	switch {
 	case self.ClusterID == p.ClusterID:
-		return []byte{statusFormed}, nil
+		return []byte{statusCommitted}, nil
 	case self.Prepared != nil && self.Prepared.ClusterID == p.ClusterID:
-		return []byte{statusTrying}, nil
+		return []byte{statusPrepared}, nil
 	}
-	return []byte{statusNo}, nil
+	return []byte{statusAborted}, nil
 }
 
 func (f *Bootstrapper) onPrepare(_ context.Context, from string, req []byte) ([]byte, error) {
@@ -188,26 +188,26 @@ func (f *Bootstrapper) onPrepare(_ context.Context, from string, req []byte) ([]
 	switch {
 	case p.InitialMembers[0] != from || !slices.Contains(p.InitialMembers, self.ID):
 		return nil, errors.New("this node is not part of the bootstrap attempt")
-	case f.expect != len(p.InitialMembers):
-		return nil, fmt.Errorf("this node expects %d initial nodes, not %d", f.expect, len(p.InitialMembers))
-	case self.ClusterID == "" && f.anyFormed(members):
+	case f.expectedNodes != len(p.InitialMembers):
+		return nil, fmt.Errorf("this node expects %d initial nodes, not %d", f.expectedNodes, len(p.InitialMembers))
+	case self.ClusterID == "" && f.anyInCluster(members):
 		return nil, errors.New("this node has found an existing cluster")
 	}
-	var refusal error
+	var refusedErr error
 	err = f.id.Update(func(n *identity.File) bool {
 		switch {
 		case n.ClusterID == p.ClusterID:
 		case n.ClusterID != "":
-			refusal = fmt.Errorf("this node belongs to cluster %s", n.ClusterID)
+			refusedErr = fmt.Errorf("this node belongs to cluster %s", n.ClusterID)
 		case n.Prepared != nil && n.Prepared.ClusterID != p.ClusterID:
-			refusal = errors.New("this node is part of another bootstrap attempt")
+			refusedErr = errors.New("this node is part of another bootstrap attempt")
 		case n.Prepared == nil:
 			n.Prepared = p
 			return true
 		}
 		return false
 	})
-	return nil, errors.Join(err, refusal)
+	return nil, errors.Join(err, refusedErr)
 }
 
 func (f *Bootstrapper) onCommit(_ context.Context, from string, req []byte) ([]byte, error) {

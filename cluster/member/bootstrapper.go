@@ -17,11 +17,11 @@ import (
 const (
 	// stableFor is how long the same nodes must be visible before they bootstrap a cluster.
 	stableFor = 500 * time.Millisecond
-	// formTick is how often a node without a cluster checks its peers.
-	formTick = 100 * time.Millisecond
+	// peerCheckInterval is how often a node without a cluster checks its peers.
+	peerCheckInterval = 100 * time.Millisecond
 	// logEvery is how often such a node logs why it is waiting.
-	logEvery        = 10 * time.Second
-	formCallTimeout = 2 * time.Second
+	logEvery             = 10 * time.Second
+	bootstrapCallTimeout = 2 * time.Second
 )
 
 // Formation describes how this node became a member of its cluster.
@@ -39,13 +39,13 @@ type Formation struct {
 
 // Bootstrapper brings a new node into a cluster, by bootstrapping one with other new nodes or by joining one.
 type Bootstrapper struct {
-	id     *identity.Identity
-	log    *slog.Logger
-	expect int
-	join   []string
-	call   func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
+	id            *identity.Identity
+	log           *slog.Logger
+	expectedNodes int
+	joinList      []string
+	call          func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
 
-	waiting atomic.Value // the result of Waiting
+	lastWaitingReason atomic.Value // the result of Waiting
 
 	// The following fields must be set before Run.
 	Gossip    *Gossip
@@ -61,7 +61,7 @@ type Bootstrapper struct {
 // NewBootstrapper returns a Bootstrapper for a cluster of expect initial members, including this node. The
 // caller must set Gossip and Discovery.
 func NewBootstrapper(id *identity.Identity, expect int, join []string, call func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error), log *slog.Logger) *Bootstrapper {
-	return &Bootstrapper{id: id, log: log, expect: expect, join: join, call: call, Done: make(chan struct{}), Failed: make(chan error, 1)}
+	return &Bootstrapper{id: id, log: log, expectedNodes: expect, joinList: join, call: call, Done: make(chan struct{}), Failed: make(chan error, 1)}
 }
 
 // Register installs the handlers for bootstrap and join requests.
@@ -93,23 +93,23 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 			return
 		}
 		members, changed := f.Gossip.Members()
-		f.waiting.Store(f.waitingReason(members))
+		f.lastWaitingReason.Store(f.describeWait(members))
 		switch now := time.Now(); {
 		case self.Prepared != nil && self.Prepared.InitialMembers[0] == self.ID:
-			f.coordinate(ctx, self.Prepared)
+			f.coordinateAttempt(ctx, self.Prepared)
 			continue
 		case self.Prepared != nil:
 			f.pollAttempt(ctx, self.Prepared)
-		case f.anyFormed(members):
+		case f.anyInCluster(members):
 			var err error
 			if joined, err = f.tryJoin(ctx, members); err != nil {
 				f.Failed <- err
 				return
 			}
-		case len(f.join) == 0 && f.expect <= 1:
+		case len(f.joinList) == 0 && f.expectedNodes <= 1:
 			f.beginAttempt([]string{self.ID})
 			continue
-		case f.expect > 1:
+		case f.expectedNodes > 1:
 			if err := f.checkName(ctx, members); err != nil {
 				f.Failed <- err
 				return
@@ -117,7 +117,7 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 			if c := f.candidates(members); !slices.Equal(c, candidateIDs) {
 				candidateIDs, stableSince = c, now
 			}
-			if len(candidateIDs) == f.expect && candidateIDs[0] == self.ID && now.Sub(stableSince) >= stableFor {
+			if len(candidateIDs) == f.expectedNodes && candidateIDs[0] == self.ID && now.Sub(stableSince) >= stableFor {
 				f.beginAttempt(candidateIDs)
 				continue
 			}
@@ -129,7 +129,7 @@ func (f *Bootstrapper) Run(ctx context.Context) {
 		if f.id.Get().ClusterID != "" {
 			continue
 		}
-		t := time.NewTimer(formTick)
+		t := time.NewTimer(peerCheckInterval)
 		select {
 		case <-changed:
 		case <-t.C:
@@ -154,11 +154,11 @@ func (f *Bootstrapper) finish(self *identity.File, joined bool) {
 	default:
 		f.log.Info("restarting as a member of the cluster", "cluster", self.ClusterID)
 	}
-	f.waiting.Store("")
+	f.lastWaitingReason.Store("")
 	close(f.Done)
 }
 
-func (f *Bootstrapper) anyFormed(members []Member) bool {
+func (f *Bootstrapper) anyInCluster(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Alive && m.ClusterID != "" })
 }
 
@@ -167,7 +167,7 @@ func (f *Bootstrapper) anyFormed(members []Member) bool {
 func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
 		nameTaken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })
-		if m.Alive && m.ClusterID == "" && !m.Prepared && !nameTaken && len(ids) < f.expect {
+		if m.Alive && m.ClusterID == "" && !m.Prepared && !nameTaken && len(ids) < f.expectedNodes {
 			ids = append(ids, m.ID)
 		}
 	}
@@ -176,20 +176,20 @@ func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 
 func (f *Bootstrapper) logWaiting(members []Member) {
 	self := f.id.Get()
-	var seen []string
+	var visibleNodes []string
 	for _, m := range members {
 		if m.Alive && m.ID != self.ID {
-			seen = append(seen, m.ID+" at "+m.Addr)
+			visibleNodes = append(visibleNodes, m.ID+" at "+m.Addr)
 		}
 	}
-	args := []any{"seen", formatList(seen), "unreachable", formatList(f.Discovery.Missing())}
+	args := []any{"seen", formatList(visibleNodes), "unreachable", formatList(f.Discovery.Missing())}
 	switch {
 	case self.Prepared != nil:
 		f.log.Warn("waiting for the node that coordinates the bootstrap; "+
 			"if it is permanently lost, stop the initial nodes, delete their data directories and start them again",
 			append(args, "coordinator", self.Prepared.InitialMembers[0], "initial_nodes", self.Prepared.InitialMembers)...)
-	case f.expect > 1 && !f.anyFormed(members):
-		f.log.Info("waiting for the initial nodes to bootstrap the cluster", append(args, "expected", f.expect)...)
+	case f.expectedNodes > 1 && !f.anyInCluster(members):
+		f.log.Info("waiting for the initial nodes to bootstrap the cluster", append(args, "expected", f.expectedNodes)...)
 	default:
 		f.log.Info("waiting to join the cluster", args...)
 	}
@@ -199,23 +199,23 @@ func formatList(items []string) string { return cmp.Or(strings.Join(items, ", ")
 
 // Waiting describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
 func (f *Bootstrapper) Waiting() string {
-	waiting, _ := f.waiting.Load().(string)
-	return waiting
+	reason, _ := f.lastWaitingReason.Load().(string)
+	return reason
 }
 
-// waitingReason returns the text of Waiting for a membership view.
-func (f *Bootstrapper) waitingReason(members []Member) string {
+// describeWait returns the text of Waiting for a membership view.
+func (f *Bootstrapper) describeWait(members []Member) string {
 	switch {
-	case f.anyFormed(members):
+	case f.anyInCluster(members):
 		return "this node has not joined the cluster yet: it is waiting for the members to admit it"
-	case f.expect <= 1:
+	case f.expectedNodes <= 1:
 		return "this node has not joined a cluster yet: it has reached no member"
 	}
-	found := 0
+	aliveCount := 0
 	for _, m := range members {
 		if m.Alive {
-			found++
+			aliveCount++
 		}
 	}
-	return fmt.Sprintf("the cluster has not formed yet: found %d of %d initial nodes, including this one", min(found, f.expect), f.expect)
+	return fmt.Sprintf("the cluster has not formed yet: found %d of %d initial nodes, including this one", min(aliveCount, f.expectedNodes), f.expectedNodes)
 }

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	discoverFast = 200 * time.Millisecond // initial interval while some addresses are unreached
-	discoverSlow = time.Second            // replaces discoverFast after discoverFastFor
-	discoverIdle = 5 * time.Second        // interval when no address is left to reach
-	// discoverFastFor is how long after its start a node searches quickly, for nodes that were started with
+	fastInterval = 200 * time.Millisecond // initial interval while some addresses are unreached
+	slowInterval = time.Second            // replaces fastInterval after fastPeriod
+	idleInterval = 5 * time.Second        // interval when no address is left to reach
+	// fastPeriod is how long after its start a node searches quickly, for nodes that were started with
 	// it.
-	discoverFastFor     = 10 * time.Second
+	fastPeriod          = 10 * time.Second
 	lookupTimeout       = 2 * time.Second
 	discoverConcurrency = 16 // addresses tried concurrently
 )
@@ -29,7 +29,7 @@ const (
 // Discovery searches for other nodes for the node's lifetime. It tries the join list, which it resolves again
 // each time, and the members' last addresses in node.json.
 type Discovery struct {
-	names          []string
+	joinList       []string
 	recognize      func(ctx context.Context, addr string) string
 	addresses      *Addresses
 	gossip         *Gossip
@@ -55,7 +55,7 @@ type joinFailure struct {
 // node. formed is closed when this node belongs to a cluster.
 func NewDiscovery(names []string, recognize func(ctx context.Context, addr string) string, a *Addresses, g *Gossip, formed <-chan struct{}, log *slog.Logger) *Discovery {
 	return &Discovery{
-		names: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
+		joinList: names, recognize: recognize, addresses: a, gossip: g, log: log, formed: formed,
 		FirstRoundDone: make(chan struct{}), failures: map[string]joinFailure{}, ownAddrs: map[string]bool{g.transport.advertise.String(): true},
 		recognized: map[string]bool{},
 	}
@@ -65,17 +65,17 @@ func NewDiscovery(names []string, recognize func(ctx context.Context, addr strin
 func (d *Discovery) Run(ctx context.Context) {
 	start := time.Now()
 	for first := true; ; first = false {
-		found := d.runRound(ctx)
+		allReached := d.runRound(ctx)
 		if first {
 			close(d.FirstRoundDone)
 		}
 		d.warnForeignPeers()
-		wait := discoverFast
+		wait := fastInterval
 		switch {
-		case found:
-			wait = discoverIdle
-		case time.Since(start) > discoverFastFor:
-			wait = discoverSlow
+		case allReached:
+			wait = idleInterval
+		case time.Since(start) > fastPeriod:
+			wait = slowInterval
 		}
 		t := time.NewTimer(wait)
 		select {
@@ -92,11 +92,11 @@ func (d *Discovery) Run(ctx context.Context) {
 // runRound tries every address without a known live member, and reports whether none is left to reach.
 func (d *Discovery) runRound(ctx context.Context) bool {
 	members, _ := d.gossip.Members()
-	own := d.gossip.id.Get().ClusterID
-	known := map[string]bool{}
+	ownClusterID := d.gossip.id.Get().ClusterID
+	liveAddrs := map[string]bool{}
 	for _, m := range members {
-		if m.Alive && (own == "" || m.ClusterID == "" || m.ClusterID == own) {
-			known[m.Seen], known[m.Addr] = true, true
+		if m.Alive && (ownClusterID == "" || m.ClusterID == "" || m.ClusterID == ownClusterID) {
+			liveAddrs[m.Seen], liveAddrs[m.Addr] = true, true
 		}
 	}
 	targets := map[string]bool{}
@@ -105,13 +105,13 @@ func (d *Discovery) runRound(ctx context.Context) bool {
 			targets[addr] = true
 		}
 	}
-	for _, name := range d.names {
+	for _, name := range d.joinList {
 		targets[name] = true
 	}
 	var work sync.WaitGroup
 	slots := make(chan struct{}, discoverConcurrency)
 	for name := range targets {
-		if known[name] {
+		if liveAddrs[name] {
 			d.recordResult(name, nil)
 			continue
 		}
@@ -121,7 +121,7 @@ func (d *Discovery) runRound(ctx context.Context) bool {
 		slots <- struct{}{}
 		work.Go(func() {
 			defer func() { <-slots }()
-			d.recordResult(name, d.tryName(ctx, name, known))
+			d.recordResult(name, d.tryName(ctx, name, liveAddrs))
 		})
 	}
 	work.Wait()
@@ -135,13 +135,13 @@ func (d *Discovery) runRound(ctx context.Context) bool {
 	return true
 }
 
-func (d *Discovery) tryName(ctx context.Context, name string, known map[string]bool) error {
+func (d *Discovery) tryName(ctx context.Context, name string, liveAddrs map[string]bool) error {
 	addrs, err := resolve(ctx, name)
 	if err != nil {
 		return err
 	}
 	for _, addr := range addrs {
-		if !known[addr] && !d.isOwnAddr(addr) {
+		if !liveAddrs[addr] && !d.isOwnAddr(addr) {
 			err = errors.Join(err, d.tryAddr(ctx, name, addr))
 		}
 	}
@@ -150,23 +150,23 @@ func (d *Discovery) tryName(ctx context.Context, name string, known map[string]b
 
 // tryAddr identifies the peer at addr, to which name resolves, and joins its gossip.
 func (d *Discovery) tryAddr(ctx context.Context, name, addr string) error {
-	limited, cancel := context.WithTimeout(ctx, tryAddrTimeout)
+	dialCtx, cancel := context.WithTimeout(ctx, tryAddrTimeout)
 	defer cancel()
 	accepted := false
-	mux := d.gossip.transport.port
-	conn, w, err := mux.Dial(limited, addr, "", port.RoleCall, func() { accepted = true })
+	clusterPort := d.gossip.transport.port
+	conn, w, err := clusterPort.Dial(dialCtx, addr, "", port.RoleCall, func() { accepted = true })
 	switch {
 	case err == nil:
 		conn.Close()
-		if w.ClusterID == "" && !slices.Contains(d.names, name) {
+		if w.ClusterID == "" && !slices.Contains(d.joinList, name) {
 			// Nodes in gossip are trusted, so an unknown node that has taken over a member's former address
 			// must not be added to gossip.
 			return fmt.Errorf("the node at %s is not in a cluster yet", addr)
 		}
 		_, err = d.gossip.list.Join([]string{addr})
 		return err
-	case errors.Is(err, port.ErrSelf) && mux.IsCopy(w):
-		return &foreignPeer{name: name, copied: true}
+	case errors.Is(err, port.ErrSelf) && clusterPort.IsCopy(w):
+		return &foreignPeer{name: name, isCopy: true}
 	case !accepted && d.gossip.id.Get().IsStandalone() && d.isLocalAddr(addr):
 		return nil
 	case errors.Is(err, port.ErrSelf):
@@ -201,8 +201,8 @@ func (d *Discovery) isLocalAddr(addr string) bool {
 	if a.Addr().IsLoopback() {
 		return true
 	}
-	all, err := net.InterfaceAddrs()
-	return err == nil && slices.ContainsFunc(all, func(own net.Addr) bool {
+	interfaceAddrs, err := net.InterfaceAddrs()
+	return err == nil && slices.ContainsFunc(interfaceAddrs, func(own net.Addr) bool {
 		p, err := netip.ParsePrefix(own.String())
 		return err == nil && p.Addr().Unmap() == a.Addr()
 	})
@@ -219,12 +219,12 @@ func (d *Discovery) recordResult(name string, err error) {
 }
 
 // Missing returns the unreached names, each with the reason, sorted.
-func (d *Discovery) Missing() (missing []string) {
+func (d *Discovery) Missing() (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, f := range d.failures {
-		missing = append(missing, name+" ("+strings.ReplaceAll(f.err.Error(), "\n", "; ")+")")
+		names = append(names, name+" ("+strings.ReplaceAll(f.err.Error(), "\n", "; ")+")")
 	}
-	slices.Sort(missing)
-	return missing
+	slices.Sort(names)
+	return names
 }

@@ -97,10 +97,10 @@ type Gossip struct {
 	list      *memberlist.Memberlist
 	transport *gossipTransport
 
-	// announcing is a semaphore that serializes UpdateNode, which is not safe for concurrent use and waits
+	// announceSem is a semaphore that serializes UpdateNode, which is not safe for concurrent use and waits
 	// for a timer. It is not a mutex, because a goroutine that waits for a mutex stops the virtual clock of a
 	// simulation.
-	announcing chan struct{}
+	announceSem chan struct{}
 
 	mu      sync.Mutex
 	members map[string]Member // without self
@@ -114,7 +114,7 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 	p.Accept[port.RoleGossip] = transport.acceptStream
 	transport.work.Go(transport.receive)
 	g := &Gossip{
-		id: id, log: log, self: self, transport: transport, announcing: make(chan struct{}, 1),
+		id: id, log: log, self: self, transport: transport, announceSem: make(chan struct{}, 1),
 		members: map[string]Member{}, changed: make(chan struct{}),
 	}
 	c := memberlist.DefaultLANConfig()
@@ -144,8 +144,8 @@ func StartGossip(id *identity.Identity, self Member, p *port.Port, advertise net
 
 // announce gossips this node's metadata after its identity has changed.
 func (g *Gossip) announce() {
-	g.announcing <- struct{}{}
-	defer func() { <-g.announcing }()
+	g.announceSem <- struct{}{}
+	defer func() { <-g.announceSem }()
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
 		g.log.Debug("announce", "err", err) // the next push/pull carries it
 	}
@@ -173,12 +173,12 @@ func (g *Gossip) localMember() Member {
 // changes.
 func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	g.mu.Lock()
-	all := slices.Collect(maps.Values(g.members))
+	members := slices.Collect(maps.Values(g.members))
 	changed := g.changed
 	g.mu.Unlock()
-	all = append(all, g.localMember())
-	slices.SortFunc(all, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
-	return all, changed
+	members = append(members, g.localMember())
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	return members, changed
 }
 
 // Member returns gossip's view of another node.
@@ -189,7 +189,7 @@ func (g *Gossip) Member(id string) (Member, bool) {
 	return m, ok
 }
 
-func (g *Gossip) set(n *memberlist.Node, alive bool) {
+func (g *Gossip) updateMember(n *memberlist.Node, alive bool) {
 	m, err := readMeta(n)
 	if err != nil || m.ID == g.self.ID {
 		return
@@ -205,13 +205,13 @@ func (g *Gossip) set(n *memberlist.Node, alive bool) {
 // memberlist holds its lock during these callbacks, so they must not block.
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.set(n, true) }
+func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.updateMember(n, true) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (g *Gossip) NotifyUpdate(n *memberlist.Node) { g.set(n, true) }
+func (g *Gossip) NotifyUpdate(n *memberlist.Node) { g.updateMember(n, true) }
 
 // NotifyLeave implements memberlist.EventDelegate. The node has died or left.
-func (g *Gossip) NotifyLeave(n *memberlist.Node) { g.set(n, false) }
+func (g *Gossip) NotifyLeave(n *memberlist.Node) { g.updateMember(n, false) }
 
 // NotifyAlive implements memberlist.AliveDelegate. It rejects nodes of other clusters, and nodes that a
 // recovery of this cluster has excluded.

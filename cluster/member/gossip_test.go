@@ -32,7 +32,7 @@ func TestConcurrentAnnounce(t *testing.T) {
 	list, err := memberlist.Create(c)
 	clustertest.Must(t, err)
 	defer list.Shutdown()
-	g := &Gossip{list: list, log: clustertest.Log(t), announcing: make(chan struct{}, 1)}
+	g := &Gossip{list: list, log: clustertest.Log(t), announceSem: make(chan struct{}, 1)}
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {

@@ -27,7 +27,7 @@ type Joiner struct {
 // JoinHandler decides on the metadata leader whether a node may join, and makes it a member. It may
 // be called again for the same node. It returns a *Redirect on a node that does not lead, and a
 // *Refusal for a node that can never join.
-type JoinHandler func(ctx context.Context, who Joiner) error
+type JoinHandler func(ctx context.Context, joiner Joiner) error
 
 // Redirect is a JoinHandler's error that names the deciding node. ID is empty if no leader is known.
 type Redirect struct{ ID string }
@@ -94,8 +94,8 @@ func (f *Bootstrapper) tryJoin(ctx context.Context, members []Member) (bool, err
 func (f *Bootstrapper) requestJoin(ctx context.Context, id string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	me := f.Gossip.localMember()
-	req := fields.AppendString(fields.AppendString(nil, me.Name), me.Addr)
+	self := f.Gossip.localMember()
+	req := fields.AppendString(fields.AppendString(nil, self.Name), self.Addr)
 	b, err := f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(slices.Clone(req), uint64(f.Level)))
 	var remote *rpc.RemoteError
 	if errors.As(err, &remote) && remote.Unknown() {

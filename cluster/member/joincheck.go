@@ -25,14 +25,14 @@ const (
 type foreignPeer struct {
 	name        string // as written in the join list
 	clusterID   string // of the other cluster
-	copied      bool   // it has this node's identity
+	isCopy      bool   // it has this node's identity
 	description string // from Config.Recognize
 }
 
 // Error implements error.
 func (s *foreignPeer) Error() string {
 	switch {
-	case s.copied:
+	case s.isCopy:
 		return fmt.Sprintf("the node at %s has the same node ID as this node: the data directory was copied", s.name)
 	case s.clusterID != "":
 		return fmt.Sprintf("the node at %s belongs to another cluster, %s", s.name, s.clusterID)
@@ -43,7 +43,7 @@ func (s *foreignPeer) Error() string {
 // joinError returns the error for the operator, with a remedy for the data directory dir.
 func (s *foreignPeer) joinError(dir string) error {
 	switch {
-	case s.copied:
+	case s.isCopy:
 		return fmt.Errorf("cannot join: %w; start with an empty data directory instead of %s", s, dir)
 	case s.clusterID != "":
 		return fmt.Errorf("cannot join the node at %s: the data directory %s belongs to another cluster; "+
@@ -63,16 +63,16 @@ func asForeignPeer(err error) *foreignPeer {
 // so only once per name: the peer may be a hung node, which would log each probe.
 func (d *Discovery) identifyService(ctx context.Context, name string, err error) error {
 	d.mu.Lock()
-	asked := d.recognized[name] || !slices.Contains(d.names, name)
+	skip := d.recognized[name] || !slices.Contains(d.joinList, name)
 	d.recognized[name] = true
 	d.mu.Unlock()
-	if asked {
+	if skip {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, recognizeTimeout)
 	defer cancel()
-	if what := d.recognize(ctx, name); what != "" {
-		return &foreignPeer{name: name, description: what}
+	if description := d.recognize(ctx, name); description != "" {
+		return &foreignPeer{name: name, description: description}
 	}
 	return err
 }
@@ -107,20 +107,20 @@ func (d *Discovery) checkJoinTargets(self *identity.File) error {
 	members, _ := d.gossip.Members()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var found *foreignPeer
+	var foreign *foreignPeer
 	mayFindPeer := len(members) > 1
-	for _, name := range d.names {
+	for _, name := range d.joinList {
 		f, failed := d.failures[name]
-		if st := asForeignPeer(f.err); st != nil {
-			found = st
+		if peer := asForeignPeer(f.err); peer != nil {
+			foreign = peer
 		} else if failed {
 			mayFindPeer = true
 		}
 	}
-	if found == nil || self.ClusterID == "" && (mayFindPeer || !d.firstRoundDone()) {
+	if foreign == nil || self.ClusterID == "" && (mayFindPeer || !d.firstRoundDone()) {
 		return nil
 	}
-	return found.joinError(d.gossip.id.Dir)
+	return foreign.joinError(d.gossip.id.Dir)
 }
 
 // firstRoundDone reports whether every name has been tried.
@@ -144,12 +144,12 @@ func (d *Discovery) warnForeignPeers() {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, name := range d.names {
+	for _, name := range d.joinList {
 		f := d.failures[name]
-		if st := asForeignPeer(f.err); st != nil && !f.logged {
+		if peer := asForeignPeer(f.err); peer != nil && !f.logged {
 			f.logged = true
 			d.failures[name] = f
-			d.log.Warn("ignoring a join address that does not belong to this cluster", "join", name, "err", st)
+			d.log.Warn("ignoring a join address that does not belong to this cluster", "join", name, "err", peer)
 		}
 	}
 }

@@ -24,11 +24,11 @@ func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 		if m.ID >= self.ID || !m.Alive || !sameName(m, self) {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, formCallTimeout)
-		_, err := f.call(call, m.ID, rpc.KindStatus, encodeAttempt(&identity.BootstrapAttempt{}))
+		callCtx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
+		_, err := f.call(callCtx, m.ID, rpc.KindStatus, encodeAttempt(&identity.BootstrapAttempt{}))
 		cancel()
 		responded := err == nil || errors.As(err, new(*rpc.RemoteError))
-		if now := f.id.Get(); responded && now.Prepared == nil && now.ClusterID == "" { // a node that has prepared an attempt must finish it
+		if current := f.id.Get(); responded && current.Prepared == nil && current.ClusterID == "" { // a node that has prepared an attempt must finish it
 			return fmt.Errorf("cannot bootstrap the cluster: %w", m.NameInUse())
 		}
 	}

@@ -74,7 +74,7 @@ func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []strin
 		g.Replicas = append(g.Replicas, id)
 	}
 	for _, n := range slices.Backward(slices.SortedFunc(slices.Values(nodes), downFirst)) {
-		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaving || len(p.ids) == 0) {
+		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaving || len(p.eligibleIDs) == 0) {
 			g.Replicas = append(g.Replicas, n.ID)
 		}
 	}
@@ -92,12 +92,12 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 	p := newPlan(nodes, groups)
 	var moves []Move
 	for _, g := range p.groups {
-		if m, ok := p.grow(g, rf); ok {
+		if m, ok := p.growGroup(g, rf); ok {
 			moves = append(moves, m)
 		}
 	}
 	if len(moves) == 0 {
-		if m, ok := p.evacuate(); ok {
+		if m, ok := p.evacuateReplica(); ok {
 			moves = append(moves, m)
 		} else if m, ok := p.balanceReplicas(); ok {
 			moves = append(moves, m)
@@ -116,18 +116,18 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 // nodes at once may be temporary.
 func Replaceable(nodes []Node, groups []Group) (ids []string) {
 	replicaCount := newPlan(nodes, groups).replicaCount
-	var holders []string
+	var downWithReplicas []string
 	for _, n := range nodes {
 		switch {
 		case n.Alive:
 		case replicaCount[loadKey{n.ID, false}]+replicaCount[loadKey{n.ID, true}] > 0:
-			holders = append(holders, n.ID)
+			downWithReplicas = append(downWithReplicas, n.ID)
 		default:
 			ids = append(ids, n.ID)
 		}
 	}
-	if len(holders) == 1 {
-		ids = append(ids, holders[0])
+	if len(downWithReplicas) == 1 {
+		ids = append(ids, downWithReplicas[0])
 	}
 	return ids
 }
@@ -135,10 +135,10 @@ func Replaceable(nodes []Node, groups []Group) (ids []string) {
 // Blockers returns the nodes that a leaving node must wait for. A node that is down and shares a group with
 // the leaving node blocks it, since the group cannot lose both replicas. If no eligible node can take one of
 // the leaving node's replicas, the down or cordoned nodes that could take it later block it too.
-func Blockers(nodes []Node, groups []Group, leaving string) (ids []string) {
+func Blockers(nodes []Node, groups []Group, leavingID string) (ids []string) {
 	p := newPlan(nodes, groups)
 	for _, g := range p.groups {
-		if !slices.Contains(g.Replicas, leaving) {
+		if !slices.Contains(g.Replicas, leavingID) {
 			continue
 		}
 		for _, n := range nodes {
@@ -155,10 +155,10 @@ func Blockers(nodes []Node, groups []Group, leaving string) (ids []string) {
 }
 
 type plan struct {
-	ids          []string // live nodes that are neither cordoned nor leaving, sorted
-	staying      []string // all nodes except live leaving ones, sorted
+	eligibleIDs  []string // live nodes that are neither cordoned nor leaving, sorted
+	stayingIDs   []string // all nodes except live leaving ones, sorted
 	allEligible  bool     // ids contains every node
-	leaving      []Node   // nodes that are down come first
+	leavingNodes []Node   // nodes that are down come first
 	groups       []Group  // by id
 	replicaCount map[loadKey]int
 	leaderCount  map[loadKey]int
@@ -176,19 +176,19 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	p := &plan{replicaCount: map[loadKey]int{}, leaderCount: map[loadKey]int{}, groups: slices.Clone(groups)}
 	for _, n := range nodes {
 		if n.Alive && !n.Cordoned && !n.Leaving {
-			p.ids = append(p.ids, n.ID)
+			p.eligibleIDs = append(p.eligibleIDs, n.ID)
 		}
 		if n.Leaving {
-			p.leaving = append(p.leaving, n)
+			p.leavingNodes = append(p.leavingNodes, n)
 		}
 		if !n.Alive || !n.Leaving {
-			p.staying = append(p.staying, n.ID)
+			p.stayingIDs = append(p.stayingIDs, n.ID)
 		}
 	}
-	slices.Sort(p.ids)
-	slices.Sort(p.staying)
-	slices.SortFunc(p.leaving, downFirst)
-	p.allEligible = len(p.ids) == len(nodes)
+	slices.Sort(p.eligibleIDs)
+	slices.Sort(p.stayingIDs)
+	slices.SortFunc(p.leavingNodes, downFirst)
+	p.allEligible = len(p.eligibleIDs) == len(nodes)
 	slices.SortFunc(p.groups, func(a, b Group) int {
 		if a.ID < b.ID {
 			return -1
@@ -218,8 +218,8 @@ func downFirst(a, b Node) int {
 	return strings.Compare(a.ID, b.ID)
 }
 
-// grow adds a node to a group that has too few replicas.
-func (p *plan) grow(g Group, rf int) (Move, bool) {
+// growGroup adds a node to a group that has too few replicas.
+func (p *plan) growGroup(g Group, rf int) (Move, bool) {
 	to := p.leastLoaded(g)
 	if len(g.Replicas) >= rf || to == "" {
 		return Move{}, false
@@ -228,10 +228,10 @@ func (p *plan) grow(g Group, rf int) (Move, bool) {
 	return replaceReplica(g, "", to), true
 }
 
-// evacuate moves a replica off a leaving node. If all staying nodes already have a replica of the group, the
+// evacuateReplica moves a replica off a leaving node. If all staying nodes already have a replica of the group, the
 // replica is removed without a replacement.
-func (p *plan) evacuate() (Move, bool) {
-	for _, n := range p.leaving {
+func (p *plan) evacuateReplica() (Move, bool) {
+	for _, n := range p.leavingNodes {
 		for _, g := range p.groups {
 			to := p.leastLoaded(g)
 			if slices.Contains(g.Replicas, n.ID) && (to != "" || n.Alive && len(g.Replicas) > 1 && len(p.nonReplicas(g)) == 0) {
@@ -247,13 +247,13 @@ func (p *plan) evacuate() (Move, bool) {
 // no replicas.
 func (p *plan) balanceReplicas() (Move, bool) {
 	var best Move
-	gap, leads := 1, false
+	bestGap, bestSourceLeads := 1, false
 	for _, g := range p.groups {
 		for _, from := range g.Replicas {
 			to := p.leastLoaded(g)
 			d := p.replicaCount[g.key(from)] - p.replicaCount[g.key(to)]
-			if to != "" && (d > gap || d == gap && gap > 1 && leads && g.Leader != from) {
-				gap, leads, best = d, g.Leader == from, replaceReplica(g, from, to)
+			if to != "" && (d > bestGap || d == bestGap && bestGap > 1 && bestSourceLeads && g.Leader != from) {
+				bestGap, bestSourceLeads, best = d, g.Leader == from, replaceReplica(g, from, to)
 			}
 		}
 	}
@@ -262,7 +262,7 @@ func (p *plan) balanceReplicas() (Move, bool) {
 
 // leastLoaded returns the eligible node with the fewest replicas among those without a replica of g, or "".
 func (p *plan) leastLoaded(g Group) (best string) {
-	for _, id := range p.ids {
+	for _, id := range p.eligibleIDs {
 		if !slices.Contains(g.Replicas, id) && (best == "" || p.replicaCount[g.key(id)] < p.replicaCount[g.key(best)]) {
 			best = id
 		}
@@ -272,7 +272,7 @@ func (p *plan) leastLoaded(g Group) (best string) {
 
 // nonReplicas returns the staying nodes without a replica of g, including those that cannot take one now.
 func (p *plan) nonReplicas(g Group) []string {
-	return slices.DeleteFunc(slices.Clone(p.staying), func(id string) bool { return slices.Contains(g.Replicas, id) })
+	return slices.DeleteFunc(slices.Clone(p.stayingIDs), func(id string) bool { return slices.Contains(g.Replicas, id) })
 }
 
 // replaceReplica returns the move that replaces from with to. Either may be "".
@@ -288,15 +288,15 @@ func replaceReplica(g Group, from, to string) Move {
 // balanceLeaders returns the transfer that best balances the leaders of one kind.
 func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 	var best Move
-	gap := 1 // a transfer helps only if the source leads at least two more groups than the target
+	bestGap := 1 // a transfer helps only if the source leads at least two more groups than the target
 	for _, g := range p.groups {
-		if g.Streams != streams || !slices.Contains(p.ids, g.Leader) {
+		if g.Streams != streams || !slices.Contains(p.eligibleIDs, g.Leader) {
 			continue // also if the group has no eligible leader
 		}
-		for _, to := range p.ids {
+		for _, to := range p.eligibleIDs {
 			d := p.leaderCount[g.key(g.Leader)] - p.leaderCount[g.key(to)]
-			if d > gap && slices.Contains(g.Replicas, to) {
-				gap, best = d, Move{Kind: Transfer, Group: g.ID, To: to}
+			if d > bestGap && slices.Contains(g.Replicas, to) {
+				bestGap, best = d, Move{Kind: Transfer, Group: g.ID, To: to}
 			}
 		}
 	}

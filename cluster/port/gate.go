@@ -47,33 +47,33 @@ type Gate interface {
 	Expel()
 }
 
-// undisclosed replaces an id in the response to a peer that is not admitted.
-const undisclosed = "(undisclosed)"
+// undisclosedID replaces an id in the response to a peer that is not admitted.
+const undisclosedID = "(undisclosed)"
 
 // checkAdmission refuses a peer without a secret unless the gate admits it.
 func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error {
 	self := p.id.Get()
 	verdict := p.gate.Decide(ctx, peer)
-	if verdict == Admit || verdict == Challenge && p.challenge(c, peer.ID) {
+	if verdict == Admit || verdict == Challenge && p.challengePeer(c, peer.ID) {
 		return nil
 	}
 	w := HelloResponse{status: helloNotAdmitted, ID: encodeHost(peer.Host)}
 	switch {
 	case verdict == Expelled:
-		sendRefusal(c, HelloResponse{status: helloExpelled, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloExpelled, ID: undisclosedID})
 		return fmt.Errorf("node %s was removed from the cluster", peer.ID)
 	case verdict == RequireSecret:
-		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
 		return ErrNoSecret
 	case peer.ClusterID != "" && self.ClusterID != "" && peer.ClusterID != self.ClusterID:
-		w = HelloResponse{status: helloOtherCluster, ID: undisclosed, ClusterID: undisclosed} // allow_join would not help a node of another cluster
+		w = HelloResponse{status: helloOtherCluster, ID: undisclosedID, ClusterID: undisclosedID} // allow_join would not help a node of another cluster
 	}
 	sendRefusal(c, w)
-	return notAdmitted(peer.Host)
+	return notAdmittedError(peer.Host)
 }
 
-// challenge reports whether a peer has this node's pass.
-func (p *Port) challenge(c net.Conn, peer string) bool {
+// challengePeer reports whether a peer has this node's pass.
+func (p *Port) challengePeer(c net.Conn, peer string) bool {
 	self, nonce := p.id.Get().ID, identity.NewID()
 	if _, err := c.Write(HelloResponse{status: helloChallenge, ID: self, ClusterID: nonce}.append(nil)); err != nil {
 		return false
@@ -83,19 +83,19 @@ func (p *Port) challenge(c net.Conn, peer string) bool {
 		return false
 	}
 	pass := p.gate.Pass(self)
-	return len(pass) > 0 && hmac.Equal(got, proof(pass, nonce, peer))
+	return len(pass) > 0 && hmac.Equal(got, membershipProof(pass, nonce, peer))
 }
 
 // answerChallenge responds to a challenge and reads the verdict. A node without the pass sends a wrong proof,
 // in order to receive the refusal.
 func (p *Port) answerChallenge(c net.Conn, challenge HelloResponse) (HelloResponse, error) {
-	if _, err := c.Write(proof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
+	if _, err := c.Write(membershipProof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
 		return HelloResponse{}, fmt.Errorf("prove membership: %w", err)
 	}
 	return readHelloResponse(c)
 }
 
-func proof(pass []byte, nonce, prover string) []byte {
+func membershipProof(pass []byte, nonce, prover string) []byte {
 	mac := hmac.New(sha256.New, pass)
 	mac.Write(identity.AppendID(identity.AppendID(nil, nonce), prover))
 	return mac.Sum(nil)
@@ -106,15 +106,15 @@ func (p *Port) AcceptsPlainPacket(from net.Addr) bool {
 	return p.gate.AllowsPlain() && p.gate.KnowsHost(hostOf(from))
 }
 
-// notAdmitted returns the error for a refused host, with both remedies.
-func notAdmitted(host netip.Addr) error {
+// notAdmittedError returns the error for a refused host, with both remedies.
+func notAdmittedError(host netip.Addr) error {
 	return fmt.Errorf("%w: give all nodes the same cluster.secret, or run `warren ctl allow_join %s` on a member", ErrNotAdmitted, host)
 }
 
 // hostOf returns the host of an address, without a zone; the zero value if it has none.
 func hostOf(a net.Addr) netip.Addr {
-	at, _ := netip.ParseAddrPort(a.String())
-	return at.Addr().Unmap().WithZone("")
+	addrPort, _ := netip.ParseAddrPort(a.String())
+	return addrPort.Addr().Unmap().WithZone("")
 }
 
 // encodeHost puts a host into the 16 bytes of an id field.

@@ -192,39 +192,39 @@ func readHelloResponse(r io.Reader) (HelloResponse, error) {
 
 // err converts the status to the dialer's error.
 func (w HelloResponse) err(version byte) error {
-	why := ""
+	reason := ""
 	switch w.status {
 	case helloOK:
 		if identity.ValidID(w.ID) {
 			return nil
 		}
-		why = "malformed id"
+		reason = "malformed id"
 	case helloSelf:
 		return ErrSelf
 	case helloBadRole:
 		return ErrBadRole
 	case helloBadVersion:
-		why = fmt.Sprintf("the peer uses protocol version %d, this node uses %d", version, helloVersion)
+		reason = fmt.Sprintf("the peer uses protocol version %d, this node uses %d", version, helloVersion)
 	case helloOtherNode:
-		why = "a different node is listening at the address: " + w.ID
+		reason = "a different node is listening at the address: " + w.ID
 	case helloOtherCluster:
 		return fmt.Errorf("%w: %s", ErrOtherCluster, w.ClusterID)
 	case helloNotFormed:
-		why = "the peer is not in the cluster yet"
+		reason = "the peer is not in the cluster yet"
 	case helloOtherIncarnation:
-		why = fmt.Sprintf("the peer is in incarnation %d of the cluster", w.incarnation)
+		reason = fmt.Sprintf("the peer is in incarnation %d of the cluster", w.incarnation)
 	case helloWantsSecret:
 		return errWantsSecret
 	case helloDuplicate:
 		return errDuplicate
 	case helloNotAdmitted:
-		return notAdmitted(decodeHost(w.ID))
+		return notAdmittedError(decodeHost(w.ID))
 	case helloChallenge:
 		return errChallenged
 	case helloExpelled:
 		return ErrExpelled
 	default:
-		why = fmt.Sprintf("status %d", w.status)
+		reason = fmt.Sprintf("status %d", w.status)
 	}
-	return fmt.Errorf("%w: %s", errHelloRefused, why)
+	return fmt.Errorf("%w: %s", errHelloRefused, reason)
 }

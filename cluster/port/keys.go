@@ -23,8 +23,8 @@ func newKey(secret []byte, id string) (*secretKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, nameErr := derive(secret, "server name")
-	gossip, gossipErr := derive(secret, "gossip key")
+	name, nameErr := deriveKey(secret, "server name")
+	gossip, gossipErr := deriveKey(secret, "gossip key")
 	block, blockErr := aes.NewCipher(gossip)
 	if err := errors.Join(nameErr, gossipErr, blockErr); err != nil {
 		return nil, fmt.Errorf("derive keys: %w", err)
@@ -38,7 +38,7 @@ func newKey(secret []byte, id string) (*secretKey, error) {
 
 // keyring holds a node's keys, and records which one each peer uses.
 type keyring struct {
-	all []*secretKey // the current one first
+	secretKeys []*secretKey // the current one first
 
 	mu    sync.Mutex
 	peers map[string]peerKey // by node id
@@ -60,7 +60,7 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.all = append(r.all, key)
+		r.secretKeys = append(r.secretKeys, key)
 	}
 	return r, nil
 }
@@ -68,12 +68,12 @@ func newKeyring(secrets [][]byte, id string) (*keyring, error) {
 // byServerName returns the key that a TLS client requests. Older builds send no name and get the oldest key.
 // A client with an unknown secret also gets that key, and then rejects the certificate.
 func (r *keyring) byServerName(name string) *secretKey {
-	for _, key := range r.all {
+	for _, key := range r.secretKeys {
 		if key.name == name {
 			return key
 		}
 	}
-	return r.all[len(r.all)-1]
+	return r.secretKeys[len(r.secretKeys)-1]
 }
 
 func (r *keyring) setPeerKey(id string, key peerKey) {
@@ -94,10 +94,10 @@ func (r *keyring) getPeerKey(id string) (peerKey, bool) {
 
 // usableKeys returns the keys to try with a peer, in order. There is at least one.
 func (p *Port) usableKeys() []*secretKey {
-	if len(p.keys.all) == 0 || p.gate.AllowsPlain() {
-		return append(slices.Clone(p.keys.all), nil)
+	if len(p.keys.secretKeys) == 0 || p.gate.AllowsPlain() {
+		return append(slices.Clone(p.keys.secretKeys), nil)
 	}
-	return p.keys.all
+	return p.keys.secretKeys
 }
 
 // keyFor returns the key that a peer used last, or else the current one.
@@ -112,15 +112,15 @@ func (p *Port) keyFor(id string) *secretKey {
 // UsesCurrentSecret reports whether the last handshake with a peer used the current secret.
 func (p *Port) UsesCurrentSecret(id string) bool {
 	peer, _ := p.keys.getPeerKey(id)
-	return peer.confirmed && peer.key != nil && peer.key == p.keys.all[0]
+	return peer.confirmed && peer.key != nil && peer.key == p.keys.secretKeys[0]
 }
 
 // GossipKeys returns the gossip keys of all of this node's secrets.
-func (p *Port) GossipKeys() (all []cipher.AEAD) {
-	for _, key := range p.keys.all {
-		all = append(all, key.gossip)
+func (p *Port) GossipKeys() (keys []cipher.AEAD) {
+	for _, key := range p.keys.secretKeys {
+		keys = append(keys, key.gossip)
 	}
-	return all
+	return keys
 }
 
 // GossipKeyFor returns the key for gossip packets to a node; nil if they are not encrypted.

@@ -77,7 +77,7 @@ func TestThrottledBBRRestarted(t *testing.T) {
 	defer p.Stop()
 	setCongestionControl(t, p.listener, "bbr")
 	p.Serve(t.Context())
-	c, err := p.open(t.Context(), sink(t))
+	c, err := p.dialTracked(t.Context(), sink(t))
 	clustertest.Must(t, err)
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, backlogBytes)

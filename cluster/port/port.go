@@ -107,9 +107,9 @@ func (p *Port) Serve(ctx context.Context) {
 }
 
 func (p *Port) run(ctx context.Context) {
-	serving, cancel := context.WithCancel(ctx)
+	serveCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p.work.Go(func() { p.watchPacing(serving) })
+	p.work.Go(func() { p.watchPacing(serveCtx) })
 	handshakes := make(chan struct{}, handshakesMax)
 	for {
 		c, err := p.listener.Accept()
@@ -197,12 +197,12 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		return nil, nil, h, err
 	}
 	conn = c
-	from := io.MultiReader(bytes.NewReader(first), c)
+	helloReader := io.MultiReader(bytes.NewReader(first), c)
 	switch plain := string(first) == helloMagic; {
 	case plain && !p.gate.AllowsPlain():
-		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosed})
+		sendRefusal(c, HelloResponse{status: helloWantsSecret, ID: undisclosedID})
 		return nil, nil, h, ErrNoSecret
-	case !plain && len(p.keys.all) > 0:
+	case !plain && len(p.keys.secretKeys) > 0:
 		t := tls.Server(&prefixedConn{Conn: socket.Wrap(c), prefix: first}, &tls.Config{
 			GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 				key = p.keys.byServerName(hello.ServerName)
@@ -212,9 +212,9 @@ func (p *Port) receiveHello(ctx context.Context, c net.Conn) (conn net.Conn, key
 		if err := t.HandshakeContext(ctx); err != nil {
 			return nil, nil, h, acceptError(err)
 		}
-		conn, from = t, t
+		conn, helloReader = t, t
 	}
-	h, status, err := readHello(from)
+	h, status, err := readHello(helloReader)
 	if errors.Is(err, errHasSecret) {
 		status = helloHasNoSecret
 	}
@@ -243,10 +243,10 @@ func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, er
 		return status, fmt.Errorf("%s from node %s: %w", h.Role, h.ID,
 			HelloResponse{status: status, ID: self.ID, ClusterID: self.ClusterID, incarnation: self.Incarnation}.err(helloVersion))
 	}
-	if t, ok := conn.(*tls.Conn); ok && !certifies(t.ConnectionState(), h.ID) {
+	if t, ok := conn.(*tls.Conn); ok && !hasCertificateFor(t.ConnectionState(), h.ID) {
 		return helloOtherNode, fmt.Errorf("node %s presented the certificate of another node", h.ID)
 	}
-	formed := h.ClusterID != "" && self.ClusterID != ""
+	bothInCluster := h.ClusterID != "" && self.ClusterID != ""
 	switch {
 	case p.Accept[h.Role] == nil:
 		return refuse(helloBadRole)
@@ -254,11 +254,11 @@ func (p *Port) checkHello(conn net.Conn, self *identity.File, h Hello) (byte, er
 		return refuse(helloSelf)
 	case h.Target != "" && h.Target != self.ID:
 		return refuse(helloOtherNode)
-	case formed && h.ClusterID != self.ClusterID:
+	case bothInCluster && h.ClusterID != self.ClusterID:
 		return refuse(helloOtherCluster)
-	case formed && h.incarnation != self.Incarnation:
+	case bothInCluster && h.incarnation != self.Incarnation:
 		return refuse(helloOtherIncarnation)
-	case h.Role.membersOnly() && !formed:
+	case h.Role.membersOnly() && !bothInCluster:
 		return refuse(helloNotFormed)
 	}
 	return helloOK, nil
@@ -271,8 +271,8 @@ func acceptError(err error) error {
 	return fmt.Errorf("TLS: %w", err)
 }
 
-// open connects to addr, and tracks the connection so that Stop closes it.
-func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
+// dialTracked connects to addr, and tracks the connection so that Stop closes it.
+func (p *Port) dialTracked(ctx context.Context, addr string) (net.Conn, error) {
 	raw, err := p.network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -286,12 +286,12 @@ func (p *Port) open(ctx context.Context, addr string) (net.Conn, error) {
 // Dial opens a connection of role r to node target (empty: any) at addr. It gives up when ctx is done or
 // after HandshakeTimeout. reached is called when the peer has accepted the connection, before the hello.
 // During a secret rotation, Dial tries the current secret first.
-func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached func()) (conn net.Conn, w HelloResponse, err error) {
+func (p *Port) Dial(ctx context.Context, addr, target string, r Role, onConnected func()) (conn net.Conn, w HelloResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
-	reached = sync.OnceFunc(reached)
+	onConnected = sync.OnceFunc(onConnected)
 	for _, key := range p.usableKeys() {
-		if conn, w, err = p.dialWith(ctx, key, addr, target, r, reached); !isSecretMismatch(err) {
+		if conn, w, err = p.dialWith(ctx, key, addr, target, r, onConnected); !isSecretMismatch(err) {
 			break
 		}
 	}
@@ -299,12 +299,12 @@ func (p *Port) Dial(ctx context.Context, addr, target string, r Role, reached fu
 	return conn, w, err
 }
 
-func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string, r Role, reached func()) (net.Conn, HelloResponse, error) {
-	raw, err := p.open(ctx, addr)
+func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string, r Role, onConnected func()) (net.Conn, HelloResponse, error) {
+	raw, err := p.dialTracked(ctx, addr)
 	if err != nil {
 		return nil, HelloResponse{}, err
 	}
-	reached()
+	onConnected()
 	conn, w, err := p.clientHandshake(ctx, raw, key, target, r)
 	switch {
 	case errors.Is(err, errDuplicate):
@@ -356,7 +356,7 @@ func (p *Port) clientHandshake(ctx context.Context, raw net.Conn, key *secretKey
 	if err != nil {
 		return nil, w, dialError(err)
 	}
-	if t, ok := conn.(*tls.Conn); ok && !certifies(t.ConnectionState(), w.ID) {
+	if t, ok := conn.(*tls.Conn); ok && !hasCertificateFor(t.ConnectionState(), w.ID) {
 		return nil, w, fmt.Errorf("node %s presented the certificate of another node", w.ID)
 	}
 	if target != "" && w.ID != target {
@@ -450,7 +450,7 @@ func (p *Port) HandshakeRelayed(ctx context.Context, relayed net.Conn, id string
 
 // DialRaw opens a connection for relaying role r, without a handshake.
 func (p *Port) DialRaw(ctx context.Context, addr string, r Role) (net.Conn, error) {
-	raw, err := p.open(ctx, addr)
+	raw, err := p.dialTracked(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -43,8 +43,8 @@ type incarnationTable struct {
 	own   Incarnation
 	fatal func(error) // exits this process
 
-	mu    sync.Mutex
-	known map[string]peerProcess
+	mu     sync.Mutex
+	byNode map[string]peerProcess
 	// The latest and the first of the consecutive reports that this process is a duplicate.
 	lastReport, firstReport time.Time
 }
@@ -55,22 +55,22 @@ type peerProcess struct {
 }
 
 func newIncarnationTable(fatal func(error)) *incarnationTable {
-	return &incarnationTable{own: Incarnation(1 + rand.IntN(1<<(16-incarnationShift)-1)), fatal: fatal, known: map[string]peerProcess{}}
+	return &incarnationTable{own: Incarnation(1 + rand.IntN(1<<(16-incarnationShift)-1)), fatal: fatal, byNode: map[string]peerProcess{}}
 }
 
 func (r *incarnationTable) get(id string) peerProcess {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.known[id]
+	return r.byNode[id]
 }
 
 func (r *incarnationTable) set(id string, k peerProcess) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.known) >= peersMax {
-		clear(r.known)
+	if len(r.byNode) >= peersMax {
+		clear(r.byNode)
 	}
-	r.known[id] = k
+	r.byNode[id] = k
 }
 
 // recordDuplicateReport records a report that this process is a duplicate, and returns true if such reports
@@ -97,13 +97,13 @@ func (p *Port) IsCopy(w HelloResponse) bool { return incarnationOf(w.flags) != p
 
 // checkIncarnation refuses a new incarnation of a node while the known one still responds.
 func (p *Port) checkIncarnation(ctx context.Context, id string, current Incarnation, addr string) error {
-	before := p.incarnations.get(id)
-	if current == 0 || current == before.incarnation {
+	previous := p.incarnations.get(id)
+	if current == 0 || current == previous.incarnation {
 		return nil
 	}
-	if before.incarnation != 0 && p.isAlive(ctx, id, before) {
+	if previous.incarnation != 0 && p.isAlive(ctx, id, previous) {
 		return fmt.Errorf("node %s is running at %s, and another process with the same node ID is listening at %s: "+
-			"the machine or the data directory was probably copied", id, before.addr, addr)
+			"the machine or the data directory was probably copied", id, previous.addr, addr)
 	}
 	p.incarnations.set(id, peerProcess{current, addr})
 	return nil
@@ -115,7 +115,7 @@ func (p *Port) isAlive(ctx context.Context, id string, k peerProcess) bool {
 	defer cancel()
 	connectCtx, cancelConnect := context.WithTimeout(ctx, probeConnectTimeout)
 	defer cancelConnect()
-	raw, err := p.open(connectCtx, k.addr)
+	raw, err := p.dialTracked(connectCtx, k.addr)
 	if err != nil {
 		return false
 	}

@@ -17,8 +17,8 @@ import (
 // authorityName is the issuer of every node's certificate, regardless of the secret.
 const authorityName = "warren cluster"
 
-// derive derives a 32-byte key for one purpose from the cluster secret.
-func derive(secret []byte, purpose string) ([]byte, error) {
+// deriveKey derives a 32-byte key for one purpose from the cluster secret.
+func deriveKey(secret []byte, purpose string) ([]byte, error) {
 	return hkdf.Key(sha256.New, secret, []byte("warren cluster secret v1"), purpose, 32)
 }
 
@@ -32,7 +32,7 @@ type credentials struct {
 
 // newCredentials signs a certificate for node id.
 func newCredentials(secret []byte, id string) (*credentials, error) {
-	seed, err := derive(secret, "certificate authority key")
+	seed, err := deriveKey(secret, "certificate authority key")
 	if err != nil {
 		return nil, fmt.Errorf("derive certificate authority: %w", err)
 	}
@@ -112,7 +112,7 @@ func (c *credentials) verify(s tls.ConnectionState) error {
 	return ErrOtherSecret
 }
 
-// certifies reports whether the peer's certificate was issued for id.
-func certifies(s tls.ConnectionState, id string) bool {
+// hasCertificateFor reports whether the peer's certificate was issued for id.
+func hasCertificateFor(s tls.ConnectionState, id string) bool {
 	return len(s.PeerCertificates) > 0 && slices.Contains(s.PeerCertificates[0].DNSNames, id)
 }

@@ -18,7 +18,7 @@ func TestVerifyIgnoresClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seed, err := derive(clustertest.SecretA, "certificate authority key")
+	seed, err := deriveKey(clustertest.SecretA, "certificate authority key")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ type warnings struct {
 type warningKey struct{ peer, cause string }
 
 type warning struct {
-	logged     time.Time
+	loggedAt   time.Time
 	suppressed int // since then
 }
 
@@ -38,12 +38,12 @@ func (w *warnings) shouldLog(peer string, err error) (suppressed int, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last, _ := w.last.Get(key)
-	if time.Since(last.logged) < warnEvery {
+	if time.Since(last.loggedAt) < warnEvery {
 		last.suppressed++
 		w.last.Put(key, last)
 		return 0, false
 	}
-	w.last.Put(key, warning{logged: time.Now()})
+	w.last.Put(key, warning{loggedAt: time.Now()})
 	return last.suppressed, true
 }
 

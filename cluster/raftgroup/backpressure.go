@@ -20,8 +20,8 @@ const (
 	// those that a leader reads.
 	commitAheadBytes = 32 << 20
 	readAheadBytes   = 48 << 20
-	// aheadMin is the value to which both limits can drop when the node's memory for entries is exhausted.
-	aheadMin = 512 << 10
+	// aheadBytesMin is the value to which both limits can drop when the node's memory for entries is exhausted.
+	aheadBytesMin = 512 << 10
 	// backpressureTimeout is how long a leader waits for a stalled Machine before it reads the next entry
 	// anyway.
 	backpressureTimeout = time.Second
@@ -45,11 +45,11 @@ func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	return to
 }
 
-// allowance returns how many bytes of entries may wait for the Machine: half of the node's memory for entries
-// that is not used by the cache or by other groups, at least aheadMin, and at most limit.
-func (g *Group) allowance(limit int64) int64 {
-	others := max(g.env.Memory.Used()-g.fsm.waiting.Bytes(), 0)
-	return min(limit, max(aheadMin, (g.env.Memory.Limit()-others)/2))
+// unappliedBytesLimit returns how many bytes of entries may wait for the Machine: half of the node's memory for entries
+// that is not used by the cache or by other groups, at least aheadBytesMin, and at most limit.
+func (g *Group) unappliedBytesLimit(limit int64) int64 {
+	usedByOthers := max(g.env.Memory.Used()-g.fsm.unappliedBytes.Bytes(), 0)
+	return min(limit, max(aheadBytesMin, (g.env.Memory.Limit()-usedByOthers)/2))
 }
 
 // throttleRead reports whether Raft reads the entry at index in order to apply it. If so, it first blocks
@@ -58,7 +58,7 @@ func (g *Group) allowance(limit int64) int64 {
 // on Raft applies entries from memory, and reads the log only for followers that lag.
 func (g *Group) throttleRead(index uint64) bool {
 	r := g.raft.Load()
-	if r == nil || g.leaders.term() != 0 || index > r.CommitIndex() || !r.appliesNext(index) {
+	if r == nil || g.leadership.term() != 0 || index > r.CommitIndex() || !r.appliesNext(index) {
 		return false
 	}
 	if !g.mayRead(r, index) {
@@ -72,12 +72,12 @@ func (g *Group) awaitReadable(r *raftRun, index uint64) {
 	timeout := time.NewTimer(backpressureTimeout)
 	defer timeout.Stop()
 	for {
-		_, moved := g.fsm.watch()
+		_, advanced := g.fsm.watch()
 		if g.mayRead(r, index) {
 			return
 		}
 		select {
-		case <-moved:
+		case <-advanced:
 			timeout.Reset(backpressureTimeout)
 		case <-timeout.C:
 			return
@@ -109,7 +109,7 @@ func (g *Group) mayRead(r *raftRun, index uint64) bool {
 	}
 	bytes := g.env.readAheadLimit()
 	if r.State() == raft.Leader {
-		bytes = g.allowance(bytes)
+		bytes = g.unappliedBytesLimit(bytes)
 	}
 	return g.applyLimit(index, bytes) == index
 }

@@ -99,7 +99,7 @@ func TestReplayingGroupsShareMemoryBudget(t *testing.T) {
 		c.start()
 		c.eventually("unapplied entries to exceed the memory limit", func() bool { return c.memory.Used() > limit })
 		clustertest.Pause(backpressureTimeout / 2)
-		if used := c.memory.Used(); used > 3*(aheadMin+2*entryBytes) {
+		if used := c.memory.Used(); used > 3*(aheadBytesMin+2*entryBytes) {
 			t.Errorf("%d bytes wait to be applied", used)
 		}
 		close(c.applyGate)

@@ -71,8 +71,8 @@ func (g *Group) loadCommitted() {
 	}
 }
 
-// recordCommitted saves the mark when it changes, until ctx is done.
-func (g *Group) recordCommitted(ctx context.Context) {
+// runCommittedSaver saves the mark when it changes, until ctx is done.
+func (g *Group) runCommittedSaver(ctx context.Context) {
 	for {
 		select {
 		case <-g.committed.changed:

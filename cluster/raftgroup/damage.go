@@ -29,19 +29,19 @@ func wrapDamaged(err error) error {
 // MarkDamaged records that the Machine has lost data while the log is intact. This node stops campaigning,
 // and if it leads, Damaged signals that it should transfer leadership. The replica keeps voting and
 // acknowledging entries until it is rebuilt, because both depend only on the log.
-func (g *Group) MarkDamaged(why error) { g.markDamaged(why, transport.Damaged) }
+func (g *Group) MarkDamaged(cause error) { g.markDamaged(cause, transport.Damaged) }
 
-func (g *Group) markDamaged(why error, to int32) {
-	if g.health.Degrade(to) {
-		g.damage.Store(&why)
-		g.log.Error("replica is damaged", "err", why)
+func (g *Group) markDamaged(cause error, state int32) {
+	if g.health.Degrade(state) {
+		g.damageCause.Store(&cause)
+		g.log.Error("replica is damaged", "err", cause)
 	}
 }
 
 // Damaged returns the reason why this replica must not lead, or nil if it is healthy or being rebuilt.
 func (g *Group) Damaged() error {
-	if why := g.damage.Load(); why != nil {
-		return fmt.Errorf("%w: %w", ErrDamaged, *why)
+	if cause := g.damageCause.Load(); cause != nil {
+		return fmt.Errorf("%w: %w", ErrDamaged, *cause)
 	}
 	return nil
 }
@@ -67,22 +67,22 @@ type headReader interface {
 func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	toApply := w.group.throttleRead(index)
 	read := w.groupLog.GetLog
-	if log, ok := w.groupLog.(headReader); ok && !w.run.scanned.Load() {
+	if log, ok := w.groupLog.(headReader); ok && !w.run.initialScanDone.Load() {
 		read = log.GetHead
 	}
 	err := read(index, l)
 	switch {
 	case err == nil:
 		if toApply {
-			w.group.fsm.waiting.Add(int64(len(l.Data)))
+			w.group.fsm.unappliedBytes.Add(int64(len(l.Data)))
 		}
 		return nil
-	case errors.Is(err, raft.ErrLogNotFound) && !w.run.scanned.Load(): // Raft reads all entries after its snapshot
+	case errors.Is(err, raft.ErrLogNotFound) && !w.run.initialScanDone.Load(): // Raft reads all entries after its snapshot
 		w.run.failAndExit(w.group, fmt.Errorf("entry %d is missing, and no readable snapshot covers it: %w", index, raftlog.ErrDamaged))
 	case errors.Is(err, raft.ErrLogNotFound):
 		// Raft also probes indexes past the end or covered by a snapshot. But an entry that is committed and
 		// not applied must exist.
-		r := w.run.started.Load()
+		r := w.run.startedRaft.Load()
 		if r == nil || index <= w.group.AppliedIndex() || index <= r.AppliedIndex() || index > r.CommitIndex() {
 			return err
 		}
@@ -98,22 +98,22 @@ func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 // mayPanic reports whether Raft v1.8.0 panics if it cannot read an entry: at startup, and when it applies. It
 // returns true if in doubt.
 func (r *raftRun) mayPanic(index uint64) bool {
-	raft := r.started.Load()
+	raft := r.startedRaft.Load()
 	return raft == nil || index > raft.AppliedIndex() && index <= raft.CommitIndex()
 }
 
 // fail stops a run whose log, term or vote is damaged.
-func (r *raftRun) fail(g *Group, why error) {
-	g.markDamaged(why, transport.LogLost)
-	g.leaders.requestRestart(restartReason{why: why.Error()})
+func (r *raftRun) fail(g *Group, cause error) {
+	g.markDamaged(cause, transport.LogLost)
+	g.leadership.requestRestart(restartReason{description: cause.Error()})
 	r.failOnce.Do(func() { close(r.failed) }) // last, so that waiters see the state set above
 }
 
 // failAndExit is like fail, for errors on which Raft would panic. It also exits the calling goroutine, which
 // belongs to Raft. The goroutine's deferred calls run, so the rest of Raft shuts down normally, and nothing
 // is falsely reported as stored, voted for or applied.
-func (r *raftRun) failAndExit(g *Group, why error) {
-	r.fail(g, why)
+func (r *raftRun) failAndExit(g *Group, cause error) {
+	r.fail(g, cause)
 	runtime.Goexit()
 }
 
@@ -122,18 +122,18 @@ func (r *raftRun) failAndExit(g *Group, why error) {
 // deleted last index. The node could win an election with that index, and leave a gap in the log. The run
 // therefore sends nothing more. The next run starts from the actual end of the log; the deleted entries were
 // never committed.
-func (r *raftRun) abortAfterTruncation(g *Group, why error) {
-	g.leaders.requestRestart(restartReason{why: "the log was truncated, and the replacement entries were not stored: " + why.Error()})
+func (r *raftRun) abortAfterTruncation(g *Group, cause error) {
+	g.leadership.requestRestart(restartReason{description: "the log was truncated, and the replacement entries were not stored: " + cause.Error()})
 	r.failOnce.Do(func() { close(r.failed) })
 	runtime.Goexit() // as in failAndExit
 }
 
 // StoreLogs implements raft.LogStore.
 func (w guardedLog) StoreLogs(logs []*raft.Log) error {
-	r := w.run.started.Load()
-	leads := r != nil && r.State() == raft.Leader
-	if leads && !changesMembers(logs) {
-		w.run.sent.Store(logs[len(logs)-1].Index)
+	r := w.run.startedRaft.Load()
+	isLeader := r != nil && r.State() == raft.Leader
+	if isLeader && !changesMembers(logs) {
+		w.run.lastSentAhead.Store(logs[len(logs)-1].Index)
 		w.run.transport.SendAhead(logs, r.CommitIndex())
 	}
 	err := w.groupLog.StoreLogs(logs)
@@ -142,15 +142,15 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	}
 	switch {
 	case err == nil:
-		w.run.truncated.Store(false)
+		w.run.tailTruncated.Store(false)
 	case errors.Is(err, raftlog.ErrDamaged):
 		w.run.fail(w.group, err)
-	case w.run.truncated.Load():
+	case w.run.tailTruncated.Load():
 		w.run.abortAfterTruncation(w.group, err)
-	case leads && changesMembers(logs):
+	case isLeader && changesMembers(logs):
 		// Raft v1.8.0 keeps using a configuration that it could not store, and would write it into its next
 		// snapshot. The next run starts with the configuration in the log.
-		w.group.leaders.requestRestart(restartReason{why: "a membership change could not be stored: " + err.Error()})
+		w.group.leadership.requestRestart(restartReason{description: "a membership change could not be stored: " + err.Error()})
 	}
 	return err
 }
@@ -173,8 +173,8 @@ func (w guardedLog) DeleteRange(first, last uint64) error {
 	if last < end { // compaction after a snapshot
 		return err
 	}
-	if now, indexErr := w.LastIndex(); now < end || indexErr != nil {
-		w.run.truncated.Store(true)
+	if newEnd, indexErr := w.LastIndex(); newEnd < end || indexErr != nil {
+		w.run.tailTruncated.Store(true)
 		if err != nil { // partially deleted
 			w.run.abortAfterTruncation(w.group, err)
 		}
@@ -200,9 +200,9 @@ func (w guardedLog) DeleteRange(first, last uint64) error {
 //     stored, the vote's term alone makes Raft reject a second vote, also in older builds.
 type guardedStable struct {
 	raft.StableStore
-	group *Group
-	run   *raftRun
-	term  uint64 // of a vote whose candidate is not set yet; owned by Raft's main loop
+	group           *Group
+	run             *raftRun
+	pendingVoteTerm uint64 // of a vote whose candidate is not set yet; owned by Raft's main loop
 }
 
 // The keys under which Raft v1.8.0 stores the term and vote.
@@ -256,13 +256,13 @@ func (w *guardedStable) storeVote() error {
 			return err
 		}
 	}
-	return w.StableStore.SetUint64(keyVoteTerm, w.term)
+	return w.StableStore.SetUint64(keyVoteTerm, w.pendingVoteTerm)
 }
 
 // SetUint64 implements raft.StableStore.
 func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 	if bytes.Equal(k, keyVoteTerm) {
-		w.term = v
+		w.pendingVoteTerm = v
 		return nil
 	}
 	err := w.StableStore.SetUint64(k, v)

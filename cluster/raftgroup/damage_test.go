@@ -149,7 +149,7 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 				defer c.stop()
 				damaged := c.others(l)[0]
 				corruptInPlace(t, damaged, k.pattern, "e37")
-				damaged.group.leaders.requestRestart(restartReason{why: "for the test"})
+				damaged.group.leadership.requestRestart(restartReason{description: "for the test"})
 				c.waitStoppedByDamage(damaged)
 				c.rebuildAndConverge(damaged, l)
 			})

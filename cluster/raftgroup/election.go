@@ -14,10 +14,10 @@ import (
 const (
 	// electionStagger is the delay between the turns of successive voters.
 	electionStagger = 200 * time.Millisecond
-	// firstStagger replaces electionStagger in a new group's first election. It is longer because the initial
+	// firstElectionStagger replaces electionStagger in a new group's first election. It is longer because the initial
 	// members open the group at different times, and the slowest member should lead as many groups as the
 	// others.
-	firstStagger = time.Second
+	firstElectionStagger = time.Second
 	// firstTerm is the term of a group that has had no election.
 	firstTerm = 1
 	// pollMin and pollMax bound the interval between pre-vote polls, which is the time without a leader
@@ -43,10 +43,10 @@ const (
 // decides. Voters take turns, in an order that depends on the group, which spreads leaderships over the
 // nodes. If a voter does not campaign in its turn, the next one does.
 type election struct {
-	began        time.Time     // when this node found the group leaderless; zero if it has a leader
+	startedAt    time.Time     // when this node found the group leaderless; zero if it has a leader
 	term         uint64        // this node's term at the last step
 	seenTerm     uint64        // the highest term that a poll has returned
-	grace        time.Duration // extra delay for a node that has already campaigned
+	extraDelay   time.Duration // extra delay for a node that has already campaigned
 	campaignedAt time.Time
 }
 
@@ -54,7 +54,7 @@ type election struct {
 func (g *Group) runElections(ctx context.Context) {
 	var e election
 	for {
-		wait := e.step(ctx, g)
+		wait := e.advance(ctx, g)
 		due := time.Now().Add(wait)
 		t := time.NewTimer(wait)
 		select {
@@ -63,7 +63,7 @@ func (g *Group) runElections(ctx context.Context) {
 				return
 			}
 		case <-g.leaderCheck:
-			e.began = time.Time{}
+			e.startedAt = time.Time{}
 		case <-ctx.Done():
 			t.Stop()
 			return
@@ -76,8 +76,8 @@ func (g *Group) runElections(ctx context.Context) {
 // leader or the reachability of nodes has changed.
 func (g *Group) CheckLeader() { await.Wake(g.leaderCheck) }
 
-// step advances the election, and returns the delay until the next step.
-func (e *election) step(ctx context.Context, g *Group) time.Duration {
+// advance advances the election, and returns the delay until the next step.
+func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	r, idleWait := g.raft.Load(), g.env.Heartbeat
 	if r == nil || g.closing.Load() || !g.health.MayLead() {
 		return idleWait
@@ -91,25 +91,25 @@ func (e *election) step(ctx context.Context, g *Group) time.Duration {
 		*e = election{term: r.CurrentTerm()}
 		return idleWait
 	}
-	if left := p.Remaining(self); left > 0 {
+	if remaining := p.Remaining(self); remaining > 0 {
 		*e = election{term: r.CurrentTerm()}
-		return left
+		return remaining
 	}
-	if left := transport.ElectionMax - time.Since(e.campaignedAt); left > 0 { // vote requests are in flight, regardless of other events
-		return left
+	if remaining := transport.ElectionMax - time.Since(e.campaignedAt); remaining > 0 { // vote requests are in flight, regardless of other events
+		return remaining
 	}
-	if term := r.CurrentTerm(); e.began.IsZero() {
-		*e = election{began: time.Now(), term: term}
+	if term := r.CurrentTerm(); e.startedAt.IsZero() {
+		*e = election{startedAt: time.Now(), term: term}
 	} else if term != e.term { // another node has campaigned meanwhile; give it time
-		*e = election{began: time.Now(), term: term, grace: transport.ElectionMax}
+		*e = election{startedAt: time.Now(), term: term, extraDelay: transport.ElectionMax}
 	}
-	begin := e.began.Add(e.grace + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.stagger(e.term))
-	if wait := max(time.Until(begin), p.YieldFor()); wait > 0 {
+	turnAt := e.startedAt.Add(e.extraDelay + time.Duration(electionRank(p, voters, self, g.gid, e.term))*g.staggerFor(e.term))
+	if wait := max(time.Until(turnAt), p.YieldFor()); wait > 0 {
 		return wait
 	}
 	e.seenTerm = max(e.seenTerm, p.RejectedByTerm())
-	if !g.poll(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
-		return min(max(time.Since(e.began)/pollDivisor, pollMin), pollMax)
+	if !g.pollPreVotes(ctx, r, voters, &e.seenTerm) || p.IsLeader() {
+		return min(max(time.Since(e.startedAt)/pollDivisor, pollMin), pollMax)
 	}
 	g.log.Debug("starting an election", "term", max(e.term, e.seenTerm)+1)
 	g.campaign(r, e.seenTerm)
@@ -148,11 +148,11 @@ func (g *Group) membersCommitted(r *raftRun) bool {
 	return true
 }
 
-// stagger returns the delay between voters' turns in a term. A new metadata group does not use firstStagger,
+// staggerFor returns the delay between voters' turns in a term. A new metadata group does not use firstElectionStagger,
 // since the other groups wait for it.
-func (g *Group) stagger(term uint64) time.Duration {
+func (g *Group) staggerFor(term uint64) time.Duration {
 	if term <= firstTerm && !g.opts.Meta {
-		return firstStagger
+		return firstElectionStagger
 	}
 	return electionStagger
 }
@@ -195,9 +195,9 @@ func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	r.transport.Inject(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
 }
 
-// poll asks the other voters whether a majority would elect this node in a term after seenTerm, and raises
+// pollPreVotes asks the other voters whether a majority would elect this node in a term after seenTerm, and raises
 // seenTerm if they know a later one. It uses Raft's pre-vote request, which changes no state.
-func (g *Group) poll(ctx context.Context, r *raftRun, voters []string, seenTerm *uint64) (wins bool) {
+func (g *Group) pollPreVotes(ctx context.Context, r *raftRun, voters []string, seenTerm *uint64) (wins bool) {
 	self := []byte(g.env.Node)
 	q := raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: self, Addr: self}, Term: max(r.CurrentTerm(), *seenTerm) + 1}
 	var err error

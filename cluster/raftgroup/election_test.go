@@ -47,7 +47,7 @@ func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 		order := c.electionOrder()
 		clustertest.Must(t, c.open(order[1]))
 		clustertest.Must(t, c.open(order[2]))
-		clustertest.Pause(firstStagger - 100*time.Millisecond)
+		clustertest.Pause(firstElectionStagger - 100*time.Millisecond)
 		clustertest.Must(t, c.open(order[0]))
 		if l := c.leader(); l != order[0] {
 			t.Errorf("%s leads, want %s", l.id, order[0].id)
@@ -65,7 +65,7 @@ func TestFirstElectionWithoutPreferredNode(t *testing.T) {
 		clustertest.Must(t, c.open(order[2]))
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != order[1] || took > firstStagger+100*time.Millisecond {
+		if took := time.Since(begin); l != order[1] || took > firstElectionStagger+100*time.Millisecond {
 			t.Errorf("%s leads after %s, want %s", l.id, took, order[1].id)
 		}
 	})
@@ -290,7 +290,7 @@ func TestPollWaitsForSlowVoter(t *testing.T) {
 		g := others[0].group
 		r := g.raft.Load()
 		slow := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
-		if !g.poll(t.Context(), slow, c.opts.Bootstrap, new(uint64)) {
+		if !g.pollPreVotes(t.Context(), slow, c.opts.Bootstrap, new(uint64)) {
 			t.Error("poll did not wait for the slow voter")
 		}
 	})
@@ -302,7 +302,7 @@ func TestPollDoesNotChangeTerm(t *testing.T) {
 		defer c.stop()
 		_, term, _ := l.group.Leader()
 		for _, n := range c.nodes {
-			if wins := n.group.poll(t.Context(), n.group.raft.Load(), c.opts.Bootstrap, new(uint64)); n != l && wins {
+			if wins := n.group.pollPreVotes(t.Context(), n.group.raft.Load(), c.opts.Bootstrap, new(uint64)); n != l && wins {
 				t.Errorf("%s would win while %s leads", n.id, l.id)
 			}
 		}
@@ -344,7 +344,7 @@ func TestCandidateWaitsForVotes(t *testing.T) {
 		g := others[0].group
 		clustertest.Pause(g.raft.Load().transport.Promise().Duration())
 		e := election{campaignedAt: time.Now()}
-		if wait := e.step(t.Context(), g); wait != transport.ElectionMax {
+		if wait := e.advance(t.Context(), g); wait != transport.ElectionMax {
 			t.Errorf("next step after %s, want %s", wait, transport.ElectionMax)
 		}
 	})

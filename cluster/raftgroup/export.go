@@ -15,8 +15,8 @@ const exportBytes = 4 << 20
 // copy: links to the files of its newest snapshot, and the later entries in a log.bolt. The replica may be in
 // use. The term is written last, so that Inspect reports a copy interrupted by a crash as unfit.
 func (g *Group) Export(to Folder) (err error) {
-	g.history.copying.RLock()
-	defer g.history.copying.RUnlock()
+	g.history.exportMu.RLock()
+	defer g.history.exportMu.RUnlock()
 	env := g.env
 	env.Folder, env.WAL, env.CacheMax = to, nil, -1
 	remove := func() error { return errors.Join(os.RemoveAll(to.Dir(g.gid)), env.files().Remove(to.Dir(g.gid))) }

@@ -36,17 +36,17 @@ type fsm struct {
 	// memoryOf returns Entry.Memory. Only onApplied releases that memory.
 	memoryOf func(*raft.Log) *buffer.Shared
 
-	entries []Entry      // reused between batches
-	waiting budget.Meter // the entries that Raft has read from the log, and that are not applied yet
+	entries        []Entry      // reused between batches
+	unappliedBytes budget.Meter // the entries that Raft has read from the log, and that are not applied yet
 
 	starting   atomic.Bool // NewRaft is running, and may fall back to another snapshot
 	restoreErr error       // the restore errors during NewRaft
 	config     atomic.Pointer[configuration]
 	applied    atomic.Uint64 // newest index that the Machine has applied
 	lastSeen   entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
-	growth     growth        // of the log since the last snapshot
-	// base is the last entry of the newest snapshot that was taken of the Machine or restored into it.
-	base atomic.Pointer[entryID]
+	logGrowth  logGrowth     // of the log since the last snapshot
+	// snapshotBase is the last entry of the newest snapshot that was taken of the Machine or restored into it.
+	snapshotBase atomic.Pointer[entryID]
 
 	watchMu sync.Mutex
 	changed chan struct{} // closed when applied advances; nil without waiters
@@ -77,7 +77,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			return
 		}
 		for done := 0; done < len(f.entries); {
-			part := f.nextPart(f.entries[done:])
+			part := f.nextEntriesToApply(f.entries[done:])
 			partResults := f.machine.Apply(part)
 			if len(partResults) != len(part) {
 				panic(fmt.Sprintf("machine answered %d results to %d entries", len(partResults), len(part)))
@@ -106,8 +106,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	flush()
 	last := logs[len(logs)-1]
 	f.lastSeen = entryID{last.Index, last.Term}
-	f.waiting.Release(min(bytes, f.waiting.Bytes()))
-	f.growth.add(bytes, int64(count))
+	f.unappliedBytes.Release(min(bytes, f.unappliedBytes.Bytes()))
+	f.logGrowth.add(bytes, int64(count))
 	if last.Index > applied {
 		f.setApplied(last.Index)
 	}
@@ -115,10 +115,10 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return results
 }
 
-// nextPart returns the entries to apply next. Normally that is all of them. If the test hook beforeApply has
+// nextEntriesToApply returns the entries to apply next. Normally that is all of them. If the test hook beforeApply has
 // blocked, it is a single entry, so that a lagging node shows each intermediate state. Raft may end a batch
 // after any entry, so a Machine cannot tell the difference.
-func (f *fsm) nextPart(entries []Entry) []Entry {
+func (f *fsm) nextEntriesToApply(entries []Entry) []Entry {
 	if f.beforeApply == nil {
 		return entries
 	}
@@ -160,11 +160,11 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, last := f.growth.mark(), f.lastSeen
+	growthAtCapture, last := f.logGrowth.mark(), f.lastSeen
 	return capturedSnapshot{s, func() {
-		f.growth.markCovered(at)
-		if old := f.base.Load(); old == nil || old.index < last.index { // a newer snapshot from a leader may have been restored meanwhile
-			f.base.CompareAndSwap(old, &last)
+		f.logGrowth.markCovered(growthAtCapture)
+		if old := f.snapshotBase.Load(); old == nil || old.index < last.index { // a newer snapshot from a leader may have been restored meanwhile
+			f.snapshotBase.CompareAndSwap(old, &last)
 		}
 	}}, nil
 }
@@ -194,7 +194,7 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 		return false, fmt.Errorf("restore: not a reader of our snapshot store: %T", rc)
 	}
 	meta := r.Meta()
-	after, err := f.beforeRestore(meta)
+	afterRestore, err := f.beforeRestore(meta)
 	if err != nil {
 		return false, fmt.Errorf("restore snapshot %s: %w", meta.ID, err)
 	}
@@ -211,10 +211,10 @@ func (f *fsm) restore(rc io.ReadCloser) (replaced bool, err error) {
 	}
 	f.lastSeen = entryID{meta.Index, meta.Term}
 	f.config.Store(&configuration{meta.ConfigurationIndex, meta.Configuration.Servers})
-	f.growth.markCovered(f.growth.mark())
+	f.logGrowth.markCovered(f.logGrowth.mark())
 	f.setApplied(meta.Index)
-	after()
-	f.base.Store(&entryID{meta.Index, meta.Term}) // stored last, because the callback may first record that the log contradicts the snapshot
+	afterRestore()
+	f.snapshotBase.Store(&entryID{meta.Index, meta.Term}) // stored last, because the callback may first record that the log contradicts the snapshot
 	return true, nil
 }
 

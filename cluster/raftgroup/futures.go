@@ -29,12 +29,12 @@ func (q *futureWaits) setShutdownCh(f raft.Future) {
 		return
 	}
 	v = v.Elem()
-	at, known := q.fieldIndex.Load(v.Type())
+	cachedIndex, known := q.fieldIndex.Load(v.Type())
 	if !known {
 		field, _ := v.Type().FieldByName("ShutdownCh")
-		at, _ = q.fieldIndex.LoadOrStore(v.Type(), field.Index)
+		cachedIndex, _ = q.fieldIndex.LoadOrStore(v.Type(), field.Index)
 	}
-	if index := at.([]int); len(index) > 0 {
+	if index := cachedIndex.([]int); len(index) > 0 {
 		v.FieldByIndex(index).Set(reflect.ValueOf(q.raftDone))
 	}
 }

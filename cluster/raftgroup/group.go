@@ -41,20 +41,20 @@ type Group struct {
 	log     *slog.Logger
 	machine Machine
 
-	stores    *groupStores
-	fsm       *fsm
-	proposals *proposals
-	leaders   *leadership
+	stores     *groupStores
+	fsm        *fsm
+	proposals  *proposals
+	leadership *leadership
 
 	raft atomic.Pointer[raftRun] // nil while closed or between two runs
 
-	health    transport.Health
-	reloading sync.Mutex            // held from reading Raft's reloadable config to changing it
-	damage    atomic.Pointer[error] // why health is Damaged or LogLost
-	rebuilt   atomic.Bool           // a rebuild has completed since the group was opened
-	wipeDue   atomic.Bool           // the log contradicts an installed snapshot; cleared when Raft is restarted
+	health      transport.Health
+	reloadMu    sync.Mutex            // held from reading Raft's reloadable config to changing it
+	damageCause atomic.Pointer[error] // why health is Damaged or LogLost
+	rebuilt     atomic.Bool           // a rebuild has completed since the group was opened
+	wipePending atomic.Bool           // the log contradicts an installed snapshot; cleared when Raft is restarted
 
-	proposing   sync.Mutex // keeps proposals in the order of their ApplyLog calls
+	proposeMu   sync.Mutex // keeps proposals in the order of their ApplyLog calls
 	closing     atomic.Bool
 	stop        <-chan struct{} // closed by cancel
 	cancel      context.CancelFunc
@@ -109,8 +109,8 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	if len(data) == 0 {
 		panic("cluster: an empty proposal is a no-op, which machines never see")
 	}
-	g.proposing.Lock()
-	defer g.proposing.Unlock()
+	g.proposeMu.Lock()
+	defer g.proposeMu.Unlock()
 	var f raft.ApplyFuture
 	r := g.raft.Load()
 	switch {
@@ -123,7 +123,7 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 	default:
 		f = g.submit(r, data)
 	}
-	g.proposals.push(proposal{future: f, done: done, at: time.Now()})
+	g.proposals.push(proposal{future: f, done: done, proposedAt: time.Now()})
 }
 
 // spaceReserver is a log that can check in advance whether an entry fits. The WAL does not implement it.
@@ -155,8 +155,8 @@ func (g *Group) Lease() bool {
 		return false
 	}
 	term := r.CurrentTerm()
-	if term != g.leaders.term() {
-		g.leaders.wake() // the Machine is not leading yet, or the term changed without a notification
+	if term != g.leadership.term() {
+		g.leadership.wake() // the Machine is not leading yet, or the term changed without a notification
 		return false
 	}
 	window := transport.Share(g.env.Heartbeat, transport.LeaseShare)
@@ -230,13 +230,13 @@ func (g *Group) Leader() (id string, term uint64, ok bool) {
 
 // Leading returns the term of the last Machine.Lead call, unless Follow was called since.
 func (g *Group) Leading() (term uint64, ok bool) {
-	term = g.leaders.term()
+	term = g.leadership.term()
 	return term, term != 0
 }
 
 // LedFor returns how long the Machine has led, or 0 if it follows.
 func (g *Group) LedFor() time.Duration {
-	if since := g.leaders.since.Load(); since != nil && g.leaders.term() != 0 {
+	if since := g.leadership.leadingSince.Load(); since != nil && g.leadership.term() != 0 {
 		return time.Since(*since)
 	}
 	return 0
@@ -265,10 +265,10 @@ func (g *Group) Stats() Stats {
 		Group: g.gid, State: raft.Shutdown.String(), AppliedIndex: g.AppliedIndex(),
 		Snapshots: g.snapshots.taken.Load(), SnapshotErrors: g.snapshots.failed.Load(),
 		SnapshotBytes: g.snapshots.lastBytes.Load(), SnapshotIndex: g.snapshots.lastIndex.Load(),
-		BytesSinceSnapshot: g.fsm.growth.bytesSince(),
-		Proposals:          g.proposals.pushed.Load(), ProposalErrors: g.proposals.failed.Load(),
+		BytesSinceSnapshot: g.fsm.logGrowth.bytesSinceSnapshot(),
+		Proposals:          g.proposals.pushedCount.Load(), ProposalErrors: g.proposals.failedCount.Load(),
 		CommitLatency: time.Duration(g.proposals.latency.Load()),
-		Restarts:      g.leaders.restarts.Load(),
+		Restarts:      g.leadership.restarts.Load(),
 	}
 	if r := g.raft.Load(); r != nil {
 		_, leader := r.LeaderWithID()
@@ -300,11 +300,11 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 	// that index were never committed. But Raft keeps them, rejects the leader's next entries, and receives
 	// the same snapshot forever (hashicorp/raft #697). To prevent that, Raft is restarted without those
 	// entries.
-	var at raft.Log
-	if err := g.stores.log.GetLog(m.Index, &at); err == nil && at.Term != m.Term {
+	var entry raft.Log
+	if err := g.stores.log.GetLog(m.Index, &entry); err == nil && entry.Term != m.Term {
 		return func() {
-			g.wipeDue.Store(true)
-			g.leaders.requestRestart(restartReason{why: "an uncommitted tail outlived an installed snapshot", wipeLog: true})
+			g.wipePending.Store(true)
+			g.leadership.requestRestart(restartReason{description: "an uncommitted tail outlived an installed snapshot", wipeLog: true})
 		}, nil
 	}
 	return func() {}, nil
@@ -315,7 +315,7 @@ func (g *Group) beforeRestore(m raft.SnapshotMeta) (after func(), err error) {
 func (g *Group) afterRestore(err error) {
 	if err == nil {
 		g.stores.snapshots.MarkRestored()
-		g.committed.raise(*g.fsm.base.Load())
+		g.committed.raise(*g.fsm.snapshotBase.Load())
 		return
 	}
 	g.snapshots.failed.Add(1)
@@ -328,7 +328,7 @@ func (g *Group) afterRestore(err error) {
 // afterApply runs on Raft's apply goroutine.
 func (g *Group) afterApply(entries int, last *raft.Log) {
 	if r := g.raft.Load(); r == nil || last.Index >= r.lastRead.Load() {
-		g.fsm.waiting.ReleaseAll() // includes entries that were read but not passed to the Machine
+		g.fsm.unappliedBytes.ReleaseAll() // includes entries that were read but not passed to the Machine
 	}
 	if g.snapshotDue() {
 		await.Wake(g.logGrown)
@@ -337,9 +337,9 @@ func (g *Group) afterApply(entries int, last *raft.Log) {
 		g.announceCommit(last)
 	}
 	g.committed.raise(entryID{last.Index, last.Term})
-	if g.history.copying.TryLock() { // if Export holds the lock, the next batch evicts these entries
+	if g.history.exportMu.TryLock() { // if Export holds the lock, the next batch evicts these entries
 		g.uncache(last.Index)
-		g.history.copying.Unlock()
+		g.history.exportMu.Unlock()
 	}
 }
 
@@ -372,7 +372,7 @@ func (g *Group) Close(ctx context.Context) error {
 	g.work.Wait() // first, so that no new run is started
 	g.endRun(true)
 	g.proposals.work.Wait()
-	g.fsm.waiting.ReleaseAll()
+	g.fsm.unappliedBytes.ReleaseAll()
 	g.saveCommitted(true)
 	return g.stores.close()
 }

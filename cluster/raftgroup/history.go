@@ -18,16 +18,16 @@ import (
 // errDiverged means that the Machine has applied entries that the group's leader does not have.
 var errDiverged = errors.New("it has applied committed entries that the leader lacks; if the other replicas do not rebuild it, restart this node")
 
-// errSuperseded rejects requests after a same-term conflict was found, until Raft has been restarted and the
+// errSameTermConflict rejects requests after a same-term conflict was found, until Raft has been restarted and the
 // conflicting entries truncated. The leader has none of those entries, so it has not counted them toward a
 // commit.
-var errSuperseded = errors.New("the log has entries of another leader of the same term, which are being removed")
+var errSameTermConflict = errors.New("the log has entries of another leader of the same term, which are being removed")
 
 // history is the state of checkHistory.
 type history struct {
-	saved entryID // the committed mark at which a copy was last saved; owned by the transport's goroutine
-	// copying prevents the reuse of entry buffers while Export reads them.
-	copying sync.RWMutex
+	savedAtMark entryID // the committed mark at which a copy was last saved; owned by the transport's goroutine
+	// exportMu prevents the reuse of entry buffers while Export reads them.
+	exportMu sync.RWMutex
 }
 
 // conflict is an index at which a leader's log differs from committed entries of this replica.
@@ -41,46 +41,46 @@ type conflict struct {
 // checkHistory is called with each of a leader's requests before Raft gets it. An error rejects the request.
 func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	<-r.startDone // Raft has restored its snapshot by then
-	if r.started.Load() == nil {
+	if r.startedRaft.Load() == nil {
 		return ErrNotOpen
 	}
-	if r.superseded.Load() {
-		return errSuperseded
+	if r.sameTermConflict.Load() {
+		return errSameTermConflict
 	}
 	switch c := cmd.(type) {
 	case *raft.AppendEntriesRequest:
 		mark := g.committed.get()
-		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.started.Load().LastIndex()
+		overlaps := len(c.Entries) > 0 && c.PrevLogEntry < r.startedRaft.Load().LastIndex()
 		if !overlaps && prevStamp.IsZero() && (c.PrevLogEntry > mark.index || (entryID{c.PrevLogEntry, c.PrevLogTerm}) == mark) || r.isStaleTerm(c.Term) {
 			return nil
 		}
-		at, found := g.firstConflict(c, prevStamp, mark)
+		diff, found := g.firstConflict(c, prevStamp, mark)
 		if !found || c.PrevLogTerm > c.Term { // no valid log has an entry of a future term, so Raft rejects the request
 			return nil
 		}
-		if at.sameTerm {
-			at.index = g.termStart(at.index) // two leaders of a term have none of its entries in common
+		if diff.sameTerm {
+			diff.index = g.termStart(diff.index) // two leaders of a term have none of its entries in common
 		}
-		if err := g.resolveConflict(r, string(c.ID), at, mark); err != nil {
+		if err := g.resolveConflict(r, string(c.ID), diff, mark); err != nil {
 			return err
 		}
-		if term, hasTerm := termAt(c, at.index-1); at.index <= mark.index && hasTerm { // the log is replaced from there on
-			g.committed.lower(entryID{at.index - 1, term})
-		} else if at.index <= mark.index && at.sameTerm {
+		if term, hasTerm := termAt(c, diff.index-1); diff.index <= mark.index && hasTerm { // the log is replaced from there on
+			g.committed.lower(entryID{diff.index - 1, term})
+		} else if diff.index <= mark.index && diff.sameTerm {
 			g.committed.lower(entryID{})
 		}
-		if at.sameTerm {
-			r.superseded.Store(true)
-			g.leaders.requestRestart(restartReason{why: errSuperseded.Error(), truncateFrom: at.index})
-			return errSuperseded
+		if diff.sameTerm {
+			r.sameTermConflict.Store(true)
+			g.leadership.requestRestart(restartReason{description: errSameTermConflict.Error(), truncateFrom: diff.index})
+			return errSameTermConflict
 		}
 	case *raft.InstallSnapshotRequest:
 		mark := g.committed.get()
-		at, found := g.conflictAt(&raft.Log{Index: c.LastLogIndex, Term: c.LastLogTerm}, mark)
+		diff, found := g.conflictAt(&raft.Log{Index: c.LastLogIndex, Term: c.LastLogTerm}, mark)
 		if !found || r.isStaleTerm(c.Term) {
 			return nil
 		}
-		err := g.resolveConflict(r, string(c.ID), at, mark)
+		err := g.resolveConflict(r, string(c.ID), diff, mark)
 		if err == nil {
 			g.committed.lower(entryID{})
 		}
@@ -91,42 +91,42 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 
 // isStaleTerm reports whether Raft will reject the leader of term. An earlier leader may lack committed
 // entries.
-func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.started.Load().CurrentTerm() }
+func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.startedRaft.Load().CurrentTerm() }
 
 // firstConflict returns the first conflict between a request's entries, including its previous entry, and
 // this replica's log. mark is the newest entry known to be committed. After mark, only a same-term conflict
 // counts, because Raft replaces any other uncommitted entries by itself.
-func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time, mark entryID) (at conflict, found bool) {
+func (g *Group) firstConflict(a *raft.AppendEntriesRequest, prevStamp time.Time, mark entryID) (c conflict, found bool) {
 	prev := &raft.Log{Index: a.PrevLogEntry, Term: a.PrevLogTerm, AppendedAt: prevStamp}
-	for _, theirs := range append([]*raft.Log{prev}, a.Entries...) {
-		var ours raft.Log
+	for _, leaderEntry := range append([]*raft.Log{prev}, a.Entries...) {
+		var localEntry raft.Log
 		switch {
-		case theirs.Index == 0:
-		case theirs.Index <= mark.index:
-			at, found = g.conflictAt(theirs, mark)
-		case g.stores.log.GetLog(theirs.Index, &ours) == nil && ours.Term == theirs.Term:
-			at, found = conflict{theirs.Index, true}, stampsDiffer(&ours, theirs)
+		case leaderEntry.Index == 0:
+		case leaderEntry.Index <= mark.index:
+			c, found = g.conflictAt(leaderEntry, mark)
+		case g.stores.log.GetLog(leaderEntry.Index, &localEntry) == nil && localEntry.Term == leaderEntry.Term:
+			c, found = conflict{leaderEntry.Index, true}, stampsDiffer(&localEntry, leaderEntry)
 		default:
-			return at, false
+			return c, false
 		}
 		if found {
 			break
 		}
 	}
-	return at, found
+	return c, found
 }
 
 // termStart returns the first index in the log with the same term as index, or the snapshot's last index if
 // that has the term too.
 func (g *Group) termStart(index uint64) uint64 {
-	var entry, before raft.Log
+	var entry, prev raft.Log
 	if g.stores.log.GetLog(index, &entry) != nil {
 		return index
 	}
-	if base := g.fsm.base.Load(); base != nil && base.term == entry.Term {
+	if base := g.fsm.snapshotBase.Load(); base != nil && base.term == entry.Term {
 		return base.index
 	}
-	for g.stores.log.GetLog(index-1, &before) == nil && before.Term == entry.Term {
+	for g.stores.log.GetLog(index-1, &prev) == nil && prev.Term == entry.Term {
 		index--
 	}
 	return index
@@ -143,24 +143,24 @@ func (g *Group) stampOf(index uint64) time.Time {
 
 // conflictAt compares one of a leader's entries with this replica's log. If the log does not have that index,
 // the terms can still show a conflict, because they never decrease along a log.
-func (g *Group) conflictAt(theirs *raft.Log, mark entryID) (at conflict, found bool) {
-	if theirs.Index > mark.index {
-		return conflict{index: mark.index}, theirs.Term < mark.term
+func (g *Group) conflictAt(leaderEntry *raft.Log, mark entryID) (c conflict, found bool) {
+	if leaderEntry.Index > mark.index {
+		return conflict{index: mark.index}, leaderEntry.Term < mark.term
 	}
-	at.index = theirs.Index
-	var ours raft.Log
-	inLog := g.stores.log.GetLog(theirs.Index, &ours) == nil
-	if at.sameTerm = inLog && ours.Term == theirs.Term && stampsDiffer(&ours, theirs); at.sameTerm {
-		return at, true
+	c.index = leaderEntry.Index
+	var localEntry raft.Log
+	inLog := g.stores.log.GetLog(leaderEntry.Index, &localEntry) == nil
+	if c.sameTerm = inLog && localEntry.Term == leaderEntry.Term && stampsDiffer(&localEntry, leaderEntry); c.sameTerm {
+		return c, true
 	}
 	// Up to the snapshot's end the log may hold an uncommitted tail that the snapshot has superseded.
-	if base := g.fsm.base.Load(); base != nil && theirs.Index <= base.index {
-		return at, theirs.Term > base.term || theirs.Index == base.index && theirs.Term != base.term
+	if base := g.fsm.snapshotBase.Load(); base != nil && leaderEntry.Index <= base.index {
+		return c, leaderEntry.Term > base.term || leaderEntry.Index == base.index && leaderEntry.Term != base.term
 	}
 	if !inLog {
-		return at, theirs.Term > mark.term
+		return c, leaderEntry.Term > mark.term
 	}
-	return at, ours.Term != theirs.Term
+	return c, localEntry.Term != leaderEntry.Term
 }
 
 // stampsDiffer reports whether two entries were appended at different times. The leader that appends an entry
@@ -172,8 +172,8 @@ func stampsDiffer(a, b *raft.Log) bool {
 // resolveConflict saves a copy of this replica, and lets the leader overwrite it if the conflicting entries
 // are only in the log. Otherwise the replica is marked as damaged, and is rebuilt as usual. The copy is
 // durable before anything is overwritten; if saving fails, the request is rejected.
-func (g *Group) resolveConflict(r *raftRun, leader string, at conflict, mark entryID) error {
-	if at.index <= mark.index && g.history.saved != mark {
+func (g *Group) resolveConflict(r *raftRun, leader string, c conflict, mark entryID) error {
+	if c.index <= mark.index && g.history.savedAtMark != mark {
 		dir, err := g.env.SaveCopy(g)
 		if err != nil {
 			g.log.Error("the leader lacks entries that this replica has committed, and saving a copy of them failed; "+
@@ -181,12 +181,12 @@ func (g *Group) resolveConflict(r *raftRun, leader string, at conflict, mark ent
 				"leader", leader, "committed", mark.index, "err", err)
 			return fmt.Errorf("save committed entries that the leader would overwrite: %w", err)
 		}
-		g.history.saved = mark
+		g.history.savedAtMark = mark
 		g.log.Error("the leader lacks entries that this replica has committed: confirmed messages or definitions were lost. "+
 			"A node was probably restored from an old copy of its data directory. A copy of this replica was saved before it is overwritten; see docs/operate/disaster-recovery.md",
-			"leader", leader, "differs_at", at.index, "committed", mark.index, "saved_in", dir)
+			"leader", leader, "differs_at", c.index, "committed", mark.index, "saved_in", dir)
 	}
-	if at.index <= max(g.AppliedIndex(), g.CommitIndex()) {
+	if c.index <= max(g.AppliedIndex(), g.CommitIndex()) {
 		r.fail(g, errDiverged)
 		return g.Damaged()
 	}

@@ -19,29 +19,29 @@ const barrierRetry = 20 * time.Millisecond
 // the actual state from Raft, because notifications arrive late, and losing and regaining leadership would
 // look like no change.
 type leadership struct {
-	group *Group
-	woken chan struct{} // cap 1
+	group  *Group
+	wakeup chan struct{} // cap 1
 
-	leadingTerm atomic.Uint64 // the term in which the Machine leads; 0 if it follows
-	since       atomic.Pointer[time.Time]
-	restarts    atomic.Uint64
+	leadingTerm  atomic.Uint64 // the term in which the Machine leads; 0 if it follows
+	leadingSince atomic.Pointer[time.Time]
+	restarts     atomic.Uint64
 
-	restart atomic.Pointer[restartReason]
+	pendingRestart atomic.Pointer[restartReason]
 }
 
 // restartReason is a request to restart the group's Raft in place.
 type restartReason struct {
-	why          string
+	description  string
 	wipeLog      bool   // the newest snapshot covers the log, except for an uncommitted tail
-	truncateFrom uint64 // if not 0, the log is deleted from this entry on; see errSuperseded
+	truncateFrom uint64 // if not 0, the log is deleted from this entry on; see errSameTermConflict
 }
 
 func (l *leadership) term() uint64 { return l.leadingTerm.Load() }
-func (l *leadership) wake()        { await.Wake(l.woken) }
+func (l *leadership) wake()        { await.Wake(l.wakeup) }
 
 // requestRestart makes the leadership goroutine restart Raft on the same stores.
 func (l *leadership) requestRestart(r restartReason) {
-	l.restart.CompareAndSwap(nil, &r)
+	l.pendingRestart.CompareAndSwap(nil, &r)
 	l.wake()
 }
 
@@ -61,14 +61,14 @@ func (l *leadership) drainNotifications(r *raftRun) {
 func (l *leadership) run(ctx context.Context) {
 	for {
 		select {
-		case <-l.woken:
+		case <-l.wakeup:
 		case <-ctx.Done():
 			l.follow()
 			return
 		}
-		if why := l.restart.Swap(nil); why != nil {
+		if reason := l.pendingRestart.Swap(nil); reason != nil {
 			l.follow()
-			l.group.restartInPlace(*why)
+			l.group.restartInPlace(*reason)
 		}
 		l.reconcile(ctx)
 	}
@@ -80,14 +80,14 @@ func (l *leadership) reconcile(ctx context.Context) {
 	for {
 		r := l.group.raft.Load()
 		term, leads := r.leaderTerm()
-		if led := l.leadingTerm.Load(); led != 0 && (!leads || led != term) {
+		if machineTerm := l.leadingTerm.Load(); machineTerm != 0 && (!leads || machineTerm != term) {
 			l.follow()
 		}
-		if !leads || l.leadingTerm.Load() == term || l.group.closing.Load() || l.restart.Load() != nil {
+		if !leads || l.leadingTerm.Load() == term || l.group.closing.Load() || l.pendingRestart.Load() != nil {
 			return // requestRestart wakes run
 		}
-		index, err := l.barrier(ctx, r)
-		if now, still := r.leaderTerm(); !still || now != term {
+		index, err := l.commitBarrier(ctx, r)
+		if currentTerm, stillLeads := r.leaderTerm(); !stillLeads || currentTerm != term {
 			continue // this node cannot lead that term again, so the barrier's result is obsolete
 		}
 		if err == nil {
@@ -102,7 +102,7 @@ func (l *leadership) reconcile(ctx context.Context) {
 			case refusedSince.IsZero():
 				refusedSince = time.Now()
 			case time.Since(refusedSince) > l.group.transferStuckAfter():
-				l.requestRestart(restartReason{why: "a leadership transfer is stuck"})
+				l.requestRestart(restartReason{description: "a leadership transfer is stuck"})
 				return
 			}
 		}
@@ -112,10 +112,10 @@ func (l *leadership) reconcile(ctx context.Context) {
 	}
 }
 
-// barrier commits and applies a no-op, and returns its index. Unlike Raft's Barrier, the no-op is a command
+// commitBarrier commits and applies a no-op, and returns its index. Unlike Raft's Barrier, the no-op is a command
 // entry. It therefore advances the applied index of every replica past the entry that Raft appends for a new
 // leader, which is never passed to the FSM.
-func (l *leadership) barrier(ctx context.Context, r *raftRun) (index uint64, err error) {
+func (l *leadership) commitBarrier(ctx context.Context, r *raftRun) (index uint64, err error) {
 	var f raft.ApplyFuture // valid only after a result
 	err = r.awaitFuture(ctx, func() raft.Future {
 		f = r.ApplyLog(raft.Log{}, proposeWaitMax)
@@ -141,7 +141,7 @@ func (l *leadership) sleep(ctx context.Context, d time.Duration) bool {
 func (l *leadership) lead(term uint64) {
 	l.group.log.Debug("became Raft leader", "term", term)
 	now := time.Now()
-	l.since.Store(&now)
+	l.leadingSince.Store(&now)
 	l.leadingTerm.Store(term) // first, so that the Machine has its lease in Lead
 	l.group.machine.Lead(term)
 }

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// growth measures how much a log has grown since its newest snapshot. A failed snapshot subtracts nothing.
-type growth struct {
+// logGrowth measures how much a log has grown since its newest snapshot. A failed snapshot subtracts nothing.
+type logGrowth struct {
 	bytes, count atomic.Int64 // of all entries
 
 	coverMu                    sync.Mutex
@@ -16,31 +16,31 @@ type growth struct {
 // growthMark is the value of a growth at one moment.
 type growthMark struct{ bytes, count int64 }
 
-func (g *growth) add(bytes, count int64) {
+func (g *logGrowth) add(bytes, count int64) {
 	g.bytes.Add(bytes)
 	g.count.Add(count)
 }
 
 // mark returns the current totals. Only the goroutine that calls add may call it.
-func (g *growth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
+func (g *logGrowth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
 
 // markCovered records that a snapshot taken at m is on disk. A newer one may exist already, if a leader sent it
 // while this one was being written.
-func (g *growth) markCovered(m growthMark) {
+func (g *logGrowth) markCovered(m growthMark) {
 	g.coverMu.Lock()
 	defer g.coverMu.Unlock()
 	g.coveredBytes.Store(max(m.bytes, g.coveredBytes.Load()))
 	g.coveredCount.Store(max(m.count, g.coveredCount.Load()))
 }
 
-// bytesSince returns the entry bytes since the newest snapshot. The covered bytes are read first, so the
+// bytesSinceSnapshot returns the entry bytes since the newest snapshot. The covered bytes are read first, so the
 // result is never negative.
-func (g *growth) bytesSince() int64 {
+func (g *logGrowth) bytesSinceSnapshot() int64 {
 	covered := g.coveredBytes.Load()
 	return g.bytes.Load() - covered
 }
 
-func (g *growth) countSince() int64 {
+func (g *logGrowth) entriesSinceSnapshot() int64 {
 	covered := g.coveredCount.Load()
 	return g.count.Load() - covered
 }

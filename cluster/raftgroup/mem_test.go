@@ -419,7 +419,7 @@ func (c *memCluster) report(_ context.Context, id string, _ uint64) (Report, err
 		return Report{}, clustertest.Err
 	}
 	r, err := g.Report()
-	r.last += more
+	r.lastIndex += more
 	return r, err
 }
 

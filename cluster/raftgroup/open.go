@@ -120,12 +120,12 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 		g.health.State.Store(transport.Rebuilding)
 		g.opts.Bootstrap = nil // the group already exists
 	}
-	g.leaders = &leadership{group: g, woken: make(chan struct{}, 1)}
+	g.leadership = &leadership{group: g, wakeup: make(chan struct{}, 1)}
 	g.proposals = newProposals(g.transferStuckAfter(), func() {
-		g.leaders.requestRestart(restartReason{why: "proposals are refused because a leadership transfer is stuck"})
+		g.leadership.requestRestart(restartReason{description: "proposals are refused because a leadership transfer is stuck"})
 	})
 	g.fsm = &fsm{machine: m, fatal: env.Fatal, beforeRestore: g.beforeRestore, onRestored: g.afterRestore, onApplied: g.afterApply}
-	g.fsm.waiting.Account = env.Memory
+	g.fsm.unappliedBytes.Account = env.Memory
 	if hook := env.Tuning.BeforeApply; hook != nil {
 		g.fsm.beforeApply = func() { hook(uint32(gid)) }
 	}
@@ -137,14 +137,14 @@ func Open(ctx context.Context, env Environment, gid uint64, m Machine, o Options
 		return nil, errors.Join(fmt.Errorf("open group %d: %w", gid, err), stores.close())
 	}
 	g.proposals.work.Go(g.proposals.run) // ends with the last flush, in Close
-	g.work.Go(func() { g.leaders.run(ctx) })
+	g.work.Go(func() { g.leadership.run(ctx) })
 	g.work.Go(func() { g.runSnapshots(ctx) })
 	g.work.Go(func() { g.runElections(ctx) })
-	g.work.Go(func() { g.recordCommitted(ctx) })
+	g.work.Go(func() { g.runCommittedSaver(ctx) })
 	if marker.step != stepNone {
 		g.work.Go(func() { g.awaitRebuilt(ctx) })
 	}
-	g.leaders.wake()
+	g.leadership.wake()
 	return g, nil
 }
 

@@ -16,9 +16,9 @@ const proposalsMax = 1024
 
 // proposal is one pending entry.
 type proposal struct {
-	future raft.ApplyFuture
-	done   func(result any, err error)
-	at     time.Time // when it was made
+	future     raft.ApplyFuture
+	done       func(result any, err error)
+	proposedAt time.Time // when it was made
 }
 
 // proposals completes proposals in submission order, on one goroutine.
@@ -28,18 +28,18 @@ type proposals struct {
 	stuckAfter time.Duration
 
 	mu      sync.Mutex // guards the fields below
-	waiting []proposal // run waits for the future of waiting[0]
+	pending []proposal // run waits for the future of waiting[0]
 	epoch   int        // incremented by flush; a run of an older epoch exits
 	closed  bool
 	added   chan struct{} // cap 1: waiting grew
 	removed chan struct{} // cap 1: waiting shrank
 
-	completing sync.Mutex     // held during each done call, so that flush waits for it
+	completeMu sync.Mutex     // held during each done call, so that flush waits for it
 	work       sync.WaitGroup // of run
 
-	pushed, failed              atomic.Uint64
-	latency                     atomic.Int64 // of the last successful proposal, in nanoseconds
-	lastRejected, firstRejected time.Time    // of consecutive rejections; owned by run
+	pushedCount, failedCount        atomic.Uint64
+	latency                         atomic.Int64 // of the last successful proposal, in nanoseconds
+	lastRejectedAt, firstRejectedAt time.Time    // of consecutive rejections; owned by run
 }
 
 func newProposals(stuckAfter time.Duration, onStuck func()) *proposals {
@@ -71,22 +71,22 @@ func (ps *proposals) waitForCapacity(d time.Duration) bool {
 func (ps *proposals) len() int {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	return len(ps.waiting)
+	return len(ps.pending)
 }
 
 // push queues a proposal, and never blocks. A proposal that was rejected because the queue was full is queued
 // too, with a failed future, so that callbacks stay in order. There cannot be many of those, because each
 // caller has first waited for proposeWaitMax.
 func (ps *proposals) push(p proposal) {
-	ps.pushed.Add(1)
+	ps.pushedCount.Add(1)
 	ps.mu.Lock()
 	closed := ps.closed
 	if !closed {
-		ps.waiting = append(ps.waiting, p)
+		ps.pending = append(ps.pending, p)
 	}
 	ps.mu.Unlock()
 	if closed { // no earlier callback is pending, and the run goroutine has exited
-		ps.failed.Add(1)
+		ps.failedCount.Add(1)
 		go p.done(nil, ErrClosed)
 		return
 	}
@@ -105,12 +105,12 @@ func (ps *proposals) run() {
 			await.Wake(ps.added) // the signal may have been for the next run
 			return
 		}
-		if len(ps.waiting) == 0 {
+		if len(ps.pending) == 0 {
 			ps.mu.Unlock()
 			<-ps.added
 			continue
 		}
-		p := ps.waiting[0]
+		p := ps.pending[0]
 		ps.mu.Unlock()
 
 		err := p.future.Error()
@@ -122,28 +122,28 @@ func (ps *proposals) run() {
 
 // complete calls a proposal's callback. It returns false if the proposal was flushed meanwhile.
 func (ps *proposals) complete(epoch int, p proposal, err error) bool {
-	ps.completing.Lock()
-	defer ps.completing.Unlock()
+	ps.completeMu.Lock()
+	defer ps.completeMu.Unlock()
 	ps.mu.Lock()
 	if ps.epoch != epoch {
 		ps.mu.Unlock()
 		return false
 	}
-	ps.waiting[0] = proposal{}
-	ps.waiting = ps.waiting[1:]
-	if len(ps.waiting) == 0 {
-		ps.waiting = nil
+	ps.pending[0] = proposal{}
+	ps.pending = ps.pending[1:]
+	if len(ps.pending) == 0 {
+		ps.pending = nil
 	}
 	ps.mu.Unlock()
 	await.Wake(ps.removed)
 	if err != nil {
-		ps.failed.Add(1)
+		ps.failedCount.Add(1)
 		ps.detectStuckTransfer(err)
 		p.done(nil, err)
 		return true
 	}
-	ps.firstRejected = time.Time{}
-	ps.latency.Store(int64(time.Since(p.at)))
+	ps.firstRejectedAt = time.Time{}
+	ps.latency.Store(int64(time.Since(p.proposedAt)))
 	p.done(p.future.Response(), nil)
 	return true
 }
@@ -152,16 +152,16 @@ func (ps *proposals) complete(epoch int, p proposal, err error) bool {
 // the leader and rejects every proposal.
 func (ps *proposals) detectStuckTransfer(err error) {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		ps.firstRejected = time.Time{}
+		ps.firstRejectedAt = time.Time{}
 		return
 	}
 	now := time.Now()
-	if ps.firstRejected.IsZero() || now.Sub(ps.lastRejected) > ps.stuckAfter {
-		ps.firstRejected = now
+	if ps.firstRejectedAt.IsZero() || now.Sub(ps.lastRejectedAt) > ps.stuckAfter {
+		ps.firstRejectedAt = now
 	}
-	ps.lastRejected = now
-	if now.Sub(ps.firstRejected) > ps.stuckAfter {
-		ps.firstRejected = time.Time{}
+	ps.lastRejectedAt = now
+	if now.Sub(ps.firstRejectedAt) > ps.stuckAfter {
+		ps.firstRejectedAt = time.Time{}
 		ps.onStuck()
 	}
 }
@@ -182,15 +182,15 @@ func (ps *proposals) drain(d time.Duration) {
 // flush fails the remaining proposals with err, in order. Call it after Raft has stopped. It makes the
 // current run goroutine exit, and starts a new one unless last is set.
 func (ps *proposals) flush(err error, last bool) {
-	ps.completing.Lock()
-	defer ps.completing.Unlock()
+	ps.completeMu.Lock()
+	defer ps.completeMu.Unlock()
 	ps.mu.Lock()
-	rest := ps.waiting
-	ps.waiting, ps.closed = nil, last
+	rest := ps.pending
+	ps.pending, ps.closed = nil, last
 	ps.epoch++
 	ps.mu.Unlock()
 	for _, p := range rest {
-		ps.failed.Add(1)
+		ps.failedCount.Add(1)
 		p.done(nil, err)
 	}
 	if last {

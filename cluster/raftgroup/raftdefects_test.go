@@ -112,7 +112,7 @@ func TestRepairedTailIsNotWiped(t *testing.T) {
 		c.waitConverged(l)
 		last := b.group.LastIndex()
 		c.close(l)
-		b.group.leaders.requestRestart(restartReason{why: "test", wipeLog: true})
+		b.group.leadership.requestRestart(restartReason{description: "test", wipeLog: true})
 		c.eventually("the restart", func() bool { return b.group.Stats().Restarts == 1 && b.group.raft.Load() != nil })
 		if got := b.group.LastIndex(); got < last {
 			t.Errorf("LastIndex = %d, want at least the acknowledged %d", got, last)
@@ -152,7 +152,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 				for range 20 { // in flight: each must complete, with or without an error
 					l.group.Propose([]byte("c"), func(_ any, err error) { results <- err })
 				}
-				l.group.leaders.requestRestart(restartReason{why: "test"})
+				l.group.leadership.requestRestart(restartReason{description: "test"})
 				for range 20 {
 					<-results
 				}

@@ -34,17 +34,17 @@ type raftSink struct{ log *slog.Logger }
 
 // Accept is called for every message, regardless of its level.
 func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	to := slog.LevelDebug
+	slogLevel := slog.LevelDebug
 	switch {
 	case isRoutineLogMessage(msg):
 	case level == hclog.Warn:
-		to = slog.LevelWarn
+		slogLevel = slog.LevelWarn
 	case level == hclog.Error:
-		to = slog.LevelError
+		slogLevel = slog.LevelError
 	}
 	// Raft's logger has no context.
 	ctx := context.TODO()
-	if !s.log.Enabled(ctx, to) {
+	if !s.log.Enabled(ctx, slogLevel) {
 		return
 	}
 	attrs := make([]any, 0, len(args))
@@ -61,5 +61,5 @@ func (s raftSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		}
 		attrs = append(attrs, key, value)
 	}
-	s.log.Log(ctx, to, "raft: "+msg, attrs...)
+	s.log.Log(ctx, slogLevel, "raft: "+msg, attrs...)
 }

@@ -17,21 +17,21 @@ import (
 // the same stores.
 type raftRun struct {
 	*raft.Raft
-	started    atomic.Pointer[raft.Raft] // the same Raft, for its own goroutines
-	transport  Transport
-	pacer      transport.Pacer
-	lastRead   atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
-	sent       atomic.Uint64 // the newest entry sent to followers before it was stored in this log; see Report
-	notify     chan bool
-	startDone  chan struct{} // closed when Raft has started, or has failed to
-	ended      chan struct{} // closed when this run is being shut down
-	failed     chan struct{} // closed by fail
-	failOnce   sync.Once
-	scanned    atomic.Bool // Raft has finished its initial log scan; see scanDetector
-	truncated  atomic.Bool // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
-	superseded atomic.Bool // see errSuperseded
-	work       sync.WaitGroup
-	futures    futureWaits
+	startedRaft      atomic.Pointer[raft.Raft] // the same Raft, for its own goroutines
+	transport        Transport
+	pacer            transport.Pacer
+	lastRead         atomic.Uint64 // the newest entry that was read to be applied; see throttleRead
+	lastSentAhead    atomic.Uint64 // the newest entry sent to followers before it was stored in this log; see Report
+	notify           chan bool
+	startDone        chan struct{} // closed when Raft has started, or has failed to
+	ended            chan struct{} // closed when this run is being shut down
+	failed           chan struct{} // closed by fail
+	failOnce         sync.Once
+	initialScanDone  atomic.Bool // Raft has finished its initial log scan; see scanDetector
+	tailTruncated    atomic.Bool // the log's tail was deleted, and nothing stored since; see abortAfterTruncation
+	sameTermConflict atomic.Bool // see errSameTermConflict
+	work             sync.WaitGroup
+	futures          futureWaits
 	// shutdown starts to stop Raft. It is memoized, because only the first call of Raft's Shutdown returns a
 	// future that waits.
 	shutdown func() raft.Future
@@ -48,12 +48,14 @@ func (g *Group) startRun(replay bool) error {
 		failed:    make(chan struct{}),
 		futures:   futureWaits{raftDone: make(chan struct{})},
 	}
-	run.pacer.CommitLimit = func(commit uint64) uint64 { return g.applyLimit(commit, g.allowance(g.env.commitAheadLimit())) }
-	run.pacer.Allowance, run.pacer.RepeatFor = g.allowance, g.env.Heartbeat/10 // Raft's interval between heartbeats
+	run.pacer.CommitLimit = func(commit uint64) uint64 {
+		return g.applyLimit(commit, g.unappliedBytesLimit(g.env.commitAheadLimit()))
+	}
+	run.pacer.Allowance, run.pacer.RepeatFor = g.unappliedBytesLimit, g.env.Heartbeat/10 // Raft's interval between heartbeats
 	run.pacer.Trim, run.pacer.Stamp = g.skipSnapshotted, g.stampOf
 	run.pacer.Check = func(cmd any, prev time.Time) error { return g.checkHistory(run, cmd, prev) }
 	run.pacer.Snapshotting = make(chan struct{}, 1)
-	g.wipeDue.Store(false)
+	g.wipePending.Store(false)
 	run.transport.SetPacer(&run.pacer)
 	run.transport.Promise().OnBehind = g.CheckLeader
 	run.transport.Promise().LastEntry = g.stores.lastEntry
@@ -71,10 +73,10 @@ func (g *Group) startRun(replay bool) error {
 		return errors.Join(err, run.transport.Close())
 	}
 	run.shutdown = sync.OnceValue(run.Shutdown)
-	run.work.Go(func() { g.leaders.drainNotifications(run) })
-	g.proposing.Lock()
+	run.work.Go(func() { g.leadership.drainNotifications(run) })
+	g.proposeMu.Lock()
 	g.raft.Store(run)
-	g.proposing.Unlock()
+	g.proposeMu.Unlock()
 	g.restoreTimeouts(run) // if a rebuild ended meanwhile
 	g.CheckLeader()
 	return nil
@@ -87,7 +89,7 @@ func (r *raftRun) start(g *Group, conf *raft.Config) (err error) {
 		defer close(r.startDone)
 		log, stable := guardedLog{g.stores.log, g, r}, &guardedStable{StableStore: g.stores.stable, group: g, run: r}
 		if r.Raft, err = raft.NewRaft(conf, g.fsm, log, stable, g.stores.snapshots, scanDetector{r.transport, r}); err == nil {
-			r.started.Store(r.Raft)
+			r.startedRaft.Store(r.Raft)
 			r.transport.Promise().Raft.Store(r.Raft)
 		}
 	}()
@@ -108,7 +110,7 @@ type scanDetector struct {
 
 // SetHeartbeatHandler implements raft.Transport.
 func (s scanDetector) SetHeartbeatHandler(f func(raft.RPC)) {
-	s.run.scanned.Store(true)
+	s.run.initialScanDone.Store(true)
 	s.Transport.SetHeartbeatHandler(f)
 }
 
@@ -137,16 +139,16 @@ func (g *Group) config(notify chan<- bool) *raft.Config {
 		c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.MetaTrailingEntries, uint64(10240))
 	}
 	if !g.health.MayVote() {
-		c.HeartbeatTimeout, c.ElectionTimeout = neverCampaigns, neverCampaigns
+		c.HeartbeatTimeout, c.ElectionTimeout = disabledElectionTimeout, disabledElectionTimeout
 	}
 	return c
 }
 
 // endRun stops Raft, waits for its goroutines and completes every proposal.
 func (g *Group) endRun(last bool) {
-	g.proposing.Lock()
+	g.proposeMu.Lock()
 	r := g.raft.Swap(nil)
-	g.proposing.Unlock()
+	g.proposeMu.Unlock()
 	if r != nil {
 		g.proposals.drain(drainOnEndMax)
 		f := r.shutdown()
@@ -167,28 +169,28 @@ func (g *Group) endRun(last bool) {
 
 // restartInPlace replaces a stuck Raft, keeping the stores and the Machine. If the log is damaged, it only
 // stops Raft, so that the other replicas can elect a leader. The leadership goroutine calls it after Follow.
-func (g *Group) restartInPlace(why restartReason) {
+func (g *Group) restartInPlace(reason restartReason) {
 	if g.raft.Load() == nil {
 		return // the log was found damaged when Raft was starting
 	}
 	g.endRun(false)
 	if g.health.State.Load() == transport.LogLost {
-		g.log.Error("Raft group is stopped on this node until its replica is rebuilt", "reason", why.why)
+		g.log.Error("Raft group is stopped on this node until its replica is rebuilt", "reason", reason.description)
 		return
 	}
-	g.log.Error("restarting the Raft group on this node", "reason", why.why, "wipe_log", why.wipeLog)
-	g.leaders.restarts.Add(1)
+	g.log.Error("restarting the Raft group on this node", "reason", reason.description, "wipe_log", reason.wipeLog)
+	g.leadership.restarts.Add(1)
 	// Discard a snapshot that was received but not restored: the next run would assume that the Machine has
 	// its state.
 	err := g.stores.snapshots.DiscardUnrestored(true)
 	if err == nil {
 		err = g.stores.check()
 	}
-	if err == nil && why.wipeLog {
+	if err == nil && reason.wipeLog {
 		err = wrapDamaged(g.stores.wipeLog())
 	}
-	if err == nil && why.truncateFrom > 0 {
-		err = wrapDamaged(g.stores.truncateLog(why.truncateFrom))
+	if err == nil && reason.truncateFrom > 0 {
+		err = wrapDamaged(g.stores.truncateLog(reason.truncateFrom))
 	}
 	if err == nil {
 		err = wrapDamaged(g.startRun(true))

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// neverCampaigns is the election timeout of a replica that must not campaign. It keeps the replica from
+	// disabledElectionTimeout is the election timeout of a replica that must not campaign. It keeps the replica from
 	// electing itself even if it is the only member of an early configuration in a log that is being
 	// refilled.
-	neverCampaigns = 10 * 365 * 24 * time.Hour
+	disabledElectionTimeout = 10 * 365 * 24 * time.Hour
 	// catchUpPoll is how often a replica that is being rebuilt checks for a leader.
 	catchUpPoll = 200 * time.Millisecond
 	// ReportTimeout limits the request for another node's Report.
@@ -36,13 +36,13 @@ var errVoteLost = errors.New("the term and the vote are lost")
 
 // MarkForRebuild durably records that a group's replica must be rebuilt. It reports whether this starts the
 // rebuild.
-func (f Folder) MarkForRebuild(gid uint64, why error) (started bool, err error) {
+func (f Folder) MarkForRebuild(gid uint64, cause error) (started bool, err error) {
 	dir := f.Dir(gid)
 	old, err := readRebuildMarker(dir)
 	if err != nil || old.step == stepVoteLost || old.step == stepDrop {
 		return false, err
 	}
-	return true, rebuildMarker{stepDrop, why.Error()}.write(dir)
+	return true, rebuildMarker{stepDrop, cause.Error()}.write(dir)
 }
 
 // openOrRebuild opens a group's stores, and first empties them if the rebuild marker requires it.
@@ -57,7 +57,7 @@ func openOrRebuild(ctx context.Context, env Environment, gid uint64, meta bool, 
 	}
 	if marker.step == stepDrop {
 		if err := dropStores(env, gid, meta, log); errors.Is(err, errVoteLost) {
-			marker = rebuildMarker{stepVoteLost, marker.why + "; " + err.Error()}
+			marker = rebuildMarker{stepVoteLost, marker.reason + "; " + err.Error()}
 			if err := marker.write(dir); err != nil {
 				return nil, marker, err
 			}
@@ -212,7 +212,7 @@ func (g *Group) leaderLastIndex(ctx context.Context) (last, term uint64, err err
 	if !r.Leads || r.Term < term {
 		return 0, 0, raft.ErrNotLeader
 	}
-	return r.last, r.Term, nil
+	return r.lastIndex, r.Term, nil
 }
 
 // endRebuild ends the rebuild. After a crash before the marker is removed, the replica merely waits again
@@ -240,10 +240,10 @@ func (g *Group) endRebuild(last uint64) {
 
 // restoreTimeouts restores the normal timeouts of a run that started during a rebuild.
 func (g *Group) restoreTimeouts(r *raftRun) {
-	g.reloading.Lock()
-	defer g.reloading.Unlock()
+	g.reloadMu.Lock()
+	defer g.reloadMu.Unlock()
 	c := r.ReloadableConfig()
-	if c.HeartbeatTimeout != neverCampaigns || g.Rebuilding() {
+	if c.HeartbeatTimeout != disabledElectionTimeout || g.Rebuilding() {
 		return
 	}
 	c.HeartbeatTimeout, c.ElectionTimeout = g.env.Heartbeat, g.env.Heartbeat

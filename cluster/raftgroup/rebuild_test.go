@@ -229,7 +229,7 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 		l := c.leader(c.others(a)...)
 		c.net.isolate(l.id, true) // so that the new log stays empty
 		c.rebuild(a)
-		if got := a.group.raft.Load().ReloadableConfig().ElectionTimeout; got != neverCampaigns {
+		if got := a.group.raft.Load().ReloadableConfig().ElectionTimeout; got != disabledElectionTimeout {
 			t.Errorf("election timeout %s", got)
 		}
 		a.group.InjectTimeoutNow()
@@ -368,7 +368,7 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 }
 
 func TestReportRoundTrip(t *testing.T) {
-	for _, want := range []Report{{}, {exists: true, Healthy: true, Leads: true, Term: 7, last: 1 << 40, Voters: []string{"a", "b"}}} {
+	for _, want := range []Report{{}, {exists: true, Healthy: true, Leads: true, Term: 7, lastIndex: 1 << 40, Voters: []string{"a", "b"}}} {
 		var got Report
 		err := got.Decode(want.Encode())
 		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
@@ -419,7 +419,7 @@ func TestReportIncludesEntriesSentAhead(t *testing.T) {
 		g.raft.Load().transport.(*memTransport).onSendAhead = func(entries []*raft.Log) {
 			r, err := g.Report()
 			clustertest.Must(t, err)
-			sent, reported = entries[len(entries)-1].Index, r.last
+			sent, reported = entries[len(entries)-1].Index, r.lastIndex
 		}
 		c.mustPropose(l, "x")
 		if sent == 0 || reported < sent {

@@ -34,8 +34,8 @@ const (
 
 // rebuildMarker is the persistent state of a rebuild, which may span several restarts.
 type rebuildMarker struct {
-	step rebuildStep
-	why  string
+	step   rebuildStep
+	reason string
 }
 
 func readRebuildMarker(dir string) (rebuildMarker, error) {
@@ -46,8 +46,8 @@ func readRebuildMarker(dir string) (rebuildMarker, error) {
 	if err != nil {
 		return rebuildMarker{}, err
 	}
-	step, why, _ := strings.Cut(string(b), "\n")
-	n := rebuildMarker{step: rebuildStep(step), why: strings.TrimSpace(why)}
+	step, reason, _ := strings.Cut(string(b), "\n")
+	n := rebuildMarker{step: rebuildStep(step), reason: strings.TrimSpace(reason)}
 	if n.step != stepVoteLost && n.step != stepRefill && n.step != stepLeft {
 		// A single bit flip cannot turn one step into another. If a corrupt marker was at stepVoteLost, the
 		// missing vote is detected again.
@@ -59,7 +59,7 @@ func readRebuildMarker(dir string) (rebuildMarker, error) {
 // write replaces the marker atomically and durably.
 func (n rebuildMarker) write(dir string) error {
 	path := filepath.Join(dir, rebuildFile)
-	if err := vfs.WriteSynced(path+".tmp", fmt.Appendf(nil, "%s\n%s\n", n.step, n.why)); err != nil {
+	if err := vfs.WriteSynced(path+".tmp", fmt.Appendf(nil, "%s\n%s\n", n.step, n.reason)); err != nil {
 		return fmt.Errorf("note a rebuild: %w", err)
 	}
 	if err := os.Rename(path+".tmp", path); err != nil {

@@ -20,41 +20,41 @@ const (
 
 // reclaimCheck is the result of a check for reclaimable space.
 type reclaimCheck struct {
-	applied, taken  uint64 // the applied index, and the number of snapshots
-	bytes           int64  // the log's growth since the last snapshot
-	unchanged       bool   // applied and taken are the same as at the previous check
-	shouldReclaim   bool   // older snapshots, and most of the log, should be deleted
-	snapshotCurrent bool   // the newest snapshot is current, so no new one is needed
+	appliedIndex, snapshotCount uint64 // the applied index, and the number of snapshots
+	logBytes                    int64  // the log's growth since the last snapshot
+	unchanged                   bool   // applied and taken are the same as at the previous check
+	shouldReclaim               bool   // older snapshots, and most of the log, should be deleted
+	snapshotCurrent             bool   // the newest snapshot is current, so no new one is needed
 }
 
 // checkReclaimable checks the group for reclaimable space. An idle group is examined only once more, and
 // costs nothing after that.
-func (g *Group) checkReclaimable(last reclaimCheck) reclaimCheck {
-	now := reclaimCheck{applied: g.fsm.applied.Load(), taken: g.snapshots.taken.Load(), bytes: g.fsm.growth.bytesSince()}
-	now.snapshotCurrent = g.fsm.growth.countSince() == 0
-	now.unchanged = now.applied == last.applied && now.taken == last.taken
+func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
+	check := reclaimCheck{appliedIndex: g.fsm.applied.Load(), snapshotCount: g.snapshots.taken.Load(), logBytes: g.fsm.logGrowth.bytesSinceSnapshot()}
+	check.snapshotCurrent = g.fsm.logGrowth.entriesSinceSnapshot() == 0
+	check.unchanged = check.appliedIndex == previous.appliedIndex && check.snapshotCount == previous.snapshotCount
 	m, isLinker := g.machine.(Linker)
-	if !isLinker || !g.health.MayLead() || now.unchanged && last.unchanged {
-		return now
+	if !isLinker || !g.health.MayLead() || check.unchanged && previous.unchanged {
+		return check
 	}
-	linked, err := g.stores.snapshots.LinkedBytes()
+	linkedBytes, err := g.stores.snapshots.LinkedBytes()
 	if err != nil {
 		g.log.Warn("failed to list old snapshots", "err", err)
 		return reclaimCheck{}
 	}
-	recentGrowth := now.bytes - last.bytes
+	recentGrowth := check.logBytes - previous.logBytes
 	if recentGrowth < 0 { // there was a snapshot
-		recentGrowth = now.bytes
+		recentGrowth = check.logBytes
 	}
-	now.shouldReclaim = worthSnapshot(linked-m.LinkedBytes(), now.bytes, recentGrowth, m.BodyBytes())
-	return now
+	check.shouldReclaim = isSnapshotWorthwhile(linkedBytes-m.LinkedBytes(), check.logBytes, recentGrowth, m.BodyBytes())
+	return check
 }
 
-// worthSnapshot reports whether a snapshot frees enough space. heldBytes is the size of the files that only
+// isSnapshotWorthwhile reports whether a snapshot frees enough space. heldBytes is the size of the files that only
 // snapshots hold, logBytes the log's growth since the last snapshot, recentGrowth its growth since the last
 // check, and bodyBytes the size of the stored messages. The snapshot writes only the messages that are not in
 // segments yet, which amount to at most logBytes.
-func worthSnapshot(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {
+func isSnapshotWorthwhile(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {
 	gain := heldBytes + logBytes - 2*min(bodyBytes, logBytes)
 	return heldBytes > reclaimBytes || gain > reclaimBytesMin && gain > reclaimGrowthRatio*recentGrowth
 }

@@ -150,7 +150,7 @@ func TestWorthSnapshot(t *testing.T) {
 		{"a lightly loaded group", 100, 100, 12, 0, true},
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
-		if got := worthSnapshot(c.held*mib, c.log*mib, c.recentGrowth*mib, c.bodies*mib); got != c.want {
+		if got := isSnapshotWorthwhile(c.held*mib, c.log*mib, c.recentGrowth*mib, c.bodies*mib); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

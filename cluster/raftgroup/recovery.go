@@ -27,7 +27,7 @@ func (f Folder) Inspect(env Environment, gid uint64, meta bool, log *slog.Logger
 		return s, err
 	}
 	if marker.step != stepNone {
-		s.Unfit = "the replica is incomplete: " + marker.why
+		s.Unfit = "the replica is incomplete: " + marker.reason
 		return s, nil
 	}
 	stores, err := openStores(env, gid, meta, log)
@@ -42,19 +42,19 @@ func (f Folder) Inspect(env Environment, gid uint64, meta bool, log *slog.Logger
 	return s, errors.Join(err, stores.close())
 }
 
-func (s *ReplicaState) read(from *groupStores) (err error) {
-	if s.LastIndex, s.LastTerm, err = from.lastEntry(); err != nil {
+func (s *ReplicaState) read(stores *groupStores) (err error) {
+	if s.LastIndex, s.LastTerm, err = stores.lastEntry(); err != nil {
 		return err
 	}
-	if s.Term, err = from.stable.GetUint64(keyCurrentTerm); err != nil {
+	if s.Term, err = stores.stable.GetUint64(keyCurrentTerm); err != nil {
 		s.Unfit = "the replica's term cannot be read: " + err.Error()
 		return nil
 	}
-	c, after, err := from.snapshotBase()
+	c, snapshotIndex, err := stores.snapshotBase()
 	if err != nil {
 		return err
 	}
-	err = from.forEachAfter(after, func(l *raft.Log) error {
+	err = stores.forEachAfter(snapshotIndex, func(l *raft.Log) error {
 		if l.Type == raft.LogConfiguration {
 			c = raft.DecodeConfiguration(l.Data)
 		}
@@ -81,12 +81,12 @@ func (s *groupStores) snapshotBase() (c raft.Configuration, index uint64, err er
 }
 
 // forEachAfter calls do for each entry after index.
-func (s *groupStores) forEachAfter(index uint64, do func(*raft.Log) error) error {
+func (s *groupStores) forEachAfter(index uint64, fn func(*raft.Log) error) error {
 	last, err := s.log.LastIndex()
 	for index++; err == nil && index <= last; index++ {
 		var l raft.Log
 		if err = s.log.GetLog(index, &l); err == nil {
-			err = do(&l)
+			err = fn(&l)
 		}
 	}
 	return err

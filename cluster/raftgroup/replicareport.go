@@ -10,16 +10,16 @@ import (
 
 // Report describes a node's replica of a group.
 type Report struct {
-	exists  bool // the node has, or had, a replica
-	Healthy bool // it is open, undamaged, and not being rebuilt
-	Leads   bool // it leads in Term, with a lease
-	Term    uint64
-	last    uint64   // its last index; read before leadership was checked again
-	Voters  []string // in its latest configuration
+	exists    bool // the node has, or had, a replica
+	Healthy   bool // it is open, undamaged, and not being rebuilt
+	Leads     bool // it leads in Term, with a lease
+	Term      uint64
+	lastIndex uint64   // its last index; read before leadership was checked again
+	Voters    []string // in its latest configuration
 }
 
 // LastIndex returns the replica's last index.
-func (r Report) LastIndex() uint64 { return r.last }
+func (r Report) LastIndex() uint64 { return r.lastIndex }
 
 // votersMax limits the voters in a report.
 const votersMax = 255
@@ -38,8 +38,8 @@ func (g *Group) Report() (Report, error) {
 	// once. If this node leads the same term before and after r.last is read, r.last covers every entry sent
 	// in that term.
 	term, leads := run.leaderTerm()
-	r.last = max(run.LastIndex(), run.sent.Load())
-	if now, still := run.leaderTerm(); leads && still && now == term && g.Lease() {
+	r.lastIndex = max(run.LastIndex(), run.lastSentAhead.Load())
+	if currentTerm, stillLeads := run.leaderTerm(); leads && stillLeads && currentTerm == term && g.Lease() {
 		r.Term, r.Leads = term, true
 	}
 	return r, nil
@@ -48,7 +48,7 @@ func (g *Group) Report() (Report, error) {
 // Encode returns the wire form of the report.
 func (r Report) Encode() []byte {
 	b := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, r.exists), r.Healthy), r.Leads)
-	b = binary.AppendUvarint(binary.AppendUvarint(b, r.Term), r.last)
+	b = binary.AppendUvarint(binary.AppendUvarint(b, r.Term), r.lastIndex)
 	b = binary.AppendUvarint(b, uint64(len(r.Voters)))
 	for _, v := range r.Voters {
 		b = fields.AppendString(b, v)
@@ -59,7 +59,7 @@ func (r Report) Encode() []byte {
 // Decode decodes the output of Encode.
 func (r *Report) Decode(b []byte) error {
 	d := wire.Decode(b)
-	*r = Report{exists: d.Bool(), Healthy: d.Bool(), Leads: d.Bool(), Term: d.Uint(), last: d.Uint()}
+	*r = Report{exists: d.Bool(), Healthy: d.Bool(), Leads: d.Bool(), Term: d.Uint(), lastIndex: d.Uint()}
 	for n := min(d.Uint(), votersMax); n > 0 && d.Err() == nil; n-- {
 		r.Voters = append(r.Voters, d.Text())
 	}

@@ -153,7 +153,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 				return err == nil && newest > 400
 			})
 			c.net.isolate(late.id, true)
-			late.group.leaders.requestRestart(restartReason{why: "a test"})
+			late.group.leadership.requestRestart(restartReason{description: "a test"})
 			clustertest.Pause(time.Second)
 			close(c.applyGate)
 			next := c.others(leader)[1] // a new leader continues from the follower's reported index
@@ -186,7 +186,7 @@ func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 		}
 		corruptSnapshotMeta(t, l)
-		l.group.leaders.requestRestart(restartReason{why: "test"})
+		l.group.leadership.requestRestart(restartReason{description: "test"})
 		c.eventually("the replica to be damaged", func() bool { return l.group.Damaged() != nil })
 	})
 }
@@ -199,7 +199,7 @@ func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
 		clustertest.Must(t, c.open(late))
 		c.waitConverged(leader)
 		corruptSnapshotMeta(t, late)
-		late.group.leaders.requestRestart(restartReason{why: "test"})
+		late.group.leadership.requestRestart(restartReason{description: "test"})
 		clustertest.Pause(time.Millisecond)
 		c.mustPropose(leader, "after the snapshot")
 		c.eventually("the replica to be damaged", func() bool { return late.group.Damaged() != nil })

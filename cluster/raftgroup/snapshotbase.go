@@ -20,23 +20,23 @@ type entryID struct{ index, term uint64 }
 // an earlier leader by its term. If the request includes the snapshot's last entry, the terms are compared.
 // Raft compares the later entries with the log as usual.
 func (g *Group) skipSnapshotted(a *raft.AppendEntriesRequest) {
-	base := g.fsm.base.Load()
+	base := g.fsm.snapshotBase.Load()
 	if base == nil || a.PrevLogEntry > base.index || a.PrevLogEntry == 0 && len(a.Entries) == 0 {
 		return
 	}
 	if term, ok := termAt(a, base.index); ok && term != base.term || !g.logContinues(*base) {
 		return
 	}
-	covered := min(base.index-a.PrevLogEntry, uint64(len(a.Entries)))
-	a.PrevLogEntry, a.PrevLogTerm, a.Entries = 0, 0, a.Entries[covered:] // Raft does not look up entry 0
+	coveredCount := min(base.index-a.PrevLogEntry, uint64(len(a.Entries)))
+	a.PrevLogEntry, a.PrevLogTerm, a.Entries = 0, 0, a.Entries[coveredCount:] // Raft does not look up entry 0
 }
 
 // logContinues reports whether the log can take the entries after a snapshot. A log that contradicts the
 // snapshot is about to be wiped (beforeRestore), and must not acknowledge entries until then.
 func (g *Group) logContinues(base entryID) bool {
-	var at raft.Log
-	err := g.stores.log.GetLog(base.index, &at)
-	return !g.wipeDue.Load() && (errors.Is(err, raft.ErrLogNotFound) || err == nil && at.Term == base.term)
+	var entry raft.Log
+	err := g.stores.log.GetLog(base.index, &entry)
+	return !g.wipePending.Load() && (errors.Is(err, raft.ErrLogNotFound) || err == nil && entry.Term == base.term)
 }
 
 // termAt returns the term of the entry at index, if that is one of the request's entries or its previous

@@ -35,8 +35,8 @@ type snapshotCounters struct {
 // space that is needed. A failed snapshot is always retried. The timers of a node's groups are staggered by
 // group number.
 func (g *Group) runSnapshots(ctx context.Context) {
-	every := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
-	periodic := time.NewTicker(every)
+	interval := snapshotEvery + time.Duration(g.gid*37%120)*time.Second
+	periodic := time.NewTicker(interval)
 	defer periodic.Stop()
 	reclaimTicker := time.NewTicker(reclaimEvery + time.Duration(g.gid%8)*time.Second)
 	defer reclaimTicker.Stop()
@@ -44,19 +44,19 @@ func (g *Group) runSnapshots(ctx context.Context) {
 	var retry <-chan time.Time // nil unless a snapshot has failed
 	var backoff time.Duration
 	for {
-		trim, grown := false, g.logGrown
+		trim, logGrown := false, g.logGrown
 		if retry != nil {
-			grown = nil // ignored during the backoff, because it is signaled for every entry
+			logGrown = nil // ignored during the backoff, because it is signaled for every entry
 		}
 		select {
 		case <-retry:
 			retry = nil
-		case <-grown:
+		case <-logGrown:
 			if !g.snapshotDue() {
 				continue
 			}
 		case <-periodic.C:
-			if g.fsm.growth.countSince() < snapshotEntriesMin {
+			if g.fsm.logGrowth.entriesSinceSnapshot() < snapshotEntriesMin {
 				continue
 			}
 		case <-reclaimTicker.C:
@@ -73,7 +73,7 @@ func (g *Group) runSnapshots(ctx context.Context) {
 				continue
 			}
 		case <-g.stores.recycleWanted:
-			if !g.worthRecycling() {
+			if !g.isRecycleWorthwhile() {
 				continue
 			}
 		case <-g.stores.snapshots.Quarantined(): // a snapshot is damaged; the Machine still has the state
@@ -108,7 +108,7 @@ func (g *Group) snapshotDue() bool {
 	if g.opts.Meta {
 		entries = g.env.Tuning.Limits.MetaSnapshotEntries
 	}
-	return g.fsm.growth.bytesSince() >= SnapshotBytes || entries > 0 && g.fsm.growth.countSince() >= int64(entries)
+	return g.fsm.logGrowth.bytesSinceSnapshot() >= SnapshotBytes || entries > 0 && g.fsm.logGrowth.entriesSinceSnapshot() >= int64(entries)
 }
 
 func (g *Group) trimSnapshots() {

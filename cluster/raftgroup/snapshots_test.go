@@ -60,7 +60,7 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 				fails(m).Store(true)
 				c.mustProposeMany(l, "e", 3*trailingEntries)
 				before := l.group.Stats()
-				l.group.fsm.growth.add(SnapshotBytes, 0) // simulated, to save time
+				l.group.fsm.logGrowth.add(SnapshotBytes, 0) // simulated, to save time
 				c.mustPropose(l, "one more")
 
 				clustertest.Pause(time.Second)
@@ -96,14 +96,14 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 }
 
 func TestOlderSnapshotDoesNotLowerCoverage(t *testing.T) {
-	var g growth
+	var g logGrowth
 	g.add(100, 2)
 	older := g.mark()
 	g.add(50, 1)
 	g.markCovered(g.mark())
 	g.markCovered(older)
 	g.add(7, 1)
-	if b, n := g.bytesSince(), g.countSince(); b != 7 || n != 1 {
+	if b, n := g.bytesSinceSnapshot(), g.entriesSinceSnapshot(); b != 7 || n != 1 {
 		t.Errorf("%d bytes of %d entries", b, n)
 	}
 }

@@ -63,11 +63,11 @@ func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*grou
 
 // makeFolder creates a group's directory durably, since losing the directory in a power cut would lose its
 // votes and entries. Each directory on the path may be new, so all are synced.
-func makeFolder(fs vfs.FS, all Folder, dir string) error {
+func makeFolder(fs vfs.FS, parent Folder, dir string) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
 	}
-	for _, d := range []string{dir, string(all), filepath.Dir(string(all))} {
+	for _, d := range []string{dir, string(parent), filepath.Dir(string(parent))} {
 		if err := fs.SyncDir(d); err != nil {
 			return err
 		}
@@ -191,9 +191,9 @@ func (s *groupStores) wipeLog() error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	var at raft.Log
-	err = s.log.GetLog(list[0].Index, &at)
-	if err == nil && at.Term == list[0].Term {
+	var entry raft.Log
+	err = s.log.GetLog(list[0].Index, &entry)
+	if err == nil && entry.Term == list[0].Term {
 		return nil
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -298,7 +298,7 @@ const snapshotsKept = 2
 
 // Logs returns the directory of a queue group with its own log, and of one with its entries in the WAL, if
 // such exist. known lists all groups of the second kind that this node has not left.
-func (f Folder) Logs() (bolt, wal string, known []uint64, err error) {
+func (f Folder) Logs() (boltGroupDir, walGroupDir string, walGroups []uint64, err error) {
 	entries, err := os.ReadDir(string(f))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", "", nil, err
@@ -308,13 +308,13 @@ func (f Folder) Logs() (bolt, wal string, known []uint64, err error) {
 		switch {
 		case e.Name() == fmt.Sprintf("%08x", 0): // the metadata group
 		case exists(filepath.Join(group, LogFile)):
-			bolt = group
+			boltGroupDir = group
 		case exists(filepath.Join(group, stableFile)):
-			wal = group
+			walGroupDir = group
 			if gid, err := strconv.ParseUint(e.Name(), 16, 64); err == nil && !f.HasLeft(gid) {
-				known = append(known, gid)
+				walGroups = append(walGroups, gid)
 			}
 		}
 	}
-	return bolt, wal, known, nil
+	return boltGroupDir, walGroupDir, walGroups, nil
 }

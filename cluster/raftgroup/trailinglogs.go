@@ -43,8 +43,8 @@ type tailSizer interface {
 // trailingCount returns how many entries to keep after a snapshot of a state with the given bytes of
 // messages.
 func trailingCount(log tailSizer, stateBytes int64) uint64 {
-	least := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
-	return max(least, log.CountNewestWithin(min(stateBytes/trailingDivisor, trailingBytesMax), trailingEntriesMax))
+	minCount := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
+	return max(minCount, log.CountNewestWithin(min(stateBytes/trailingDivisor, trailingBytesMax), trailingEntriesMax))
 }
 
 // updateTrailingLogs sets the number of entries that Raft keeps at the next snapshot.
@@ -58,8 +58,8 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 	if isLinker {
 		stateBytes = m.BodyBytes()
 	}
-	g.reloading.Lock()
-	defer g.reloading.Unlock()
+	g.reloadMu.Lock()
+	defer g.reloadMu.Unlock()
 	c := r.ReloadableConfig() // all fields: Raft applies zero values too
 	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, stateBytes))
 	if err := r.ReloadConfig(c); err != nil {

@@ -35,7 +35,7 @@ func (g *Group) transfer(ctx context.Context, id string, mustStepDown bool) erro
 		return raft.ErrNotLeader
 	}
 	_, isReplicating := r.transport.Progress(id, term)
-	if !g.transfers.try(term, id, isReplicating && (mustStepDown || g.Damaged() != nil)) {
+	if !g.transfers.tryOffer(term, id, isReplicating && (mustStepDown || g.Damaged() != nil)) {
 		return ErrTransferTried
 	}
 	r.transport.SkipDelay() // Raft rejects proposals until id has caught up
@@ -55,10 +55,10 @@ func (g *Group) transferBeforeClose(ctx context.Context) {
 	if !leads {
 		return
 	}
-	successor, longest := "", uint64(0)
+	successor, bestMatch := "", uint64(0)
 	for _, id := range r.voters() {
-		if match, accepts := r.transport.Progress(id, term); accepts && match >= longest {
-			successor, longest = id, match
+		if match, accepts := r.transport.Progress(id, term); accepts && match >= bestMatch {
+			successor, bestMatch = id, match
 		}
 	}
 	if successor == "" {
@@ -79,23 +79,23 @@ func (g *Group) transferBeforeClose(ctx context.Context) {
 // goroutines leak if the term ends (hashicorp/raft #696). So an offer is repeated only to a peer
 // that has accepted entries long after the previous one.
 type transferLog struct {
-	mu    sync.Mutex
-	term  uint64
-	tried map[string]time.Time
+	mu        sync.Mutex
+	term      uint64
+	offeredAt map[string]time.Time
 }
 
-// try reports whether peer may get an offer in term, and records the offer.
-func (t *transferLog) try(term uint64, peer string, mayRepeat bool) bool {
+// tryOffer reports whether peer may get an offer in term, and records the offer.
+func (t *transferLog) tryOffer(term uint64, peer string, mayRepeat bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.term != term || t.tried == nil {
-		t.term, t.tried = term, make(map[string]time.Time)
+	if t.term != term || t.offeredAt == nil {
+		t.term, t.offeredAt = term, make(map[string]time.Time)
 	}
-	last, tried := t.tried[peer]
+	last, tried := t.offeredAt[peer]
 	if tried && !(mayRepeat && time.Since(last) >= transferRetryMin) {
 		return false
 	}
-	t.tried[peer] = time.Now()
+	t.offeredAt[peer] = time.Now()
 	return true
 }
 
@@ -104,6 +104,6 @@ func (t *transferLog) forget(term uint64, peer string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term == term {
-		delete(t.tried, peer)
+		delete(t.offeredAt, peer)
 	}
 }

@@ -9,14 +9,14 @@ const (
 	snapshotOverhead = 128 << 10
 )
 
-// worthRecycling reports whether a snapshot is cheap compared to the log that it frees.
-func (g *Group) worthRecycling() bool {
+// isRecycleWorthwhile reports whether a snapshot is cheap compared to the log that it frees.
+func (g *Group) isRecycleWorthwhile() bool {
 	log, hasSizes := g.stores.log.(tailSizer)
 	m, isLinker := g.machine.(Linker)
 	if !hasSizes || !isLinker {
 		return false
 	}
-	bodies := m.BodyBytes()
-	writes := min(bodies, g.fsm.growth.bytesSince()) + g.snapshots.lastBytes.Load()
-	return log.BytesBefore(trailingCount(log, bodies)) >= recycleGainMin*(writes+snapshotOverhead)
+	bodyBytes := m.BodyBytes()
+	writeBytes := min(bodyBytes, g.fsm.logGrowth.bytesSinceSnapshot()) + g.snapshots.lastBytes.Load()
+	return log.BytesBefore(trailingCount(log, bodyBytes)) >= recycleGainMin*(writeBytes+snapshotOverhead)
 }

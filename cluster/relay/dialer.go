@@ -46,7 +46,7 @@ type Dialer struct {
 	log *slog.Logger
 	// Direct dials a peer, and calls reached when the peer has accepted the connection. Handshake performs
 	// the handshake on a relayed connection.
-	Direct        func(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error)
+	Direct        func(ctx context.Context, id string, r port.Role, onConnected func()) (net.Conn, error)
 	Handshake     func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
 	Peers         func() []string               // the peers whose lane is up
 	Spawn         func(f func(context.Context)) // runs f until the node stops
@@ -54,9 +54,9 @@ type Dialer struct {
 	ProbeInterval time.Duration                 // probeInterval by default
 	Hold          time.Duration                 // holdMin by default
 
-	mu          sync.Mutex
-	paths       map[string]*path
-	unsupported map[string]time.Time // peers that cannot relay, and when that was learned
+	mu               sync.Mutex
+	paths            map[string]*path
+	unsupportedSince map[string]time.Time // peers that cannot relay, and when that was learned
 }
 
 // path is the routing state for one peer. It is guarded by Dialer.mu.
@@ -67,7 +67,7 @@ type path struct {
 	unreachableUntil time.Time // no relay is tried until then
 	backoff          time.Duration
 	restoredAt       time.Time // when connections last returned to the direct path
-	hold             time.Duration
+	holdTime         time.Duration
 }
 
 // dialedConn is a connection that its Dialer tracks until it is closed.
@@ -94,7 +94,7 @@ func (c *dialedConn) Close() error {
 
 // NewDialer returns a Dialer. The caller must set its function fields.
 func NewDialer(log *slog.Logger) *Dialer {
-	return &Dialer{log: log, ProbeInterval: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupported: map[string]time.Time{}}
+	return &Dialer{log: log, ProbeInterval: probeInterval, Hold: holdMin, paths: map[string]*path{}, unsupportedSince: map[string]time.Time{}}
 }
 
 // pathTo returns the path to a peer, creating it if needed. d.mu must be held.
@@ -141,16 +141,16 @@ func (a *attempt) abort() {
 func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, port.HandshakeTimeout)
 	defer cancel()
-	reached := make(chan struct{}, 1)
+	connected := make(chan struct{}, 1)
 	direct := startAttempt(ctx, func(ctx context.Context) (net.Conn, string, error) {
-		c, err := d.Direct(ctx, id, r, func() { await.Wake(reached) })
+		c, err := d.Direct(ctx, id, r, func() { await.Wake(connected) })
 		return c, "", err
 	})
 	dialRelayed := func(ctx context.Context) (net.Conn, string, error) { return d.dialViaRelay(ctx, id, r) }
 	var relayed *attempt
 	var directDone, relayedDone <-chan struct{} = direct.done, nil
-	next := time.NewTimer(d.headStart(id))
-	defer next.Stop()
+	relayTimer := time.NewTimer(d.headStart(id))
+	defer relayTimer.Stop()
 	for {
 		select {
 		case <-directDone:
@@ -166,9 +166,9 @@ func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, er
 				relayed = startAttempt(ctx, dialRelayed)
 				relayedDone = relayed.done
 			}
-		case <-reached:
-			next.Reset(helloWait)
-		case <-next.C:
+		case <-connected:
+			relayTimer.Reset(helloWait)
+		case <-relayTimer.C:
 			if relayed == nil {
 				relayed = startAttempt(ctx, dialRelayed)
 				relayedDone = relayed.done
@@ -181,7 +181,7 @@ func (d *Dialer) Dial(ctx context.Context, id string, r port.Role) (net.Conn, er
 				return nil, errors.Join(direct.err, relayed.err)
 			}
 			relayed, relayedDone = nil, nil
-			next.Reset(unreachableMin)
+			relayTimer.Reset(unreachableMin)
 		}
 	}
 }
@@ -206,15 +206,15 @@ func (d *Dialer) finishRelayed(ctx context.Context, id string, r port.Role, dire
 func (d *Dialer) track(id string, r port.Role, a *attempt) net.Conn {
 	c := &dialedConn{Conn: a.conn, dialer: d, id: id, role: r, via: a.via}
 	d.mu.Lock()
-	to := d.pathTo(id)
-	to.conns[c] = struct{}{}
-	newlyBroken := a.via != "" && !to.broken
+	p := d.pathTo(id)
+	p.conns[c] = struct{}{}
+	newlyBroken := a.via != "" && !p.broken
 	if newlyBroken {
-		to.broken = true
-		if !to.restoredAt.IsZero() && time.Since(to.restoredAt) < 10*to.hold {
-			to.hold = min(2*to.hold, holdMax)
+		p.broken = true
+		if !p.restoredAt.IsZero() && time.Since(p.restoredAt) < 10*p.holdTime {
+			p.holdTime = min(2*p.holdTime, holdMax)
 		} else {
-			to.hold = d.Hold
+			p.holdTime = d.Hold
 		}
 	}
 	d.mu.Unlock()
@@ -228,7 +228,7 @@ func (d *Dialer) track(id string, r port.Role, a *attempt) net.Conn {
 func (d *Dialer) headStart(id string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if to := d.pathTo(id); to.broken || time.Now().Before(to.suspectUntil) {
+	if p := d.pathTo(id); p.broken || time.Now().Before(p.suspectUntil) {
 		return headStartBroken
 	}
 	return headStart
@@ -236,17 +236,17 @@ func (d *Dialer) headStart(id string) time.Duration {
 
 // dialViaRelay opens a relayed connection to id, and returns it with the relay node's id.
 func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.Conn, string, error) {
-	relays := d.relays(id)
+	relays := d.relayCandidates(id)
 	if len(relays) == 0 {
 		return nil, "", errNoRelay
 	}
 	requestCtx, cancel := context.WithTimeout(ctx, relayRequestTimeout)
 	defer cancel()
-	c, n, err := race(requestCtx, len(relays), func(ctx context.Context, n int) (net.Conn, error) {
+	c, n, err := raceDials(requestCtx, len(relays), func(ctx context.Context, n int) (net.Conn, error) {
 		c, err := d.Direct(ctx, relays[n], port.RoleRelay, func() {})
 		if errors.Is(err, port.ErrBadRole) {
 			d.mu.Lock()
-			d.unsupported[relays[n]] = time.Now()
+			d.unsupportedSince[relays[n]] = time.Now()
 			d.mu.Unlock()
 		}
 		if err != nil {
@@ -267,8 +267,8 @@ func (d *Dialer) dialViaRelay(ctx context.Context, id string, r port.Role) (net.
 	return c, relays[n], nil
 }
 
-// relays returns the candidate relay nodes for id, or none during the backoff.
-func (d *Dialer) relays(id string) (ids []string) {
+// relayCandidates returns the candidate relay nodes for id, or none during the backoff.
+func (d *Dialer) relayCandidates(id string) (ids []string) {
 	peers := d.Peers()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -276,7 +276,7 @@ func (d *Dialer) relays(id string) (ids []string) {
 		return nil
 	}
 	for _, p := range peers {
-		if p != id && !d.pathTo(p).broken && time.Since(d.unsupported[p]) > unsupportedFor {
+		if p != id && !d.pathTo(p).broken && time.Since(d.unsupportedSince[p]) > unsupportedFor {
 			ids = append(ids, p)
 		}
 	}
@@ -287,17 +287,17 @@ func (d *Dialer) relays(id string) (ids []string) {
 func (d *Dialer) markUnreachable(id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	to, now := d.pathTo(id), time.Now()
-	if now.Before(to.unreachableUntil) {
+	p, now := d.pathTo(id), time.Now()
+	if now.Before(p.unreachableUntil) {
 		return // another attempt has started it
 	}
-	to.backoff = min(max(2*to.backoff, unreachableMin), unreachableMax)
-	to.unreachableUntil = now.Add(to.backoff)
+	p.backoff = min(max(2*p.backoff, unreachableMin), unreachableMax)
+	p.unreachableUntil = now.Add(p.backoff)
 }
 
-// race runs n attempts concurrently, and returns the first successful one and its index. All others have
+// raceDials runs n attempts concurrently, and returns the first successful one and its index. All others have
 // finished when it returns.
-func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, error)) (first net.Conn, which int, err error) {
+func raceDials(ctx context.Context, n int, try func(context.Context, int) (net.Conn, error)) (first net.Conn, index int, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
@@ -318,7 +318,7 @@ func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, 
 		case r.err != nil:
 			errs = append(errs, r.err)
 		case first == nil:
-			first, which = r.conn, r.n
+			first, index = r.conn, r.n
 			cancel()
 		default:
 			r.conn.Close()
@@ -327,15 +327,15 @@ func race(ctx context.Context, n int, try func(context.Context, int) (net.Conn, 
 	if first == nil {
 		err = errors.Join(errs...)
 	}
-	return first, which, err
+	return first, index, err
 }
 
 // OnLaneUp resets all backoffs, because the new peer may be able to relay.
 func (d *Dialer) OnLaneUp() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, to := range d.paths {
-		to.unreachableUntil, to.backoff = time.Time{}, 0
+	for _, p := range d.paths {
+		p.unreachableUntil, p.backoff = time.Time{}, 0
 	}
 }
 
@@ -356,8 +356,8 @@ func (d *Dialer) OnLaneLost(id string, silent bool) {
 func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 	d.mu.Lock()
 	var conns []*dialedConn
-	for _, to := range d.paths {
-		for c := range to.conns {
+	for _, p := range d.paths {
+		for c := range p.conns {
 			if match(c) {
 				conns = append(conns, c)
 			}
@@ -373,8 +373,8 @@ func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 func (d *Dialer) Reaches(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	to := d.paths[id]
-	return to == nil || !to.broken
+	p := d.paths[id]
+	return p == nil || !p.broken
 }
 
 // Forget drops a node that was removed from the cluster.
@@ -401,26 +401,26 @@ func (d *Dialer) probeUntilRestored(ctx context.Context, id string) {
 }
 
 // recordProbe processes the result of a probe, and reports whether probing is finished.
-func (d *Dialer) recordProbe(id string, works bool, since *time.Time) (ended bool) {
+func (d *Dialer) recordProbe(id string, succeeded bool, since *time.Time) (ended bool) {
 	now := time.Now()
 	d.mu.Lock()
-	to := d.paths[id]
+	p := d.paths[id]
 	switch {
-	case to == nil || !to.broken:
+	case p == nil || !p.broken:
 		d.mu.Unlock()
 		return true
-	case !works:
+	case !succeeded:
 		*since = time.Time{}
 	case since.IsZero():
 		*since = now
 	}
-	if since.IsZero() || now.Sub(*since) < to.hold {
+	if since.IsZero() || now.Sub(*since) < p.holdTime {
 		d.mu.Unlock()
 		return false
 	}
-	to.broken, to.suspectUntil, to.restoredAt = false, time.Time{}, now
+	p.broken, p.suspectUntil, p.restoredAt = false, time.Time{}, now
 	laneRelayed := false
-	for c := range to.conns {
+	for c := range p.conns {
 		laneRelayed = laneRelayed || c.role == port.RoleLane && c.via != ""
 	}
 	d.mu.Unlock()
@@ -439,8 +439,8 @@ func (d *Dialer) RelayStats() (via map[string]string, count int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	via = map[string]string{}
-	for id, to := range d.paths {
-		for c := range to.conns {
+	for id, p := range d.paths {
+		for c := range p.conns {
 			if c.via != "" {
 				via[id] = c.via
 				count++

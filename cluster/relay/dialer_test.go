@@ -37,7 +37,7 @@ type fakePeers struct {
 func newFakePeers(t *testing.T) *fakePeers {
 	f := &fakePeers{t: t, relayStatus: map[string]byte{"c": relayOpen, "d": relayUnreachable}, olderBuild: map[string]bool{}, requests: map[string]int{}}
 	f.Dialer = &Dialer{
-		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupported: map[string]time.Time{}, ProbeInterval: probeInterval, Hold: holdMin,
+		log: slog.New(slog.DiscardHandler), paths: map[string]*path{}, unsupportedSince: map[string]time.Time{}, ProbeInterval: probeInterval, Hold: holdMin,
 		Direct: f.connect,
 		Handshake: func(_ context.Context, relayed net.Conn, _ string, _ port.Role) (net.Conn, error) {
 			return relayed, nil
@@ -148,7 +148,7 @@ func checkRelayBackoff(t *testing.T, refuses bool) {
 func TestRelayCandidatesMustBeDirectlyReachable(t *testing.T) {
 	f := newFakePeers(t)
 	f.pathTo("c").broken = true
-	if got := f.relays("b"); !slices.Equal(got, []string{"d"}) {
+	if got := f.relayCandidates("b"); !slices.Equal(got, []string{"d"}) {
 		t.Errorf("relays = %s, want d", got)
 	}
 }
@@ -180,7 +180,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 		clustertest.Pause(10 * holdMax)
 		f.broken.Store(true)
 		f.mustDial(port.RoleLane).Close()
-		if hold := f.paths["b"].hold; hold != holdMin {
+		if hold := f.paths["b"].holdTime; hold != holdMin {
 			t.Errorf("hold time after a stable period = %s, want %s", hold, holdMin)
 		}
 	})

@@ -127,10 +127,10 @@ func (r *Relay) dialTarget(ctx context.Context, role port.Role, id string) (byte
 // forward copies in both directions until either ends, and then closes both connections. No role uses a
 // half-closed connection.
 func forward(a, b net.Conn) {
-	var back sync.WaitGroup
-	back.Go(func() { copyAndClose(a, b) })
+	var reverseCopy sync.WaitGroup
+	reverseCopy.Go(func() { copyAndClose(a, b) })
 	copyAndClose(b, a)
-	back.Wait()
+	reverseCopy.Wait()
 }
 
 func copyAndClose(to, from net.Conn) {

@@ -27,9 +27,9 @@ type rpcConn struct {
 	out      *wire.SendQueue
 	work     sync.WaitGroup
 
-	mu      sync.Mutex
-	next    uint64
-	pending map[uint64]chan response // nil once the connection is lost
+	mu              sync.Mutex
+	lastCorrelation uint64
+	pending         map[uint64]chan response // nil once the connection is lost
 }
 
 func newRPCConn(c net.Conn, r port.Role) *rpcConn {
@@ -57,11 +57,11 @@ func (c *rpcConn) read() {
 			a = response{err: &RemoteError{string(body)}}
 		}
 		c.mu.Lock()
-		waiting := c.pending[h.Correlation]
+		result := c.pending[h.Correlation]
 		delete(c.pending, h.Correlation)
 		c.mu.Unlock()
-		if waiting != nil { // nil if the caller has given up
-			waiting <- a // cap 1, and only one response per correlation id
+		if result != nil { // nil if the caller has given up
+			result <- a // cap 1, and only one response per correlation id
 		}
 	}
 }
@@ -74,12 +74,12 @@ func (c *rpcConn) close() {
 	pending := c.pending
 	c.pending = nil
 	c.mu.Unlock()
-	for _, waiting := range pending {
-		waiting <- response{err: ErrPeerGone}
+	for _, result := range pending {
+		result <- response{err: ErrPeerGone}
 	}
 }
 
-func (c *rpcConn) alive() bool {
+func (c *rpcConn) isAlive() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.pending != nil
@@ -97,8 +97,8 @@ func (c *rpcConn) send(h Head, body []byte, more [][]byte) (*PendingCall, error)
 		c.mu.Unlock()
 		return nil, ErrPeerGone
 	}
-	c.next++
-	h.Correlation = c.next
+	c.lastCorrelation++
+	h.Correlation = c.lastCorrelation
 	c.pending[h.Correlation] = result
 	c.mu.Unlock()
 	binary.BigEndian.PutUint64(f.Head[16:], h.Correlation)
@@ -152,20 +152,20 @@ type Client struct {
 	dial func(ctx context.Context, id string, r port.Role) (net.Conn, error)
 
 	mu     sync.Mutex
-	slots  map[callerKey]*callerSlot
+	slots  map[connKey]*connSlot
 	closed bool
 	conns  sync.WaitGroup
 }
 
-type callerKey struct {
+type connKey struct {
 	id   string
 	role port.Role
 }
 
-// callerSlot is guarded by Client.mu.
-type callerSlot struct {
+// connSlot is guarded by Client.mu.
+type connSlot struct {
 	conn     *rpcConn
-	dialing  chan struct{} // closed when the dial in progress ends
+	dialDone chan struct{} // closed when the dial in progress ends
 	err      error         // of the last attempt
 	failedAt time.Time
 }
@@ -176,7 +176,7 @@ const redialAfter = 50 * time.Millisecond
 
 // NewClient returns a Client that connects with dial.
 func NewClient(dial func(context.Context, string, port.Role) (net.Conn, error)) *Client {
-	return &Client{dial: dial, slots: map[callerKey]*callerSlot{}}
+	return &Client{dial: dial, slots: map[connKey]*connSlot{}}
 }
 
 // Call sends a request to a peer and waits for the response.
@@ -190,7 +190,7 @@ func (p *Client) Call(ctx context.Context, id string, r port.Role, h Head, body 
 
 // Send sends a request to a peer, dialing it if necessary.
 func (p *Client) Send(ctx context.Context, id string, r port.Role, h Head, body []byte, more [][]byte) (*PendingCall, error) {
-	c, err := p.get(ctx, callerKey{id, r})
+	c, err := p.getConn(ctx, connKey{id, r})
 	if err == nil {
 		var s *PendingCall
 		if s, err = c.send(h, body, more); err == nil {
@@ -206,7 +206,7 @@ func (p *Client) Send(ctx context.Context, id string, r port.Role, h Head, body 
 func (p *Client) TrySend(id string, r port.Role, h Head, body []byte, more [][]byte, pendingMax int) *PendingCall {
 	p.mu.Lock()
 	var c *rpcConn
-	if s := p.slots[callerKey{id, r}]; s != nil {
+	if s := p.slots[connKey{id, r}]; s != nil {
 		c = s.conn
 	}
 	p.mu.Unlock()
@@ -221,7 +221,7 @@ func (p *Client) TrySend(id string, r port.Role, h Head, body []byte, more [][]b
 	return s
 }
 
-func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
+func (p *Client) getConn(ctx context.Context, k connKey) (*rpcConn, error) {
 	for {
 		p.mu.Lock()
 		if p.closed {
@@ -230,30 +230,30 @@ func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 		}
 		s := p.slots[k]
 		if s == nil {
-			s = new(callerSlot)
+			s = new(connSlot)
 			p.slots[k] = s
 		}
-		conn, dialing := s.conn, s.dialing
+		conn, dialDone := s.conn, s.dialDone
 		err := s.err
-		recent := time.Since(s.failedAt) < redialAfter
-		if dialing == nil && (conn == nil || !conn.alive()) && !recent {
-			dialing = make(chan struct{})
-			s.dialing, s.conn = dialing, nil
+		failedRecently := time.Since(s.failedAt) < redialAfter
+		if dialDone == nil && (conn == nil || !conn.isAlive()) && !failedRecently {
+			dialDone = make(chan struct{})
+			s.dialDone, s.conn = dialDone, nil
 			p.conns.Go(func() { p.connect(ctx, k, s) })
 			conn = nil
 		}
 		p.mu.Unlock()
 		switch {
-		case conn != nil && conn.alive():
+		case conn != nil && conn.isAlive():
 			return conn, nil
-		case dialing == nil:
+		case dialDone == nil:
 			if err == nil {
 				err = ErrPeerGone
 			}
 			return nil, err
 		}
 		select {
-		case <-dialing:
+		case <-dialDone:
 			if err := p.lastDialError(s); err != nil {
 				return nil, err
 			}
@@ -263,14 +263,14 @@ func (p *Client) get(ctx context.Context, k callerKey) (*rpcConn, error) {
 	}
 }
 
-func (p *Client) lastDialError(s *callerSlot) error {
+func (p *Client) lastDialError(s *connSlot) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return s.err
 }
 
 // connect dials for a slot. It outlives the call that started it, because other calls wait for it too.
-func (p *Client) connect(ctx context.Context, k callerKey, s *callerSlot) {
+func (p *Client) connect(ctx context.Context, k connKey, s *connSlot) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), port.HandshakeTimeout)
 	c, err := p.dial(ctx, k.id, k.role)
 	cancel()
@@ -285,8 +285,8 @@ func (p *Client) connect(ctx context.Context, k callerKey, s *callerSlot) {
 		s.conn = rc
 		p.conns.Go(rc.work.Wait)
 	}
-	close(s.dialing)
-	s.dialing = nil
+	close(s.dialDone)
+	s.dialDone = nil
 	p.mu.Unlock()
 }
 
@@ -295,7 +295,7 @@ func (p *Client) Disconnect(id string) {
 	p.mu.Lock()
 	var conns []*rpcConn
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
-		if s := p.slots[callerKey{id, r}]; s != nil && s.conn != nil {
+		if s := p.slots[connKey{id, r}]; s != nil && s.conn != nil {
 			conns = append(conns, s.conn)
 		}
 	}

@@ -48,7 +48,7 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 	})
 	defer calls.Close()
 	conn := func() *rpcConn {
-		c, err := calls.get(t.Context(), callerKey{"peer", port.RoleControl})
+		c, err := calls.getConn(t.Context(), connKey{"peer", port.RoleControl})
 		if err != nil {
 			t.Fatal(err)
 		}

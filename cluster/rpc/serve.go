@@ -33,7 +33,7 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 		out.Run(c, 0, nil)
 		c.Close()
 	})
-	busy := make(chan struct{}, inFlightMax)
+	inFlight := make(chan struct{}, inFlightMax)
 	r := bufio.NewReaderSize(c, wire.ReadBytes)
 	bytesMax := roleBytesMax(h.Role)
 	for {
@@ -57,9 +57,9 @@ func Serve(c net.Conn, h port.Hello, pool *buffer.Pool, handle func(Request)) er
 			if _, full := out.PushNow(NewFrame(a, body, nil)); full {
 				c.Close()
 			}
-			<-busy
+			<-inFlight
 		}
-		busy <- struct{}{} // blocks a peer that has inFlightMax requests outstanding
+		inFlight <- struct{}{} // blocks a peer that has inFlightMax requests outstanding
 		if tooLong {
 			respond(nil, err)
 			continue

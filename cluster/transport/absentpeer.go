@@ -20,20 +20,20 @@ import (
 // that fails because the peer or its replica is absent is held until the peer returns, so Raft rarely sees a
 // failure. Heartbeats have their own backoff, which stays short.
 const (
-	// absentWait is how long a request waits before its failure is returned to Raft. It is shorter for a
+	// absentPeerTimeout is how long a request waits before its failure is returned to Raft. It is shorter for a
 	// snapshot, which stays pinned on disk meanwhile.
-	absentWait         = 10 * time.Minute
-	absentWaitSnapshot = time.Minute
-	// absentRetry is how often a held request is resent, in case the peer's return was not detected.
-	absentRetry = 10 * time.Second
-	// absentPoll is how often the peer's reachability is checked.
-	absentPoll = 100 * time.Millisecond
+	absentPeerTimeout         = 10 * time.Minute
+	absentPeerSnapshotTimeout = time.Minute
+	// absentRetryInterval is how often a held request is resent, in case the peer's return was not detected.
+	absentRetryInterval = 10 * time.Second
+	// absentPollInterval is how often the peer's reachability is checked.
+	absentPollInterval = 100 * time.Millisecond
 )
 
 // isReplicaAbsent reports whether err means that the peer's replica accepts nothing until it is reopened.
 func isReplicaAbsent(err error) bool {
 	var remote *rpc.RemoteError
-	return errors.As(err, &remote) && slices.ContainsFunc([]error{ErrNoGroup, errGroupGone, errLogDamaged}, func(e error) bool {
+	return errors.As(err, &remote) && slices.ContainsFunc([]error{ErrNoGroup, errGroupClosed, errLogDamaged}, func(e error) bool {
 		return strings.HasPrefix(remote.Text, e.Error())
 	})
 }
@@ -42,16 +42,16 @@ func isReplicaAbsent(err error) bool {
 // replica. It also returns when the peer is back, because Raft has newer entries by then.
 func (t *Transport) retryWhileAbsent(to string, term uint64, send func() error) error {
 	for begin := time.Now(); ; {
-		sent := time.Now()
+		sentAt := time.Now()
 		err := send()
 		timedOut := errors.Is(err, context.DeadlineExceeded)
-		if timedOut && time.Since(sent) < absentPoll { // the cached error of the last dial
-			await.For(await.Closed(t.closed), absentPoll)
+		if timedOut && time.Since(sentAt) < absentPollInterval { // the cached error of the last dial
+			await.For(await.Closed(t.closed), absentPollInterval)
 		}
-		if err == nil || !timedOut && t.awaitPeer(to, err, min(absentRetry, absentWait-time.Since(begin))) {
+		if err == nil || !timedOut && t.awaitPeer(to, err, min(absentRetryInterval, absentPeerTimeout-time.Since(begin))) {
 			return err
 		}
-		if t.Votes.lastLeaderTerm() > term || time.Since(begin) >= absentWait || t.isClosed() {
+		if t.Votes.lastLeaderTerm() > term || time.Since(begin) >= absentPeerTimeout || t.isClosed() {
 			return err
 		}
 	}
@@ -64,14 +64,14 @@ func (t *Transport) awaitPeer(id string, sendErr error, d time.Duration) bool {
 	defer cancel()
 	if isReplicaAbsent(sendErr) {
 		select {
-		case <-t.opened.next(id):
+		case <-t.peerOpenNotifier.next(id):
 			return true
 		case <-ctx.Done():
 			return false
 		}
 	}
 	for !t.Reachable(id) {
-		if !await.For(ctx, absentPoll) {
+		if !await.For(ctx, absentPollInterval) {
 			return false
 		}
 	}
@@ -79,7 +79,7 @@ func (t *Transport) awaitPeer(id string, sendErr error, d time.Duration) bool {
 }
 
 // PeerOpened is called when a peer has opened its replica.
-func (t *Transport) PeerOpened(peer string) { t.opened.notify(peer) }
+func (t *Transport) PeerOpened(peer string) { t.peerOpenNotifier.notify(peer) }
 
 // openNotifier wakes the goroutines that wait for a peer's replica to open.
 type openNotifier struct {

@@ -31,9 +31,9 @@ const (
 
 // recycleQueue holds the requests whose buffers may be reused, oldest first.
 type recycleQueue struct {
-	mu    sync.Mutex
-	all   []*bufferedRequest
-	bytes int
+	mu       sync.Mutex
+	requests []*bufferedRequest
+	bytes    int
 }
 
 // bufferedRequest is a request with entries, and the buffer that holds them.
@@ -44,13 +44,13 @@ type bufferedRequest struct {
 	accepted bool        // Raft has responded with success
 }
 
-// add records a request that was read into body, and drops the oldest ones beyond keepBytes.
+// add records a request that was read into body, and drops the oldest ones beyond recycleBytesLimit.
 func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *bufferedRequest {
 	x := &bufferedRequest{memory: pool.Share(body), term: a.Term, entries: a.Entries}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.all, q.bytes = append(q.all, x), q.bytes+x.memory.Bytes()
-	for len(q.all) > recycleCountMax || q.bytes > keepBytes {
+	q.requests, q.bytes = append(q.requests, x), q.bytes+x.memory.Bytes()
+	for len(q.requests) > recycleCountMax || q.bytes > keepBytes {
 		q.remove(0)
 	}
 	return x
@@ -58,8 +58,8 @@ func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntries
 
 // remove drops request i. q.mu must be held.
 func (q *recycleQueue) remove(i int) {
-	q.bytes -= q.all[i].memory.Bytes()
-	q.all = slices.Delete(q.all, i, i+1)
+	q.bytes -= q.requests[i].memory.Bytes()
+	q.requests = slices.Delete(q.requests, i, i+1)
 }
 
 // recordResponse records Raft's response to a request.
@@ -70,7 +70,7 @@ func (q *recycleQueue) recordResponse(x *bufferedRequest, r raft.RPCResponse) {
 	if x.accepted = r.Error == nil && a != nil && a.Success; x.accepted {
 		return
 	}
-	if i := slices.Index(q.all, x); i >= 0 {
+	if i := slices.Index(q.requests, x); i >= 0 {
 		q.remove(i)
 	}
 }
@@ -87,7 +87,7 @@ func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 	q := &t.recycler
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, x := range q.all {
+	for _, x := range q.requests {
 		for _, e := range x.entries {
 			if len(e.Data) > 0 && len(l.Data) > 0 && &e.Data[0] == &l.Data[0] {
 				return x.memory
@@ -105,13 +105,13 @@ func (t *Transport) Recycle(upTo uint64, uncache func(upTo uint64), term func() 
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	uncache(upTo)
-	now := term()
-	for i := len(q.all) - 1; i >= 0; i-- {
-		x := q.all[i]
-		if !x.accepted || x.term == now && x.entries[len(x.entries)-1].Index > upTo {
+	currentTerm := term()
+	for i := len(q.requests) - 1; i >= 0; i-- {
+		x := q.requests[i]
+		if !x.accepted || x.term == currentTerm && x.entries[len(x.entries)-1].Index > upTo {
 			continue
 		}
-		if x.term == now {
+		if x.term == currentTerm {
 			x.memory.Release()
 		}
 		q.remove(i)

@@ -93,7 +93,7 @@ func TestRecycleQueueIsBounded(t *testing.T) {
 	for range 2 * recycleCountMax {
 		receiveAppend(tr).respond(true, nil)
 	}
-	if n := len(tr.recycler.all); n > recycleCountMax {
+	if n := len(tr.recycler.requests); n > recycleCountMax {
 		t.Errorf("%d requests are queued", n)
 	}
 }
@@ -104,7 +104,7 @@ func TestFormerLeaderSendsNoEntries(t *testing.T) {
 	l := newLeaderTransport(t)
 	l.Votes.leader.Store(&leaderTerm{"next", 4})
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 3, Entries: entriesOf(10)}
-	if err := l.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); !errors.Is(err, errTermOver) || l.requests.Load() > 0 {
+	if err := l.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); !errors.Is(err, errStaleTerm) || l.requests.Load() > 0 {
 		t.Errorf("%d requests were sent: %v", l.requests.Load(), err)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// behindSet holds the nodes that requested a pre-vote in a term with a shorter log than this node's. They are
+// laggingCandidates holds the nodes that requested a pre-vote in a term with a shorter log than this node's. They are
 // unlikely to get this node's vote, so this node need not wait for their turn to campaign. The set affects
 // which node campaigns first, and whether a non-voter must campaign, but never the result of a vote.
-type behindSet struct {
+type laggingCandidates struct {
 	mu   sync.Mutex
 	term uint64
 	ids  []string
@@ -20,21 +20,21 @@ func (p *VotePromise) recordIfBehind(id string, lastIndex uint64) {
 	if r == nil || r.LastIndex() <= lastIndex {
 		return
 	}
-	if p.behind.add(r.CurrentTerm(), id) && p.OnBehind != nil {
+	if p.laggingCandidates.add(r.CurrentTerm(), id) && p.OnBehind != nil {
 		p.OnBehind()
 	}
 }
 
 // IsBehind reports whether a node has requested a pre-vote in term with a shorter log.
 func (p *VotePromise) IsBehind(id string, term uint64) bool {
-	b := &p.behind
+	b := &p.laggingCandidates
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.term == term && slices.Contains(b.ids, id)
 }
 
 // add reports whether id is new.
-func (b *behindSet) add(term uint64, id string) bool {
+func (b *laggingCandidates) add(term uint64, id string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.term != term {

@@ -40,17 +40,17 @@ type CommitNotice struct{ Term, Index, EntryTerm uint64 }
 
 // followerProgress is the notifier's state for one follower.
 type followerProgress struct {
-	term   uint64 // the term of the other fields
-	match  uint64 // its log matches the leader's up to here
-	commit uint64 // the commit index that it knows
-	busy   bool   // a notice is in flight or waits for a retry
-	// failed is the number of consecutive send errors.
-	failed int
+	term    uint64 // the term of the other fields
+	match   uint64 // its log matches the leader's up to here
+	commit  uint64 // the commit index that it knows
+	sending bool   // a notice is in flight or waits for a retry
+	// sendErrors is the number of consecutive send errors.
+	sendErrors int
 }
 
-// needs reports whether n should be sent to the follower now.
-func (p *followerProgress) needs(n CommitNotice) bool {
-	return !p.busy && p.term == n.Term && p.match >= n.Index && p.commit < n.Index
+// needsNotice reports whether n should be sent to the follower now.
+func (p *followerProgress) needsNotice(n CommitNotice) bool {
+	return !p.sending && p.term == n.Term && p.match >= n.Index && p.commit < n.Index
 }
 
 // Announce announces a committed entry. The caller must be the leader of n.Term.
@@ -87,31 +87,31 @@ func (c *CommitNotifier) Succeeded(to string, a *raft.AppendEntriesRequest) {
 	match := a.PrevLogEntry + uint64(len(a.Entries))
 	p.match = max(p.match, match)
 	p.commit = max(p.commit, min(a.LeaderCommitIndex, match))
-	p.failed = 0
+	p.sendErrors = 0
 	c.maybeSend(to, p)
 }
 
 // maybeSend sends the latest notice to a follower if it needs it. c.mu must be held.
 func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
-	if c.closed || !p.needs(c.latest) {
+	if c.closed || !p.needsNotice(c.latest) {
 		return
 	}
 	n := c.latest
-	p.busy = true
+	p.sending = true
 	c.work.Go(func() {
 		ok, err := c.Send(id, &raft.AppendEntriesRequest{
 			Term: n.Term, PrevLogEntry: n.Index, PrevLogTerm: n.EntryTerm, LeaderCommitIndex: n.Index,
 		})
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if err != nil && p.failed < noticeTries {
-			p.failed++
+		if err != nil && p.sendErrors < noticeTries {
+			p.sendErrors++
 			time.AfterFunc(noticeRetryDelay, func() { c.retry(id, p) })
 			return
 		}
-		p.busy = false
+		p.sending = false
 		if ok && p.term == n.Term {
-			p.commit, p.failed = max(p.commit, n.Index), 0
+			p.commit, p.sendErrors = max(p.commit, n.Index), 0
 			c.maybeSend(id, p) // more may have been committed meanwhile
 		}
 	})
@@ -121,7 +121,7 @@ func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
 func (c *CommitNotifier) retry(id string, p *followerProgress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.busy = false
+	p.sending = false
 	c.maybeSend(id, p)
 }
 

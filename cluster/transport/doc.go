@@ -6,7 +6,7 @@
 // goroutine then applies the VotePromise and the Pacer, and passes it to Raft. Outgoing requests run on
 // Raft's goroutines, and their responses feed the lease (ackTable), the CommitNotifier and Progress.
 //
-// Each component has its own mutex. sentAhead.mu is taken before spareTracker.mu and the locks of
+// Each component has its own mutex. sendAheadTracker.mu is taken before spareTracker.mu and the locks of
 // package rpc. recycleQueue.mu is held during the callbacks of Recycle.
 //
 // Invariants:

@@ -46,14 +46,14 @@ type FetchStats struct {
 
 // FetchCounters holds the counters behind FetchStats.
 type FetchCounters struct {
-	fetchedFiles, skippedFiles, fetched, skipped, served, badChecksums, refused atomic.Uint64
+	fetchedFiles, skippedFiles, fetchedBytes, skippedBytes, servedBytes, badChecksums, refused atomic.Uint64
 }
 
 // Stats returns the current values.
 func (f *FetchCounters) Stats() FetchStats {
 	return FetchStats{
 		FetchedFiles: f.fetchedFiles.Load(), SkippedFiles: f.skippedFiles.Load(),
-		FetchedBytes: f.fetched.Load(), SkippedBytes: f.skipped.Load(), ServedBytes: f.served.Load(),
+		FetchedBytes: f.fetchedBytes.Load(), SkippedBytes: f.skippedBytes.Load(), ServedBytes: f.servedBytes.Load(),
 		BadChecksums: f.badChecksums.Load(), Refused: f.refused.Load(),
 	}
 }
@@ -120,9 +120,9 @@ type fetcher struct {
 	rate     *Limiter // nil if only the sender limits the rate
 	counters *FetchCounters
 
-	missing          []snapshot.MissingFile
-	stored           fetchPosition  // everything before it is stored
-	next             fetchPosition  // everything before it is requested
+	missingFiles     []snapshot.MissingFile
+	storedPos        fetchPosition  // everything before it is stored
+	requestPos       fetchPosition  // everything before it is requested
 	pending          []pendingFetch // requests in flight, in order
 	correlation      uint64
 	checksumFailures int
@@ -142,13 +142,13 @@ type pendingFetch struct {
 }
 
 func (f *fetcher) run(ctx context.Context) error {
-	if f.missing = f.receiver.Missing(); len(f.missing) == 0 {
+	if f.missingFiles = f.receiver.Missing(); len(f.missingFiles) == 0 {
 		return nil
 	}
-	f.stored = fetchPosition{0, f.missing[0].From}
-	f.next = f.stored
+	f.storedPos = fetchPosition{0, f.missingFiles[0].From}
+	f.requestPos = f.storedPos
 	f.buf = make([]byte, checksumBytes+FetchBytesMax)
-	for f.stored.index < len(f.missing) {
+	for f.storedPos.index < len(f.missingFiles) {
 		if err := f.sendRequests(ctx); err != nil {
 			return err
 		}
@@ -162,9 +162,9 @@ func (f *fetcher) run(ctx context.Context) error {
 // sendRequests fills the request window as far as the rate allows. It waits for the limiter only if no
 // response is pending that could be processed meanwhile.
 func (f *fetcher) sendRequests(ctx context.Context) error {
-	for len(f.pending) < fetchesInFlight && f.next.index < len(f.missing) {
-		l := &f.missing[f.next.index]
-		q := fetchRequest{l.Index, f.next.off, int(min(FetchBytesMax, l.Bytes-f.next.off))}
+	for len(f.pending) < fetchesInFlight && f.requestPos.index < len(f.missingFiles) {
+		l := &f.missingFiles[f.requestPos.index]
+		q := fetchRequest{l.Index, f.requestPos.off, int(min(FetchBytesMax, l.Bytes-f.requestPos.off))}
 		if len(f.pending) == 0 {
 			if err := f.rate.wait(ctx, q.bytes); err != nil {
 				return err
@@ -177,20 +177,20 @@ func (f *fetcher) sendRequests(ctx context.Context) error {
 			return err
 		}
 		f.pending = append(f.pending, pendingFetch{fetchRequest: q, correlation: f.correlation})
-		f.next = f.advance(f.next, q.bytes)
+		f.requestPos = f.advance(f.requestPos, q.bytes)
 	}
 	return nil
 }
 
 func (f *fetcher) advance(at fetchPosition, n int) fetchPosition {
 	at.off += int64(n)
-	if at.off < f.missing[at.index].Bytes {
+	if at.off < f.missingFiles[at.index].Bytes {
 		return at
 	}
 	at.index++
 	at.off = 0
-	if at.index < len(f.missing) {
-		at.off = f.missing[at.index].From
+	if at.index < len(f.missingFiles) {
+		at.off = f.missingFiles[at.index].From
 	}
 	return at
 }
@@ -231,7 +231,7 @@ func (f *fetcher) refetch(a pendingFetch) error {
 	for i := range f.pending {
 		f.pending[i].discard = true
 	}
-	f.next = f.stored
+	f.requestPos = f.storedPos
 	return nil
 }
 
@@ -239,9 +239,9 @@ func (f *fetcher) store(a pendingFetch, data []byte) error {
 	if err := f.receiver.WriteAt(a.file, data, a.off); err != nil {
 		return err
 	}
-	f.counters.fetched.Add(uint64(len(data)))
-	at := f.stored.index
-	if f.stored = f.advance(f.stored, len(data)); f.stored.index == at {
+	f.counters.fetchedBytes.Add(uint64(len(data)))
+	fileIndex := f.storedPos.index
+	if f.storedPos = f.advance(f.storedPos, len(data)); f.storedPos.index == fileIndex {
 		return nil
 	}
 	if err := f.receiver.Finish(a.file); err != nil {

@@ -647,7 +647,7 @@ func TestInstallSlotPreemption(t *testing.T) {
 				t.Fatal("the leader's own entries canceled its snapshot")
 			default:
 			}
-			f.tr.slot.cancelBefore(term)
+			f.tr.installSlot.cancelBefore(term)
 		}
 		<-first
 	})

@@ -34,13 +34,13 @@ func (h *Health) MayVote() bool { return h.State.Load() < Rebuilding }
 func (h *Health) MayLead() bool { return h.State.Load() == Healthy }
 
 // Degrade sets the state to the given one if that is more severe, and reports whether the state changed.
-func (h *Health) Degrade(to int32) bool {
+func (h *Health) Degrade(state int32) bool {
 	for {
-		now := h.State.Load()
-		if now >= to {
+		current := h.State.Load()
+		if current >= state {
 			return false
 		}
-		if h.State.CompareAndSwap(now, to) {
+		if h.State.CompareAndSwap(current, state) {
 			return true
 		}
 	}
@@ -48,18 +48,18 @@ func (h *Health) Degrade(to int32) bool {
 
 // Refuse returns the response to a request that must not reach Raft.
 func (h *Health) Refuse(cmd any, header raft.RPCHeader) (r raft.RPCResponse, refused bool) {
-	now := h.State.Load()
-	if now == Healthy {
+	state := h.State.Load()
+	if state == Healthy {
 		return r, false
 	}
 	switch cmd.(type) {
 	case *raft.RequestVoteRequest:
-		return raft.RPCResponse{Response: &raft.RequestVoteResponse{RPCHeader: header}}, now >= Rebuilding
+		return raft.RPCResponse{Response: &raft.RequestVoteResponse{RPCHeader: header}}, state >= Rebuilding
 	case *raft.RequestPreVoteRequest:
-		return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, now >= Rebuilding
+		return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{RPCHeader: header}}, state >= Rebuilding
 	case *raft.TimeoutNowRequest:
 		return raft.RPCResponse{Error: ErrMustNotLead}, true
 	default:
-		return raft.RPCResponse{Error: errLogDamaged}, now >= LogLost
+		return raft.RPCResponse{Error: errLogDamaged}, state >= LogLost
 	}
 }

@@ -16,7 +16,7 @@ type installSlot struct {
 	term atomic.Uint64 // the term of last; 0 if none
 
 	mu     sync.Mutex
-	last   *install // nil: none
+	latest *install // nil: none
 	closed bool
 }
 
@@ -34,20 +34,20 @@ func (s *installSlot) acquire(in *install) error {
 	switch {
 	case s.closed:
 		s.mu.Unlock()
-		return errGroupGone
-	case s.last != nil && s.last.term > in.term:
+		return errGroupClosed
+	case s.latest != nil && s.latest.term > in.term:
 		s.mu.Unlock()
 		return errOlderInstall
-	case s.last != nil:
-		s.last.cancel()
+	case s.latest != nil:
+		s.latest.cancel()
 	}
-	s.last = in
+	s.latest = in
 	s.term.Store(in.term)
 	s.mu.Unlock()
 	s.busy <- struct{}{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last != in {
+	if s.latest != in {
 		<-s.busy
 		return errOlderInstall
 	}
@@ -57,8 +57,8 @@ func (s *installSlot) acquire(in *install) error {
 // release frees the slot.
 func (s *installSlot) release(in *install) {
 	s.mu.Lock()
-	if s.last == in {
-		s.last = nil
+	if s.latest == in {
+		s.latest = nil
 		s.term.Store(0)
 	}
 	s.mu.Unlock()
@@ -67,13 +67,13 @@ func (s *installSlot) release(in *install) {
 
 // cancelBefore cancels a transfer from a leader of an earlier term.
 func (s *installSlot) cancelBefore(term uint64) {
-	if now := s.term.Load(); now == 0 || now >= term { // fast path: this runs for every append
+	if currentTerm := s.term.Load(); currentTerm == 0 || currentTerm >= term { // fast path: this runs for every append
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.last != nil && s.last.term < term {
-		s.last.cancel()
+	if s.latest != nil && s.latest.term < term {
+		s.latest.cancel()
 	}
 }
 
@@ -81,9 +81,9 @@ func (s *installSlot) cancelBefore(term uint64) {
 func (s *installSlot) close() {
 	s.mu.Lock()
 	s.closed = true
-	if s.last != nil {
-		s.last.cancel()
-		s.last = nil
+	if s.latest != nil {
+		s.latest.cancel()
+		s.latest = nil
 	}
 	s.mu.Unlock()
 	s.busy <- struct{}{}

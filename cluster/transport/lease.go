@@ -12,31 +12,31 @@ type ackTable struct {
 	peers map[string]ack
 	term  uint64 // the newest of all acks
 
-	invalidated map[string]time.Time // by peer: responses to requests sent until then are ignored
+	invalidatedAt map[string]time.Time // by peer: responses to requests sent until then are ignored
 
 	suspendedTerm  uint64    // no lease in this term or an earlier one
 	suspendedUntil time.Time // the end of that suspension
 }
 
 type ack struct {
-	term uint64
-	sent time.Time
+	term   uint64
+	sentAt time.Time
 }
 
-func (a *ackTable) record(peer string, term uint64, sent time.Time) {
+func (a *ackTable) record(peer string, term uint64, sentAt time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	old := a.peers[peer]
-	if !sent.After(a.invalidated[peer]) {
+	if !sentAt.After(a.invalidatedAt[peer]) {
 		return
 	}
-	if term < old.term || (term == old.term && !sent.After(old.sent)) {
+	if term < old.term || (term == old.term && !sentAt.After(old.sentAt)) {
 		return
 	}
 	if a.peers == nil {
 		a.peers = map[string]ack{}
 	}
-	a.peers[peer] = ack{term, sent}
+	a.peers[peer] = ack{term, sentAt}
 	a.term = max(a.term, term)
 }
 
@@ -45,10 +45,10 @@ func (a *ackTable) invalidate(peer string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.peers, peer)
-	if a.invalidated == nil {
-		a.invalidated = map[string]time.Time{}
+	if a.invalidatedAt == nil {
+		a.invalidatedAt = map[string]time.Time{}
 	}
-	a.invalidated[peer] = time.Now()
+	a.invalidatedAt[peer] = time.Now()
 }
 
 // suspend disables the lease of the current term for leaseSuspension. A later term has its own lease.
@@ -67,7 +67,7 @@ func (a *ackTable) hasLease(term uint64, voters []string, self string, since tim
 	}
 	n := 0
 	for _, id := range voters {
-		if p := a.peers[id]; id == self || (p.term == term && p.sent.After(since)) {
+		if p := a.peers[id]; id == self || (p.term == term && p.sentAt.After(since)) {
 			n++
 		}
 	}

@@ -35,7 +35,7 @@ type Pacer struct {
 	Committed atomic.Uint64
 
 	lastCommit  uint64                    // the commit index of the last request that Raft accepted
-	repeatable  raft.AppendEntriesRequest // a heartbeat with the leader and term of that request
+	heartbeat   raft.AppendEntriesRequest // a heartbeat with the leader and term of that request
 	repeatUntil time.Time                 // zero unless no other request has followed that request, and CommitLimit lowered its commit index
 }
 
@@ -50,17 +50,17 @@ func (p *Pacer) Forward(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 	}
 	switch c := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		r := p.append(c, send)
-		if accepted(r) && c.LeaderCommitIndex < p.Committed.Load() {
+		r := p.forwardAppend(c, send)
+		if isAppendAccepted(r) && c.LeaderCommitIndex < p.Committed.Load() {
 			p.lastCommit, p.repeatUntil = c.LeaderCommitIndex, time.Now().Add(p.RepeatFor)
-			p.repeatable = raft.AppendEntriesRequest{RPCHeader: c.RPCHeader, Term: c.Term}
+			p.heartbeat = raft.AppendEntriesRequest{RPCHeader: c.RPCHeader, Term: c.Term}
 		}
 		return r
 	case *raft.InstallSnapshotRequest:
 		if r, ok := p.skipRedundantSnapshot(c, send); ok {
 			return r
 		}
-		return p.install(rpc, send)
+		return p.forwardSnapshot(rpc, send)
 	}
 	return send(rpc)
 }
@@ -81,8 +81,8 @@ func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
 	if !p.Repeating() || p.CommitLimit(p.Committed.Load()) <= p.lastCommit {
 		return
 	}
-	a := p.repeatable
-	if !accepted(p.append(&a, send)) {
+	a := p.heartbeat
+	if !isAppendAccepted(p.forwardAppend(&a, send)) {
 		p.stopRepeating()
 	}
 	p.lastCommit = a.LeaderCommitIndex
@@ -94,24 +94,24 @@ func (p *Pacer) stopRepeating() {
 	}
 }
 
-// keepBytes returns the limit on request bytes that wait to be recycled.
-func (p *Pacer) keepBytes() int {
+// recycleBytesLimit returns the limit on request bytes that wait to be recycled.
+func (p *Pacer) recycleBytesLimit() int {
 	if p == nil || p.Allowance == nil {
 		return recycleBytesMax
 	}
 	return int(p.Allowance(recycleBytesMax))
 }
 
-func accepted(resp raft.RPCResponse) bool {
+func isAppendAccepted(resp raft.RPCResponse) bool {
 	r, ok := resp.Response.(*raft.AppendEntriesResponse)
 	return ok && resp.Error == nil && r.Success
 }
 
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
 
-// install forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and heartbeats,
+// forwardSnapshot forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and heartbeats,
 // while a rejection changes nothing, and the leader retries.
-func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+func (p *Pacer) forwardSnapshot(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	if p.Snapshotting != nil {
 		select {
 		case p.Snapshotting <- struct{}{}:
@@ -123,7 +123,7 @@ func (p *Pacer) install(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 	return send(rpc)
 }
 
-func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
+func (p *Pacer) forwardAppend(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	commit := p.Limit(a)
 	r := send(raft.RPC{Command: a})
 	p.RecordResponse(commit, r)
@@ -140,7 +140,7 @@ func (p *Pacer) append(a *raft.AppendEntriesRequest, send func(raft.RPC) raft.RP
 // leader's up to that entry, which is all that the leader infers. A snapshot covers only committed entries,
 // so the request may use the snapshot's index as its commit index.
 func (p *Pacer) skipRedundantSnapshot(s *raft.InstallSnapshotRequest, send func(raft.RPC) raft.RPCResponse) (_ raft.RPCResponse, skipped bool) {
-	r := p.append(&raft.AppendEntriesRequest{
+	r := p.forwardAppend(&raft.AppendEntriesRequest{
 		RPCHeader: s.RPCHeader, Term: s.Term, PrevLogEntry: s.LastLogIndex, PrevLogTerm: s.LastLogTerm, LeaderCommitIndex: s.LastLogIndex,
 	}, send)
 	a, ok := r.Response.(*raft.AppendEntriesResponse)
@@ -163,9 +163,9 @@ func (p *Pacer) runCheck(cmd any) error {
 
 // isReplication reports whether a request can change a replica's log or state.
 func isReplication(cmd any) bool {
-	a, appends := cmd.(*raft.AppendEntriesRequest)
-	_, installs := cmd.(*raft.InstallSnapshotRequest)
-	return appends && !isHeartbeat(a) || installs
+	a, isAppend := cmd.(*raft.AppendEntriesRequest)
+	_, isInstall := cmd.(*raft.InstallSnapshotRequest)
+	return isAppend && !isHeartbeat(a) || isInstall
 }
 
 // Limit rewrites a request's commit index before Raft gets it, and returns the value to pass to
@@ -181,7 +181,7 @@ func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 
 // RecordResponse advances Committed if Raft accepted the request.
 func (p *Pacer) RecordResponse(commit uint64, resp raft.RPCResponse) {
-	if accepted(resp) {
+	if isAppendAccepted(resp) {
 		p.Committed.Store(max(p.Committed.Load(), commit))
 	}
 }

@@ -31,16 +31,16 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	if p.followers == nil {
 		p.followers = map[string]replicationResult{}
 	}
-	old, now := p.followers[to], replicationResult{term: a.Term}
+	old, result := p.followers[to], replicationResult{term: a.Term}
 	switch {
 	case err == nil && r.Success:
-		now.match, now.acceptedAt = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
+		result.match, result.acceptedAt = a.PrevLogEntry+uint64(len(a.Entries)), time.Now()
 	case old.term == a.Term && err == nil:
-		now.match = min(old.match, r.LastLog)
+		result.match = min(old.match, r.LastLog)
 	case old.term == a.Term:
-		now.match = old.match
+		result.match = old.match
 	}
-	p.followers[to] = now
+	p.followers[to] = result
 	p.mu.Unlock()
 	if err == nil && !r.Success && r.Term == a.Term && old.term == a.Term && r.LastLog < old.match {
 		t.Log.Warn("a follower lacks entries that it had acknowledged: its replica is being rebuilt, or its data directory was restored from an old copy",
@@ -50,7 +50,7 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 
 // Progress returns how far a follower's log matches this leader's. accepts is true only if the follower has
 // accepted the latest replication request of the term, and did so recently.
-func (t *Transport) Progress(follower string, term uint64) (match uint64, accepts bool) {
+func (t *Transport) Progress(follower string, term uint64) (match uint64, isReplicating bool) {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()
 	o := t.progress.followers[follower]

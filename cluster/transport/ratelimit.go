@@ -67,17 +67,17 @@ const burst = 50 * time.Millisecond
 // replicates during the transfer. The follower then catches up with a stream of any write rate, because each
 // further snapshot that it needs is less than half as large as the previous one.
 type rateExemption struct {
-	replicated *atomic.Uint64
-	start      uint64 // the initial value of replicated
-	spent      uint64
+	replicatedBytes *atomic.Uint64
+	initialBytes    uint64 // the initial value of replicated
+	exemptedBytes   uint64
 }
 
-// charge returns how many of n bytes the Limiter has to count.
-func (l *rateExemption) charge(n int) int {
+// chargeableBytes returns how many of n bytes the Limiter has to count.
+func (l *rateExemption) chargeableBytes(n int) int {
 	if l == nil {
 		return n
 	}
-	free := min(uint64(n), 2*(l.replicated.Load()-l.start)-l.spent)
-	l.spent += free
-	return n - int(free)
+	exempt := min(uint64(n), 2*(l.replicatedBytes.Load()-l.initialBytes)-l.exemptedBytes)
+	l.exemptedBytes += exempt
+	return n - int(exempt)
 }

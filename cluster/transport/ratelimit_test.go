@@ -32,10 +32,10 @@ func TestLimiterRate(t *testing.T) {
 func TestRateExemptionIsTwiceReplicatedBytes(t *testing.T) {
 	var replicated atomic.Uint64
 	replicated.Store(5000) // before the transfer
-	l := &rateExemption{replicated: &replicated, start: replicated.Load()}
+	l := &rateExemption{replicatedBytes: &replicated, initialBytes: replicated.Load()}
 	for i, step := range []struct{ replicated, sent, charged int }{{0, 100, 100}, {80, 100, 0}, {0, 100, 40}, {0, 100, 100}} {
 		replicated.Add(uint64(step.replicated))
-		if got := l.charge(step.sent); got != step.charged {
+		if got := l.chargeableBytes(step.sent); got != step.charged {
 			t.Errorf("step %d: charged %d bytes, want %d", i, got, step.charged)
 		}
 	}

@@ -17,7 +17,7 @@ func (t *Transport) Receive(q rpc.Request) {
 		return
 	}
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok {
-		t.slot.cancelBefore(a.Term)
+		t.installSlot.cancelBefore(a.Term)
 	}
 	t.Votes.Observe(q.From, cmd)
 	if r, refused := t.Health.Refuse(cmd, t.header()); refused {
@@ -26,7 +26,7 @@ func (t *Transport) Receive(q rpc.Request) {
 	}
 	var x *bufferedRequest
 	if a, ok := cmd.(*raft.AppendEntriesRequest); ok && len(a.Entries) > 0 && t.Buffers != nil {
-		x = t.recycler.add(t.Buffers, q.Body, a, t.pacer.Load().keepBytes())
+		x = t.recycler.add(t.Buffers, q.Body, a, t.pacer.Load().recycleBytesLimit())
 	}
 	t.deliver(inbound{rpc: raft.RPC{Command: cmd}, done: func(r raft.RPCResponse) {
 		if x != nil {

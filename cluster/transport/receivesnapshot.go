@@ -91,49 +91,49 @@ func startKeepAlive(c net.Conn, gid uint64) (stop func()) {
 // next snapshot.
 func (t *Transport) receiveSnapshot(c net.Conn, cmd *raft.InstallSnapshotRequest, files []snapshot.File) ([]byte, error) {
 	in := &install{term: cmd.Term, cancel: func() { c.Close() }}
-	if err := t.slot.acquire(in); err != nil {
+	if err := t.installSlot.acquire(in); err != nil {
 		return nil, err
 	}
-	defer t.slot.release(in)
+	defer t.installSlot.release(in)
 	defer context.AfterFunc(await.Closed(t.closed), in.cancel)()
 	log := t.Log.With("index", cmd.LastLogIndex, "term", cmd.LastLogTerm)
-	a, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
+	receiver, err := t.Snapshots.StartReceive(files, func(bytes int64) error { return t.checkFreeSpace(bytes + cmd.Size) })
 	if err != nil {
 		t.Fetches.refused.Add(1)
 		log.Error("rejected a snapshot from a peer", "err", err)
 		return nil, err
 	}
-	if err := t.download(c, cmd, a); err != nil {
+	if err := t.download(c, cmd, receiver); err != nil {
 		log.Warn("snapshot transfer failed; the received files are kept for the next attempt", "err", err)
-		return nil, errors.Join(err, a.Close(false))
+		return nil, errors.Join(err, receiver.Close(false))
 	}
-	state, err := a.Offer(cmd.LastLogIndex, cmd.LastLogTerm)
+	state, err := receiver.Offer(cmd.LastLogIndex, cmd.LastLogTerm)
 	if err != nil {
-		return nil, errors.Join(err, a.Close(false))
+		return nil, errors.Join(err, receiver.Close(false))
 	}
 	done := make(chan raft.RPCResponse, 1)
 	t.deliver(inbound{rpc: raft.RPC{Command: cmd, Reader: state}, done: func(r raft.RPCResponse) { done <- r }})
 	r := <-done
 	installed, ok := r.Response.(*raft.InstallSnapshotResponse)
-	if err := a.Close(r.Error == nil && ok && installed.Success); err != nil {
+	if err := receiver.Close(r.Error == nil && ok && installed.Success); err != nil {
 		log.Warn("failed to delete a partially received snapshot", "err", err)
 	}
 	return encodeResponse(r)
 }
 
 // download fetches the missing files of a snapshot, and then its state.
-func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *snapshot.Receiver) error {
-	missing := a.Missing()
-	need := cmd.Size
+func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, receiver *snapshot.Receiver) error {
+	missing := receiver.Missing()
+	neededBytes := cmd.Size
 	for _, l := range missing {
-		need += l.Bytes - l.From
+		neededBytes += l.Bytes - l.From
 	}
-	reused, bytes := a.Reused()
+	reused, bytes := receiver.Reused()
 	t.Fetches.skippedFiles.Add(uint64(reused))
-	t.Fetches.skipped.Add(uint64(bytes))
+	t.Fetches.skippedBytes.Add(uint64(bytes))
 	if reused+len(missing) > 0 {
-		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", need, "reused_files", reused, "reused_bytes", bytes)
-		p := fetcher{conn: c, gid: t.Group, receiver: a, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missing: missing}
+		t.Log.Info("downloading a snapshot", "index", cmd.LastLogIndex, "files", len(missing), "bytes", neededBytes, "reused_files", reused, "reused_bytes", bytes)
+		p := fetcher{conn: c, gid: t.Group, receiver: receiver, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches, missingFiles: missing}
 		if t.Retains {
 			p.rate = nil
 		}
@@ -144,28 +144,28 @@ func (t *Transport) download(c net.Conn, cmd *raft.InstallSnapshotRequest, a *sn
 			return err
 		}
 	}
-	return a.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
+	return receiver.WriteState(&chunkReader{conn: c, timeout: t.BulkTimeout}, cmd.Size)
 }
 
 // checkFreeSpace rejects a snapshot that would fill the disk. Each attempt is reported to the sender and
 // logged.
-func (t *Transport) checkFreeSpace(need int64) error {
+func (t *Transport) checkFreeSpace(neededBytes int64) error {
 	free, err := t.FreeBytes()
 	if err != nil {
 		return fmt.Errorf("read the free disk space: %w", err)
 	}
-	if free < freeSpaceMin || uint64(need) > free-freeSpaceMin {
-		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, need, free, freeSpaceMin)
+	if free < freeSpaceMin || uint64(neededBytes) > free-freeSpaceMin {
+		return fmt.Errorf("%w: it needs %d more bytes, %d are free, and %d must remain free", errNoSpace, neededBytes, free, freeSpaceMin)
 	}
 	return nil
 }
 
 // chunkReader reads the chunks of a snapshot's state. A truncated stream is an error, never io.EOF.
 type chunkReader struct {
-	conn    net.Conn
-	timeout time.Duration
-	left    int
-	err     error
+	conn      net.Conn
+	timeout   time.Duration
+	remaining int
+	err       error
 }
 
 // Read implements io.Reader.
@@ -174,24 +174,24 @@ func (p *chunkReader) Read(b []byte) (int, error) {
 		return 0, p.err
 	}
 	p.conn.SetReadDeadline(time.Now().Add(p.timeout))
-	if p.left == 0 {
+	if p.remaining == 0 {
 		var head [4]byte
 		if _, err := io.ReadFull(p.conn, head[:]); err != nil {
 			p.err = fmt.Errorf("%w: %w", errSnapshotTruncated, err)
 			return 0, p.err
 		}
-		p.left = int(binary.BigEndian.Uint32(head[:]))
-		if p.left == 0 {
+		p.remaining = int(binary.BigEndian.Uint32(head[:]))
+		if p.remaining == 0 {
 			p.err = io.EOF
 			return 0, p.err
 		}
-		if p.left > chunkBytes {
-			p.err = fmt.Errorf("%w: a piece of %d bytes", wire.ErrTooLong, p.left)
+		if p.remaining > chunkBytes {
+			p.err = fmt.Errorf("%w: a piece of %d bytes", wire.ErrTooLong, p.remaining)
 			return 0, p.err
 		}
 	}
-	n, err := p.conn.Read(b[:min(len(b), p.left)])
-	p.left -= n
+	n, err := p.conn.Read(b[:min(len(b), p.remaining)])
+	p.remaining -= n
 	if err != nil {
 		p.err = fmt.Errorf("%w: %w", errSnapshotTruncated, err)
 	}

@@ -26,15 +26,15 @@ import (
 //   - A request that overtakes another, or follows a lost one, is rejected by the follower's Raft, since the
 //     previous entry is missing. Raft's own request is then sent as usual.
 const (
-	// aheadMax limits the requests per follower that are ahead of Raft's own.
-	aheadMax = pipeline.DepthMax
-	// aheadPendingMax is the size of a follower's send queue above which no entries are sent ahead to it.
+	// aheadRequestsMax limits the requests per follower that are ahead of Raft's own.
+	aheadRequestsMax = pipeline.DepthMax
+	// aheadQueueBytesMax is the size of a follower's send queue above which no entries are sent ahead to it.
 	// Such a slow follower gets larger batches through Raft's own requests.
-	aheadPendingMax = requestBytesMax
+	aheadQueueBytesMax = requestBytesMax
 )
 
-// sentAhead tracks the entries that were sent to followers before Raft asked for it.
-type sentAhead struct {
+// sendAheadTracker tracks the entries that were sent to followers before Raft asked for it.
+type sendAheadTracker struct {
 	mu        sync.Mutex
 	followers map[string]*aheadFollower
 }
@@ -44,7 +44,7 @@ type sentAhead struct {
 type aheadFollower struct {
 	term     uint64
 	lastSent uint64         // the newest entry sent; 0 if unknown
-	sent     []aheadRequest // requests whose responses Raft has not used yet
+	requests []aheadRequest // requests whose responses Raft has not used yet
 }
 
 // aheadRequest is a request that was sent ahead. Its response may have arrived.
@@ -71,11 +71,11 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 	}
 	var body []byte
 	var data [][]byte
-	s := &t.ahead
+	s := &t.sendAhead
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, f := range s.followers {
-		if f.term != a.Term || f.lastSent != prev || len(f.sent) >= aheadMax || t.spares.isSpare(id, a.Term) {
+		if f.term != a.Term || f.lastSent != prev || len(f.requests) >= aheadRequestsMax || t.spares.isSpare(id, a.Term) {
 			continue
 		}
 		if body == nil {
@@ -83,9 +83,9 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 		}
 		q := aheadRequest{sentAt: time.Now(), timeout: dataTimeout(body, data), prev: prev, onSuccess: a}
 		q.onSuccess.PrevLogEntry, q.onSuccess.Entries = last.Index, nil
-		if q.PendingCall = t.Client.TrySend(id, port.RoleData, t.head(), body, data, aheadPendingMax); q.PendingCall != nil {
+		if q.PendingCall = t.Client.TrySend(id, port.RoleData, t.head(), body, data, aheadQueueBytesMax); q.PendingCall != nil {
 			f.lastSent = last.Index
-			f.sent = append(f.sent, q)
+			f.requests = append(f.requests, q)
 		}
 	}
 }
@@ -93,14 +93,14 @@ func (t *Transport) SendAhead(entries []*raft.Log, commit uint64) {
 // useAheadResponse serves a request from Raft with the response to a request that was sent ahead. If it
 // returns true, it has truncated a.Entries to those that the follower has, and Raft then sends the rest.
 func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) bool {
-	q, ok := t.ahead.take(to, a)
+	q, ok := t.sendAhead.take(to, a)
 	if !ok {
 		return false
 	}
 	ctx, cancel := t.context(time.Until(q.sentAt.Add(q.timeout)))
 	defer cancel()
 	if err := t.awaitResponse(ctx, to, q.PendingCall, &q.onSuccess, q.sentAt, r); err != nil || !r.Success {
-		t.ahead.reset(to)
+		t.sendAhead.reset(to)
 		return false
 	}
 	a.Entries = a.Entries[:q.onSuccess.PrevLogEntry-q.prev]
@@ -108,24 +108,24 @@ func (t *Transport) useAheadResponse(to string, a *raft.AppendEntriesRequest, r 
 }
 
 // take removes and returns the oldest request sent ahead to a follower, if it is a prefix of a.
-func (s *sentAhead) take(to string, a *raft.AppendEntriesRequest) (q aheadRequest, ok bool) {
+func (s *sendAheadTracker) take(to string, a *raft.AppendEntriesRequest) (q aheadRequest, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
-	if f == nil || len(f.sent) == 0 {
+	if f == nil || len(f.requests) == 0 {
 		return q, false
 	}
-	q = f.sent[0]
+	q = f.requests[0]
 	if q.onSuccess.Term != a.Term || q.prev != a.PrevLogEntry || q.onSuccess.PrevLogEntry-q.prev > uint64(len(a.Entries)) {
 		f.reset()
 		return q, false
 	}
-	f.sent = slices.Delete(f.sent, 0, 1)
+	f.requests = slices.Delete(f.requests, 0, 1)
 	return q, true
 }
 
 // recordSent records that Raft's own request was sent to a follower. Later entries may be sent ahead.
-func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
+func (s *sendAheadTracker) recordSent(to string, a *raft.AppendEntriesRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
@@ -143,15 +143,15 @@ func (s *sentAhead) recordSent(to string, a *raft.AppendEntriesRequest) {
 }
 
 // hasPending reports whether a follower has requests whose responses Raft has not used yet.
-func (s *sentAhead) hasPending(to string) bool {
+func (s *sendAheadTracker) hasPending(to string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[to]
-	return f != nil && len(f.sent) > 0
+	return f != nil && len(f.requests) > 0
 }
 
 // reset is called when a follower may lack entries that it was sent.
-func (s *sentAhead) reset(to string) {
+func (s *sendAheadTracker) reset(to string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f := s.followers[to]; f != nil {
@@ -160,7 +160,7 @@ func (s *sentAhead) reset(to string) {
 }
 
 func (f *aheadFollower) reset() {
-	for _, q := range f.sent {
+	for _, q := range f.requests {
 		q.Discard()
 	}
 	*f = aheadFollower{}

@@ -85,11 +85,11 @@ func (s *sender) write(h rpc.Head, body []byte) error {
 
 // serveFiles serves fetch requests until the receiver requests the state.
 func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []snapshot.File) (err error) {
-	open := openFile{src: src, files: files}
+	cache := fileCache{src: src, files: files}
 	defer func() {
-		open.close()
+		cache.close()
 		if err != nil {
-			err = errors.Join(err, open.verifyRecent(ctx))
+			err = errors.Join(err, cache.verifyRecentFiles(ctx))
 		}
 	}()
 	out := make([]byte, 0, rpc.HeadBytes+checksumBytes+FetchBytesMax)
@@ -109,7 +109,7 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 		case h.Type == rpc.TypeState:
 			return nil
 		case h.Type == rpc.TypeFetch:
-			if out, err = s.serveFetch(ctx, &open, h, body, out[:0]); err != nil {
+			if out, err = s.serveFetch(ctx, &cache, h, body, out[:0]); err != nil {
 				return err
 			}
 			lastFetch = time.Now()
@@ -120,17 +120,17 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 }
 
 // serveFetch serves one fetch request. An invalid request ends the connection.
-func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, body, out []byte) ([]byte, error) {
-	q, err := decodeFetch(body, open.files)
+func (s *sender) serveFetch(ctx context.Context, cache *fileCache, h rpc.Head, body, out []byte) ([]byte, error) {
+	q, err := decodeFetch(body, cache.files)
 	if err != nil {
 		return out, err
 	}
-	if err := s.rate.wait(ctx, s.exemption.charge(q.bytes)); err != nil {
+	if err := s.rate.wait(ctx, s.exemption.chargeableBytes(q.bytes)); err != nil {
 		return out, err
 	}
 	out = out[:rpc.HeadBytes+checksumBytes+q.bytes]
 	data := out[rpc.HeadBytes+checksumBytes:]
-	if err := open.read(q, data); err != nil {
+	if err := cache.read(q, data); err != nil {
 		return out, errors.Join(err, s.write(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse | rpc.FlagError, Correlation: h.Correlation}, []byte(err.Error())))
 	}
 	f := rpc.NewFrame(rpc.Head{Type: rpc.TypeFetch, Flags: rpc.FlagResponse, Group: h.Group, Correlation: h.Correlation}, out[rpc.HeadBytes:], nil)
@@ -140,7 +140,7 @@ func (s *sender) serveFetch(ctx context.Context, open *openFile, h rpc.Head, bod
 	if _, err := s.conn.Write(out); err != nil {
 		return out, err
 	}
-	s.counters.served.Add(uint64(q.bytes))
+	s.counters.servedBytes.Add(uint64(q.bytes))
 	return out, nil
 }
 
@@ -150,19 +150,19 @@ type installResult struct {
 	err  error
 }
 
-// openFile keeps the most recently read file open.
-type openFile struct {
-	src    *snapshot.Reader
-	files  []snapshot.File
-	file   *snapshot.FileReader
-	at     int   // the index of file in files
-	recent []int // the files of the chunks that the receiver may not have accepted yet
+// fileCache keeps the most recently read file open.
+type fileCache struct {
+	src         *snapshot.Reader
+	files       []snapshot.File
+	file        *snapshot.FileReader
+	fileIndex   int   // the index of file in files
+	recentFiles []int // the files of the chunks that the receiver may not have accepted yet
 }
 
-// verifyRecent checks the most recently sent files for corruption. A corrupt file makes the receiver abort
+// verifyRecentFiles checks the most recently sent files for corruption. A corrupt file makes the receiver abort
 // the transfer, but the receiver's error does not always reach the sender.
-func (o *openFile) verifyRecent(ctx context.Context) error {
-	for _, file := range slices.Compact(o.recent) {
+func (o *fileCache) verifyRecentFiles(ctx context.Context) error {
+	for _, file := range slices.Compact(o.recentFiles) {
 		if err := o.src.Verify(ctx, file); err != nil {
 			return err
 		}
@@ -170,21 +170,21 @@ func (o *openFile) verifyRecent(ctx context.Context) error {
 	return nil
 }
 
-func (o *openFile) read(q fetchRequest, b []byte) error {
-	o.recent = append(o.recent[max(0, len(o.recent)-fetchesInFlight):], q.file)
-	if o.file == nil || o.at != q.file {
+func (o *fileCache) read(q fetchRequest, b []byte) error {
+	o.recentFiles = append(o.recentFiles[max(0, len(o.recentFiles)-fetchesInFlight):], q.file)
+	if o.file == nil || o.fileIndex != q.file {
 		o.close()
 		f, err := o.src.OpenFile(q.file)
 		if err != nil {
 			return err
 		}
-		o.file, o.at = f, q.file
+		o.file, o.fileIndex = f, q.file
 	}
 	_, err := o.file.ReadAt(b, q.off)
 	return err
 }
 
-func (o *openFile) close() {
+func (o *fileCache) close() {
 	if o.file != nil {
 		o.file.Close() // read-only
 		o.file = nil

@@ -32,7 +32,7 @@ const (
 type spareTracker struct {
 	mu           sync.Mutex
 	followers    map[string]*followerStatus
-	newest       uint64 // the last index of the leader's log
+	lastIndex    uint64 // the last index of the leader's log
 	bytes        uint64 // the total size of the entries passed to the log
 	noDelayUntil time.Time
 }
@@ -61,13 +61,13 @@ func (t *Transport) Replicated(term uint64) uint64 {
 	s := &t.spares
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := uint64(math.MaxUint64)
+	lowestMatch := uint64(math.MaxUint64)
 	for _, f := range s.followers {
 		if f.term == term {
-			all = min(all, f.match)
+			lowestMatch = min(lowestMatch, f.match)
 		}
 	}
-	return all
+	return lowestMatch
 }
 
 // delayIfSpare is called when a follower has accepted a request, and sleeps if the follower is spare.
@@ -77,7 +77,7 @@ func (t *Transport) delayIfSpare(to string, a *raft.AppendEntriesRequest, startB
 		return
 	}
 	wake := t.spares.recordAck(to, t.Node, a, startBytes, t.Voters())
-	if wake == nil || t.ahead.hasPending(to) { // Raft must first collect the responses to the requests sent ahead
+	if wake == nil || t.sendAhead.hasPending(to) { // Raft must first collect the responses to the requests sent ahead
 		return
 	}
 	delay := time.NewTimer(spareDelay)
@@ -110,14 +110,14 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		s.followers[to] = f
 	}
 	f.term, f.match, f.startBytes = a.Term, a.Entries[len(a.Entries)-1].Index, startBytes
-	others := 0
+	ackedByOthers := 0
 	for _, id := range voters {
 		// Raft may not have seen a spare follower's response yet.
 		if o := s.followers[id]; id == leader || id != to && o != nil && !o.spare && o.term == f.term && o.match >= f.match {
-			others++
+			ackedByOthers++
 		}
 	}
-	f.spare = others > len(voters)/2 && slices.Contains(voters, to) && time.Now().After(s.noDelayUntil)
+	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && time.Now().After(s.noDelayUntil)
 	if !f.spare || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
 	}
@@ -132,7 +132,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 func (s *spareTracker) recordAppend(entries []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.newest = entries[len(entries)-1].Index
+	s.lastIndex = entries[len(entries)-1].Index
 	for _, e := range entries {
 		s.bytes += uint64(len(e.Data))
 	}
@@ -145,7 +145,7 @@ func (s *spareTracker) recordAppend(entries []*raft.Log) {
 
 // hasFullBatch reports whether enough entries wait for a follower to justify a request. s.mu must be held.
 func (s *spareTracker) hasFullBatch(f *followerStatus) bool {
-	return s.newest >= f.match+spareEntries || s.bytes-f.startBytes >= spareBytes
+	return s.lastIndex >= f.match+spareEntries || s.bytes-f.startBytes >= spareBytes
 }
 
 // isSpare reports whether a follower is spare in a term.

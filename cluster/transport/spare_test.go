@@ -137,7 +137,7 @@ func TestSendAheadSkipsSpareVoter(t *testing.T) {
 		l.expectDelay("b", 8, spareDelay)
 		l.SendAhead(entryAt(9, 10), 8)
 		l.expectDelay("a", 9, 0)
-		if got := l.requests.Load(); got != 3 || l.ahead.hasPending("b") {
+		if got := l.requests.Load(); got != 3 || l.sendAhead.hasPending("b") {
 			t.Errorf("%d requests, want two for the first entry and one for the second", got)
 		}
 	})

@@ -39,10 +39,10 @@ const (
 
 var (
 	// ErrNoGroup is returned for requests to a group that is not open on this node.
-	ErrNoGroup   = errors.New("no such group on this node")
-	errGroupBusy = errors.New("the group's inbox is full")
-	errTermOver  = errors.New("this node leads that term no more")
-	errGroupGone = errors.New("the group is closed on this node")
+	ErrNoGroup     = errors.New("no such group on this node")
+	errGroupBusy   = errors.New("the group's inbox is full")
+	errStaleTerm   = errors.New("this node leads that term no more")
+	errGroupClosed = errors.New("the group is closed on this node")
 )
 
 // Transport is one group's raft.Transport over the node's connections. Raft addresses are node ids.
@@ -52,24 +52,24 @@ var (
 // rejected append. Pre-vote is implemented, because Raft silently disables it otherwise.
 type Transport struct {
 	Options
-	replicated atomic.Uint64 // entry bytes that followers have accepted; counted only with Retains
+	replicatedBytes atomic.Uint64 // entry bytes that followers have accepted; counted only with Retains
 
-	rpcs        chan raft.RPC
-	inbox       chan inbound
-	closed      chan struct{}
-	once        sync.Once
-	consumed    chan struct{} // closed by the first call of Consumer
-	consumeOnce sync.Once
-	work        sync.WaitGroup
-	acks        ackTable
-	ahead       sentAhead
-	spares      spareTracker
-	progress    progress
-	recycler    recycleQueue
-	opened      openNotifier
-	slot        *installSlot // for incoming snapshots
-	pacer       atomic.Pointer[Pacer]
-	notifier    CommitNotifier
+	rpcs             chan raft.RPC
+	inbox            chan inbound
+	closed           chan struct{}
+	once             sync.Once
+	consumerStarted  chan struct{} // closed by the first call of Consumer
+	consumeOnce      sync.Once
+	work             sync.WaitGroup
+	acks             ackTable
+	sendAhead        sendAheadTracker
+	spares           spareTracker
+	progress         progress
+	recycler         recycleQueue
+	peerOpenNotifier openNotifier
+	installSlot      *installSlot // for incoming snapshots
+	pacer            atomic.Pointer[Pacer]
+	notifier         CommitNotifier
 }
 
 // Options are the dependencies of a Transport.
@@ -117,8 +117,8 @@ func (t *Transport) start() {
 	t.rpcs = make(chan raft.RPC)
 	t.inbox = make(chan inbound, inboxMax)
 	t.closed = make(chan struct{})
-	t.consumed = make(chan struct{})
-	t.slot = newInstallSlot()
+	t.consumerStarted = make(chan struct{})
+	t.installSlot = newInstallSlot()
 	t.notifier.Send = t.sendNotice
 	t.work.Go(t.serve)
 }
@@ -171,9 +171,9 @@ func (t *Transport) handle(rpc raft.RPC) raft.RPCResponse {
 	}
 	if isReplication(rpc.Command) { // the request can arrive before the group has set its Pacer, which it must not bypass
 		select {
-		case <-t.consumed:
+		case <-t.consumerStarted:
 		case <-t.closed:
-			return raft.RPCResponse{Error: errGroupGone}
+			return raft.RPCResponse{Error: errGroupClosed}
 		}
 	}
 	r := t.pacer.Load().Forward(rpc, t.callRaft)
@@ -187,13 +187,13 @@ func (t *Transport) callRaft(rpc raft.RPC) raft.RPCResponse {
 	select {
 	case t.rpcs <- rpc:
 	case <-t.closed:
-		return raft.RPCResponse{Error: errGroupGone}
+		return raft.RPCResponse{Error: errGroupClosed}
 	}
 	select {
 	case r := <-resp:
 		return r
 	case <-t.closed:
-		return raft.RPCResponse{Error: errGroupGone}
+		return raft.RPCResponse{Error: errGroupClosed}
 	}
 }
 
@@ -203,7 +203,7 @@ func (t *Transport) isClosed() bool { return await.Closed(t.closed).Err() != nil
 func (t *Transport) deliver(in inbound) {
 	select {
 	case <-t.closed:
-		in.done(raft.RPCResponse{Error: errGroupGone})
+		in.done(raft.RPCResponse{Error: errGroupClosed})
 		return
 	default:
 	}
@@ -224,7 +224,7 @@ func (t *Transport) drainInbox() {
 	for {
 		select {
 		case in := <-t.inbox:
-			in.done(raft.RPCResponse{Error: errGroupGone})
+			in.done(raft.RPCResponse{Error: errGroupClosed})
 		default:
 			return
 		}
@@ -241,13 +241,13 @@ func (t *Transport) Close() error {
 	t.work.Wait()
 	t.notifier.close()
 	t.drainInbox()
-	t.slot.close() // last: a snapshot may have waited in the inbox
+	t.installSlot.close() // last: a snapshot may have waited in the inbox
 	return nil
 }
 
 // Consumer returns the channel from which Raft reads requests, including heartbeats.
 func (t *Transport) Consumer() <-chan raft.RPC {
-	t.consumeOnce.Do(func() { close(t.consumed) })
+	t.consumeOnce.Do(func() { close(t.consumerStarted) })
 	return t.rpcs
 }
 
@@ -289,14 +289,14 @@ func (t *Transport) context(timeout time.Duration) (context.Context, context.Can
 // those that it already has.
 func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	if isHeartbeat(a) {
-		err := t.append(string(to), a, r)
+		err := t.sendAppend(string(to), a, r)
 		if err == nil {
-			t.opened.notify(string(to))
+			t.peerOpenNotifier.notify(string(to))
 		}
 		return err
 	}
 	if len(a.Entries) > 0 && t.isStaleTerm(a.Term) {
-		return errTermOver
+		return errStaleTerm
 	}
 	startBytes := t.spares.appendedBytes()
 	var err error
@@ -309,7 +309,7 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, a *raf
 	}
 	if err == nil && r.Success && len(a.Entries) > 0 {
 		for i := 0; t.Retains && i < len(a.Entries); i++ {
-			t.replicated.Add(uint64(len(a.Entries[i].Data)))
+			t.replicatedBytes.Add(uint64(len(a.Entries[i].Data)))
 		}
 		t.delayIfSpare(string(to), a, startBytes)
 	}
@@ -325,7 +325,7 @@ func (t *Transport) appendInParts(to string, a *raft.AppendEntriesRequest, r *ra
 		part.Entries, rest = rest[:n], rest[n:]
 		part.LeaderCommitIndex = a.LeaderCommitIndex
 		part.LeaderCommitIndex = safeCommit(&part) // older builds do not check this themselves
-		err := t.retryWhileAbsent(to, a.Term, func() error { return t.append(to, &part, r) })
+		err := t.retryWhileAbsent(to, a.Term, func() error { return t.sendAppend(to, &part, r) })
 		if err != nil || !r.Success || len(rest) == 0 {
 			return err
 		}
@@ -345,10 +345,10 @@ func countFitting(entries []*raft.Log) int {
 	return len(entries)
 }
 
-// append sends one request.
-func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
+// sendAppend sends one request.
+func (t *Transport) sendAppend(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	body, data := encodeAppend(a)
-	sent := time.Now()
+	sentAt := time.Now()
 	if len(a.Entries) == 0 {
 		ctx, cancel := t.context(t.CallTimeout)
 		defer cancel()
@@ -356,7 +356,7 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 		if err != nil {
 			return err
 		}
-		return t.awaitResponse(ctx, to, s, a, sent, r)
+		return t.awaitResponse(ctx, to, s, a, sentAt, r)
 	}
 	ctx, cancel := t.context(dataTimeout(body, data))
 	defer cancel()
@@ -364,9 +364,9 @@ func (t *Transport) append(to string, a *raft.AppendEntriesRequest, r *raft.Appe
 	if err != nil {
 		return err
 	}
-	t.ahead.recordSent(to, a)
-	if err = t.awaitResponse(ctx, to, s, a, sent, r); err != nil || !r.Success {
-		t.ahead.reset(to)
+	t.sendAhead.recordSent(to, a)
+	if err = t.awaitResponse(ctx, to, s, a, sentAt, r); err != nil || !r.Success {
+		t.sendAhead.reset(to)
 	}
 	return err
 }
@@ -384,7 +384,7 @@ func dataTimeout(body []byte, data [][]byte) time.Duration {
 }
 
 // awaitResponse waits for the response to an AppendEntries, and records a success.
-func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.PendingCall, a *raft.AppendEntriesRequest, sent time.Time, r *raft.AppendEntriesResponse) error {
+func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.PendingCall, a *raft.AppendEntriesRequest, sentAt time.Time, r *raft.AppendEntriesResponse) error {
 	b, err := s.Wait(ctx)
 	if err != nil {
 		return err
@@ -393,7 +393,7 @@ func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Pending
 		return err
 	}
 	if r.Success && r.Term == a.Term {
-		t.acks.record(to, a.Term, sent)
+		t.acks.record(to, a.Term, sentAt)
 		t.notifier.Succeeded(to, a)
 	}
 	return nil
@@ -450,7 +450,7 @@ func (t *Transport) InvalidateAcks(peer string) { t.acks.invalidate(peer) }
 func (t *Transport) AcksInvalidatedAt(peer string) time.Time {
 	t.acks.mu.Lock()
 	defer t.acks.mu.Unlock()
-	return t.acks.invalidated[peer]
+	return t.acks.invalidatedAt[peer]
 }
 
 // Lease reports whether a quorum of voters, including selfID if it is one, accepted a request of term that
@@ -464,23 +464,23 @@ func (t *Transport) Lease(term uint64, voters []string, selfID string, window ti
 // hangs, it ends when the connection closes or after bulkIdleTimeout. Raft retries, at first immediately and
 // later about every 10 s.
 func (t *Transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, q *raft.InstallSnapshotRequest, r *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.ahead.reset(string(to)) // a follower that needs a snapshot lacks what was sent ahead
+	t.sendAhead.reset(string(to)) // a follower that needs a snapshot lacks what was sent ahead
 	ctx, cancel := t.context(port.HandshakeTimeout)
 	c, err := t.DialBulk(ctx, string(to))
 	cancel()
 	if err != nil {
-		t.awaitPeer(string(to), err, absentWaitSnapshot)
+		t.awaitPeer(string(to), err, absentPeerSnapshotTimeout)
 		return err
 	}
 	defer context.AfterFunc(await.Closed(t.closed), func() { c.Close() })()
 	s := sender{conn: c, timeout: t.BulkTimeout, rate: t.Rate, counters: t.Fetches}
 	if t.Retains {
-		s.exemption = &rateExemption{replicated: &t.replicated, start: t.replicated.Load()}
+		s.exemption = &rateExemption{replicatedBytes: &t.replicatedBytes, initialBytes: t.replicatedBytes.Load()}
 	}
 	b, err := s.send(await.Closed(t.closed), t.Group, q, data)
 	c.Close()
 	if err != nil {
-		t.awaitPeer(string(to), err, absentWaitSnapshot)
+		t.awaitPeer(string(to), err, absentPeerSnapshotTimeout)
 		return fmt.Errorf("snapshot to node %s: %w", to, err)
 	}
 	return decodeInstallResponse(b, r)

@@ -54,7 +54,7 @@ func TestAppendWaitsForAbsentPeer(t *testing.T) {
 		} {
 			up.Store(false)
 			timer.Reset(away)
-			if took := failsAfter(t, tr, a); took < away || took > away+absentPoll {
+			if took := failsAfter(t, tr, a); took < away || took > away+absentPollInterval {
 				t.Errorf("failed after %s, the peer was away for %s", took, away)
 			}
 		}
@@ -65,7 +65,7 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
-		if took := failsAfter(t, tr, a); took != absentWait {
+		if took := failsAfter(t, tr, a); took != absentPeerTimeout {
 			t.Errorf("failed after %s", took)
 		}
 		time.AfterFunc(time.Second, func() { tr.Close() })
@@ -76,13 +76,13 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 }
 
 // An append waits until the peer reports that its group is open, or accepts a heartbeat. Until then it is
-// resent only once per absentRetry.
+// resent only once per absentRetryInterval.
 func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		signal func(tr *Transport)
 	}{
-		{"notification", func(tr *Transport) { tr.opened.notify("peer") }},
+		{"notification", func(tr *Transport) { tr.peerOpenNotifier.notify("peer") }},
 		{"a heartbeat", func(tr *Transport) {
 			if err := tr.AppendEntries("", "peer", &raft.AppendEntriesRequest{Term: 3}, new(raft.AppendEntriesResponse)); err != nil {
 				t.Error(err)
@@ -108,7 +108,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 			if took := time.Since(begin); took != late || err == nil {
 				t.Errorf("%s: got %v after %s, and the group opened after %s", c.name, err, took, late)
 			}
-			if n := requests.Load(); n > 1+int32(late/absentRetry)+1 {
+			if n := requests.Load(); n > 1+int32(late/absentRetryInterval)+1 {
 				t.Errorf("%s: %d requests while it was not open", c.name, n)
 			}
 			if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
@@ -122,7 +122,7 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
-		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetry {
+		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
 			t.Errorf("failed after %s", took)
 		}
 	})

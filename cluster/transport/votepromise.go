@@ -37,18 +37,18 @@ type VotePromise struct {
 	HasExited       func(id string) bool      // reports whether a node's process has certainly exited
 	Raft            atomic.Pointer[raft.Raft] // nil until Raft runs
 
-	leader             atomic.Pointer[leaderTerm] // the newest leader seen; nil if none in this run
-	lastContact        atomic.Int64               // its last request, relative to start
-	timeoutNowReceived atomic.Int64               // relative to start; 0: never
-	timeoutNowSent     atomic.Int64               // relative to start; 0: never
-	logFailed          atomic.Int64               // relative to start; 0: never
+	leader               atomic.Pointer[leaderTerm] // the newest leader seen; nil if none in this run
+	lastContact          atomic.Int64               // its last request, relative to start
+	timeoutNowReceivedAt atomic.Int64               // relative to start; 0: never
+	timeoutNowSentAt     atomic.Int64               // relative to start; 0: never
+	logFailedAt          atomic.Int64               // relative to start; 0: never
 
 	rejectedByTerm atomic.Uint64 // the term of the follower that last rejected this node as a stale leader
 
 	earlyLeader atomic.Pointer[nodeEvent] // the last sender of an AppendEntries before Raft started; may be nil
 	lastVote    atomic.Pointer[nodeEvent] // this node's last vote; may be nil
 
-	behind behindSet
+	laggingCandidates laggingCandidates
 	// OnBehind, if set, is called when IsBehind becomes true for a node. Set it before Raft starts.
 	OnBehind func()
 	// LastEntry returns the newest entry of this replica's log or snapshot. Set it before Raft starts.
@@ -71,9 +71,9 @@ const (
 	// that hung, and therefore receives TimeoutNow late, may still be trusted by the voters; the old leader
 	// then keeps its lease until a heartbeat response shows the new term.
 	transferClaimMax = time.Second
-	// logFailureShare is the fraction of the heartbeat timeout for which a node does not campaign after a log
+	// logFailureFraction is the fraction of the heartbeat timeout for which a node does not campaign after a log
 	// failure. If it was the leader, the other voters' promises last for PromiseShare.
-	logFailureShare = 1.5
+	logFailureFraction = 1.5
 )
 
 // leaderTerm is the leader of a term.
@@ -93,7 +93,7 @@ type nodeEvent struct {
 func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
 		start: time.Now(), PriorUntil: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasExited: hasExited,
-		heartbeat: heartbeat, logFailureYield: Share(heartbeat, logFailureShare),
+		heartbeat: heartbeat, logFailureYield: Share(heartbeat, logFailureFraction),
 	}
 }
 
@@ -116,7 +116,7 @@ func (p *VotePromise) Observe(from string, cmd any) {
 	case *raft.AppendEntriesRequest:
 		p.RecordLeader(from, c.Term)
 	case *raft.TimeoutNowRequest:
-		p.storeNow(&p.timeoutNowReceived)
+		p.storeNow(&p.timeoutNowReceivedAt)
 	}
 }
 
@@ -209,32 +209,32 @@ func (p *VotePromise) priorPromiseEnd() time.Time {
 // that its own timer did not start, and voters trust the flag regardless of their leader. So the flag is kept
 // only if this node has just received TimeoutNow from a leader.
 func (p *VotePromise) OutgoingRequest(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
-	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceived, transferClaimMax) > 0
+	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceivedAt, transferClaimMax) > 0
 	return &v
 }
 
 // RecordLogFailure records that the log failed to store entries, as on a full disk. This node could still win
 // an election, but would be useless as a leader.
-func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.logFailed) }
+func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.logFailedAt) }
 
 // RecordTransfer records that this node is sending TimeoutNow.
-func (p *VotePromise) RecordTransfer() { p.storeNow(&p.timeoutNowSent) }
+func (p *VotePromise) RecordTransfer() { p.storeNow(&p.timeoutNowSentAt) }
 
 // YieldFor returns how long this node leaves elections to others: to the target of its leadership transfer,
 // or to nodes that can write to their disks.
 func (p *VotePromise) YieldFor() time.Duration {
-	return max(p.remainingAfter(&p.timeoutNowSent, transferClaimMax), p.remainingAfter(&p.logFailed, p.logFailureYield))
+	return max(p.remainingAfter(&p.timeoutNowSentAt, transferClaimMax), p.remainingAfter(&p.logFailedAt, p.logFailureYield))
 }
 
 func (p *VotePromise) storeNow(at *atomic.Int64) { at.Store(int64(max(time.Since(p.start), 1))) }
 
 // remainingAfter returns what is left of duration d, starting at the time stored in at.
 func (p *VotePromise) remainingAfter(at *atomic.Int64, d time.Duration) time.Duration {
-	marked := time.Duration(at.Load())
-	if marked == 0 {
+	eventAt := time.Duration(at.Load())
+	if eventAt == 0 {
 		return 0
 	}
-	return max(marked+d-time.Since(p.start), 0)
+	return max(eventAt+d-time.Since(p.start), 0)
 }
 
 // Enforce rejects a vote request that would break the promise. Otherwise it rewrites the request so that Raft

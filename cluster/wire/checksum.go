@@ -33,12 +33,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ChecksumConn is a connection that sends and receives checksummed records. Only one goroutine may read.
 type ChecksumConn struct {
 	net.Conn
-	unread     []byte // received and not yet returned; a slice of buf
-	buf        []byte
-	full       bool // the last read filled buf
-	left       int  // verified payload bytes at the start of unread
-	err        error
-	onMismatch func(error)
+	unread        []byte // received and not yet returned; a slice of buf
+	buf           []byte
+	bufWasFull    bool // the last read filled buf
+	verifiedBytes int  // verified payload bytes at the start of unread
+	err           error
+	onMismatch    func(error)
 }
 
 // NewChecksumConn wraps c. The peer must use records too. On a checksum mismatch, onMismatch is called and
@@ -53,13 +53,13 @@ func (s *ChecksumConn) Read(p []byte) (int, error) {
 	if len(p) == 0 || s.err != nil {
 		return 0, s.err
 	}
-	if s.left == 0 {
+	if s.verifiedBytes == 0 {
 		if err := s.nextRecord(); err != nil {
 			return 0, err
 		}
 	}
-	n := copy(p, s.unread[:s.left])
-	s.unread, s.left = s.unread[n:], s.left-n
+	n := copy(p, s.unread[:s.verifiedBytes])
+	s.unread, s.verifiedBytes = s.unread[n:], s.verifiedBytes-n
 	return n, nil
 }
 
@@ -81,19 +81,19 @@ func (s *ChecksumConn) nextRecord() error {
 	if got := crc32.Checksum(record[recordHeadBytes:], castagnoli); got != sum {
 		return s.fail(fmt.Errorf("%w: computed %08x over %d bytes, received %08x", errChecksum, got, n, sum))
 	}
-	s.unread, s.left = s.unread[recordHeadBytes:], int(n)
+	s.unread, s.verifiedBytes = s.unread[recordHeadBytes:], int(n)
 	return nil
 }
 
 // peek waits for the next n bytes.
 func (s *ChecksumConn) peek(n int) ([]byte, error) {
 	for len(s.unread) < n {
-		if s.full && len(s.buf) < recordsReadBytes {
+		if s.bufWasFull && len(s.buf) < recordsReadBytes {
 			s.buf = make([]byte, min(4*len(s.buf), recordsReadBytes))
 		}
-		have := copy(s.buf, s.unread)
-		got, err := s.Conn.Read(s.buf[have:])
-		s.unread, s.full = s.buf[:have+got], have+got == len(s.buf)
+		buffered := copy(s.buf, s.unread)
+		got, err := s.Conn.Read(s.buf[buffered:])
+		s.unread, s.bufWasFull = s.buf[:buffered+got], buffered+got == len(s.buf)
 		if err != nil && len(s.unread) < n {
 			return nil, unexpectedEOF(err, len(s.unread))
 		}
@@ -102,8 +102,8 @@ func (s *ChecksumConn) peek(n int) ([]byte, error) {
 }
 
 // unexpectedEOF converts an io.EOF in the middle of a record to io.ErrUnexpectedEOF.
-func unexpectedEOF(err error, have int) error {
-	if err == io.EOF && have > 0 {
+func unexpectedEOF(err error, buffered int) error {
+	if err == io.EOF && buffered > 0 {
 		return io.ErrUnexpectedEOF
 	}
 	return err
@@ -153,7 +153,7 @@ func (r *recordWriter) encode(bufs net.Buffers) {
 	r.bufs = r.bufs[:0]
 	for n, left := 0, bytes; left > 0; left -= n {
 		n = min(left, recordBytesMax)
-		at, first := len(r.heads), len(r.bufs)
+		headStart, first := len(r.heads), len(r.bufs)
 		r.bufs = append(r.bufs, nil) // placeholder for the header
 		sum := uint32(0)
 		for need := n; need > 0; {
@@ -168,6 +168,6 @@ func (r *recordWriter) encode(bufs net.Buffers) {
 		r.heads = binary.BigEndian.AppendUint16(r.heads, uint16(n))
 		r.heads = binary.BigEndian.AppendUint16(r.heads, ^uint16(n))
 		r.heads = binary.BigEndian.AppendUint32(r.heads, sum)
-		r.bufs[first] = r.heads[at:]
+		r.bufs[first] = r.heads[headStart:]
 	}
 }

@@ -32,10 +32,10 @@ func ReadBody(r io.Reader, n, step int, pool *buffer.Pool) ([]byte, error) {
 		return nil, err
 	}
 	for len(buf) < n {
-		have := len(buf)
-		next := make([]byte, min(n, have*2))
+		filled := len(buf)
+		next := make([]byte, min(n, filled*2))
 		copy(next, buf)
-		if _, err := io.ReadFull(r, next[have:]); err != nil {
+		if _, err := io.ReadFull(r, next[filled:]); err != nil {
 			return nil, err
 		}
 		buf = next

@@ -16,12 +16,12 @@ func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 	if ok, full = q.push(f, false); !ok {
 		return ok, full
 	}
-	if !q.writing.TryLock() {
+	if !q.writeMu.TryLock() {
 		q.signal() // the writer may have checked the queue already
 		return true, false
 	}
 	done := q.writeNow()
-	q.writing.Unlock()
+	q.writeMu.Unlock()
 	if !done {
 		q.signal()
 	}
@@ -38,8 +38,8 @@ const (
 
 // writeNow writes queued frames without blocking, and reports whether it wrote all. q.writing must be held.
 func (q *SendQueue) writeNow() bool {
-	g := q.out
-	if g == nil || g.rest != nil || g.tcp == nil {
+	g := q.writer
+	if g == nil || g.unwritten != nil || g.tcp == nil {
 		return false // Run has not started, or the write could block
 	}
 	last := g.lastWrite
@@ -54,7 +54,7 @@ func (q *SendQueue) writeNow() bool {
 		}
 		for i := range q.batch {
 			g.add(&q.batch[i])
-			g.written += q.batch[i].Bytes()
+			g.writtenBytes += q.batch[i].Bytes()
 		}
 		if !g.flushNow() {
 			return false
@@ -70,7 +70,7 @@ func (g *batchWriter) flushNow() bool {
 		g.records.encode(g.bufs)
 		bufs = g.records.bufs
 	}
-	if g.rest = g.tcp.WriteNow(bufs); g.rest != nil {
+	if g.unwritten = g.tcp.WriteNow(bufs); g.unwritten != nil {
 		return false
 	}
 	g.reset()

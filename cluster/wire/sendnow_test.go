@@ -95,7 +95,7 @@ func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	from, to := loopback(t)
 	q := NewSendQueue(1 << 20)
-	q.out = newBatchWriter(from) // as Run would, but without a writer goroutine
+	q.writer = newBatchWriter(from) // as Run would, but without a writer goroutine
 	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
 		t.Fatal("PushNow rejected the frame")
 	}

@@ -57,8 +57,8 @@ type SendQueue struct {
 	bytes  int // of frames, and of the batch that is being written
 	closed bool
 
-	writing sync.Mutex   // held while writing; guards the fields below
-	out     *batchWriter // nil before Run
+	writeMu sync.Mutex   // held while writing; guards the fields below
+	writer  *batchWriter // nil before Run
 	batch   []Frame
 }
 
@@ -117,9 +117,9 @@ func (q *SendQueue) PendingBytes() int {
 // Run writes queued frames to c in as few writes as possible, until Close or an error. If ping is not nil,
 // Run also writes its frame at each interval.
 func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) error {
-	q.writing.Lock()
-	q.out = newBatchWriter(c)
-	q.writing.Unlock()
+	q.writeMu.Lock()
+	q.writer = newBatchWriter(c)
+	q.writeMu.Unlock()
 	var tick <-chan time.Time
 	if ping != nil {
 		t := time.NewTicker(interval)
@@ -142,10 +142,10 @@ func (q *SendQueue) Run(c net.Conn, interval time.Duration, ping func() Frame) e
 
 // write writes first, if it is not nil, and then all queued frames.
 func (q *SendQueue) write(first *Frame) (closed bool, err error) {
-	q.writing.Lock()
-	defer q.writing.Unlock()
-	g := q.out
-	if err := g.writeRest(); err != nil {
+	q.writeMu.Lock()
+	defer q.writeMu.Unlock()
+	g := q.writer
+	if err := g.writeRemainder(); err != nil {
 		return false, err
 	}
 	if first != nil {
@@ -170,8 +170,8 @@ func (q *SendQueue) nextBatch() (closed bool) {
 	for i := range q.batch {
 		q.batch[i].Pool.Put(q.batch[i].Body)
 	}
-	q.batch, closed = q.Swap(q.batch, q.out.written)
-	q.out.written = 0
+	q.batch, closed = q.Swap(q.batch, q.writer.writtenBytes)
+	q.writer.writtenBytes = 0
 	return closed
 }
 
@@ -190,17 +190,17 @@ func (q *SendQueue) Swap(last []Frame, written int) (batch []Frame, closed bool)
 
 // batchWriter collects slices for one vectored write.
 type batchWriter struct {
-	conn        net.Conn
-	scratch     []byte // bufs point into it, or into an earlier, smaller allocation
-	from        int    // start of the part of scratch that is not in bufs yet
-	bufs        net.Buffers
-	bytes       int
-	written     int // frame bytes since the last Swap
-	records     recordWriter
-	checksummed bool // conn is a ChecksumConn
+	conn         net.Conn
+	scratch      []byte // bufs point into it, or into an earlier, smaller allocation
+	scratchStart int    // start of the part of scratch that is not in bufs yet
+	bufs         net.Buffers
+	bytes        int
+	writtenBytes int // frame bytes since the last Swap
+	records      recordWriter
+	checksummed  bool // conn is a ChecksumConn
 
 	tcp       socket.VectorWriter // the socket beneath the records; nil with TLS
-	rest      net.Buffers         // the remainder of a non-blocking write
+	unwritten net.Buffers         // the remainder of a non-blocking write
 	lastWrite time.Time
 }
 
@@ -217,7 +217,7 @@ func newBatchWriter(c net.Conn) *batchWriter {
 func (g *batchWriter) writeBatch(batch []Frame) error {
 	for i := range batch {
 		g.add(&batch[i])
-		g.written += batch[i].Bytes()
+		g.writtenBytes += batch[i].Bytes()
 		if g.bytes >= flushBytes {
 			if err := g.flush(); err != nil {
 				return err
@@ -250,9 +250,9 @@ func (g *batchWriter) addSlice(b []byte) {
 }
 
 func (g *batchWriter) commitScratch() {
-	if g.from < len(g.scratch) {
-		g.bufs = append(g.bufs, g.scratch[g.from:len(g.scratch):len(g.scratch)])
-		g.from = len(g.scratch)
+	if g.scratchStart < len(g.scratch) {
+		g.bufs = append(g.bufs, g.scratch[g.scratchStart:len(g.scratch):len(g.scratch)])
+		g.scratchStart = len(g.scratch)
 	}
 }
 
@@ -263,7 +263,7 @@ func (g *batchWriter) flush() error {
 	}
 	g.lastWrite = time.Now()
 	g.setDeadline()
-	keep := g.bufs
+	allBufs := g.bufs
 	var err error
 	switch c := g.conn.(type) {
 	case *ChecksumConn:
@@ -271,7 +271,7 @@ func (g *batchWriter) flush() error {
 	default:
 		_, err = g.bufs.WriteTo(c) // one writev without TLS
 	}
-	g.bufs = keep
+	g.bufs = allBufs
 	g.reset()
 	return err
 }
@@ -280,14 +280,14 @@ func (g *batchWriter) setDeadline() {
 	g.conn.SetWriteDeadline(time.Now().Add(WriteTimeout + time.Duration(g.bytes/BytesPerSecondMin)*time.Second))
 }
 
-// writeRest writes the remainder of a non-blocking write.
-func (g *batchWriter) writeRest() error {
-	if g.rest == nil {
+// writeRemainder writes the remainder of a non-blocking write.
+func (g *batchWriter) writeRemainder() error {
+	if g.unwritten == nil {
 		return nil
 	}
 	g.setDeadline()
-	err := g.tcp.WriteAll(g.rest)
-	g.rest = nil
+	err := g.tcp.WriteAll(g.unwritten)
+	g.unwritten = nil
 	g.reset()
 	return err
 }
@@ -296,7 +296,7 @@ func (g *batchWriter) writeRest() error {
 func (g *batchWriter) reset() {
 	clear(g.bufs)
 	clear(g.records.bufs)
-	g.bufs, g.scratch, g.from, g.bytes = g.bufs[:0], g.scratch[:0], 0, 0
+	g.bufs, g.scratch, g.scratchStart, g.bytes = g.bufs[:0], g.scratch[:0], 0, 0
 }
 
 // IsClosed reports whether Close was called.
