@@ -208,7 +208,7 @@ func (c *Cluster) Handle(h lane.Handler) { c.lanes.Handler = h }
 func (c *Cluster) OnJoin(h member.JoinHandler) { c.bootstrapper.OnJoin = h }
 
 // Start opens the cluster port, and searches for other nodes until Close. ctx limits only the start. Use
-// Formed to wait until this node belongs to a cluster.
+// WaitFormed to wait until this node belongs to a cluster.
 func (c *Cluster) Start(ctx context.Context) error {
 	if c.lanes.Handler == nil {
 		return errors.New("start cluster: no lane handler")
@@ -493,8 +493,8 @@ func (c *Cluster) Forget(id string) {
 	c.crashes.MarkAlive(id)
 }
 
-// ConnectMember opens the lane to a member, and calls Remember. It is needed because gossip does not report a
-// member that stopped before this node started.
+// ConnectMember opens the lane to a member, and calls SaveAddress. It is needed because gossip does not
+// report a member that stopped before this node started.
 func (c *Cluster) ConnectMember(id string) error {
 	c.openLane(id)
 	return c.Remember(id)

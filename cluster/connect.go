@@ -38,7 +38,7 @@ func (c *Cluster) dial(ctx context.Context, id string, r port.Role) (net.Conn, e
 }
 
 // dialDirect connects to a node by its id, without a relay. If the node has several addresses, it uses the
-// first that responds with that id. reached is called when any address has accepted a connection.
+// first that responds with that id. onConnected is called when any address has accepted a connection.
 func (c *Cluster) dialDirect(ctx context.Context, id string, r port.Role, onConnected func()) (net.Conn, error) {
 	addrs := c.addresses.Find(id)
 	if len(addrs) == 0 {

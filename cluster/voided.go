@@ -34,7 +34,7 @@ type priorLeases struct {
 
 	mu              sync.Mutex
 	confirmed       map[string]bool // the nodes that have confirmed
-	lastConfirmedAt time.Time       // of the latest confirmation
+	lastConfirmedAt time.Time
 }
 
 // remainingLeaseTime returns how long a lease that depends on a previous process can still last.

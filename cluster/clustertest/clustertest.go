@@ -63,7 +63,7 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// Pause sleeps for d, which advances the fake clock inside Bubble.
+// Pause sleeps for d, which advances the fake clock inside RunWithFakeClock.
 func Pause(d time.Duration) { <-time.After(d) }
 
 // Bubble runs a test with a fake clock.

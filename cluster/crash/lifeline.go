@@ -30,7 +30,7 @@ type Lifelines struct {
 	Incarnation func(id string) port.Incarnation // the newest known process of a node
 
 	mu            sync.Mutex
-	running       map[string]bool             // a goroutine of Keep is running
+	running       map[string]bool             // a goroutine of Maintain is running
 	lastState     map[string]lifelineState    // the state of the last lifeline to each node
 	exitedProcess map[string]port.Incarnation // the process whose exit ended the last lifeline
 	closed        bool
@@ -97,7 +97,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 	defer l.mu.Unlock()
 	redial = ctx.Err() == nil && l.Up(id)
 	if !redial {
-		delete(l.running, id) // the next lane calls Keep again
+		delete(l.running, id) // the next lane calls Maintain again
 	}
 	return redial
 }
@@ -128,7 +128,7 @@ func (l *Lifelines) IsConnected(id string) bool { return l.state(id) == lifeline
 // HasEnded reports whether the last lifeline to a node ended with its process.
 func (l *Lifelines) HasEnded(id string) bool { return l.state(id) == lifelineExited }
 
-// Close waits for the goroutines of Keep, which end with their context.
+// Close waits for the goroutines of Maintain, which end with their context.
 func (l *Lifelines) Close() {
 	l.mu.Lock()
 	l.closed = true

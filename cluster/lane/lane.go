@@ -95,7 +95,7 @@ type lane struct {
 
 	mu            sync.Mutex
 	conn          net.Conn  // the current connection
-	connectedAt   time.Time // when out was set
+	connectedAt   time.Time // when sendQueue was set
 	peerNoticedAt time.Time // the latest time at which the peer notices the end of the last connection
 }
 

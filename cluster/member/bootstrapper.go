@@ -45,7 +45,7 @@ type Bootstrapper struct {
 	joinList      []string
 	call          func(ctx context.Context, id string, kind uint8, req []byte) ([]byte, error)
 
-	lastWaitingReason atomic.Value // the result of Waiting
+	lastWaitingReason atomic.Value // the result of WaitingReason
 
 	// The following fields must be set before Run.
 	Gossip    *Gossip
@@ -203,7 +203,7 @@ func (f *Bootstrapper) Waiting() string {
 	return reason
 }
 
-// describeWait returns the text of Waiting for a membership view.
+// describeWait returns the text of WaitingReason for a membership view.
 func (f *Bootstrapper) describeWait(members []Member) string {
 	switch {
 	case f.anyInCluster(members):

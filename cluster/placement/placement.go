@@ -157,7 +157,7 @@ func Blockers(nodes []Node, groups []Group, leavingID string) (ids []string) {
 type plan struct {
 	eligibleIDs  []string // live nodes that are neither cordoned nor leaving, sorted
 	stayingIDs   []string // all nodes except live leaving ones, sorted
-	allEligible  bool     // ids contains every node
+	allEligible  bool     // eligibleIDs contains every node
 	leavingNodes []Node   // nodes that are down come first
 	groups       []Group  // by id
 	replicaCount map[loadKey]int

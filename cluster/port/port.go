@@ -284,7 +284,7 @@ func (p *Port) dialTracked(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // Dial opens a connection of role r to node target (empty: any) at addr. It gives up when ctx is done or
-// after HandshakeTimeout. reached is called when the peer has accepted the connection, before the hello.
+// after HandshakeTimeout. onConnected is called when the peer has accepted the connection, before the hello.
 // During a secret rotation, Dial tries the current secret first.
 func (p *Port) Dial(ctx context.Context, addr, target string, r Role, onConnected func()) (conn net.Conn, w HelloResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)

@@ -25,7 +25,7 @@ type warningKey struct{ peer, cause string }
 
 type warning struct {
 	loggedAt   time.Time
-	suppressed int // since then
+	suppressed int // warnings suppressed since loggedAt
 }
 
 func newWarnings() *warnings {

@@ -44,9 +44,9 @@ const (
 // nodes. If a voter does not campaign in its turn, the next one does.
 type election struct {
 	startedAt    time.Time     // when this node found the group leaderless; zero if it has a leader
-	term         uint64        // this node's term at the last step
+	term         uint64        // this node's term at the last call of advance
 	seenTerm     uint64        // the highest term that a poll has returned
-	extraDelay   time.Duration // extra delay for a node that has already campaigned
+	extraDelay   time.Duration // set if another node has campaigned meanwhile
 	campaignedAt time.Time
 }
 
@@ -76,7 +76,7 @@ func (g *Group) runElections(ctx context.Context) {
 // leader or the reachability of nodes has changed.
 func (g *Group) CheckLeader() { await.Wake(g.leaderCheck) }
 
-// advance advances the election, and returns the delay until the next step.
+// advance campaigns if it is this node's turn, and returns the delay until the next call.
 func (e *election) advance(ctx context.Context, g *Group) time.Duration {
 	r, idleWait := g.raft.Load(), g.env.Heartbeat
 	if r == nil || g.closing.Load() || !g.health.MayLead() {

@@ -44,7 +44,7 @@ type fsm struct {
 	config     atomic.Pointer[configuration]
 	applied    atomic.Uint64 // newest index that the Machine has applied
 	lastSeen   entryID       // newest entry of this run; lags behind applied while a restarted Raft replays
-	logGrowth  logGrowth     // of the log since the last snapshot
+	logGrowth  logGrowth     // since the last snapshot
 	// snapshotBase is the last entry of the newest snapshot that was taken of the Machine or restored into it.
 	snapshotBase atomic.Pointer[entryID]
 

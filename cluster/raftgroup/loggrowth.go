@@ -13,7 +13,7 @@ type logGrowth struct {
 	coveredBytes, coveredCount atomic.Int64 // of the entries that a snapshot covers
 }
 
-// growthMark is the value of a growth at one moment.
+// growthMark is the value of a logGrowth at one moment.
 type growthMark struct{ bytes, count int64 }
 
 func (g *logGrowth) add(bytes, count int64) {

@@ -18,7 +18,7 @@ const proposalsMax = 1024
 type proposal struct {
 	future     raft.ApplyFuture
 	done       func(result any, err error)
-	proposedAt time.Time // when it was made
+	proposedAt time.Time
 }
 
 // proposals completes proposals in submission order, on one goroutine.
@@ -28,11 +28,11 @@ type proposals struct {
 	stuckAfter time.Duration
 
 	mu      sync.Mutex // guards the fields below
-	pending []proposal // run waits for the future of waiting[0]
+	pending []proposal // run waits for the future of pending[0]
 	epoch   int        // incremented by flush; a run of an older epoch exits
 	closed  bool
-	added   chan struct{} // cap 1: waiting grew
-	removed chan struct{} // cap 1: waiting shrank
+	added   chan struct{} // cap 1: pending grew
+	removed chan struct{} // cap 1: pending shrank
 
 	completeMu sync.Mutex     // held during each done call, so that flush waits for it
 	work       sync.WaitGroup // of run

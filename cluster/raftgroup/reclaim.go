@@ -20,11 +20,11 @@ const (
 
 // reclaimCheck is the result of a check for reclaimable space.
 type reclaimCheck struct {
-	appliedIndex, snapshotCount uint64 // the applied index, and the number of snapshots
-	logBytes                    int64  // the log's growth since the last snapshot
-	unchanged                   bool   // applied and taken are the same as at the previous check
-	shouldReclaim               bool   // older snapshots, and most of the log, should be deleted
-	snapshotCurrent             bool   // the newest snapshot is current, so no new one is needed
+	appliedIndex, snapshotCount uint64
+	logBytes                    int64 // the log's growth since the last snapshot
+	unchanged                   bool  // appliedIndex and snapshotCount are the same as at the previous check
+	shouldReclaim               bool  // older snapshots, and most of the log, should be deleted
+	snapshotCurrent             bool  // the newest snapshot is current, so no new one is needed
 }
 
 // checkReclaimable checks the group for reclaimable space. An idle group is examined only once more, and

@@ -16,7 +16,8 @@ type ReplicaState struct {
 	LastTerm  uint64   `json:"last_term"`
 	LastIndex uint64   `json:"last_index"` // of the newest entry
 	Voters    []string `json:"voters"`     // in the replica's latest configuration
-	Unfit     string   `json:"unfit,omitempty"`
+	// Unfit is the reason why a recovery cannot use the replica, or "" if it can.
+	Unfit string `json:"unfit,omitempty"`
 }
 
 // Inspect reads the state of a closed replica.
@@ -80,7 +81,7 @@ func (s *groupStores) snapshotBase() (c raft.Configuration, index uint64, err er
 	return list[0].Configuration, list[0].Index, nil
 }
 
-// forEachAfter calls do for each entry after index.
+// forEachAfter calls fn for each entry after index.
 func (s *groupStores) forEachAfter(index uint64, fn func(*raft.Log) error) error {
 	last, err := s.log.LastIndex()
 	for index++; err == nil && index <= last; index++ {

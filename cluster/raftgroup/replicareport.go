@@ -14,7 +14,7 @@ type Report struct {
 	Healthy   bool // it is open, undamaged, and not being rebuilt
 	Leads     bool // it leads in Term, with a lease
 	Term      uint64
-	lastIndex uint64   // its last index; read before leadership was checked again
+	lastIndex uint64   // read before leadership was checked again
 	Voters    []string // in its latest configuration
 }
 
@@ -34,9 +34,9 @@ func (g *Group) Report() (Report, error) {
 		return Report{}, ErrNotOpen
 	}
 	r := Report{exists: true, Healthy: g.health.MayLead(), Term: run.CurrentTerm(), Voters: run.voters()}
-	// No entry is sent to a follower before it is in the log or in run.sent, and a node leads a term only
-	// once. If this node leads the same term before and after r.last is read, r.last covers every entry sent
-	// in that term.
+	// No entry is sent to a follower before it is in the log or in run.lastSentAhead, and a node leads a term
+	// only once. If this node leads the same term before and after r.lastIndex is read, r.lastIndex covers
+	// every entry sent in that term.
 	term, leads := run.leaderTerm()
 	r.lastIndex = max(run.LastIndex(), run.lastSentAhead.Load())
 	if currentTerm, stillLeads := run.leaderTerm(); leads && stillLeads && currentTerm == term && g.Lease() {

@@ -44,8 +44,8 @@ const (
 // connection that it has dialed.
 type Dialer struct {
 	log *slog.Logger
-	// Direct dials a peer, and calls reached when the peer has accepted the connection. Handshake performs
-	// the handshake on a relayed connection.
+	// Direct dials a peer, and calls onConnected when the peer has accepted the connection. Handshake
+	// performs the handshake on a relayed connection.
 	Direct        func(ctx context.Context, id string, r port.Role, onConnected func()) (net.Conn, error)
 	Handshake     func(ctx context.Context, relayed net.Conn, id string, r port.Role) (net.Conn, error)
 	Peers         func() []string               // the peers whose lane is up

@@ -129,7 +129,7 @@ type fetcher struct {
 	buf              []byte
 }
 
-// fetchPosition is a position in fetcher.missing.
+// fetchPosition is a position in fetcher.missingFiles.
 type fetchPosition struct {
 	index int
 	off   int64
@@ -222,7 +222,7 @@ func (f *fetcher) readResponse() error {
 	return f.store(a, data)
 }
 
-// refetch rewinds to f.stored after a checksum failure.
+// refetch rewinds to f.storedPos after a checksum failure.
 func (f *fetcher) refetch(a pendingFetch) error {
 	f.counters.badChecksums.Add(1)
 	if f.checksumFailures++; f.checksumFailures >= fetchTriesMax {

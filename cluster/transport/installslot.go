@@ -13,7 +13,7 @@ var errOlderInstall = errors.New("a later snapshot or leader has come meanwhile"
 // has abandoned its earlier transfer, and of two leaders the higher term wins.
 type installSlot struct {
 	busy chan struct{} // cap 1: full during a transfer
-	term atomic.Uint64 // the term of last; 0 if none
+	term atomic.Uint64 // the term of latest; 0 if none
 
 	mu     sync.Mutex
 	latest *install // nil: none

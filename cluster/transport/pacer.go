@@ -35,7 +35,7 @@ type Pacer struct {
 	Committed atomic.Uint64
 
 	lastCommit  uint64                    // the commit index of the last request that Raft accepted
-	heartbeat   raft.AppendEntriesRequest // a heartbeat with the leader and term of that request
+	heartbeat   raft.AppendEntriesRequest // has the leader and term of that request
 	repeatUntil time.Time                 // zero unless no other request has followed that request, and CommitLimit lowered its commit index
 }
 

@@ -48,8 +48,8 @@ func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *r
 	}
 }
 
-// Progress returns how far a follower's log matches this leader's. accepts is true only if the follower has
-// accepted the latest replication request of the term, and did so recently.
+// Progress returns how far a follower's log matches this leader's. isReplicating is true only if the follower
+// has accepted the latest replication request of the term, and did so recently.
 func (t *Transport) Progress(follower string, term uint64) (match uint64, isReplicating bool) {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()

@@ -68,7 +68,7 @@ const burst = 50 * time.Millisecond
 // further snapshot that it needs is less than half as large as the previous one.
 type rateExemption struct {
 	replicatedBytes *atomic.Uint64
-	initialBytes    uint64 // the initial value of replicated
+	initialBytes    uint64 // the initial value of replicatedBytes
 	exemptedBytes   uint64
 }
 

@@ -36,7 +36,7 @@ const (
 	inlineIdleMin = 200 * time.Microsecond
 )
 
-// writeNow writes queued frames without blocking, and reports whether it wrote all. q.writing must be held.
+// writeNow writes queued frames without blocking, and reports whether it wrote all. q.writeMu must be held.
 func (q *SendQueue) writeNow() bool {
 	g := q.writer
 	if g == nil || g.unwritten != nil || g.tcp == nil {

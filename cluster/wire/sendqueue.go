@@ -165,7 +165,7 @@ func (q *SendQueue) write(first *Frame) (closed bool, err error) {
 	}
 }
 
-// nextBatch releases the written batch and takes the queued frames as the next. q.writing must be held.
+// nextBatch releases the written batch and takes the queued frames as the next. q.writeMu must be held.
 func (q *SendQueue) nextBatch() (closed bool) {
 	for i := range q.batch {
 		q.batch[i].Pool.Put(q.batch[i].Body)
